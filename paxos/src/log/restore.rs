@@ -72,7 +72,7 @@ pub(super) fn restore(
     }
     if planted!(node, BallotReused) && node.promised.proposer == node.id() {
         // The node continues with its last ballot as if it had not used it.
-        node.promised.round -= 2;
+        node.promised.round = node.promised.round.saturating_sub(2);
     }
     Ok((node, leases))
 }
