@@ -3,11 +3,13 @@
 //! | part | what it does |
 //! |---|---|
 //! | [`Replica`] | everything that a node has in every role; it contains most of the other parts |
+//! | [`StoredState`] | starts a replica from its storage |
 //! | [`ApplyPipeline`] | delivers committed entries to the application, and answers proposals and reads |
 //! | [`ApplyQueue`] | bounds what was delivered and is not applied |
 //! | [`PendingProposals`] | knows which proposal waits for which log index |
 //! | [`ForwardQueue`] | forwards proposals and reads to the leader |
 //! | [`ReadIndexQueue`] | confirms the leadership before a read is answered |
+//! | [`LocalLog`] | what a replica needs of a log |
 //! | [`LeaderLog`] | the log of a protocol in which one leader at a time appends |
 //! | [`ConfigHistory`] | which configuration is in force at which index |
 //! | [`Identity`] | detects lost disks, older copies of disks, and other clusters |
@@ -22,13 +24,14 @@ mod forwarding;
 mod identity;
 mod leader_log;
 mod link_window;
+mod local_log;
 mod peer_storages;
 mod pending_proposals;
 mod read_index;
 mod replica;
 mod restore;
 
-pub use apply_pipeline::{ApplyPipeline, ApplyPipelineSettings, LogOutbox};
+pub use apply_pipeline::{ApplyPipeline, ApplyPipelineSettings, LogOutbox, Unwrapped};
 pub use apply_queue::{ApplyQueue, NextEntries};
 pub use config_history::ConfigHistory;
 pub use disk_watch::DiskWatch;
@@ -40,8 +43,11 @@ pub use identity::{
 };
 pub use leader_log::LeaderLog;
 pub use link_window::LinkWindow;
+pub use local_log::{LocalLog, Recovery};
 pub use peer_storages::{PeerStorages, StorageCheck};
 pub use pending_proposals::{PendingProposals, ProposalOutcome};
 pub use read_index::{PendingRead, ReadIndexQueue, ReadOrigin, Round};
-pub use replica::{Replica, ReplicaNode};
+pub use replica::{
+    LeaderLogNode, Members, ProtocolState, Replica, ReplicaNode, ReplicaSettings, StoredState,
+};
 pub use restore::{RestoreError, STATE_MACHINE_RULE, check_voters, state_machine_ahead};

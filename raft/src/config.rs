@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use synod_core::NodeId;
 use synod_core::replicated_log::LogLimits;
-use synod_core::replication::{ApplyPipelineSettings, IdentitySource};
+use synod_core::replication::{IdentitySource, ReplicaSettings};
 use synod_quorum::RaftQuorums;
 
 use crate::{ConfigError, Membership};
@@ -90,12 +90,16 @@ impl Config {
         self.timing.election_min / 8
     }
 
-    pub(crate) const fn pipeline(&self) -> ApplyPipelineSettings {
-        ApplyPipelineSettings {
-            unapplied_bytes: self.limits.unapplied_bytes,
-            load_bytes: self.limits.message_bytes,
-            patience: self.timing.request_timeout,
-            pause: self.timing.heartbeat,
+    /// Returns the settings that all replicated logs have.
+    pub(crate) fn replica(&self) -> ReplicaSettings<Membership> {
+        ReplicaSettings {
+            id: self.id,
+            founding: self.founding.clone(),
+            identities: self.identities,
+            seed: self.seed,
+            limits: self.limits.clone(),
+            request_timeout: self.timing.request_timeout,
+            load_retry: self.timing.heartbeat,
         }
     }
 }

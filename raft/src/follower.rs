@@ -4,7 +4,7 @@ use alloc::format;
 use core::time::Duration;
 
 use synod_core::replicated_log::{Entries, LogPosition, LogRecord, SnapshotSource};
-use synod_core::replication::ReplicaNode as _;
+use synod_core::replication::LeaderLogNode as _;
 use synod_core::{Instant, LogIndex, NodeId};
 
 use crate::message::{Append, SnapshotChunk};

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entry, EntryKind};
-use synod_core::replication::{ReadIndexQueue, ReplicaNode as _};
+use synod_core::replication::{LeaderLogNode as _, ReadIndexQueue};
 use synod_core::{Instant, LogIndex, NodeId, Refusal};
 
 use crate::message::{Body, ForwardOutcome, ForwardRefusal};

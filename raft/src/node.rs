@@ -4,8 +4,10 @@ use alloc::boxed::Box;
 use core::time::Duration;
 
 use synod_core::machine::mix;
-use synod_core::replicated_log::{LogRecord, SnapshotId};
-use synod_core::replication::{Identified as _, Introduction, ReplicaNode};
+use synod_core::replicated_log::SnapshotId;
+use synod_core::replication::{
+    Identified as _, Introduction, LeaderLog, LeaderLogNode, ReplicaNode,
+};
 use synod_core::{LogIndex, NodeId, Role};
 
 use crate::record::HardState;
@@ -113,7 +115,7 @@ impl Node {
 
     /// Notes what is to be done once everything written so far is durable: one note for all writes since the last.
     pub(crate) fn note_written(&mut self, ack: Option<LogIndex>) {
-        let stored = self.replica.take_written();
+        let stored = self.take_written();
         let ack = ack.map(|matched| (self.term, matched));
         if stored.is_some() || ack.is_some() {
             self.replica
@@ -143,6 +145,7 @@ impl ReplicaNode for Node {
     type Message = Message;
     type Event = RaftEvent;
     type Note = Note;
+    type Log = LeaderLog;
 
     fn replica(&self) -> &Replica {
         &self.replica
@@ -157,20 +160,14 @@ impl ReplicaNode for Node {
     }
 
     fn write_state(&mut self) {
-        let identity = &self.replica.identity;
-        let hard = HardState {
-            node: self.replica.id(),
-            generation: identity.storage(),
+        self.replica.write_state(&HardState {
             term: self.term,
             vote: self.vote,
-            known: identity.known().to_vec(),
-            founding: self.config.founding.clone(),
-            identity: identity.stored().clone(),
-        };
-        let state = LogRecord::State(hard.to_bytes());
-        self.replica.outbox.write(state);
+        });
     }
+}
 
+impl LeaderLogNode for Node {
     fn config_changed(&mut self) {
         let membership = self.membership();
         let event = RaftEvent::Membership {

@@ -2,7 +2,7 @@
 
 use synod_core::machine::LoadId;
 use synod_core::replicated_log::LogLoaded;
-use synod_core::replication::{Identified as _, ReplicaNode as _};
+use synod_core::replication::{Identified as _, LeaderLogNode as _, ReplicaNode as _};
 use synod_core::{Instant, LogIndex, NodeId, Role as StatusRole};
 use synod_quorum::Verdict;
 
@@ -24,8 +24,6 @@ mod machine;
 pub struct Raft {
     pub(crate) node: Node,
     pub(crate) role: Role,
-    /// Whether an input has arrived since the last flush, so that there may be something to write or send.
-    pub(crate) needs_flush: bool,
 }
 
 /// The role of a node, with its state. A learner has the role of a follower.
@@ -212,7 +210,7 @@ impl Raft {
 
     fn on_loaded(&mut self, load: LoadId, answer: Option<LogLoaded>) {
         let node = &mut self.node;
-        let Some(answer) = node.replica.on_loaded(load, answer) else {
+        let Some(answer) = node.replica.on_loaded(load, answer, |_| None) else {
             return;
         };
         let Role::Leader(leader) = &mut self.role else {
@@ -243,7 +241,10 @@ impl Raft {
 
     fn on_tick(&mut self) {
         let leads = matches!(self.role, Role::Leader(_));
-        self.node.replica.tick(leads);
+        self.node.replica.tick();
+        if !leads {
+            self.node.replica.expire_orphaned_proposals();
+        }
         let now = self.node.replica.now;
         match &mut self.role {
             Role::Leader(leader) => {
@@ -291,13 +292,13 @@ impl Raft {
             Role::Candidate(_) => node.note_written(None),
         }
         self.run_notes();
-        self.node.replica.deliver();
+        self.node.replica.deliver(|_| None);
     }
 
     /// Advances the time, and marks that an input has arrived.
     pub(crate) fn see(&mut self, now: Instant) {
         self.node.replica.see(now);
-        self.needs_flush = true;
+        self.node.replica.needs_flush = true;
     }
 
     /// Checks the invariants of this node.

@@ -90,7 +90,9 @@ impl ReplicatedLog for Raft {
 
     fn applied(&mut self, now: Instant, through: LogIndex) {
         self.node.replica.see(now);
-        self.node.replica.applied_to(through);
+        if self.node.replica.on_applied(through) {
+            self.node.replica.pipeline.commit_to(through);
+        }
     }
 
     fn describe(&self, applied: LogIndex) -> Option<SnapshotMeta> {
@@ -132,8 +134,6 @@ impl ReplicatedLog for Raft {
         Status {
             uncommitted_bytes,
             peers,
-            voters: membership.voters().to_vec(),
-            learners: membership.learners().to_vec(),
             ..node.replica.status(role, node.term.0)
         }
     }

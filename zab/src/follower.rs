@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 
 use synod_core::replicated_log::{LogPosition, LogRecord, SnapshotId, SnapshotSource, Stamp};
-use synod_core::replication::{Identified as _, ReplicaNode as _, Round};
+use synod_core::replication::{Identified as _, LeaderLogNode as _, Round};
 use synod_core::{Instant, LogIndex, NodeId, Role};
 
 use crate::message::{Body, History, Notification, Proposal, SnapshotChunk};

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::{LoadId, Ticket};
 use synod_core::replicated_log::{Entry, EntryKind, LogLoaded, LogPosition, SnapshotId};
-use synod_core::replication::{ReplicaNode as _, Round};
+use synod_core::replication::{LeaderLogNode as _, Round};
 use synod_core::{Instant, LogIndex, NodeId, Refusal};
 
 use crate::follower::Stays;

@@ -20,7 +20,6 @@ mod node;
 pub mod planted;
 mod record;
 mod replicated;
-mod restore;
 mod types;
 mod zab;
 

@@ -3,8 +3,10 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use synod_core::replicated_log::{LogRecord, SnapshotId, Stamp};
-use synod_core::replication::{Identified as _, Introduction, ReplicaNode};
+use synod_core::replicated_log::{SnapshotId, Stamp};
+use synod_core::replication::{
+    Identified as _, Introduction, LeaderLog, LeaderLogNode, ReplicaNode,
+};
 use synod_core::{LogIndex, NodeId, Role};
 use synod_quorum::RaftQuorums;
 
@@ -93,7 +95,7 @@ impl Node {
 
     // Messages.
 
-    const fn message(&self, body: Body) -> Message {
+    pub(crate) const fn message(&self, body: Body) -> Message {
         Message {
             generation: self.replica.storage(),
             body,
@@ -170,7 +172,7 @@ impl Node {
     /// Leaves one note for all entries that were written since the last call. `ack` is the session whose leader waits
     /// for them.
     pub(crate) fn note_written(&mut self, ack: Option<Session>) {
-        let stored = self.replica.take_written();
+        let stored = self.take_written();
         if stored.is_some() || ack.is_some() {
             self.replica
                 .outbox
@@ -193,6 +195,7 @@ impl ReplicaNode for Node {
     type Message = Message;
     type Event = ZabEvent;
     type Note = Note;
+    type Log = LeaderLog;
 
     fn replica(&self) -> &Replica {
         &self.replica
@@ -207,19 +210,15 @@ impl ReplicaNode for Node {
     }
 
     fn write_state(&mut self) {
-        let hard = HardState {
-            node: self.replica.id(),
-            generation: self.replica.storage(),
+        self.replica.write_state(&HardState {
             accepted: self.accepted,
             current: self.current,
             settled: self.settled.max(self.held),
-            known: self.replica.identity.known().to_vec(),
-            founding: self.config.founding.clone(),
-            identity: self.replica.identity.stored().clone(),
-        };
-        self.replica.outbox.write(LogRecord::State(hard.to_bytes()));
+        });
     }
+}
 
+impl LeaderLogNode for Node {
     fn config_changed(&mut self) {
         self.find_quorums();
         let membership = self.replica.configs.current();

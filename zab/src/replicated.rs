@@ -161,7 +161,6 @@ impl ReplicatedLog for Zab {
 
     fn status(&self) -> Status {
         let node = &self.node;
-        let membership = node.membership();
         let role = match &self.role {
             Role::Leading(leader) if leader.is_established() => Part::Leader,
             _ if !node.is_voter() => Part::Learner,
@@ -189,8 +188,6 @@ impl ReplicatedLog for Zab {
         Status {
             uncommitted_bytes,
             peers,
-            voters: membership.voters().to_vec(),
-            learners: membership.learners().to_vec(),
             ..node.replica.status(role, node.accepted.0)
         }
     }

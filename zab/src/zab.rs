@@ -6,7 +6,7 @@ use synod_core::machine::{
     ClusterKey, Envelope, Link, LinkId, LoadId, Output, Ticket, Wake, WriteId,
 };
 use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord, Restored};
-use synod_core::replication::Identified as _;
+use synod_core::replication::{Identified as _, ReplicaNode as _, StoredState};
 use synod_core::{Instant, Machine, NodeId, Rejected, Role as Part};
 
 use crate::election::Recipients;
@@ -16,7 +16,6 @@ use crate::learner::Join;
 use crate::looking::Looking;
 use crate::message::{Notification, PeerState, Vote};
 use crate::node::Node;
-use crate::restore::restore;
 use crate::{Body, Config, Event, Message, RestoreError, Session, ZabEvent};
 
 mod dispatch;
@@ -36,8 +35,6 @@ pub struct Zab {
     sessions: u64,
     /// The number of elections in a row after which this node had no established leader.
     failures: u32,
-    /// Whether an input has come since the last flush.
-    needs_flush: bool,
 }
 
 /// The role of a node, with the state that ends with it.
@@ -56,7 +53,13 @@ impl Zab {
     ///
     /// [`RestoreError`] if the storage does not belong to this node. Nothing has been changed.
     pub fn new(config: Config, restored: Restored, now: Instant) -> Result<Self, RestoreError> {
-        let node = restore(config, restored, now)?;
+        let stored = StoredState::read(config.replica(), &restored)?;
+        let hard = stored.protocol;
+        let log = restored.read_log(stored.founding.clone())?;
+        let mut node = Node::new(config, &hard, stored.start(log, &restored, now)?);
+        if !node.replica.is_founded {
+            node.write_state();
+        }
         let role = Role::Looking(Looking::new(&node, 0, 0));
         let mut zab = Self {
             node,
@@ -64,7 +67,6 @@ impl Zab {
             round: 0,
             sessions: 0,
             failures: 0,
-            needs_flush: true,
         };
         zab.become_looking("started");
         Ok(zab)
@@ -122,7 +124,7 @@ impl Zab {
 
     /// Leads after an election. A quorum must still accept the leader's epoch and then its history.
     fn become_leading(&mut self, joins: Vec<Join>) {
-        self.needs_flush = true;
+        self.node.replica.needs_flush = true;
         let mut leader = Leader::new(&self.node, joins);
         let stays = leader.discover(&mut self.node);
         self.role = Role::Leading(leader);
@@ -188,7 +190,10 @@ impl Zab {
     fn on_tick(&mut self) {
         let leads = self.leads();
         let node = &mut self.node;
-        node.replica.tick(leads);
+        node.replica.tick();
+        if !leads {
+            node.replica.expire_orphaned_proposals();
+        }
         let stays = match &mut self.role {
             Role::Looking(looking) => {
                 looking.tick(node);
@@ -229,7 +234,7 @@ impl Zab {
         };
         self.look_unless(stays);
         self.on_notes();
-        self.node.replica.deliver();
+        self.node.replica.deliver(|_| None);
     }
 
     /// Whether a quorum follows this node. An elected leader that is not established may be cut off from the others.
@@ -243,7 +248,7 @@ impl Zab {
     /// Advances the time, and requests a flush before the next output.
     pub(crate) fn see(&mut self, now: Instant) {
         self.node.replica.see(now);
-        self.needs_flush = true;
+        self.node.replica.needs_flush = true;
     }
 
     /// Checks the invariants that concern this node alone.
@@ -282,16 +287,10 @@ impl Machine for Zab {
         if let Body::Introduction(said) = &message.body {
             return self.node.on_introduction(from, said);
         }
-        if let Err(known) = self.node.is_recognised(from, message.generation) {
-            // A `Stranger` message is not answered: two nodes that do not recognise each other would reply to each
-            // other without end.
-            if let Some(known) = known
-                && !matches!(message.body, Body::Stranger { .. })
-            {
-                // Safe before any write: it only repeats what the peer itself has sent earlier.
-                self.node.send_now(from, Body::Stranger { known });
-            }
-            return self.node.replica.drop_message();
+        let answers = !matches!(message.body, Body::Stranger { .. });
+        let stranger = |node: &Node, known| answers.then(|| node.message(Body::Stranger { known }));
+        if !self.node.admits(from, message.generation, stranger) {
+            return;
         }
         self.on_message(from, message.body);
         self.reset_failures();
@@ -346,7 +345,7 @@ impl Machine for Zab {
 
     fn loaded(&mut self, now: Instant, load: LoadId, answer: Option<LogLoaded>) {
         self.see(now);
-        if let Some(answer) = self.node.replica.on_loaded(load, answer)
+        if let Some(answer) = self.node.replica.on_loaded(load, answer, |_| None)
             && let Role::Leading(leader) = &mut self.role
         {
             leader.on_loaded(&mut self.node, load, answer);
@@ -354,8 +353,7 @@ impl Machine for Zab {
     }
 
     fn poll(&mut self) -> Option<Output<Message, LogRecord, Event, LogLoad>> {
-        if self.node.replica.wants_flush(self.needs_flush) {
-            self.needs_flush = false;
+        if self.node.replica.take_flush() {
             self.flush();
         }
         self.node.replica.poll()

@@ -1,5 +1,5 @@
-//! The delivery of committed entries, and the answers to proposals and reads, on a node of a log
-//! with one leader at a time. For authors of replicated logs.
+//! The delivery of committed entries, and the answers to proposals and reads. For authors of
+//! replicated logs.
 
 mod requests;
 
@@ -9,16 +9,22 @@ use core::time::Duration;
 use bytes::BytesMut;
 
 use crate::codec::Encode;
-use crate::machine::{Instant, LogIndex, Outbox, StorageId, TicketRange, Wake};
+use crate::machine::{Instant, LogIndex, Outbox, StorageId, Ticket, TicketRange, Wake};
 use crate::replicated_log::{
     Committed, Entries, LogEvent, LogLoad, LogRecord, Refusal, SnapshotId, SnapshotMeta,
 };
-use crate::replication::{ApplyQueue, ConfigHistory, LeaderLog, PendingProposals, ProposalOutcome};
+use crate::replication::{
+    ApplyQueue, ConfigHistory, LeaderLog, LocalLog, PendingProposals, Recovery,
+};
 
 /// The outbox of a replicated log with messages `M`, protocol events `D` and notes `N`.
 pub type LogOutbox<M, D, N> = Outbox<M, LogRecord, LogEvent<D>, LogLoad, N>;
 
-/// The stage between a [`LeaderLog`] and the application. It keeps the commit index, the last
+/// A run of committed entries as the application receives it, in parts: each with the ticket of its first entry, if the
+/// entry itself names one. Fast Paxos wraps each command with its proposer, because the proposer does not know the index.
+pub type Unwrapped = Vec<(Entries, Option<Ticket>)>;
+
+/// The stage between a [`LocalLog`] and the application. It keeps the commit index, the last
 /// delivered entry, the current snapshot, and the proposals and reads that wait for an answer. Its
 /// methods put events into the machine's outbox.
 ///
@@ -30,7 +36,9 @@ pub struct ApplyPipeline {
     settings: ApplyPipelineSettings,
     commit: LogIndex,
     snapshot: Option<SnapshotMeta>,
-    proposals: PendingProposals,
+    /// The proposals of this node that have an index.
+    pub proposals: PendingProposals,
+    pub(super) recovery: Recovery,
     queue: ApplyQueue,
     /// When this node last led or heard from its leader.
     last_contact: Instant,
@@ -62,6 +70,7 @@ impl ApplyPipeline {
             commit: base,
             snapshot: None,
             proposals: PendingProposals::new(),
+            recovery: Recovery::KeepsTerms,
             queue: ApplyQueue::new(base),
             last_contact: Instant::START,
             has_work: true,
@@ -119,6 +128,21 @@ impl ApplyPipeline {
         }
     }
 
+    /// Lowers the commit index, for a planted bug.
+    #[cfg(feature = "planted")]
+    #[doc(hidden)]
+    pub const fn plant_commit(&mut self, index: LogIndex) {
+        self.commit = index;
+    }
+
+    /// Delivers the entries after `base` in addition to the snapshot of the start, for a planted bug.
+    #[cfg(feature = "planted")]
+    #[doc(hidden)]
+    pub fn plant_redelivery(&mut self, base: LogIndex) {
+        self.queue = ApplyQueue::new(base);
+        self.queue.restore_at_start(base);
+    }
+
     /// Records that more of the log is durable. Committed entries among it may be delivered.
     #[inline]
     pub fn persisted(&mut self) {
@@ -133,29 +157,28 @@ impl ApplyPipeline {
         self.snapshot = Some(snapshot);
     }
 
-    /// Records that the state machine has applied every entry up to `through`.
-    pub fn applied_to(&mut self, log: &LeaderLog, through: LogIndex) {
+    /// Records that the state machine has applied every entry up to `through`. Returns whether it
+    /// is ahead of the delivered entries: a durable state machine has applied them before this
+    /// start, so they are committed.
+    #[must_use]
+    pub fn on_applied(&mut self, through: LogIndex) -> bool {
         let before = self.queue.delivered();
         if !self.queue.applied_to(through) {
-            return;
+            return false;
         }
         // Entries that waited for free space may follow. Before the first poll, the snapshot of the
         // start does.
         self.has_work |= before < self.commit || self.queue.is_starting();
-        // A durable state machine may have applied more before this start. Those entries were
-        // committed.
-        if through > before {
-            self.commit = self.commit.max(through.min(log.last()));
-        }
+        through > before
     }
 
     /// Returns the description of a snapshot that covers every entry up to `applied`, or `None` if
     /// the log does not have that entry or it is not committed. See
     /// [`ReplicatedLog::describe`](crate::replicated_log::ReplicatedLog::describe).
     #[must_use]
-    pub fn describe<C: Encode>(
+    pub fn describe_snapshot<C: Encode>(
         &self,
-        log: &LeaderLog,
+        log: &impl LocalLog,
         history: &ConfigHistory<C>,
         origin: StorageId,
         applied: LogIndex,
@@ -182,9 +205,9 @@ impl ApplyPipeline {
     /// the log. The last `retained` entries before the snapshot stay in the log, and so do entries
     /// that the state machine still needs. Returns the last compacted entry, or `None` if nothing
     /// was compacted.
-    pub fn compact<C, M, D, N>(
+    pub fn compact_log<C, M, D, N>(
         &mut self,
-        log: &mut LeaderLog,
+        log: &mut impl LocalLog,
         history: &mut ConfigHistory<C>,
         snapshot: SnapshotMeta,
         retained: u64,
@@ -197,16 +220,22 @@ impl ApplyPipeline {
         self.snapshot = Some(snapshot);
         let through = LogIndex(covered.0.saturating_sub(retained)).min(self.queue.delivered());
         let stamp = log.stamp_at(through)?;
-        if through <= log.base().index {
+        if through <= log.compacted() {
             return None;
         }
-        log.compact(through);
+        log.compact(through, stamp);
         history.compact(through);
         outbox.write(LogRecord::Compact { through, stamp });
         Some(through)
     }
 
     // Deliveries.
+
+    /// Marks that [`deliver`](Self::deliver) may have something to do.
+    #[inline]
+    pub const fn mark_work(&mut self) {
+        self.has_work = true;
+    }
 
     /// Returns whether [`deliver`](Self::deliver) may have something to do, and resets this flag.
     #[inline]
@@ -224,8 +253,14 @@ impl ApplyPipeline {
     }
 
     /// Delivers entries that are committed and durable on this node, as far as the window allows,
-    /// and then answers the reads that waited for them.
-    pub fn deliver<M, D, N>(&mut self, log: &LeaderLog, outbox: &mut LogOutbox<M, D, N>) {
+    /// and then answers the reads that waited for them. `unwrap` returns `None` for a run that
+    /// the application receives as it is in the log.
+    pub fn deliver<M, D, N>(
+        &mut self,
+        log: &impl LocalLog,
+        outbox: &mut LogOutbox<M, D, N>,
+        mut unwrap: impl FnMut(&Entries) -> Option<Unwrapped>,
+    ) {
         if let Some(snapshot) = self.queue.starts_from(self.snapshot.as_ref()) {
             outbox.event_now(LogEvent::Restore(snapshot));
         }
@@ -233,7 +268,7 @@ impl ApplyPipeline {
         let limit = self.settings.unapplied_bytes;
         while let Some(want) = self.queue.next(through, limit) {
             match log.chunk_from(want.first) {
-                Some(chunk) => self.deliver_run(want.cut(chunk), outbox),
+                Some(chunk) => self.deliver_run(want.cut(chunk), outbox, &mut unwrap),
                 None => {
                     let load = LogLoad::Entries {
                         after: want.first.previous(),
@@ -251,16 +286,47 @@ impl ApplyPipeline {
         }
     }
 
-    fn deliver_run<M, D, N>(&mut self, entries: Entries, outbox: &mut LogOutbox<M, D, N>) {
+    fn deliver_run<M, D, N>(
+        &mut self,
+        entries: Entries,
+        outbox: &mut LogOutbox<M, D, N>,
+        unwrap: &mut impl FnMut(&Entries) -> Option<Unwrapped>,
+    ) {
         self.queue.deliver(&entries);
-        self.proposals.settle(entries, |settled| {
-            outbox.event_now(match settled {
-                ProposalOutcome::Committed(entries, ticket) => {
-                    LogEvent::Committed(Committed { entries, ticket })
+        let Some(parts) = unwrap(&entries) else {
+            return self.report_committed(entries, None, outbox);
+        };
+        for (part, named) in parts {
+            self.report_committed(part, named, outbox);
+        }
+    }
+
+    /// Reports committed entries, and resolves the proposals at their indexes. `named` is the ticket
+    /// of the first entry, if the entry itself has named it.
+    #[inline]
+    fn report_committed<M, D, N>(
+        &mut self,
+        entries: Entries,
+        named: Option<Ticket>,
+        outbox: &mut LogOutbox<M, D, N>,
+    ) {
+        if self.proposals.any_outside(entries.stamp()) {
+            match self.recovery {
+                Recovery::KeepsTerms => {
+                    self.displace_older(entries.last(), entries.stamp(), outbox)
                 }
-                ProposalOutcome::Displaced(ticket) => LogEvent::Displaced(ticket),
+                Recovery::Reproposes => self
+                    .proposals
+                    .resolve_by_content(&entries, |event| outbox.event_now(event)),
+            }
+        }
+        let first = entries.first();
+        self.proposals
+            .resolve_committed(entries, |entries, tracked| {
+                let named = named.map(|ticket| Ticket(ticket.0 + entries.first().since(first)));
+                let ticket = named.or(tracked);
+                outbox.event_now(LogEvent::Committed(Committed { entries, ticket }));
             });
-        });
     }
 
     /// Returns whether this answer of the storage belongs to a load of the pipeline, and not to
@@ -274,16 +340,17 @@ impl ApplyPipeline {
     pub fn deliver_loaded<M, D, N>(
         &mut self,
         now: Instant,
-        log: &LeaderLog,
+        log: &impl LocalLog,
         runs: Vec<Entries>,
         outbox: &mut LogOutbox<M, D, N>,
+        mut unwrap: impl FnMut(&Entries) -> Option<Unwrapped>,
     ) {
         self.has_work = true;
         let end = self.commit.min(log.durable());
         let before = self.queue.delivered();
         for run in runs {
             if let Some(part) = self.queue.part_of(&run, end) {
-                self.deliver_run(part, outbox);
+                self.deliver_run(part, outbox, &mut unwrap);
             }
         }
         if self.queue.delivered() == before && before < end {
@@ -326,12 +393,14 @@ impl ApplyPipeline {
         self.last_contact = now;
     }
 
-    /// Refuses reads that have expired, and ends a pause that is over.
+    /// Resolves reads and proposals that have expired, and ends a pause that is over.
     pub fn tick<M, D, N>(&mut self, now: Instant, outbox: &mut LogOutbox<M, D, N>) {
         for late in self.queue.expire(now, self.commit) {
             report_refused(late, Refusal::TimedOut, outbox);
         }
         self.has_work |= self.queue.resume(now);
+        self.proposals
+            .expire(now, |ticket| outbox.event_now(LogEvent::Unknown(ticket)));
     }
 
     /// Resolves the proposals of a node that has neither led nor heard from a leader for too long
@@ -342,27 +411,32 @@ impl ApplyPipeline {
         now: Instant,
         outbox: &mut LogOutbox<M, D, N>,
     ) {
-        if self.orphans_expire_at().is_some_and(|at| at <= now) {
+        if self.orphans_expire_at() <= now {
             self.proposals.forget_through(LogIndex(u64::MAX), |ticket| {
                 outbox.event_now(LogEvent::Unknown(ticket));
             });
         }
     }
 
-    fn orphans_expire_at(&self) -> Option<Instant> {
-        let waits = self.proposals.any_pending();
-        waits.then(|| self.last_contact + self.settings.patience)
+    /// Returns when a node that neither leads nor hears from a leader gives up its proposals.
+    #[must_use]
+    pub fn orphans_expire_at(&self) -> Instant {
+        self.last_contact + self.settings.patience
     }
 
     /// Returns when [`tick`](Self::tick) must be called or, unless this node leads,
     /// [`expire_orphaned_proposals`](Self::expire_orphaned_proposals).
     #[must_use]
     pub fn deadline(&self, leads: bool) -> Option<Wake> {
-        let lost = self.orphans_expire_at().filter(|_| !leads).map(|at| Wake {
-            at,
+        let orphaned = (!leads && self.proposals.any_pending()).then(|| Wake {
+            at: self.orphans_expire_at(),
             why: "proposals of a node that is cut off",
         });
-        Wake::earlier(lost, self.queue.deadline())
+        let superseded = self.proposals.deadline().map(|at| Wake {
+            at,
+            why: "proposals of a term that is over",
+        });
+        Wake::earlier(Wake::earlier(orphaned, superseded), self.queue.deadline())
     }
 
     /// Checks the invariants of the pipeline.

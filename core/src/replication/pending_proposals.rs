@@ -1,17 +1,20 @@
 //! The proposals of this node and their indexes in the log, until their outcome is known. For
-//! authors of logs with one leader at a time.
+//! authors of replicated logs.
 
+mod reproposed;
+
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 
-use crate::machine::{Ghost, LogIndex, Ticket};
+use crate::machine::{Ghost, Instant, LogIndex, Ticket};
 use crate::replicated_log::{Entries, Stamp};
 
 /// Reads have ticket numbers of their own, so that a read between two proposals does not split a
 /// range of proposal tickets.
 const READS: u64 = 1 << 63;
 
-/// The proposals of this node that have an index in a [`LeaderLog`](crate::replication::LeaderLog),
-/// on this node or on the leader, and whose outcome is not known. It also numbers tickets.
+/// The proposals of this node that have an index in the log, on this node or on the leader, and
+/// whose outcome is not known. It also numbers tickets.
 ///
 /// ```
 /// use synod_core::LogIndex;
@@ -36,6 +39,8 @@ pub struct PendingProposals {
     last_proposal: Ghost<u64>,
     last_read: Ghost<u64>,
     pending: VecDeque<ProposalRun>,
+    /// No run expires earlier.
+    next_expiry: Option<Instant>,
 }
 
 /// Consecutive proposals at consecutive indexes in one term. Index and term identify an entry
@@ -48,6 +53,10 @@ struct ProposalRun {
     count: u64,
     stamp: Stamp,
     ticket: Ghost<u64>,
+    /// The proposed entries, once a later leader may propose them again.
+    proposed: Option<Box<Entries>>,
+    /// When the run expires, once a later leader may have left its indexes empty.
+    until: Option<Instant>,
 }
 
 /// The outcome of proposals, in the order of the log.
@@ -68,6 +77,7 @@ impl PendingProposals {
             last_proposal: Ghost(0),
             last_read: Ghost(0),
             pending: VecDeque::new(),
+            next_expiry: None,
         }
     }
 
@@ -95,6 +105,7 @@ impl PendingProposals {
     pub fn track(&mut self, first: LogIndex, count: u64, stamp: Stamp, ticket: Ticket) {
         if let Some(run) = self.pending.back_mut()
             && run.stamp == stamp
+            && run.proposed.is_none()
             && run.first.plus(run.count) == first
             && run.ticket.0 + run.count == ticket.0
         {
@@ -106,6 +117,8 @@ impl PendingProposals {
             count,
             stamp,
             ticket: Ghost(ticket.0),
+            proposed: None,
+            until: None,
         });
     }
 
@@ -120,8 +133,33 @@ impl PendingProposals {
 
     /// Resolves the proposals among these committed entries, which are delivered in order.
     pub fn settle(&mut self, entries: Entries, mut tell: impl FnMut(ProposalOutcome)) {
+        self.resolve_displaced(entries.last(), entries.stamp(), |ticket| {
+            tell(ProposalOutcome::Displaced(ticket));
+        });
+        self.resolve_committed(entries, |entries, ticket| {
+            tell(ProposalOutcome::Committed(entries, ticket));
+        });
+    }
+
+    /// Returns whether a proposal of another term than `stamp` is pending.
+    #[inline]
+    pub(crate) fn any_outside(&self, stamp: Stamp) -> bool {
+        match self.pending.len() {
+            0 => false,
+            1 => self.pending[0].stamp != stamp,
+            _ => self.pending.iter().any(|run| run.stamp != stamp),
+        }
+    }
+
+    /// Splits committed entries into runs with consecutive tickets and runs without tickets.
+    #[inline]
+    pub(crate) fn resolve_committed(
+        &mut self,
+        entries: Entries,
+        mut tell: impl FnMut(Entries, Option<Ticket>),
+    ) {
         if self.pending.is_empty() {
-            return tell(ProposalOutcome::Committed(entries, None));
+            return tell(entries, None);
         }
         // The common case of a lightly loaded leader: exactly these entries are pending.
         if self.pending.len() == 1
@@ -130,13 +168,10 @@ impl PendingProposals {
             && self.pending[0].stamp == entries.stamp()
         {
             let ticket = Ticket(self.pending[0].ticket.0);
-            self.pending.clear();
-            return tell(ProposalOutcome::Committed(entries, Some(ticket)));
+            self.pending.pop_front();
+            return tell(entries, Some(ticket));
         }
         let stamp = entries.stamp();
-        self.resolve_displaced(entries.last(), stamp, |ticket| {
-            tell(ProposalOutcome::Displaced(ticket));
-        });
         let mut rest = entries;
         while !rest.is_empty() {
             let same_term = self.pending.iter_mut().filter(|run| run.stamp == stamp);
@@ -148,18 +183,18 @@ impl PendingProposals {
             }
             if run.first > rest.first() {
                 let before = run.first.previous();
-                tell(ProposalOutcome::Committed(rest.through(before), None));
+                tell(rest.through(before), None);
                 rest = rest.after(before);
             }
             let (end, ticket) = (run.first.plus(run.count - 1), Ticket(run.ticket.0));
             let part = rest.through(end);
             rest = rest.after(end.min(rest.last()));
             run.shrink(part.len() as u64);
-            tell(ProposalOutcome::Committed(part, Some(ticket)));
+            tell(part, Some(ticket));
             self.pending.retain(|run| run.count > 0);
         }
         if !rest.is_empty() {
-            tell(ProposalOutcome::Committed(rest, None));
+            tell(rest, None);
         }
     }
 

@@ -1,32 +1,37 @@
-//! The state that a node of a replicated log has in every role, the same for Raft and ZAB.
+//! The state that a node of a replicated log has in every role, the same for Raft, Multi-Paxos and ZAB.
 
+mod appending;
 mod node;
 mod requests;
+mod stored;
 
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use bytes::Bytes;
+
 use crate::machine::{
-    Envelope, Ghost, Instant, Link, LinkId, LogIndex, NodeId, Outbox, Output, StorageId, Wake,
-    WriteId,
+    Envelope, Ghost, Instant, Link, LinkId, LogIndex, NodeId, Output, StorageId, Wake, WriteId,
 };
 use crate::replicated_log::{
-    Entries, FailStop, LogEvent, LogLimits, LogLoad, LogRecord, Role, RoleChange, SnapshotId,
+    FailStop, LogEvent, LogLimits, LogLoad, LogRecord, Role, RoleChange, SnapshotId,
 };
 use crate::replication::{
-    ApplyPipeline, ApplyPipelineSettings, ConfigHistory, DiskWatch, ForwardQueue, Identity,
-    LeaderLog, LogOutbox,
+    ApplyPipeline, ConfigHistory, DiskWatch, ForwardQueue, Identity, LeaderLog, LogOutbox,
 };
+pub use appending::LeaderLogNode;
 pub use node::ReplicaNode;
+pub use stored::{Members, ProtocolState, ReplicaSettings, StoredState};
 
-/// A node of a log with one leader at a time, without its role: time, links, storage, log, configurations, and the
+/// A node of a replicated log without its role: time, links, storage, log, configurations, and the
 /// requests of its application.
 ///
-/// `C` is a configuration, `M` a message, `D` an event of the protocol, `N` a note of the protocol to itself. The
-/// protocol adds what it must remember (terms, votes, epochs) and implements [`ReplicaNode`].
+/// `C` is a configuration, `M` a message, `D` an event of the protocol, `N` a note of the protocol to itself, and
+/// `L` a [`LocalLog`](crate::replication::LocalLog). The protocol starts a replica from a [`StoredState`], adds what it must
+/// remember (terms, votes, epochs) and implements [`ReplicaNode`].
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub struct Replica<C, M, D, N> {
+pub struct Replica<C, M, D, N, L = LeaderLog> {
     id: NodeId,
     /// The latest time of all inputs.
     pub now: Instant,
@@ -40,8 +45,10 @@ pub struct Replica<C, M, D, N> {
     pub identity: Identity,
     /// Whether the identity is durable.
     pub is_founded: bool,
+    /// The configuration with which the cluster was founded, encoded.
+    founding: Bytes,
     /// The log.
-    pub log: LeaderLog,
+    pub log: L,
     /// The configurations in the log.
     pub configs: ConfigHistory<C>,
     /// The snapshot that is being received, and how many bytes of it are here.
@@ -60,43 +67,14 @@ pub struct Replica<C, M, D, N> {
     pub pipeline: ApplyPipeline,
     /// The requests that are forwarded to the leader.
     pub forwards: ForwardQueue,
+    /// Whether an input has arrived since the last flush, so that there may be something to write or send.
+    pub needs_flush: bool,
     /// Whether this node has stopped for good.
     pub stopped: bool,
     dropped: Ghost<u64>,
 }
 
-impl<C, M, D, N> Replica<C, M, D, N> {
-    /// A replica with what its storage holds. Requests are given up after `settings.patience`.
-    #[must_use]
-    pub fn new(
-        id: NodeId,
-        identity: Identity,
-        (log, configs): (LeaderLog, ConfigHistory<C>),
-        limits: LogLimits,
-        settings: ApplyPipelineSettings,
-    ) -> Self {
-        Self {
-            id,
-            now: Instant::START,
-            request_timeout: settings.patience,
-            identity,
-            is_founded: true,
-            configs,
-            staged: None,
-            leader: None,
-            links: Vec::new(),
-            outbox: Outbox::new(limits.writes_in_flight),
-            disk: DiskWatch::default(),
-            unnoted: None,
-            pipeline: ApplyPipeline::new(log.base().index, settings),
-            forwards: ForwardQueue::default(),
-            stopped: false,
-            dropped: Ghost(0),
-            log,
-            limits,
-        }
-    }
-
+impl<C, M, D, N, L> Replica<C, M, D, N, L> {
     /// The id of this node.
     #[inline]
     #[must_use]
@@ -217,18 +195,6 @@ impl<C, M, D, N> Replica<C, M, D, N> {
 
     // The disk.
 
-    /// Writes a run of entries that is in the log.
-    pub fn write_entries(&mut self, entries: Entries) {
-        self.unnoted = Some(entries.last());
-        self.outbox.write(LogRecord::Put(entries));
-    }
-
-    /// Returns the last entry written since the last call: a note about writes is due.
-    #[inline]
-    pub const fn take_written(&mut self) -> Option<LogIndex> {
-        self.unnoted.take()
-    }
-
     /// Marks a write as durable, and all before it.
     pub fn write_ended(&mut self, write: WriteId) {
         self.outbox.persisted(write);
@@ -244,12 +210,16 @@ impl<C, M, D, N> Replica<C, M, D, N> {
 
     // Outputs.
 
-    /// Whether the protocol must write and send what has gathered before the next [`poll`](Self::poll): `is_dirty` says
-    /// that an input has come since the last time.
+    /// Returns whether the protocol must write and send what has gathered before the next [`poll`](Self::poll), and
+    /// takes that as done.
     #[inline]
-    #[must_use]
-    pub fn wants_flush(&self, is_dirty: bool) -> bool {
-        (is_dirty || self.pipeline.has_work()) && !self.outbox.has_ready() && !self.stopped
+    pub fn take_flush(&mut self) -> bool {
+        let has_work = self.needs_flush || self.pipeline.has_work();
+        if !has_work || self.outbox.has_ready() || self.stopped {
+            return false;
+        }
+        self.needs_flush = false;
+        true
     }
 
     /// Returns the next output.
@@ -275,7 +245,9 @@ impl<C, M, D, N> Replica<C, M, D, N> {
         });
         Wake::earlier(forwarded, self.pipeline.deadline(leads))
     }
+}
 
+impl<C, M, D, N> Replica<C, M, D, N> {
     /// Checks the replica's own invariants.
     ///
     /// # Panics

@@ -6,12 +6,12 @@ use alloc::vec::Vec;
 use synod_core::replicated_log::{
     Entries, LogDisposition, LogEvent, LogRecord, Run, SnapshotMeta, SnapshotSource,
 };
+use synod_core::replication::{LocalLog as _, ReplicaNode as _};
 use synod_core::{Decode, NodeId};
 
-use super::delivery::deliver_snapshot;
 use super::membership::{History, OpenConfigs};
 use super::message::{SlotRange, SnapshotChunk};
-use super::node::{Node, Note};
+use super::node::{Node, Note, Replica};
 use super::planted::planted;
 use super::slots::Slots;
 use super::{Membership, PaxosEvent};
@@ -19,13 +19,13 @@ use crate::Ballot;
 
 /// Takes over the chosen entries of a range, if they follow those that are here.
 pub(crate) fn learn(node: &mut Node, range: &SlotRange) {
-    if range.after > node.chosen {
+    if range.after > node.chosen() {
         return;
     }
     let mut marked = false;
     'runs: for run in &range.runs {
         loop {
-            let rest = run.after(node.chosen).through(range.chosen);
+            let rest = run.after(node.chosen()).through(range.chosen);
             if rest.is_empty() {
                 break;
             }
@@ -33,9 +33,9 @@ pub(crate) fn learn(node: &mut Node, range: &SlotRange) {
             let config = Slots::configs(&rest).map(|(index, _)| index).next();
             let last = config.unwrap_or_else(|| rest.last());
             let part = rest.through(last);
-            if part.first() != node.chosen.next() {
+            if part.first() != node.chosen().next() {
                 // Chosen slots have no gap, so this range is malformed.
-                node.drop_message();
+                node.replica.drop_message();
                 break 'runs;
             }
             // A value that was chosen in the fast ballot of a leadership is the only one of its classic ballot. This
@@ -44,12 +44,12 @@ pub(crate) fn learn(node: &mut Node, range: &SlotRange) {
             marked |= Ballot::from(part.stamp()) != node.promised;
             put_chosen(node, &part);
             node.choose(last);
-            if node.stopped || node.chosen < last {
+            if node.replica.stopped || node.chosen() < last {
                 break 'runs;
             }
         }
     }
-    if marked && node.stored_chosen < node.chosen {
+    if marked && node.stored_chosen < node.chosen() {
         // A leader does not repeat the entries that this node has acknowledged, so a restart must know that they are
         // held. Entries with the promised ballot are known by it, the others by this record. (A range from
         // an earlier leader may arrive when the present leader sends the same slots itself.)
@@ -78,7 +78,7 @@ fn put_chosen(node: &mut Node, entries: &Entries) {
     let (first, last) = (entries.first(), entries.last());
     let ballot = Ballot::from(entries.stamp());
     let mut own: Vec<Run> = Vec::new();
-    for run in node.slots.runs_in(first, last) {
+    for run in node.replica.log.runs_in(first, last) {
         let vote = Ballot::from(run.stamp);
         if vote.rank() >= ballot.rank() {
             own.push(run);
@@ -107,7 +107,7 @@ fn put_chosen(node: &mut Node, entries: &Entries) {
 fn equal_votes(node: &Node, run: Run, entries: &Entries, equal: &mut Vec<Run>) {
     let mut at = run.first;
     while at <= run.last {
-        let own = node.slots.chunk_from(at);
+        let own = node.replica.log.chunk_from(at);
         if own.is_some_and(|chunk| chunk.get(at) == entries.get(at)) {
             equal.push(Run {
                 first: at,
@@ -129,31 +129,31 @@ pub(crate) fn on_snapshot_chunk(node: &mut Node, from: NodeId, chunk: SnapshotCh
     } = chunk;
     let busy = node
         .staging
-        .is_some_and(|(source, until)| source != from && node.now < until);
+        .is_some_and(|(source, until)| source != from && node.replica.now < until);
     if busy {
-        node.drop_message();
+        node.replica.drop_message();
         return false;
     }
-    if meta.index() <= node.chosen {
+    if meta.index() <= node.chosen() {
         // Everything in the snapshot has arrived by other ways.
         return false;
     }
-    let staged = node.staged.filter(|(id, _)| *id == meta.id);
+    let staged = node.replica.staged.filter(|(id, _)| *id == meta.id);
     let staged = staged.map_or(0, |(_, bytes)| bytes);
     let done = staged + chunk.len() as u64;
     if offset != staged || done > meta.size || (chunk.is_empty() && done < meta.size) {
-        node.drop_message();
+        node.replica.drop_message();
         return false;
     }
     let timeout = node.config.timing.round.saturating_mul(4);
-    node.staging = Some((from, node.now + timeout));
-    node.outbox.write(LogRecord::Stage {
+    node.staging = Some((from, node.replica.now + timeout));
+    node.replica.outbox.write(LogRecord::Stage {
         lane: SnapshotSource::Received,
         id: meta.id,
         offset,
         chunk,
     });
-    node.staged = Some((meta.id, done));
+    node.replica.staged = Some((meta.id, done));
     if done < meta.size {
         return false;
     }
@@ -167,13 +167,17 @@ fn install(node: &mut Node, meta: SnapshotMeta) {
         Ok(membership) => membership,
         Err(error) => {
             let evidence = format!("the configuration of snapshot {}: {error}", meta.id);
-            return node.fail_stop("configurations in snapshots are readable", evidence);
+            return node
+                .replica
+                .fail_stop("configurations in snapshots are readable", evidence);
         }
     };
     if membership.epoch() < node.epoch() {
         let (now, then) = (node.epoch(), membership.epoch());
         let evidence = format!("snapshot {} is of {then:?}, this node in {now:?}", meta.id);
-        return node.fail_stop("voters change one epoch at a time", evidence);
+        return node
+            .replica
+            .fail_stop("voters change one epoch at a time", evidence);
     }
     // Votes beyond a snapshot of a later epoch were cast before that epoch was in force here. No entry was chosen by
     // them (`stop.rs`).
@@ -184,41 +188,43 @@ fn install(node: &mut Node, meta: SnapshotMeta) {
     } else {
         LogDisposition::Keep
     };
-    node.outbox.write(LogRecord::Activate {
+    node.replica.outbox.write(LogRecord::Activate {
         meta: meta.clone(),
         log,
     });
     let (index, ballot) = (meta.index(), Ballot::from(meta.stamp));
     if drops {
-        node.slots = Slots::new((index, ballot));
-        node.held.clamp(node.chosen);
-        node.clamp_durable(node.chosen);
+        node.replica.log.reset((index, ballot));
+        node.held.clamp(node.chosen());
+        node.clamp_durable(node.chosen());
         node.open_configs = OpenConfigs::default();
     } else {
-        node.outbox.write(LogRecord::Compact {
+        node.replica.outbox.write(LogRecord::Compact {
             through: index,
             stamp: meta.stamp,
         });
-        node.slots.compact(index, ballot);
+        node.replica.log.compact(index, meta.stamp);
     }
     node.open_configs.remove_through(index);
-    node.history = History::new(index, membership);
+    node.replica.configs = History::new(index, membership);
     node.membership_changed();
-    node.staged = None;
+    node.replica.staged = None;
     node.staging = None;
-    node.snapshot = Some(meta.clone());
     node.held.raise(index);
     node.unnoted = true;
-    node.chosen = index;
     if drops {
         // Open slots belonged to the last epoch.
         node.fast.begin_leadership(index);
     }
-    node.due = true;
-    deliver_snapshot(node, &meta);
+    let Replica {
+        pipeline, outbox, ..
+    } = &mut node.replica;
+    pipeline.install(meta.clone(), Note::Installed(index), outbox);
+    let unknown = node.fast.offers.abandon_through(index, node.life);
+    node.lose_tickets(unknown);
     node.settle_fast();
-    node.outbox.note_after(Note::Installed(index));
-    node.outbox
+    node.replica
+        .outbox
         .event_after(LogEvent::Detail(PaxosEvent::SnapshotInstalled {
             id: meta.id,
         }));

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use synod_core::NodeId;
 use synod_core::replicated_log::LogLimits;
-use synod_core::replication::IdentitySource;
+use synod_core::replication::{IdentitySource, ReplicaSettings};
 use synod_quorum::PaxosQuorums;
 
 use super::{ConfigError, Membership};
@@ -96,6 +96,19 @@ impl Config {
     #[must_use]
     pub const fn id(&self) -> NodeId {
         self.id
+    }
+
+    /// Returns the settings that all replicated logs have.
+    pub(crate) fn replica(&self) -> ReplicaSettings<Membership> {
+        ReplicaSettings {
+            id: self.id,
+            founding: self.founding.clone(),
+            identities: self.identities,
+            seed: self.seed,
+            limits: self.limits.clone(),
+            request_timeout: self.timing.request_timeout,
+            load_retry: self.timing.heartbeat,
+        }
     }
 }
 

@@ -81,7 +81,7 @@ impl Election {
     pub(crate) fn new(node: &Node) -> Self {
         Self {
             round: Round(0),
-            ends: node.now,
+            ends: node.replica.now,
             answers: Vec::new(),
             before: Vec::new(),
             busy: Vec::new(),
@@ -115,7 +115,7 @@ impl Election {
         let spread = u64::try_from(length.as_nanos() / 4).unwrap_or(u64::MAX);
         let draw = mix(node.config.seed, mix(self.round.0, 0x726f_756e));
         let extra = if spread == 0 { 0 } else { draw % spread };
-        self.ends = node.now + length + core::time::Duration::from_nanos(extra);
+        self.ends = node.replica.now + length + core::time::Duration::from_nanos(extra);
         let me = node.id();
         for peer in node.membership().voters().to_vec() {
             if peer != me {
@@ -131,7 +131,7 @@ impl Election {
         self.content = !alone;
         self.fresh = !alone;
         self.answers.clear();
-        self.ends = node.now;
+        self.ends = node.replica.now;
         if node.is_voter() && !alone {
             self.begin_round(node);
         }
@@ -169,7 +169,7 @@ impl Election {
         let again = self.answers.iter().any(|answer| answer.from == from);
         let sound = answer.ballot.proposer == from && node.membership().is_voter(from);
         if round != self.round || again || !sound {
-            return node.drop_message();
+            return node.replica.drop_message();
         }
         self.answers.push(answer);
     }

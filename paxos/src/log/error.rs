@@ -122,3 +122,16 @@ pub enum RestoreError {
         compacted: LogIndex,
     },
 }
+
+impl RestoreError {
+    /// Converts an error of [`StoredState`](synod_core::replication::StoredState).
+    pub(super) fn shared(error: synod_core::replication::RestoreError) -> Self {
+        use synod_core::replication::RestoreError as Shared;
+        match error {
+            Shared::State(error) => Self::State(error),
+            Shared::StateMissing { last } => Self::StateMissing { last },
+            Shared::OtherNode { found, node } => Self::OtherNode { found, node },
+            error => Self::OtherVoters(error),
+        }
+    }
+}

@@ -91,3 +91,14 @@ pub enum PaxosEvent {
         through: LogIndex,
     },
 }
+
+impl From<IdentityEvent> for PaxosEvent {
+    fn from(event: IdentityEvent) -> Self {
+        match event {
+            IdentityEvent::OtherStorage { peer, known, seen } => {
+                Self::Amnesia { peer, known, seen }
+            }
+            event => Self::Identity(event),
+        }
+    }
+}

@@ -29,6 +29,7 @@ use core::time::Duration;
 
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::Entry;
+use synod_core::replication::LocalLog as _;
 use synod_core::{Instant, LogIndex, NodeId};
 
 use super::proposal::ProposalId;

@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use synod_core::machine::LoadId;
 use synod_core::replicated_log::{Entries, LogLoad, LogLoaded, SnapshotId};
+use synod_core::replication::LocalLog as _;
 use synod_core::{LogIndex, NodeId};
 
 use super::Epoch;
@@ -42,7 +43,7 @@ fn send_fetch(
     (after, through): (LogIndex, Option<LogIndex>),
     votes: bool,
 ) {
-    let staged = node.staged;
+    let staged = node.replica.staged;
     // Safe before any write: a request promises nothing. (A candidate asks for votes only after its own promise is
     // durable.)
     node.send_now(
@@ -89,9 +90,9 @@ impl Server {
         let mut of_peer = self.reading.iter().filter(|reading| reading.to == to);
         if of_peer.clone().count() >= MAX_READS || of_peer.any(|reading| reading.after == after) {
             // The peer has repeated a request before the answer.
-            return node.drop_message();
+            return node.replica.drop_message();
         }
-        let load = if after < node.slots.base() {
+        let load = if after < node.replica.log.compacted() {
             if through.is_some() {
                 // The peer lacks earlier slots, too. It wants no snapshot in answer to this part of its requests.
                 let nothing = answer(node, after, after, Vec::new());
@@ -105,7 +106,7 @@ impl Server {
             }
         };
         if let Some(load) = load {
-            let load = node.outbox.load(load);
+            let load = node.replica.outbox.load(load);
             let votes = votes.then_some(node.promised);
             self.reading.push(Reading {
                 load,
@@ -155,7 +156,7 @@ impl Server {
             }
             // Meanwhile a snapshot covers these slots. The peer would take them all for chosen, but the disk may have
             // had votes for other values there. The peer asks again.
-            Some(LogLoaded::Entries { .. }) if reading.after < node.slots.base() => {}
+            Some(LogLoaded::Entries { .. }) if reading.after < node.replica.log.compacted() => {}
             Some(LogLoaded::Entries { runs, .. }) => {
                 let end = last_wanted(node, reading.through, reading.votes.is_some());
                 // The answer ends at the first slot that was overwritten meanwhile, and the peer asks again. To leave
@@ -193,16 +194,16 @@ fn send_answer(node: &mut Node, to: NodeId, votes: bool, range: SlotRange) {
 
 /// Returns whether these are still the votes in their slots.
 fn is_current(node: &Node, run: &Entries) -> bool {
-    let mut stored = node.slots.runs_in(run.first(), run.last());
+    let mut stored = node.replica.log.runs_in(run.first(), run.last());
     stored.all(|stored| stored.stamp == run.stamp())
 }
 
 /// Returns the last slot for a request up to `through`.
 fn last_wanted(node: &Node, through: Option<LogIndex>, votes: bool) -> LogIndex {
     let end = if votes {
-        node.slots.sealed()
+        node.replica.log.sealed()
     } else {
-        node.chosen
+        node.chosen()
     };
     through.map_or(end, |through| through.min(end))
 }
@@ -218,8 +219,8 @@ pub(crate) fn answer(
         after,
         through,
         runs,
-        chosen: node.chosen,
-        last: node.slots.sealed(),
+        chosen: node.chosen(),
+        last: node.replica.log.sealed(),
     }
 }
 
@@ -232,17 +233,17 @@ pub(crate) fn range(
 ) -> Result<SlotRange, LogLoad> {
     let end = last_wanted(node, through, votes);
     let (mut at, mut runs) = (after, Vec::new());
-    let mut room = node.config.limits.message_bytes;
+    let mut room = node.replica.limits.message_bytes;
     while at < end {
-        let Some(next) = node.slots.next_held(at).filter(|next| *next <= end) else {
+        let Some(next) = node.replica.log.next_held(at).filter(|next| *next <= end) else {
             at = end;
             break;
         };
-        let Some(chunk) = node.slots.chunk_from(next) else {
+        let Some(chunk) = node.replica.log.chunk_from(next) else {
             if runs.is_empty() {
                 return Err(LogLoad::Entries {
                     after: next.previous(),
-                    through: node.slots.gapless_end(next).min(end),
+                    through: node.replica.log.gapless_end(next).min(end),
                     max_bytes: room,
                 });
             }
@@ -276,11 +277,11 @@ pub(crate) fn restamp(range: SlotRange, ballot: Ballot) -> SlotRange {
 
 /// Returns the load of the next snapshot chunk for a peer that has staged so much of a snapshot.
 fn next_chunk(node: &Node, staged: Option<(SnapshotId, u64)>) -> Option<LogLoad> {
-    let snapshot = node.snapshot.as_ref()?;
+    let snapshot = node.replica.pipeline.snapshot()?;
     let staged = staged.filter(|(id, bytes)| *id == snapshot.id && *bytes <= snapshot.size);
     Some(LogLoad::Snapshot {
         id: snapshot.id,
         offset: staged.map_or(0, |(_, bytes)| bytes),
-        max_bytes: node.config.limits.snapshot_chunk_bytes,
+        max_bytes: node.replica.limits.snapshot_chunk_bytes,
     })
 }

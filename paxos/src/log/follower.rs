@@ -56,7 +56,7 @@ impl Follower {
     /// Answers a leader that is sending a long message. Otherwise the leader would step down while a large entry is
     /// on its way, because it has no answers.
     pub(crate) const fn on_receiving(&mut self, node: &mut Node) {
-        node.leader_contact = node.now;
+        node.replica.pipeline.leader_contact(node.replica.now);
         self.asked = true;
     }
 
@@ -74,12 +74,12 @@ impl Follower {
         }
         self.asked |= entries.is_empty() || round > self.round;
         self.round = self.round.max(round);
-        node.leader_contact = node.now;
+        node.replica.pipeline.leader_contact(node.replica.now);
         self.chosen = self.chosen.max(chosen);
         self.pushed = self.pushed.max(pushed);
         vote(node, entries);
         if planted!(node, ChosenWithoutBallot) {
-            let end = node.slots.gapless_end(node.chosen).min(chosen);
+            let end = node.replica.log.gapless_end(node.chosen()).min(chosen);
             node.held.raise(end);
         }
         // Entries that are held in this ballot are the leader's own proposals. An older vote in a chosen slot may be
@@ -97,7 +97,7 @@ impl Follower {
     pub(crate) fn on_later_epoch(&mut self, node: &mut Node, from: NodeId, epoch: Epoch) {
         let known = self
             .later
-            .filter(|(peer, known)| *known >= epoch && node.link_to(*peer).is_some());
+            .filter(|(peer, known)| *known >= epoch && node.replica.link_to(*peer).is_some());
         self.later = known.or(Some((from, epoch)));
         if self.fetching.is_idle() && !self.waits {
             self.catch_up(node, from);
@@ -123,7 +123,7 @@ impl Follower {
             self.fetching.clear();
             return;
         }
-        if !node.outbox.has_room() {
+        if !node.replica.outbox.has_room() {
             // Earlier entries are being written. A peer's memory is faster than a disk, so more requests would gather
             // all missing entries in memory, and without end if the disk hangs.
             self.waits = true;
@@ -145,10 +145,10 @@ impl Follower {
         }
         match self.stalled {
             Some((at, since)) if at == known => {
-                node.now.since(since) < node.config.timing.heartbeat
+                node.replica.now.since(since) < node.config.timing.heartbeat
             }
             Some(_) | None => {
-                self.stalled = Some((known, node.now));
+                self.stalled = Some((known, node.replica.now));
                 true
             }
         }
@@ -164,7 +164,7 @@ impl Follower {
     /// Asks a peer that is known to have more entries.
     fn ask_on(&mut self, node: &mut Node) {
         let later = self.later.filter(|_| self.is_in_old_epoch(node));
-        if let Some(peer) = later.map(|(peer, _)| peer).or(node.leader) {
+        if let Some(peer) = later.map(|(peer, _)| peer).or(node.replica.leader) {
             self.catch_up(node, peer);
         }
     }
@@ -174,9 +174,9 @@ impl Follower {
         if self
             .fetching
             .deadline()
-            .is_some_and(|until| until <= node.now)
+            .is_some_and(|until| until <= node.replica.now)
         {
-            self.fetching.expire(node.now);
+            self.fetching.expire(node.replica.now);
             if self.fetching.is_idle() {
                 self.fetching.clear();
             } else {
@@ -187,17 +187,17 @@ impl Follower {
 
     /// Takes over chosen entries that this node has asked for.
     pub(crate) fn on_range(&mut self, node: &mut Node, from: NodeId, range: &SlotRange) {
-        let before = node.chosen;
+        let before = node.chosen();
         self.fetching.take(node, from, range);
         node.choose(self.chosen.min(node.held.through()));
-        self.after_answer(node, from, node.chosen > before);
+        self.after_answer(node, from, node.chosen() > before);
     }
 
     /// Stages a chunk of a snapshot that covers the missing entries.
     pub(crate) fn on_chunk(&mut self, node: &mut Node, from: NodeId, chunk: SnapshotChunk) {
-        let before = node.staged;
+        let before = node.replica.staged;
         let installed = on_snapshot_chunk(node, from, chunk);
-        let news = installed || node.staged != before;
+        let news = installed || node.replica.staged != before;
         if news {
             // Ranges beyond the snapshot are useless until it is complete.
             self.fetching.clear();
@@ -240,12 +240,14 @@ impl Follower {
 
     /// Acknowledges everything that is held and durable.
     pub(crate) fn answer(&self, node: &mut Node) {
-        let held = node.durable.truncated();
+        let held = node.replica.log.durable.truncated();
         self.answer_with(node, held);
     }
 
     fn answer_with(&self, node: &mut Node, held: SlotSet) {
-        let Some(leader) = node.leader else { return };
+        let Some(leader) = node.replica.leader else {
+            return;
+        };
         let round = self.round;
         // Safe while other writes run: the answer contains only slots that a note has marked as durable, in a ballot
         // whose promise is durable.
@@ -256,9 +258,9 @@ impl Follower {
 /// Votes for the leader's entries that are not held yet.
 fn vote(node: &mut Node, entries: Entries) {
     let mut rest = entries;
-    if rest.first() <= node.chosen {
+    if rest.first() <= node.chosen() {
         // Chosen slots are held already, with the same values in every later ballot.
-        rest = rest.after(node.chosen);
+        rest = rest.after(node.chosen());
     }
     while !rest.is_empty() {
         let at = rest.first();

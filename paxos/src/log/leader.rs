@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entries, Entry};
-use synod_core::replication::{ForwardRefusal, Round};
+use synod_core::replication::{ForwardRefusal, LocalLog as _, Round};
 use synod_core::{Instant, LogIndex, NodeId};
 
 use super::lease::LeaderLease;
@@ -66,9 +66,9 @@ impl Leader {
     /// Begins phase 2 of a ballot. The leader proposes the value of the highest vote again in each slot in which
     /// phase 1 has found a vote, and a blank in each earlier slot without one (§3, "no-op").
     pub(crate) fn new(node: &mut Node, ballot: Ballot, found: Found) -> Self {
-        let opened = node.chosen.next();
+        let opened = node.chosen().next();
         let through = if planted!(node, SuffixNotProposed) {
-            node.chosen
+            node.chosen()
         } else {
             found.through
         };
@@ -86,7 +86,7 @@ impl Leader {
             reads: Reads::default(),
             thrifty: Thrifty::default(),
             lease: LeaderLease::default(),
-            heartbeat_due: node.now + node.config.timing.heartbeat,
+            heartbeat_due: node.replica.now + node.config.timing.heartbeat,
             beat: true,
             commit_due: None,
             commit_overdue: false,
@@ -105,7 +105,7 @@ impl Leader {
             through,
             blanks,
         };
-        node.detail(detail);
+        node.replica.report_event(detail);
         leader.peers = Peers::new(node, leader.pushed(node));
         leader
     }
@@ -116,7 +116,7 @@ impl Leader {
         let (mut blanks, mut index) = (0, self.opened);
         while index <= through {
             let (first, mut weight, mut entries) = (index, 0, Vec::new());
-            while index <= through && weight < node.config.limits.message_bytes {
+            while index <= through && weight < node.replica.limits.message_bytes {
                 let entry = match votes.remove(&index) {
                     Some((_, entry)) => entry,
                     None if planted!(node, GapNotFilled) && entries.is_empty() => break,
@@ -149,7 +149,7 @@ impl Leader {
     /// A peer also counts for slots that it knows to be chosen, whatever their ballot is there: the value was chosen
     /// in a lower ballot, so this ballot proposes the same one (Paxos Made Simple, P2c).
     pub(crate) fn advance(&mut self, node: &mut Node) {
-        let before = node.chosen;
+        let before = node.chosen();
         loop {
             // This check comes first: the last chosen entry may be a configuration, and its voters count for the
             // slots after it. (Test `a_configuration_of_other_voters_breaks_no_leader`.)
@@ -166,7 +166,7 @@ impl Leader {
             if choose_decided(node) {
                 continue;
             }
-            let at = node.chosen.next();
+            let at = node.chosen().next();
             if at > node.held.through() {
                 break;
             }
@@ -174,7 +174,7 @@ impl Leader {
             let own = if planted!(node, CountUnwritten) {
                 end(&node.held)
             } else {
-                end(&node.durable)
+                end(&node.replica.log.durable)
             };
             let reached = self
                 .peers
@@ -193,19 +193,19 @@ impl Leader {
                 break;
             }
             let index = index.min(node.held.through());
-            let weight = node.slots.weight(at, index);
+            let weight = node.replica.log.weight(at, index);
             self.uncommitted -= weight.min(self.uncommitted);
             node.choose(index);
         }
-        if node.chosen > before && self.commit_due.is_none() {
-            self.commit_due = Some(node.now + node.config.timing.commit_delay);
+        if node.chosen() > before && self.commit_due.is_none() {
+            self.commit_due = Some(node.replica.now + node.config.timing.commit_delay);
         }
         self.reads.confirm(node, &self.peers);
     }
 
     /// Chooses the slots for which a fast quorum has voted.
     pub(crate) fn advance_decided(&mut self, node: &mut Node) {
-        if node.fast.is_open() && node.fast.decided_end(node.chosen.next()).is_some() {
+        if node.fast.is_open() && node.fast.decided_end(node.chosen().next()).is_some() {
             self.advance(node);
         }
     }
@@ -220,27 +220,28 @@ impl Leader {
         round: Round,
     ) -> bool {
         // The peer may know open slots that this leader does not know, without a limit.
-        let plausible = node.fast.is_open() || held.last() <= node.slots.sealed();
+        let plausible = node.fast.is_open() || held.last() <= node.replica.log.sealed();
         let peer = self.peers.get_mut(from);
         let Some(peer) = peer.filter(|peer| round <= peer.round_sent && plausible) else {
-            node.drop_message();
+            node.replica.drop_message();
             return self.peers.get(from).is_some_and(Peer::is_busy);
         };
-        peer.heard = node.now;
-        peer.window.answered(node.now, round);
-        peer.window.stored(node.now, held.through());
+        peer.heard = node.replica.now;
+        peer.window.answered(node.replica.now, round);
+        peer.window.stored(node.replica.now, held.through());
         peer.round_acked = peer.round_acked.max(round);
         // This bounds the memory for open slots.
         let known = node
-            .slots
+            .replica
+            .log
             .sealed()
-            .max(super::fast::window_end(node.chosen));
+            .max(super::fast::window_end(node.chosen()));
         let part = (held.last() > known).then(|| {
             let mut part = held.clone();
             part.clamp(known);
             part
         });
-        let news = peer.acknowledged(part.as_ref().unwrap_or(held), node.now);
+        let news = peer.acknowledged(part.as_ref().unwrap_or(held), node.replica.now);
         self.due |= self.fast.on_answer(node, from);
         self.due |= news;
         if news {
@@ -268,7 +269,7 @@ impl Leader {
             return reads::refuse(node, read, Err(ForwardRefusal::NotLeader));
         }
         if let Some(peer) = self.peers.get_mut(from) {
-            peer.asked = node.config.thrifty.then_some(node.now);
+            peer.asked = node.config.thrifty.then_some(node.replica.now);
         }
         let index = self.read_index(node);
         self.due |= self.reads.add_forwarded(node, read, index);
@@ -277,16 +278,16 @@ impl Leader {
     /// Returns whether this node knows by itself everything that is chosen: it holds a lease, the slots of earlier
     /// ballots are chosen, and no change of the voters is under way.
     pub(crate) fn knows_all(&self, node: &Node) -> bool {
-        self.changes.under_way(node.chosen).is_none() && self.lease.is_held(node)
+        self.changes.under_way(node.chosen()).is_none() && self.lease.is_held(node)
     }
 
     /// Returns the index of a read that begins now. It covers the slots of earlier ballots: before they are chosen,
     /// the leader does not know which entries are.
     fn read_index(&self, node: &Node) -> LogIndex {
         if planted!(node, ReadBeforeRecovery) {
-            return node.chosen;
+            return node.chosen();
         }
-        node.chosen.max(self.changes.recovered)
+        node.chosen().max(self.changes.recovered)
     }
 
     /// Refuses all reads at the end of the leadership.
@@ -299,16 +300,16 @@ impl Leader {
     /// Opens the slots beyond the leader's own proposals, when the slots of earlier ballots are chosen and a fast
     /// quorum has answered. This needs no other phase 1: that of this ballot covers these slots, too.
     fn open_fast(&mut self, node: &mut Node) {
-        let known = self.changes.under_way(node.chosen).is_none() && self.changes.stop.is_none();
+        let known = self.changes.under_way(node.chosen()).is_none() && self.changes.stop.is_none();
         if !known || !self.fast.may_open(node) {
             return;
         }
         node.seal(self.ballot);
-        let first = node.slots.last().next();
+        let first = node.replica.log.last().next();
         open_slots(node, first);
         self.announce = true;
         self.fast.begin(first);
-        node.detail(PaxosEvent::FastOpened { first });
+        node.replica.report_event(PaxosEvent::FastOpened { first });
     }
 
     /// Decides slots after new votes, where the fast ballot can choose nothing any more.
@@ -372,16 +373,16 @@ impl Leader {
 
     /// Fires the timers that are due; returns whether the heartbeat was among them.
     pub(crate) fn tick(&mut self, node: &Node) -> bool {
-        let beats = node.now >= self.heartbeat_due;
+        let beats = node.replica.now >= self.heartbeat_due;
         if beats {
-            self.heartbeat_due = node.now + node.config.timing.heartbeat;
+            self.heartbeat_due = node.replica.now + node.config.timing.heartbeat;
             self.beat = true;
             self.due = true;
             for peer in self.peers.iter_mut() {
-                peer.retry(node.now, node.config.timing.round);
+                peer.retry(node.replica.now, node.config.timing.round);
             }
         }
-        if self.commit_due.is_some_and(|due| node.now >= due) {
+        if self.commit_due.is_some_and(|due| node.replica.now >= due) {
             self.commit_due = None;
             self.commit_overdue = true;
             self.due = true;
@@ -394,13 +395,13 @@ impl Leader {
         self.peers.iter().for_each(Peer::check);
         assert_eq!(self.ballot, node.promised, "a leader's ballot is promised");
         let open = node.fast.first_open();
-        let end = open.map_or_else(|| node.slots.sealed(), LogIndex::previous);
+        let end = open.map_or_else(|| node.replica.log.sealed(), LogIndex::previous);
         let all = planted!(node, GapNotFilled) || node.held.through() >= end;
         assert!(
             all,
             "a leader holds everything up to its end, or up to what is open"
         );
-        let ahead = |peer: &Peer| open.is_none() && peer.acked.last() > node.slots.sealed();
+        let ahead = |peer: &Peer| open.is_none() && peer.acked.last() > node.replica.log.sealed();
         assert!(!self.peers.iter().any(ahead), "nobody has more");
     }
 }

@@ -53,7 +53,7 @@ impl Leases {
             holder: None,
             ballot: Ballot::START,
             round: Round(0),
-            until: node.now + terms.duration,
+            until: node.replica.now + terms.duration,
         });
         Self { grant }
     }
@@ -71,7 +71,8 @@ impl Leases {
 
     /// Returns whether a grant keeps `candidate` from preparing now.
     pub(crate) fn exclude(&self, node: &Node, candidate: NodeId) -> bool {
-        let excludes = |grant: Grant| grant.until > node.now && grant.holder != Some(candidate);
+        let excludes =
+            |grant: Grant| grant.until > node.replica.now && grant.holder != Some(candidate);
         self.grant.is_some_and(excludes) && !planted!(node, GrantNotKept)
     }
 
@@ -92,7 +93,7 @@ impl Leases {
         // A node that takes part in a higher ballot may have promised it before the lease began.
         let follower = node.is_voter() && ballot == node.promised && ballot.proposer == from;
         let Some(terms) = node.config.lease.filter(|_| follower && !old) else {
-            return node.drop_message();
+            return node.replica.drop_message();
         };
         if nanos > 0 && (follows > ballot || !node.promise_durable) {
             // The promise must be durable first. A voter that restarts without it could take the leader of a
@@ -102,15 +103,15 @@ impl Leases {
         }
         let duration = terms.duration.min(Duration::from_nanos(nanos));
         // A lease of an earlier leader has ended: this leader has completed phase 1.
-        let until = self.grant.map_or(node.now, |grant| grant.until);
+        let until = self.grant.map_or(node.replica.now, |grant| grant.until);
         self.grant = Some(Grant {
             holder: Some(from),
             ballot,
             round,
             until: if nanos > 0 {
-                until.max(node.now + duration)
+                until.max(node.replica.now + duration)
             } else {
-                node.now
+                node.replica.now
             },
         });
         if nanos > 0 {
@@ -144,7 +145,7 @@ impl LeaderLease {
         let Some(terms) = node.config.lease else {
             return;
         };
-        if self.quiet.is_some_and(|until| node.now < until) {
+        if self.quiet.is_some_and(|until| node.replica.now < until) {
             return;
         }
         self.quiet = None;
@@ -154,11 +155,11 @@ impl LeaderLease {
             || self
                 .asked
                 .front()
-                .is_some_and(|asked| over(asked, node.now))
+                .is_some_and(|asked| over(asked, node.replica.now))
         {
             self.asked.pop_front();
         }
-        self.asked.push_back((self.round, node.now));
+        self.asked.push_back((self.round, node.replica.now));
         self.send_request(node, terms.duration);
     }
 
@@ -187,7 +188,7 @@ impl LeaderLease {
         self.asked.clear();
         self.grants.clear();
         self.round.0 += 1;
-        self.quiet = Some(node.now + node.config.timing.round.saturating_mul(2));
+        self.quiet = Some(node.replica.now + node.config.timing.round.saturating_mul(2));
         let (round, nanos) = (self.round, 0);
         Some(Body::Lease { round, nanos })
     }
@@ -196,10 +197,10 @@ impl LeaderLease {
     pub(crate) fn on_granted(&mut self, node: &mut Node, from: NodeId, round: Round, nanos: u64) {
         let asked = self.asked.iter().find(|(asked, _)| *asked == round);
         let (Some((_, sent)), Some(terms)) = (asked, node.config.lease) else {
-            return node.drop_message();
+            return node.replica.drop_message();
         };
         let start = if planted!(node, LeaseFromAnswer) {
-            node.now
+            node.replica.now
         } else {
             *sent
         };
@@ -207,7 +208,7 @@ impl LeaderLease {
         match self.grants.iter_mut().find(|(voter, _)| *voter == from) {
             Some((_, known)) => *known = until.max(*known),
             None if node.membership().is_voter(from) => self.grants.push((from, until)),
-            None => node.drop_message(),
+            None => node.replica.drop_message(),
         }
     }
 
@@ -227,7 +228,7 @@ impl LeaderLease {
                 None => 0,
             }
         });
-        node.now + terms.max_drift < Instant::from_nanos(until)
+        node.replica.now + terms.max_drift < Instant::from_nanos(until)
     }
 }
 

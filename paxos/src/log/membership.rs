@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
 use synod_core::machine::StorageId;
+use synod_core::replication::Members;
 use synod_core::{Change, Decode, DecodeError, Encode, NodeId, Refusal};
 use synod_quorum::{NodeSet, PaxosQuorums, Quorum};
 
@@ -197,6 +198,16 @@ impl Membership {
         let mut out = BytesMut::new();
         self.encode(&mut out);
         out.freeze()
+    }
+}
+
+impl Members for Membership {
+    fn voters(&self) -> &[NodeId] {
+        self.voters()
+    }
+
+    fn learners(&self) -> &[NodeId] {
+        self.learners()
     }
 }
 

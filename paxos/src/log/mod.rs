@@ -106,7 +106,6 @@ mod restore;
 mod slot_set;
 mod slots;
 mod stop;
-mod tickets;
 mod voter;
 mod window;
 

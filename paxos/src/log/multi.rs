@@ -2,19 +2,18 @@
 //! and `multi/dispatch.rs` the messages.
 
 use alloc::boxed::Box;
-use alloc::vec::Vec;
 
 use synod_core::machine::{
     ClusterKey, Envelope, Link, LinkId, LoadId, Output, Ticket, Wake, WriteId,
 };
 use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord, Restored};
-use synod_core::replication::Identified as _;
+use synod_core::replication::{Identified as _, ReplicaNode as _};
 use synod_core::{Instant, Machine, NodeId, Refusal, Rejected};
 
 use super::elect::Election;
 use super::fetch::{Server, fetch};
 use super::follower::Follower;
-use super::forward::Forwards;
+use super::forward::send_forwards;
 use super::leader::Leader;
 use super::lease::Leases;
 use super::node::{Node, Note};
@@ -41,7 +40,6 @@ pub(crate) use offers::propose as propose_offer;
 pub struct MultiPaxos {
     pub(crate) node: Node,
     pub(crate) role: Role,
-    pub(crate) forwards: Forwards,
     pub(crate) quorum_reads: QuorumReads,
     election: Election,
     server: Server,
@@ -51,8 +49,6 @@ pub struct MultiPaxos {
     epoch: Epoch,
     /// A change of the configuration that waits for classic rounds.
     pub(crate) deferred: Option<DeferredChange>,
-    /// Whether there may be something to write or send since the last flush.
-    dirty: bool,
 }
 
 /// The role of a node, with its state.
@@ -84,18 +80,16 @@ impl MultiPaxos {
             node,
             role: Role::Follower(Follower::after(None)),
             election,
-            forwards: Forwards::default(),
             server: Server::default(),
             quorum_reads: QuorumReads::default(),
             leases,
-            dirty: true,
         })
     }
 
     /// Advances the time, and lets the next poll flush.
     pub(crate) fn see(&mut self, now: Instant) {
-        self.node.see(now);
-        self.dirty = true;
+        self.node.replica.see(now);
+        self.node.replica.needs_flush = true;
     }
 
     // Writes and loads.
@@ -103,7 +97,7 @@ impl MultiPaxos {
     /// Takes the steps that waited for a write.
     fn drain_notes(&mut self) {
         let mut grown = false;
-        while let Some(note) = self.node.outbox.next_note() {
+        while let Some(note) = self.node.replica.outbox.next_note() {
             let node = &mut self.node;
             match note {
                 Note::Held(slots) => {
@@ -118,10 +112,7 @@ impl MultiPaxos {
                         self.lead_if_done();
                     }
                 }
-                Note::Installed(index) => {
-                    node.apply_queue.installed(index);
-                    node.due = true;
-                }
+                Note::Installed(index) => node.replica.pipeline.installed(index),
                 Note::Refused { ballot, to } if ballot == node.promised => {
                     // Safe while other writes run: the promise was written earlier.
                     node.send_now(to, Body::Nack);
@@ -148,13 +139,9 @@ impl MultiPaxos {
 
     fn on_loaded(&mut self, load: LoadId, answer: Option<LogLoaded>) {
         let node = &mut self.node;
-        if node.apply_queue.loaded(load) {
-            let runs = match answer {
-                Some(LogLoaded::Entries { runs, .. }) => runs,
-                Some(LogLoaded::Snapshot { .. }) | None => Vec::new(),
-            };
-            return delivery::deliver_loaded(node, runs);
-        }
+        let Some(answer) = delivery::on_loaded(node, load, answer) else {
+            return;
+        };
         if self.server.loaded(node, load, &answer) {
             return;
         }
@@ -187,8 +174,10 @@ impl MultiPaxos {
             }
             Role::Follower(follower) => {
                 follower.flush(node);
-                if let Some(leader) = node.leader {
-                    self.forwards.send(node, leader);
+                if node.replica.forwards.is_gathering()
+                    && let Some(leader) = node.replica.leader
+                {
+                    send_forwards(node, leader);
                 }
             }
             Role::Candidate(_) => node.note_held(),
@@ -206,12 +195,7 @@ impl MultiPaxos {
             }
             Role::Candidate(_) => {}
         }
-        if node.due {
-            node.due = false;
-            delivery::deliver(node);
-            let through = node.chosen.min(node.durable.through());
-            node.slots.evict(node.config.limits.log_bytes, through);
-        }
+        delivery::deliver(node);
     }
 
     /// Continues quorum reads, and asks for blanks in the open slots that they wait for.
@@ -222,7 +206,7 @@ impl MultiPaxos {
             match &mut self.role {
                 Role::Leader(leader) => leader.fill(node, through),
                 Role::Follower(_) | Role::Candidate(_) => {
-                    if let Some(leader) = node.leader {
+                    if let Some(leader) = node.replica.leader {
                         // Safe before any write: a request promises nothing.
                         node.send_now(leader, Body::Fill { through });
                     }
@@ -230,39 +214,33 @@ impl MultiPaxos {
             }
         }
         if matches!(self.role, Role::Follower(_))
-            && node.leader.is_none()
+            && node.replica.leader.is_none()
             && let Some(peer) = self.quorum_reads.wants(node)
         {
-            fetch(node, peer, node.chosen, None);
+            fetch(node, peer, node.chosen(), None);
         }
     }
 
     // Reads.
 
     /// Begins a linearizable read: asks the leader, or a quorum of the voters, for its index.
-    pub(crate) fn read_linearizable(&mut self) -> Result<Ticket, Refusal> {
+    pub(crate) fn read_linearizable(&mut self) -> Result<Ticket, Rejected> {
         let node = &mut self.node;
         // While slots are open, other nodes may know more slots to be chosen than the leader. A set of voters that
         // meets every quorum of phase 2 also meets every fast quorum, because a quorum of phase 1 does.
         let asks_voters = node.config.quorum_reads && !matches!(self.role, Role::Leader(_));
         if node.fast.is_open() || asks_voters {
-            return self.quorum_reads.read(node);
+            let read = self.quorum_reads.read(node);
+            return read.map_err(|refusal| node.replica.reject(None, refusal));
         }
-        let linked = node
-            .leader
-            .is_some_and(|leader| node.link_to(leader).is_some());
         match &mut self.role {
             Role::Leader(leader) => {
-                let ticket = node.begin_read();
+                let ticket = node.replica.pipeline.begin_read();
                 leader.read(node, ticket);
                 Ok(ticket)
             }
-            Role::Follower(_) if linked => {
-                let ticket = node.begin_read();
-                self.forwards.read(ticket);
-                Ok(ticket)
-            }
-            Role::Follower(_) | Role::Candidate(_) => Err(Refusal::NoLeader),
+            Role::Follower(_) => node.replica.forward_read(),
+            Role::Candidate(_) => Err(node.replica.reject(None, Refusal::NoLeader)),
         }
     }
 
@@ -271,7 +249,6 @@ impl MultiPaxos {
     /// Fires the timers that are due.
     fn on_tick(&mut self) {
         let node = &mut self.node;
-        self.forwards.expire(node);
         delivery::tick(node);
         self.quorum_reads.tick(node);
         self.removal.tick(node);
@@ -284,7 +261,9 @@ impl MultiPaxos {
                     && let Some(why) = leader.reason_to_end_fast(node)
                 {
                     // Open slots stay open until the leadership ends, so classic rounds need another ballot.
-                    node.fast.pause.begin(node.now, node.config.timing.round);
+                    node.fast
+                        .pause
+                        .begin(node.replica.now, node.config.timing.round);
                     self.take_over(why);
                 } else {
                     leader.decide_late(node);
@@ -294,7 +273,7 @@ impl MultiPaxos {
             Role::Candidate(_) => {}
         }
         offers::resend(&mut self.node, &mut self.role);
-        if self.node.is_voter() && self.node.now >= self.election.ends {
+        if self.node.is_voter() && self.node.replica.now >= self.election.ends {
             self.end_round();
         }
     }
@@ -327,30 +306,19 @@ impl Machine for MultiPaxos {
 
     fn step(&mut self, now: Instant, envelope: Envelope<Message>) {
         self.see(now);
-        let Envelope {
-            from,
-            to,
-            link,
-            message,
-        } = envelope;
-        let meant = to == self.node.id() && self.node.link_to(from) == Some(link);
-        if self.node.stopped || !meant || !message.is_plausible() {
-            return self.node.drop_message();
+        let is_current = self.node.replica.is_current(&envelope);
+        let Envelope { from, message, .. } = envelope;
+        if self.node.replica.stopped || !is_current || !message.is_plausible() {
+            return self.node.replica.drop_message();
         }
         if let Body::Introduction(said) = &message.body {
             self.node.on_introduction(from, said);
             return self.restart_replaced_peer();
         }
-        if let Err(known) = self.node.is_recognised(from, message.generation) {
-            // This message itself is not answered: two nodes that do not know each other's storage would continue
-            // forever.
-            if let Some(known) = known
-                && !matches!(message.body, Body::Stranger { .. })
-            {
-                // Safe before any write: the answer repeats what the peer has said earlier.
-                self.node.send_now(from, Body::Stranger { known });
-            }
-            return self.node.drop_message();
+        let answers = !matches!(message.body, Body::Stranger { .. });
+        let stranger = |node: &Node, known| answers.then(|| node.message(Body::Stranger { known }));
+        if !self.node.admits(from, message.generation, stranger) {
+            return;
         }
         self.restart_replaced_peer();
         if self.is_of_epoch(from, &message) {
@@ -361,12 +329,12 @@ impl Machine for MultiPaxos {
 
     fn receiving(&mut self, now: Instant, peer: NodeId, link: LinkId) {
         self.see(now);
-        if self.node.link_to(peer) != Some(link) {
+        if self.node.replica.link_to(peer) != Some(link) {
             return;
         }
         self.election.is_busy(peer);
         match &mut self.role {
-            Role::Follower(follower) if self.node.leader == Some(peer) => {
+            Role::Follower(follower) if self.node.replica.leader == Some(peer) => {
                 follower.on_receiving(&mut self.node);
             }
             Role::Leader(leader) => leader.on_receiving(&self.node, peer),
@@ -375,26 +343,22 @@ impl Machine for MultiPaxos {
     }
 
     fn cluster(&self) -> Option<ClusterKey> {
-        self.node.identity.cluster()
+        self.node.replica.identity.cluster()
     }
 
     fn limit_messages(&mut self, bytes: usize) {
-        self.node.config.limits.fit_messages(bytes);
+        self.node.replica.limits.fit_messages(bytes);
     }
 
     fn link(&mut self, now: Instant, peer: NodeId, link: Link) {
         self.see(now);
         let node = &mut self.node;
-        node.links.retain(|(known, _)| *known != peer);
-        node.outbox.purge(peer);
+        node.replica.relink(peer, link);
         self.server.forget(peer);
         node.staging = node.staging.filter(|(source, _)| *source != peer);
         let up = matches!(link, Link::Up(_));
-        node.identity.relink(peer);
-        if let Link::Up(id) = link {
-            let position = node.links.partition_point(|(known, _)| *known < peer);
-            node.links.insert(position, (peer, id));
-            node.identity_relinked(peer, true);
+        node.identity_relinked(peer, up);
+        if up {
             if node.is_voter() && node.membership().is_voter(peer) {
                 self.election.ask(node, peer);
             }
@@ -408,23 +372,22 @@ impl Machine for MultiPaxos {
                 follower.fetching.forget(peer);
             }
         }
-        if self.node.leader == Some(peer) {
-            self.forwards.give_up(&mut self.node);
+        if self.node.replica.leader == Some(peer) {
+            self.node.replica.abandon_forwards();
         }
     }
 
     fn tick(&mut self, now: Instant) {
         self.see(now);
-        if !self.node.stopped {
+        if !self.node.replica.stopped {
             self.on_tick();
             self.follow_configuration();
         }
     }
 
     fn persisted(&mut self, now: Instant, write: WriteId) {
-        self.node.see(now);
-        self.node.outbox.persisted(write);
-        self.node.founded = true;
+        self.node.replica.see(now);
+        self.node.replica.write_ended(write);
         self.drain_notes();
         match &mut self.role {
             Role::Follower(follower) => follower.on_room(&mut self.node),
@@ -433,7 +396,7 @@ impl Machine for MultiPaxos {
         }
         self.follow_configuration();
         // Durable entries may let the next ones be sent.
-        self.dirty = true;
+        self.node.replica.needs_flush = true;
     }
 
     fn loaded(&mut self, now: Instant, load: LoadId, answer: Option<LogLoaded>) {
@@ -443,20 +406,14 @@ impl Machine for MultiPaxos {
     }
 
     fn poll(&mut self) -> Option<Output<Message, LogRecord, Event, LogLoad>> {
-        if (self.dirty || self.node.due) && !self.node.outbox.has_ready() && !self.node.stopped {
-            self.dirty = false;
+        if self.node.replica.take_flush() {
             self.flush();
         }
-        if self.node.stopped && !self.node.outbox.has_ready() {
-            // A stopped node writes and sends nothing new. Outputs that were ready, or wait for a write under way,
-            // were correct.
-            return None;
-        }
-        self.node.outbox.poll()
+        self.node.replica.poll()
     }
 
     fn deadline(&self) -> Option<Wake> {
-        if self.node.stopped {
+        if self.node.replica.stopped {
             return None;
         }
         let wake = |why| move |at| Wake { at, why };
@@ -472,15 +429,13 @@ impl Machine for MultiPaxos {
         let role = role.map(|(at, why)| Wake { at, why });
         let round = self.node.is_voter().then_some(self.election.ends);
         let round = round.map(wake("the end of a round of the election"));
-        let forwards = self.forwards.deadline();
-        let forwards = forwards.map(wake("the leader's answer to what was passed on"));
-        let forwards = Wake::earlier(forwards, self.quorum_reads.deadline());
+        let reads = self.quorum_reads.deadline();
         let node = delivery::deadline(&self.node, leads);
         let left_out = self.removal.deadline();
         let node = Wake::earlier(
             node,
             left_out.map(wake("voters that may not know of their part")),
         );
-        Wake::earlier(Wake::earlier(role, round), Wake::earlier(forwards, node))
+        Wake::earlier(Wake::earlier(role, round), Wake::earlier(reads, node))
     }
 }

@@ -1,27 +1,26 @@
-//! The state that a node has in every role: its durable state, its slots, its links and its outbox.
+//! The state that a node has in every role: a [`Replica`], the promise, and the slots that it holds.
 
-use alloc::string::String;
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
-use synod_core::machine::{Envelope, Ghost, LinkId, Outbox, StorageId, Ticket, TicketRange};
-use synod_core::replicated_log::{
-    Entries, FailStop, LogEvent, LogLoad, LogRecord, RoleChange, SnapshotId, SnapshotMeta,
-};
-use synod_core::replication::{ApplyQueue, Identified as _, Identity};
+use synod_core::machine::{Ticket, TicketRange};
+use synod_core::replicated_log::{Entries, LogEvent, LogRecord};
+use synod_core::replication::{Identified as _, Introduction, LocalLog as _, ReplicaNode};
 use synod_core::{Instant, LogIndex, NodeId, Refusal};
 
 use super::fast::FastRounds;
-use super::membership::{History, OpenConfigs};
+use super::membership::OpenConfigs;
 use super::planted::planted;
-use super::record::{HardState, Written};
+use super::record::HardState;
 use super::slots::Slots;
-use super::tickets::Tickets;
 use super::{Body, Config, Epoch, Event, Membership, Message, PaxosEvent, SlotSet, Votes};
 use crate::Ballot;
 
 mod choose;
 mod identity;
+
+pub(crate) type Replica =
+    synod_core::replication::Replica<Membership, Message, PaxosEvent, Note, Slots>;
 
 /// A step of this node that waits for a write.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -43,53 +42,23 @@ pub(crate) enum Note {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Node {
     pub(crate) config: Config,
-    pub(crate) now: Instant,
+    pub(crate) replica: Replica,
     /// The identity of this start of the machine.
     pub(crate) life: u64,
-
-    // Durable.
-    pub(crate) generation: StorageId,
-    /// The configuration with which the cluster was founded, encoded.
-    founding: Bytes,
-    /// Whether the first write of this start is durable.
-    pub(crate) founded: bool,
-    /// The highest ballot that this node has promised. It takes part in no lower one.
+    /// The highest ballot that this node has promised: durable. It takes part in no lower one.
     pub(crate) promised: Ballot,
-    pub(crate) identity: Identity,
-    pub(crate) slots: Slots,
-    pub(crate) history: History,
-    pub(crate) snapshot: Option<SnapshotMeta>,
-    /// The snapshot that is being received, and how many bytes of it are staged.
-    pub(crate) staged: Option<(SnapshotId, u64)>,
-
-    // Volatile.
-    /// The sender of that snapshot, and when its next chunk is late.
+    /// The sender of the snapshot that is being received, and when its next chunk is late.
     pub(crate) staging: Option<(NodeId, Instant)>,
-    /// The last slot of those that are chosen, and stored here, without a gap.
-    pub(crate) chosen: LogIndex,
     /// The value of `chosen` that a restart would find.
     pub(crate) stored_chosen: LogIndex,
     /// The slots that are chosen here or accepted in the promised ballot. Votes of the leadership's fast ballot
     /// belong to them only once their value is known to be chosen.
     pub(crate) held: SlotSet,
-    /// The slots of `held` that are durable.
-    pub(crate) durable: SlotSet,
     /// Whether the promise is durable.
     pub(crate) promise_durable: bool,
     pub(crate) open_configs: OpenConfigs,
     /// Whether `held` has grown since the last [`Note::Held`].
     pub(crate) unnoted: bool,
-    pub(crate) leader: Option<NodeId>,
-    pub(crate) links: Vec<(NodeId, LinkId)>,
-    pub(crate) outbox: Outbox<Message, LogRecord, Event, LogLoad, Note>,
-    pub(crate) tickets: Tickets,
-    pub(crate) apply_queue: ApplyQueue,
-    /// When this node last led, or received a message from its leader.
-    pub(crate) leader_contact: Instant,
-    /// Whether entries may be ready for the state machine.
-    pub(crate) due: bool,
-    pub(crate) stopped: bool,
-    pub(crate) dropped: Ghost<u64>,
     pub(crate) fast: FastRounds,
     /// The promise from which a node accepted in the current ballot: for a planted bug.
     #[cfg(feature = "planted")]
@@ -97,47 +66,29 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    pub(crate) fn new(
-        config: Config,
-        hard: HardState,
-        identity: Identity,
-        slots: Slots,
-        history: History,
-    ) -> Self {
+    pub(crate) fn new(config: Config, hard: HardState, mut replica: Replica) -> Self {
+        replica.pipeline.commit_to(hard.chosen);
+        replica.log.durable.raise(hard.chosen);
         Self {
-            now: Instant::START,
-            life: identity.life(),
-            generation: hard.generation,
-            founding: hard.founding.to_bytes(),
-            founded: true,
+            config,
+            life: replica.identity.life(),
+            replica,
             promised: hard.promised,
-            identity,
-            history,
-            snapshot: None,
-            staged: None,
             staging: None,
-            chosen: hard.chosen,
             stored_chosen: hard.chosen,
             held: SlotSet::up_to(hard.chosen),
-            durable: SlotSet::up_to(hard.chosen),
             promise_durable: true,
             open_configs: OpenConfigs::default(),
             unnoted: false,
-            leader: None,
-            links: Vec::new(),
-            outbox: Outbox::new(config.limits.writes_in_flight),
-            tickets: Tickets::default(),
-            apply_queue: ApplyQueue::new(slots.base()),
-            leader_contact: Instant::START,
-            due: true,
-            stopped: false,
-            dropped: Ghost(0),
             fast: FastRounds::default(),
             #[cfg(feature = "planted")]
             unasked: None,
-            slots,
-            config,
         }
+    }
+
+    /// Returns the last slot of those that are chosen, and stored here, without a gap.
+    pub(crate) const fn chosen(&self) -> LogIndex {
+        self.replica.pipeline.commit()
     }
 
     pub(crate) const fn id(&self) -> NodeId {
@@ -146,7 +97,7 @@ impl Node {
 
     /// Returns the configuration in force here.
     pub(crate) fn membership(&self) -> &Membership {
-        self.history.current()
+        self.replica.configs.current()
     }
 
     /// Returns the epoch of the configuration in force here.
@@ -155,8 +106,8 @@ impl Node {
     }
 
     /// Returns whether the log takes all the memory that it may, because the disk is too slow.
-    pub(crate) const fn is_memory_full(&self) -> bool {
-        self.config.limits.is_memory_full(self.slots.bytes())
+    pub(crate) fn is_memory_full(&self) -> bool {
+        self.replica.limits.is_memory_full(self.replica.log.bytes())
     }
 
     /// Returns whether this node votes in the configuration in force here, with its present storage.
@@ -172,78 +123,45 @@ impl Node {
     pub(crate) fn has_other_storage(&self) -> bool {
         let membership = self.membership();
         let other = match membership.storage_of(self.id()) {
-            Some(storage) => storage != self.generation,
+            Some(storage) => storage != self.replica.storage(),
             None => self.config.founding.phases().is_none(),
         };
         other && membership.is_voter(self.id())
     }
 
-    /// Advances the time to `now`, if that is later.
-    pub(crate) fn see(&mut self, now: Instant) {
-        self.now = self.now.max(now);
-    }
+    // Messages.
 
-    // Links and messages.
-
-    /// Returns the present link to `peer`.
-    pub(crate) fn link_to(&self, peer: NodeId) -> Option<LinkId> {
-        let found = self.links.iter().find(|(node, _)| *node == peer);
-        found.map(|(_, link)| *link)
-    }
-
-    fn envelope(&self, to: NodeId, link: LinkId, body: Body) -> Envelope<Message> {
-        let message = Message {
-            generation: self.generation,
+    pub(crate) fn message(&self, body: Body) -> Message {
+        Message {
+            generation: self.replica.storage(),
             ballot: self.promised,
             epoch: self.epoch(),
             body,
-        };
-        Envelope {
-            from: self.id(),
-            to,
-            link,
-            message,
         }
     }
 
     /// Sends a message when everything written so far is durable. This is the default.
     pub(crate) fn send(&mut self, to: NodeId, body: Body) {
-        if let Some(link) = self.link_to(to) {
-            let envelope = self.envelope(to, link, body);
-            self.outbox.send_after(envelope);
-        }
+        self.replica.send(to, self.message(body));
     }
 
-    /// Sends a message without waiting for a write. Each caller says why that is safe. Only the first write of a
-    /// start delays these messages, too: every message names the storage, and a node that forgets the name it has
-    /// told would return as an unknown one.
+    /// Sends a message without waiting for a write. Each caller says why that is safe.
     ///
     /// The ballot in the message may not be durable yet. A receiver concludes from it only that a node prepares, and
     /// may try a higher ballot.
     pub(crate) fn send_now(&mut self, to: NodeId, body: Body) {
-        if !self.founded {
-            return self.send(to, body);
-        }
-        if let Some(link) = self.link_to(to) {
-            let envelope = self.envelope(to, link, body);
-            self.outbox.send_now(envelope);
-        }
+        self.replica.send_now(to, self.message(body));
     }
 
     /// Sends a message like [`send_now`](Self::send_now), as a member of an epoch that has ended here.
     pub(crate) fn send_as(&mut self, epoch: Epoch, to: NodeId, body: Body) {
-        if let Some(link) = self.link_to(to)
-            && self.founded
-        {
-            let mut envelope = self.envelope(to, link, body);
-            envelope.message.epoch = epoch;
-            self.outbox.send_now(envelope);
+        if self.replica.is_founded {
+            let message = Message {
+                epoch,
+                ..self.message(body)
+            };
+            self.replica.send_now(to, message);
         }
-    }
-
-    /// Counts a message that is malformed or comes too late.
-    pub(crate) fn drop_message(&mut self) {
-        self.dropped.0 += 1;
     }
 
     /// Tells the proposer of a lower ballot about the promised one, when the promise is durable. One message answers
@@ -253,8 +171,8 @@ impl Node {
             ballot: self.promised,
             to,
         };
-        if !self.outbox.notes_mut().any(|note| *note == told) {
-            self.outbox.note_after(told);
+        if !self.replica.outbox.notes_mut().any(|note| *note == told) {
+            self.replica.outbox.note_after(told);
         }
     }
 
@@ -262,36 +180,20 @@ impl Node {
 
     /// Reports an event to the application.
     pub(crate) fn tell(&mut self, event: Event) {
-        self.outbox.event_now(event);
-    }
-
-    /// Reports an event of Multi-Paxos' own.
-    pub(crate) fn detail(&mut self, detail: PaxosEvent) {
-        self.outbox.event_now(LogEvent::Detail(detail));
+        self.replica.outbox.event_now(event);
     }
 
     /// Reports a change of the role, and its reason.
-    pub(crate) fn role(&mut self, role: synod_core::Role, why: &'static str) {
-        let change = RoleChange {
-            role,
-            era: self.promised.round,
-            leader: self.leader,
-            why,
-        };
-        self.outbox.event_now(LogEvent::Role(change));
-    }
-
-    /// Refuses proposals or reads that have not happened and will not.
-    pub(crate) fn refuse_tickets(&mut self, tickets: TicketRange, refusal: Refusal) {
-        for ticket in tickets.iter() {
-            self.tell(LogEvent::Refused(ticket, refusal));
-        }
+    pub(crate) fn report_role(&mut self, role: synod_core::Role, why: &'static str) {
+        self.replica.report_role(role, self.promised.round, why);
     }
 
     /// Refuses reads that were not answered. They have changed nothing, so the client may repeat them.
     pub(crate) fn refuse_reads(&mut self, tickets: TicketRange, refusal: Refusal) {
-        self.apply_queue.refused(tickets.count);
-        self.refuse_tickets(tickets, refusal);
+        let Replica {
+            pipeline, outbox, ..
+        } = &mut self.replica;
+        pipeline.refuse_reads(tickets, refusal, outbox);
     }
 
     /// Reports that the outcome of these proposals is unknown.
@@ -301,50 +203,20 @@ impl Node {
         }
     }
 
-    /// Returns the ticket of a new read.
-    pub(crate) fn begin_read(&mut self) -> Ticket {
-        self.apply_queue.begin_read();
-        self.tickets.next_read()
-    }
-
     /// Answers these reads when the state machine has been given everything up to `index`.
     pub(crate) fn schedule_read(&mut self, index: LogIndex, tickets: TicketRange) {
-        let until = self.now + self.config.timing.request_timeout;
-        self.apply_queue
-            .schedule_read(index, tickets, until, self.chosen);
-        self.due = true;
-    }
-
-    /// Stops this node after input that the protocol makes impossible: to continue could break a promise.
-    pub(crate) fn fail_stop(&mut self, rule: &'static str, evidence: String) {
-        if !self.stopped {
-            self.stopped = true;
-            self.tell(LogEvent::Stopped(FailStop { rule, evidence }));
-        }
+        let now = self.replica.now;
+        self.replica.pipeline.schedule_read(now, index, tickets);
     }
 
     // Durable state.
-
-    /// Writes the state that is not in the slots.
-    pub(crate) fn write_state(&mut self) {
-        self.stored_chosen = self.chosen;
-        let state = Written {
-            node: self.id(),
-            generation: self.generation,
-            promised: self.promised,
-            chosen: self.chosen,
-            known: self.identity.known(),
-            founding: &self.founding,
-            identity: self.identity.stored(),
-        };
-        self.outbox.write(LogRecord::State(state.to_bytes()));
-    }
 
     /// Promises a ballot, which is higher than the last one: this node takes part in no lower ballot any more (Paxos
     /// Made Simple §2.2, P1a). The entries that it has accepted in lower ballots stay, as votes.
     pub(crate) fn promise(&mut self, ballot: Ballot) {
         debug_assert!(ballot > self.promised, "promises only rise");
-        self.tickets.supersede(&self.slots, self.promised);
+        let Replica { pipeline, log, .. } = &mut self.replica;
+        pipeline.proposals.keep_entries(log, self.promised.stamp());
         self.promised = ballot;
         self.begin_ballot();
         #[cfg(feature = "planted")]
@@ -355,12 +227,12 @@ impl Node {
             self.write_state();
         }
         self.promise_durable = false;
-        self.outbox.note_after(Note::Promised(ballot));
+        self.replica.outbox.note_after(Note::Promised(ballot));
     }
 
     /// Resets what this node holds to the chosen slots: it has accepted nothing in the new ballot.
     pub(crate) fn begin_ballot(&mut self) {
-        let chosen = self.chosen;
+        let chosen = self.chosen();
         self.fast.begin_leadership(chosen);
         self.held = SlotSet::up_to(chosen);
         self.clamp_durable(chosen);
@@ -369,8 +241,8 @@ impl Node {
     /// Marks everything beyond `end` as not durable, also in the notes of writes under way. These writes do not make
     /// the entries durable that will be accepted there later.
     pub(crate) fn clamp_durable(&mut self, end: LogIndex) {
-        self.durable.clamp(end);
-        for note in self.outbox.notes_mut() {
+        self.replica.log.durable.clamp(end);
+        for note in self.replica.outbox.notes_mut() {
             if let Note::Held(slots) = note {
                 slots.clamp(end);
             }
@@ -384,16 +256,16 @@ impl Node {
         for (index, entry) in Slots::configs(&entries) {
             self.open_configs.insert(index, entry.clone());
         }
-        self.outbox.write(LogRecord::Put(entries.clone()));
-        self.slots.put(entries);
+        self.replica.outbox.write(LogRecord::Put(entries.clone()));
+        self.replica.log.put(entries);
         self.hold(first, last);
     }
 
     /// Writes the entries that a leader has added since the last call, as votes of its ballot.
     pub(crate) fn seal(&mut self, ballot: Ballot) {
-        if let Some(chunk) = self.slots.seal(ballot) {
+        if let Some(chunk) = self.replica.log.seal(ballot) {
             self.hold(chunk.first(), chunk.last());
-            self.outbox.write(LogRecord::Put(chunk));
+            self.replica.outbox.write(LogRecord::Put(chunk));
         }
     }
 
@@ -401,46 +273,48 @@ impl Node {
     pub(crate) fn hold(&mut self, first: LogIndex, last: LogIndex) {
         self.held.add(first, last);
         self.unnoted = true;
-        self.renew_start(self.now);
+        self.renew_start(self.replica.now);
     }
 
     /// Marks what is held as durable when everything written so far is: one note for all writes since the last.
     pub(crate) fn note_held(&mut self) {
         if core::mem::take(&mut self.unnoted) {
-            self.outbox.note_after(Note::Held(self.held.clone()));
+            self.replica
+                .outbox
+                .note_after(Note::Held(self.held.clone()));
         }
     }
 
     /// Marks these slots as durable.
     pub(crate) fn persisted(&mut self, slots: &SlotSet) {
-        self.durable.raise(slots.through());
+        self.replica.log.durable.raise(slots.through());
         for (first, last) in slots.beyond() {
-            self.durable.add(*first, *last);
+            self.replica.log.durable.add(*first, *last);
         }
-        self.due = true;
+        self.replica.pipeline.mark_work();
     }
 
     /// Checks the node's own invariants.
     pub(crate) fn check(&self) {
-        self.slots.check();
+        self.replica.log.check();
         self.fast.check(&self.held);
         assert!(
-            self.chosen <= self.held.through(),
+            self.chosen() <= self.held.through(),
             "what is chosen is held: {} of {:?}",
-            self.chosen,
+            self.chosen(),
             self.held
         );
         assert!(
-            self.durable.through() <= self.held.through(),
+            self.replica.log.durable.through() <= self.held.through(),
             "what is durable is held: {:?} of {:?}",
-            self.durable,
+            self.replica.log.durable,
             self.held
         );
-        let mut at = self.chosen.next();
+        let mut at = self.chosen().next();
         while at <= self.held.last() {
             match self.held.end_of(at) {
                 Some(end) => {
-                    for run in self.slots.runs_in(at, end) {
+                    for run in self.replica.log.runs_in(at, end) {
                         assert_eq!(run.first, at, "what is held is there");
                         assert_eq!(
                             Ballot::from(run.stamp).as_classic(),
@@ -459,12 +333,40 @@ impl Node {
                 None => at = self.held.gap_end(at).map_or(at, LogIndex::next),
             }
         }
-        let first = self.slots.base().next();
-        if first <= self.chosen {
+        let first = self.replica.log.compacted().next();
+        if first <= self.chosen() {
             assert!(
-                self.slots.gapless_end(first) >= self.chosen,
+                self.replica.log.gapless_end(first) >= self.chosen(),
                 "there is no gap in what is chosen"
             );
         }
+    }
+}
+
+impl ReplicaNode for Node {
+    type Config = Membership;
+    type Message = Message;
+    type Event = PaxosEvent;
+    type Note = Note;
+    type Log = Slots;
+
+    fn replica(&self) -> &Replica {
+        &self.replica
+    }
+
+    fn replica_mut(&mut self) -> &mut Replica {
+        &mut self.replica
+    }
+
+    fn introduction_message(&self, said: Box<Introduction>) -> Message {
+        self.message(Body::Introduction(said))
+    }
+
+    fn write_state(&mut self) {
+        self.stored_chosen = self.chosen();
+        self.replica.write_state(&HardState {
+            promised: self.promised,
+            chosen: self.stored_chosen,
+        });
     }
 }

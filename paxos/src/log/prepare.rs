@@ -176,7 +176,9 @@ impl Candidate {
             if acceptor.promised {
                 self.request_more(node, position);
             } else {
-                let body = Body::Prepare { after: node.chosen };
+                let body = Body::Prepare {
+                    after: node.chosen(),
+                };
                 node.send(acceptor.id, body);
             }
         }
@@ -189,7 +191,12 @@ impl Candidate {
             if self.acceptors[position].promised {
                 self.request_more(node, position);
             } else {
-                node.send(peer, Body::Prepare { after: node.chosen });
+                node.send(
+                    peer,
+                    Body::Prepare {
+                        after: node.chosen(),
+                    },
+                );
             }
         }
     }
@@ -200,11 +207,11 @@ impl Candidate {
 
     /// Requests the next ranges of an acceptor's votes, if there are more.
     fn request_more(&mut self, node: &mut Node, position: usize) {
-        let room = node.outbox.has_room();
+        let room = node.replica.outbox.has_room();
         let acceptor = &mut self.acceptors[position];
         // Like a follower, a candidate requests no more than its disk can take.
-        acceptor.waits = !room && acceptor.known(node.chosen) < acceptor.last;
-        while room && let Some((after, through)) = acceptor.next_range(node.chosen) {
+        acceptor.waits = !room && acceptor.known(node.chosen()) < acceptor.last;
+        while room && let Some((after, through)) = acceptor.next_range(node.chosen()) {
             // The first request has no end: the answer may be as long as a message, or a snapshot.
             let end = (!acceptor.asked.is_empty()).then_some(through);
             acceptor.asked.push((after, through));
@@ -234,16 +241,16 @@ impl Candidate {
         let Some(position) = self.position(node.id()) else {
             return;
         };
-        self.acceptors[position].last = node.slots.sealed();
+        self.acceptors[position].last = node.replica.log.sealed();
         loop {
-            let known = self.acceptors[position].known(node.chosen);
+            let known = self.acceptors[position].known(node.chosen());
             if known >= self.acceptors[position].last {
                 return;
             }
             match fetch::range(node, (known, None), true) {
                 Ok(range) => self.add_votes(node, position, &range),
                 Err(load) => {
-                    self.loading = Some(node.outbox.load(load));
+                    self.loading = Some(node.replica.outbox.load(load));
                     return;
                 }
             }
@@ -264,14 +271,14 @@ impl Candidate {
         if let (Some(LogLoaded::Entries { runs, .. }), Some(position)) =
             (answer, self.position(node.id()))
         {
-            let known = self.acceptors[position].known(node.chosen);
+            let known = self.acceptors[position].known(node.chosen());
             let through = runs.last().map_or(known, Entries::last);
             let range = SlotRange {
                 after: known,
                 through,
                 runs: runs.clone(),
-                chosen: node.chosen,
-                last: node.slots.sealed(),
+                chosen: node.chosen(),
+                last: node.replica.log.sealed(),
             };
             self.add_votes(node, position, &range);
             self.read_own(node);
@@ -283,7 +290,7 @@ impl Candidate {
     /// Counts a promise, with the first range of the acceptor's votes.
     pub(crate) fn on_promise(&mut self, node: &mut Node, from: NodeId, range: &SlotRange) {
         let Some(position) = self.position(from) else {
-            return node.drop_message();
+            return node.replica.drop_message();
         };
         self.promises.record(from, true);
         let first = !core::mem::replace(&mut self.acceptors[position].promised, true);
@@ -298,7 +305,7 @@ impl Candidate {
             .position(from)
             .filter(|position| self.acceptors[*position].promised)
         else {
-            return node.drop_message();
+            return node.replica.drop_message();
         };
         // A range without new votes causes no further request. Two election rounds may have sent the same request,
         // and both series of requests would continue side by side.
@@ -309,7 +316,7 @@ impl Candidate {
 
     /// Takes over the chosen entries of a range, and adds its votes; returns whether the range was new.
     fn add_range(&mut self, node: &mut Node, position: usize, range: &SlotRange) -> bool {
-        let chosen = node.chosen;
+        let chosen = node.chosen();
         learn(node, range);
         let acceptor = &mut self.acceptors[position];
         acceptor.last = range.last;
@@ -327,7 +334,7 @@ impl Candidate {
         let before = acceptor.covered.clone();
         self.add_votes(node, position, range);
         let acceptor = &mut self.acceptors[position];
-        let news = acceptor.covered != before || node.chosen > chosen;
+        let news = acceptor.covered != before || node.chosen() > chosen;
         acceptor.has_news |= news;
         news
     }
@@ -344,7 +351,7 @@ impl Candidate {
         let from = acceptor.id;
         acceptor.covered.add(range.after.next(), range.through);
         for run in &range.runs {
-            let part = run.after(node.chosen);
+            let part = run.after(node.chosen());
             let ballot = Ballot::from(part.stamp());
             for (index, entry) in part.iter() {
                 let first = planted!(node, FirstVoteWins);
@@ -385,7 +392,7 @@ impl Candidate {
         let complete = self
             .acceptors
             .iter()
-            .filter(|acceptor| acceptor.promised && acceptor.known(node.chosen) >= acceptor.last);
+            .filter(|acceptor| acceptor.promised && acceptor.known(node.chosen()) >= acceptor.last);
         let quorum = self.promises.quorum();
         quorum.set(complete.map(|acceptor| acceptor.id))
     }
@@ -395,7 +402,7 @@ impl Candidate {
         let replied = self.complete(node);
         let phases = node.membership().phases();
         let rule = picking_rule(node);
-        let reports = self.found.split_off(&node.chosen.next());
+        let reports = self.found.split_off(&node.chosen().next());
         let picked = reports.into_iter().filter_map(|(index, reports)| {
             let vote = reports.pick(phases, replied, rule)?;
             Some((index, vote))
@@ -405,7 +412,7 @@ impl Candidate {
         let stop = stop::end_of(&mut votes, node.epoch(), void_counts);
         let through = votes
             .last_key_value()
-            .map_or(node.chosen, |(index, _)| *index);
+            .map_or(node.chosen(), |(index, _)| *index);
         Found {
             through,
             votes,

@@ -84,8 +84,8 @@ impl QuorumReads {
             // This node does not know the voters yet.
             return Err(Refusal::NoLeader);
         }
-        let ticket = node.begin_read();
-        let until = node.now + node.config.timing.request_timeout;
+        let ticket = node.replica.pipeline.begin_read();
+        let until = node.replica.now + node.config.timing.request_timeout;
         self.expires = Some(self.expires.map_or(until, |by| by.min(until)));
         if let Some(group) = self.gathering.last_mut()
             && group.until == until
@@ -106,7 +106,7 @@ impl QuorumReads {
     /// Answers the reads whose slot is chosen by now, and begins a round for the new ones.
     pub(crate) fn flush(&mut self, node: &mut Node) {
         self.answer(node);
-        let (since, rinses) = (node.history.since(), !self.open.is_empty());
+        let (since, rinses) = (node.replica.configs.since(), !self.open.is_empty());
         // A round without reads is not needed any more.
         self.asked
             .take_if(|asked| asked.groups.is_empty() && !rinses);
@@ -129,11 +129,11 @@ impl QuorumReads {
         self.round.0 += 1;
         self.asked = Some(Asked {
             groups: core::mem::take(&mut self.gathering),
-            since: node.history.since(),
+            since: node.replica.configs.since(),
             answers,
             last: LogIndex::START,
             ahead: None,
-            again: node.now + node.config.timing.round,
+            again: node.replica.now + node.config.timing.round,
         });
         let me = node.id();
         for peer in voters.into_iter().filter(|voter| *voter != me) {
@@ -153,7 +153,7 @@ impl QuorumReads {
     /// Repeats the request to all voters that have not answered.
     fn ask_again(&mut self, node: &mut Node) {
         let Some(asked) = &mut self.asked else { return };
-        asked.again = node.now + node.config.timing.round;
+        asked.again = node.replica.now + node.config.timing.round;
         let quorum = asked.answers.quorum();
         let answered = asked.answers.answered();
         let silent = quorum.members().iter().copied();
@@ -184,10 +184,10 @@ impl QuorumReads {
         chosen: LogIndex,
     ) {
         let current = self.round;
-        let since = node.history.since();
+        let since = node.replica.configs.since();
         let counts = |asked: &&mut Asked| round == current && asked.since == since;
         let Some(asked) = self.asked.as_mut().filter(counts) else {
-            return node.drop_message();
+            return node.replica.drop_message();
         };
         if asked.answers.quorum().position(from).is_some() {
             asked.last = asked.last.max(last);
@@ -210,7 +210,7 @@ impl QuorumReads {
         let Asked { since, ahead, .. } = asked;
         let mut index = asked.last;
         if planted!(node, QuorumReadDoesNotWait) {
-            index = index.min(node.chosen);
+            index = index.min(node.chosen());
         }
         let mut groups = Vec::new();
         while let Some(later) = self
@@ -236,8 +236,8 @@ impl QuorumReads {
 
     /// Answers the reads whose slot is chosen, with all earlier ones.
     fn answer(&mut self, node: &mut Node) {
-        let since = node.history.since();
-        while let Some(open) = self.open.pop_front_if(|open| open.index <= node.chosen) {
+        let since = node.replica.configs.since();
+        while let Some(open) = self.open.pop_front_if(|open| open.index <= node.chosen()) {
             if open.since == since {
                 for group in open.groups {
                     node.schedule_read(open.index, group.tickets);
@@ -252,7 +252,7 @@ impl QuorumReads {
         if self.open.is_empty() {
             self.rinse_at = None;
         } else if self.rinse_at.is_none() {
-            self.rinse_at = Some(node.now + node.config.timing.heartbeat);
+            self.rinse_at = Some(node.replica.now + node.config.timing.heartbeat);
         }
     }
 
@@ -261,9 +261,10 @@ impl QuorumReads {
     pub(crate) fn wants(&mut self, node: &Node) -> Option<NodeId> {
         let open = self.open.front()?;
         let (chosen, peer) = self.ahead?;
-        let here = (node.chosen, node.staged);
-        let news = chosen > node.chosen && open.index > node.chosen && self.fetched != Some(here);
-        if !news || peer == node.id() || !node.outbox.has_room() {
+        let here = (node.chosen(), node.replica.staged);
+        let news =
+            chosen > node.chosen() && open.index > node.chosen() && self.fetched != Some(here);
+        if !news || peer == node.id() || !node.replica.outbox.has_room() {
             return None;
         }
         self.fetched = Some(here);
@@ -285,14 +286,18 @@ impl QuorumReads {
 
     /// Fires the timers that are due.
     pub(crate) fn tick(&mut self, node: &mut Node) {
-        if self.expires.is_some_and(|by| by <= node.now) {
+        if self.expires.is_some_and(|by| by <= node.replica.now) {
             self.expire(node);
         }
-        if self.asked.as_ref().is_some_and(|a| a.again <= node.now) {
+        if self
+            .asked
+            .as_ref()
+            .is_some_and(|a| a.again <= node.replica.now)
+        {
             self.ask_again(node);
         }
-        if self.rinse_at.is_some_and(|at| at <= node.now) {
-            self.rinse_at = Some(node.now + node.config.timing.heartbeat);
+        if self.rinse_at.is_some_and(|at| at <= node.replica.now) {
+            self.rinse_at = Some(node.replica.now + node.config.timing.heartbeat);
             self.fill = self.open.back().map(|open| open.index);
             if self.asked.is_none() {
                 self.begin(node);
@@ -302,7 +307,7 @@ impl QuorumReads {
 
     /// Refuses the reads that are late.
     fn expire(&mut self, node: &mut Node) {
-        let now = node.now;
+        let now = node.replica.now;
         let (mut late, mut first) = (Vec::new(), None);
         let mut sift = |groups: &mut Vec<Group>| {
             groups.retain(|group| {
@@ -335,7 +340,7 @@ impl QuorumReads {
 /// Votes that are not durable yet count, too: too great a slot costs the reader time and nothing else. Durable votes
 /// count after every restart. Entries that a leader has added and not written are not votes.
 fn last_vote(node: &Node) -> (LogIndex, LogIndex) {
-    (node.slots.sealed().max(node.chosen), node.chosen)
+    (node.replica.log.sealed().max(node.chosen()), node.chosen())
 }
 
 /// Answers the request of a reader.

@@ -31,19 +31,19 @@ impl Removal {
     pub(crate) fn new(node: &Node) -> Self {
         let out = is_out(node);
         Self {
-            since: node.history.since(),
+            since: node.replica.configs.since(),
             out,
             heard: Vec::new(),
-            due: out.then_some(node.now),
+            due: out.then_some(node.replica.now),
         }
     }
 
     /// Follows a change of the learners, which may have removed or added this node.
     pub(crate) fn follow_changes(&mut self, node: &Node) {
-        if self.since == node.history.since() {
+        if self.since == node.replica.configs.since() {
             return;
         }
-        self.since = node.history.since();
+        self.since = node.replica.configs.since();
         if self.out != is_out(node) {
             *self = Self::new(node);
         }
@@ -54,10 +54,10 @@ impl Removal {
     }
 
     pub(crate) fn tick(&mut self, node: &mut Node) {
-        if self.due.is_none_or(|due| due > node.now) {
+        if self.due.is_none_or(|due| due > node.replica.now) {
             return;
         }
-        self.due = Some(node.now + node.config.timing.round);
+        self.due = Some(node.replica.now + node.config.timing.round);
         for voter in node.membership().voters().to_vec() {
             if !self.heard.contains(&voter) {
                 // Safe before any write: a question promises nothing, and the epoch that it names has begun.
@@ -69,7 +69,7 @@ impl Removal {
     /// Counts the answer of a voter that knows durably that this epoch has begun.
     pub(crate) fn on_beat(&mut self, node: &mut Node, from: NodeId) {
         let Some(phases) = node.membership().phases().filter(|_| self.due.is_some()) else {
-            return node.drop_message();
+            return node.replica.drop_message();
         };
         if self.heard.contains(&from) || !node.membership().is_voter(from) {
             return;
@@ -78,8 +78,8 @@ impl Removal {
         let heard = phases.phase1().set(self.heard.iter().copied());
         if phases.phase1().is_quorum(heard) {
             self.due = None;
-            let index = node.history.since();
-            node.detail(PaxosEvent::LeftOut { index });
+            let index = node.replica.configs.since();
+            node.replica.report_event(PaxosEvent::LeftOut { index });
         }
     }
 }

@@ -1,15 +1,15 @@
 //! The start of a node, from an empty storage or after a crash.
 
 use alloc::vec::Vec;
+use core::mem::take;
 
 use synod_core::replicated_log::{Entry, EntryKind, LogRecord, Restored, SnapshotMeta};
-use synod_core::replication::{Identity, StoredIdentity, check_voters};
+use synod_core::replication::{LocalLog as _, ReplicaNode as _, StoredState};
 use synod_core::{Decode, Instant, LogIndex};
 
-use super::delivery::restore_at_start;
 use super::lease::Leases;
 use super::membership::History;
-use super::node::Node;
+use super::node::{Node, Note};
 use super::planted::planted;
 use super::record::HardState;
 use super::slots::Slots;
@@ -18,55 +18,23 @@ use crate::Ballot;
 
 /// Restores a node from its storage, with the leases that it may have granted.
 pub(super) fn restore(
-    config: Config,
+    mut config: Config,
     restored: Restored,
     now: Instant,
 ) -> Result<(Node, Leases), RestoreError> {
-    let (source, seed) = (config.identities, config.seed);
-    let (hard, identity, fresh) = match &restored.state {
-        Some(state) => {
-            let state = HardState::decode_all(state.clone());
-            let mut hard = state.map_err(RestoreError::State)?;
-            let stored = core::mem::take(&mut hard.identity);
-            let (storage, known) = (hard.generation, core::mem::take(&mut hard.known));
-            let identity = Identity::resume(hard.node, source, seed, storage, known, stored);
-            (hard, identity, false)
-        }
-        None if restored.last() > LogIndex::START || restored.snapshot.is_some() => {
-            return Err(RestoreError::StateMissing {
-                last: restored.last(),
-            });
-        }
-        None => {
-            let identity = Identity::draw(config.id, source, seed);
-            (found(&config, &identity), identity, true)
-        }
-    };
-    if hard.node != config.id {
-        return Err(RestoreError::OtherNode {
-            found: hard.node,
-            node: config.id,
-        });
-    }
-    let mut config = config;
-    let given = core::mem::replace(&mut config.founding, hard.founding.clone());
-    let mut node = read_log(config, hard, identity, restored)?;
-    let current = node.membership();
-    let members = [current.voters(), current.learners()].concat();
-    let stored = [node.config.founding.voters(), current.voters(), &members];
-    check_voters(given.voters(), stored).map_err(RestoreError::OtherVoters)?;
-    node.now = now;
-    if !fresh && node.identity.must_be_written() {
-        node.founded = false;
+    let is_new = restored.state.is_none();
+    let stored = StoredState::read(config.replica(), &restored).map_err(RestoreError::shared)?;
+    config.founding = stored.founding.clone();
+    let mut node = read_log(config, stored, restored, now)?;
+    if !node.replica.is_founded {
         node.write_state();
     }
     let mut leases = Leases::default();
-    if fresh {
-        node.founded = false;
+    if is_new {
         node.promise_durable = false;
-        node.write_state();
-        node.outbox
-            .note_after(super::node::Note::Promised(node.promised));
+        node.replica
+            .outbox
+            .note_after(Note::Promised(node.promised));
     } else {
         leases = Leases::after_restart(&node);
     }
@@ -77,28 +45,15 @@ pub(super) fn restore(
     Ok((node, leases))
 }
 
-/// Returns the state of a node with an empty storage.
-fn found(config: &Config, identity: &Identity) -> HardState {
-    HardState {
-        node: config.id,
-        generation: identity.storage(),
-        promised: Ballot::START,
-        chosen: LogIndex::START,
-        known: Vec::new(),
-        founding: config.founding.clone(),
-        identity: StoredIdentity::default(),
-    }
-}
-
 /// Restores the votes, and finds out which are chosen.
 fn read_log(
     config: Config,
-    mut hard: HardState,
-    identity: Identity,
-    restored: Restored,
+    stored: StoredState<HardState, Membership>,
+    mut restored: Restored,
+    now: Instant,
 ) -> Result<Node, RestoreError> {
+    let mut hard = stored.protocol;
     let (mut base, stamp) = restored.compacted;
-    let mut ballot = Ballot::from(stamp);
     if base > LogIndex::START && restored.snapshot.is_none() {
         return Err(RestoreError::SnapshotMissing { compacted: base });
     }
@@ -114,24 +69,25 @@ fn read_log(
             promised,
         });
     }
-    let snapshot = restored.snapshot;
+    let snapshot = restored.snapshot.clone();
     let covered = snapshot
         .as_ref()
         .map_or(LogIndex::START, SnapshotMeta::index);
     hard.chosen = hard.chosen.max(base).max(covered);
     let chosen = hard.chosen;
-    let mut slots = Slots::restore((base, ballot), restored.runs, restored.tail);
+    let (runs, tail) = (take(&mut restored.runs), take(&mut restored.tail));
+    let mut slots = Slots::restore((base, stamp.into()), runs, tail);
     let mut compacts = false;
     if let Some(meta) = &snapshot
         && base < covered
-        && (meta.id.origin != hard.generation || slots.gapless_end(base) < covered)
+        && (meta.id.origin != stored.storage() || slots.gapless_end(base) < covered)
     {
         // The node crashed after it had installed a snapshot of another node, and before it dropped the entries that
         // the snapshot covers. These may have gaps, or may be votes for values that were never chosen. (An old leader
         // of slots 1 to 8 without a link to the others receives a snapshot up to slot 4. If it kept slots 1 to 4, its
         // own proposals would count as chosen.) Entries that a snapshot of this node covers were chosen here.
-        (base, ballot) = (covered, Ballot::from(meta.stamp));
-        slots.compact(base, ballot);
+        base = covered;
+        slots.compact(base, meta.stamp);
         compacts = true;
     }
     let end = slots.gapless_end(base);
@@ -142,30 +98,36 @@ fn read_log(
         });
     }
     let history = read_history(&config, snapshot.as_ref(), base, chosen, &restored.configs)?;
-    let mut node = Node::new(config, hard, identity, slots, history);
-    node.staged = restored.staged;
+    let replica = stored.start((slots, history), &restored, now);
+    let mut node = Node::new(config, hard, replica.map_err(RestoreError::shared)?);
     let open = restored.configs.iter().filter(|(index, _)| *index > chosen);
     for (index, payload) in open {
         let (kind, payload) = (EntryKind::Config, payload.clone());
         node.open_configs.insert(*index, Entry { kind, payload });
     }
     // Entries that were accepted in the promised ballot count as before.
-    let own = node.slots.runs_in(chosen.next(), node.slots.sealed());
+    let own = node
+        .replica
+        .log
+        .runs_in(chosen.next(), node.replica.log.sealed());
     let own: Vec<_> = own
         .filter(|run| Ballot::from(run.stamp) == promised)
         .collect();
     for run in own {
         node.held.add(run.first, run.last);
-        node.durable.add(run.first, run.last);
+        node.replica.log.durable.add(run.first, run.last);
     }
     if let Some(meta) = snapshot {
         if compacts {
-            node.outbox.write(LogRecord::Compact {
+            node.replica.outbox.write(LogRecord::Compact {
                 through: meta.index(),
                 stamp: meta.stamp,
             });
         }
-        restore_at_start(&mut node, meta);
+        #[cfg(feature = "planted")]
+        if planted!(node, HandOutTwice) {
+            node.replica.pipeline.plant_redelivery(base);
+        }
     }
     Ok(node)
 }

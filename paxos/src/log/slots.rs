@@ -10,11 +10,15 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use synod_core::LogIndex;
-use synod_core::replicated_log::{Entries, Entry, EntryKind, Run};
+use synod_core::replicated_log::{Entries, Entry, EntryKind, Run, Stamp};
+use synod_core::replication::{LocalLog, Recovery};
 
+use super::SlotSet;
 use crate::Ballot;
 
 mod cut;
+#[cfg(test)]
+mod tests;
 
 /// The votes of a node, by slot.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -31,6 +35,8 @@ pub(crate) struct Slots {
     open_weight: usize,
     /// The weight of the chunks, in bytes.
     bytes: usize,
+    /// The slots that are durable, of those that are chosen here or accepted in the promised ballot.
+    pub(crate) durable: SlotSet,
 }
 
 impl Slots {
@@ -42,6 +48,7 @@ impl Slots {
             open: Vec::new(),
             open_weight: 0,
             bytes: 0,
+            durable: SlotSet::up_to(base.0),
         }
     }
 
@@ -55,23 +62,18 @@ impl Slots {
         }
     }
 
-    pub(crate) const fn base(&self) -> LogIndex {
-        self.base.0
-    }
-
-    /// Returns the weight of all entries in memory, in bytes.
-    pub(crate) const fn bytes(&self) -> usize {
-        self.bytes + self.open_weight
+    /// Drops all votes. A snapshot that ends at `base` replaces them, and is not durable yet.
+    pub(crate) fn reset(&mut self, base: (LogIndex, Ballot)) {
+        let durable = self.durable.clone();
+        *self = Self {
+            durable,
+            ..Self::new(base)
+        };
     }
 
     /// Returns the last slot without the open ones.
     pub(crate) fn sealed(&self) -> LogIndex {
         self.runs.back().map_or(self.base.0, |run| run.last)
-    }
-
-    /// Returns the last slot, with the open ones.
-    pub(crate) fn last(&self) -> LogIndex {
-        self.sealed().plus(self.open.len() as u64)
     }
 
     /// Returns the ballot of the vote at `index`, if there is one and it is not compacted.
@@ -253,58 +255,9 @@ impl Slots {
         }
     }
 
-    /// Drops everything up to `through`. `ballot` is the ballot of the last vote there.
-    pub(crate) fn compact(&mut self, through: LogIndex, ballot: Ballot) {
-        self.base = (through, ballot);
-        while let Some(chunk) = self.chunks.front_mut()
-            && chunk.first() <= through
-        {
-            self.bytes -= chunk.weight();
-            if chunk.last() <= through {
-                self.chunks.pop_front();
-            } else {
-                *chunk = chunk.after(through);
-                self.bytes += chunk.weight();
-                break;
-            }
-        }
-        while let Some(run) = self.runs.front_mut()
-            && run.first <= through
-        {
-            if run.last <= through {
-                self.runs.pop_front();
-            } else {
-                run.first = through.next();
-                break;
-            }
-        }
-    }
-
-    /// Drops entries up to `through` from memory, the oldest first, while they weigh more than `limit` bytes. They
-    /// must be durable (contract rule 8).
-    pub(crate) fn evict(&mut self, limit: usize, through: LogIndex) {
-        while self.bytes > limit
-            && let Some(chunk) = self.chunks.front()
-            && chunk.last() <= through
-        {
-            self.bytes -= chunk.weight();
-            self.chunks.pop_front();
-        }
-    }
-
     /// Returns the first slot in memory.
     pub(crate) fn first_in_memory(&self) -> Option<LogIndex> {
         self.chunks.front().map(Entries::first)
-    }
-
-    /// Returns the chunk that contains `index`, from there on, if it is in memory.
-    pub(crate) fn chunk_from(&self, index: LogIndex) -> Option<Entries> {
-        let chunk = &self.chunks[self.find(index)?];
-        Some(if chunk.first() == index {
-            chunk.clone()
-        } else {
-            chunk.after(index.previous())
-        })
     }
 
     fn find(&self, index: LogIndex) -> Option<usize> {
@@ -407,93 +360,71 @@ impl Slots {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use alloc::collections::BTreeMap;
-    use synod_core::NodeId;
-    use synod_core::machine::Rng;
+impl LocalLog for Slots {
+    const RECOVERY: Recovery = Recovery::Reproposes;
 
-    fn entries(first: u64, count: u64, round: u64) -> Entries {
-        let ballot = Ballot {
-            round,
-            proposer: NodeId(1),
-        };
-        let payload = |k: u64| alloc::format!("{}@{round}", first + k).into_bytes();
-        let entries = (0..count).map(|k| Entry::command(payload(k).into()));
-        Entries::new(LogIndex(first), ballot.stamp(), entries)
+    fn compacted(&self) -> LogIndex {
+        self.base.0
     }
 
-    /// Compares the slots with a map from slots to rounds, in random steps.
-    #[test]
-    fn slots_hold_what_was_put_last() {
-        for seed in 0..500 {
-            let mut rng = Rng::new(seed);
-            let start = (LogIndex::START, Ballot::START);
-            let (mut slots, mut map) = (Slots::new(start), BTreeMap::new());
-            let mut gone = 0;
-            for round in 1..20 {
-                let (first, count) = (rng.within(gone + 1, gone + 20), rng.within(1, 8));
-                match rng.below(6) {
-                    0 => {
-                        let through = rng.within(gone, gone + 6);
-                        let ballot = slots.ballot_at(LogIndex(through));
-                        slots.compact(LogIndex(through), ballot.unwrap_or(Ballot::START));
-                        gone = through;
-                        map.retain(|slot, _| *slot > gone);
-                    }
-                    1 => slots.evict(60, LogIndex(first)),
-                    _ => {
-                        let round = if rng.chance(300_000) { 1 } else { round };
-                        slots.put(entries(first, count, round));
-                        map.extend((first..first + count).map(|slot| (slot, round)));
-                    }
-                }
-                slots.check();
-                for slot in gone + 1..60 {
-                    let at = LogIndex(slot);
-                    let round = map.get(&slot).copied();
-                    assert_eq!(slots.ballot_at(at).map(|b| b.round), round, "seed {seed}");
-                    let next = map
-                        .range(slot + 1..)
-                        .next()
-                        .map(|(slot, _)| LogIndex(*slot));
-                    assert_eq!(slots.next_held(at), next, "seed {seed}");
-                    let whole = map
-                        .range(slot..)
-                        .zip(slot..)
-                        .take_while(|((a, _), b)| **a == *b);
-                    let end = whole.last().map(|(_, slot)| LogIndex(slot));
-                    if let Some(end) = end {
-                        assert_eq!(slots.gapless_end(at), end, "seed {seed}");
-                    }
-                    if let Some(part) = slots.read(at, LogIndex(59), rng.below(200) as usize) {
-                        assert_eq!(part.first(), at);
-                        for (index, entry) in part.iter() {
-                            let round = map[&index.0];
-                            let expected = alloc::format!("{}@{round}", index.0);
-                            assert_eq!(entry.payload, expected.as_bytes(), "seed {seed}");
-                        }
-                    }
-                }
-                let last = map.last_key_value().map_or(gone, |(slot, _)| *slot);
-                assert_eq!(slots.last(), LogIndex(last.max(gone)), "seed {seed}");
+    fn durable(&self) -> LogIndex {
+        self.durable.through()
+    }
+
+    fn stamp_at(&self, index: LogIndex) -> Option<Stamp> {
+        self.ballot_at(index).map(Ballot::stamp)
+    }
+
+    fn last(&self) -> LogIndex {
+        self.sealed().plus(self.open.len() as u64)
+    }
+
+    fn bytes(&self) -> usize {
+        self.bytes + self.open_weight
+    }
+
+    fn chunk_from(&self, index: LogIndex) -> Option<Entries> {
+        let chunk = &self.chunks[self.find(index)?];
+        Some(if chunk.first() == index {
+            chunk.clone()
+        } else {
+            chunk.after(index.previous())
+        })
+    }
+
+    fn compact(&mut self, through: LogIndex, stamp: Stamp) {
+        self.base = (through, stamp.into());
+        while let Some(chunk) = self.chunks.front_mut()
+            && chunk.first() <= through
+        {
+            self.bytes -= chunk.weight();
+            if chunk.last() <= through {
+                self.chunks.pop_front();
+            } else {
+                *chunk = chunk.after(through);
+                self.bytes += chunk.weight();
+                break;
+            }
+        }
+        while let Some(run) = self.runs.front_mut()
+            && run.first <= through
+        {
+            if run.last <= through {
+                self.runs.pop_front();
+            } else {
+                run.first = through.next();
+                break;
             }
         }
     }
 
-    #[test]
-    fn what_is_open_is_sealed_into_one_run() {
-        let mut slots = Slots::new((LogIndex(4), Ballot::START));
-        let one = || Entry::command("x".into());
-        assert_eq!(slots.open(one()), LogIndex(5));
-        assert_eq!(slots.open(one()), LogIndex(6));
-        assert_eq!((slots.sealed(), slots.last()), (LogIndex(4), LogIndex(6)));
-        let ballot = Ballot::START.next_classic(NodeId(1));
-        let sealed = slots.seal(ballot).expect("something is open");
-        assert_eq!((sealed.first(), sealed.last()), (LogIndex(5), LogIndex(6)));
-        assert!(slots.seal(ballot).is_none());
-        assert_eq!(slots.bytes(), sealed.weight());
-        slots.check();
+    fn evict(&mut self, limit: usize, through: LogIndex) {
+        while self.bytes > limit
+            && let Some(chunk) = self.chunks.front()
+            && chunk.last() <= through.min(self.durable.through())
+        {
+            self.bytes -= chunk.weight();
+            self.chunks.pop_front();
+        }
     }
 }

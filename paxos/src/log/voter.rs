@@ -4,6 +4,7 @@
 use alloc::vec::Vec;
 
 use synod_core::replicated_log::{Entries, LogRecord};
+use synod_core::replication::LocalLog as _;
 use synod_core::{LogIndex, NodeId};
 use synod_quorum::NodeSet;
 
@@ -38,7 +39,7 @@ pub(crate) fn open_slots(node: &mut Node, first: LogIndex) {
         node.fast.offers.lose_all();
     }
     // Offers of an earlier leadership are repeated under this leader.
-    node.fast.offers.resend_now(node.now);
+    node.fast.offers.resend_now(node.replica.now);
 }
 
 /// Sends values for open slots to all voters, this node among them.
@@ -60,12 +61,12 @@ pub(crate) fn offer(node: &mut Node, entries: &Entries) {
 pub(crate) fn on_offer(node: &mut Node, from: NodeId, entries: &Entries) {
     let open = node.fast.first_open().filter(|_| node.is_voter());
     let Some(open) = open else {
-        return node.drop_message();
+        return node.replica.drop_message();
     };
-    let end = window_end(node.chosen);
+    let end = window_end(node.chosen());
     let (first, last) = (entries.first().max(open), entries.last().min(end));
     if first > last {
-        return node.drop_message();
+        return node.replica.drop_message();
     }
     node.fast.saw(last);
     let (fast, classic) = (node.promised.as_fast(), node.promised);
@@ -73,11 +74,11 @@ pub(crate) fn on_offer(node: &mut Node, from: NodeId, entries: &Entries) {
     let (mut fresh, mut again) = (Vec::<(LogIndex, LogIndex)>::new(), Vec::new());
     let mut at = first;
     while at <= last {
-        let own = (at > node.slots.base()).then(|| node.slots.ballot_at(at));
+        let own = (at > node.replica.log.compacted()).then(|| node.replica.log.ballot_at(at));
         let own = own.flatten();
         let mut free = !node.held.contains(at) && own != Some(classic);
         if planted!(node, FastVoteAfterClassic) {
-            free = at > node.chosen;
+            free = at > node.chosen();
         }
         if free && room && own != Some(fast) {
             match fresh.last_mut() {
@@ -110,8 +111,8 @@ pub(crate) fn on_offer(node: &mut Node, from: NodeId, entries: &Entries) {
 fn cast(node: &mut Node, entries: Entries) {
     let (first, last) = (entries.first(), entries.last());
     node.open_configs.remove(first, last);
-    node.outbox.write(LogRecord::Put(entries.clone()));
-    node.slots.put(entries);
+    node.replica.outbox.write(LogRecord::Put(entries.clone()));
+    node.replica.log.put(entries);
 }
 
 /// Sends votes to all voters, and counts them here, when they are durable.
@@ -127,7 +128,9 @@ fn announce(node: &mut Node, votes: Vec<Votes>) {
         }
     }
     let ballot = node.promised;
-    node.outbox.note_after(Note::Voted { ballot, votes });
+    node.replica
+        .outbox
+        .note_after(Note::Voted { ballot, votes });
 }
 
 /// Answers an offer in `slots`, in which this node has voted already: the message with the vote was lost, or is on
@@ -137,14 +140,14 @@ fn announce_again(node: &mut Node, from: NodeId, offered: &Entries, slots: &[Log
     let (mut durable, mut open) = (Vec::new(), Vec::new());
     let mut values = Vec::<Entries>::new();
     for at in slots {
-        let Some(chunk) = node.slots.chunk_from(*at) else {
+        let Some(chunk) = node.replica.log.chunk_from(*at) else {
             continue;
         };
         let own = chunk.through(*at);
         let Some(id) = own.get(*at).and_then(ProposalId::of) else {
             continue;
         };
-        if !node.fast.has_voted(me, *at) && !node.durable.contains(*at) {
+        if !node.fast.has_voted(me, *at) && !node.replica.log.durable.contains(*at) {
             Votes::push(&mut open, *at, id);
             continue;
         }
@@ -153,8 +156,8 @@ fn announce_again(node: &mut Node, from: NodeId, offered: &Entries, slots: &[Log
             values.push(own);
         }
     }
-    let leads = node.leader == Some(from);
-    for to in [Some(from), node.leader.filter(|_| !leads)]
+    let leads = node.replica.leader == Some(from);
+    for to in [Some(from), node.replica.leader.filter(|_| !leads)]
         .into_iter()
         .flatten()
     {
@@ -178,17 +181,17 @@ fn announce_again(node: &mut Node, from: NodeId, offered: &Entries, slots: &[Log
     let Note::Voted { votes, .. } = &note else {
         return;
     };
-    if !votes.is_empty() && !node.outbox.notes_mut().any(|other| *other == note) {
-        node.outbox.note_after(note);
+    if !votes.is_empty() && !node.replica.outbox.notes_mut().any(|other| *other == note) {
+        node.replica.outbox.note_after(note);
     }
 }
 
 /// Keeps a value for which this node does not vote: it may be the one that is chosen.
 fn keep_spare(node: &mut Node, entries: &Entries, at: LogIndex) {
-    let Some(entry) = entries.get(at).filter(|_| at > node.chosen) else {
+    let Some(entry) = entries.get(at).filter(|_| at > node.chosen()) else {
         return;
     };
-    let limit = node.config.limits.uncommitted_bytes;
+    let limit = node.replica.limits.uncommitted_bytes;
     if let Some(missing) = node.fast.keep_spare(at, entry, limit) {
         learn::decide(node, at, missing);
     }

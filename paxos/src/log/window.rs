@@ -72,7 +72,7 @@ impl RangeSize {
             // the next requests longer by one step only. Otherwise the next answers would be as short as these, with
             // gaps between them that no request covers.
             let weight: usize = range.runs.iter().map(Entries::weight).sum();
-            if weight.saturating_mul(2) <= node.config.limits.message_bytes {
+            if weight.saturating_mul(2) <= node.replica.limits.message_bytes {
                 self.slots = self.slots.saturating_mul(2).min(MAX_SLOTS);
             }
         }
@@ -130,7 +130,7 @@ impl Window {
             let ends = (there, range.chosen);
             self.size.measure(node, range, asked.through, ends);
         }
-        if range.after <= node.chosen {
+        if range.after <= node.chosen() {
             learn(node, range);
         } else if asked.is_some() && there > range.after {
             self.early.insert(range.after, range.clone());
@@ -144,7 +144,7 @@ impl Window {
     /// Takes over ranges that arrived early and fit now. The earlier entries may have arrived by other ways.
     pub(crate) fn absorb(&mut self, node: &mut Node) {
         while let Some(next) = self.early.first_entry()
-            && *next.key() <= node.chosen
+            && *next.key() <= node.chosen()
         {
             learn(node, &next.remove());
         }
@@ -152,14 +152,15 @@ impl Window {
 
     /// Asks `peer` for the next entries, and all peers for the later ones, up to `end`.
     pub(crate) fn ask(&mut self, node: &mut Node, peer: NodeId, end: LogIndex) {
-        if self.gap(node.chosen).0 == node.chosen {
+        if self.gap(node.chosen()).0 == node.chosen() {
             if self.asked.is_empty() && self.size.slots == 0 {
-                let after = node.chosen;
-                node.detail(PaxosEvent::Fetching { after, from: peer });
+                let after = node.chosen();
+                node.replica
+                    .report_event(PaxosEvent::Fetching { after, from: peer });
             }
-            let through = node.chosen.plus(self.size.slots.max(1));
-            self.note(node, peer, node.chosen, through);
-            fetch(node, peer, node.chosen, None);
+            let through = node.chosen().plus(self.size.slots.max(1));
+            self.note(node, peer, node.chosen(), through);
+            fetch(node, peer, node.chosen(), None);
         }
         if self.size.slots == 0 {
             return;
@@ -167,7 +168,7 @@ impl Window {
         let end = end.min(self.known);
         for source in self.sources(node, peer) {
             for _ in 0..MAX_PER_PEER {
-                let (after, next) = self.gap(node.chosen);
+                let (after, next) = self.gap(node.chosen());
                 let under_way = self.asked.iter().filter(|asked| asked.from == source);
                 let full = self.asked.len() + self.early.len() >= MAX_RANGES;
                 if after >= end || full || under_way.count() >= MAX_PER_PEER {
@@ -198,7 +199,7 @@ impl Window {
             from,
             after,
             through,
-            until: node.now + timeout,
+            until: node.replica.now + timeout,
         });
     }
 
@@ -207,7 +208,7 @@ impl Window {
     /// was down while the voters changed knows only the old ones. A peer of any epoch is right about what is chosen,
     /// and a peer without the entries says so.
     fn sources(&self, node: &Node, first: NodeId) -> Vec<NodeId> {
-        let others = node.links.iter().map(|(other, _)| *other);
+        let others = node.replica.links().iter().map(|(other, _)| *other);
         let others = others.filter(|other| *other != first);
         let all = core::iter::once(first).chain(others);
         all.filter(|node| !self.passed_over.contains(node))

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use synod_core::replicated_log::{Entries, LogLoad};
-use synod_core::replication::ReplicaNode as _;
+use synod_core::replication::LeaderLogNode as _;
 use synod_core::{LogIndex, NodeId};
 
 use super::Leader;

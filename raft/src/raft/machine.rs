@@ -4,10 +4,11 @@ use synod_core::machine::{
     ClusterKey, Envelope, Link, LinkId, LoadId, Output, Ticket, Wake, WriteId,
 };
 use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord};
-use synod_core::replication::Identified as _;
+use synod_core::replication::{Identified as _, ReplicaNode as _};
 use synod_core::{Instant, Machine, NodeId, Rejected};
 
 use super::{Raft, Role};
+use crate::node::Node;
 use crate::{Body, Event, Message};
 
 impl Machine for Raft {
@@ -33,16 +34,10 @@ impl Machine for Raft {
         if let Body::Introduction(said) = message.body {
             return self.on_introduction(from, &said);
         }
-        if let Err(known) = self.node.is_recognised(from, message.generation) {
-            // A `Stranger` message is not answered by another one: two nodes that do not recognise each other would
-            // exchange them without end.
-            if let Some(known) = known
-                && !matches!(message.body, Body::Stranger { .. })
-            {
-                // Safe before any write: the message repeats the storage id that the peer has announced itself.
-                self.node.send_now(from, Body::Stranger { known });
-            }
-            return self.node.replica.drop_message();
+        let answers = !matches!(message.body, Body::Stranger { .. });
+        let stranger = |node: &Node, known| answers.then(|| node.message(Body::Stranger { known }));
+        if !self.node.admits(from, message.generation, stranger) {
+            return;
         }
         self.reset_replaced_peer();
         match message.body {
@@ -120,8 +115,7 @@ impl Machine for Raft {
     }
 
     fn poll(&mut self) -> Option<Output<Message, LogRecord, Event, LogLoad>> {
-        if self.node.replica.wants_flush(self.needs_flush) {
-            self.needs_flush = false;
+        if self.node.replica.take_flush() {
             self.flush();
         }
         self.node.replica.poll()

@@ -97,7 +97,9 @@ impl Node {
     /// commit index that this node knows.
     pub(crate) fn applied_to(&mut self, through: LogIndex) {
         let under_way = self.change_under_way();
-        self.replica.applied_to(through);
+        if self.replica.on_applied(through) {
+            self.replica.pipeline.commit_to(through);
+        }
         self.settle(under_way);
     }
 

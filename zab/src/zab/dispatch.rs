@@ -276,7 +276,7 @@ impl Zab {
             && let Role::Leading(leader) = &mut self.role
         {
             leader.advance_commit(&mut self.node);
-            self.needs_flush = true;
+            self.node.replica.needs_flush = true;
         }
         self.reset_failures();
     }

@@ -3,7 +3,7 @@
 use super::{ApplyPipeline, LogOutbox, report_refused, report_unknown};
 use crate::machine::{Instant, LogIndex, Ticket, TicketRange};
 use crate::replicated_log::{LogEvent, Refusal, Stamp};
-use crate::replication::{AbandonedForward, ForwardOutcome, ForwardRefusal, LeaderLog};
+use crate::replication::{AbandonedForward, ForwardOutcome, ForwardRefusal, LocalLog, Recovery};
 
 impl ApplyPipeline {
     // Proposals.
@@ -21,15 +21,15 @@ impl ApplyPipeline {
     }
 
     /// Handles a leader's answer to forwarded proposals. The entries of that leader have the term
-    /// `stamp`.
-    pub fn proposed<M, D, N>(
+    /// `stamp`. Returns whether the proposals were accepted at indexes that are still to be delivered.
+    pub fn on_proposed<M, D, N>(
         &mut self,
-        log: &LeaderLog,
+        log: &impl LocalLog,
         stamp: Stamp,
         tickets: TicketRange,
         outcome: ForwardOutcome,
         outbox: &mut LogOutbox<M, D, N>,
-    ) {
+    ) -> bool {
         let count = u64::from(tickets.count);
         let delivered = self.queue.delivered();
         match outcome {
@@ -41,6 +41,7 @@ impl ApplyPipeline {
                 if let Some(reached) = log.stamp_at(delivered) {
                     self.displace_older(delivered, reached, outbox);
                 }
+                return true;
             }
             // Either the entries were delivered before the answer arrived, so that their responses
             // are lost, or another proposal has this index, which a correct leader never answers.
@@ -49,6 +50,7 @@ impl ApplyPipeline {
             }
             ForwardOutcome::Refused(refusal) => report_refused(tickets, refusal.into(), outbox),
         }
+        false
     }
 
     /// Resolves requests that were or should have been forwarded, and will not be answered.
@@ -78,13 +80,16 @@ impl ApplyPipeline {
         self.proposals.supersede(at, stamp, displaced);
     }
 
-    /// Resolves proposals that cannot follow a committed entry.
+    /// Resolves proposals that cannot follow a committed entry, if the log orders entries by term.
     pub(super) fn displace_older<M, D, N>(
         &mut self,
         last: LogIndex,
         stamp: Stamp,
         outbox: &mut LogOutbox<M, D, N>,
     ) {
+        if self.recovery == Recovery::Reproposes {
+            return;
+        }
         self.proposals.resolve_displaced(last, stamp, |ticket| {
             outbox.event_now(LogEvent::Displaced(ticket));
         });

@@ -26,11 +26,7 @@ impl LogProtocol {
         if found == 1 {
             return Ok(false);
         }
-        let what = match self {
-            Self::Raft => "raft state",
-            Self::MultiPaxos => "multi-paxos state",
-            Self::Zab => "zab state",
-        };
+        let what = self.state_name();
         if found != VERSION {
             let supported = VERSION;
             return Err(DecodeError::Version {
@@ -50,5 +46,14 @@ impl LogProtocol {
             return Err(DecodeError::OtherProtocol { found, wanted });
         }
         Ok(true)
+    }
+
+    /// Returns the name of the durable state in errors.
+    pub(crate) const fn state_name(self) -> &'static str {
+        match self {
+            Self::Raft => "raft state",
+            Self::MultiPaxos => "multi-paxos state",
+            Self::Zab => "zab state",
+        }
     }
 }

@@ -1,37 +1,42 @@
 //! What a protocol adds to its replica, and what it gets for that.
 
 use alloc::boxed::Box;
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::Replica;
-use crate::codec::Decode;
-use crate::machine::{LogIndex, NodeId};
-use crate::replicated_log::{
-    Entries, Entry, LogDisposition, LogEvent, LogPosition, LogRecord, SnapshotId, SnapshotMeta,
-};
+use super::{Members, Replica};
+use crate::machine::{NodeId, StorageId};
 use crate::replication::{
-    ConfigHistory, Identified, Identity, IdentityEvent, IdentityRules, Introduction, LeaderLog,
+    Identified, Identity, IdentityEvent, IdentityRules, Introduction, LocalLog,
 };
 
-/// A node that is built around a [`Replica`]. The protocol implements the first part, and calls the second.
+/// The replica of the node `T`.
+type ReplicaOf<T> = Replica<
+    <T as ReplicaNode>::Config,
+    <T as ReplicaNode>::Message,
+    <T as ReplicaNode>::Event,
+    <T as ReplicaNode>::Note,
+    <T as ReplicaNode>::Log,
+>;
+
+/// A node that is built around a [`Replica`]. It exchanges identities with its peers as an [`Identified`].
 pub trait ReplicaNode: IdentityRules + Sized {
     /// A configuration of the cluster.
-    type Config: Decode;
+    type Config: Members;
     /// A message.
     type Message;
     /// An event of the protocol.
     type Event: From<IdentityEvent>;
     /// What the node does to itself once a write is durable.
     type Note;
+    /// The log.
+    type Log: LocalLog;
 
-    /// The replica.
-    fn replica(&self) -> &Replica<Self::Config, Self::Message, Self::Event, Self::Note>;
+    /// Returns the replica.
+    fn replica(&self) -> &ReplicaOf<Self>;
 
-    /// The replica.
-    fn replica_mut(&mut self)
-    -> &mut Replica<Self::Config, Self::Message, Self::Event, Self::Note>;
+    /// Returns the replica.
+    fn replica_mut(&mut self) -> &mut ReplicaOf<Self>;
 
     /// Returns the message that carries an introduction.
     fn introduction_message(&self, said: Box<Introduction>) -> Self::Message;
@@ -39,104 +44,25 @@ pub trait ReplicaNode: IdentityRules + Sized {
     /// Writes the durable state of the protocol, with the identity of the storage.
     fn write_state(&mut self);
 
-    /// Adopts the configuration that is now in force, and reports it.
-    fn config_changed(&mut self);
-
-    /// The event for dropped entries, from `from` to `through`.
-    fn truncated(from: LogIndex, through: LogIndex) -> Self::Event;
-
-    /// The event for a log that was replaced by a snapshot.
-    fn installed(id: SnapshotId) -> Self::Event;
-
-    /// Lowers what a note says of the log to `end`. Entries after it were replaced, and a write of the old ones says
-    /// nothing of the new ones.
-    fn clamp_note(note: &mut Self::Note, end: LogIndex);
-
-    /// Writes a run of entries that is in the log.
-    fn write_entries(&mut self, entries: Entries) {
-        self.replica_mut().write_entries(entries);
-        let now = self.replica().now;
-        self.renew_start(now);
-    }
-
-    /// Appends the entries of a leader: to the log, the configurations and the disk.
-    fn append(&mut self, entries: Entries) {
-        for (index, entry) in LeaderLog::configs(&entries) {
-            self.adopt(index, entry);
-        }
-        self.replica_mut().log.append(entries.clone());
-        self.write_entries(entries);
-    }
-
-    /// Adopts a configuration when it is appended. It is then in force (Raft dissertation §4.1); in ZAB the quorums of the
-    /// configuration before it decide as well until it is committed.
-    fn adopt(&mut self, index: LogIndex, entry: &Entry) {
-        match Self::Config::decode_all(entry.payload.clone()) {
-            Ok(config) => {
-                self.replica_mut().configs.push(index, config);
-                self.config_changed();
-            }
-            Err(error) => {
-                let evidence = format!("the configuration at {index}: {error}");
-                let rule = "configurations in the log are readable";
-                self.replica_mut().fail_stop(rule, evidence);
-            }
-        }
-    }
-
-    /// Drops the entries from `from` on, which the leader does not have (Raft §5.3).
-    fn truncate(&mut self, from: LogIndex) {
-        let replica = self.replica_mut();
-        let through = replica.log.last();
-        replica.log.truncate(from);
-        replica.outbox.write(LogRecord::Truncate { from });
-        self.clamp_notes(from.previous());
-        let replica = self.replica_mut();
-        replica.report_event(Self::truncated(from, through));
-        if replica.configs.truncate(from) {
-            self.config_changed();
-        }
-    }
-
-    /// Lowers what the notes of all writes under way say of the log to `end`.
-    fn clamp_notes(&mut self, end: LogIndex) {
-        let replica = self.replica_mut();
-        replica.unnoted = replica.unnoted.map(|index| index.min(end));
-        for note in replica.outbox.notes_mut() {
-            Self::clamp_note(note, end);
-        }
-    }
-
-    /// Replaces the log by a received snapshot. `note` returns once that is durable, and is to be followed by
-    /// [`ApplyPipeline::installed`](crate::replication::ApplyPipeline::installed). Returns `false` if the snapshot's
-    /// configuration is not readable; the node has stopped then.
-    fn install(&mut self, meta: SnapshotMeta, note: Self::Note) -> bool {
-        let config = match Self::Config::decode_all(meta.config.clone()) {
-            Ok(config) => config,
-            Err(error) => {
-                let evidence = format!("the configuration of snapshot {}: {error}", meta.id);
-                let rule = "configurations in snapshots are readable";
-                self.replica_mut().fail_stop(rule, evidence);
-                return false;
-            }
+    /// Returns whether a message counts that `from` has sent from `storage`. If this node knows another storage for the
+    /// peer, it drops the message and answers with `stranger`. A message of that kind gets no answer: two nodes that do
+    /// not recognise each other would exchange them without end.
+    #[inline]
+    fn admits(
+        &mut self,
+        from: NodeId,
+        storage: StorageId,
+        stranger: impl FnOnce(&Self, StorageId) -> Option<Self::Message>,
+    ) -> bool {
+        let Err(known) = self.is_recognised(from, storage) else {
+            return true;
         };
-        // One record: no crash leaves the snapshot beside the old log, or a part of one beside a part of the other
-        // (ZOOKEEPER-3642).
-        self.replica_mut().outbox.write(LogRecord::Activate {
-            meta: meta.clone(),
-            log: LogDisposition::Replace,
-        });
-        self.clamp_notes(self.replica().pipeline.commit());
-        let (id, index, stamp) = (meta.id, meta.index(), meta.stamp);
-        let replica = self.replica_mut();
-        replica.log.reset(LogPosition { stamp, index });
-        replica.configs = ConfigHistory::new(index, config);
-        replica.staged = None;
-        replica.pipeline.install(meta, note, &mut replica.outbox);
-        self.config_changed();
-        let installed = LogEvent::Detail(Self::installed(id));
-        self.replica_mut().outbox.event_after(installed);
-        true
+        if let Some(answer) = known.and_then(|known| stranger(self, known)) {
+            // Safe before any write: the answer repeats a storage id that the peer has announced itself.
+            self.replica_mut().send_now(from, answer);
+        }
+        self.replica_mut().drop_message();
+        false
     }
 }
 

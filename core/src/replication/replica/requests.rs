@@ -4,17 +4,17 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::Replica;
-use crate::codec::Encode;
-use crate::machine::{LoadId, LogIndex, NodeId, Ticket, TicketRange};
+use super::{Members, Replica};
+use crate::machine::{LoadId, LogIndex, Ticket, TicketRange};
 use crate::replicated_log::{
-    LogLoaded, PeerStatus, ReadLevel, Refusal, Rejected, Role, SnapshotMeta, Stamp, Status,
+    Entries, LogLoaded, PeerStatus, ReadLevel, Refusal, Rejected, Role, SnapshotMeta, Stamp, Status,
 };
 use crate::replication::{
-    Forward, ForwardOutcome, ForwardRefusal, STATE_MACHINE_RULE, state_machine_ahead,
+    Forward, ForwardOutcome, ForwardRefusal, LocalLog, STATE_MACHINE_RULE, Unwrapped,
+    state_machine_ahead,
 };
 
-impl<C, M, D, N> Replica<C, M, D, N> {
+impl<C: Members, M, D, N, L: LocalLog> Replica<C, M, D, N, L> {
     /// A rejection of a request, with the leader's id as a hint.
     #[must_use]
     pub const fn reject(&self, command: Option<Bytes>, refusal: Refusal) -> Rejected {
@@ -141,13 +141,20 @@ impl<C, M, D, N> Replica<C, M, D, N> {
         }
     }
 
-    /// Resolves proposals by the answer of a leader that marks its entries `stamp`.
-    pub fn on_proposed(&mut self, stamp: Stamp, tickets: TicketRange, outcome: ForwardOutcome) {
+    /// Resolves proposals by the answer of a leader that marks its entries `stamp`. Returns whether they were
+    /// accepted at indexes that are still to be delivered.
+    pub fn on_proposed(
+        &mut self,
+        stamp: Stamp,
+        tickets: TicketRange,
+        outcome: ForwardOutcome,
+    ) -> bool {
         if !self.forwards.proposed(tickets) {
-            return self.drop_message();
+            self.drop_message();
+            return false;
         }
         self.pipeline
-            .proposed(&self.log, stamp, tickets, outcome, &mut self.outbox);
+            .on_proposed(&self.log, stamp, tickets, outcome, &mut self.outbox)
     }
 
     /// Schedules or refuses reads by the answer of the leader.
@@ -163,33 +170,41 @@ impl<C, M, D, N> Replica<C, M, D, N> {
     // The way to the application.
 
     /// Expires requests that were not answered in time.
-    pub fn tick(&mut self, leads: bool) {
+    pub fn tick(&mut self) {
         while let Some(forward) = self.forwards.expire(self.now) {
             self.pipeline
                 .fail_forwarded(forward, Refusal::TimedOut, &mut self.outbox);
         }
         self.pipeline.tick(self.now, &mut self.outbox);
-        if !leads {
-            self.pipeline
-                .expire_orphaned_proposals(self.now, &mut self.outbox);
-        }
+    }
+
+    /// Gives up the proposals of a node that has not heard from a leader for too long. A leader does not call this.
+    pub fn expire_orphaned_proposals(&mut self) {
+        self.pipeline
+            .expire_orphaned_proposals(self.now, &mut self.outbox);
     }
 
     /// Records that the state machine has applied every entry up to `through`. Stops this node if the log ends earlier:
     /// a durable state machine and another log would execute different commands.
-    pub fn applied_to(&mut self, through: LogIndex) {
+    ///
+    /// Returns whether the state machine has applied entries before this start that were not delivered since. The
+    /// protocol then marks them as committed.
+    #[must_use]
+    pub fn on_applied(&mut self, through: LogIndex) -> bool {
         let last = self.log.last();
         if through > last {
-            return self.fail_stop(STATE_MACHINE_RULE, state_machine_ahead(through, last));
+            self.fail_stop(STATE_MACHINE_RULE, state_machine_ahead(through, last));
+            return false;
         }
-        self.pipeline.applied_to(&self.log, through);
+        self.pipeline.on_applied(through)
     }
 
-    /// Delivers committed entries to the application, and evicts entries from memory beyond the limit.
+    /// Delivers committed entries to the application, and evicts entries from memory beyond the limit. `unwrap` returns
+    /// `None` for a run that the application receives as it is in the log.
     #[inline]
-    pub fn deliver(&mut self) {
+    pub fn deliver(&mut self, unwrap: impl FnMut(&Entries) -> Option<Unwrapped>) {
         if self.pipeline.take_work() {
-            self.pipeline.deliver(&self.log, &mut self.outbox);
+            self.pipeline.deliver(&self.log, &mut self.outbox, unwrap);
             let limit = self.limits.log_bytes;
             self.log.evict(limit, self.pipeline.commit());
         }
@@ -200,6 +215,7 @@ impl<C, M, D, N> Replica<C, M, D, N> {
         &mut self,
         load: LoadId,
         answer: Option<LogLoaded>,
+        unwrap: impl FnMut(&Entries) -> Option<Unwrapped>,
     ) -> Option<Option<LogLoaded>> {
         if !self.pipeline.is_loaded(load) {
             return Some(answer);
@@ -209,19 +225,16 @@ impl<C, M, D, N> Replica<C, M, D, N> {
             Some(LogLoaded::Snapshot { .. }) | None => Vec::new(),
         };
         self.pipeline
-            .deliver_loaded(self.now, &self.log, runs, &mut self.outbox);
+            .deliver_loaded(self.now, &self.log, runs, &mut self.outbox, unwrap);
         None
     }
 
     /// The description of a snapshot of the state machine at `applied`; see
     /// [`ReplicatedLog::describe`](crate::ReplicatedLog::describe).
     #[must_use]
-    pub fn describe(&self, applied: LogIndex) -> Option<SnapshotMeta>
-    where
-        C: Encode,
-    {
+    pub fn describe(&self, applied: LogIndex) -> Option<SnapshotMeta> {
         self.pipeline
-            .describe(&self.log, &self.configs, self.storage(), applied)
+            .describe_snapshot(&self.log, &self.configs, self.storage(), applied)
     }
 
     /// Drops entries that a durable snapshot covers. Returns the last one, if any was dropped.
@@ -229,10 +242,10 @@ impl<C, M, D, N> Replica<C, M, D, N> {
         let retained = self.limits.retained_entries;
         let (log, configs) = (&mut self.log, &mut self.configs);
         self.pipeline
-            .compact(log, configs, snapshot, retained, &mut self.outbox)
+            .compact_log(log, configs, snapshot, retained, &mut self.outbox)
     }
 
-    /// The status, without the members and what only a leader knows.
+    /// Returns the status, without what only a leader knows.
     #[must_use]
     pub fn status(&self, role: Role, era: u64) -> Status {
         Status {
@@ -245,13 +258,13 @@ impl<C, M, D, N> Replica<C, M, D, N> {
             applied: self.pipeline.applied(),
             durable: self.log.durable(),
             last: self.log.last(),
-            compacted: self.log.base().index,
+            compacted: self.log.compacted(),
             snapshot: self.pipeline.snapshot_index(),
             log_bytes: self.log.bytes(),
             uncommitted_bytes: 0,
             peers: Vec::<PeerStatus>::new(),
-            voters: Vec::<NodeId>::new(),
-            learners: Vec::new(),
+            voters: self.configs.current().voters().to_vec(),
+            learners: self.configs.current().learners().to_vec(),
             dropped_messages: self.dropped.0,
         }
     }

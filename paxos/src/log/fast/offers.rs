@@ -6,6 +6,7 @@ use core::time::Duration;
 
 use synod_core::machine::{Ticket, TicketRange};
 use synod_core::replicated_log::{Entries, Entry, Stamp};
+use synod_core::replication::LocalLog as _;
 use synod_core::{Instant, LogIndex};
 
 use crate::log::proposal::ProposalId;

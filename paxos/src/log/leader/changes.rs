@@ -1,5 +1,6 @@
 //! Changes of the configuration by a leader: one at a time.
 
+use synod_core::replication::LocalLog as _;
 use synod_core::{Change, LogIndex, NodeId, Refusal};
 
 use super::peers::Peers;
@@ -39,11 +40,11 @@ impl Changes {
         peers: &Peers,
         change: &Change,
     ) -> Result<Membership, Refusal> {
-        if let Some(index) = self.under_way(node.chosen) {
+        if let Some(index) = self.under_way(node.chosen()) {
             return Err(Refusal::ChangeUnderWay(index));
         }
-        let own = (node.id(), node.generation);
-        let storages = [node.identity.known(), &[own]].concat();
+        let own = (node.id(), node.replica.storage());
+        let storages = [node.replica.identity.known(), &[own]].concat();
         let next = node.membership().after(change, &storages)?;
         let is_new = |voter: &&NodeId| !node.membership().is_voter(**voter);
         for voter in next.voters().iter().filter(is_new) {
@@ -67,7 +68,7 @@ fn has_caught_up(node: &Node, peers: &Peers, id: NodeId) -> bool {
         // It has answered in this ballot, whose first slots are beyond those that were chosen when it began.
         let held = peer.acked.through();
         held > LogIndex::START
-            && held.plus(MAX_LACKING) >= node.slots.last()
-            && node.now.since(peer.heard) <= timeout
+            && held.plus(MAX_LACKING) >= node.replica.log.last()
+            && node.replica.now.since(peer.heard) <= timeout
     })
 }

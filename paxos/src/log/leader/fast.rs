@@ -67,7 +67,7 @@ impl Coordinator {
     /// Returns whether the leader may open slots as far as fast rounds are concerned: they are configured, not
     /// paused, and a fast quorum has answered.
     pub(super) fn may_open(&self, node: &Node) -> bool {
-        if !node.config.fast || node.fast.is_open() || node.fast.pause.is_active(node.now) {
+        if !node.config.fast || node.fast.is_open() || node.fast.pause.is_active(node.replica.now) {
             return false;
         }
         let answered = self.answered.iter().copied().chain([node.id()]);
@@ -85,7 +85,7 @@ impl Coordinator {
     pub(super) fn on_votes(&mut self, node: &mut Node, slots: &[LogIndex]) -> Recovered {
         let mut recovered = Recovered::default();
         for at in slots {
-            self.watch.begin_sample(*at, node.now);
+            self.watch.begin_sample(*at, node.replica.now);
             if is_hopeless(node, *at) {
                 self.recover(node, *at, &mut recovered);
             }
@@ -103,8 +103,8 @@ impl Coordinator {
     ) -> Recovered {
         on_offer(node, from, entries);
         let mut recovered = Recovered::default();
-        let last = entries.last().min(window_end(node.chosen));
-        let mut at = entries.first().max(node.chosen.next());
+        let last = entries.last().min(window_end(node.chosen()));
+        let mut at = entries.first().max(node.chosen().next());
         while at <= last {
             if node.fast.has_votes(at) && is_hopeless(node, at) {
                 self.recover(node, at, &mut recovered);
@@ -126,7 +126,7 @@ impl Coordinator {
         if !phases.is_some_and(|phases| phases.phase1().is_quorum(voted)) {
             return;
         }
-        let value = |id| node.fast.value(&node.slots, at, id);
+        let value = |id| node.fast.value(&node.replica.log, at, id);
         let entry = match best(phases, voted, &values, picking_rule(node)) {
             Some(Best::Bound(id)) => value(id),
             Some(Best::Free(id)) => value(id).or_else(|| Some(Entry::blank())),
@@ -142,7 +142,8 @@ impl Coordinator {
         recovered.bytes += entry.weight();
         recovered.first = Some(recovered.first.map_or(at, |first| first.min(at)));
         node.put(Entries::new(at, node.promised.stamp(), [entry]));
-        node.detail(PaxosEvent::Collided { index: at });
+        node.replica
+            .report_event(PaxosEvent::Collided { index: at });
     }
 
     // Time.
@@ -153,14 +154,15 @@ impl Coordinator {
             return;
         }
         if let Some(at) = self.watch.sample()
-            && (at <= node.chosen || node.fast.is_decided(at))
+            && (at <= node.chosen() || node.fast.is_decided(at))
         {
-            let recovered = node.slots.ballot_at(at) == Some(node.promised);
-            self.watch.end_sample(node.now, recovered);
+            let recovered = node.replica.log.ballot_at(at) == Some(node.promised);
+            self.watch.end_sample(node.replica.now, recovered);
         }
         let last = last_open(node, acked);
         let heartbeat = node.config.timing.heartbeat;
-        self.watch.begin(last, node.chosen, node.now, heartbeat);
+        self.watch
+            .begin(last, node.chosen(), node.replica.now, heartbeat);
     }
 
     /// Returns when the time-out of open slots ends.
@@ -171,7 +173,7 @@ impl Coordinator {
     /// Decides the open slots whose time-out has ended, or asks for what it takes to decide them.
     pub(super) fn tick(&mut self, node: &mut Node, acked: LogIndex) -> Recovered {
         let mut recovered = Recovered::default();
-        let Some(last) = self.watch.late(node.now) else {
+        let Some(last) = self.watch.late(node.replica.now) else {
             return recovered;
         };
         if !node.fast.is_open() {
@@ -179,12 +181,12 @@ impl Coordinator {
             self.watch.stop();
             return recovered;
         }
-        let attempt = self.watch.count_attempt(node.chosen);
-        let end = last.min(node.chosen.plus(Self::BATCH));
+        let attempt = self.watch.count_attempt(node.chosen());
+        let end = last.min(node.chosen().plus(Self::BATCH));
         self.decide_late(node, end, attempt, &mut recovered);
         let heartbeat = node.config.timing.heartbeat;
         self.watch
-            .retry(last_open(node, acked), node.now, heartbeat);
+            .retry(last_open(node, acked), node.replica.now, heartbeat);
         recovered
     }
 
@@ -201,18 +203,18 @@ impl Coordinator {
     ) {
         let mut open = Vec::new();
         let mut at = node
-            .chosen
+            .chosen()
             .next()
             .max(node.fast.first_open().unwrap_or_default());
         while at <= last {
             self.recover(node, at, recovered);
             let missing = node.fast.is_missing(at);
             if missing || !is_settled(node, at) {
-                let own = own_vote(&node.slots, node.promised, at);
+                let own = own_vote(&node.replica.log, node.promised, at);
                 let (_, values) = votes_in(node, at);
                 let ids = own.into_iter().chain(values.iter().map(|(id, _)| *id));
                 let entry = ids
-                    .filter_map(|id| node.fast.value(&node.slots, at, id))
+                    .filter_map(|id| node.fast.value(&node.replica.log, at, id))
                     .next();
                 let entry = entry.or_else(|| node.fast.any_spare(at).cloned());
                 match entry.filter(|_| !missing) {
@@ -226,7 +228,7 @@ impl Coordinator {
             at = at.next();
         }
         let stamp = node.promised.as_fast().stamp();
-        for entries in runs(stamp, open, node.config.limits.message_bytes) {
+        for entries in runs(stamp, open, node.replica.limits.message_bytes) {
             offer(node, &entries);
         }
     }
@@ -237,13 +239,13 @@ impl Coordinator {
         let timeout = node.config.timing.round.saturating_mul(2);
         let near = peers
             .iter()
-            .filter(|peer| peer.linked && node.now.since(peer.heard) <= timeout);
+            .filter(|peer| peer.linked && node.replica.now.since(peer.heard) <= timeout);
         let near = near.map(|peer| peer.id).chain([node.id()]);
         if !is_fast_quorum(node, node.membership().voter_set(near)) {
             return Some("fewer than a fast quorum answer");
         }
-        self.decided += node.chosen.since(self.counted);
-        self.counted = self.counted.max(node.chosen);
+        self.decided += node.chosen().since(self.counted);
+        self.counted = self.counted.max(node.chosen());
         if self.decided >= Self::SAMPLE {
             // A late vote costs about half as much as a collision.
             if self.recovered + self.late / 2 >= Self::MAX_COLLISIONS {
@@ -253,10 +255,12 @@ impl Coordinator {
             node.fast.pause.shorten();
         }
         // A proposal of the leader itself waits for disks and messages, and another phase 1 would wait, too.
-        let own = node.slots.ballot_at(node.chosen.next()) == Some(node.promised);
-        if node.chosen >= last_open(node, peers.last_acked()) || self.stuck.0 != node.chosen || own
+        let own = node.replica.log.ballot_at(node.chosen().next()) == Some(node.promised);
+        if node.chosen() >= last_open(node, peers.last_acked())
+            || self.stuck.0 != node.chosen()
+            || own
         {
-            self.stuck = (node.chosen, 0);
+            self.stuck = (node.chosen(), 0);
             return None;
         }
         self.stuck.1 += 1;
@@ -266,7 +270,10 @@ impl Coordinator {
 
 /// Returns the last slot in which any node is known to have voted or offered a value.
 fn last_open(node: &Node, acked: LogIndex) -> LogIndex {
-    node.fast.last_seen().max(node.slots.sealed()).max(acked)
+    node.fast
+        .last_seen()
+        .max(node.replica.log.sealed())
+        .max(acked)
 }
 
 /// Returns the voters whose vote in a slot is known, and the voters of each proposal.
@@ -300,7 +307,9 @@ fn is_hopeless(node: &Node, at: LogIndex) -> bool {
 
 /// Returns whether the leader has proposed a value in a slot itself, or knows which one is chosen there.
 fn is_settled(node: &Node, at: LogIndex) -> bool {
-    at <= node.chosen || node.fast.is_decided(at) || node.slots.ballot_at(at) == Some(node.promised)
+    at <= node.chosen()
+        || node.fast.is_decided(at)
+        || node.replica.log.ballot_at(at) == Some(node.promised)
 }
 
 /// Asks the voters that have voted in a slot for their value, by a blank for which they do not vote.

@@ -28,12 +28,12 @@ impl Peers {
 
     /// Returns whether another configuration is in force now.
     pub(super) fn is_outdated(&self, node: &Node) -> bool {
-        node.history.since() != self.since
+        node.replica.configs.since() != self.since
     }
 
     /// Adds the new members, and marks the removed ones.
     pub(super) fn follow_membership(&mut self, node: &Node, next: LogIndex) {
-        self.since = node.history.since();
+        self.since = node.replica.configs.since();
         let membership = node.membership();
         let others = membership.others(node.id());
         self.all.retain_mut(|peer| {
@@ -49,8 +49,8 @@ impl Peers {
         let delay = node.config.heartbeat_delay();
         for id in others {
             if let Err(position) = self.all.binary_search_by_key(&id, |peer| peer.id) {
-                let linked = node.link_to(id).is_some();
-                let peer = Peer::new((id, linked), next, node.now, delay);
+                let linked = node.replica.link_to(id).is_some();
+                let peer = Peer::new((id, linked), next, node.replica.now, delay);
                 self.all.insert(position, peer);
             }
         }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entries, Entry, EntryKind};
-use synod_core::replication::{ForwardOutcome, ForwardRefusal};
+use synod_core::replication::{ForwardOutcome, ForwardRefusal, LocalLog as _};
 use synod_core::{Change, LogIndex, NodeId, Refusal};
 
 use super::Leader;
@@ -27,7 +27,7 @@ impl Leader {
         if let Some(stop) = self.stop_sign(node) {
             return Err((Refusal::ChangeUnderWay(stop), entry));
         }
-        let limit = node.config.limits.uncommitted_bytes;
+        let limit = node.replica.limits.uncommitted_bytes;
         let weight = entry.weight();
         if self.uncommitted > 0 && self.uncommitted + weight > limit {
             let what = "the bytes of uncommitted proposals";
@@ -39,7 +39,7 @@ impl Leader {
         }
         self.uncommitted += weight;
         self.due = true;
-        Ok(node.slots.open(entry))
+        Ok(node.replica.log.open(entry))
     }
 
     /// Returns the stop-sign of this epoch, if it is proposed: no other entry is proposed after it.
@@ -59,7 +59,7 @@ impl Leader {
     ) {
         let count = u32::try_from(commands.len()).unwrap_or(u32::MAX);
         let Some(last) = first.0.checked_add(u64::from(count).saturating_sub(1)) else {
-            return node.drop_message();
+            return node.replica.drop_message();
         };
         let seen = self.forwarded.get(&from);
         let outcome = if seen.is_some_and(|(l, seen)| *l == life && *seen >= first) {
@@ -67,7 +67,7 @@ impl Leader {
             ForwardOutcome::Unknown
         } else {
             self.forwarded.insert(from, (life, Ticket(last)));
-            let asked = node.config.thrifty.then_some(node.now);
+            let asked = node.config.thrifty.then_some(node.replica.now);
             let accepted = match self.peers.get_mut(from) {
                 Some(_) if node.fast.is_open() => offer_for(node, (life, first), commands),
                 Some(peer) => {
@@ -100,7 +100,7 @@ impl Leader {
             return Err(ForwardRefusal::ChangeUnderWay(stop));
         }
         check_lengths(node, &commands)?;
-        let limits = &node.config.limits;
+        let limits = &node.replica.limits;
         let weight = weight(&commands);
         let full = self.uncommitted > 0 && self.uncommitted + weight > limits.uncommitted_bytes;
         if full || node.is_memory_full() {
@@ -110,9 +110,9 @@ impl Leader {
         }
         self.uncommitted += weight;
         self.due = true;
-        let index = node.slots.last().next();
+        let index = node.replica.log.last().next();
         for command in commands {
-            node.slots.open(Entry::command(command));
+            node.replica.log.open(Entry::command(command));
         }
         Ok(index)
     }
@@ -123,10 +123,10 @@ impl Leader {
         /// The most blanks for one message: readers repeat their request.
         const MAX_BLANKS: u64 = 1_000;
         if node.fast.is_open() {
-            return node.fast.saw(through.min(window_end(node.chosen)));
+            return node.fast.saw(through.min(window_end(node.chosen())));
         }
-        let end = through.min(node.slots.last().plus(MAX_BLANKS));
-        while node.slots.last() < end && self.propose(node, Entry::blank()).is_ok() {}
+        let end = through.min(node.replica.log.last().plus(MAX_BLANKS));
+        while node.replica.log.last() < end && self.propose(node, Entry::blank()).is_ok() {}
     }
 
     /// Votes for offered values, or proposes them in their slots if none is open.
@@ -143,17 +143,17 @@ impl Leader {
     /// Proposes an offered value in its slot in a classic leadership, if the slot is free, and blanks in the slots up
     /// to there. No other node offers the value in another slot, so only this leader decides about the slot.
     pub(crate) fn fill_with(&mut self, node: &mut Node, at: LogIndex, entry: &Entry) {
-        let limit = node.config.limits.uncommitted_bytes;
+        let limit = node.replica.limits.uncommitted_bytes;
         let shut = self.changes.stop.is_some() || self.uncommitted >= limit;
-        if at <= node.slots.last() || at > window_end(node.chosen) || shut {
+        if at <= node.replica.log.last() || at > window_end(node.chosen()) || shut {
             return;
         }
-        while node.slots.last().next() < at {
+        while node.replica.log.last().next() < at {
             self.uncommitted += Entry::OVERHEAD;
-            node.slots.open(Entry::blank());
+            node.replica.log.open(Entry::blank());
         }
         self.uncommitted += entry.weight();
-        node.slots.open(entry.clone());
+        node.replica.log.open(entry.clone());
         self.due = true;
     }
 
@@ -178,13 +178,15 @@ impl Leader {
         };
         self.uncommitted += entry.weight();
         self.due = true;
-        let index = node.slots.open(entry.clone());
+        let index = node.replica.log.open(entry.clone());
         self.changes.latest = index;
         if stops(&entry, self.changes.epoch) {
             self.changes.stop = Some(index);
         }
         node.open_configs.insert(index, entry);
-        node.tickets.add(index, 1, node.promised, ticket);
+        node.replica
+            .pipeline
+            .track_proposal(index, node.promised.stamp(), ticket);
         Ok(())
     }
 }
@@ -197,7 +199,7 @@ fn offer_for(
     commands: Vec<Bytes>,
 ) -> Result<LogIndex, ForwardRefusal> {
     check_lengths(node, &commands)?;
-    let limit = node.config.limits.uncommitted_bytes;
+    let limit = node.replica.limits.uncommitted_bytes;
     let known = life != node.life && first.0 > 0;
     if !known || !node.fast.offers.fits(weight(&commands), limit) {
         return Err(ForwardRefusal::Busy { limit: clip(limit) });
@@ -221,7 +223,7 @@ fn clip(value: usize) -> u32 {
 
 /// Refuses commands of which one is too long.
 fn check_lengths(node: &Node, commands: &[Bytes]) -> Result<(), ForwardRefusal> {
-    let limit = node.config.limits.command_bytes;
+    let limit = node.replica.limits.command_bytes;
     let mut lengths = commands.iter().map(Bytes::len);
     match lengths.find(|len| *len > limit) {
         Some(len) => Err(ForwardRefusal::TooLarge {

@@ -49,7 +49,7 @@ impl Reads {
         (from, life, ticket): (NodeId, u64, Ticket),
         index: LogIndex,
     ) -> bool {
-        let limit = node.config.limits.pending_reads;
+        let limit = node.replica.limits.pending_reads;
         if self.queue.len() >= limit {
             let index = Err(ForwardRefusal::Busy {
                 limit: u32::try_from(limit).unwrap_or(u32::MAX),
@@ -86,7 +86,7 @@ impl Reads {
 
     /// Answers the reads of all rounds up to `round` whose index is chosen.
     fn answer(&mut self, node: &mut Node, round: Round) {
-        while let Some(read) = self.queue.next_confirmed(round, node.chosen) {
+        while let Some(read) = self.queue.next_confirmed(round, node.chosen()) {
             match read.reader {
                 ReadOrigin::Here(tickets) => node.schedule_read(read.index, tickets),
                 ReadOrigin::Peer {

@@ -1,7 +1,7 @@
 //! The messages of a leader: entries in their slots, heartbeats, and the last chosen slot.
 
 use synod_core::replicated_log::Entries;
-use synod_core::replication::Round;
+use synod_core::replication::{LocalLog as _, Round};
 use synod_core::{LogIndex, NodeId};
 
 use super::Leader;
@@ -14,8 +14,11 @@ impl Leader {
     /// Returns the first slot that this leader sends by itself: it belongs to this ballot and is in memory. A
     /// follower that lacks earlier slots asks for them; they are chosen.
     pub(super) fn pushed(&self, node: &Node) -> LogIndex {
-        let memory = node.slots.first_in_memory();
-        memory.map_or_else(|| node.slots.last().next(), |first| first.max(self.opened))
+        let memory = node.replica.log.first_in_memory();
+        memory.map_or_else(
+            || node.replica.log.last().next(),
+            |first| first.max(self.opened),
+        )
     }
 
     /// Writes and sends everything that has gathered since the last call.
@@ -62,10 +65,10 @@ impl Leader {
         }
         let round = self.reads.round();
         let overdue = self.commit_overdue && self.thrifty.is_prompt(node, peer);
-        let end = peer.end(node.slots.sealed());
+        let end = peer.end(node.replica.log.sealed());
         let end = self.thrifty.end_for(node, peer, end, self.beat || overdue);
         let news = overdue && lacks_news(node, peer);
-        let limits = &node.config.limits;
+        let limits = &node.replica.limits;
         let window = peer.window.bytes();
         let messages = limits.in_flight_messages;
         let in_flight = limits.in_flight_bytes.min(window);
@@ -91,7 +94,7 @@ impl Leader {
                     continue;
                 }
             }
-            let Some(entries) = node.slots.read(peer.next, gap, most) else {
+            let Some(entries) = node.replica.log.read(peer.next, gap, most) else {
                 let mut planted = planted!(node, GapNotFilled);
                 planted |= planted!(node, SuffixNotProposed);
                 debug_assert!(planted, "what is pushed is in memory");
@@ -99,16 +102,16 @@ impl Leader {
             };
             let (first, last, bytes) = (entries.first(), entries.last(), entries.weight());
             send(node, peer, entries, pushed, round);
-            peer.sent((first, last), bytes, node.now);
+            peer.sent((first, last), bytes, node.replica.now);
         }
         let wanted = self.announce
             || (!self.reads.is_empty() && peer.round_sent < round)
             // A peer should not wait for much longer than one interval: a message that was sent just after a
             // heartbeat does not replace the next one.
-            || (self.beat && node.now.since(peer.sent_at) >= node.config.timing.heartbeat / 2)
+            || (self.beat && node.replica.now.since(peer.sent_at) >= node.config.timing.heartbeat / 2)
             || (news && lacks_news(node, peer));
         if wanted {
-            let entries = Entries::empty(node.slots.sealed().next(), self.ballot.stamp());
+            let entries = Entries::empty(node.replica.log.sealed().next(), self.ballot.stamp());
             send(node, peer, entries, pushed, round);
         }
     }
@@ -116,7 +119,7 @@ impl Leader {
     /// Counts a peer as alive that is sending a long message: its answers wait in the same queue.
     pub(crate) fn on_receiving(&mut self, node: &Node, from: NodeId) {
         if let Some(peer) = self.peers.get_mut(from) {
-            peer.heard = node.now;
+            peer.heard = node.replica.now;
         }
     }
 
@@ -129,7 +132,7 @@ impl Leader {
             // No message of this link arrives again.
             self.forwarded.remove(&id);
         }
-        let now = node.now;
+        let now = node.replica.now;
         if let Some(peer) = self.peers.get_mut(id) {
             peer.relink(linked, now);
         }
@@ -138,10 +141,10 @@ impl Leader {
     /// Forgets what a peer has acknowledged with another storage.
     pub(crate) fn restart_peer(&mut self, node: &Node, id: NodeId) {
         let next = self.pushed(node);
-        let linked = node.link_to(id).is_some();
+        let linked = node.replica.link_to(id).is_some();
         let delay = node.config.heartbeat_delay();
         if let Some(peer) = self.peers.get_mut(id) {
-            *peer = Peer::new((id, linked), next, node.now, delay);
+            *peer = Peer::new((id, linked), next, node.replica.now, delay);
             self.due = true;
         }
     }
@@ -161,8 +164,8 @@ impl Leader {
         let epoch = self.changes.epoch;
         for peer in self.peers.iter().filter(|peer| peer.linked) {
             let accept = Accept {
-                entries: Entries::empty(node.slots.sealed().next(), self.ballot.stamp()),
-                chosen: node.chosen,
+                entries: Entries::empty(node.replica.log.sealed().next(), self.ballot.stamp()),
+                chosen: node.chosen(),
                 pushed,
                 round: self.reads.round(),
                 fast: None,
@@ -183,13 +186,14 @@ impl Leader {
 /// effect until a quorum has cast it durably, and the leader counts its own vote only when it is written.
 fn send(node: &mut Node, peer: &mut Peer, entries: Entries, pushed: LogIndex, round: Round) {
     let under_way = peer.in_flight_bytes() + entries.weight();
-    peer.window.sent(node.now, under_way, entries.last(), round);
+    peer.window
+        .sent(node.replica.now, under_way, entries.last(), round);
     peer.round_sent = round;
-    peer.chosen_sent = node.chosen;
-    peer.sent_at = node.now;
+    peer.chosen_sent = node.chosen();
+    peer.sent_at = node.replica.now;
     let accept = Accept {
         entries,
-        chosen: node.chosen,
+        chosen: node.chosen(),
         pushed,
         round,
         fast: node.fast.first_open(),
@@ -200,12 +204,12 @@ fn send(node: &mut Node, peer: &mut Peer, entries: Entries, pushed: LogIndex, ro
 /// Returns the first run of the leader's own proposals between two slots.
 fn proposed_in(node: &Node, first: LogIndex, last: LogIndex) -> Option<(LogIndex, LogIndex)> {
     let stamp = node.promised.stamp();
-    let mut runs = node.slots.runs_in(first, last);
+    let mut runs = node.replica.log.runs_in(first, last);
     let own = runs.find(|run| run.stamp == stamp)?;
     Some((own.first, own.last))
 }
 
 /// Returns whether a peer does not know the last chosen slot.
 fn lacks_news(node: &Node, peer: &Peer) -> bool {
-    peer.linked && peer.chosen_sent < node.chosen
+    peer.linked && peer.chosen_sent < node.chosen()
 }

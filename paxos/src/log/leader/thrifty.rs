@@ -32,7 +32,7 @@ impl Thrifty {
         let (quorum, round) = (phases.phase2(), node.config.timing.round);
         let answers = |peer: &&Peer| {
             let votes = quorum.position(peer.id).is_some() && peer.leaving.is_none();
-            votes && peer.linked && !peer.is_late(node.now, round)
+            votes && peer.linked && !peer.is_late(node.replica.now, round)
         };
         if let Some(first) = &self.first {
             let set = quorum.set(first.iter().copied().chain([node.id()]));
@@ -65,7 +65,7 @@ impl Thrifty {
         if self.is_first(peer) {
             return end;
         }
-        let chosen = end.min(node.chosen);
+        let chosen = end.min(node.chosen());
         if due || chosen.since(peer.next.previous()) >= Self::BACKLOG {
             chosen
         } else {
@@ -77,7 +77,10 @@ impl Thrifty {
     /// request, for which a client waits there.
     pub(super) fn is_prompt(&self, node: &Node, peer: &Peer) -> bool {
         let round = node.config.timing.round;
-        self.is_first(peer) || peer.asked.is_some_and(|at| node.now.since(at) < round)
+        self.is_first(peer)
+            || peer
+                .asked
+                .is_some_and(|at| node.replica.now.since(at) < round)
     }
 
     fn is_first(&self, peer: &Peer) -> bool {

@@ -2,7 +2,8 @@
 //!
 //! One set of quorums decides the open slots. So a change needs classic rounds first, and these need another ballot.
 
-use synod_core::machine::{Ghost, Ticket, TicketRange};
+use synod_core::machine::{Ghost, Ticket};
+use synod_core::replicated_log::LogEvent;
 use synod_core::{Change, Instant, Refusal};
 
 use super::Role;
@@ -20,11 +21,11 @@ pub(crate) struct DeferredChange {
 impl DeferredChange {
     /// Defers a change under the next ticket.
     pub(crate) fn new(node: &mut Node, change: Change) -> Self {
-        let ticket = node.tickets.next_proposal();
+        let ticket = node.replica.pipeline.next_proposal();
         Self {
             change,
             ticket: Ghost(ticket.0),
-            until: node.now + node.config.timing.round.saturating_mul(4),
+            until: node.replica.now + node.config.timing.round.saturating_mul(4),
         }
     }
 
@@ -46,9 +47,9 @@ impl DeferredChange {
             Role::Leader(_) | Role::Candidate(_) => (false, Refusal::TimedOut),
             Role::Follower(_) => (true, Refusal::NotLeader),
         };
-        let settled = ends || node.now >= self.until;
+        let settled = ends || node.replica.now >= self.until;
         if settled {
-            node.refuse_tickets(TicketRange::one(self.ticket()), why);
+            node.tell(LogEvent::Refused(self.ticket(), why));
         }
         settled
     }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::{Ticket, TicketRange};
 use synod_core::replicated_log::{Entries, SnapshotId};
-use synod_core::replication::{ForwardOutcome, ForwardRefusal, Identified as _};
+use synod_core::replication::{ForwardOutcome, ForwardRefusal, Identified as _, LocalLog as _};
 use synod_core::{LogIndex, NodeId};
 
 use super::epoch::Audience;
@@ -13,6 +13,7 @@ use super::{MultiPaxos, Role};
 use crate::Ballot;
 use crate::log::catch_up::on_snapshot_chunk;
 use crate::log::elect::Answer;
+use crate::log::forward::on_proposed;
 use crate::log::message::{Accept, Body, Message, SlotRange, SnapshotChunk};
 use crate::log::planted::planted;
 use crate::log::voter::{count_votes, on_offer};
@@ -28,7 +29,7 @@ impl MultiPaxos {
         if there == here {
             let counts = audience == Audience::Everyone || !self.node.has_other_storage();
             if !counts {
-                self.node.drop_message();
+                self.node.replica.drop_message();
             }
             return counts;
         }
@@ -77,11 +78,11 @@ impl MultiPaxos {
             }
             Body::TakeOver => {
                 // A leader that is not a member of the next epoch hands over, too. That epoch has no leader yet.
-                let leads = node.leader.is_none_or(|leader| leader == from);
+                let leads = node.replica.leader.is_none_or(|leader| leader == from);
                 if leads && ballot.proposer == from && ballot == node.promised {
                     self.take_over("its leader asked it to");
                 } else {
-                    node.drop_message();
+                    node.replica.drop_message();
                 }
             }
             Body::Prepare { after } => self.on_prepare(from, ballot, after),
@@ -94,7 +95,9 @@ impl MultiPaxos {
                         self.election.is_busy(from);
                     }
                 }
-                Role::Leader(_) | Role::Follower(_) | Role::Candidate(_) => node.drop_message(),
+                Role::Leader(_) | Role::Follower(_) | Role::Candidate(_) => {
+                    node.replica.drop_message()
+                }
             },
             Body::Fetch {
                 after,
@@ -116,14 +119,14 @@ impl MultiPaxos {
                 outcome,
             } if life == node.life => {
                 let tickets = TicketRange { first, count };
-                self.forwards.on_proposed(node, ballot, tickets, outcome);
+                on_proposed(node, ballot, tickets, outcome);
             }
             Body::Read { life, ticket } => self.on_read(from, life, ticket),
             Body::ReadAt {
                 life,
                 ticket,
                 index,
-            } if life == node.life => self.forwards.on_read_at(node, ticket, index),
+            } if life == node.life => node.replica.on_read_at(ticket, index),
             Body::Offer(entries) => self.on_offer(from, ballot, &entries),
             Body::Voted(votes) => self.on_voted(from, ballot, &votes),
             Body::QuorumRead { life, round } => quorum_read::on_request(node, from, life, round),
@@ -144,23 +147,27 @@ impl MultiPaxos {
                 Role::Leader(leader) if ballot == leader.ballot => {
                     leader.lease.on_granted(node, from, round, nanos);
                 }
-                Role::Leader(_) | Role::Follower(_) | Role::Candidate(_) => node.drop_message(),
+                Role::Leader(_) | Role::Follower(_) | Role::Candidate(_) => {
+                    node.replica.drop_message()
+                }
             },
             Body::Fill { through } => match &mut self.role {
                 Role::Leader(leader) if node.membership().contains(from) => {
                     leader.fill(node, through);
                 }
-                Role::Leader(_) | Role::Follower(_) | Role::Candidate(_) => node.drop_message(),
+                Role::Leader(_) | Role::Follower(_) | Role::Candidate(_) => {
+                    node.replica.drop_message()
+                }
             },
             // `step` handles an introduction earlier than all other messages. The others answer an earlier start of
             // this machine.
             Body::Proposed { .. }
             | Body::ReadAt { .. }
             | Body::QuorumReadAt { .. }
-            | Body::Introduction(_) => node.drop_message(),
+            | Body::Introduction(_) => node.replica.drop_message(),
             Body::Stranger { known } => {
                 if !node.on_stranger(from, known) {
-                    node.drop_message();
+                    node.replica.drop_message();
                 }
             }
         }
@@ -183,14 +190,14 @@ impl MultiPaxos {
         let node = &mut self.node;
         let between_voters = node.is_voter() && node.membership().is_voter(from);
         if ballot.proposer != from || !between_voters {
-            return node.drop_message();
+            return node.replica.drop_message();
         }
         if ballot < node.promised {
             return node.refuse(from);
         }
         if self.leases.exclude(node, from) {
             // Another node holds a lease. The candidate asks again in each election round.
-            return node.drop_message();
+            return node.replica.drop_message();
         }
         if ballot == node.promised && !node.promise_durable {
             // The candidate has repeated its request while the first answer waits for the disk. One answer is enough:
@@ -202,7 +209,7 @@ impl MultiPaxos {
             self.follow(ballot, "has promised a higher ballot");
         }
         let node = &mut self.node;
-        let here = after >= node.slots.base();
+        let here = after >= node.replica.log.compacted();
         let range = here
             .then(|| fetch::range(node, (after, None), true).ok())
             .flatten();
@@ -228,14 +235,16 @@ impl MultiPaxos {
                 candidate.on_promise(&mut self.node, from, range);
                 self.lead_if_done();
             }
-            Role::Candidate(_) | Role::Leader(_) | Role::Follower(_) => self.node.drop_message(),
+            Role::Candidate(_) | Role::Leader(_) | Role::Follower(_) => {
+                self.node.replica.drop_message()
+            }
         }
     }
 
     /// Counts the answer of a node that has promised a higher ballot.
     fn on_nack(&mut self, from: NodeId, ballot: Ballot) {
         if ballot <= self.node.promised {
-            return self.node.drop_message();
+            return self.node.replica.drop_message();
         }
         self.election.outbid(ballot);
         if let Role::Candidate(candidate) = &mut self.role
@@ -250,7 +259,7 @@ impl MultiPaxos {
         #[cfg(feature = "planted")]
         self.take_back(ballot);
         if ballot.proposer != from || from == self.node.id() {
-            return self.node.drop_message();
+            return self.node.replica.drop_message();
         }
         if ballot < self.node.promised {
             return self.node.refuse(from);
@@ -265,12 +274,12 @@ impl MultiPaxos {
                 self.node.unasked = Some(before);
             }
         }
-        if self.node.leader != Some(from) {
+        if self.node.replica.leader != Some(from) {
             self.become_follower(Some(from), "heard of the leader");
         }
         match &mut self.role {
             Role::Follower(follower) => follower.on_accept(&mut self.node, from, accept),
-            Role::Candidate(_) | Role::Leader(_) => self.node.drop_message(),
+            Role::Candidate(_) | Role::Leader(_) => self.node.replica.drop_message(),
         }
     }
 
@@ -278,12 +287,12 @@ impl MultiPaxos {
     fn on_offer(&mut self, from: NodeId, ballot: Ballot, entries: &Entries) {
         let node = &mut self.node;
         if ballot != node.promised || !node.membership().contains(from) {
-            return node.drop_message();
+            return node.replica.drop_message();
         }
         match &mut self.role {
             Role::Leader(leader) => leader.on_offer(node, from, entries),
             Role::Follower(_) => on_offer(node, from, entries),
-            Role::Candidate(_) => node.drop_message(),
+            Role::Candidate(_) => node.replica.drop_message(),
         }
     }
 
@@ -291,7 +300,7 @@ impl MultiPaxos {
     fn on_voted(&mut self, from: NodeId, ballot: Ballot, votes: &[Votes]) {
         let node = &mut self.node;
         if ballot != node.promised || !node.membership().is_voter(from) {
-            return node.drop_message();
+            return node.replica.drop_message();
         }
         self.count_votes(from, votes);
     }
@@ -302,7 +311,7 @@ impl MultiPaxos {
         if let Role::Leader(leader) = &mut self.role {
             leader.on_votes(&mut self.node, &news);
         }
-        self.dirty = true;
+        self.node.replica.needs_flush = true;
     }
 
     /// Takes back a promise that this node has made only by accepting: a planted bug.
@@ -313,7 +322,7 @@ impl MultiPaxos {
         if let Some(before) = before.filter(|_| ballot < node.promised) {
             node.unasked = None;
             node.promised = before;
-            node.leader = None;
+            node.replica.leader = None;
             node.begin_ballot();
         }
     }
@@ -350,7 +359,7 @@ impl MultiPaxos {
                 candidate.on_range(&mut self.node, from, range);
                 self.lead_if_done();
             } else {
-                self.node.drop_message();
+                self.node.replica.drop_message();
             }
             return;
         }
@@ -366,7 +375,7 @@ impl MultiPaxos {
         }
         match &mut self.role {
             Role::Follower(follower) => follower.on_range(&mut self.node, from, range),
-            Role::Candidate(_) | Role::Leader(_) => self.node.drop_message(),
+            Role::Candidate(_) | Role::Leader(_) => self.node.replica.drop_message(),
         }
     }
 
@@ -375,17 +384,17 @@ impl MultiPaxos {
         match &mut self.role {
             Role::Follower(follower) => follower.on_chunk(&mut self.node, from, chunk),
             Role::Candidate(candidate) => {
-                let (index, before) = (chunk.meta.index(), self.node.staged);
+                let (index, before) = (chunk.meta.index(), self.node.replica.staged);
                 on_snapshot_chunk(&mut self.node, from, chunk);
                 // After a chunk that was dropped, the candidate does not ask again in this election round: while
                 // another acceptor sends its snapshot, the same chunk would arrive again.
                 let enters = self.node.epoch() != self.epoch;
-                if !enters && (self.node.staged != before || index <= self.node.chosen) {
+                if !enters && (self.node.replica.staged != before || index <= self.node.chosen()) {
                     candidate.ask(&mut self.node, from);
                 }
                 self.lead_if_done();
             }
-            Role::Leader(_) => self.node.drop_message(),
+            Role::Leader(_) => self.node.replica.drop_message(),
         }
     }
 

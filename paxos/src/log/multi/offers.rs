@@ -7,6 +7,7 @@ use bytes::Bytes;
 use synod_core::Refusal;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entries, Entry};
+use synod_core::replication::LocalLog as _;
 
 use super::Role;
 use crate::log::fast::{runs, window_end};
@@ -17,13 +18,13 @@ use crate::log::voter::offer;
 
 /// Accepts a command that this node offers to all voters itself.
 pub(crate) fn propose(node: &mut Node, command: Bytes) -> Result<Ticket, (Refusal, Bytes)> {
-    let limit = node.config.limits.uncommitted_bytes;
+    let limit = node.replica.limits.uncommitted_bytes;
     let weight = command.len() + Entry::OVERHEAD;
     if !node.fast.offers.fits(weight, limit) {
         let what = "the bytes of uncommitted proposals";
         return Err((Refusal::Busy { what, limit }, command));
     }
-    let ticket = node.tickets.next_proposal();
+    let ticket = node.replica.pipeline.next_proposal();
     let id = ProposalId {
         life: node.life,
         number: ticket.0,
@@ -37,7 +38,7 @@ pub(super) fn flush(node: &mut Node, role: &mut Role) {
     if !node.fast.offers.any() {
         return;
     }
-    match (role, node.leader) {
+    match (role, node.replica.leader) {
         (Role::Leader(_) | Role::Follower(_), Some(_)) if node.fast.is_open() => {
             while let Some(entries) = next_offer(node) {
                 offer(node, &entries);
@@ -45,16 +46,16 @@ pub(super) fn flush(node: &mut Node, role: &mut Role) {
         }
         (Role::Leader(leader), _) => {
             // An offer that has a slot stays there.
-            for (at, entry) in node.fast.offers.placed_after(node.slots.last()) {
+            for (at, entry) in node.fast.offers.placed_after(node.replica.log.last()) {
                 leader.fill_with(node, at, &entry);
             }
-            while node.fast.offers.last() <= node.slots.last()
+            while node.fast.offers.last() <= node.replica.log.last()
                 && let Some(offer) = node.fast.offers.take_waiting()
             {
                 match leader.propose(node, offer.entry.clone()) {
                     Ok(at) => {
                         let round = node.config.timing.round;
-                        node.fast.offers.place(at, offer, node.now, round);
+                        node.fast.offers.place(at, offer, node.replica.now, round);
                     }
                     Err(_) => {
                         node.fast.offers.put_back(offer);
@@ -67,9 +68,9 @@ pub(super) fn flush(node: &mut Node, role: &mut Role) {
             // The leader proposes each value in the slot named here, unless it has proposed another one there.
             while let Some(losses) = node.fast.offers.first_waiting().map(|offer| offer.losses) {
                 // The leader may have filled slots that are unknown here, so each attempt goes further.
-                let next = node.fast.next_free(node.slots.last(), node.chosen);
+                let next = node.fast.next_free(node.replica.log.last(), node.chosen());
                 let at = next.plus((1 << losses.min(8)) - 1);
-                if at > window_end(node.chosen) {
+                if at > window_end(node.chosen()) {
                     break;
                 }
                 let Some(offer) = node.fast.offers.take_waiting() else {
@@ -78,7 +79,7 @@ pub(super) fn flush(node: &mut Node, role: &mut Role) {
                 let stamp = node.promised.as_fast().stamp();
                 let entries = Entries::new(at, stamp, [offer.entry.clone()]);
                 let round = node.config.timing.round;
-                node.fast.offers.place(at, offer, node.now, round);
+                node.fast.offers.place(at, offer, node.replica.now, round);
                 // Safe before any write: an offer promises nothing.
                 node.send_now(leader, Body::Offer(entries));
             }
@@ -91,14 +92,16 @@ pub(super) fn flush(node: &mut Node, role: &mut Role) {
 /// changed. Each offer stays in its slot.
 pub(super) fn resend(node: &mut Node, role: &mut Role) {
     let round = node.config.timing.round;
-    let mut late = node.fast.take_late_offers(node.now, round, node.chosen);
+    let mut late = node
+        .fast
+        .take_late_offers(node.replica.now, round, node.chosen());
     let stamp = node.promised.as_fast().stamp();
-    match (role, node.leader) {
+    match (role, node.replica.leader) {
         (Role::Leader(_) | Role::Follower(_), Some(_))
             if let Some(open) = node.fast.first_open() =>
         {
             late.retain(|(at, _)| *at >= open);
-            for entries in runs(stamp, late, node.config.limits.message_bytes) {
+            for entries in runs(stamp, late, node.replica.limits.message_bytes) {
                 offer(node, &entries);
             }
         }
@@ -108,7 +111,7 @@ pub(super) fn resend(node: &mut Node, role: &mut Role) {
             }
         }
         (Role::Follower(_), Some(leader)) => {
-            for entries in runs(stamp, late, node.config.limits.message_bytes) {
+            for entries in runs(stamp, late, node.replica.limits.message_bytes) {
                 // Safe before any write: an offer promises nothing.
                 node.send_now(leader, Body::Offer(entries));
             }
@@ -119,9 +122,9 @@ pub(super) fn resend(node: &mut Node, role: &mut Role) {
 
 /// Places the waiting commands in the first slots of which nothing is known, as many as one message carries.
 fn next_offer(node: &mut Node) -> Option<Entries> {
-    let first = node.fast.next_free(node.slots.last(), node.chosen);
-    let (last, round) = (window_end(node.chosen), node.config.timing.round);
-    let limit = node.config.limits.message_bytes;
+    let first = node.fast.next_free(node.replica.log.last(), node.chosen());
+    let (last, round) = (window_end(node.chosen()), node.config.timing.round);
+    let limit = node.replica.limits.message_bytes;
     let (mut at, mut weight, mut run) = (first, 0, Vec::new());
     while at <= last && weight < limit {
         let Some(offer) = node.fast.offers.take_waiting() else {
@@ -129,7 +132,7 @@ fn next_offer(node: &mut Node) -> Option<Entries> {
         };
         weight += offer.entry.weight();
         run.push(offer.entry.clone());
-        node.fast.offers.place(at, offer, node.now, round);
+        node.fast.offers.place(at, offer, node.replica.now, round);
         at = at.next();
     }
     let stamp = node.promised.as_fast().stamp();

@@ -11,7 +11,6 @@ use crate::log::elect::Phase;
 use crate::log::follower::Follower;
 use crate::log::leader::Leader;
 use crate::log::message::Body;
-use crate::log::planted::planted;
 use crate::log::prepare::Candidate;
 use crate::log::removal::Removal;
 use crate::log::{Epoch, PaxosEvent, delivery};
@@ -25,7 +24,7 @@ impl MultiPaxos {
             // The open proposals are written like all others. After a crash at this point the log would be the same.
             node.seal(leader.ballot);
             leader.end_reads(node);
-            node.leader_contact = node.now;
+            node.replica.pipeline.leader_contact(node.replica.now);
         }
     }
 
@@ -33,10 +32,10 @@ impl MultiPaxos {
     pub(super) fn become_follower(&mut self, leader: Option<NodeId>, why: &'static str) {
         self.step_down();
         let node = &mut self.node;
-        if leader != node.leader {
-            self.forwards.give_up(node);
+        if leader != node.replica.leader {
+            node.replica.abandon_forwards();
         }
-        node.leader = leader;
+        node.replica.leader = leader;
         if leader.is_some() {
             node.agree_on_cluster();
             delivery::limit_pending(node);
@@ -51,7 +50,7 @@ impl MultiPaxos {
         } else {
             Part::Learner
         };
-        node.role(part, why);
+        node.report_role(part, why);
     }
 
     /// Promises a higher ballot of another node.
@@ -67,14 +66,15 @@ impl MultiPaxos {
         let ballot = self.election.next_ballot(&self.node);
         self.step_down();
         let node = &mut self.node;
-        self.forwards.give_up(node);
-        node.leader = None;
+        node.replica.abandon_forwards();
+        node.replica.leader = None;
         node.promise(ballot);
-        let after = node.chosen;
-        node.detail(PaxosEvent::Preparing { ballot, after });
+        let after = node.chosen();
+        node.replica
+            .report_event(PaxosEvent::Preparing { ballot, after });
         if let Some(candidate) = Candidate::new(node, ballot) {
             self.role = Role::Candidate(candidate);
-            node.role(Part::Candidate, why);
+            node.report_role(Part::Candidate, why);
         }
         self.drain_notes();
     }
@@ -90,15 +90,17 @@ impl MultiPaxos {
             return;
         }
         let (ballot, found) = (candidate.ballot, candidate.finish(node));
-        node.leader = Some(node.id());
+        node.replica.leader = Some(node.id());
         node.agree_on_cluster();
         delivery::limit_pending(node);
         self.role = Role::Leader(Box::new(Leader::new(node, ballot, found)));
-        if planted!(node, ChosenGoesBack) {
-            node.chosen = node.slots.base();
+        #[cfg(feature = "planted")]
+        if crate::log::planted::planted!(node, ChosenGoesBack) {
+            let base = synod_core::replication::LocalLog::compacted(&node.replica.log);
+            node.replica.pipeline.plant_commit(base);
         }
-        node.role(Part::Leader, "a quorum has promised its ballot");
-        self.dirty = true;
+        node.report_role(Part::Leader, "a quorum has promised its ballot");
+        self.node.replica.needs_flush = true;
     }
 
     /// Prepares a ballot, if this node may lead and no lease excludes it.
@@ -142,7 +144,7 @@ impl MultiPaxos {
         } else if !self.election.content {
             match &self.role {
                 Role::Leader(_) => self.become_follower(None, "lost touch with a quorum"),
-                Role::Follower(_) if self.node.leader.is_some() => {
+                Role::Follower(_) if self.node.replica.leader.is_some() => {
                     self.become_follower(None, "heard of no leader in time");
                 }
                 Role::Follower(_) | Role::Candidate(_) => {}
@@ -165,7 +167,7 @@ impl MultiPaxos {
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
-        let (least, peers) = (node.chosen.max(leader.changes.recovered), &leader.peers);
+        let (least, peers) = (node.chosen().max(leader.changes.recovered), &leader.peers);
         let is_ready = |id| {
             let peer = peers.get(id);
             peer.is_some_and(|peer| peer.linked && peer.acked.through() >= least)
@@ -194,7 +196,7 @@ impl MultiPaxos {
     /// Follows configurations that have come into force. Called after nearly every input, and nearly always without
     /// any.
     pub(crate) fn follow_configuration(&mut self) {
-        if self.node.stopped {
+        if self.node.replica.stopped {
             return;
         }
         if self.node.epoch() != self.epoch {

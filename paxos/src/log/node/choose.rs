@@ -3,7 +3,7 @@
 use alloc::format;
 
 use synod_core::replicated_log::{Entry, LogEvent, LogRecord};
-use synod_core::replication::Identified as _;
+use synod_core::replication::{Identified as _, ReplicaNode as _};
 use synod_core::{Decode, LogIndex};
 
 use super::Node;
@@ -24,11 +24,10 @@ impl Node {
         );
         let stop = self.open_configs.first_stop(self.epoch());
         let index = stop.map_or(index, |stop| index.min(stop));
-        if index <= self.chosen {
+        if index <= self.chosen() {
             return;
         }
-        self.chosen = index;
-        self.due = true;
+        self.replica.pipeline.commit_to(index);
         while let Some((index, entry)) = self.open_configs.take_chosen(index) {
             self.adopt(index, &entry);
         }
@@ -40,7 +39,9 @@ impl Node {
 
     /// Settles the offers and open slots that are chosen now.
     pub(crate) fn settle_fast(&mut self) {
-        let unknown = self.fast.settle(self.chosen, &self.slots, self.life);
+        let unknown = self
+            .fast
+            .settle(self.chosen(), &self.replica.log, self.life);
         self.lose_tickets(unknown);
     }
 
@@ -49,16 +50,20 @@ impl Node {
             Ok(membership) => membership,
             Err(error) => {
                 let evidence = format!("the configuration at {index}: {error}");
-                return self.fail_stop("configurations in the log are readable", evidence);
+                return self
+                    .replica
+                    .fail_stop("configurations in the log are readable", evidence);
             }
         };
         let before = self.membership();
         if !membership.follows(before) {
             let evidence = format!("{membership:?} at {index}, behind {before:?}");
-            return self.fail_stop("voters change one epoch at a time", evidence);
+            return self
+                .replica
+                .fail_stop("voters change one epoch at a time", evidence);
         }
         let stop = membership.epoch() > before.epoch();
-        self.history.push(index, membership);
+        self.replica.configs.push(index, membership);
         if stop {
             // The order of these two records matters. A crash between them leaves a node in the epoch that has ended,
             // without votes that chose nothing in it. In the other order the node would take these votes for votes
@@ -78,18 +83,18 @@ impl Node {
         self.open_configs.remove_after(stop);
         self.held.clamp(stop);
         self.clamp_durable(stop);
-        if self.slots.sealed() > stop {
+        if self.replica.log.sealed() > stop {
             let from = stop.next();
-            self.outbox.write(LogRecord::Truncate { from });
-            self.slots.truncate(stop);
+            self.replica.outbox.write(LogRecord::Truncate { from });
+            self.replica.log.truncate(stop);
         }
     }
 
     /// Follows a new configuration: stores the voters' storages, and reports the members.
     pub(crate) fn membership_changed(&mut self) {
-        let membership = self.history.current();
+        let membership = self.replica.configs.current();
         let detail = PaxosEvent::Membership {
-            index: self.history.since(),
+            index: self.replica.configs.since(),
             epoch: membership.epoch(),
             voters: membership.voters().to_vec(),
             learners: membership.learners().to_vec(),
@@ -101,7 +106,7 @@ impl Node {
             .collect();
         let mut news = false;
         for (node, storage) in voters {
-            news |= self.identity.assign(node, storage);
+            news |= self.replica.identity.assign(node, storage);
         }
         if news {
             self.write_state();

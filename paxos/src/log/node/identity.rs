@@ -1,54 +1,12 @@
-//! The identities of this node and its peers: the facts that [`Identified`] needs.
-
-use alloc::boxed::Box;
-use alloc::string::String;
-use alloc::vec::Vec;
+//! The rules by which a node checks the storages of its peers and its own.
 
 use synod_core::NodeId;
 use synod_core::replicated_log::Stamp;
-use synod_core::replication::{Identified, Identity, IdentityEvent, IdentityRules, StorageRule};
+use synod_core::replication::{IdentityRules, StorageRule};
 use synod_quorum::PaxosQuorums;
 
 use super::Node;
-use crate::log::{Body, Epoch, PaxosEvent};
-
-impl Identified for Node {
-    fn identity(&self) -> &Identity {
-        &self.identity
-    }
-
-    fn identity_mut(&mut self) -> &mut Identity {
-        &mut self.identity
-    }
-
-    fn linked(&self) -> Vec<NodeId> {
-        self.links.iter().map(|(peer, _)| *peer).collect()
-    }
-
-    fn write_identity(&mut self) {
-        self.write_state();
-    }
-
-    fn introduce(&mut self, peer: NodeId) {
-        let follows = self.leadership().map(|(_, leadership)| leadership);
-        if let Some(said) = self.identity.introduction(peer, follows) {
-            self.send(peer, Body::Introduction(Box::new(said)));
-        }
-    }
-
-    fn report(&mut self, event: IdentityEvent) {
-        self.detail(match event {
-            IdentityEvent::OtherStorage { peer, known, seen } => {
-                PaxosEvent::Amnesia { peer, known, seen }
-            }
-            event => PaxosEvent::Identity(event),
-        });
-    }
-
-    fn stop(&mut self, rule: &'static str, evidence: String) {
-        self.fail_stop(rule, evidence);
-    }
-}
+use crate::log::Epoch;
 
 impl IdentityRules for Node {
     fn storage_rule(&self, peer: NodeId) -> StorageRule {
@@ -69,7 +27,8 @@ impl IdentityRules for Node {
 
     fn is_storage_confirmed(&self) -> bool {
         let membership = self.membership();
-        membership.is_voter(self.id()) && membership.storage_of(self.id()) == Some(self.generation)
+        membership.is_voter(self.id())
+            && membership.storage_of(self.id()) == Some(self.replica.storage())
     }
 
     fn is_lost_to(&self, nodes: &[NodeId]) -> bool {
@@ -89,7 +48,9 @@ impl IdentityRules for Node {
     }
 
     fn leadership(&self) -> Option<(NodeId, Stamp)> {
-        self.leader.map(|leader| (leader, self.promised.stamp()))
+        self.replica
+            .leader
+            .map(|leader| (leader, self.promised.stamp()))
     }
 
     fn founds_cluster(&self) -> bool {

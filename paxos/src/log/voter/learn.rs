@@ -19,12 +19,12 @@ pub(crate) fn count_votes(node: &mut Node, voter: NodeId, votes: &[Votes]) -> Ve
     // Without open slots there is nothing to count, whatever peers send. A node that has not yet heard of the open
     // slots receives these votes again, or learns what is chosen.
     let Some(open) = node.fast.first_open() else {
-        node.drop_message();
+        node.replica.drop_message();
         return news;
     };
     for run in votes {
-        let last = run.last().min(window_end(node.chosen));
-        let mut at = run.first.max(node.chosen.next()).max(open);
+        let last = run.last().min(window_end(node.chosen()));
+        let mut at = run.first.max(node.chosen().next()).max(open);
         while at <= last {
             let id = run.name.plus(at.since(run.first));
             if count_vote(node, voter, at, id) {
@@ -53,8 +53,8 @@ fn count_vote(node: &mut Node, voter: NodeId, at: LogIndex, id: ProposalId) -> b
 /// for another value accepts the chosen one in the leader's classic ballot, which has no other value there. It never
 /// claims a fast vote that it has not cast.
 pub(super) fn decide(node: &mut Node, at: LogIndex, id: ProposalId) {
-    node.due = true;
-    if own_vote(&node.slots, node.promised, at) == Some(id) {
+    node.replica.pipeline.mark_work();
+    if own_vote(&node.replica.log, node.promised, at) == Some(id) {
         node.hold(at, at);
     } else if !node.held.contains(at) {
         let entry = match node.fast.spare(at, id) {
@@ -69,10 +69,10 @@ pub(super) fn decide(node: &mut Node, at: LogIndex, id: ProposalId) {
 
 /// Chooses the decided slots that follow the last chosen one without a gap; returns whether there were any.
 pub(crate) fn choose_decided(node: &mut Node) -> bool {
-    let at = node.chosen.next();
+    let at = node.chosen().next();
     let Some(end) = node.fast.decided_end(at) else {
         return false;
     };
     node.choose(end);
-    node.chosen >= at
+    node.chosen() >= at
 }
