@@ -123,7 +123,7 @@ impl Observer for Ballots {
         let shadow = &cluster.stored[node].shadow;
         // The votes of this write so far.
         let mut fresh: HashMap<LogIndex, Stamp> = HashMap::new();
-        let mut promised = shadow.restored(0).state.as_ref().and_then(promised_in);
+        let mut promised = shadow.state().and_then(promised_in);
         // The slot after which this write has dropped votes, because of a stop-sign.
         let mut dropped: Option<LogIndex> = None;
         for record in records {
