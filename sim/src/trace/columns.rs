@@ -11,16 +11,10 @@ pub struct Columns<'a> {
     width: usize,
 }
 
-impl Trace {
-    /// Returns the trace as text with a column for each node, each `width` characters wide (at
-    /// least 8). Steps that concern no single node cross all columns. `>n2` marks a sent message,
-    /// `n1>` a received one.
-    #[must_use]
-    pub fn columns(&self, width: usize) -> Columns<'_> {
-        Columns {
-            trace: self,
-            width: width.max(8),
-        }
+impl<'a> Columns<'a> {
+    pub(super) fn new(trace: &'a Trace, width: usize) -> Self {
+        let width = width.max(8);
+        Self { trace, width }
     }
 }
 

@@ -1,55 +1,50 @@
 //! Traces as an HTML file with a space-time diagram, for any browser.
 
-use core::fmt::Write as _;
+use core::fmt::{self, Write as _};
 
 use super::{Trace, What, Who};
 
 /// The page without its data: styles, drawing, zoom, filters and details.
 const PAGE: &str = include_str!("page.html");
 
-impl Trace {
-    /// Returns the trace as one self-contained HTML file, which makes no network requests. Each
-    /// node has a line over time. Arrows are messages, and colours are terms. Crashes, pauses,
-    /// partitions and commits are marked. Zoom with the wheel, pan by dragging, filter by node and
-    /// kind, and hover or click for details.
-    #[must_use]
-    pub fn html(&self) -> String {
-        PAGE.replace("\"TRACE\"", &self.json())
-    }
+/// A trace as the page with its steps in JSON. `<` is escaped, so that no text can close the script
+/// element around it.
+pub(super) struct Html<'a>(pub(super) &'a Trace);
 
-    /// Returns the steps as JSON. `<` is escaped, so that no text can close the script element
-    /// around it.
-    fn json(&self) -> String {
-        let mut out = String::new();
-        let names = (0..self.nodes.len()).map(|place| quoted(&self.name(Who::Node(place))));
+impl fmt::Display for Html<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self(trace) = self;
+        let (head, tail) = PAGE
+            .split_once("\"TRACE\"")
+            .expect("the page has a placeholder for its data");
+        f.write_str(head)?;
+        let names = (0..trace.nodes.len()).map(|place| quoted(&trace.name(Who::Node(place))));
         let names: Vec<_> = names.collect();
-        // Writing to a string cannot fail.
-        let _ = write!(
-            out,
+        write!(
+            f,
             "{{\"seed\":\"{}\",\"dropped\":{},\"nodes\":[{}],\"steps\":[",
-            self.seed,
-            self.dropped,
+            trace.seed,
+            trace.dropped,
             names.join(",")
-        );
-        for (k, step) in self.steps.iter().enumerate() {
+        )?;
+        for (k, step) in trace.steps.iter().enumerate() {
             let comma = if k == 0 { "" } else { ",\n" };
             let (kind, name) = match step.who {
                 Who::Node(place) => (place as i64, String::new()),
-                Who::Client(_) => (-1, self.name(step.who)),
+                Who::Client(_) => (-1, trace.name(step.who)),
                 Who::World => (-2, String::new()),
             };
-            let _ = write!(
-                out,
+            write!(
+                f,
                 "{comma}[{},{kind},\"{}\",{},{},{}]",
                 step.at / 1_000,
                 step.what.name(),
                 extra(step.what),
                 quoted(&step.text),
                 quoted(&name),
-            );
+            )?;
         }
-        out.push_str("]}");
-        out
+        write!(f, "]}}{tail}")
     }
 }
 

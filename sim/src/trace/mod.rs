@@ -14,7 +14,10 @@ use core::fmt;
 use synod_core::NodeId;
 use synod_core::machine::mix;
 
+use columns::Columns;
+use html::Html;
 pub use shiviz::SHIVIZ_PARSER;
+use shiviz::ShiViz;
 
 /// The steps of a run, or the last of them.
 #[derive(Clone, Debug, Default)]
@@ -156,6 +159,31 @@ impl Trace {
         self.steps.drain(..spare);
         self.dropped += spare as u64;
         self
+    }
+
+    /// Returns the trace as text with a column for each node, each `width` characters wide (at
+    /// least 8). Steps that concern no single node cross all columns. `>n2` marks a sent message,
+    /// `n1>` a received one.
+    #[must_use]
+    pub fn columns(&self, width: usize) -> Columns<'_> {
+        Columns::new(self, width)
+    }
+
+    /// Returns the trace as one self-contained HTML file, which makes no network requests. Each
+    /// node has a line over time. Arrows are messages, and colours are terms. Crashes, pauses,
+    /// partitions and commits are marked. Zoom with the wheel, pan by dragging, filter by node and
+    /// kind, and hover or click for details.
+    #[must_use]
+    pub fn html(&self) -> String {
+        Html(self).to_string()
+    }
+
+    /// Returns the trace as a log for `ShiViz`, to be parsed with [`SHIVIZ_PARSER`]. It contains
+    /// the messages, starts, crashes, roles, disks and state machines of the nodes, but no clients
+    /// and no events of the whole cluster.
+    #[must_use]
+    pub fn shiviz(&self) -> String {
+        ShiViz(self).to_string()
     }
 }
 

@@ -2,7 +2,7 @@
 //! node.
 
 use alloc::collections::BTreeMap;
-use core::fmt::Write as _;
+use core::fmt;
 
 use super::{Moment, Trace, What, Who};
 
@@ -10,20 +10,19 @@ use super::{Moment, Trace, What, Who};
 /// the manual for two lines per event, `host clock` and `event`.
 pub const SHIVIZ_PARSER: &str = r"(?<host>\S*) (?<clock>{.*})\n(?<event>.*)";
 
-impl Trace {
-    /// Returns the trace as a log for `ShiViz`, to be parsed with [`SHIVIZ_PARSER`]. It contains
-    /// the messages, starts, crashes, roles, disks and state machines of the nodes, but no clients
-    /// and no events of the whole cluster.
-    #[must_use]
-    pub fn shiviz(&self) -> String {
-        let hosts: Vec<String> = (0..self.nodes.len())
-            .map(|place| self.name(Who::Node(place)))
+/// A trace as a log for `ShiViz`.
+pub(super) struct ShiViz<'a>(pub(super) &'a Trace);
+
+impl fmt::Display for ShiViz<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self(trace) = self;
+        let hosts: Vec<String> = (0..trace.nodes.len())
+            .map(|place| trace.name(Who::Node(place)))
             .collect();
         let mut clocks = vec![vec![0_u64; hosts.len()]; hosts.len()];
         // The vector clock of each message when it was sent. A message may arrive twice.
         let mut sent: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
-        let mut out = String::new();
-        for step in &self.steps {
+        for step in &trace.steps {
             let Who::Node(place) = step.who else { continue };
             if let What::Receive { message, .. } = step.what
                 && let Some(theirs) = sent.get(&message)
@@ -48,14 +47,13 @@ impl Trace {
             };
             let text = step.text.replace(['\n', '\r'], " ");
             let (host, kind, at) = (&hosts[place], step.what.name(), Moment(step.at));
-            // Writing to a string cannot fail.
-            let _ = writeln!(
-                out,
+            writeln!(
+                f,
                 "{host} {{{}}}\n{}s {kind}{peer} {text}",
                 clock.join(","),
                 at.to_string().trim_start()
-            );
+            )?;
         }
-        out
+        Ok(())
     }
 }
