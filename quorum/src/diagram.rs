@@ -11,42 +11,10 @@ pub struct Diagram<'a> {
     values: &'a [u64],
 }
 
-impl Quorum {
-    /// Draws the progress of each member, for logs and debugging: a bar by rank, the value, and a
-    /// `*` if the member has reached the [highest](Quorum::highest) value that a quorum has
-    /// reached.
-    ///
-    /// ```
-    /// use synod_core::NodeId;
-    /// use synod_quorum::Quorum;
-    ///
-    /// let quorum = Quorum::majority([1, 2, 3].map(NodeId))?;
-    /// assert_eq!(quorum.diagram(&[7, 9, 4]).to_string(), "\
-    /// majority(n1, n2, n3) has reached 7
-    /// n1 xx> 7 *
-    /// n2 xxx> 9 *
-    /// n3 x> 4
-    /// ");
-    /// # Ok::<(), synod_quorum::QuorumError>(())
-    /// ```
-    ///
-    /// # Panics
-    /// If the number of values is not the number of members.
-    #[must_use]
-    pub fn diagram<'a>(&'a self, values: &'a [u64]) -> Diagram<'a> {
-        assert_eq!(values.len(), self.members().len(), "one value per member");
-        Diagram {
-            quorum: self,
-            values,
-        }
-    }
-
-    /// The earlier name of [`diagram`](Self::diagram).
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `diagram`")]
-    #[must_use]
-    pub fn picture<'a>(&'a self, values: &'a [u64]) -> Diagram<'a> {
-        self.diagram(values)
+impl<'a> Diagram<'a> {
+    pub(crate) fn new(quorum: &'a Quorum, values: &'a [u64]) -> Self {
+        assert_eq!(values.len(), quorum.members().len(), "one value per member");
+        Self { quorum, values }
     }
 }
 

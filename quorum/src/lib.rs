@@ -14,6 +14,7 @@ mod form;
 mod gate;
 mod grid;
 mod highest;
+mod inspect;
 mod intersect;
 mod limits;
 mod load;

@@ -50,7 +50,7 @@ impl Classes {
     }
 
     /// Creates a class for each member.
-    fn distinct(members: NodeSet) -> Self {
+    pub(crate) fn distinct(members: NodeSet) -> Self {
         Self(members.iter().map(NodeSet::single).collect())
     }
 
@@ -78,27 +78,6 @@ impl Classes {
 
     pub(crate) fn as_slice(&self) -> &[NodeSet] {
         &self.0
-    }
-}
-
-impl Quorum {
-    /// Returns all minimal quorums, which stop being quorums if any member is removed. The smallest
-    /// come first.
-    ///
-    /// ```
-    /// use synod_core::NodeId;
-    /// use synod_quorum::{NodeSet, Quorum};
-    ///
-    /// let quorum = Quorum::majority([1, 2, 3].map(NodeId))?;
-    /// let pairs = [0b011, 0b101, 0b110].map(NodeSet::from_bits);
-    /// assert_eq!(quorum.minimal_quorums()?, pairs);
-    /// # Ok::<(), Box<dyn core::error::Error>>(())
-    /// ```
-    ///
-    /// # Errors
-    /// There are more than [`MAX_QUORUMS`], or the search needs too many steps.
-    pub fn minimal_quorums(&self) -> Result<Vec<NodeSet>, TooComplex> {
-        representatives(self, &Classes::distinct(self.all()), &mut Budget::new())
     }
 }
 

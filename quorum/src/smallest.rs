@@ -1,50 +1,21 @@
-//! The size of the smallest quorum, and the number of failures that a system survives.
+//! The search for the size of the smallest quorum.
 
 use crate::error::TooComplex;
 use crate::gate::Gate;
 use crate::minimal::{self, Budget, Classes};
-use crate::{MAX_MEMBERS, NodeSet, Quorum};
+use crate::{MAX_MEMBERS, NodeSet};
 use alloc::vec;
 use alloc::vec::Vec;
 
-impl Quorum {
-    /// Returns the number of members of the smallest quorum.
-    ///
-    /// # Errors
-    /// [`TooComplex`], which can only happen if thresholds with common nodes are combined, as in a
-    /// joint system, and have very many minimal quorums.
-    pub fn smallest(&self) -> Result<usize, TooComplex> {
-        let gates = self.gates();
-        let classes = Classes::alike(self.all()).split_for(self);
-        let mut sizes: Vec<Size> = Vec::with_capacity(gates.len());
-        for index in 0..gates.len() {
-            let size = Size::of(&gates, index, &sizes, &classes)?;
-            sizes.push(size);
-        }
-        Ok(sizes.last().map_or(0, |size| size.fewest))
+/// Returns the size of the smallest quorum of the last threshold in `gates`. `classes` must be split
+/// for the system.
+pub(crate) fn size(gates: &[Gate], classes: &Classes) -> Result<usize, TooComplex> {
+    let mut sizes: Vec<Size> = Vec::with_capacity(gates.len());
+    for index in 0..gates.len() {
+        let size = Size::of(gates, index, &sizes, classes)?;
+        sizes.push(size);
     }
-
-    /// Returns how many members can fail, in any combination, while the others are still a quorum.
-    ///
-    /// The result is one less than the size of the smallest set that intersects every quorum. That
-    /// set is the smallest quorum of the [dual](Quorum::dual). Source: Whittaker et al. (2021),
-    /// §3.2.
-    ///
-    /// ```
-    /// use synod_core::NodeId;
-    /// use synod_quorum::Quorum;
-    ///
-    /// let nodes = (1..=5).map(NodeId);
-    /// assert_eq!(Quorum::majority(nodes.clone())?.resilience()?, 2);
-    /// assert_eq!(Quorum::count(5, nodes)?.resilience()?, 0);
-    /// # Ok::<(), Box<dyn core::error::Error>>(())
-    /// ```
-    ///
-    /// # Errors
-    /// As [`Quorum::smallest`].
-    pub fn resilience(&self) -> Result<usize, TooComplex> {
-        Ok(self.dual().smallest()? - 1)
-    }
+    Ok(sizes.last().map_or(0, |size| size.fewest))
 }
 
 /// The properties of one threshold that the search needs.
