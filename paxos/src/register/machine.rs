@@ -119,7 +119,7 @@ impl CasPaxos {
     /// Returns the number of the application's changes in progress.
     #[must_use]
     pub const fn changes(&self) -> usize {
-        self.proposer.count
+        self.proposer.slots.changes()
     }
 
     /// Checks the invariants of this node.
@@ -440,7 +440,7 @@ impl Machine for CasPaxos {
                     // proposer fails.
                     self.node.send(peer, Body::Hello);
                 }
-                self.proposer.relink(&self.node);
+                self.proposer.slots.relink(self.node.now);
             }
             Link::Down => self.node.set_link(peer, None),
         }
@@ -487,7 +487,7 @@ impl Machine for CasPaxos {
             return None;
         }
         let wake = |at: Option<Instant>, why| at.map(|at| Wake { at, why });
-        let round = wake(self.proposer.deadline(), "a round or a change");
+        let round = wake(self.proposer.slots.deadline(), "a round or a change");
         let purge = wake(self.purges.deadline(), "a tombstone");
         let rescan = self.rescan.as_ref().and_then(Rescan::deadline);
         Wake::earlier(Wake::earlier(round, purge), wake(rescan, "a rescan"))

@@ -116,6 +116,7 @@ mod purge;
 mod record;
 mod rescan;
 mod round;
+mod slots;
 mod types;
 
 pub use config::{Config, ConfigBuilder};

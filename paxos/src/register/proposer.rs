@@ -3,7 +3,7 @@
 //! The jobs of one register run one at a time, because a proposer must not compete with itself.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::format;
 use core::time::Duration;
 
@@ -18,31 +18,20 @@ use crate::register::message::{Accept, Body, Held, Nack, Phase};
 use crate::register::node::{Node, Note};
 use crate::register::planted::planted;
 use crate::register::round::{Clash, Prepare, Proposal, Round, Stage};
+use crate::register::slots::Slots;
 use crate::register::types::State;
 use crate::register::{Configuration, Decision, Event, Key, Refusal, Version};
 
 mod answers;
-mod end;
 mod time;
 
 /// The jobs of a proposer, and its caches.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Proposer {
-    slots: BTreeMap<Key, Slot>,
+    pub(super) slots: Slots,
     pub(crate) caches: Caches,
-    /// The number of the application's changes in progress.
-    pub(crate) count: usize,
-    /// A time before which no timer of a round or job is due.
-    due: Option<Instant>,
     /// Results for other parts of the node.
     finished: VecDeque<Finished>,
-}
-
-/// The jobs of one register: one in progress, and a queue.
-#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
-struct Slot {
-    round: Option<Round>,
-    queue: VecDeque<Job>,
 }
 
 /// The result of a round, for other parts of the node.
@@ -71,19 +60,10 @@ pub(crate) enum Finished {
 impl Proposer {
     pub(crate) const fn new(caches: usize) -> Self {
         Self {
-            slots: BTreeMap::new(),
+            slots: Slots::new(),
             caches: Caches::new(caches),
-            count: 0,
-            due: None,
             finished: VecDeque::new(),
         }
-    }
-
-    /// Returns the number of jobs of a register, in progress or queued.
-    pub(crate) fn waiting(&self, key: &Key) -> usize {
-        self.slots.get(key).map_or(0, |slot| {
-            slot.queue.len() + usize::from(slot.round.is_some())
-        })
     }
 
     pub(crate) fn next_finished(&mut self) -> Option<Finished> {
@@ -92,26 +72,14 @@ impl Proposer {
 
     /// Adds a job.
     pub(crate) fn submit(&mut self, node: &mut Node, key: Key, job: Job) {
-        self.count += usize::from(job.is_clients());
-        self.wake_by(job.until);
-        let slot = self.slots.entry(key.clone()).or_default();
-        slot.queue.push_back(job);
+        self.slots.push(key.clone(), job);
         self.advance(node, key);
     }
 
     /// Starts the next job of a register if none is in progress.
     fn advance(&mut self, node: &mut Node, key: Key) {
-        let Some(slot) = self.slots.get_mut(&key) else {
-            return;
-        };
-        if slot.round.is_some() {
-            return;
-        }
-        match slot.queue.pop_front() {
-            Some(job) => self.begin(node, key, job, 0),
-            None => {
-                self.slots.remove(&key);
-            }
+        if let Some(job) = self.slots.next_job(&key) {
+            self.begin(node, key, job, 0);
         }
     }
 
@@ -170,12 +138,7 @@ impl Proposer {
             conflicts,
             due: node.now + node.config.timing.retry,
         };
-        self.keep(key, round);
-    }
-
-    fn keep(&mut self, key: Key, round: Round) {
-        self.wake_by(Some(round.due));
-        self.slots.entry(key).or_default().round = Some(round);
+        self.slots.keep(key, round);
     }
 
     // Phase 1.
@@ -203,13 +166,13 @@ impl Proposer {
             conflicts,
             due: node.now + node.config.timing.retry,
         };
-        self.keep(key.clone(), round);
+        self.slots.keep(key.clone(), round);
         self.send_round(node, &key);
     }
 
     /// Sends the request of a round to all acceptors that have not answered.
     fn send_round(&self, node: &mut Node, key: &Key) {
-        let Some(round) = self.slots.get(key).and_then(|slot| slot.round.as_ref()) else {
+        let Some(round) = self.slots.round(key) else {
             return;
         };
         for to in round.silent() {
@@ -232,7 +195,7 @@ impl Proposer {
     fn prepared(&mut self, node: &mut Node, key: Key, mut round: Round) {
         let stage = core::mem::replace(&mut round.stage, Stage::Backoff);
         let (Stage::Prepare(prepare), Some(configuration)) = (stage, node.configuration()) else {
-            return self.keep(key, round);
+            return self.slots.keep(key, round);
         };
         let base = prepare.base();
         // If one of the job's proposals has an unknown outcome, propose even an unchanged content
@@ -284,7 +247,7 @@ impl Proposer {
         }
         let stage = Stage::Asking { base };
         let due = Instant::NEVER;
-        self.keep(
+        self.slots.keep(
             key,
             Round {
                 stage,
@@ -294,33 +257,20 @@ impl Proposer {
         );
     }
 
-    /// Returns the register of an open question, if there is one with this ticket and ballot.
-    pub(crate) fn is_asking(&self, ticket: Ticket, ballot: Ballot) -> Option<Key> {
-        let mut slots = self.slots.iter();
-        let found = slots.find(|(_, slot)| {
-            slot.round.as_ref().is_some_and(|round| {
-                round.job.ticket() == Some(ticket)
-                    && round.ballot == ballot
-                    && matches!(round.stage, Stage::Asking { .. })
-            })
-        });
-        found.map(|(key, _)| key.clone())
-    }
-
     /// Handles the application's answer to the open question of a register.
     pub(crate) fn decide(&mut self, node: &mut Node, key: Key, decision: Decision) {
-        let Some(mut round) = self.take_round(&key) else {
+        let Some(mut round) = self.slots.take_round(&key) else {
             return;
         };
         let stage = core::mem::replace(&mut round.stage, Stage::Backoff);
         let Stage::Asking { base } = stage else {
             round.stage = stage;
-            return self.keep(key, round);
+            return self.slots.keep(key, round);
         };
         match Job::decided(decision, &base) {
             Plan::Propose(value) => self.propose(node, key, round, &base, value),
             Plan::Keep(telling) => self.accept(node, key, round, base, telling),
-            Plan::Ask | Plan::GiveUp | Plan::Nothing => self.keep(key, round),
+            Plan::Ask | Plan::GiveUp | Plan::Nothing => self.slots.keep(key, round),
         }
     }
 
@@ -346,10 +296,7 @@ impl Proposer {
         if let Some(Round {
             stage: Stage::Accept(proposal),
             ..
-        }) = self
-            .slots
-            .get_mut(&key)
-            .and_then(|slot| slot.round.as_mut())
+        }) = self.slots.round_mut(&key)
         {
             proposal.base = Some(base.clone());
         }
@@ -371,7 +318,7 @@ impl Proposer {
         };
         let due = node.now + node.config.timing.retry;
         let stage = Stage::Accept(proposal);
-        self.keep(
+        self.slots.keep(
             key.clone(),
             Round {
                 stage,
@@ -385,7 +332,7 @@ impl Proposer {
     /// Phase 2 is complete: the content is chosen.
     fn chosen(&mut self, node: &mut Node, key: Key, round: Round) {
         let Stage::Accept(proposal) = round.stage else {
-            return self.keep(key, round);
+            return self.slots.keep(key, round);
         };
         let message = proposal.message(&key, round.ballot);
         let accepted = proposal.tally.yes();
@@ -413,34 +360,70 @@ impl Proposer {
         self.finish(node, key, round.job, proposal.telling, Some((state, cache)));
     }
 
-    fn take_round(&mut self, key: &Key) -> Option<Round> {
-        self.slots.get_mut(key).and_then(|slot| slot.round.take())
+    // Results.
+
+    /// Reports the result of a job after `settled` was chosen.
+    fn finish(
+        &mut self,
+        node: &mut Node,
+        key: Key,
+        job: Job,
+        telling: Telling,
+        settled: Option<(State, Cache)>,
+    ) {
+        if let Some((state, cache)) = settled {
+            if key == Key::Configuration {
+                self.finished.push_back(Finished::Configured(state));
+            }
+            self.caches.put(key.clone(), cache);
+        }
+        match (telling, job.ticket()) {
+            (Telling::Done(made, current), Some(ticket)) => node.tell(Event::Done {
+                ticket,
+                made,
+                current,
+            }),
+            (Telling::Refused(why), Some(ticket)) => node.tell(Event::Refused { ticket, why }),
+            (Telling::Stepped, Some(ticket)) => {
+                self.finished.push_back(Finished::Stepped(ticket));
+            }
+            (Telling::Rewritten, _) => self.finished.push_back(Finished::Rewritten(key.clone())),
+            (Telling::Buried | Telling::Done(..) | Telling::Refused(_) | Telling::Stepped, _) => {}
+        }
+        self.close(node, key, &job);
     }
 
-    fn wake_by(&mut self, at: Option<Instant>) {
-        let at = at.filter(|at| *at < Instant::NEVER);
-        self.due = match (self.due, at) {
-            (Some(due), Some(at)) => Some(due.min(at)),
-            (due, at) => due.or(at),
-        };
+    /// Reports that the outcome of a job is unknown.
+    fn give_up(&mut self, node: &mut Node, key: Key, job: Job) {
+        if let Some(ticket) = job.ticket() {
+            node.tell(Event::Unknown { ticket });
+        }
+        self.close(node, key, &job);
+    }
+
+    /// Reports that a job had no effect.
+    fn refuse(&mut self, node: &mut Node, key: Key, job: Job, why: Refusal) {
+        match (&job.purpose, job.ticket()) {
+            (Purpose::Bury, _) => self.finished.push_back(Finished::NotBuried {
+                key: key.clone(),
+                again: true,
+            }),
+            (Purpose::Rewrite, _) => self.finished.push_back(Finished::NotRewritten(key.clone())),
+            (_, Some(ticket)) => node.tell(Event::Refused { ticket, why }),
+            (_, None) => {}
+        }
+        self.close(node, key, &job);
+    }
+
+    fn close(&mut self, node: &mut Node, key: Key, job: &Job) {
+        self.slots.close(job);
+        self.advance(node, key);
     }
 
     /// Checks the proposer's invariants.
     pub(crate) fn check(&self, node: &Node) {
         self.caches.check();
-        let mut count = 0;
-        for (key, slot) in &self.slots {
-            let Some(round) = &slot.round else {
-                panic!("{key:?} has jobs and none is under way");
-            };
-            let jobs = slot.queue.iter().chain([&round.job]);
-            count += jobs.filter(|job| job.is_clients()).count();
-            assert!(
-                round.ballot == Ballot::START || round.ballot.proposer == node.id(),
-                "a proposer uses its own ballots"
-            );
-        }
-        assert_eq!(self.count, count, "changes under way are counted");
+        self.slots.check(node.id());
     }
 }
 

@@ -106,7 +106,7 @@ impl Purges {
         if vote.is_some_and(|vote| vote.state.value.is_some()) {
             return;
         }
-        if proposer.waiting(&key) > 0 {
+        if proposer.slots.waiting(&key) > 0 {
             return self.enqueue(node, key);
         }
         self.burying.insert(key.clone());

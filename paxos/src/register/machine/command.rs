@@ -40,9 +40,13 @@ impl CasPaxos {
         let limits = &self.node.config.limits;
         is_short("the key", key.len(), limits.key_bytes)?;
         is_short("the value", change.len(), limits.value_bytes)?;
-        is_few("changes are under way", self.proposer.count, limits.changes)?;
+        is_few(
+            "changes are under way",
+            self.proposer.slots.changes(),
+            limits.changes,
+        )?;
         let key = Key::Data(key.clone());
-        let waiting = self.proposer.waiting(&key);
+        let waiting = self.proposer.slots.waiting(&key);
         let of_one = "changes of this register are under way";
         is_few(of_one, waiting, limits.changes_per_key)?;
         let ticket = self.node.next_ticket();
@@ -58,7 +62,7 @@ impl CasPaxos {
             let limit = self.node.config.limits.value_bytes;
             is_short("the value", value.len(), limit)?;
         }
-        match self.proposer.is_asking(ticket, ballot) {
+        match self.proposer.slots.is_asking(ticket, ballot) {
             Some(key) => {
                 self.proposer.decide(&mut self.node, key, decision.clone());
                 Ok(None)
@@ -72,7 +76,7 @@ impl CasPaxos {
             return Err(Rejection::NoConfiguration);
         };
         let next = Box::new(configuration.step(step)?);
-        let waiting = self.proposer.waiting(&Key::Configuration);
+        let waiting = self.proposer.slots.waiting(&Key::Configuration);
         let under_way = waiting + usize::from(self.rescan.is_some());
         is_few("steps are under way", under_way, 1)?;
         let ticket = self.node.next_ticket();

@@ -15,35 +15,35 @@ impl Proposer {
         held: Held,
     ) {
         let epoch = node.epoch().unwrap_or_default();
-        let Some(mut round) = self.round_of(&key, ballot) else {
+        let Some(mut round) = self.slots.round_of(&key, ballot) else {
             return node.drop_message();
         };
         let Stage::Prepare(prepare) = &mut round.stage else {
-            return self.keep(key, round);
+            return self.slots.keep(key, round);
         };
         if prepare.asked != asked {
             node.drop_message();
-            return self.keep(key, round);
+            return self.slots.keep(key, round);
         }
         match prepare.promised(from, held, epoch) {
             Ok(Verdict::Won) => self.prepared(node, key, round),
-            Ok(Verdict::Pending) => self.keep(key, round),
+            Ok(Verdict::Pending) => self.slots.keep(key, round),
             Ok(Verdict::Lost) => self.conflict(node, key, round),
             Err(Clash(ballot)) => {
                 let evidence = format!("two contents of {key:?} in {ballot}");
                 node.fail_stop("a ballot carries one proposal", evidence);
-                self.keep(key, round);
+                self.slots.keep(key, round);
             }
         }
     }
 
     pub(crate) fn on_accepted(&mut self, node: &mut Node, from: NodeId, key: Key, ballot: Ballot) {
         self.late(node.configuration(), from, &key, ballot);
-        let Some(mut round) = self.round_of(&key, ballot) else {
+        let Some(mut round) = self.slots.round_of(&key, ballot) else {
             return;
         };
         let Stage::Accept(proposal) = &mut round.stage else {
-            return self.keep(key, round);
+            return self.slots.keep(key, round);
         };
         let verdict = proposal.tally.record(from, true);
         let enough = planted!(node, MajorityMinusOne)
@@ -51,7 +51,7 @@ impl Proposer {
         match verdict {
             Verdict::Won => self.chosen(node, key, round),
             Verdict::Pending if enough => self.chosen(node, key, round),
-            Verdict::Pending => self.keep(key, round),
+            Verdict::Pending => self.slots.keep(key, round),
             Verdict::Lost => self.conflict(node, key, round),
         }
     }
@@ -83,7 +83,7 @@ impl Proposer {
         if let Nack::Promised(promised) = why {
             node.fast_forward(promised);
         }
-        let Some(mut round) = self.round_of(&key, ballot) else {
+        let Some(mut round) = self.slots.round_of(&key, ballot) else {
             return;
         };
         let verdict = match (&mut round.stage, phase) {
@@ -102,19 +102,10 @@ impl Proposer {
         };
         match verdict {
             // Wait for the others: if all refuse, the proposal cannot take effect any more.
-            Verdict::Lost if round.may_vanish() => self.keep(key, round),
+            Verdict::Lost if round.may_vanish() => self.slots.keep(key, round),
             Verdict::Lost => self.conflict(node, key, round),
-            Verdict::Won | Verdict::Pending => self.keep(key, round),
+            Verdict::Won | Verdict::Pending => self.slots.keep(key, round),
         }
-    }
-
-    /// Removes and returns the round in progress with this ballot.
-    fn round_of(&mut self, key: &Key, ballot: Ballot) -> Option<super::Round> {
-        let slot = self.slots.get_mut(key)?;
-        if slot.round.as_ref()?.ballot != ballot {
-            return None;
-        }
-        slot.round.take()
     }
 
     /// Ends a ballot that cannot win, or that is not worth waiting for. The next one follows after
@@ -133,7 +124,7 @@ impl Proposer {
         round.conflicts += 1;
         round.stage = Stage::Backoff;
         round.due = node.now + Self::backoff(node, round.ballot, round.conflicts);
-        self.keep(key, round);
+        self.slots.keep(key, round);
     }
 }
 

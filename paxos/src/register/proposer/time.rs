@@ -1,64 +1,37 @@
 //! The proposer's timers: repeated requests, new attempts and time-outs.
 
-use super::{
-    BTreeMap, Ballot, Duration, Finished, Instant, Key, Node, Proposer, Purpose, Refusal, Round,
-    Stage, VecDeque, mix,
-};
+use super::{Ballot, Duration, Finished, Key, Node, Proposer, Purpose, Refusal, Round, Stage, mix};
 
 impl Proposer {
-    /// Returns a time before which no timer is due.
-    pub(crate) const fn deadline(&self) -> Option<Instant> {
-        self.due
-    }
-
     pub(crate) fn tick(&mut self, node: &mut Node) {
-        if self.due.is_none_or(|due| node.now < due) {
-            return;
-        }
-        self.due = None;
-        let keys: VecDeque<Key> = self.slots.keys().cloned().collect();
-        for key in keys {
-            self.tick_queue(node, &key);
+        for key in self.slots.take_due(node.now) {
+            for job in self.slots.take_expired(&key, node.now) {
+                self.refuse(node, key.clone(), job, Refusal::TimedOut);
+            }
             self.tick_round(node, key);
         }
     }
 
-    /// Refuses queued jobs that have timed out.
-    fn tick_queue(&mut self, node: &mut Node, key: &Key) {
-        let Some(slot) = self.slots.get_mut(key) else {
-            return;
-        };
-        let is_over = |until: Option<Instant>| until.is_some_and(|until| until <= node.now);
-        let (over, rest): (VecDeque<_>, VecDeque<_>) =
-            slot.queue.drain(..).partition(|job| is_over(job.until));
-        slot.queue = rest;
-        let next = slot.queue.iter().filter_map(|job| job.until).min();
-        self.wake_by(next);
-        for job in over {
-            self.refuse(node, key.clone(), job, Refusal::TimedOut);
-        }
-    }
-
     fn tick_round(&mut self, node: &mut Node, key: Key) {
-        let Some(round) = self.take_round(&key) else {
+        let Some(round) = self.slots.take_round(&key) else {
             return;
         };
         if round.job.until.is_some_and(|until| until <= node.now) {
             return self.expire(node, key, round);
         }
-        self.wake_by(round.job.until);
+        self.slots.wake_by(round.job.until);
         if round.due > node.now {
-            return self.keep(key, round);
+            return self.slots.keep(key, round);
         }
         match &round.stage {
             Stage::Backoff => self.begin(node, key, round.job, round.conflicts),
-            Stage::Asking { .. } => self.keep(key, round),
+            Stage::Asking { .. } => self.slots.keep(key, round),
             Stage::Prepare(_) | Stage::Accept(_) if round.is_refused() => {
                 self.conflict(node, key, round);
             }
             Stage::Prepare(_) | Stage::Accept(_) => {
                 let due = node.now + node.config.timing.retry;
-                self.keep(key.clone(), Round { due, ..round });
+                self.slots.keep(key.clone(), Round { due, ..round });
                 self.send_round(node, &key);
             }
         }
@@ -109,52 +82,19 @@ impl Proposer {
         timing.backoff_min + Duration::from_nanos(extra)
     }
 
-    /// Repeats all open requests at once when a link comes up.
-    pub(crate) fn relink(&mut self, node: &Node) {
-        for slot in self.slots.values_mut() {
-            if let Some(round) = &mut slot.round
-                && matches!(round.stage, Stage::Prepare(_) | Stage::Accept(_))
-            {
-                round.due = round.due.min(node.now);
-            }
-        }
-        self.wake_by(Some(node.now));
-    }
-
     /// Handles a change of the configuration. Answers in the old one do not count, and the caches'
     /// next ballots are promised by the wrong quorum.
     pub(crate) fn reconfigure(&mut self, node: &mut Node) {
         self.caches.clear();
-        let slots = core::mem::take(&mut self.slots);
-        self.slots = slots
-            .into_iter()
-            .map(|(key, mut slot)| {
-                slot.queue.retain(|job| job.purpose != Purpose::Rewrite);
-                if let Some(round) = &mut slot.round {
-                    round.doubt();
-                    round.stage = Stage::Backoff;
-                    round.ballot = Ballot::START;
-                    round.due = node.now;
-                }
-                (key, slot)
-            })
-            .collect::<BTreeMap<_, _>>();
-        self.wake_by(Some(node.now));
         // Steps from the old configuration are refused when they are planned. The jobs of a rescan
         // end with it.
-        let dead: VecDeque<Key> = self.slots.iter().filter_map(Self::is_rewrite).collect();
-        for key in dead {
-            if let Some(round) = self.take_round(&key) {
+        for key in self.slots.restart(node.now) {
+            if let Some(round) = self.slots.take_round(&key) {
                 self.close(node, key, &round.job);
             }
         }
         self.finished
             .retain(|it| !matches!(it, Finished::Rewritten(_) | Finished::NotRewritten(_)));
         self.tick(node);
-    }
-
-    fn is_rewrite((key, slot): (&Key, &super::Slot)) -> Option<Key> {
-        let round = slot.round.as_ref()?;
-        (round.job.purpose == Purpose::Rewrite).then(|| key.clone())
     }
 }
