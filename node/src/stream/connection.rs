@@ -1,6 +1,5 @@
 //! The task of a link: it writes and reads frames, and checks that the peer is alive.
 
-use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,11 +14,11 @@ use bytes::{Buf, Bytes};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::io::{AsyncRead, AsyncWrite};
-use synod_core::{Clock, Decode, DecodeError, Instant, frame};
+use synod_core::{Decode, DecodeError, Instant, frame};
 
 use super::outbound::{Chunk, Task};
 use super::reader::FrameReader;
-use super::shared::{LinkGuard, Shared};
+use super::shared::LinkGuard;
 use super::{BoxStream, KIND_KEEPALIVE, KIND_MESSAGE, LinkEnd};
 
 /// The most chunks in one write.
@@ -326,14 +325,6 @@ fn read_body<M: Decode>(mut body: Bytes) -> Result<Option<M>, DecodeError> {
             needed: 1,
             left: 0,
         }),
-    }
-}
-
-impl<M> Shared<M> {
-    fn keepalive(&self) -> BoxFuture<'static, ()> {
-        let clock: Arc<dyn Clock> = Arc::clone(&self.clock);
-        let at = clock.now() + self.config.timing.keepalive;
-        Box::pin(async move { clock.sleep_until(at).await })
     }
 }
 

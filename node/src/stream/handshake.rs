@@ -18,6 +18,7 @@ use futures::io::{AsyncReadExt, AsyncWriteExt};
 use synod_core::machine::ClusterKey;
 use synod_core::{Decode, DecodeError, Encode, NodeId};
 
+use super::dialler::Dialler;
 use super::hello::{self, Groups, KeyedHello, NEWEST, Opening, PROTOCOL, Renewal};
 use super::shared::{LinkGuard, Shared};
 use super::table::{LinkState, Target};
@@ -68,7 +69,7 @@ pub(crate) async fn dial<M>(shared: &Arc<Shared<M>>, target: &Target) -> Linked<
 
 /// Opens a connection to `target` and secures it.
 async fn connect<M>(shared: &Shared<M>, target: &Target) -> Result<Secured, HandshakeError> {
-    let stream = shared.connect(target).await;
+    let stream = Dialler::new(shared, target).connect().await;
     let stream = stream.map_err(|e| HandshakeError::Connect(e.to_string()))?;
     let secured = shared.security.connect(target.peer, stream).await;
     secured.map_err(|e| HandshakeError::Security(e.to_string()))

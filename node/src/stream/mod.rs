@@ -70,8 +70,8 @@
 //! memory for a frame grows with the bytes that arrive, not with the length in its header.
 
 mod config;
-mod connect;
 mod connection;
+mod dialler;
 mod event;
 mod handshake;
 mod hello;

@@ -1,5 +1,6 @@
 //! The state that the transport's handles and its connections share.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 use core::future::{Future, poll_fn};
@@ -9,7 +10,7 @@ use core::time::Duration;
 use std::hash::RandomState;
 use std::sync::Mutex;
 
-use futures::future::{Either, select};
+use futures::future::{BoxFuture, Either, select};
 use futures::task::AtomicWaker;
 use synod_core::machine::{ClusterKey, LinkId};
 use synod_core::{Clock, NodeId};
@@ -85,6 +86,13 @@ impl<M> Shared<M> {
         self.clock.sleep_until(self.clock.now() + time).await;
     }
 
+    /// Returns a timer that ends after one keepalive interval.
+    pub(crate) fn keepalive(&self) -> BoxFuture<'static, ()> {
+        let clock: Arc<dyn Clock> = Arc::clone(&self.clock);
+        let at = clock.now() + self.config.timing.keepalive;
+        Box::pin(async move { clock.sleep_until(at).await })
+    }
+
     /// Returns the result of `job`, or `None` if it takes longer than `time`.
     pub(crate) async fn within<T>(
         &self,
@@ -107,32 +115,6 @@ impl<M> Shared<M> {
             Need::End => Poll::Ready(None),
         })
         .await
-    }
-
-    /// Waits until `target` must no longer be dialled.
-    pub(crate) async fn outdated(&self, target: &Target) {
-        poll_fn(|cx| {
-            let need = lock(&self.table).need(target.peer, target.entry, cx.waker());
-            if target.outdated(&need) {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
-        })
-        .await;
-    }
-
-    /// Waits until `target` is no longer the address of its peer.
-    pub(crate) async fn withdrawn(&self, target: &Target) {
-        poll_fn(|cx| {
-            let need = lock(&self.table).need(target.peer, target.entry, cx.waker());
-            if target.is_withdrawn(&need) {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
-        })
-        .await;
     }
 
     /// Stops listening, so that the address is free for another transport.

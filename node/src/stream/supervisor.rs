@@ -8,17 +8,17 @@ use core::pin::pin;
 use core::task::{Context, Poll};
 use core::time::Duration;
 
-use futures::future::{AbortHandle, Abortable, BoxFuture, Either, select};
+use futures::future::{AbortHandle, Abortable, BoxFuture};
 use futures::stream::{self, FuturesUnordered, Stream, StreamExt};
-use synod_core::machine::mix;
 use synod_core::{Decode, Encode, NodeId};
 
 use super::connection::Connection;
+use super::dialler::Dialler;
 use super::handshake::{answer, dial};
 use super::pending_handshakes::{PendingHandshakes, host};
 use super::renewal::renewed;
 use super::shared::Shared;
-use super::table::{Entry, Target};
+use super::table::Entry;
 use super::{HandshakeError, Incoming, Network, TransportEvent};
 use crate::sync::lock;
 
@@ -27,9 +27,6 @@ const ACCEPTS: usize = 16;
 
 /// The pause after the network could not accept a connection, mostly for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
-/// The extra delay before dialling of the node that does not confirm connections.
-const HEAD_START: Duration = Duration::from_millis(50);
 
 type Tasks = FuturesUnordered<BoxFuture<'static, ()>>;
 
@@ -128,7 +125,7 @@ where
     M: Encode + Decode + Send + 'static,
 {
     while let Some(target) = shared.target(peer, entry).await {
-        if !shared.wait_to_dial(&target).await {
+        if !Dialler::new(&shared, &target).wait().await {
             continue;
         }
         match dial(&shared, &target).await {
@@ -142,37 +139,6 @@ where
                 shared.report_unlinked(Some(peer), remote, unlinked).await;
             }
         }
-    }
-}
-
-impl<M> Shared<M> {
-    /// Waits for the backoff of `target`. Returns `false` if it must no longer be dialled.
-    async fn wait_to_dial(&self, target: &Target) -> bool {
-        let wait = pin!(self.sleep(self.backoff(target)));
-        let outdated = pin!(self.outdated(target));
-        matches!(select(outdated, wait).await, Either::Right(_))
-    }
-
-    /// Returns the delay before the next attempt.
-    fn backoff(&self, target: &Target) -> Duration {
-        let timing = &self.config.timing;
-        // If both nodes lose the link at the same time, the one that confirms dials first. So the
-        // two attempts rarely cross.
-        let head_start = if self.confirms(target.peer) {
-            Duration::ZERO
-        } else {
-            HEAD_START.min(timing.backoff_min)
-        };
-        let Some(doublings) = target.failures.checked_sub(1) else {
-            return head_start;
-        };
-        let full = timing
-            .backoff_min
-            .saturating_mul(1 << doublings.min(20))
-            .min(timing.backoff_max);
-        let draw = mix(self.boot ^ target.peer.0, u64::from(target.failures));
-        // Subtracts a random part of up to a half, in 1024 steps.
-        head_start + full - full * u32::try_from(draw % 1024).unwrap_or(0) / 2048
     }
 }
 

@@ -1,0 +1,145 @@
+//! Dialling a peer: the backoff, and the race between its addresses.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::future::poll_fn;
+use core::pin::pin;
+use core::task::Poll;
+use core::time::Duration;
+use std::io;
+
+use futures::future::{Either, select};
+use futures::stream::{FuturesUnordered, StreamExt};
+use synod_core::machine::mix;
+
+use super::shared::Shared;
+use super::table::{Need, Target};
+use super::{BoxStream, Network};
+use crate::sync::lock;
+
+/// The delay after which the next address is tried in parallel (RFC 8305 §5).
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
+
+/// The extra delay before dialling of the node that does not confirm connections.
+const HEAD_START: Duration = Duration::from_millis(50);
+
+/// One attempt to reach a peer at the address that the table had when the attempt began.
+pub(crate) struct Dialler<'a, M> {
+    shared: &'a Shared<M>,
+    target: &'a Target,
+}
+
+impl<'a, M> Dialler<'a, M> {
+    pub(crate) const fn new(shared: &'a Shared<M>, target: &'a Target) -> Self {
+        Self { shared, target }
+    }
+
+    /// Waits for the backoff of the target. Returns `false` if it must no longer be dialled.
+    pub(crate) async fn wait(&self) -> bool {
+        let wait = pin!(self.shared.sleep(self.backoff()));
+        let outdated = pin!(self.until(Target::outdated));
+        matches!(select(outdated, wait).await, Either::Right(_))
+    }
+
+    /// Returns the delay before the next attempt.
+    fn backoff(&self) -> Duration {
+        let timing = &self.shared.config.timing;
+        // If both nodes lose the link at the same time, the one that confirms dials first. So the
+        // two attempts rarely cross.
+        let head_start = if self.shared.confirms(self.target.peer) {
+            Duration::ZERO
+        } else {
+            HEAD_START.min(timing.backoff_min)
+        };
+        let Some(doublings) = self.target.failures.checked_sub(1) else {
+            return head_start;
+        };
+        let full = timing
+            .backoff_min
+            .saturating_mul(1 << doublings.min(20))
+            .min(timing.backoff_max);
+        let draw = mix(
+            self.shared.boot ^ self.target.peer.0,
+            u64::from(self.target.failures),
+        );
+        // Subtracts a random part of up to a half, in 1024 steps.
+        head_start + full - full * u32::try_from(draw % 1024).unwrap_or(0) / 2048
+    }
+
+    /// Opens a stream to the target. Gives up when the peer gets another address or is removed, or
+    /// the transport is closed, because an attempt keeps the network and so the port on which this
+    /// node listens.
+    pub(crate) async fn connect(&self) -> io::Result<BoxStream> {
+        let Some(network) = lock(&self.shared.network).clone() else {
+            return Err(not_used());
+        };
+        let connecting = pin!(self.connect_to_any(&network));
+        let withdrawn = pin!(self.until(Target::is_withdrawn));
+        match select(connecting, withdrawn).await {
+            Either::Left((connected, _)) => connected,
+            Either::Right(((), _)) => Err(not_used()),
+        }
+    }
+
+    /// Tries the addresses in order. An address that does not answer only delays the next attempt.
+    async fn connect_to_any(&self, network: &Arc<dyn Network>) -> io::Result<BoxStream> {
+        let mut addresses = self.addresses(network).await?;
+        let count = addresses.len().max(1);
+        // Starts with another address each time: the first one may accept connections and not be
+        // the peer.
+        addresses.rotate_left(self.target.failures as usize % count);
+        let parts = u32::try_from(count).unwrap_or(u32::MAX).saturating_add(1);
+        let delay = ATTEMPT_DELAY.min(self.shared.config.timing.handshake / parts);
+
+        let mut attempts = FuturesUnordered::new();
+        let mut coming = addresses.iter().peekable();
+        let mut failure = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+        loop {
+            if let Some(address) = coming.next() {
+                attempts.push(network.connect(self.target.peer, address));
+            }
+            let first = attempts.next();
+            let outcome = match coming.peek() {
+                Some(_) => self.shared.within(delay, first).await,
+                None => Some(first.await),
+            };
+            match outcome {
+                Some(Some(Ok(stream))) => return Ok(stream),
+                Some(Some(Err(error))) => failure = error,
+                Some(None) => return Err(failure),
+                None => {}
+            }
+        }
+    }
+
+    async fn addresses(&self, network: &Arc<dyn Network>) -> io::Result<Vec<String>> {
+        let resolved = network.resolve(&self.target.address).await;
+        resolved.map_err(|error| {
+            let why = format!("cannot resolve {}: {error}", self.target.address);
+            io::Error::new(error.kind(), why)
+        })
+    }
+
+    /// Waits until `holds` is true of the target and of the table's need for its peer.
+    async fn until(&self, holds: fn(&Target, &Need) -> bool) {
+        poll_fn(|cx| {
+            let need =
+                lock(&self.shared.table).need(self.target.peer, self.target.entry, cx.waker());
+            if holds(self.target, &need) {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        })
+        .await;
+    }
+}
+
+fn not_used() -> io::Error {
+    io::Error::new(
+        io::ErrorKind::Interrupted,
+        "the address is not used any more",
+    )
+}
