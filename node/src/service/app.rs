@@ -8,11 +8,13 @@ use synod_core::machine::{Batch, Link};
 use synod_core::replicated_log::{LogEvent, LogLoad, LogLoaded, LogRecord};
 use synod_core::{Instant, NodeId, ReplicatedLog};
 
+use super::shutdown::Shutdown;
 use super::snapshots::Ended;
-use super::state::{Service, Shutdown, StateMachinePhase};
+use super::state::{Service, StateMachinePhase};
 use crate::NodeError;
 use crate::apply::Applier;
 use crate::driver::{App, Flow, Traffic};
+use crate::handle::request::Request;
 use crate::handle::{NodeEvent, ProposeError, ReadError};
 use crate::sync::lock;
 
@@ -49,23 +51,22 @@ where
         clock: &dyn Fn() -> Instant,
     ) -> Result<Flow, NodeError> {
         if self.shutdown == Shutdown::No {
-            let mut requests = mem::take(&mut self.requests);
-            self.shared.inbox.take(&mut requests, REQUESTS, cx);
-            self.requests = requests;
+            self.shared.inbox.take(&mut self.taken, REQUESTS, cx);
         }
         let now = clock();
-        let mut busy = !self.requests.is_empty();
-        while let Some((request, _)) = self.requests.pop_front() {
+        let mut busy = !self.taken.is_empty();
+        while let Some((request, _)) = self.taken.pop_front() {
             self.accept(log, now, request);
         }
         busy |= self.poll_state_machine(cx, log, now)?;
         busy |= self.poll_snapshots(cx, log, now);
-        if let StateMachinePhase::Running(applier) = &mut self.state_machine
+        if let Some(applier) = self.state_machine.running()
             && applier.deadline().is_some_and(|at| at <= now)
         {
             applier.flush(now, false);
         }
-        match self.poll_shutdown(now) {
+        let applier = self.state_machine.running();
+        match self.shutdown.poll(now, &self.requests, applier) {
             Flow::Idle => Ok(Flow::of(busy)),
             flow => Ok(flow),
         }
@@ -81,18 +82,20 @@ where
         now: Instant,
         event: LogEvent<L::Detail>,
     ) -> Result<(), NodeError> {
+        let mut fail =
+            |ticket, proposal, read| self.requests.fail(ticket, proposal, read, &mut self.wakers);
         match event {
             LogEvent::Committed(committed) => self.on_committed(committed, now),
             LogEvent::Read { ticket, index } => self.on_read_ready(ticket, index, now),
             LogEvent::Displaced(ticket) => {
-                self.fail(ticket, ProposeError::Displaced, ReadError::Unknown);
+                fail(ticket, ProposeError::Displaced, ReadError::Unknown);
             }
             LogEvent::Refused(ticket, refusal) => {
                 let errors = (ProposeError::Refused(refusal), ReadError::Refused(refusal));
-                self.fail(ticket, errors.0, errors.1);
+                fail(ticket, errors.0, errors.1);
             }
             LogEvent::Unknown(ticket) => {
-                self.fail(ticket, ProposeError::Unknown, ReadError::Unknown);
+                fail(ticket, ProposeError::Unknown, ReadError::Unknown);
             }
             LogEvent::Restore(meta) => self.on_restore(meta, now),
             LogEvent::Role(change) => {
@@ -164,20 +167,16 @@ where
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let shutdown = match self.shutdown {
-            Shutdown::Draining(until) | Shutdown::Finishing(until) => Some(until),
-            Shutdown::No | Shutdown::Finished => None,
-        };
         let flush = match &self.state_machine {
             StateMachinePhase::Running(applier) => applier.deadline(),
             StateMachinePhase::NotStarted(_) | StateMachinePhase::Ended => None,
         };
-        shutdown.into_iter().chain(flush).min()
+        self.shutdown.deadline().into_iter().chain(flush).min()
     }
 
     fn end_turn(&mut self, log: &L, now: Instant, traffic: &Traffic) {
         let is_watched = self.shared.status.is_watched();
-        if let StateMachinePhase::Running(applier) = &mut self.state_machine {
+        if let Some(applier) = self.state_machine.running() {
             applier.flush(now, is_watched);
         }
         self.publish_metrics(traffic);
@@ -193,9 +192,34 @@ where
     }
 }
 
-impl<L> Service<L> {
+impl<L: ReplicatedLog> Service<L> {
+    /// Passes a request to the log, and keeps its promise under the ticket that the log returns.
+    fn accept(&mut self, log: &mut L, now: Instant, request: Request) {
+        let (requests, wakers) = (&mut self.requests, &mut self.wakers);
+        match request {
+            Request::Propose(command, promise) => {
+                requests.add_command(log.propose(now, command), promise, wakers);
+            }
+            Request::ProposeMany(commands, promise) => {
+                let propose = |command| log.propose(now, command);
+                requests.add_group(commands.into_iter().map(propose), promise, wakers);
+            }
+            Request::Read(query, level, promise) => {
+                requests.add_read(log.read(now, level), query, promise, wakers);
+            }
+            Request::Reconfigure(change, promise) => {
+                requests.add_proposal(log.reconfigure(now, change), promise, wakers);
+            }
+            Request::Transfer(to, promise) => promise.resolve(log.transfer(now, to), wakers),
+            Request::Snapshot(promise) => self.snapshots.request(promise),
+            Request::Fetch(after, promise) => self.fetches.push(after, promise, self.delivered),
+            Request::Shutdown => self.begin_shutdown(now),
+        }
+    }
+
     fn publish_metrics(&mut self, traffic: &Traffic) {
         let metrics = &mut self.metrics;
+        self.requests.report(metrics);
         metrics.sent = traffic.sent;
         metrics.received = traffic.received;
         metrics.writes = traffic.writes;

@@ -3,22 +3,18 @@
 //! | file | has |
 //! |---|---|
 //! | `app` | the service as the event loop sees it |
-//! | `requests` | requests of handles, passed to the log |
-//! | `log_events` | committed entries and confirmed reads, passed to the state machine |
-//! | `results` | results of the state machine, passed to the promises of the requests |
-//! | `shutdown` | the answers to all requests when the node ends |
-//! | `state` | the data of all these |
+//! | `jobs` | jobs for the state machine, and their results |
+//! | `state` | the service's data, its creation and its end |
+//! | `requests`, `fetches`, `snapshots`, `restores`, `shutdown` | parts with their own state, which do not know the service |
 
 mod app;
 mod config;
 mod fetches;
-mod log_events;
+mod jobs;
 mod pending;
 mod requests;
 mod restores;
-mod results;
 mod shutdown;
-mod snapshot_progress;
 mod snapshots;
 mod state;
 

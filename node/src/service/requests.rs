@@ -1,83 +1,186 @@
-//! Requests of handles: from the inbox into the log.
+//! Proposals and reads of handles, from their submission to the log until their answers.
 
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use synod_core::{Instant, ReplicatedLog};
+use synod_core::Rejected;
+use synod_core::machine::Ticket;
 
-use super::pending::PendingProposal;
-use super::state::Service;
-use crate::handle::ProposeError;
-use crate::handle::request::{ProposeResult, Request};
+use super::pending::{PendingProposal, PendingRead, ProposalGroups, TicketMap, response_bytes};
+use crate::apply::{AppliedEntries, Job};
+use crate::handle::request::{ProposeResult, ReadResult};
+use crate::handle::{Metrics, ProposeError, ProposeResponse, ReadError};
 use crate::mailbox::Promise;
+use crate::sync::Wakers;
 
-impl<L: ReplicatedLog> Service<L> {
-    /// Passes a request to the log, and keeps its promise under the ticket that the log returns.
-    pub(super) fn accept(&mut self, log: &mut L, now: Instant, request: Request) {
-        match request {
-            Request::Propose(command, promise) => match log.propose(now, command) {
-                Ok(ticket) => {
-                    self.metrics.proposals += 1;
-                    self.proposals
-                        .insert(ticket, PendingProposal::Single(promise));
-                }
-                Err(rejected) => self.reject(promise, rejected.into()),
-            },
-            Request::ProposeMany(commands, promise) => {
-                self.propose_many(log, now, commands, promise);
+/// The log's reply to a request.
+type Admission = Result<Ticket, Rejected>;
+
+/// The proposals and reads that the log has accepted and that have no answer yet.
+#[derive(Default)]
+pub(super) struct Requests {
+    proposals: TicketMap<PendingProposal>,
+    reads: TicketMap<PendingRead>,
+    groups: ProposalGroups,
+    /// The number of queries that the state machine has not answered.
+    queries: usize,
+    accepted_commands: u64,
+    accepted_reads: u64,
+    rejections: u64,
+}
+
+impl Requests {
+    /// Keeps the promise of a command under its ticket, or answers it with the rejection.
+    pub(super) fn add_command(
+        &mut self,
+        admission: Admission,
+        promise: Promise<ProposeResult>,
+        wakers: &mut Wakers,
+    ) {
+        self.accepted_commands += u64::from(admission.is_ok());
+        self.add_proposal(admission, promise, wakers);
+    }
+
+    /// Adds a proposal without counting it as a command, such as a membership change.
+    pub(super) fn add_proposal(
+        &mut self,
+        admission: Admission,
+        promise: Promise<ProposeResult>,
+        wakers: &mut Wakers,
+    ) {
+        match admission {
+            Ok(ticket) => self
+                .proposals
+                .insert(ticket, PendingProposal::Single(promise)),
+            Err(rejected) => {
+                self.rejections += 1;
+                promise.resolve(Err(rejected.into()), wakers);
             }
-            Request::Read(query, level, promise) => match log.read(now, level) {
-                Ok(ticket) => {
-                    self.metrics.reads += 1;
-                    self.reads.insert(ticket, (query, promise));
-                }
-                Err(rejected) => {
-                    self.metrics.rejections += 1;
-                    promise.resolve(Err(rejected.into()), &mut self.wakers);
-                }
-            },
-            Request::Reconfigure(change, promise) => match log.reconfigure(now, change) {
-                Ok(ticket) => {
-                    self.proposals
-                        .insert(ticket, PendingProposal::Single(promise));
-                }
-                Err(rejected) => self.reject(promise, rejected.into()),
-            },
-            Request::Transfer(to, promise) => {
-                promise.resolve(log.transfer(now, to), &mut self.wakers);
-            }
-            Request::Snapshot(promise) => self.snapshots.request(promise),
-            Request::Fetch(after, promise) => self.fetches.push(after, promise, self.delivered),
-            Request::Shutdown => self.begin_shutdown(now),
         }
     }
 
-    fn reject(&mut self, promise: Promise<ProposeResult>, error: ProposeError) {
-        self.metrics.rejections += 1;
-        promise.resolve(Err(error), &mut self.wakers);
-    }
-
-    fn propose_many(
+    /// Adds commands that are answered together.
+    pub(super) fn add_group(
         &mut self,
-        log: &mut L,
-        now: Instant,
-        commands: Vec<Bytes>,
+        admissions: impl ExactSizeIterator<Item = Admission>,
         promise: Promise<Vec<ProposeResult>>,
+        wakers: &mut Wakers,
     ) {
-        let group = self.groups.open(commands.len(), promise);
-        for (position, command) in (0..).zip(commands) {
-            match log.propose(now, command) {
+        let group = self.groups.open(admissions.len(), promise);
+        for (position, admission) in (0..).zip(admissions) {
+            match admission {
                 Ok(ticket) => {
-                    self.metrics.proposals += 1;
+                    self.accepted_commands += 1;
                     self.proposals
                         .insert(ticket, PendingProposal::Member { group, position });
                 }
                 Err(rejected) => {
-                    self.metrics.rejections += 1;
+                    self.rejections += 1;
                     let result = Err(rejected.into());
-                    self.groups
-                        .resolve(group, position, result, &mut self.wakers);
+                    self.groups.resolve(group, position, result, wakers);
                 }
+            }
+        }
+    }
+
+    /// Keeps a query until the log confirms its read, or answers it with the rejection.
+    pub(super) fn add_read(
+        &mut self,
+        admission: Admission,
+        query: Bytes,
+        promise: Promise<ReadResult>,
+        wakers: &mut Wakers,
+    ) {
+        match admission {
+            Ok(ticket) => {
+                self.accepted_reads += 1;
+                self.reads.insert(ticket, (query, promise));
+            }
+            Err(rejected) => {
+                self.rejections += 1;
+                promise.resolve(Err(rejected.into()), wakers);
+            }
+        }
+    }
+
+    /// Returns the state machine's job for a read that the log has confirmed.
+    pub(super) fn start_query(&mut self, ticket: Ticket) -> Option<Job> {
+        let (query, promise) = self.reads.take(ticket)?;
+        self.queries += 1;
+        Some(Job::Query(query, promise))
+    }
+
+    /// Answers a read with the result of its query.
+    pub(super) fn on_answered(
+        &mut self,
+        promise: Promise<ReadResult>,
+        answer: ReadResult,
+        wakers: &mut Wakers,
+    ) {
+        self.queries -= 1;
+        let bytes = answer.as_ref().map_or(0, |answer| answer.response.len());
+        promise.resolve_holding(answer, bytes, wakers);
+    }
+
+    /// Answers the proposals of applied entries, if they were made on this node.
+    pub(super) fn on_applied(&mut self, entries: AppliedEntries, wakers: &mut Wakers) {
+        let Some(Ticket(first)) = entries.ticket else {
+            return;
+        };
+        for (k, response) in (0..).zip(entries.responses) {
+            if let Some(pending) = self.proposals.take(Ticket(first + k)) {
+                let index = entries.first.plus(k);
+                self.resolve(pending, Ok(ProposeResponse { index, response }), wakers);
+            }
+        }
+    }
+
+    /// Answers the proposal or the read with this ticket with an error.
+    pub(super) fn fail(
+        &mut self,
+        ticket: Ticket,
+        proposal: ProposeError,
+        read: ReadError,
+        wakers: &mut Wakers,
+    ) {
+        if let Some(pending) = self.proposals.take(ticket) {
+            self.resolve(pending, Err(proposal), wakers);
+        } else if let Some((_, promise)) = self.reads.take(ticket) {
+            promise.resolve(Err(read), wakers);
+        }
+    }
+
+    /// Answers all requests that the log has not resolved as unknown.
+    pub(super) fn fail_all(&mut self, wakers: &mut Wakers) {
+        for pending in self.proposals.drain() {
+            self.resolve(pending, Err(ProposeError::Unknown), wakers);
+        }
+        for (_, promise) in self.reads.drain() {
+            promise.resolve(Err(ReadError::Unknown), wakers);
+        }
+    }
+
+    /// Returns whether all requests have been answered.
+    pub(super) fn is_empty(&self) -> bool {
+        self.proposals.is_empty() && self.reads.is_empty() && self.queries == 0
+    }
+
+    /// Copies the numbers of accepted and rejected requests to `metrics`.
+    pub(super) const fn report(&self, metrics: &mut Metrics) {
+        metrics.proposals = self.accepted_commands;
+        metrics.reads = self.accepted_reads;
+        metrics.rejections = self.rejections;
+    }
+
+    /// Answers a proposal.
+    fn resolve(&mut self, pending: PendingProposal, result: ProposeResult, wakers: &mut Wakers) {
+        match pending {
+            PendingProposal::Single(promise) => {
+                let bytes = response_bytes(&result);
+                promise.resolve_holding(result, bytes, wakers);
+            }
+            PendingProposal::Member { group, position } => {
+                self.groups.resolve(group, position, result, wakers);
             }
         }
     }

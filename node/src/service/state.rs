@@ -1,20 +1,23 @@
-//! The state of a service: requests of handles on one side, the state machine on the other.
+//! The state of a service, from its creation to the answers that its end gives to all requests.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::marker::PhantomData;
+use core::mem;
 
 use synod_core::{Instant, LogIndex};
 
 use super::Config;
 use super::fetches::Fetches;
-use super::pending::{PendingProposal, PendingRead, ProposalGroups, TicketMap};
+use super::requests::Requests;
 use super::restores::Restores;
+use super::shutdown::Shutdown;
 use super::snapshots::Snapshots;
-use crate::apply::{Applier, Done, Job, Worker};
+use crate::NodeError;
+use crate::apply::{Applier, Done, Worker};
 use crate::handle::request::Request;
-use crate::handle::{Metrics, Shared};
+use crate::handle::{Metrics, NodeEvent, ProposeError, ReadError, Shared, SnapshotError};
 use crate::sync::Wakers;
 
 /// The state machine's phase.
@@ -24,15 +27,14 @@ pub(super) enum StateMachinePhase {
     Ended,
 }
 
-/// The phase of a shutdown.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Shutdown {
-    No,
-    /// The node waits for requests under way, at most until this time.
-    Draining(Instant),
-    /// The state machine finishes its jobs, at most until this time.
-    Finishing(Instant),
-    Finished,
+impl StateMachinePhase {
+    /// Returns the state machine's queue of jobs while it runs.
+    pub(super) const fn running(&mut self) -> Option<&mut Applier> {
+        match self {
+            Self::Running(applier) => Some(applier),
+            Self::NotStarted(_) | Self::Ended => None,
+        }
+    }
 }
 
 /// The layer above a replicated log: it proposes the commands of handles, passes committed entries
@@ -41,17 +43,13 @@ pub(super) struct Service<L> {
     pub(super) shared: Arc<Shared>,
     pub(super) config: Config,
     /// Requests taken from the inbox, with their bytes.
-    pub(super) requests: VecDeque<(Request, usize)>,
-    pub(super) proposals: TicketMap<PendingProposal>,
-    pub(super) reads: TicketMap<PendingRead>,
-    pub(super) groups: ProposalGroups,
+    pub(super) taken: VecDeque<(Request, usize)>,
+    pub(super) requests: Requests,
     pub(super) state_machine: StateMachinePhase,
     /// Results of the state machine; kept for its memory.
     pub(super) done: Vec<Done>,
     /// The tasks to wake at the end of the turn.
     pub(super) wakers: Wakers,
-    /// The number of queries that the state machine has not answered.
-    pub(super) queries: usize,
     /// The last entry that was delivered to the state machine.
     pub(super) delivered: LogIndex,
     /// The last entry that the state machine has applied.
@@ -61,7 +59,7 @@ pub(super) struct Service<L> {
     pub(super) fetches: Fetches,
     pub(super) shutdown: Shutdown,
     /// Whether all requests were answered because the node has ended.
-    pub(super) ended: bool,
+    ended: bool,
     pub(super) metrics: Metrics,
     log: PhantomData<fn() -> L>,
 }
@@ -72,16 +70,13 @@ impl<L> Service<L> {
         Self {
             shared,
             config,
-            requests: VecDeque::new(),
-            proposals: TicketMap::default(),
-            reads: TicketMap::default(),
-            groups: ProposalGroups::default(),
+            taken: VecDeque::new(),
+            requests: Requests::default(),
             delivered: worker.applied(),
             applied: worker.applied(),
             state_machine: StateMachinePhase::NotStarted(worker),
             done: Vec::new(),
             wakers: Wakers::new(),
-            queries: 0,
             snapshots,
             restores: Restores::default(),
             fetches: Fetches::default(),
@@ -92,10 +87,51 @@ impl<L> Service<L> {
         }
     }
 
-    /// Queues a job for the state machine.
-    pub(super) fn push_job(&mut self, job: Job, now: Instant) {
-        if let StateMachinePhase::Running(applier) = &mut self.state_machine {
-            applier.push(job, now);
+    /// Accepts no more requests, and answers those that the log does not have yet.
+    pub(super) fn begin_shutdown(&mut self, now: Instant) {
+        self.shutdown = Shutdown::Draining(now + self.config.shutdown_grace);
+        self.answer_queued();
+    }
+
+    /// Closes the inbox and answers its requests as stopped: they have not taken effect.
+    fn answer_queued(&mut self) {
+        let taken = mem::take(&mut self.taken);
+        let queued = self.shared.inbox.close();
+        let wakers = &mut self.wakers;
+        for request in taken.into_iter().map(|(request, _)| request).chain(queued) {
+            match request {
+                Request::Propose(_, promise) | Request::Reconfigure(_, promise) => {
+                    promise.resolve(Err(ProposeError::Stopped), wakers);
+                }
+                Request::ProposeMany(commands, promise) => {
+                    let stopped = commands.iter().map(|_| Err(ProposeError::Stopped));
+                    promise.resolve(stopped.collect(), wakers);
+                }
+                Request::Read(_, _, promise) => promise.resolve(Err(ReadError::Stopped), wakers),
+                Request::Snapshot(promise) => promise.resolve(Err(SnapshotError::Stopped), wakers),
+                // For these a dropped promise means that the node has stopped.
+                Request::Transfer(..) | Request::Fetch(..) | Request::Shutdown => {}
+            }
         }
+    }
+
+    /// Answers all requests because the node has ended, with `error` if there is one.
+    pub(super) fn answer_all(&mut self, error: Option<&NodeError>) {
+        if mem::replace(&mut self.ended, true) {
+            return;
+        }
+        self.answer_queued();
+        self.requests.fail_all(&mut self.wakers);
+        for promise in self.snapshots.take_promises() {
+            promise.resolve(Err(SnapshotError::Stopped), &mut self.wakers);
+        }
+        self.fetches.clear();
+        // Queries that the state machine has not answered are dropped with it, which answers them.
+        self.done.clear();
+        self.state_machine = StateMachinePhase::Ended;
+        let why = error.cloned().map(Arc::new);
+        self.shared.events.end(NodeEvent::Ended(why));
+        self.shared.status.end();
+        self.wakers.wake_all();
     }
 }

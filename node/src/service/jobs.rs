@@ -1,0 +1,174 @@
+//! The service and its state machine: jobs for committed entries, reads and snapshots, and their
+//! results.
+
+use alloc::string::ToString;
+use core::mem;
+use core::task::Context;
+
+use synod_core::machine::Ticket;
+use synod_core::replicated_log::{Committed, PeerStatus, SnapshotMeta};
+use synod_core::{Instant, LogIndex, ReplicatedLog};
+
+use super::shutdown::Shutdown;
+use super::snapshots::Ended;
+use super::state::Service;
+use crate::NodeError;
+use crate::apply::{Done, Job};
+use crate::handle::{NodeEvent, ProposeError, ReadError};
+
+impl<L: ReplicatedLog> Service<L> {
+    /// Delivers committed entries to the state machine and to the streams of committed entries.
+    pub(super) fn on_committed(&mut self, committed: Committed, now: Instant) {
+        let count = committed.entries.len() as u64;
+        self.metrics.commits += count;
+        self.metrics.commit_batches += 1;
+        self.snapshots
+            .count(count, committed.entries.weight() as u64);
+        let last = committed.last();
+        self.delivered = self.delivered.max(last);
+        let max_bytes = self.config.fetch_bytes;
+        self.fetches
+            .committed(&committed.entries, max_bytes, &mut self.wakers);
+        self.shared.events.emit(|| NodeEvent::Committed(last));
+        self.push_job(Job::Apply(committed), now);
+    }
+
+    /// Queues the query of a read that the log has confirmed. All entries up to `index` are in the
+    /// queue of the state machine already, so the query sees them.
+    pub(super) fn on_read_ready(&mut self, ticket: Ticket, index: LogIndex, now: Instant) {
+        debug_assert!(
+            index <= self.delivered,
+            "a read is confirmed after the commits that it depends on"
+        );
+        if let Some(job) = self.requests.start_query(ticket) {
+            self.push_job(job, now);
+        }
+    }
+
+    /// Replaces the state machine by a snapshot from the storage.
+    pub(super) fn on_restore(&mut self, meta: SnapshotMeta, now: Instant) {
+        let Some(applier) = self.state_machine.running() else {
+            return;
+        };
+        let (sender, chunks) = applier.snapshot_channel();
+        self.delivered = self.delivered.max(meta.index());
+        self.fetches.skip_to(self.delivered);
+        self.restores.push(meta.clone(), sender);
+        applier.push(Job::Restore(meta, chunks), now);
+    }
+
+    /// Starts a snapshot if one is due, and continues the one under way. Returns whether there was
+    /// progress.
+    pub(super) fn poll_snapshots(&mut self, cx: &Context<'_>, log: &L, now: Instant) -> bool {
+        let mut busy = false;
+        let sending = || {
+            let status = log.status();
+            let lacks = |peer: &PeerStatus| peer.linked && peer.matched < status.compacted;
+            status.peers.iter().any(lacks)
+        };
+        if self.snapshots.is_due(self.applied, sending) {
+            self.push_job(Job::Freeze, now);
+            busy = true;
+        } else if let Some(obstacle) = self.snapshots.obstacle(self.applied) {
+            self.on_snapshot_ended(&Ended::Failed(obstacle));
+        }
+        let had_record = self.snapshots.has_record();
+        if let Some(ended) = self.snapshots.poll(cx) {
+            self.on_snapshot_ended(&ended);
+        }
+        busy || self.snapshots.has_record() != had_record
+    }
+
+    /// Queues a job for the state machine.
+    fn push_job(&mut self, job: Job, now: Instant) {
+        if let Some(applier) = self.state_machine.running() {
+            applier.push(job, now);
+        }
+    }
+
+    /// Takes the results of the state machine. Returns whether there were any.
+    pub(super) fn poll_state_machine(
+        &mut self,
+        cx: &Context<'_>,
+        log: &mut L,
+        now: Instant,
+    ) -> Result<bool, NodeError> {
+        let Some(applier) = self.state_machine.running() else {
+            return Ok(false);
+        };
+        let mut done = mem::take(&mut self.done);
+        applier.take(&mut done, cx);
+        let busy = !done.is_empty();
+        let before = self.applied;
+        for one in done.drain(..) {
+            self.on_done(log, one, now)?;
+        }
+        self.done = done;
+        if self.applied > before {
+            log.applied(now, self.applied);
+        }
+        Ok(busy)
+    }
+
+    fn on_done(&mut self, log: &L, done: Done, now: Instant) -> Result<(), NodeError> {
+        match done {
+            Done::Applied(entries) => {
+                if let Some(clock) = entries.session_clock {
+                    self.shared.sessions.observe(clock, now);
+                }
+                self.applied = self.applied.max(entries.through);
+                self.requests.on_applied(entries, &mut self.wakers);
+            }
+            // A snapshot has replaced these entries before they were applied, so there are no
+            // results.
+            Done::Skipped(Some(Ticket(first)), count) => {
+                for k in 0..count as u64 {
+                    let (ticket, wakers) = (Ticket(first + k), &mut self.wakers);
+                    self.requests
+                        .fail(ticket, ProposeError::Unknown, ReadError::Unknown, wakers);
+                }
+            }
+            Done::Skipped(None, _) => {}
+            Done::Answered(promise, answer) => {
+                self.requests.on_answered(promise, answer, &mut self.wakers);
+            }
+            Done::Frozen(at, chunks) => {
+                if let Some(ended) = self.snapshots.frozen(chunks, log.describe(at)) {
+                    self.on_snapshot_ended(&ended);
+                }
+            }
+            Done::ChunkTaken => self.restores.chunk_taken(),
+            Done::Restored(meta) => {
+                self.restores.ended();
+                self.metrics.restores += 1;
+                self.applied = self.applied.max(meta.index());
+                self.shared.events.emit(|| NodeEvent::Restored(meta));
+            }
+            Done::Superseded => self.restores.ended(),
+            Done::Failed(error) => return Err(error),
+            Done::Returned(_) => debug_assert!(false, "the applier keeps its own worker"),
+            Done::Finished => self.shutdown = Shutdown::Finished,
+        }
+        Ok(())
+    }
+
+    /// Reports the end of a snapshot to subscribers and to all requests for it.
+    pub(super) fn on_snapshot_ended(&mut self, ended: &Ended) {
+        let result = match ended {
+            Ended::Taken(meta) => {
+                self.metrics.snapshots += 1;
+                let event = NodeEvent::SnapshotTaken(meta.clone());
+                self.shared.events.emit(|| event);
+                Ok(meta.clone())
+            }
+            Ended::Failed(error) => {
+                let event = NodeEvent::SnapshotFailed(error.to_string());
+                self.shared.events.emit(|| event);
+                Err(error.clone())
+            }
+        };
+        for promise in self.snapshots.take_promises() {
+            promise.resolve(result.clone(), &mut self.wakers);
+        }
+    }
+}
