@@ -119,7 +119,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             return;
         }
         match &state.pending {
-            Some(pending) if stage.now > pending.until && !stage.is_calm() => {
+            Some(pending) if stage.now() > pending.until && !stage.is_calm() => {
                 self.give_up(stage, client)
             }
             Some(_) => self.attempt(stage, client),
@@ -137,9 +137,9 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         let seq = self.asked[client].len() as u64;
         let Some(mut rng) = stage.strikes(Kind::Asked, (client, 0), seq, 1_000_000) else {
             self.asked[client].push(None);
-            return self.client_later(stage, client, stage.plan.think.high.max(MILLI));
+            return self.client_later(stage, client, stage.plan().think.high.max(MILLI));
         };
-        let op = self.app.draw(&mut rng, &stage.plan.work, self.unique);
+        let op = self.app.draw(&mut rng, &stage.plan().work, self.unique);
         let (asked, bytes) = match self.app.request(&op) {
             Request::Command(bytes) => (Asked::Command, bytes),
             Request::Query(bytes) => match rng.below(10) {
@@ -149,7 +149,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             },
         };
         let strict = matches!(asked, Asked::Command | Asked::Linearizable);
-        let (who, at) = (ClientId(client as u64), Instant::from_nanos(stage.now));
+        let (who, at) = (ClientId(client as u64), Instant::from_nanos(stage.now()));
         let id = strict.then(|| self.history.invoke(who, op.clone(), at));
         note!(
             stage,
@@ -164,7 +164,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             seq,
             bytes,
             asked,
-            until: stage.now + GIVE_UP,
+            until: stage.now() + GIVE_UP,
             times: 0,
         });
         self.attempt(stage, client);
@@ -185,14 +185,14 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             self.history.unknown(id);
         }
         stage.gave_up();
-        stage.marks.add("operations given up");
+        stage.mark("operations given up");
         self.client_later(stage, client, 10 * MILLI);
     }
 
     fn attempt(&mut self, stage: &mut SimContext<'_, S>, client: usize) {
         // After the end of faults, clients ask members only. If the voters do not change, these are
         // known from the start.
-        let members = if stage.is_calm() && stage.plan.voters_change {
+        let members = if stage.is_calm() && stage.plan().voters_change {
             self.core(stage)
         } else {
             Vec::new()
@@ -204,15 +204,15 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         let times = pending.times.min(5);
         pending.times += 1;
         let state = &mut self.clients[client];
-        let patience = stage.plan.patience.draw(&mut state.rng) << times;
+        let patience = stage.plan().patience.draw(&mut state.rng) << times;
         let hint = state.hint.take();
         // A node that is not a member has no answers. Clients ask such nodes rarely, and never
         // after the end of faults.
         let all = !stage.is_calm() && state.rng.chance(100_000);
-        let asked = if all || stage.plan.voters_change {
+        let asked = if all || stage.plan().voters_change {
             stage.size()
         } else {
-            stage.plan.voters
+            stage.plan().voters
         };
         let any = if members.is_empty() {
             state.rng.below(asked as u64) as usize
@@ -250,9 +250,9 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
                     "rejects c{client}: {rejected}"
                 );
                 if matches!(rejected.refusal, Refusal::Busy { .. }) {
-                    stage.marks.add("requests rejected as too many");
+                    stage.mark("requests rejected as too many");
                 }
-                stage.marks.add("requests rejected");
+                stage.mark("requests rejected");
                 let known = Self::known(stage, rejected.leader).filter(|leader| *leader != node);
                 self.clients[client].hint = known;
                 let pause = if known.is_some() { 4 } else { 80 };
@@ -328,8 +328,8 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             header.wrap(&pending.bytes)
         });
         let command = command.unwrap_or_default();
-        let mut rng = Rng::new(mix(stage.plan.seed, mix(client as u64, waiter.version)));
-        let strict = stage.subject().strict_level(&stage.plan, &mut rng);
+        let mut rng = Rng::new(mix(stage.plan().seed, mix(client as u64, waiter.version)));
+        let strict = stage.subject().strict_level(stage.plan(), &mut rng);
         let log = stage.machine_mut(node).expect("asked only if it is up");
         match waiter.asked {
             Asked::Command => log.propose(now, command),
@@ -360,18 +360,18 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             return;
         }
         if self.clients[client].version != waiter.version {
-            return stage.marks.add("answers too late");
+            return stage.mark("answers too late");
         }
         self.clients[client].answers += 1;
         let (nth, chance) = (
             self.clients[client].answers,
-            stage.plan.lost_answers_per_million,
+            stage.plan().lost_answers_per_million,
         );
         if stage
             .strikes(Kind::AnswerLost, (client, 0), nth, chance)
             .is_some()
         {
-            return stage.marks.add("answers lost");
+            return stage.mark("answers lost");
         }
         let state = &mut self.clients[client];
         let Some(pending) = state.pending.take() else {
@@ -388,13 +388,13 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         stage.answered();
         if let Some(id) = pending.id {
             let ret = self.app.answer(&pending.op, response);
-            let at = Instant::from_nanos(stage.now);
+            let at = Instant::from_nanos(stage.now());
             self.history.complete(id, ret, at);
             if pending.asked == Asked::Linearizable {
                 self.order.push(((index.0, 1 + id.index() as u64), id));
             }
         }
-        let think = stage.plan.think.draw(&mut self.clients[client].rng);
+        let think = stage.plan().think.draw(&mut self.clients[client].rng);
         self.client_later(stage, client, think);
     }
 }

@@ -45,7 +45,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         );
         stage.must(in_order);
         let durable = ensure(
-            stage.stored[i].holds(last, stamp),
+            stage.stored(i).holds(last, stamp),
             "what is handed out is durable",
             || format!("{id} hands out {last} {stamp:?}, its disk ends before or differs"),
         );
@@ -109,8 +109,8 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
                     )),
                 }
             }
-            Effect::Repeated => stage.marks.add("retries committed twice"),
-            Effect::Late => stage.marks.add("retries committed late"),
+            Effect::Repeated => stage.mark("retries committed twice"),
+            Effect::Late => stage.mark("retries committed late"),
         }
         true
     }

@@ -36,7 +36,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
                     evidence,
                 ));
             }
-            Verdict::Unknown { .. } => stage.marks.add("histories too long to search"),
+            Verdict::Unknown { .. } => stage.mark("histories too long to search"),
             Verdict::Linearizable(_) => {}
         }
         if let Err(fault) = in_order {

@@ -19,7 +19,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         rng: &mut Rng,
     ) {
         stage.strike("bursts");
-        let steady = stage.plan.work.clients as usize;
+        let steady = stage.plan().work.clients as usize;
         for client in steady..self.clients.len() {
             if self.clients[client].is_done() {
                 self.clients[client].turns = Some(rng.within(1, 3));
@@ -34,15 +34,15 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         let (Some(leader), size) = (self.leader(stage), stage.size()) else {
             return;
         };
-        let first = if stage.plan.voters_change {
+        let first = if stage.plan().voters_change {
             0
         } else {
-            stage.plan.voters as u64
+            stage.plan().voters as u64
         };
         let spare = rng.within(first, size as u64 - 1) as usize;
         let now = stage.local(leader);
         let id = stage.id(spare);
-        let voters_change = stage.plan.voters_change;
+        let voters_change = stage.plan().voters_change;
         let Some(log) = stage.machine_mut(leader) else {
             return;
         };
@@ -67,7 +67,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
                 );
                 self.expect_nobody(stage, leader, ticket);
             }
-            Err(_) => stage.marks.add("learner changes refused"),
+            Err(_) => stage.mark("learner changes refused"),
         }
         stage.stir(leader);
     }
@@ -78,7 +78,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         let (now, to) = (stage.local(leader), stage.id(node));
         if let Some(log) = stage.machine_mut(leader) {
             let asked = log.transfer(now, to).is_ok();
-            stage.marks.add(if asked {
+            stage.mark(if asked {
                 "transfers asked"
             } else {
                 "transfers refused"

@@ -127,7 +127,7 @@ impl<S: LogUnderTest, A: Application> Scenario<S> for LogScenario<'_, S, A> {
     type Item = Item;
 
     fn on_start(&mut self, stage: &mut SimContext<'_, S>) {
-        for client in 0..stage.plan.work.clients as usize {
+        for client in 0..stage.plan().work.clients as usize {
             self.client_later(stage, client, 100 * MILLI);
         }
     }
@@ -156,7 +156,7 @@ impl<S: LogUnderTest, A: Application> Scenario<S> for LogScenario<'_, S, A> {
         for waiter in replica.crash() {
             self.ask_again(stage, waiter, 5 * MILLI);
         }
-        if !stage.plan.machine.durable {
+        if !stage.plan().machine.durable {
             self.replicas[node] = None;
         }
     }
@@ -168,9 +168,9 @@ impl<S: LogUnderTest, A: Application> Scenario<S> for LogScenario<'_, S, A> {
     fn writes(&mut self, stage: &mut SimContext<'_, S>, node: usize, records: &[LogRecord]) {
         for record in records {
             match record {
-                LogRecord::Truncate { .. } => stage.marks.add("truncations"),
-                LogRecord::Activate { .. } => stage.marks.add("snapshots installed"),
-                LogRecord::Compact { .. } => stage.marks.add("compactions"),
+                LogRecord::Truncate { .. } => stage.mark("truncations"),
+                LogRecord::Activate { .. } => stage.mark("snapshots installed"),
+                LogRecord::Compact { .. } => stage.mark("compactions"),
                 LogRecord::State(_) | LogRecord::Put(_) | LogRecord::Stage { .. } => {}
             }
         }
@@ -231,8 +231,8 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         look: impl Fn(&mut dyn Observer, Cluster<'_>) -> Result<(), InvariantViolation>,
     ) {
         let cluster = Cluster {
-            stored: &stage.stored,
-            voters: stage.plan.voters,
+            stored: stage.all_stored(),
+            voters: stage.plan().voters,
             ledger: &self.ledger,
         };
         let found = self

@@ -95,16 +95,16 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             LogEvent::Committed(committed) => self.committed(stage, i, committed),
             LogEvent::Read { ticket, index } => self.read_ready(stage, i, ticket, index),
             LogEvent::Displaced(ticket) => {
-                stage.marks.add("proposals displaced");
+                stage.mark("proposals displaced");
                 self.resolved(stage, i, ticket, true);
             }
             LogEvent::Refused(ticket, why) => {
                 note!(stage, Who::Node(i), What::Detail, "refuses {ticket}: {why}");
-                stage.marks.add("requests refused later");
+                stage.mark("requests refused later");
                 self.resolved(stage, i, ticket, true);
             }
             LogEvent::Unknown(ticket) => {
-                stage.marks.add("tickets unknown");
+                stage.mark("tickets unknown");
                 self.resolved(stage, i, ticket, false);
             }
             LogEvent::Restore(meta) => self.restore_wanted(stage, i, meta),
@@ -133,8 +133,8 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
 
     fn role(&mut self, stage: &mut SimContext<'_, S>, i: usize, role: Role) {
         match role {
-            Role::Leader => stage.marks.add("elections won"),
-            Role::Candidate => stage.marks.add("candidacies"),
+            Role::Leader => stage.mark("elections won"),
+            Role::Candidate => stage.mark("candidacies"),
             _ => return,
         }
         if let Some(replica) = &mut self.replicas[i] {
@@ -142,7 +142,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         }
         self.seen[i].roles += 1;
         let (chance, times) = (
-            stage.plan.faults.election_crash_per_million,
+            stage.plan().faults.election_crash_per_million,
             self.seen[i].roles,
         );
         if let Some(mut rng) = stage.strikes(Kind::ElectionCrash, (i, 0), times, chance) {
@@ -251,7 +251,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             && !replica.busy
             && !replica.work.is_empty()
         {
-            let apply = stage.plan.machine.apply;
+            let apply = stage.plan().machine.apply;
             let took = apply.draw(stage.rng_of(i));
             if took > 0 {
                 replica.busy = true;
@@ -328,7 +328,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             self.ask_again(stage, waiter, MILLI);
         }
         let now = stage.local(i);
-        let every = stage.plan.machine.snapshot_every;
+        let every = stage.plan().machine.snapshot_every;
         let (Some(log), Some(replica)) = (stage.machine_mut(i), &self.replicas[i]) else {
             return;
         };
@@ -360,14 +360,14 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
 
     fn restore(&mut self, stage: &mut SimContext<'_, S>, i: usize, meta: &SnapshotMeta) {
         let id = stage.id(i);
-        let image = &stage.stored[i].image;
+        let image = &stage.stored(i).image;
         let current = image.snapshot();
         if current != Some(meta) {
             let newer = current.is_some_and(|current| current.index() > meta.index());
             let follows = ensure(newer, "a snapshot to restore is on disk", || {
                 format!("{id} wants {}, there is {current:?}", meta.id)
             });
-            stage.marks.add("snapshots overtaken before restore");
+            stage.mark("snapshots overtaken before restore");
             if let Some(replica) = &mut self.replicas[i] {
                 replica.awaits_restore = true;
             }
@@ -384,7 +384,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         replica.snapshot = meta.index();
         let restored = replica.machine.restore(contents);
         log.applied(now, meta.index());
-        stage.marks.add("snapshots restored");
+        stage.mark("snapshots restored");
         note!(stage, Who::Node(i), What::Apply, "has restored {}", meta.id);
         if let Err(error) = restored {
             let evidence = format!("{id}: {error}");

@@ -14,7 +14,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
 
     /// Limits the number of further operations of all clients.
     pub(super) fn last_turns(&mut self, stage: &mut SimContext<'_, S>) {
-        let steady = stage.plan.work.clients as usize;
+        let steady = stage.plan().work.clients as usize;
         for client in 0..self.clients.len() {
             let turns = if client < steady { Self::AT_THE_END } else { 0 };
             self.clients[client].turns = Some(turns);
@@ -29,7 +29,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
     pub(super) fn core(&self, stage: &SimContext<'_, S>) -> Vec<usize> {
         let leader = self.leader(stage).and_then(|i| stage.machine(i));
         let status = leader.map(ReplicatedLog::status);
-        if let Some(status) = status.as_ref().filter(|_| stage.plan.voters_change) {
+        if let Some(status) = status.as_ref().filter(|_| stage.plan().voters_change) {
             let members = status.voters.iter().chain(&status.learners);
             return members.filter_map(|id| stage.place(*id)).collect();
         }
@@ -37,8 +37,8 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         let learners = learners.unwrap_or_default();
         let counts = |i: &usize| {
             let id = stage.id(*i);
-            let whole = stage.stored[*i].lost == 0;
-            whole && (*i < stage.plan.voters || learners.contains(&id))
+            let whole = stage.stored(*i).lost == 0;
+            whole && (*i < stage.plan().voters || learners.contains(&id))
         };
         (0..stage.size()).filter(counts).collect()
     }

@@ -52,14 +52,14 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             "takes a snapshot {}",
             meta.id
         );
-        stage.marks.add("snapshots taken");
+        stage.mark("snapshots taken");
         self.stage_next(stage, i);
     }
 
     /// Writes the next chunk of a snapshot. Only one chunk at a time waits for the disk, so that
     /// the log's writes can continue between them.
     pub(super) fn stage_next(&mut self, stage: &mut SimContext<'_, S>, i: usize) {
-        let most = stage.plan.machine.chunk;
+        let most = stage.plan().machine.chunk;
         let Some(staging) = self.replicas[i]
             .as_mut()
             .and_then(|replica| replica.staging.as_mut())

@@ -71,8 +71,8 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             "starts, has applied {applied}"
         );
         if again {
-            if stage.stored[i].image.snapshot().is_some() {
-                stage.marks.add("restarts with a snapshot");
+            if stage.stored(i).image.snapshot().is_some() {
+                stage.mark("restarts with a snapshot");
             }
             self.observe(stage, |observer, cluster| {
                 observer.starts(i, &status, cluster)
@@ -80,7 +80,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         }
         // A snapshot may be active before the log is compacted to it. A crash can come between the
         // two, also a second one at the start that completes the compaction.
-        let image = &stage.stored[i].image;
+        let image = &stage.stored(i).image;
         let covered = image.snapshot().map(|meta| meta.index());
         let last = image.last().max(covered.unwrap_or_default());
         if applied > last {
@@ -114,7 +114,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         self.observe(stage, |observer, cluster| {
             observer.steps(i, &status, cluster)
         });
-        if stage.trace.is_on() {
+        if stage.is_traced() {
             self.show(stage, i, &status);
         }
     }

@@ -265,14 +265,9 @@ impl Recorder {
 /// Adds a step to the trace. It formats nothing if the run records no trace.
 macro_rules! note {
     ($world:expr, $who:expr, $what:expr, $($text:tt)*) => {
-        if $world.trace.is_on() {
-            let step = $crate::trace::Step {
-                at: $world.now,
-                who: $who,
-                what: $what,
-                text: format!($($text)*),
-            };
-            $world.trace.add(step);
+        if $world.is_traced() {
+            let text = format!($($text)*);
+            $world.note($who, $what, || text);
         }
     };
 }

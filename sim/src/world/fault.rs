@@ -12,22 +12,20 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
     /// Executes the fault with this number in the schedule, and schedules the next one.
     pub(super) fn fault(&mut self, place: u64) {
         let stage = &mut self.stage;
-        if stage.calm {
+        if stage.kernel.calm {
             return;
         }
-        let seed = stage.plan.seed;
+        let seed = stage.kernel.plan.seed;
         let mut rhythm = Rng::new(synod_core::machine::mix(
             synod_core::machine::mix(seed, 3),
             place,
         ));
-        let every = stage.plan.faults.every.draw(&mut rhythm);
-        stage
-            .agenda
-            .push(stage.now + every, Happening::Fault(place + 1));
+        let every = stage.kernel.plan.faults.every.draw(&mut rhythm);
+        stage.kernel.later(every, Happening::Fault(place + 1));
         let Some(mut rng) = stage.strikes(Kind::Fault, (0, 0), place, 1_000_000) else {
             return;
         };
-        if let Some(kind) = rng.pick(&stage.plan.faults.kinds).copied() {
+        if let Some(kind) = rng.pick(&stage.kernel.plan.faults.kinds).copied() {
             note!(stage, Who::World, What::Fault, "FAULT {kind:?}");
             self.go_wrong(kind, &mut rng);
         }
@@ -38,7 +36,7 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
         let size = stage.nodes.len();
         let any = rng.below(size as u64) as usize;
         let other = rng.below(size as u64) as usize;
-        let outage = stage.plan.faults.outage.draw(rng);
+        let outage = stage.kernel.plan.faults.outage.draw(rng);
         let leader = self.scene.leads(stage).unwrap_or(any);
         // An isolated leader finds the most bugs if the partition lasts until another leader is
         // elected.
@@ -48,13 +46,15 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
         } else {
             outage
         };
+        let (kernel, network) = (&mut stage.kernel, &mut stage.network);
+        let both_run = stage.nodes[any].up.is_some() && stage.nodes[other].up.is_some();
         match kind {
             Fault::Crash => self.arm(any, rng),
             Fault::CrashLeader => self.arm(leader, rng),
             Fault::CrashAll => (0..size).for_each(|node| self.arm(node, rng)),
-            Fault::Isolate => stage.isolate(any, outage),
+            Fault::Isolate => network.isolate(kernel, any, outage),
             Fault::IsolateLeader => {
-                stage.isolate(leader, while_others_elect);
+                network.isolate(kernel, leader, while_others_elect);
                 // The isolated leader accepts commands that will never be committed. Its log is
                 // long, and must not win an election against a shorter log of a later term.
                 if long {
@@ -65,33 +65,45 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
                 let deaf = rng.chance(500_000);
                 let ways = (0..size).filter(|other| *other != any);
                 let ways = ways.map(|other| if deaf { (other, any) } else { (any, other) });
-                stage.cut(ways.collect(), outage);
+                network.cut(kernel, ways.collect(), outage);
             }
             Fault::Split => {
                 let side = rng.next_u64();
-                stage.split(outage, |node| side >> node & 1 == 1, None);
+                network.split(kernel, outage, |node| side >> node & 1 == 1, None);
             }
             Fault::Bridge => {
                 let side = rng.next_u64();
-                stage.split(outage, |node| side >> node & 1 == 1, Some(any));
+                network.split(kernel, outage, |node| side >> node & 1 == 1, Some(any));
             }
-            Fault::Pair if other != any => stage.cut(vec![(any, other), (other, any)], outage),
-            Fault::Flap if other != any => stage.flap(any, other),
-            Fault::SlowLink if other != any => stage.slow_link((any, other), outage, rng),
+            Fault::Pair if other != any => {
+                network.cut(kernel, vec![(any, other), (other, any)], outage)
+            }
+            Fault::Flap if other != any && both_run => {
+                kernel.strike("links broken");
+                network.reset(kernel, any, other);
+            }
+            Fault::SlowLink if other != any => network.slow_link(kernel, (any, other), outage, rng),
             Fault::Pair | Fault::Flap | Fault::SlowLink => {}
-            Fault::Pause if rng.chance(300_000) => stage.pause(leader, while_others_elect),
-            Fault::Pause => stage.pause(any, outage),
-            Fault::Jump => self.jump(any, rng),
+            Fault::Pause if rng.chance(300_000) => {
+                stage.nodes[leader].pause(kernel, while_others_elect)
+            }
+            Fault::Pause => stage.nodes[any].pause(kernel, outage),
+            Fault::Jump => {
+                stage.nodes[any].jump(kernel, rng);
+                if !stage.is_paused(any) {
+                    self.pump(any);
+                }
+            }
             Fault::SlowDisk => {
-                stage.strike("slow disks");
-                let until = stage.now + outage;
-                stage.nodes[any].slow_disk = (until, rng.within(10 * MILLI, 300 * MILLI));
+                kernel.strike("slow disks");
+                let extra = rng.within(10 * MILLI, 300 * MILLI);
+                stage.disks.slow_down(any, kernel.now + outage, extra);
             }
             Fault::FullDisk => {
-                stage.strike("full disks");
-                stage.nodes[any].full_until = stage.now + outage;
+                kernel.strike("full disks");
+                stage.disks.fill(any, kernel.now + outage);
             }
-            Fault::LostDisk => self.lose_disk(any, false),
+            Fault::LostDisk => self.lose_disk(any),
             Fault::Rot => self.rot(any, rng),
             Fault::Burst => self.scene.burst(stage, None, rng),
             Fault::Learner | Fault::Transfer => self.scene.provoke(stage, kind, any, rng),
@@ -107,22 +119,22 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
         self.stage.crash_behind(node, outputs);
     }
 
-    /// Moves a node's clock forwards. It never goes back, as the contract of `Clock` demands.
-    fn jump(&mut self, node: usize, rng: &mut Rng) {
-        let stage = &mut self.stage;
-        let far = stage.plan.faults.jump.draw(rng);
-        stage.nodes[node].clock_base += far;
-        stage.nodes[node].tick_at = u64::MAX;
-        stage.strike("clock jumps");
-        let far = core::time::Duration::from_nanos(far);
-        note!(
-            stage,
-            Who::Node(node),
-            What::Fault,
-            "finds its clock {far:?} further"
-        );
-        if !stage.nodes[node].paused {
-            self.pump(node);
+    /// Crashes a node, which restarts with the same id and an empty disk or an older copy.
+    fn lose_disk(&mut self, i: usize) {
+        if self.stage.disks.admit_loss(&self.stage.kernel.plan, i) {
+            self.crash(i);
+            let stage = &mut self.stage;
+            let copy = stage.disks.older_copy(&stage.kernel, i);
+            stage.disks.replace(&mut stage.kernel, i, copy);
+            self.scene.on_disk_lost(stage, i);
+        }
+    }
+
+    /// Crashes a node and damages its disk.
+    fn rot(&mut self, i: usize, rng: &mut Rng) {
+        if self.stage.disks.admit_loss(&self.stage.kernel.plan, i) {
+            self.crash(i);
+            self.stage.disks.rot(&mut self.stage.kernel, i, rng);
         }
     }
 }

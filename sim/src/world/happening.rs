@@ -7,28 +7,26 @@ use crate::subject::{Load, Message};
 
 pub(crate) const MILLI: u64 = 1_000_000;
 pub(crate) const SECOND: u64 = 1_000 * MILLI;
+
+/// A message between two nodes.
+#[derive(Clone, Debug)]
+pub(super) struct Packet<M> {
+    pub(super) from: usize,
+    pub(super) to: usize,
+    /// The link incarnation on which the message was sent.
+    pub(super) incarnation: u64,
+    /// The sequence number of the message in the run.
+    pub(super) number: u64,
+    pub(super) envelope: Envelope<M>,
+}
+
 /// An event of a run. Nodes are given by their index in `Plan::nodes`.
 #[derive(Debug)]
 pub(super) enum Happening<M, L, I> {
-    /// A message arrives on this incarnation of the link.
-    Deliver {
-        from: usize,
-        to: usize,
-        incarnation: u64,
-        /// The sequence number of the message in the run.
-        number: u64,
-        envelope: Envelope<M>,
-    },
-    /// An encoded message arrives.
-    DeliverBytes {
-        from: usize,
-        to: usize,
-        incarnation: u64,
-        number: u64,
-        bytes: Bytes,
-        /// The message before it was encoded and possibly damaged.
-        envelope: Envelope<M>,
-    },
+    /// A message arrives.
+    Deliver(Packet<M>),
+    /// A message arrives as these bytes, which may be damaged.
+    DeliverBytes(Packet<M>, Bytes),
     /// A node learns the state of one of its links.
     Link { node: usize, peer: usize },
     /// A broken link is established again, unless it has been replaced since.
@@ -66,6 +64,30 @@ pub(super) enum Happening<M, L, I> {
     Calm,
     /// The simulator asks the scenario whether work is pending.
     Rest,
+}
+
+impl<M, L, I> Happening<M, L, I> {
+    /// Returns the node whose pause delays this event.
+    #[inline]
+    pub(super) const fn node(&self) -> Option<usize> {
+        match self {
+            Self::Deliver(packet) | Self::DeliverBytes(packet, _) => Some(packet.to),
+            Self::Link { node, .. }
+            | Self::Tick { node, .. }
+            | Self::Pump { node, .. }
+            | Self::Written { node, .. }
+            | Self::Loaded { node, .. }
+            | Self::OnNode { node, .. } => Some(*node),
+            Self::Reconnect { .. }
+            | Self::Scenario(_)
+            | Self::Start { .. }
+            | Self::Fault(_)
+            | Self::Resume { .. }
+            | Self::Heal { .. }
+            | Self::Calm
+            | Self::Rest => None,
+        }
+    }
 }
 
 /// An event in the world of a given subject.

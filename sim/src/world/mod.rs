@@ -2,10 +2,11 @@
 //! that uses them. The world depends on no protocol and no application.
 
 mod context;
-mod damage;
 mod disk;
+mod driver;
 mod fault;
 mod happening;
+mod kernel;
 mod network;
 mod node;
 mod scenario;
@@ -21,6 +22,7 @@ use crate::trace::{What, Who, note};
 pub use context::SimContext;
 use happening::{Doing, Happening};
 pub(crate) use happening::{MILLI, SECOND};
+use kernel::Kernel;
 pub use scenario::{Scenario, ScenarioFactory};
 
 /// The virtual time at which faults end.
@@ -50,10 +52,11 @@ pub(crate) fn play<S: SystemUnderTest, A: ScenarioFactory<S>>(
     if let Err(panic) = guarded(&mut || breach = world.run()) {
         breach = Some(InvariantViolation::new("nothing panics", panic));
     }
-    let trace = world.stage.trace();
+    let kernel = &world.stage.kernel;
+    let trace = kernel.trace.trace();
     let result = match breach {
-        None => Ok(world.stage.report()),
-        Some(breach) => Err(Box::new(world.stage.failed(breach))),
+        None => Ok(kernel.report()),
+        Some(breach) => Err(Box::new(kernel.failed(breach))),
     };
     Outcome { result, trace }
 }
@@ -71,7 +74,7 @@ impl<'a, S: SystemUnderTest, C: Scenario<S>> World<'a, S, C> {
     /// trace keeps the last `keep` steps.
     fn new(subject: &'a S, plan: Plan, scene: C, schedule: &'a Schedule, keep: usize) -> Self {
         Self {
-            stage: SimContext::new(subject, plan, schedule, keep),
+            stage: SimContext::new(Kernel::new(subject, plan, schedule, keep)),
             scene,
             over: false,
             tenth: (0, 0),
@@ -83,34 +86,34 @@ impl<'a, S: SystemUnderTest, C: Scenario<S>> World<'a, S, C> {
         let stage = &mut self.stage;
         for node in 0..stage.nodes.len() {
             let at = stage.nodes[node].rng.below(20 * MILLI);
-            stage.agenda.push(at, Happening::Start { node });
+            stage.kernel.agenda.push(at, Happening::Start { node });
         }
         self.scene.on_start(stage);
-        stage.agenda.push(500 * MILLI, Happening::Fault(0));
-        stage.agenda.push(CALM_AT, Happening::Calm);
-        while self.stage.failure.is_none() && !self.over {
-            let Some((at, what)) = self.stage.agenda.pop() else {
+        stage.kernel.agenda.push(500 * MILLI, Happening::Fault(0));
+        stage.kernel.agenda.push(CALM_AT, Happening::Calm);
+        while self.stage.kernel.failure.is_none() && !self.over {
+            let Some((at, what)) = self.stage.kernel.agenda.pop() else {
                 break;
             };
-            self.stage.now = at;
+            self.stage.kernel.now = at;
             self.happen(what);
         }
-        if self.stage.failure.is_none() {
+        if self.stage.kernel.failure.is_none() {
             self.scene.verify(&mut self.stage);
         }
-        self.stage.failure.take()
+        self.stage.kernel.failure.take()
     }
 
     /// Counts an event. A machine that always has a timer due would stop the virtual time; the
     /// limit detects it.
     fn count(&mut self) {
         let stage = &mut self.stage;
-        stage.events += 1;
-        let tenth = stage.now / (100 * MILLI);
+        stage.kernel.events += 1;
+        let tenth = stage.kernel.now / (100 * MILLI);
         if self.tenth.0 != tenth {
-            self.tenth = (tenth, stage.events);
+            self.tenth = (tenth, stage.kernel.events);
         }
-        let events = stage.events - self.tenth.1;
+        let events = stage.kernel.events - self.tenth.1;
         if events > MOST_EVENTS {
             let evidence = format!("{events} events since {} virtual ms", tenth * 100);
             stage.fail(InvariantViolation::new("time goes on", evidence));
@@ -118,36 +121,30 @@ impl<'a, S: SystemUnderTest, C: Scenario<S>> World<'a, S, C> {
     }
 
     fn happen(&mut self, what: Doing<S, C::Item>) {
-        if let Some(node) = self.stage.paused(&what) {
-            return self.stage.backlog[node].push_back(what);
+        if let Some(node) = what.node().filter(|node| self.stage.is_paused(*node)) {
+            return self.stage.nodes[node].backlog.push_back(what);
         }
         self.count();
+        let stage = &mut self.stage;
         match what {
-            Happening::Deliver {
-                from,
-                to,
-                incarnation,
-                number,
-                envelope,
-            } => self.deliver((from, to), incarnation, number, envelope),
-            Happening::DeliverBytes {
-                from,
-                to,
-                incarnation,
-                number,
-                bytes,
-                envelope,
-            } => self.deliver_bytes((from, to), incarnation, number, bytes, envelope),
+            Happening::Deliver(packet) => self.deliver(packet),
+            Happening::DeliverBytes(packet, bytes) => self.deliver_bytes(packet, bytes),
             Happening::Link { node, peer } => self.see_link(node, peer),
             Happening::Reconnect {
                 one,
                 other,
                 incarnation,
-            } => self.stage.reconnect(one, other, incarnation),
+            } => {
+                if stage.machine(one).is_some() && stage.machine(other).is_some() {
+                    stage
+                        .network
+                        .reconnect(&mut stage.kernel, one, other, incarnation);
+                }
+            }
             Happening::Tick { node, life } => self.tick(node, life),
             Happening::Pump { node, life } => {
-                if self.stage.lives(node, life) {
-                    self.stage.nodes[node].pump_due = false;
+                if stage.nodes[node].lives(life) {
+                    stage.nodes[node].pump_due = false;
                     self.pump(node);
                 }
             }
@@ -159,19 +156,34 @@ impl<'a, S: SystemUnderTest, C: Scenario<S>> World<'a, S, C> {
                 what,
             } => self.loaded(node, life, load, what),
             Happening::OnNode { node, life, item } => {
-                if self.stage.lives(node, life) {
-                    self.scene.on_timer(&mut self.stage, item);
+                if stage.nodes[node].lives(life) {
+                    self.scene.on_timer(stage, item);
                 }
             }
-            Happening::Scenario(item) => self.scene.on_timer(&mut self.stage, item),
+            Happening::Scenario(item) => self.scene.on_timer(stage, item),
             Happening::Start { node } => self.start(node),
             Happening::Fault(place) => self.fault(place),
             Happening::Resume { node, life } => self.resume(node, life),
-            Happening::Heal { ways } => self.stage.heal(&ways),
+            Happening::Heal { ways } => stage.network.heal(&mut stage.kernel, &ways),
             Happening::Calm => self.calm_down(),
             Happening::Rest => self.rest(),
         }
         self.catch_up();
+    }
+
+    /// Ends the pause of a node, which then receives the events that it has missed.
+    fn resume(&mut self, node: usize, life: u64) {
+        let stage = &mut self.stage;
+        if !stage.nodes[node].lives(life) {
+            return;
+        }
+        note!(stage, Who::Node(node), What::Resume, "goes on");
+        stage.nodes[node].paused = false;
+        while !self.stage.nodes[node].paused
+            && let Some(what) = self.stage.nodes[node].backlog.pop_front()
+        {
+            self.happen(what);
+        }
     }
 
     /// Takes the outputs of the nodes that the scenario has called.
@@ -185,9 +197,14 @@ impl<'a, S: SystemUnderTest, C: Scenario<S>> World<'a, S, C> {
     /// machines are no slower than usual from now on, and the cluster must complete its work.
     fn calm_down(&mut self) {
         note!(self.stage, Who::World, What::Fault, "FAULTS ARE OVER");
-        self.stage.calm_down();
+        self.stage.kernel.calm_down();
+        self.stage.network.calm_down();
+        self.stage.disks.calm_down();
+        for node in &mut self.stage.nodes {
+            node.crash_in = None;
+        }
         self.scene.on_faults_end(&mut self.stage);
-        self.stage.agenda.push(END_AT, Happening::Rest);
+        self.stage.kernel.agenda.push(END_AT, Happening::Rest);
     }
 
     /// Ends the run if the scenario has no pending work.
@@ -197,13 +214,13 @@ impl<'a, S: SystemUnderTest, C: Scenario<S>> World<'a, S, C> {
             return;
         };
         let stage = &mut self.stage;
-        if stage.now > REST_BY {
+        if stage.kernel.now > REST_BY {
             return stage.fail(InvariantViolation::new(
                 "the cluster recovers once faults are over",
                 unrest,
             ));
         }
-        let at = stage.now + 100 * MILLI;
-        stage.agenda.push(at, Happening::Rest);
+        let at = stage.kernel.now + 100 * MILLI;
+        stage.kernel.agenda.push(at, Happening::Rest);
     }
 }

@@ -1,212 +1,206 @@
-//! Nodes: their starts, clocks and outputs.
+//! A node as a process: its machine, its clock and its timer.
 
-use synod_core::Machine;
-use synod_core::machine::{Link, LinkId, Output};
+use alloc::collections::{BTreeMap, VecDeque};
 
-use super::{Happening, MILLI, SECOND, Scenario, World};
-use crate::check::InvariantViolation;
-use crate::subject::{Event, Load, Message, Record, SystemUnderTest};
+use synod_core::machine::{Envelope, Rng, mix};
+use synod_core::{Instant, Machine, NodeId};
+
+use super::happening::{Doing, Happening, MILLI, SECOND};
+use super::kernel::Kernel;
+use crate::check::ensure;
+use crate::schedule::Kind;
+use crate::subject::{Message, RestoredState, Start, SystemUnderTest};
 use crate::trace::{What, Who, note};
 
-type Todo<S> = Output<Message<S>, Record<S>, Event<S>, Load<S>>;
+pub(super) struct Node<S: SystemUnderTest, I> {
+    index: usize,
+    /// The machine, while the node runs.
+    pub(super) up: Option<S::Machine>,
+    /// The number of starts.
+    pub(super) life: u64,
+    pub(super) rng: Rng,
+    /// Whether the node was told that it has lost its disk. It does not restart.
+    pub(super) retired: bool,
+    /// The node that received this node's vote, for each of its disks and each term.
+    vows: BTreeMap<(u32, u64), NodeId>,
+    drift_ppm: i64,
+    clock_base: u64,
+    /// The latest time that the machine has received.
+    told: Instant,
+    pub(super) paused: bool,
+    /// The events that the node receives after its pause, in order.
+    pub(super) backlog: VecDeque<Doing<S, I>>,
+    /// The number of outputs after which the node crashes.
+    pub(super) crash_in: Option<u64>,
+    pub(super) pump_due: bool,
+    /// The time of the earliest scheduled timer.
+    pub(super) tick_at: u64,
+}
 
-impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
-    pub(super) fn start(&mut self, i: usize) {
-        let node = &mut self.stage.nodes[i];
-        if node.up.is_some() || node.retired {
+impl<S: SystemUnderTest, I> Node<S, I> {
+    pub(super) fn new(index: usize, mut rng: Rng, drift_ppm: u64) -> Self {
+        let drift = rng.within(0, 2 * drift_ppm) as i64 - drift_ppm as i64;
+        Self {
+            index,
+            up: None,
+            life: 0,
+            rng,
+            retired: false,
+            vows: BTreeMap::new(),
+            drift_ppm: drift,
+            clock_base: 0,
+            told: Instant::from_nanos(0),
+            paused: false,
+            backlog: VecDeque::new(),
+            crash_in: None,
+            pump_due: false,
+            tick_at: u64::MAX,
+        }
+    }
+
+    /// Converts virtual time to the node's clock.
+    #[inline]
+    pub(super) fn local(&self, now: u64) -> Instant {
+        let rate = (1_000_000 + self.drift_ppm) as u64;
+        // Computed in two parts: the result is the same, without a division of 128 bits.
+        let (whole, rest) = (now / 1_000_000, now % 1_000_000);
+        Instant::from_nanos(self.clock_base + whole * rate + rest * rate / 1_000_000)
+    }
+
+    /// Returns the virtual time at which the node's clock shows `at`.
+    fn global(&self, at: Instant) -> u64 {
+        let rate = (1_000_000 + self.drift_ppm) as u64;
+        let passed = at.as_nanos().saturating_sub(self.clock_base);
+        // A run does not last that long.
+        let micros = passed.checked_mul(1_000_000);
+        micros.map_or(u64::MAX, |passed| passed.div_ceil(rate))
+    }
+
+    #[inline]
+    pub(super) const fn lives(&self, life: u64) -> bool {
+        self.up.is_some() && self.life == life
+    }
+
+    /// Starts a node's machine.
+    pub(super) fn begin(
+        &mut self,
+        kernel: &mut Kernel<'_, S, I>,
+        restored: RestoredState<S>,
+        (seed, base): (u64, u64),
+    ) {
+        let i = self.index;
+        self.life += 1;
+        self.clock_base = base;
+        self.told = Instant::from_nanos(0);
+        self.tick_at = u64::MAX;
+        self.pump_due = false;
+        self.crash_in = None;
+        let now = self.local(kernel.now);
+        let machine = kernel.subject.start(Start {
+            id: kernel.plan.nodes[i],
+            voters: &kernel.plan.nodes[..kernel.plan.voters],
+            restored,
+            seed,
+            world: kernel.plan.seed,
+            plan: &kernel.plan,
+            now,
+        });
+        self.up = Some(machine);
+        let (life, chance) = (self.life, kernel.plan.faults.recovery_crash_per_million);
+        if life == 1 {
             return;
         }
-        let seed = node.rng.next_u64();
-        let base = node.rng.below(1_000 * SECOND);
-        let most = [0, 100, 2_000, usize::MAX][node.rng.below(4) as usize];
-        let Some(restored) = self.open(i, most) else {
-            return;
-        };
-        self.stage.begin(i, restored, (seed, base));
-        self.scene.on_node_start(&mut self.stage, i);
-        for other in 0..self.stage.nodes.len() {
-            if other != i && self.stage.nodes[other].up.is_some() {
-                self.stage.connect(i, other);
-            }
-        }
-        self.pump(i);
-    }
-
-    /// Crashes a node between two of its outputs. A prefix of the disk's current job remains.
-    pub(super) fn crash(&mut self, i: usize) {
-        let stage = &mut self.stage;
-        if stage.nodes[i].up.is_none() {
-            return;
-        }
-        note!(stage, Who::Node(i), What::Crash, "CRASHES");
-        stage.strike("crashes");
-        self.end(i);
-        let at = self.stage.now + self.stage.downtime(i);
-        self.stage.agenda.push(at, Happening::Start { node: i });
-    }
-
-    /// Ends a node: it loses its machine, its links and what was not durable.
-    pub(super) fn end(&mut self, i: usize) {
-        let stage = &mut self.stage;
-        if stage.nodes[i].up.take().is_none() {
-            return;
-        }
-        stage.tear(i);
-        stage.forgets(i, false);
-        self.scene.on_node_crash(stage, i);
-        stage.nodes[i].paused = false;
-        stage.backlog[i].clear();
-        for other in 0..stage.nodes.len() {
-            stage.nodes[i].ends[other].link = None;
-            if other != i {
-                stage.disconnect(i, other);
-            }
+        kernel.marks.add("restarts");
+        if let Some(mut rng) = kernel.strikes(Kind::RecoveryCrash, (i, 0), life, chance) {
+            kernel.marks.add("crashes in recovery");
+            self.crash_in = Some(rng.below(4));
         }
     }
 
-    /// Handles that a node has received an input: takes the outputs now, or lets more inputs arrive
-    /// first.
-    pub(super) fn stirred(&mut self, i: usize) {
-        let stage = &mut self.stage;
-        if stage.nodes[i].pump_due {
-            return;
-        }
-        let node = &mut stage.nodes[i];
-        if node.rng.chance(stage.plan.lazy_per_million) {
-            let at = stage.now + node.rng.below(2 * MILLI);
-            let life = node.life;
-            node.pump_due = true;
-            return stage.agenda.push(at, Happening::Pump { node: i, life });
-        }
-        self.pump(i);
-    }
-
-    /// Takes a node's outputs and carries them out.
-    pub(super) fn pump(&mut self, i: usize) {
-        let mut count = 0;
-        while self.stage.failure.is_none()
-            && let Some(output) = self.stage.machine_mut(i).and_then(Machine::poll)
-        {
-            self.carry_out(i, output);
-            let stage = &mut self.stage;
-            count += 1;
-            if count > stage.bounds.outputs {
-                let evidence = format!("{} has {count} outputs at once", stage.id(i));
-                stage.fail(InvariantViolation::new(
-                    "what one input leads to has an end",
-                    evidence,
-                ));
-            }
-            match &mut stage.nodes[i].crash_in {
-                Some(0) => {
-                    stage.nodes[i].crash_in = None;
-                    return self.crash(i);
-                }
-                Some(left) => *left -= 1,
-                None => {}
-            }
-        }
-        self.look(i);
-    }
-
-    fn carry_out(&mut self, i: usize, output: Todo<S>) {
-        let stage = &mut self.stage;
-        match output {
-            Output::Send(envelope) => stage.send(i, envelope),
-            Output::Persist(write, records) => self.persist(i, write, records),
-            Output::Load(load, what) => {
-                note!(stage, Who::Node(i), What::Disk, "loads {what:?}");
-                stage.marks.add("loads");
-                let took = stage.plan.disk.load.draw(&mut stage.nodes[i].rng);
-                let life = stage.nodes[i].life;
-                let loaded = Happening::Loaded {
-                    node: i,
-                    life,
-                    load,
-                    what,
-                };
-                stage.agenda.push(stage.now + took, loaded);
-            }
-            Output::Event(event) => {
-                let machine = stage.nodes[i].up.as_ref();
-                if let Some(mark) = machine.and_then(|it| stage.subject.mark_of(it, &event)) {
-                    stage.marks.add(mark);
-                }
-                self.scene.event(stage, i, event);
-            }
-        }
-    }
-
-    /// Checks a node after its step.
-    fn look(&mut self, i: usize) {
-        let stage = &mut self.stage;
-        let Some(machine) = &stage.nodes[i].up else {
+    /// Schedules a node's timer, unless it is scheduled already.
+    pub(super) fn wind(&mut self, kernel: &mut Kernel<'_, S, I>) {
+        let Some(wake) = self.up.as_ref().and_then(Machine::deadline) else {
             return;
         };
-        if self.scene.checks(i) {
-            stage.subject.check(machine);
+        let at = self.global(wake.at).max(kernel.now);
+        if at < self.tick_at {
+            self.tick_at = at;
+            let (node, life) = (self.index, self.life);
+            kernel.agenda.push(at, Happening::Tick { node, life });
         }
-        stage.mix(stage.now ^ (i as u64) << 56);
-        self.scene.after_step(stage, i);
-        if stage.nodes[i].retired {
-            return self.end(i);
-        }
-        stage.goes_forwards(i);
-        stage.wind(i);
     }
 
-    pub(super) fn tick(&mut self, i: usize, life: u64) {
-        if !self.stage.lives(i, life) {
+    /// Prevents a node's time from going back.
+    pub(super) fn goes_forwards(&mut self, kernel: &mut Kernel<'_, S, I>) {
+        let now = self.local(kernel.now);
+        let forwards = self.told <= now;
+        self.told = now;
+        let id = kernel.id(self.index);
+        let kept = ensure(forwards, "a node's time never goes back", || id.to_string());
+        kernel.must(kept);
+    }
+
+    /// Checks that a node votes at most once in a term. `disk` is the number of its lost disks.
+    pub(super) fn keep_vow(
+        &mut self,
+        kernel: &mut Kernel<'_, S, I>,
+        disk: u32,
+        envelope: &Envelope<Message<S>>,
+    ) {
+        if let Some((era, to)) = kernel.subject.vow(envelope) {
+            let first = *self.vows.entry((disk, era)).or_insert(to);
+            let kept = ensure(first == to, "a node binds itself once in an era", || {
+                format!(
+                    "{} did to {first} in {era}, and now to {to}",
+                    kernel.id(self.index)
+                )
+            });
+            kernel.must(kept);
+        }
+    }
+
+    /// Pauses a node, which later continues without noticing.
+    pub(super) fn pause(&mut self, kernel: &mut Kernel<'_, S, I>, outage: u64) {
+        if self.up.is_none() || self.paused {
             return;
         }
-        self.stage.nodes[i].tick_at = u64::MAX;
-        let now = self.stage.local(i);
-        if let Some(machine) = self.stage.machine_mut(i)
-            && machine.deadline().is_some_and(|wake| wake.at <= now)
-        {
-            machine.tick(now);
-            return self.stirred(i);
-        }
-        self.look(i);
-    }
-
-    /// Informs a node that a link is up or down.
-    pub(super) fn link(&mut self, i: usize, peer: usize, up: bool) {
-        let stage = &mut self.stage;
-        let node = &mut stage.nodes[i];
-        let link = if up {
-            node.links += 1;
-            let id = LinkId(node.links);
-            node.ends[peer].link = Some(id);
-            Link::Up(id)
-        } else {
-            node.ends[peer].link = None;
-            Link::Down
-        };
-        let (id, now) = (stage.id(peer), stage.local(i));
+        kernel.strike("pauses");
         note!(
-            stage,
-            Who::Node(i),
-            What::Link,
-            "learns that the link to {id} is {link:?}"
+            kernel,
+            Who::Node(self.index),
+            What::Pause,
+            "stops for a while"
         );
-        if let Some(machine) = stage.machine_mut(i) {
-            machine.link(now, id, link);
-            self.stirred(i);
-        }
+        self.paused = true;
+        let (node, life) = (self.index, self.life);
+        kernel.later(outage, Happening::Resume { node, life });
     }
 
-    pub(super) fn resume(&mut self, node: usize, life: u64) {
-        let stage = &mut self.stage;
-        if !stage.lives(node, life) {
-            return;
+    /// Moves a node's clock forwards. It never goes back, as the contract of `Clock` demands.
+    pub(super) fn jump(&mut self, kernel: &mut Kernel<'_, S, I>, rng: &mut Rng) {
+        let far = kernel.plan.faults.jump.draw(rng);
+        self.clock_base += far;
+        self.tick_at = u64::MAX;
+        kernel.strike("clock jumps");
+        let far = core::time::Duration::from_nanos(far);
+        note!(
+            kernel,
+            Who::Node(self.index),
+            What::Fault,
+            "finds its clock {far:?} further"
+        );
+    }
+
+    /// Returns how long a node that crashes now stays down. Its disk has no room before
+    /// `full_until`.
+    pub(super) fn downtime(&self, kernel: &Kernel<'_, S, I>, full_until: u64) -> u64 {
+        if kernel.calm {
+            return 10 * MILLI;
         }
-        note!(stage, Who::Node(node), What::Resume, "goes on");
-        stage.nodes[node].paused = false;
-        while !self.stage.nodes[node].paused
-            && let Some(what) = self.stage.backlog[node].pop_front()
-        {
-            self.happen(what);
-        }
+        let place = mix(kernel.plan.seed, 6 + self.index as u64);
+        let mut rng = Rng::new(mix(place, self.life));
+        let downtime = kernel.plan.faults.downtime.draw(&mut rng);
+        let full = full_until.saturating_sub(kernel.now);
+        downtime.max(full).min(10 * SECOND)
     }
 }

@@ -1,162 +1,98 @@
-//! The platform on which machines and the scenario meet: time, the agenda, nodes, disks, links and
-//! counters.
+//! The platform on which machines and the scenario meet: the kernel, nodes, disks and the network.
 
-mod damage;
-mod disk;
-mod fault;
-mod network;
-mod node;
-
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use core::fmt;
-use core::time::Duration;
 
 use synod_core::machine::{Rng, mix};
 use synod_core::{Instant, Machine, NodeId};
 
-use super::happening::{Doing, Happening, MILLI, SECOND};
-use crate::agenda::Agenda;
+use super::disk::{Disks, Done};
+use super::happening::Happening;
+use super::kernel::Kernel;
+use super::network::Network;
+use super::node::Node;
 use crate::check::{InvariantViolation, Stored, ensure};
 use crate::history;
 use crate::plan::Plan;
-use crate::report::{CoverageCounters, Failure, Report};
-use crate::schedule::{Incident, Kind, Schedule};
+use crate::schedule::Kind;
 use crate::subject::{Bounds, Command, Record, Reply, SystemUnderTest};
-use crate::trace::{Recorder, Trace, What, Who, note};
-pub(super) use disk::Done;
-use network::Network;
-use node::Node;
+use crate::trace::{What, Who};
 
 /// The scenario's access to a run. Methods refer to nodes by their index in [`Plan::nodes`]; the
 /// first [`voters`](Plan::voters) of them found the cluster.
 pub struct SimContext<'a, S: SystemUnderTest, I> {
-    pub(in crate::world) subject: &'a S,
-    schedule: &'a Schedule,
-    pub(crate) plan: Plan,
+    pub(super) kernel: Kernel<'a, S, I>,
+    pub(super) nodes: Vec<Node<S, I>>,
+    pub(super) disks: Disks<S, I>,
+    pub(super) network: Network<S, I>,
     pub(crate) bounds: Bounds,
-    /// Random numbers for what belongs to no node, scenario or incident.
-    pub(in crate::world) rng: Rng,
-    pub(crate) now: u64,
-    pub(in crate::world) calm: bool,
-    pub(in crate::world) agenda: Agenda<Doing<S, I>>,
-    /// Events that paused nodes receive later.
-    pub(in crate::world) backlog: Vec<VecDeque<Doing<S, I>>>,
-    pub(in crate::world) nodes: Vec<Node<S, I>>,
-    pub(crate) stored: Vec<Stored<S::Disk>>,
-    pub(in crate::world) network: Network,
-    /// The node that received the vote of each node, for each of its disks and each term.
-    pub(in crate::world) vows: BTreeMap<(usize, u32, u64), NodeId>,
     /// Nodes that the scenario has called, and whose outputs have not been taken since.
-    pub(in crate::world) called: VecDeque<usize>,
-    pub(crate) marks: CoverageCounters,
-    pub(crate) trace: Recorder,
-    /// The incidents that occurred, if the run records them.
-    incidents: Option<Vec<Incident>>,
-    /// The number of disks that were lost or damaged.
-    pub(in crate::world) lost_disks: usize,
-    pub(in crate::world) events: u64,
-    faults: u64,
-    operations: u64,
-    unknown: u64,
-    decided: u64,
-    pub(in crate::world) failure: Option<InvariantViolation>,
+    pub(super) called: VecDeque<usize>,
 }
 
 impl<S: SystemUnderTest, I> fmt::Debug for SimContext<'_, S, I> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SimContext")
-            .field("seed", &self.plan.seed)
-            .field("now", &self.now)
-            .field("stored", &self.stored)
+            .field("seed", &self.kernel.plan.seed)
+            .field("now", &self.kernel.now)
+            .field("stored", &self.disks.stored)
             .finish_non_exhaustive()
     }
 }
 
 impl<'a, S: SystemUnderTest, I> SimContext<'a, S, I> {
-    pub(in crate::world) fn new(
-        subject: &'a S,
-        plan: Plan,
-        schedule: &'a Schedule,
-        keep: usize,
-    ) -> Self {
-        let seed = plan.seed;
-        let stream = |name: u64, place: usize| Rng::new(mix(mix(seed, name), place as u64));
+    pub(super) fn new(kernel: Kernel<'a, S, I>) -> Self {
+        let (subject, plan) = (kernel.subject, &kernel.plan);
+        let stream = |name: u64, place: usize| Rng::new(mix(mix(plan.seed, name), place as u64));
         let size = plan.nodes.len();
-        let nodes = (0..size).map(|i| {
-            let device = subject.device(plan.nodes[i], mix(seed, i as u64));
-            Node::new(stream(5, i), size, plan.drift_ppm, device)
-        });
-        let stored = plan.nodes.iter().map(|id| Stored {
-            id: *id,
-            image: S::Disk::default(),
-            shadow: S::Disk::default(),
-            lost: 0,
-        });
+        let node = |i| Node::new(i, stream(5, i), plan.drift_ppm);
         Self {
-            nodes: nodes.collect(),
-            stored: stored.collect(),
-            network: Network::new(size),
-            bounds: subject.bounds(&plan),
-            trace: Recorder::new(seed, plan.nodes.clone(), keep),
-            subject,
-            schedule,
-            plan,
-            rng: stream(1, 0),
-            now: 0,
-            calm: false,
-            backlog: (0..size).map(|_| VecDeque::new()).collect(),
-            agenda: Agenda::new(),
-            vows: BTreeMap::new(),
+            nodes: (0..size).map(node).collect(),
+            disks: Disks::new(subject, plan),
+            network: Network::new(size, stream(1, 0)),
+            bounds: subject.bounds(plan),
             called: VecDeque::new(),
-            marks: CoverageCounters::default(),
-            incidents: (keep > 0 || !schedule.is_all()).then(Vec::new),
-            lost_disks: 0,
-            events: 0,
-            faults: 0,
-            operations: 0,
-            unknown: 0,
-            decided: 0,
-            failure: None,
+            kernel,
         }
     }
 
     /// Returns the system under test.
     #[must_use]
     pub const fn subject(&self) -> &'a S {
-        self.subject
+        self.kernel.subject
     }
 
     /// Returns the parameters of the run. After the end of faults, its networks and disks are no
     /// slower than usual.
     #[must_use]
     pub const fn plan(&self) -> &Plan {
-        &self.plan
+        &self.kernel.plan
     }
 
     /// Returns the virtual time since the start of the run, in nanoseconds.
     #[must_use]
     #[inline]
     pub const fn now(&self) -> u64 {
-        self.now
+        self.kernel.now
     }
 
     /// Returns [`now`](Self::now) as a point in a history.
     #[must_use]
     pub const fn moment(&self) -> history::Instant {
-        history::Instant::from_nanos(self.now)
+        history::Instant::from_nanos(self.kernel.now)
     }
 
     /// Returns whether faults have ended.
     #[must_use]
     pub const fn is_calm(&self) -> bool {
-        self.calm
+        self.kernel.calm
     }
 
     /// Returns random numbers for the scenario: the same for the same `place` in every run of the
     /// seed.
     #[must_use]
     pub const fn stream(&self, place: u64) -> Rng {
-        Rng::new(mix(mix(self.plan.seed, 7), place))
+        Rng::new(mix(mix(self.kernel.plan.seed, 7), place))
     }
 
     /// Returns the random numbers of a node, for durations there.
@@ -174,13 +110,13 @@ impl<'a, S: SystemUnderTest, I> SimContext<'a, S, I> {
     #[must_use]
     #[inline]
     pub fn id(&self, node: usize) -> NodeId {
-        self.plan.nodes[node]
+        self.kernel.id(node)
     }
 
     /// Returns the index of the node with this id.
     #[must_use]
     pub fn place(&self, id: NodeId) -> Option<usize> {
-        self.plan.nodes.iter().position(|node| *node == id)
+        self.kernel.place(id)
     }
 
     /// Returns how often a node has started.
@@ -231,33 +167,34 @@ impl<'a, S: SystemUnderTest, I> SimContext<'a, S, I> {
     #[must_use]
     #[inline]
     pub fn stored(&self, node: usize) -> &Stored<S::Disk> {
-        &self.stored[node]
+        &self.disks.stored[node]
     }
 
     /// Returns the time on a node's own clock.
     #[must_use]
     #[inline]
     pub fn local(&self, node: usize) -> Instant {
-        self.nodes[node].local(self.now)
+        self.nodes[node].local(self.kernel.now)
     }
 
     /// Schedules `item` in `after` nanoseconds.
     pub fn later(&mut self, after: u64, item: I) {
-        self.agenda
-            .push(self.now + after, Happening::Scenario(item));
+        self.kernel.later(after, Happening::Scenario(item));
     }
 
     /// Schedules `item` on a running node. A pause delays it, and a crash cancels it.
     pub fn later_on(&mut self, node: usize, after: u64, item: I) {
         let life = self.nodes[node].life;
         let item = Happening::OnNode { node, life, item };
-        self.agenda.push(self.now + after, item);
+        self.kernel.later(after, item);
     }
 
     /// Writes records of the scenario to a node's disk, after all pending writes. `item` is
     /// reported once they are durable, and never if the node crashes earlier.
     pub fn store(&mut self, node: usize, records: Vec<Record<S>>, item: I) {
-        self.enqueue(node, records, Done::Scenario(item));
+        let (life, done) = (self.life(node), Done::Scenario(item));
+        self.disks
+            .enqueue(&mut self.kernel, node, life, records, done);
     }
 
     /// Decides whether a possible incident occurs, and returns the random numbers for its details
@@ -271,18 +208,7 @@ impl<'a, S: SystemUnderTest, I> SimContext<'a, S, I> {
         count: u64,
         per_million: u32,
     ) -> Option<Rng> {
-        if per_million == 0 || self.calm && kind != Kind::Asked {
-            return None;
-        }
-        let incident = Incident::new(kind, one, other, count);
-        let mut rng = incident.rng(self.plan.seed);
-        if !rng.chance(per_million) || !self.schedule.allows(incident) {
-            return None;
-        }
-        if let Some(incidents) = &mut self.incidents {
-            incidents.push(incident);
-        }
-        Some(rng)
+        self.kernel.strikes(kind, (one, other), count, per_million)
     }
 
     /// Schedules the crash of a running node after this number of further outputs, unless an
@@ -295,7 +221,7 @@ impl<'a, S: SystemUnderTest, I> SimContext<'a, S, I> {
     /// correct: the node ends, does not restart, and the result is `true`. Otherwise it violates an
     /// invariant.
     pub fn stops(&mut self, node: usize, evidence: impl FnOnce() -> String) -> bool {
-        if self.stored[node].lost == 0 {
+        if self.disks.stored[node].lost == 0 {
             self.fail(InvariantViolation::new(
                 "no node stops for good",
                 evidence(),
@@ -303,7 +229,7 @@ impl<'a, S: SystemUnderTest, I> SimContext<'a, S, I> {
             return false;
         }
         if !self.nodes[node].retired {
-            self.marks.add("amnesiacs refused");
+            self.kernel.marks.add("amnesiacs refused");
             self.nodes[node].retired = true;
         }
         true
@@ -311,16 +237,13 @@ impl<'a, S: SystemUnderTest, I> SimContext<'a, S, I> {
 
     /// Ends the run with this violation, unless it already has one.
     pub fn fail(&mut self, breach: InvariantViolation) {
-        note!(self, Who::World, What::Broken, "BROKEN: {breach}");
-        self.failure.get_or_insert(breach);
+        self.kernel.fail(breach);
     }
 
     /// Ends the run if a check has failed.
     #[inline]
     pub fn must(&mut self, result: Result<(), InvariantViolation>) {
-        if let Err(breach) = result {
-            self.fail(breach);
-        }
+        self.kernel.must(result);
     }
 
     /// Ends the run unless `holds`.
@@ -331,123 +254,59 @@ impl<'a, S: SystemUnderTest, I> SimContext<'a, S, I> {
     /// Returns whether an invariant was violated, which ends the run.
     #[must_use]
     pub const fn is_broken(&self) -> bool {
-        self.failure.is_some()
+        self.kernel.failure.is_some()
     }
 
     /// Returns whether the run records a trace. A check that runs at the end for speed may then run
     /// earlier, if it changes nothing.
     #[must_use]
     pub const fn is_recorded(&self) -> bool {
-        self.incidents.is_some()
+        self.kernel.incidents.is_some()
     }
 
     /// Counts a rare event that the run has reached.
     pub fn mark(&mut self, mark: &'static str) {
-        self.marks.add(mark);
+        self.kernel.marks.add(mark);
     }
 
     /// Counts a fault.
     pub fn strike(&mut self, mark: &'static str) {
-        self.faults += 1;
-        self.marks.add(mark);
+        self.kernel.strike(mark);
     }
 
     /// Counts an operation that a client received an answer to.
     pub const fn answered(&mut self) {
-        self.operations += 1;
+        self.kernel.operations += 1;
     }
 
     /// Counts an operation that a client abandoned.
     pub const fn gave_up(&mut self) {
-        self.unknown += 1;
+        self.kernel.unknown += 1;
     }
 
     /// Counts a final decision: a committed entry, a value, a transaction.
     pub const fn decided(&mut self) {
-        self.decided += 1;
+        self.kernel.decided += 1;
     }
 
     /// Adds a value to the hash of the run. It must be the same whenever the seed runs.
     #[inline]
     pub const fn mix(&mut self, value: u64) {
-        self.trace.stir(value);
+        self.kernel.trace.stir(value);
     }
 
     /// Adds a step to the trace. `text` is called only if the run records a trace.
     pub fn note(&mut self, who: Who, what: What, text: impl FnOnce() -> String) {
-        if self.trace.is_on() {
-            note!(self, who, what, "{}", text());
-        }
+        self.kernel.note(who, what, text);
     }
 
-    /// Returns the node that this event concerns, if it is paused. The node receives its events
-    /// later, in the same order.
-    #[inline]
-    pub(in crate::world) fn paused(&self, what: &Doing<S, I>) -> Option<usize> {
-        let node = match what {
-            Happening::Deliver { to: node, .. }
-            | Happening::DeliverBytes { to: node, .. }
-            | Happening::Link { node, .. }
-            | Happening::Tick { node, .. }
-            | Happening::Pump { node, .. }
-            | Happening::Written { node, .. }
-            | Happening::Loaded { node, .. }
-            | Happening::OnNode { node, .. } => *node,
-            Happening::Reconnect { .. }
-            | Happening::Scenario(_)
-            | Happening::Start { .. }
-            | Happening::Fault(_)
-            | Happening::Resume { .. }
-            | Happening::Heal { .. }
-            | Happening::Calm
-            | Happening::Rest => return None,
-        };
-        self.nodes[node].paused.then_some(node)
+    /// Returns whether the trace keeps steps.
+    pub(crate) const fn is_traced(&self) -> bool {
+        self.kernel.is_traced()
     }
 
-    /// Ends all faults and delays.
-    pub(in crate::world) fn calm_down(&mut self) {
-        self.calm = true;
-        self.network.clear();
-        self.plan.network.delay = self.plan.network.delay.at_most(20 * MILLI);
-        self.plan.disk.write = self.plan.disk.write.at_most(5 * MILLI);
-        self.plan.disk.load = self.plan.disk.load.at_most(5 * MILLI);
-        self.plan.machine.apply = self.plan.machine.apply.at_most(MILLI);
-        for node in &mut self.nodes {
-            node.crash_in = None;
-            node.full_until = 0;
-            node.slow_disk = (0, 0);
-        }
-    }
-
-    /// Returns the report of a run without a violation.
-    pub(crate) fn report(&self) -> Report {
-        Report {
-            seed: self.plan.seed,
-            hash: self.trace.hash,
-            events: self.events,
-            time: Duration::from_nanos(self.now),
-            operations: self.operations,
-            unknown: self.unknown,
-            faults: self.faults,
-            committed: self.decided,
-            marks: self.marks.clone(),
-        }
-    }
-
-    /// Returns the recorded steps.
-    pub(crate) fn trace(&self) -> Trace {
-        self.trace.trace()
-    }
-
-    /// Returns the failure that this violation causes.
-    pub(crate) fn failed(&self, breach: InvariantViolation) -> Failure {
-        Failure {
-            breach,
-            at: Duration::from_nanos(self.now),
-            plan: self.plan.clone(),
-            incidents: self.incidents.clone().unwrap_or_default(),
-            trace: self.trace(),
-        }
+    /// Returns the contents of all disks.
+    pub(crate) fn all_stored(&self) -> &[Stored<S::Disk>] {
+        &self.disks.stored
     }
 }
