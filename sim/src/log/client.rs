@@ -1,14 +1,16 @@
 //! The clients of a replicated log. Each has one operation at a time, and retries it at other nodes
 //! until it receives an answer.
 
+mod judge;
+
 use bytes::Bytes;
 use synod_core::machine::{Rng, Ticket, mix};
 use synod_core::{LogIndex, ReadLevel, Refusal, Rejected, ReplicatedLog, SessionToken};
 
-use super::{Item, LogScenario, SimContext};
+use super::{Item, Op, Ret, SimContext};
 use crate::application::{Application, Request};
-use crate::check::ensure;
-use crate::history::{ClientId, Instant, OpId};
+use crate::history::{ClientId, History, Instant, OpId};
+use crate::plan::Plan;
 use crate::schedule::Kind;
 use crate::sessions::Header;
 use crate::subject::LogUnderTest;
@@ -19,25 +21,41 @@ use crate::world::{MILLI, SECOND};
 const GIVE_UP: u64 = 4 * SECOND;
 /// The client of a waiter that belongs to no client.
 const NOBODY: usize = usize::MAX;
+/// The number of operations that each client still requests after the end of faults.
+const AT_THE_END: u64 = 2;
+
+/// All clients of a run, and the history of their operations.
+pub(super) struct Clients<'a, A: Application> {
+    app: &'a A,
+    clients: Vec<Client<Op<A>>>,
+    /// The operation under each sequence number of each client.
+    asked: Vec<Vec<Option<OpId>>>,
+    attempts: u64,
+    unique: u64,
+    /// The operations in the order of the log: commands at their index, reads after the last entry
+    /// that they saw.
+    order: Vec<((u64, u64), OpId)>,
+    history: History<Op<A>, Ret<A>>,
+}
 
 #[derive(Debug)]
-pub(super) struct Client<Op> {
+struct Client<Op> {
     /// The version of the client's state. Timers and answers of an older version are ignored.
-    pub(super) version: u64,
-    pub(super) pending: Option<Pending<Op>>,
+    version: u64,
+    pending: Option<Pending<Op>>,
     /// The highest log index that the client has seen.
     seen: LogIndex,
     /// The node that the client prefers for its next attempt.
-    pub(super) hint: Option<usize>,
+    hint: Option<usize>,
     /// The number of operations that the client has left; `None` for no limit.
-    pub(super) turns: Option<u64>,
+    turns: Option<u64>,
     rng: Rng,
     /// The number of answers sent to the client, whether they arrived or not.
     answers: u64,
 }
 
 impl<Op> Client<Op> {
-    pub(super) const fn new(rng: Rng, steady: bool) -> Self {
+    const fn new(rng: Rng, steady: bool) -> Self {
         Self {
             version: 0,
             pending: None,
@@ -50,14 +68,14 @@ impl<Op> Client<Op> {
     }
 
     /// Returns whether the client has received all answers and requests nothing more.
-    pub(super) const fn is_done(&self) -> bool {
+    const fn is_done(&self) -> bool {
         self.pending.is_none() && matches!(self.turns, Some(0))
     }
 }
 
 /// The pending operation of a client.
 #[derive(Debug)]
-pub(super) struct Pending<Op> {
+struct Pending<Op> {
     op: Op,
     /// The operation in the history; `None` for a read that is not linearizable.
     id: Option<OpId>,
@@ -90,11 +108,84 @@ pub(super) struct Waiter {
     pub(super) floor: LogIndex,
 }
 
-impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
-    /// Schedules the next action of a client, and cancels the previous one.
-    pub(super) fn client_later(
+impl Waiter {
+    /// The waiter of a ticket that no client waits for.
+    pub(super) const NOBODY: Self = Self {
+        client: NOBODY,
+        version: 0,
+        attempt: None,
+        asked: Asked::Command,
+        floor: LogIndex::START,
+    };
+}
+
+impl<'a, A: Application> Clients<'a, A> {
+    pub(super) fn new(app: &'a A, plan: &Plan) -> Self {
+        let steady = plan.work.clients as usize;
+        let clients = steady + plan.burst as usize;
+        let stream = |client: usize| Rng::new(mix(mix(plan.seed, 4), client as u64));
+        Self {
+            app,
+            clients: (0..clients)
+                .map(|client| Client::new(stream(client), client < steady))
+                .collect(),
+            asked: vec![Vec::new(); clients],
+            attempts: 0,
+            unique: 0,
+            order: Vec::new(),
+            history: History::new(),
+        }
+    }
+
+    /// Schedules the first operation of each steady client.
+    pub(super) fn start(&mut self, stage: &mut SimContext<'_, impl LogUnderTest>) {
+        for client in 0..stage.plan().work.clients as usize {
+            self.client_later(stage, client, 100 * MILLI);
+        }
+    }
+
+    /// Starts a burst: many clients send requests at once, possibly to one node and beyond its
+    /// limits.
+    pub(super) fn burst(
         &mut self,
-        stage: &mut SimContext<'_, S>,
+        stage: &mut SimContext<'_, impl LogUnderTest>,
+        node: Option<usize>,
+        rng: &mut Rng,
+    ) {
+        stage.strike("bursts");
+        let steady = stage.plan().work.clients as usize;
+        for client in steady..self.clients.len() {
+            if self.clients[client].is_done() {
+                self.clients[client].turns = Some(rng.within(1, 3));
+                self.clients[client].hint = node;
+                self.client_later(stage, client, 2 * MILLI);
+            }
+        }
+    }
+
+    /// Limits the number of further operations of all clients.
+    pub(super) fn last_turns(&mut self, stage: &mut SimContext<'_, impl LogUnderTest>) {
+        let steady = stage.plan().work.clients as usize;
+        for client in 0..self.clients.len() {
+            let turns = if client < steady { AT_THE_END } else { 0 };
+            self.clients[client].turns = Some(turns);
+            if self.clients[client].pending.is_none() {
+                self.client_later(stage, client, 200 * MILLI);
+            }
+        }
+    }
+
+    /// Describes the first client that is not done.
+    pub(super) fn pending_work(&self) -> Option<String> {
+        let client = self.clients.iter().position(|client| !client.is_done())?;
+        let pending = &self.clients[client].pending;
+        Some(format!("c{client} waits for {pending:?}"))
+    }
+
+    /// Schedules the next action of a client, and cancels the previous one.
+    fn client_later(
+        &mut self,
+        stage: &mut SimContext<'_, impl LogUnderTest>,
         client: usize,
         after: u64,
     ) {
@@ -106,33 +197,45 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
     }
 
     /// Schedules a retry after a node has given the waiter no answer.
-    pub(super) fn ask_again(&mut self, stage: &mut SimContext<'_, S>, waiter: Waiter, after: u64) {
+    pub(super) fn ask_again(
+        &mut self,
+        stage: &mut SimContext<'_, impl LogUnderTest>,
+        waiter: Waiter,
+        after: u64,
+    ) {
         let client = self.clients.get(waiter.client);
         if client.is_some_and(|client| client.version == waiter.version) {
             self.client_later(stage, waiter.client, after);
         }
     }
 
-    pub(super) fn client(&mut self, stage: &mut SimContext<'_, S>, client: usize, version: u64) {
+    /// Handles a client's timer. Returns whether an [`attempt`](Self::attempt) is due.
+    pub(super) fn on_timer(
+        &mut self,
+        stage: &mut SimContext<'_, impl LogUnderTest>,
+        client: usize,
+        version: u64,
+    ) -> bool {
         let state = &mut self.clients[client];
         if state.version != version {
-            return;
+            return false;
         }
         match &state.pending {
             Some(pending) if stage.now() > pending.until && !stage.is_calm() => {
                 self.give_up(stage, client)
             }
-            Some(_) => self.attempt(stage, client),
+            Some(_) => {}
             None if state.turns == Some(0) => {}
             None => {
                 state.turns = state.turns.map(|turns| turns - 1);
                 self.invoke(stage, client);
             }
         }
+        self.clients[client].pending.is_some()
     }
 
     /// Begins the next operation of a client, unless the schedule leaves it out.
-    fn invoke(&mut self, stage: &mut SimContext<'_, S>, client: usize) {
+    fn invoke(&mut self, stage: &mut SimContext<'_, impl LogUnderTest>, client: usize) {
         self.unique += 1;
         let seq = self.asked[client].len() as u64;
         let Some(mut rng) = stage.strikes(Kind::Asked, (client, 0), seq, 1_000_000) else {
@@ -167,10 +270,9 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             until: stage.now() + GIVE_UP,
             times: 0,
         });
-        self.attempt(stage, client);
     }
 
-    fn give_up(&mut self, stage: &mut SimContext<'_, S>, client: usize) {
+    fn give_up(&mut self, stage: &mut SimContext<'_, impl LogUnderTest>, client: usize) {
         let Some(pending) = self.clients[client].pending.take() else {
             return;
         };
@@ -189,17 +291,16 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         self.client_later(stage, client, 10 * MILLI);
     }
 
-    fn attempt(&mut self, stage: &mut SimContext<'_, S>, client: usize) {
-        // After the end of faults, clients ask members only. If the voters do not change, these are
-        // known from the start.
-        let members = if stage.is_calm() && stage.plan().voters_change {
-            self.core(stage)
-        } else {
-            Vec::new()
-        };
-        let Some(pending) = &mut self.clients[client].pending else {
-            return;
-        };
+    /// Sends a client's pending operation to one of `members`, or to any node if that is empty.
+    /// Returns the node, the ticket and its waiter if the node accepts the request.
+    pub(super) fn attempt(
+        &mut self,
+        stage: &mut SimContext<'_, impl LogUnderTest>,
+        client: usize,
+        members: &[usize],
+        committed: LogIndex,
+    ) -> Option<(usize, Ticket, Waiter)> {
+        let pending = self.clients[client].pending.as_mut()?;
         // Each retry waits longer, or retries alone would keep a slow cluster busy forever.
         let times = pending.times.min(5);
         pending.times += 1;
@@ -223,15 +324,16 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         self.client_later(stage, client, patience.min(GIVE_UP));
         let node = if hinted { hint.unwrap_or(any) } else { any };
         if stage.machine(node).is_none() {
-            return self.client_later(stage, client, 20 * MILLI);
+            self.client_later(stage, client, 20 * MILLI);
+            return None;
         }
         if stage.is_paused(node) {
-            return;
+            return None;
         }
-        let Some(waiter) = self.waiter(client) else {
-            return;
-        };
-        match self.ask(stage, node, client, &waiter) {
+        let waiter = self.waiter(client, committed)?;
+        let asked = self.ask(stage, node, client, &waiter);
+        stage.stir(node);
+        match asked {
             Ok(ticket) => {
                 note!(
                     stage,
@@ -240,7 +342,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
                     "takes what c{client} asks on as {ticket}"
                 );
                 self.clients[client].hint = Some(node);
-                self.expect(stage, node, ticket, waiter);
+                Some((node, ticket, waiter))
             }
             Err(rejected) => {
                 note!(
@@ -253,48 +355,17 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
                     stage.mark("requests rejected as too many");
                 }
                 stage.mark("requests rejected");
-                let known = Self::known(stage, rejected.leader).filter(|leader| *leader != node);
+                let known = rejected.leader.and_then(|id| stage.place(id));
+                let known = known.filter(|leader| *leader != node);
                 self.clients[client].hint = known;
                 let pause = if known.is_some() { 4 } else { 80 };
                 self.client_later(stage, client, pause * MILLI);
+                None
             }
         }
-        stage.stir(node);
     }
 
-    /// Expects a ticket to resolve that no client waits for.
-    pub(super) fn expect_nobody(
-        &mut self,
-        stage: &mut SimContext<'_, S>,
-        node: usize,
-        ticket: Ticket,
-    ) {
-        let waiter = Waiter {
-            client: NOBODY,
-            version: 0,
-            attempt: None,
-            asked: Asked::Command,
-            floor: LogIndex::START,
-        };
-        self.expect(stage, node, ticket, waiter);
-    }
-
-    fn expect(
-        &mut self,
-        stage: &mut SimContext<'_, S>,
-        node: usize,
-        ticket: Ticket,
-        waiter: Waiter,
-    ) {
-        let replica = self.replicas[node].as_mut();
-        let twice = replica.and_then(|replica| replica.tickets.insert(ticket, waiter));
-        let once = ensure(twice.is_none(), "a ticket is given out once", || {
-            format!("{ticket}, of {twice:?}")
-        });
-        stage.must(once);
-    }
-
-    fn waiter(&mut self, client: usize) -> Option<Waiter> {
+    fn waiter(&mut self, client: usize, committed: LogIndex) -> Option<Waiter> {
         let state = &self.clients[client];
         let asked = state.pending.as_ref()?.asked;
         self.attempts += u64::from(asked == Asked::Command);
@@ -304,7 +375,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             attempt: (asked == Asked::Command).then_some(self.attempts),
             asked,
             floor: match asked {
-                Asked::Linearizable => self.ledger.last(),
+                Asked::Linearizable => committed,
                 Asked::Session => state.seen,
                 Asked::Command | Asked::Stale => LogIndex::START,
             },
@@ -313,7 +384,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
 
     fn ask(
         &self,
-        stage: &mut SimContext<'_, S>,
+        stage: &mut SimContext<'_, impl LogUnderTest>,
         node: usize,
         client: usize,
         waiter: &Waiter,
@@ -350,7 +421,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
     /// Delivers the answer of a state machine that has applied all entries up to `index`.
     pub(super) fn answer(
         &mut self,
-        stage: &mut SimContext<'_, S>,
+        stage: &mut SimContext<'_, impl LogUnderTest>,
         waiter: &Waiter,
         index: LogIndex,
         response: &Bytes,

@@ -1,90 +1,65 @@
-//! Faults that concern clients and members: bursts, membership changes and leadership transfers.
+//! Requests of an operator: membership changes and leadership transfers.
 
-use synod_core::machine::Rng;
+use synod_core::machine::{Rng, Ticket};
 use synod_core::{Change, NodeId, ReplicatedLog, Status};
 
-use super::{LogScenario, SimContext};
-use crate::application::Application;
+use super::SimContext;
 use crate::subject::LogUnderTest;
 use crate::trace::{What, Who, note};
-use crate::world::MILLI;
 
-impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
-    /// Starts a burst: many clients send requests at once, possibly to one node and beyond its
-    /// limits.
-    pub(super) fn many_ask(
-        &mut self,
-        stage: &mut SimContext<'_, S>,
-        node: Option<usize>,
-        rng: &mut Rng,
-    ) {
-        stage.strike("bursts");
-        let steady = stage.plan().work.clients as usize;
-        for client in steady..self.clients.len() {
-            if self.clients[client].is_done() {
-                self.clients[client].turns = Some(rng.within(1, 3));
-                self.clients[client].hint = node;
-                self.client_later(stage, client, 2 * MILLI);
-            }
-        }
+/// Asks the leader to add or remove a learner or, if the plan allows it, to change the voters.
+pub(super) fn change_members(
+    stage: &mut SimContext<'_, impl LogUnderTest>,
+    leader: usize,
+    rng: &mut Rng,
+) -> Option<Ticket> {
+    let first = if stage.plan().voters_change {
+        0
+    } else {
+        stage.plan().voters as u64
+    };
+    let spare = rng.within(first, stage.size() as u64 - 1) as usize;
+    let now = stage.local(leader);
+    let id = stage.id(spare);
+    let voters_change = stage.plan().voters_change;
+    let log = stage.machine_mut(leader)?;
+    let change = if voters_change {
+        change_of(&log.status(), id, rng)
+    } else if log.status().learners.contains(&id) {
+        Change::RemoveLearner(id)
+    } else {
+        Change::AddLearner(id)
+    };
+    let ticket = log.reconfigure(now, change.clone()).ok();
+    if ticket.is_some() {
+        stage.strike(match change {
+            Change::Voters(_) => "voters changed",
+            _ => "learners changed",
+        });
+        note!(
+            stage,
+            Who::Node(leader),
+            What::Detail,
+            "is asked: {change:?}"
+        );
+    } else {
+        stage.mark("learner changes refused");
     }
+    stage.stir(leader);
+    ticket
+}
 
-    /// Asks the leader to add or remove a learner or, if the plan allows it, to change the voters.
-    pub(super) fn change_members(&mut self, stage: &mut SimContext<'_, S>, rng: &mut Rng) {
-        let (Some(leader), size) = (self.leader(stage), stage.size()) else {
-            return;
-        };
-        let first = if stage.plan().voters_change {
-            0
+/// Asks the leader to transfer its leadership to this node.
+pub(super) fn transfer(stage: &mut SimContext<'_, impl LogUnderTest>, leader: usize, node: usize) {
+    let (now, to) = (stage.local(leader), stage.id(node));
+    if let Some(log) = stage.machine_mut(leader) {
+        let asked = log.transfer(now, to).is_ok();
+        stage.mark(if asked {
+            "transfers asked"
         } else {
-            stage.plan().voters as u64
-        };
-        let spare = rng.within(first, size as u64 - 1) as usize;
-        let now = stage.local(leader);
-        let id = stage.id(spare);
-        let voters_change = stage.plan().voters_change;
-        let Some(log) = stage.machine_mut(leader) else {
-            return;
-        };
-        let change = if voters_change {
-            change_of(&log.status(), id, rng)
-        } else if log.status().learners.contains(&id) {
-            Change::RemoveLearner(id)
-        } else {
-            Change::AddLearner(id)
-        };
-        match log.reconfigure(now, change.clone()) {
-            Ok(ticket) => {
-                stage.strike(match change {
-                    Change::Voters(_) => "voters changed",
-                    _ => "learners changed",
-                });
-                note!(
-                    stage,
-                    Who::Node(leader),
-                    What::Detail,
-                    "is asked: {change:?}"
-                );
-                self.expect_nobody(stage, leader, ticket);
-            }
-            Err(_) => stage.mark("learner changes refused"),
-        }
+            "transfers refused"
+        });
         stage.stir(leader);
-    }
-
-    /// Asks the leader to transfer its leadership to this node.
-    pub(super) fn transfer(&self, stage: &mut SimContext<'_, S>, node: usize) {
-        let leader = self.leader(stage).unwrap_or(node);
-        let (now, to) = (stage.local(leader), stage.id(node));
-        if let Some(log) = stage.machine_mut(leader) {
-            let asked = log.transfer(now, to).is_ok();
-            stage.mark(if asked {
-                "transfers asked"
-            } else {
-                "transfers refused"
-            });
-            stage.stir(leader);
-        }
     }
 }
 

@@ -2,32 +2,28 @@
 //! entries, snapshots, and the check of the clients' history.
 
 mod client;
-mod committed;
-mod judge;
 mod members;
+mod oracle;
 mod replica;
 mod rest;
-mod snapshot;
 mod step;
 
 use core::fmt;
 use core::marker::PhantomData;
 
-use synod_core::machine::{Rng, mix};
+use synod_core::machine::Rng;
 use synod_core::replicated_log::{LogRecord, SnapshotMeta};
-use synod_core::{NodeId, ReplicatedLog, Role};
+use synod_core::{ReplicatedLog, Role};
 
 use crate::application::Application;
-use crate::check::{Cluster, InvariantViolation, Ledger, Observer};
 use crate::erased::AnySubject;
-use crate::history::{History, OpId};
 use crate::linear::Model;
 use crate::plan::{Fault, Plan};
 use crate::run::{Outcome, Run};
-use crate::sessions::Sessions;
 use crate::subject::{Event, LogUnderTest};
 use crate::world::{self, MILLI, Scenario, ScenarioFactory};
-use client::Client;
+use client::{Clients, Waiter};
+use oracle::Oracle;
 use replica::Replica;
 use step::Seen;
 
@@ -58,28 +54,17 @@ pub enum Item {
 pub struct LogScenario<'a, S: LogUnderTest, A: Application> {
     app: &'a A,
     /// The state machine of each node; while a node is down, only a durable one.
-    replicas: Vec<Option<Replica<A::Machine>>>,
+    replicas: Vec<Option<Replica<'a, A>>>,
     seen: Vec<Seen>,
-    clients: Vec<Client<Op<A>>>,
-    /// The operation under each sequence number of each client.
-    asked: Vec<Vec<Option<OpId>>>,
-    attempts: u64,
-    unique: u64,
-    ledger: Ledger,
-    /// The reference state machine, which applies all committed commands.
-    reference: Sessions<A::Machine>,
-    /// The operations in the order of the log: commands at their index, reads after the last entry
-    /// that they saw.
-    order: Vec<((u64, u64), OpId)>,
-    history: History<Op<A>, Ret<A>>,
-    observers: Vec<Box<dyn Observer>>,
+    clients: Clients<'a, A>,
+    oracle: Oracle<A>,
     on: PhantomData<fn(&S)>,
 }
 
 impl<S: LogUnderTest, A: Application> fmt::Debug for LogScenario<'_, S, A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("LogScenario")
-            .field("ledger", &self.ledger)
+            .field("ledger", &self.oracle.ledger)
             .finish_non_exhaustive()
     }
 }
@@ -92,24 +77,12 @@ impl<S: LogUnderTest, A: Application> ScenarioFactory<S> for A {
         A: 'a;
 
     fn scene<'a>(&'a self, subject: &'a S, plan: &Plan) -> LogScenario<'a, S, A> {
-        let steady = plan.work.clients as usize;
-        let clients = steady + plan.burst as usize;
-        let stream = |client: usize| Rng::new(mix(mix(plan.seed, 4), client as u64));
         LogScenario {
             app: self,
             replicas: plan.nodes.iter().map(|_| None).collect(),
             seen: plan.nodes.iter().map(|_| Seen::default()).collect(),
-            clients: (0..clients)
-                .map(|client| Client::new(stream(client), client < steady))
-                .collect(),
-            asked: vec![Vec::new(); clients],
-            attempts: 0,
-            unique: 0,
-            ledger: Ledger::default(),
-            reference: Sessions::new(self.machine()),
-            order: Vec::new(),
-            history: History::new(),
-            observers: subject.observers(),
+            clients: Clients::new(self, plan),
+            oracle: Oracle::new(self.machine(), subject.observers()),
             on: PhantomData,
         }
     }
@@ -127,17 +100,31 @@ impl<S: LogUnderTest, A: Application> Scenario<S> for LogScenario<'_, S, A> {
     type Item = Item;
 
     fn on_start(&mut self, stage: &mut SimContext<'_, S>) {
-        for client in 0..stage.plan().work.clients as usize {
-            self.client_later(stage, client, 100 * MILLI);
-        }
+        self.clients.start(stage);
     }
 
     fn on_timer(&mut self, stage: &mut SimContext<'_, S>, item: Item) {
         match item {
-            Item::Client { client, version } => self.client(stage, client, version),
-            Item::Worked(node) => self.worked(stage, node),
-            Item::Piece(node) => self.stage_next(stage, node),
-            Item::Snapshot(node, meta) => self.snapshot_taken(stage, node, meta),
+            Item::Client { client, version } => {
+                if self.clients.on_timer(stage, client, version) {
+                    self.attempt(stage, client);
+                }
+            }
+            Item::Worked(node) => {
+                if let Some(replica) = &mut self.replicas[node] {
+                    replica.worked(stage, &mut self.clients, &self.oracle);
+                }
+            }
+            Item::Piece(node) => {
+                if let Some(replica) = &mut self.replicas[node] {
+                    replica.stage_next(stage);
+                }
+            }
+            Item::Snapshot(node, meta) => {
+                if let Some(replica) = &mut self.replicas[node] {
+                    replica.snapshot_taken(stage, meta);
+                }
+            }
         }
     }
 
@@ -154,7 +141,7 @@ impl<S: LogUnderTest, A: Application> Scenario<S> for LogScenario<'_, S, A> {
             return;
         };
         for waiter in replica.crash() {
-            self.ask_again(stage, waiter, 5 * MILLI);
+            self.clients.ask_again(stage, waiter, 5 * MILLI);
         }
         if !stage.plan().machine.durable {
             self.replicas[node] = None;
@@ -178,7 +165,7 @@ impl<S: LogUnderTest, A: Application> Scenario<S> for LogScenario<'_, S, A> {
             return;
         };
         let status = log.status();
-        self.observe(stage, |observer, cluster| {
+        self.oracle.observe(stage, |observer, cluster| {
             observer.writes(node, &status, records, cluster)
         });
     }
@@ -196,19 +183,27 @@ impl<S: LogUnderTest, A: Application> Scenario<S> for LogScenario<'_, S, A> {
     }
 
     fn burst(&mut self, stage: &mut SimContext<'_, S>, at: Option<usize>, rng: &mut Rng) {
-        self.many_ask(stage, at, rng);
+        self.clients.burst(stage, at, rng);
     }
 
     fn provoke(&mut self, stage: &mut SimContext<'_, S>, fault: Fault, node: usize, rng: &mut Rng) {
+        let leader = self.leader(stage);
         match fault {
-            Fault::Learner => self.change_members(stage, rng),
-            Fault::Transfer => self.transfer(stage, node),
+            Fault::Learner => {
+                if let Some(leader) = leader
+                    && let Some(ticket) = members::change_members(stage, leader, rng)
+                    && let Some(replica) = &mut self.replicas[leader]
+                {
+                    replica.expect(stage, ticket, Waiter::NOBODY);
+                }
+            }
+            Fault::Transfer => members::transfer(stage, leader.unwrap_or(node), node),
             other => unreachable!("{other:?} is not the scene's"),
         }
     }
 
     fn on_faults_end(&mut self, stage: &mut SimContext<'_, S>) {
-        self.last_turns(stage);
+        self.clients.last_turns(stage);
     }
 
     fn pending_work(&self, stage: &SimContext<'_, S>) -> Option<String> {
@@ -218,28 +213,28 @@ impl<S: LogUnderTest, A: Application> Scenario<S> for LogScenario<'_, S, A> {
     fn verify(&mut self, stage: &mut SimContext<'_, S>) {
         self.compare(stage);
         if !stage.is_broken() {
-            self.judge_clients(stage);
+            self.clients.judge(stage);
         }
     }
 }
 
 impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
-    /// Lets all observers check the whole cluster.
-    fn observe(
-        &mut self,
-        stage: &mut SimContext<'_, S>,
-        look: impl Fn(&mut dyn Observer, Cluster<'_>) -> Result<(), InvariantViolation>,
-    ) {
-        let cluster = Cluster {
-            stored: stage.all_stored(),
-            voters: stage.plan().voters,
-            ledger: &self.ledger,
+    /// Lets a client send its operation, and gives the ticket to the replica that accepts it.
+    fn attempt(&mut self, stage: &mut SimContext<'_, S>, client: usize) {
+        // After the end of faults, clients ask members only. If the voters do not change, these are
+        // known from the start.
+        let members = if stage.is_calm() && stage.plan().voters_change {
+            self.core(stage)
+        } else {
+            Vec::new()
         };
-        let found = self
-            .observers
-            .iter_mut()
-            .try_for_each(|observer| look(observer.as_mut(), cluster));
-        stage.must(found);
+        let committed = self.oracle.ledger.last();
+        if let Some((node, ticket, waiter)) =
+            self.clients.attempt(stage, client, &members, committed)
+            && let Some(replica) = &mut self.replicas[node]
+        {
+            replica.expect(stage, ticket, waiter);
+        }
     }
 
     /// Returns the leader of the latest term, as far as the nodes' status shows it.
@@ -251,9 +246,5 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         let led = (0..stage.size()).filter(leads);
         let eras = led.filter_map(|i| Some((stage.machine(i)?.status().era, i)));
         eras.max().map(|(_, i)| i)
-    }
-
-    fn known(stage: &SimContext<'_, S>, leader: Option<NodeId>) -> Option<usize> {
-        leader.and_then(|id| stage.place(id))
     }
 }

@@ -6,24 +6,8 @@ use super::{LogScenario, SimContext};
 use crate::application::Application;
 use crate::check::InvariantViolation;
 use crate::subject::LogUnderTest;
-use crate::world::MILLI;
 
 impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
-    /// The number of operations that each client still requests after the end of faults.
-    const AT_THE_END: u64 = 2;
-
-    /// Limits the number of further operations of all clients.
-    pub(super) fn last_turns(&mut self, stage: &mut SimContext<'_, S>) {
-        let steady = stage.plan().work.clients as usize;
-        for client in 0..self.clients.len() {
-            let turns = if client < steady { Self::AT_THE_END } else { 0 };
-            self.clients[client].turns = Some(turns);
-            if self.clients[client].pending.is_none() {
-                self.client_later(stage, client, 200 * MILLI);
-            }
-        }
-    }
-
     /// Returns the nodes that must be complete at the end: founding nodes that kept their disks,
     /// and learners. If the voters change, these are the members that the leader knows.
     pub(super) fn core(&self, stage: &SimContext<'_, S>) -> Vec<usize> {
@@ -45,10 +29,9 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
 
     /// Describes pending work, if there is any.
     pub(super) fn is_not_done(&self, stage: &SimContext<'_, S>) -> Option<String> {
-        let last = self.ledger.last();
-        if let Some(client) = self.clients.iter().position(|client| !client.is_done()) {
-            let pending = &self.clients[client].pending;
-            return Some(format!("c{client} waits for {pending:?}"));
+        let last = self.oracle.ledger.last();
+        if let Some(waiting) = self.clients.pending_work() {
+            return Some(waiting);
         }
         for i in self.core(stage) {
             let id = stage.id(i);
@@ -69,14 +52,14 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
 
     /// Checks that all nodes are equal after all work is done.
     pub(super) fn compare(&self, stage: &mut SimContext<'_, S>) {
-        let expected = self.reference.snapshot();
+        let expected = self.oracle.reference.snapshot();
         let differs = |i: &usize| {
             let replica = self.replicas[*i].as_ref();
             let replica = replica.filter(|_| stage.machine(*i).is_some());
             replica.is_some_and(|replica| replica.machine.snapshot() != expected)
         };
         if let Some(i) = self.core(stage).into_iter().find(differs) {
-            let evidence = format!("{} differs at {}", stage.id(i), self.ledger.last());
+            let evidence = format!("{} differs at {}", stage.id(i), self.oracle.ledger.last());
             stage.fail(InvariantViolation::new(
                 "all state machines end alike",
                 evidence,

@@ -1,10 +1,12 @@
-//! Checks at the start of a node and after each of its steps.
+//! The start, the events and the steps of a node, and their checks.
 
+use synod_core::replicated_log::LogEvent;
 use synod_core::{LogIndex, ReplicatedLog, Role, Status};
 
-use super::{LogScenario, Replica, SimContext};
+use super::{Detail, LogScenario, Replica, SimContext};
 use crate::application::Application;
 use crate::check::{InvariantViolation, ensure};
+use crate::schedule::Kind;
 use crate::subject::LogUnderTest;
 use crate::trace::{What, Who, note};
 
@@ -12,7 +14,7 @@ use crate::trace::{What, Who, note};
 #[derive(Debug)]
 pub(super) struct Seen {
     /// The number of times that the node has become a candidate or leader.
-    pub(super) roles: u64,
+    roles: u64,
     /// The term, and the size of the leader's uncommitted entries.
     uncommitted: (u64, usize),
     /// The state that the trace showed last.
@@ -48,13 +50,74 @@ impl Seen {
             self.check_at = self.looks + 1 + status.last.since(status.compacted) / 16;
         }
     }
+
+    /// Counts that the node has become a candidate or leader, which may crash some node.
+    fn campaigns(&mut self, stage: &mut SimContext<'_, impl LogUnderTest>, i: usize) {
+        self.roles += 1;
+        let (chance, times) = (stage.plan().faults.election_crash_per_million, self.roles);
+        if let Some(mut rng) = stage.strikes(Kind::ElectionCrash, (i, 0), times, chance) {
+            let victim = rng.below(stage.size() as u64) as usize;
+            let outputs = rng.below(8);
+            stage.crash_behind(victim, outputs);
+        }
+    }
+
+    /// Checks that memory and queues are bounded.
+    fn keeps_within(
+        &mut self,
+        stage: &mut SimContext<'_, impl LogUnderTest>,
+        i: usize,
+        status: &Status,
+    ) {
+        let (bounds, id) = (stage.bounds, stage.id(i));
+        let in_flight = status.peers.iter().map(|peer| peer.in_flight_bytes);
+        let in_flight = in_flight.max().unwrap_or(0);
+        // A new leader can inherit more entries than its own limit admits. Their size must not
+        // grow.
+        let (era, before) = self.uncommitted;
+        let inherited = if era == status.era {
+            before
+        } else {
+            usize::MAX
+        };
+        if status.role == Role::Leader {
+            self.uncommitted = (status.era, status.uncommitted_bytes);
+        }
+        let within = status.uncommitted_bytes <= bounds.uncommitted_bytes.max(inherited)
+            && in_flight <= bounds.in_flight_bytes;
+        let kept = ensure(within, "memory is bounded", || {
+            format!("{id}: {bounds:?}, {status:?}")
+        });
+        stage.must(kept);
+    }
+
+    /// Adds the node's state to the trace, if it has changed.
+    fn show(&mut self, stage: &mut SimContext<'_, impl LogUnderTest>, i: usize, status: &Status) {
+        let now = (status.era, status.role, status.committed);
+        if core::mem::replace(&mut self.shown, now) != now {
+            let what = What::State {
+                era: now.0,
+                role: now.1,
+                committed: now.2.0,
+            };
+            note!(
+                stage,
+                Who::Node(i),
+                what,
+                "{} in {}, {} committed",
+                now.1,
+                now.0,
+                now.2
+            );
+        }
+    }
 }
 
 impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
     /// Handles the start of a node: tells its log the applied index of the state machine.
     pub(super) fn restart(&mut self, stage: &mut SimContext<'_, S>, i: usize) {
         self.seen[i].uncommitted = (0, 0);
-        let replica = self.replicas[i].get_or_insert_with(|| Replica::new(self.app.machine()));
+        let replica = self.replicas[i].get_or_insert_with(|| Replica::new(self.app, i));
         let (applied, now) = (replica.applied, stage.local(i));
         let again = stage.life(i) > 1;
         let Some(log) = stage.machine_mut(i) else {
@@ -74,7 +137,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             if stage.stored(i).image.snapshot().is_some() {
                 stage.mark("restarts with a snapshot");
             }
-            self.observe(stage, |observer, cluster| {
+            self.oracle.observe(stage, |observer, cluster| {
                 observer.starts(i, &status, cluster)
             });
         }
@@ -95,6 +158,65 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         }
     }
 
+    /// Passes an event of a node's log to its replica.
+    pub(super) fn log_event(
+        &mut self,
+        stage: &mut SimContext<'_, S>,
+        i: usize,
+        event: LogEvent<Detail<S>>,
+    ) {
+        let Some(replica) = &mut self.replicas[i] else {
+            return;
+        };
+        let (clients, oracle) = (&mut self.clients, &mut self.oracle);
+        match event {
+            LogEvent::Committed(committed) => replica.committed(stage, clients, oracle, committed),
+            LogEvent::Read { ticket, index } => {
+                replica.read_ready(stage, clients, oracle, ticket, index)
+            }
+            LogEvent::Displaced(ticket) => {
+                stage.mark("proposals displaced");
+                replica.resolved(stage, clients, oracle, ticket, true);
+            }
+            LogEvent::Refused(ticket, why) => {
+                note!(stage, Who::Node(i), What::Detail, "refuses {ticket}: {why}");
+                stage.mark("requests refused later");
+                replica.resolved(stage, clients, oracle, ticket, true);
+            }
+            LogEvent::Unknown(ticket) => {
+                stage.mark("tickets unknown");
+                replica.resolved(stage, clients, oracle, ticket, false);
+            }
+            LogEvent::Restore(meta) => replica.restore_wanted(stage, clients, oracle, meta),
+            LogEvent::Role(change) => {
+                note!(
+                    stage,
+                    Who::Node(i),
+                    What::Detail,
+                    "is {} in {}: {}",
+                    change.role,
+                    change.era,
+                    change.why
+                );
+                match change.role {
+                    Role::Leader => stage.mark("elections won"),
+                    Role::Candidate => stage.mark("candidacies"),
+                    _ => return,
+                }
+                replica.role = change.role;
+                self.seen[i].campaigns(stage, i);
+            }
+            LogEvent::Stopped(stop) => {
+                note!(stage, Who::Node(i), What::Detail, "stops for good: {stop}");
+                let id = stage.id(i);
+                stage.stops(i, || format!("{id}: {stop}"));
+            }
+            LogEvent::Detail(detail) => {
+                note!(stage, Who::Node(i), What::Detail, "{detail:?}");
+            }
+        }
+    }
+
     /// Checks a node after its step.
     pub(super) fn look(&mut self, stage: &mut SimContext<'_, S>, i: usize) {
         let Some(log) = stage.machine(i) else { return };
@@ -110,57 +232,12 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         if let Some(replica) = &mut self.replicas[i] {
             replica.role = status.role;
         }
-        self.keeps_within(stage, i, &status);
-        self.observe(stage, |observer, cluster| {
+        self.seen[i].keeps_within(stage, i, &status);
+        self.oracle.observe(stage, |observer, cluster| {
             observer.steps(i, &status, cluster)
         });
         if stage.is_traced() {
-            self.show(stage, i, &status);
-        }
-    }
-
-    /// Checks that memory and queues are bounded.
-    fn keeps_within(&mut self, stage: &mut SimContext<'_, S>, i: usize, status: &Status) {
-        let (bounds, id) = (stage.bounds, stage.id(i));
-        let in_flight = status.peers.iter().map(|peer| peer.in_flight_bytes);
-        let in_flight = in_flight.max().unwrap_or(0);
-        // A new leader can inherit more entries than its own limit admits. Their size must not
-        // grow.
-        let (era, before) = self.seen[i].uncommitted;
-        let inherited = if era == status.era {
-            before
-        } else {
-            usize::MAX
-        };
-        if status.role == Role::Leader {
-            self.seen[i].uncommitted = (status.era, status.uncommitted_bytes);
-        }
-        let within = status.uncommitted_bytes <= bounds.uncommitted_bytes.max(inherited)
-            && in_flight <= bounds.in_flight_bytes;
-        let kept = ensure(within, "memory is bounded", || {
-            format!("{id}: {bounds:?}, {status:?}")
-        });
-        stage.must(kept);
-    }
-
-    /// Adds the node's state to the trace, if it has changed.
-    fn show(&mut self, stage: &mut SimContext<'_, S>, i: usize, status: &Status) {
-        let now = (status.era, status.role, status.committed);
-        if core::mem::replace(&mut self.seen[i].shown, now) != now {
-            let what = What::State {
-                era: now.0,
-                role: now.1,
-                committed: now.2.0,
-            };
-            note!(
-                stage,
-                Who::Node(i),
-                what,
-                "{} in {}, {} committed",
-                now.1,
-                now.0,
-                now.2
-            );
+            self.seen[i].show(stage, i, &status);
         }
     }
 }

@@ -1,17 +1,40 @@
 //! The check of the clients' history at the end of a run.
 
-use super::{LogScenario, SimContext};
+use synod_core::LogIndex;
+
+use super::{Clients, SimContext};
 use crate::application::{Application, Request};
 use crate::check::InvariantViolation;
 use crate::linear::{Checker, Verdict, verify_order};
+use crate::sessions::Header;
 use crate::subject::LogUnderTest;
 
 /// The step limit for the search of an order, per key. The order of the log is verified first, so
 /// no violation is missed if the search gives up.
 const STEPS: u64 = 100_000;
 
-impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
-    pub(super) fn judge_clients(&mut self, stage: &mut SimContext<'_, S>) {
+impl<A: Application> Clients<'_, A> {
+    /// Notes that a command has taken effect at `index`.
+    pub(in crate::log) fn took_effect(
+        &mut self,
+        stage: &mut SimContext<'_, impl LogUnderTest>,
+        index: LogIndex,
+        header: Header,
+    ) {
+        let client = usize::try_from(header.client).unwrap_or(usize::MAX);
+        let asked = self.asked.get(client);
+        let op = asked.and_then(|asked| asked.get(header.seq as usize).copied().flatten());
+        match op {
+            Some(op) => self.order.push(((index.0, 0), op)),
+            None => stage.fail(InvariantViolation::new(
+                "only what was proposed is committed",
+                format!("nobody asked for {header:?}"),
+            )),
+        }
+    }
+
+    /// Checks that the history is linearizable in the order of the log.
+    pub(in crate::log) fn judge(&mut self, stage: &mut SimContext<'_, impl LogUnderTest>) {
         self.order.sort_unstable();
         let writes = self.order.iter().filter(|((_, read), _)| *read == 0);
         let log: Vec<_> = writes.map(|(_, op)| *op).collect();

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use synod_core::ReplicatedLog;
 use synod_core::replicated_log::{LogDisposition, LogRecord, SnapshotMeta, SnapshotSource};
 
-use super::{Item, LogScenario, SimContext};
+use super::{Item, Replica, SimContext};
 use crate::application::Application;
 use crate::check::InvariantViolation;
 use crate::subject::LogUnderTest;
@@ -18,52 +18,49 @@ pub(super) struct Staging {
     offset: usize,
 }
 
-impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
+impl<A: Application> Replica<'_, A> {
     /// Takes a snapshot of the state machine: its chunks are staged first, then the snapshot is
     /// activated.
-    pub(super) fn snapshot(&mut self, stage: &mut SimContext<'_, S>, i: usize) {
-        let (Some(log), Some(replica)) = (stage.machine(i), &mut self.replicas[i]) else {
+    pub(super) fn snapshot(&mut self, stage: &mut SimContext<'_, impl LogUnderTest>) {
+        let Some(log) = stage.machine(self.node) else {
             return;
         };
-        let Some(mut meta) = log.describe(replica.applied) else {
+        let Some(mut meta) = log.describe(self.applied) else {
             return;
         };
-        let contents = match replica.machine.snapshot() {
+        let contents = match self.machine.snapshot() {
             Ok(contents) => contents,
             Err(error) => {
-                let evidence = format!("{}: {error}", stage.id(i));
+                let evidence = format!("{}: {error}", stage.id(self.node));
                 return stage.fail(InvariantViolation::new(
                     "the state machine can be snapshot",
                     evidence,
                 ));
             }
         };
-        replica.snapshot = meta.index();
+        self.snapshot = meta.index();
         meta.size = contents.len() as u64;
-        replica.staging = Some(Staging {
+        self.staging = Some(Staging {
             meta: meta.clone(),
             contents,
             offset: 0,
         });
         note!(
             stage,
-            Who::Node(i),
+            Who::Node(self.node),
             What::Disk,
             "takes a snapshot {}",
             meta.id
         );
         stage.mark("snapshots taken");
-        self.stage_next(stage, i);
+        self.stage_next(stage);
     }
 
     /// Writes the next chunk of a snapshot. Only one chunk at a time waits for the disk, so that
     /// the log's writes can continue between them.
-    pub(super) fn stage_next(&mut self, stage: &mut SimContext<'_, S>, i: usize) {
+    pub(in crate::log) fn stage_next(&mut self, stage: &mut SimContext<'_, impl LogUnderTest>) {
         let most = stage.plan().machine.chunk;
-        let Some(staging) = self.replicas[i]
-            .as_mut()
-            .and_then(|replica| replica.staging.as_mut())
-        else {
+        let Some(staging) = &mut self.staging else {
             return;
         };
         let Staging {
@@ -80,31 +77,28 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         }];
         *offset = end;
         if end < contents.len() {
-            return stage.store(i, records, Item::Piece(i));
+            return stage.store(self.node, records, Item::Piece(self.node));
         }
         let meta = meta.clone();
         records.push(LogRecord::Activate {
             meta: meta.clone(),
             log: LogDisposition::Keep,
         });
-        stage.store(i, records, Item::Snapshot(i, meta));
+        stage.store(self.node, records, Item::Snapshot(self.node, meta));
     }
 
     /// Informs the log that a snapshot is durable, so that the log may remove the entries it
     /// covers.
-    pub(super) fn snapshot_taken(
+    pub(in crate::log) fn snapshot_taken(
         &mut self,
-        stage: &mut SimContext<'_, S>,
-        i: usize,
+        stage: &mut SimContext<'_, impl LogUnderTest>,
         meta: SnapshotMeta,
     ) {
-        if let Some(replica) = &mut self.replicas[i] {
-            replica.staging = None;
-        }
-        let now = stage.local(i);
-        if let Some(log) = stage.machine_mut(i) {
+        self.staging = None;
+        let now = stage.local(self.node);
+        if let Some(log) = stage.machine_mut(self.node) {
             log.compact(now, meta);
-            stage.stir(i);
+            stage.stir(self.node);
         }
     }
 }
