@@ -15,18 +15,6 @@ const CORE: &[&[&str]] = &[
     &["released"],
 ];
 
-/// Types that still have more methods than the rule allows, or in more files. The list only gets shorter.
-const KNOWN_LARGE: &[(&str, &str)] = &[
-    ("node/src", "Service"),
-    ("node/src/stream", "Shared"),
-    ("paxos/src/register", "Proposer"),
-    ("quorum/src", "Quorum"),
-    ("sim/src", "LogScenario"),
-    ("sim/src", "SimContext"),
-    ("sim/src", "World"),
-    ("sim/src/trace", "Trace"),
-];
-
 /// The most files in which one type has methods of its own, and the most methods.
 const FILES: usize = 3;
 const METHODS: usize = 40;
@@ -108,16 +96,10 @@ pub(crate) fn methods(tree: &Tree) -> Vec<String> {
         for ((area, name), (files, count)) in types {
             let folder = format!("{src}{area}");
             let folder = folder.trim_end_matches('/');
-            let is_known = KNOWN_LARGE.contains(&(folder, name.as_str()));
-            let is_large = files.len() > FILES || count > METHODS;
-            if is_large && !is_known {
+            if files.len() > FILES || count > METHODS {
                 let files = files.len();
                 complaints.push(format!(
                     "{folder}: {name} has {count} methods in {files} files"
-                ));
-            } else if is_known && !is_large {
-                complaints.push(format!(
-                    "{folder}: {name} is small by now, and still listed"
                 ));
             }
         }

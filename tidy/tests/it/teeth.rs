@@ -38,6 +38,14 @@ const CASES: &[Case] = &[
         "raft/src: Node has 4 methods in 4 files",
     ),
     (
+        "a type's methods stand in few files",
+        |tree| {
+            let methods = "    fn one(&self) {}\n".repeat(41);
+            tree.put("raft/src/a.rs", &format!("impl Node {{\n{methods}}}\n"));
+        },
+        "raft/src: Node has 41 methods in 1 files",
+    ),
+    (
         "dependencies point one way",
         |tree| {
             let upwards = "[dependencies]\nsynod-raft = { workspace = true }";
