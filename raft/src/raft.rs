@@ -291,7 +291,9 @@ impl Raft {
             }
             Role::Candidate(_) => node.note_written(None),
         }
-        self.run_notes();
+        if self.node.replica.outbox.has_note() {
+            self.run_notes();
+        }
         self.node.replica.deliver(|_| None);
     }
 

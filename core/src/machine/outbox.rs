@@ -144,6 +144,15 @@ impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
         }
     }
 
+    /// Returns whether [`next_note`](Self::next_note) has a note.
+    #[inline]
+    #[must_use]
+    pub fn has_note(&self) -> bool {
+        self.notes
+            .front()
+            .is_some_and(|(after, _)| *after <= self.durable)
+    }
+
     /// Returns the next note whose write is durable. A machine calls this until it returns `None`,
     /// in [`Machine::persisted`](crate::machine::Machine::persisted) and after every
     /// [`note_after`](Self::note_after).
@@ -190,6 +199,11 @@ impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
     #[must_use]
     pub fn has_room(&self) -> bool {
         self.issued.0 - self.durable.0 < self.depth
+    }
+
+    /// Returns whether the next output is a write.
+    pub(crate) fn writes_next(&self) -> bool {
+        !self.has_ready() && !self.gathering.is_empty() && self.has_room()
     }
 
     /// Returns the next output that is ready; if there is none, the gathered write, if another may

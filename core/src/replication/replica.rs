@@ -229,11 +229,11 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
             // Nothing new is written or sent. Outputs that were ready, or wait for a write under way, remain true.
             return None;
         }
-        let output = self.outbox.poll();
-        if let Some(Output::Persist(..)) = output {
+        // Asked beforehand, so that the output is not copied on its way to the driver.
+        if self.outbox.writes_next() {
             self.disk.begins(self.now);
         }
-        output
+        self.outbox.poll()
     }
 
     /// The next time at which [`tick`](Self::tick) has something to do.

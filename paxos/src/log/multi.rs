@@ -162,7 +162,9 @@ impl MultiPaxos {
         let (node, role) = (&mut self.node, &mut self.role);
         self.deferred.take_if(|change| change.settle(node, role));
         // This node's own votes may decide slots now, which are held then.
-        self.drain_notes();
+        if self.node.replica.outbox.has_note() {
+            self.drain_notes();
+        }
         if !self.quorum_reads.is_idle() {
             self.continue_quorum_reads();
         }
@@ -182,7 +184,9 @@ impl MultiPaxos {
             }
             Role::Candidate(_) => node.note_held(),
         }
-        self.drain_notes();
+        if self.node.replica.outbox.has_note() {
+            self.drain_notes();
+        }
         self.follow_configuration();
         let node = &mut self.node;
         match &mut self.role {

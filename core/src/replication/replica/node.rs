@@ -54,6 +54,9 @@ pub trait ReplicaNode: IdentityRules + Sized {
         storage: StorageId,
         stranger: impl FnOnce(&Self, StorageId) -> Option<Self::Message>,
     ) -> bool {
+        if self.identity().is_established(from, storage) {
+            return true;
+        }
         let Err(known) = self.is_recognised(from, storage) else {
             return true;
         };
