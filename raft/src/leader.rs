@@ -42,7 +42,7 @@ pub(crate) struct Leader {
     commit_due: bool,
     /// Whether the next flush has something to write or may have something to send. Most acknowledgements cause
     /// neither, and then the flush skips the pass over all peers.
-    has_work: bool,
+    replication_due: bool,
     /// The size of the proposals that are not committed, in bytes.
     pub(crate) uncommitted: usize,
 }
@@ -68,7 +68,7 @@ impl Leader {
             heartbeat_due: true,
             commit_at: None,
             commit_due: false,
-            has_work: true,
+            replication_due: true,
             // The entry that opens a term ignores the limit. Otherwise a leader whose uncommitted entries have reached
             // the limit could never commit them.
             uncommitted: uncommitted + Entry::OVERHEAD,
@@ -109,7 +109,7 @@ impl Leader {
         let delay = node.config.heartbeat_delay();
         if let Some(peer) = self.peer(id) {
             *peer = Peer::new((id, linked), next, node.replica.now, delay);
-            self.has_work = true;
+            self.replication_due = true;
         }
     }
 
@@ -153,7 +153,7 @@ impl Leader {
             return Err((refusal, entry));
         }
         self.uncommitted += weight;
-        self.has_work = true;
+        self.replication_due = true;
         Ok(node.replica.log.open(node.term.stamp(), entry))
     }
 
@@ -221,7 +221,7 @@ impl Leader {
             });
         }
         self.uncommitted += weight;
-        self.has_work = true;
+        self.replication_due = true;
         let index = node.replica.log.last().next();
         for command in commands {
             node.replica
@@ -238,7 +238,7 @@ impl Leader {
             payload: membership.to_bytes(),
         };
         self.uncommitted += entry.weight();
-        self.has_work = true;
+        self.replication_due = true;
         let index = node.replica.log.open(node.term.stamp(), entry);
         node.replica.configs.push(index, membership);
         node.config_changed();
@@ -331,7 +331,7 @@ impl Leader {
             Mode::Probe { .. } | Mode::Replicate | Mode::Snapshot { .. } => {}
         }
         // The peer may lack more entries, or may not know yet what is committed.
-        self.has_work |=
+        self.replication_due |=
             peer.next <= node.replica.log.last() || !matches!(peer.mode, Mode::Replicate);
         if matched > node.replica.pipeline.commit() {
             self.advance_commit(node);
@@ -356,7 +356,7 @@ impl Leader {
         // hint's.
         let resume = node.replica.log.last_at_most(hint.index, hint.term.stamp());
         self.peers[slot].refused(asked, resume.index);
-        self.has_work = true;
+        self.replication_due = true;
         self.confirm_reads(node);
     }
 
@@ -390,7 +390,7 @@ impl Leader {
             if !(*waiting && *offset == stored.1) {
                 *offset = stored.1;
                 *waiting = false;
-                self.has_work = true;
+                self.replication_due = true;
             }
         }
         self.confirm_reads(node);
@@ -432,7 +432,7 @@ impl Leader {
         if node.replica.now >= self.heartbeat_at {
             self.heartbeat_at = node.replica.now + node.config.timing.heartbeat;
             self.heartbeat_due = true;
-            self.has_work = true;
+            self.replication_due = true;
             for peer in &mut self.peers {
                 // A probe or a snapshot chunk whose answer was lost is sent again.
                 peer.retry(
@@ -444,7 +444,7 @@ impl Leader {
         if self.commit_at.is_some_and(|due| node.replica.now >= due) {
             self.commit_at = None;
             self.commit_due = true;
-            self.has_work = true;
+            self.replication_due = true;
         }
     }
 

@@ -300,7 +300,7 @@ impl Raft {
     /// Advances the time, and marks that an input has arrived.
     pub(crate) fn see(&mut self, now: Instant) {
         self.node.replica.see(now);
-        self.node.replica.needs_flush = true;
+        self.node.replica.pipeline.mark_work();
     }
 
     /// Checks the invariants of this node.

@@ -124,7 +124,7 @@ impl Zab {
 
     /// Leads after an election. A quorum must still accept the leader's epoch and then its history.
     fn become_leading(&mut self, joins: Vec<Join>) {
-        self.node.replica.needs_flush = true;
+        self.node.replica.pipeline.mark_work();
         let mut leader = Leader::new(&self.node, joins);
         let stays = leader.discover(&mut self.node);
         self.role = Role::Leading(leader);
@@ -248,7 +248,7 @@ impl Zab {
     /// Advances the time, and requests a flush before the next output.
     pub(crate) fn see(&mut self, now: Instant) {
         self.node.replica.see(now);
-        self.node.replica.needs_flush = true;
+        self.node.replica.pipeline.mark_work();
     }
 
     /// Checks the invariants that concern this node alone.

@@ -231,7 +231,8 @@ impl ApplyPipeline {
 
     // Deliveries.
 
-    /// Marks that [`deliver`](Self::deliver) may have something to do.
+    /// Marks that there may be something to do. A [`Replica`](crate::replication::Replica) uses this one flag for all work
+    /// of its node: to write, to send and to deliver.
     #[inline]
     pub const fn mark_work(&mut self) {
         self.has_work = true;

@@ -67,8 +67,6 @@ pub struct Replica<C, M, D, N, L = LeaderLog> {
     pub pipeline: ApplyPipeline,
     /// The requests that are forwarded to the leader.
     pub forwards: ForwardQueue,
-    /// Whether an input has arrived since the last flush, so that there may be something to write or send.
-    pub needs_flush: bool,
     /// Whether this node has stopped for good.
     pub stopped: bool,
     dropped: Ghost<u64>,
@@ -210,16 +208,11 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
 
     // Outputs.
 
-    /// Returns whether the protocol must write and send what has gathered before the next [`poll`](Self::poll), and
-    /// takes that as done.
+    /// Returns whether the protocol must write, send and deliver what has gathered before the next [`poll`](Self::poll),
+    /// and takes that as done. Inputs only [mark work](ApplyPipeline::mark_work).
     #[inline]
     pub fn take_flush(&mut self) -> bool {
-        let has_work = self.needs_flush || self.pipeline.has_work();
-        if !has_work || self.outbox.has_ready() || self.stopped {
-            return false;
-        }
-        self.needs_flush = false;
-        true
+        !self.outbox.has_ready() && !self.stopped && self.pipeline.take_work()
     }
 
     /// Returns the next output.

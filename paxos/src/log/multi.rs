@@ -89,7 +89,7 @@ impl MultiPaxos {
     /// Advances the time, and lets the next poll flush.
     pub(crate) fn see(&mut self, now: Instant) {
         self.node.replica.see(now);
-        self.node.replica.needs_flush = true;
+        self.node.replica.pipeline.mark_work();
     }
 
     // Writes and loads.
@@ -400,7 +400,7 @@ impl Machine for MultiPaxos {
         }
         self.follow_configuration();
         // Durable entries may let the next ones be sent.
-        self.node.replica.needs_flush = true;
+        self.node.replica.pipeline.mark_work();
     }
 
     fn loaded(&mut self, now: Instant, load: LoadId, answer: Option<LogLoaded>) {

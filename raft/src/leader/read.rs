@@ -52,7 +52,7 @@ impl Leader {
     /// Requests another round, which begins with the next messages, and returns its number.
     fn request_round(&mut self) -> Round {
         self.round_wanted = true;
-        self.has_work = true;
+        self.replication_due = true;
         Round(self.round.0 + 1)
     }
 

@@ -19,10 +19,10 @@ use crate::{RaftEvent, Round};
 impl Leader {
     /// Writes the open entries, and sends each peer what it lacks.
     pub(crate) fn flush(&mut self, node: &mut Node) {
-        if !self.has_work {
+        if !self.replication_due {
             return;
         }
-        self.has_work = false;
+        self.replication_due = false;
         if let Some(chunk) = node.replica.log.seal(node.term.stamp()) {
             node.write_entries(chunk);
             if planted!(node, CountUnwritten) {
@@ -104,7 +104,7 @@ impl Leader {
         answer: Option<Vec<Entries>>,
     ) {
         let round = self.round;
-        self.has_work = true;
+        self.replication_due = true;
         let peer = &mut self.peers[slot];
         peer.load = None;
         let mut any = false;
@@ -129,7 +129,7 @@ impl Leader {
         answer: Option<(synod_core::replicated_log::SnapshotMeta, u64, Bytes)>,
     ) {
         let round = self.round;
-        self.has_work = true;
+        self.replication_due = true;
         let peer = &mut self.peers[slot];
         peer.load = None;
         let Mode::Snapshot {
@@ -177,7 +177,7 @@ impl Leader {
 
     /// Handles a new incarnation of the link to a peer, or the loss of the link.
     pub(crate) fn relink(&mut self, node: &Node, id: NodeId, linked: bool) {
-        self.has_work = true;
+        self.replication_due = true;
         if !linked {
             // No repeated message of this link can arrive any more.
             self.forwarded.remove(&id);

@@ -276,7 +276,7 @@ impl Zab {
             && let Role::Leading(leader) = &mut self.role
         {
             leader.advance_commit(&mut self.node);
-            self.node.replica.needs_flush = true;
+            self.node.replica.pipeline.mark_work();
         }
         self.reset_failures();
     }

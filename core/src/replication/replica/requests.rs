@@ -203,11 +203,9 @@ impl<C: Members, M, D, N, L: LocalLog> Replica<C, M, D, N, L> {
     /// `None` for a run that the application receives as it is in the log.
     #[inline]
     pub fn deliver(&mut self, unwrap: impl FnMut(&Entries) -> Option<Unwrapped>) {
-        if self.pipeline.take_work() {
-            self.pipeline.deliver(&self.log, &mut self.outbox, unwrap);
-            let limit = self.limits.log_bytes;
-            self.log.evict(limit, self.pipeline.commit());
-        }
+        self.pipeline.deliver(&self.log, &mut self.outbox, unwrap);
+        let limit = self.limits.log_bytes;
+        self.log.evict(limit, self.pipeline.commit());
     }
 
     /// Delivers entries that were read back for the application. Returns the answer if the protocol has asked for it.

@@ -153,7 +153,6 @@ impl<P: ProtocolState, C: Members> StoredState<P, C> {
             unnoted: None,
             pipeline,
             forwards: ForwardQueue::default(),
-            needs_flush: true,
             stopped: false,
             dropped: Ghost(0),
         })

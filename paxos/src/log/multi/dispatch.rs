@@ -311,7 +311,7 @@ impl MultiPaxos {
         if let Role::Leader(leader) = &mut self.role {
             leader.on_votes(&mut self.node, &news);
         }
-        self.node.replica.needs_flush = true;
+        self.node.replica.pipeline.mark_work();
     }
 
     /// Takes back a promise that this node has made only by accepting: a planted bug.

@@ -100,7 +100,7 @@ impl MultiPaxos {
             node.replica.pipeline.plant_commit(base);
         }
         node.report_role(Part::Leader, "a quorum has promised its ballot");
-        self.node.replica.needs_flush = true;
+        self.node.replica.pipeline.mark_work();
     }
 
     /// Prepares a ballot, if this node may lead and no lease excludes it.
