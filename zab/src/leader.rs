@@ -24,7 +24,7 @@ mod replicate;
 mod synchronisation;
 
 use learners::Learners;
-use proposals::Proposals;
+use proposals::{Proposals, VoterChange};
 use reads::Reads;
 use replicate::Update;
 
@@ -63,16 +63,6 @@ enum Phase {
     Discovery,
     Synchronisation,
     Broadcast,
-}
-
-/// A configuration with other voters that a quorum holds, and that the leader does not yet commit itself.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-struct VoterChange {
-    /// The index of the configuration.
-    config: LogIndex,
-    /// The index of a blank entry after the configuration. A voter that holds this entry knows durably that the
-    /// configuration is committed.
-    witness: LogIndex,
 }
 
 impl Leader {

@@ -116,3 +116,13 @@ impl Proposals {
         self.uncommitted -= weight.min(self.uncommitted);
     }
 }
+
+/// A configuration with other voters that a quorum holds, and that the leader does not yet commit itself.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(super) struct VoterChange {
+    /// The index of the configuration.
+    pub(super) config: LogIndex,
+    /// The index of a blank entry after the configuration. A voter that holds this entry knows durably that the
+    /// configuration is committed.
+    pub(super) witness: LogIndex,
+}
