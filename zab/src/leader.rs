@@ -287,7 +287,7 @@ impl Leader {
         config.previous()
     }
 
-    /// Returns the commit index that the followers are told, which is also the one that a read must see.
+    /// Returns the commit index that the followers are told.
     fn announced_commit(&self, node: &Node) -> LogIndex {
         let commit = node.replica.pipeline.commit();
         self.voter_change
@@ -296,9 +296,15 @@ impl Leader {
 
     // Reads.
 
+    /// Returns the index that a read must see. An earlier leader may have committed the whole initial history, even if
+    /// this leader still holds back a change of the voters in it.
+    fn read_index(&self, node: &Node) -> LogIndex {
+        self.announced_commit(node).max(self.proposals.base())
+    }
+
     /// Starts a linearizable read of this node's application. The leader must be established.
     pub(crate) fn read(&mut self, node: &Node, ticket: Ticket) {
-        self.reads.add(ticket, self.announced_commit(node));
+        self.reads.add(ticket, self.read_index(node));
         self.flush_due = true;
     }
 
@@ -313,7 +319,7 @@ impl Leader {
         if self.learners.hear(node, from, session).is_none() {
             return;
         }
-        let commit = self.is_established().then(|| self.announced_commit(node));
+        let commit = self.is_established().then(|| self.read_index(node));
         let reader = (from, session);
         self.flush_due |= self.reads.add_forwarded(node, reader, ticket, commit);
     }
@@ -363,6 +369,7 @@ impl Leader {
             has_reads: !self.reads.is_empty(),
             is_heartbeat: self.heartbeat_due,
             announces_commit: self.commit_due,
+            holds_voter_change: self.voter_change.is_some(),
         }
     }
 

@@ -161,7 +161,7 @@ impl Leader {
         for learner in next.learners.iter_mut() {
             learner.round_sent = round;
         }
-        // A learner that holds the blank entry knows that the configuration before it is committed, in any epoch.
+        // A learner that acknowledges the blank entry knows that the configuration is committed, in any epoch.
         next.voter_change = self.voter_change;
         *self = next;
         self.discover(node)

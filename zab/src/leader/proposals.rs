@@ -122,7 +122,7 @@ impl Proposals {
 pub(super) struct VoterChange {
     /// The index of the configuration.
     pub(super) config: LogIndex,
-    /// The index of a blank entry after the configuration. A voter that holds this entry knows durably that the
-    /// configuration is committed.
+    /// The index of a blank entry after the configuration. A voter that acknowledges this entry knows durably
+    /// that the configuration is committed.
     pub(super) witness: LogIndex,
 }

@@ -29,6 +29,8 @@ pub(super) struct Update {
     pub(super) is_heartbeat: bool,
     /// Whether the learners must be told of the commit index now.
     pub(super) announces_commit: bool,
+    /// Whether the leader waits until a quorum knows that a change of the voters is committed.
+    pub(super) holds_voter_change: bool,
 }
 
 impl Learner {
@@ -53,6 +55,11 @@ impl Learner {
                 && self.next > until
                 && self.snapshot.is_none()
             {
+                if update.holds_voter_change {
+                    // A crash may have left the learner with the witness and without the commit index, and its answer
+                    // to `NEWLEADER` counts for both (`a_voter_that_rejoins_with_the_witness_learns_of_the_commit`).
+                    self.send(node, Entries::empty(self.next, update.stamp), update);
+                }
                 self.phase = Phase::HistorySent {
                     until: self.next.previous(),
                 };

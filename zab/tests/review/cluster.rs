@@ -251,6 +251,19 @@ impl Cluster {
         }
     }
 
+    /// Executes single steps until `is_done` holds. Advances the time when no step is possible.
+    pub(crate) fn until(&mut self, is_done: impl Fn(&Self) -> bool) {
+        for _ in 0..TALK {
+            if is_done(self) {
+                return;
+            }
+            if !self.step() {
+                self.tick();
+            }
+        }
+        panic!("the condition never holds");
+    }
+
     /// Advances the time.
     pub(crate) fn pass(&mut self, ms: u64) {
         let end = self.now + Duration::from_millis(ms);

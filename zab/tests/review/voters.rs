@@ -1,7 +1,7 @@
 //! The voters that count while a change of the voters is pending.
 
-use synod_core::replicated_log::MemoryLog;
-use synod_core::{Change, NodeId, ReplicatedLog, Role};
+use synod_core::replicated_log::{LogEvent, MemoryLog};
+use synod_core::{Change, LogIndex, NodeId, ReadLevel, ReplicatedLog, Role};
 
 use crate::cluster::Cluster;
 
@@ -178,4 +178,70 @@ fn a_voter_that_lost_its_disk_elects_nobody_as_the_learner_that_it_was() {
     cluster.pass(5_000);
     assert_eq!(cluster.leader(), Some(3));
     assert_eq!(cluster.zab(2).status().committed, end);
+}
+
+/// Leader 3 replaces voter 1 by 4. Both hold the configuration and are then cut off. Voter 2 crashes
+/// with the witness and a command on its disk, but without the state that says that the
+/// configuration is committed. It joins again, and the leader commits the command and stops.
+/// Returns the index of the command, and the disk of voter 2 at its crash.
+fn with_a_torn_witness() -> (Cluster, LogIndex, MemoryLog) {
+    let mut cluster = Cluster::new(&[1, 2, 3], &[4], |config| config);
+    cluster.pass(1_000);
+    cluster.let_vote(3, &[2, 3, 4]);
+    let config = cluster.zab(3).status().last;
+    for id in [2, 3] {
+        cluster.peer(id).hangs = true;
+    }
+    cluster.run();
+    for id in [2, 3] {
+        cluster.link(id, 1, false);
+        cluster.link(id, 4, false);
+        cluster.peer(id).hangs = false;
+    }
+    cluster.until(|cluster| cluster.peers[&3].zab.status().last > config);
+    let write = cluster.propose(3, "w");
+    let written = cluster.zab(3).status().last;
+    cluster.peer(2).hangs = true;
+    cluster.run();
+    let torn = cluster.crash(2, 1);
+    assert_eq!(torn.last(), written);
+
+    cluster.start(2, torn.clone());
+    cluster.link(2, 1, false);
+    cluster.link(2, 4, false);
+    cluster.until(|cluster| cluster.fate(3, write) == Some("committed"));
+    cluster.stop(3);
+    (cluster, written, torn)
+}
+
+#[test]
+fn a_voter_that_rejoins_with_the_witness_learns_of_the_commit() {
+    let (mut cluster, ..) = with_a_torn_witness();
+    cluster.stop(1);
+    let disk = cluster.stop(2).disk;
+    cluster.start(2, disk);
+    cluster.pass(10_000);
+    assert_eq!(cluster.leader(), Some(2));
+}
+
+/// A leader of an earlier version does not tell voter 2 of the commit, and leaves it with the disk
+/// of its crash.
+#[test]
+fn a_read_sees_the_initial_history_while_a_voter_change_is_held() {
+    let (mut cluster, written, torn) = with_a_torn_witness();
+    cluster.stop(2);
+    cluster.start(2, torn);
+    cluster.until(|cluster| cluster.leader() == Some(2));
+    cluster.peer(4).hangs = true;
+    cluster.run();
+    let now = cluster.now;
+    cluster.zab(1).read(now, ReadLevel::Linearizable).unwrap();
+    cluster.run();
+    cluster.peer(4).hangs = false;
+    cluster.pass(100);
+    let read = cluster.peers[&1].told.iter().find_map(|event| match event {
+        LogEvent::Read { index, .. } => Some(*index),
+        _ => None,
+    });
+    assert!(read >= Some(written), "{read:?} misses {written}");
 }
