@@ -250,6 +250,8 @@ impl Leader {
                 self.voter_change = None;
                 self.commit_due = true;
                 self.flush_due = true;
+                // The new voters may hold later entries already, and no further acknowledgement need come.
+                self.advance_commit(node);
             }
             if self.announce_commit_at.is_none() {
                 let delay = node.config.timing.commit_delay;

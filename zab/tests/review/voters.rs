@@ -245,3 +245,19 @@ fn a_read_sees_the_initial_history_while_a_voter_change_is_held() {
     });
     assert!(read >= Some(written), "{read:?} misses {written}");
 }
+
+/// The old voter acknowledges the witness only. The next entry is already durable on the new voter.
+#[test]
+fn entries_after_the_witness_are_committed_by_the_new_voters_alone() {
+    let mut cluster = Cluster::new(&[1, 2], &[], |config| config);
+    cluster.pass(1_000);
+    let change = cluster.let_vote(2, &[2]);
+    let witness = cluster.zab(2).status().last.next();
+    cluster.until(|cluster| cluster.peers[&1].disk.last() == witness);
+    cluster.peer(1).hangs = true;
+    let write = cluster.propose(2, "w");
+    cluster.until(|cluster| cluster.fate(2, change).is_some());
+    cluster.stop(1);
+    cluster.pass(5_000);
+    assert_eq!(cluster.fate(2, write), Some("committed"));
+}
