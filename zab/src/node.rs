@@ -62,6 +62,8 @@ pub(crate) struct Node {
     /// The index of a configuration that a quorum holds and that this leader does not commit yet. Stored, because this
     /// node must know after a restart that the configuration is committed.
     held: LogIndex,
+    /// The quorums with which the cluster was founded. `None` on a node that has joined it later.
+    founders: Option<RaftQuorums>,
 
     // Volatile.
     /// The latest epoch that any node is known to have accepted. The next leader proposes a later one.
@@ -73,13 +75,19 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    pub(crate) fn new(config: Config, hard: &HardState, replica: Replica) -> Self {
+    pub(crate) fn new(
+        config: Config,
+        hard: &HardState,
+        founders: Option<RaftQuorums>,
+        replica: Replica,
+    ) -> Self {
         let mut node = Self {
             config,
             accepted: hard.accepted,
             current: hard.current,
             settled: hard.settled,
             held: hard.settled,
+            founders,
             seen: hard.accepted,
             quorums: None,
             longer: Vec::new(),

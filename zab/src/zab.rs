@@ -56,7 +56,8 @@ impl Zab {
         let stored = StoredState::read(config.replica(), &restored)?;
         let hard = stored.protocol;
         let log = restored.read_log(stored.founding.clone())?;
-        let mut node = Node::new(config, &hard, stored.start(log, &restored, now)?);
+        let founders = stored.founding.phases().cloned();
+        let mut node = Node::new(config, &hard, founders, stored.start(log, &restored, now)?);
         if !node.replica.is_founded {
             node.write_state();
         }

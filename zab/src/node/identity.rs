@@ -51,4 +51,9 @@ impl IdentityRules for Node {
             .leader
             .map(|leader| (leader, Stamp::of(self.current.0)))
     }
+
+    fn founds_cluster(&self) -> bool {
+        // Other quorums need not intersect the quorum that has made a key final.
+        self.quorums == self.founders
+    }
 }

@@ -1,7 +1,8 @@
 //! The voters that count while a change of the voters is pending.
 
 use synod_core::replicated_log::{LogEvent, MemoryLog};
-use synod_core::{Change, LogIndex, NodeId, ReadLevel, ReplicatedLog, Role};
+use synod_core::replication::IdentitySource;
+use synod_core::{Change, LogIndex, Machine, NodeId, ReadLevel, ReplicatedLog, Role};
 
 use crate::cluster::Cluster;
 
@@ -260,4 +261,30 @@ fn entries_after_the_witness_are_committed_by_the_new_voters_alone() {
     cluster.stop(1);
     cluster.pass(5_000);
     assert_eq!(cluster.fate(2, write), Some("committed"));
+}
+
+/// Each session of node 2 ends before `UpToDate`, so it becomes the only voter without the key.
+#[test]
+fn a_later_voter_draws_no_second_cluster_key() {
+    let mut cluster = Cluster::new(&[1], &[2], |config| config.identities(IdentitySource::Seed));
+    let is_synchronised = |cluster: &Cluster| {
+        let peers = cluster.peers[&1].zab.status().peers;
+        peers.iter().any(|peer| peer.state == "following")
+    };
+    cluster.until(is_synchronised);
+    cluster.let_vote(1, &[2]);
+    // One session for the configuration, and one for the witness.
+    for _ in 0..2 {
+        cluster.link(1, 2, true);
+        cluster.until(is_synchronised);
+    }
+    let key = cluster.zab(1).cluster().expect("the founder has a key");
+    let founder = cluster.stop(1).disk;
+    cluster.pass(10_000);
+    assert_eq!(cluster.leader(), Some(2));
+    assert_eq!(cluster.zab(2).cluster(), None);
+
+    cluster.start(1, founder);
+    cluster.pass(10_000);
+    assert_eq!(cluster.zab(2).cluster(), Some(key));
 }
