@@ -1,6 +1,8 @@
 //! The voters that count while a change of the voters is pending.
 
-use synod_core::replicated_log::{LogEvent, MemoryLog};
+use synod_core::replicated_log::{
+    LogDisposition, LogEvent, LogLimits, LogRecord, MemoryLog, SnapshotSource,
+};
 use synod_core::replication::IdentitySource;
 use synod_core::{Change, LogIndex, Machine, NodeId, ReadLevel, ReplicatedLog, Role};
 
@@ -287,4 +289,46 @@ fn a_later_voter_draws_no_second_cluster_key() {
     cluster.start(1, founder);
     cluster.pass(10_000);
     assert_eq!(cluster.zab(2).cluster(), Some(key));
+}
+
+/// A snapshot does not say whether a member was removed and added again, or has lost its disk. So
+/// a node with a new disk needs a new id (`docs/operations.md`).
+#[test]
+fn a_snapshot_does_not_excuse_another_storage() {
+    let mut cluster = Cluster::new(&[1, 2, 3], &[4], |config| {
+        config.limits(LogLimits {
+            retained_entries: 0,
+            ..LogLimits::default()
+        })
+    });
+    let (leader, sleeper) = with_a_learner_that_came_back(&mut cluster);
+    let now = cluster.now;
+    let peer = cluster.peer(leader);
+    let mut meta = peer.zab.describe(peer.applied).unwrap();
+    meta.size = 1;
+    let stage = LogRecord::Stage {
+        lane: SnapshotSource::Taken,
+        id: meta.id,
+        offset: 0,
+        chunk: "s".into(),
+    };
+    let activate = LogRecord::Activate {
+        meta: meta.clone(),
+        log: LogDisposition::Keep,
+    };
+    for record in [stage, activate] {
+        peer.disk.apply(record).unwrap();
+    }
+    peer.zab.compact(now, meta);
+    cluster.start(1, sleeper);
+    cluster.link(1, 4, false);
+    cluster.pass(2_000);
+    cluster.link(1, 4, true);
+    cluster.stop(leader);
+    cluster.pass(2_000);
+    let told = format!("{:?}", cluster.peers[&1].told);
+    assert!(
+        told.contains("SnapshotInstalled") && told.contains("Amnesia"),
+        "{told}"
+    );
 }
