@@ -1,6 +1,7 @@
 //! The state that a node of a replicated log has in every role, the same for Raft, Multi-Paxos and ZAB.
 
 mod appending;
+mod durable_identity;
 mod node;
 mod requests;
 mod stored;
@@ -21,6 +22,7 @@ use crate::replication::{
     ApplyPipeline, ConfigHistory, DiskWatch, ForwardQueue, Identity, LeaderLog, LogOutbox,
 };
 pub use appending::LeaderLogNode;
+use durable_identity::DurableIdentity;
 pub use node::ReplicaNode;
 pub use stored::{Members, ProtocolState, ReplicaSettings, StoredState};
 
@@ -45,6 +47,7 @@ pub struct Replica<C, M, D, N, L = LeaderLog> {
     pub identity: Identity,
     /// Whether the identity is durable.
     pub is_founded: bool,
+    durable_identity: DurableIdentity,
     /// The configuration with which the cluster was founded, encoded.
     founding: Bytes,
     /// The log.
@@ -58,6 +61,8 @@ pub struct Replica<C, M, D, N, L = LeaderLog> {
     /// The leader, if one is known.
     pub leader: Option<NodeId>,
     links: Vec<(NodeId, LinkId)>,
+    /// The introductions that wait for the first write of this start only: at most one for each link.
+    introductions: Vec<Envelope<M>>,
     /// The outputs, and those that wait for a write.
     pub outbox: LogOutbox<M, D, N>,
     disk: DiskWatch,
@@ -113,6 +118,7 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
     pub fn relink(&mut self, peer: NodeId, link: Link) {
         self.links.retain(|(known, _)| *known != peer);
         self.outbox.purge(peer);
+        self.introductions.retain(|envelope| envelope.to != peer);
         if let Link::Up(id) = link {
             let place = self.links.partition_point(|(known, _)| *known < peer);
             self.links.insert(place, (peer, id));
@@ -195,6 +201,11 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
 
     /// Marks a write as durable, and all before it.
     pub fn write_ended(&mut self, write: WriteId) {
+        while let Some(envelope) = self.introductions.pop() {
+            // Safe while later writes run: the introduction names the identity in the first write.
+            self.outbox.send_now(envelope);
+        }
+        self.durable_identity.persisted(write);
         self.outbox.persisted(write);
         self.is_founded = true;
         self.disk.ends(self.now, self.outbox.is_writing());

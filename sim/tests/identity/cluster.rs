@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use synod_core::machine::{Envelope, Link, LinkId, Output};
-use synod_core::replicated_log::{LogEvent, MemoryLog, Restored};
+use synod_core::machine::{Batch, Envelope, Link, LinkId, Output, WriteId};
+use synod_core::replicated_log::{LogEvent, LogRecord, MemoryLog, Restored};
 use synod_core::replication::IdentitySource;
 use synod_core::{Encode, Instant, NodeId, ReplicatedLog, Role};
 use synod_paxos::log::MultiPaxos;
@@ -55,13 +55,26 @@ log!(Zab, synod_zab::Config);
 pub(crate) struct Server<L> {
     log: L,
     image: MemoryLog,
+    writes: VecDeque<(WriteId, Batch<LogRecord>)>,
     told: Vec<String>,
     stopped: Option<String>,
     up: bool,
 }
 
+impl<L: Log> Server<L> {
+    fn end_write(&mut self, now: Instant) {
+        let (write, records) = self.writes.pop_front().unwrap();
+        for record in records {
+            self.image.apply(record).unwrap();
+        }
+        self.log.persisted(now, write);
+    }
+}
+
 pub(crate) struct Cluster<L: Log> {
     pub(crate) now: Instant,
+    /// The node whose disk completes no write by itself.
+    pub(crate) hung: Option<u64>,
     voters: Vec<u64>,
     seed: u64,
     links: u64,
@@ -75,6 +88,7 @@ impl<L: Log> Cluster<L> {
     pub(crate) fn new(size: u64, seed: u64) -> Self {
         let mut cluster = Self {
             now: Instant::from_millis(1),
+            hung: None,
             voters: (1..=if size == 0 { 3 } else { size }).collect(),
             seed: seed * 1_000_000,
             links: 0,
@@ -104,6 +118,7 @@ impl<L: Log> Cluster<L> {
         let server = Server {
             log: log.unwrap(),
             image,
+            writes: VecDeque::new(),
             told,
             stopped,
             up: true,
@@ -199,14 +214,22 @@ impl<L: Log> Cluster<L> {
         panic!("no leader");
     }
 
+    /// Completes the oldest write of a disk that hangs.
+    pub(crate) fn end_write(&mut self, id: u64) {
+        let now = self.now;
+        self.server(n(id)).end_write(now);
+    }
+
+    pub(crate) fn propose(&mut self, leader: u64) {
+        let now = self.now;
+        let log = &mut self.server(n(leader)).log;
+        log.propose(now, "written".into()).unwrap();
+    }
+
     /// Commits a command at a leader, and returns the index of the entry.
     pub(crate) fn write(&mut self, leader: u64) -> u64 {
-        let now = self.now;
         let before = self.committed(leader);
-        self.server(n(leader))
-            .log
-            .propose(now, "written".into())
-            .unwrap();
+        self.propose(leader);
         self.run(500);
         assert!(self.committed(leader) > before, "the write is acknowledged");
         self.committed(leader)
@@ -260,10 +283,10 @@ impl<L: Log> Cluster<L> {
             match output {
                 Output::Send(envelope) => self.network.push_back(envelope),
                 Output::Persist(write, records) => {
-                    for record in records {
-                        server.image.apply(record).unwrap();
+                    server.writes.push_back((write, records));
+                    if self.hung != Some(id.0) {
+                        server.end_write(now);
                     }
-                    server.log.persisted(now, write);
                 }
                 Output::Load(load, what) => {
                     let answer = server.image.load(&what);

@@ -37,6 +37,9 @@ stories! {
     one_peer_stops_no_healthy_node
     a_new_cluster_does_not_take_over_an_old_key
     a_restart_does_not_change_who_votes
+    a_busy_leader_introduces_itself_first
+    a_restarted_node_introduces_itself_first
+    a_start_is_not_announced_before_it_is_durable
 }
 
 /// Returns a cluster with its leader and the two other nodes.
@@ -235,4 +238,62 @@ fn a_restart_does_not_change_who_votes<L: Log>() {
         error.contains("n1, the configuration names n1, n2, n3"),
         "{error}"
     );
+}
+
+/// Returns a new cluster of the node `fresh`, which has a link to the node `foreign` of `old`.
+fn linked_to_old<L: Log>(mut old: Cluster<L>, foreign: u64, fresh: u64) -> Cluster<L> {
+    let mut new = Cluster::new(0, 14);
+    (new.now, new.hung) = (old.now, old.hung);
+    new.start(fresh, MemoryLog::new());
+    new.adopt(foreign, old.take(foreign));
+    new
+}
+
+/// Replaces the node `foreign` by the correct one, which `fresh` must accept.
+fn correct_the_address<L: Log>(mut new: Cluster<L>, foreign: u64, fresh: u64) {
+    new.run(2_000);
+    new.crash(foreign);
+    new.hung = None;
+    new.start(foreign, MemoryLog::new());
+    assert!(!new.told(fresh, "Amnesia"), "the correct node is refused");
+    let leader = new.elect();
+    new.write(leader);
+}
+
+/// The leader of an old cluster gets a link to a voter of a new one during a write.
+fn a_busy_leader_introduces_itself_first<L: Log>() {
+    let (mut old, [a, b, _]) = formed::<L>(15);
+    old.hung = Some(a);
+    old.propose(a);
+    old.run(1);
+    correct_the_address(linked_to_old(old, a, b), a, b);
+}
+
+/// The link comes up during the first write of a start, while a second write gathers.
+fn a_restarted_node_introduces_itself_first<L: Log>() {
+    let (mut old, [a, b, c]) = formed::<L>(16);
+    old.crash(a);
+    old.hung = Some(a);
+    old.restart(a);
+    old.crash(c);
+    old.restart(c);
+    let mut new = linked_to_old(old, a, b);
+    new.end_write(a);
+    correct_the_address(new, a, b);
+}
+
+/// B gets new links while it writes another start, and loses that write in a crash.
+fn a_start_is_not_announced_before_it_is_durable<L: Log>() {
+    let (mut cluster, [a, b, _]) = formed::<L>(17);
+    cluster.write(a);
+    cluster.run(11_000);
+    cluster.hung = Some(b);
+    cluster.write(a);
+    let server = cluster.take(b);
+    cluster.adopt(b, server);
+    cluster.crash(b);
+    cluster.hung = None;
+    cluster.restart(b);
+    cluster.run(1_000);
+    assert_eq!(cluster.stopped(b), None);
 }

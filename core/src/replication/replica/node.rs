@@ -95,11 +95,42 @@ impl<T: ReplicaNode> Identified for T {
         }
     }
 
+    fn identity_relinked(&mut self, peer: NodeId, up: bool) {
+        self.identity_mut().relink(peer);
+        if up {
+            introduce_durable(self, peer);
+            self.introduce(peer);
+        }
+    }
+
     fn report(&mut self, event: IdentityEvent) {
         self.replica_mut().report_event(event.into());
     }
 
     fn stop(&mut self, rule: &'static str, evidence: String) {
         self.replica_mut().fail_stop(rule, evidence);
+    }
+}
+
+/// Sends the durable identity on a new link, if other messages could overtake the full introduction. Otherwise the peer
+/// would take this node for one of a version without introductions, and record its storage even if it belongs to another
+/// cluster (`a_busy_leader_introduces_itself_first`).
+fn introduce_durable<T: ReplicaNode>(node: &mut T, peer: NodeId) {
+    let replica = node.replica();
+    let joins_first_write = !replica.is_founded && !replica.outbox.is_writing();
+    if replica.outbox.is_settled() || joins_first_write {
+        return;
+    }
+    let said = replica.identity.introduction(peer, None);
+    let Some(said) = said.and_then(|said| replica.durable_identity.restrict(&said)) else {
+        return;
+    };
+    let message = node.introduction_message(Box::new(said));
+    let replica = node.replica_mut();
+    if replica.is_founded {
+        // Safe before any write: the introduction names only starts and a key that are durable.
+        replica.send_now(peer, message);
+    } else if let Some(envelope) = replica.envelope(peer, message) {
+        replica.introductions.push(envelope);
     }
 }

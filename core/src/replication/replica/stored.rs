@@ -14,7 +14,7 @@ use core::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 
-use super::Replica;
+use super::{DurableIdentity, Replica};
 use crate::codec::{Decode, DecodeError, Encode};
 use crate::machine::{Ghost, Instant, LogProtocol, NodeId, Outbox, StorageId};
 use crate::replicated_log::{LogLimits, LogRecord, Restored};
@@ -141,12 +141,14 @@ impl<P: ProtocolState, C: Members> StoredState<P, C> {
             request_timeout: settings.request_timeout,
             is_founded: restored.state.is_some() && !self.identity.must_be_written(),
             identity: self.identity,
+            durable_identity: DurableIdentity::default(),
             founding: founding.freeze(),
             log,
             configs,
             staged: restored.staged,
             leader: None,
             links: Vec::new(),
+            introductions: Vec::new(),
             outbox: Outbox::new(settings.limits.writes_in_flight),
             limits: settings.limits,
             disk: DiskWatch::default(),
@@ -171,7 +173,10 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
         known.encode(&mut out);
         out.extend_from_slice(&self.founding);
         self.identity.stored().encode(&mut out);
-        self.outbox.write(LogRecord::State(out.freeze()));
+        let write = self.outbox.write(LogRecord::State(out.freeze()));
+        if self.identity.must_be_written() {
+            self.durable_identity.write(write, self.identity.stored());
+        }
     }
 }
 

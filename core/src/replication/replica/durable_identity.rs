@@ -1,0 +1,57 @@
+//! The part of its own identity that a node may announce while a write is under way.
+
+use alloc::collections::VecDeque;
+
+use crate::machine::{Ghost, WriteId};
+use crate::replication::{ClusterRecord, Introduction, StorageStarts, StoredIdentity};
+
+/// The starts and the cluster key on the disk, and in the writes that are under way.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
+pub(super) struct DurableIdentity {
+    /// At most one version for each write, oldest first. The first is durable once the first write of this start is.
+    versions: VecDeque<Version>,
+}
+
+/// The starts and the cluster key after a write.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+struct Version {
+    write: Ghost<WriteId>,
+    starts: StorageStarts,
+    cluster: Option<ClusterRecord>,
+}
+
+impl DurableIdentity {
+    /// Records that `write` contains this identity.
+    pub(super) fn write(&mut self, write: WriteId, stored: &StoredIdentity) {
+        self.versions.pop_back_if(|last| *last.write == write);
+        self.versions.push_back(Version {
+            write: Ghost(write),
+            starts: stored.starts.clone(),
+            cluster: stored.cluster,
+        });
+    }
+
+    /// Marks a write as durable, and all before it.
+    #[inline]
+    pub(super) fn persisted(&mut self, write: WriteId) {
+        while self
+            .versions
+            .get(1)
+            .is_some_and(|next| *next.write <= write)
+        {
+            self.versions.pop_front();
+        }
+    }
+
+    /// Returns an introduction without the parts of `said` that a crash could make false. The storage that is known for
+    /// the peer stays: the peer has announced it itself.
+    pub(super) fn restrict(&self, said: &Introduction) -> Option<Introduction> {
+        self.versions.front().map(|version| Introduction {
+            storage: said.storage,
+            starts: version.starts.clone(),
+            cluster: version.cluster,
+            follows: None,
+            known: said.known,
+        })
+    }
+}
