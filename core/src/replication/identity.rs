@@ -102,7 +102,7 @@ pub struct Identity {
     doubted_by: Vec<NodeId>,
     /// The term of the leader that was last told that this node follows it.
     told: Option<Stamp>,
-    /// A learner that has just been accepted with another storage than before.
+    /// A learner that has just been accepted with another storage, or with an older copy.
     replaced: Option<NodeId>,
 }
 
@@ -244,8 +244,8 @@ impl Identity {
         found.map_or_else(|_| StorageStart::default(), |position| peers[position].1)
     }
 
-    /// Returns the learner that the last message has shown to have another storage than before. The
-    /// leader must discard the acknowledgements of that learner.
+    /// Returns the learner that the last message has shown to have another storage or an older copy.
+    /// The leader must discard the acknowledgements of that learner.
     pub const fn take_replaced(&mut self) -> Option<NodeId> {
         self.replaced.take()
     }
@@ -400,16 +400,21 @@ impl Identity {
             };
         }
         let (known, latest) = (self.start_of(peer), said.starts.latest());
-        if rule == StorageRule::Keep && !said.starts.contain(known) {
+        let is_older = !said.starts.contain(known);
+        if rule == StorageRule::Keep && is_older {
             let (known, seen) = (known.number, latest.number);
             return Met::Refused(IdentityEvent::OlderCopy { peer, known, seen });
+        }
+        if is_older {
+            // The copy may lack entries that the learner has acknowledged.
+            self.replaced = Some(peer);
         }
         if known != latest {
             self.note_start(peer, latest);
         }
         Met::Accepted {
             changed: first || before.1 != latest,
-            replaced: first && before.0,
+            replaced: is_older || first && before.0,
         }
     }
 
@@ -467,7 +472,7 @@ enum Met {
     Accepted {
         /// Whether there is new data to make durable.
         changed: bool,
-        /// Whether the peer had another storage before, which is allowed.
+        /// Whether the peer has another storage or an older copy, which is allowed.
         replaced: bool,
     },
     /// The peer has another identity than before.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use synod_core::machine::{Batch, Envelope, Link, LinkId, Output, WriteId};
 use synod_core::replicated_log::{LogEvent, LogRecord, MemoryLog, Restored};
 use synod_core::replication::IdentitySource;
-use synod_core::{Encode, Instant, NodeId, ReplicatedLog, Role};
+use synod_core::{Change, Encode, Instant, NodeId, ReplicatedLog, Role};
 use synod_paxos::log::MultiPaxos;
 use synod_raft::Raft;
 use synod_zab::Zab;
@@ -104,9 +104,10 @@ impl<L: Log> Cluster<L> {
     /// Starts a node from `image` and connects it.
     pub(crate) fn start(&mut self, id: u64, image: MemoryLog) {
         self.seed += 1;
+        let is_founder = self.voters.contains(&id);
         let log = L::open(
             n(id),
-            &self.voters,
+            if is_founder { &self.voters } else { &[] },
             self.seed,
             image.restored(usize::MAX),
             self.now,
@@ -124,6 +125,15 @@ impl<L: Log> Cluster<L> {
             up: true,
         };
         self.adopt(id, server);
+    }
+
+    /// Starts a node with an empty disk, and adds it as a learner.
+    pub(crate) fn add_learner(&mut self, leader: u64, id: u64) {
+        self.start(id, MemoryLog::new());
+        let now = self.now;
+        let log = &mut self.server(n(leader)).log;
+        log.reconfigure(now, Change::AddLearner(n(id))).unwrap();
+        self.run(1_000);
     }
 
     pub(crate) fn restart(&mut self, id: u64) {

@@ -297,3 +297,39 @@ fn a_start_is_not_announced_before_it_is_durable<L: Log>() {
     cluster.run(1_000);
     assert_eq!(cluster.stopped(b), None);
 }
+
+/// Learner 4 acknowledges a write, and restarts with a copy of its disk from before its last start.
+/// Returns the cluster and the index of the write.
+fn with_a_restored_learner<L: Log>() -> (Cluster<L>, u64) {
+    let (mut cluster, [a, ..]) = formed::<L>(18);
+    cluster.add_learner(a, 4);
+    cluster.crash(4);
+    let copy = cluster.image(4);
+    cluster.restart(4);
+    let written = cluster.write(a);
+    assert_eq!(cluster.committed(4), written);
+    cluster.crash(4);
+    cluster.start(4, copy);
+    cluster.run(5_000);
+    (cluster, written)
+}
+
+#[test]
+fn a_raft_learner_catches_up_from_an_older_copy() {
+    let (cluster, written) = with_a_restored_learner::<Raft>();
+    assert_eq!(cluster.committed(4), written);
+}
+
+#[test]
+fn a_multi_paxos_learner_catches_up_from_an_older_copy() {
+    let (cluster, written) = with_a_restored_learner::<MultiPaxos>();
+    assert_eq!(cluster.committed(4), written);
+}
+
+/// A learner of ZAB must keep its storage, like a voter.
+#[test]
+fn a_zab_learner_stops_on_an_older_copy() {
+    let (cluster, _) = with_a_restored_learner::<Zab>();
+    let why = cluster.stopped(4).expect("a quorum has met a later start");
+    assert!(why.contains("older copy"), "{why}");
+}
