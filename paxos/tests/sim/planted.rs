@@ -75,7 +75,10 @@ fn each_planted_bug_is_found() {
                     // been chosen. That breaks no log, but an assertion in the code that there is
                     // one value.
                     let own = bug == Bug::LeastThreshold;
-                    let seen = own || failure.breach.rule != "nothing panics";
+                    // This bug can store a promise below the node's own votes, which the next start refuses.
+                    let is_refused =
+                        bug == Bug::BallotReused && failure.breach.evidence.contains("VoteAhead");
+                    let seen = own || is_refused || failure.breach.rule != "nothing panics";
                     assert!(seen, "{bug:?} breaks a rule: {:?}", failure.breach);
                     found.push((place + 1, cost, failure.breach.rule));
                 }
