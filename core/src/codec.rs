@@ -109,6 +109,12 @@ pub enum DecodeError {
         /// The rule.
         why: &'static str,
     },
+    /// Bytes are left over after the value.
+    #[error("{left} bytes are left over")]
+    Trailing {
+        /// The number of bytes.
+        left: usize,
+    },
     /// Another protocol wrote this state.
     #[error("it was written by {found}, and this node runs {wanted}")]
     OtherProtocol {
@@ -116,12 +122,6 @@ pub enum DecodeError {
         found: crate::machine::LogProtocol,
         /// The protocol that reads it.
         wanted: crate::machine::LogProtocol,
-    },
-    /// Bytes are left over after the value.
-    #[error("{left} bytes are left over")]
-    Trailing {
-        /// The number of bytes.
-        left: usize,
     },
 }
 

@@ -65,7 +65,6 @@ mod tag {
     pub(super) const READ: u8 = 10;
     pub(super) const READ_AT: u8 = 11;
     pub(super) const STRANGER: u8 = 12;
-    pub(super) const INTRODUCTION: u8 = 13;
 }
 
 /// Writes a tag and the fields after it.
@@ -78,9 +77,10 @@ macro_rules! put {
 
 impl Encode for Body {
     fn since_protocol(&self) -> u16 {
-        match self {
-            Self::Introduction(_) => 2,
-            _ => 1,
+        if self.to_introduction().is_some() {
+            2
+        } else {
+            1
         }
     }
 
@@ -132,7 +132,6 @@ impl Encode for Body {
                 put!(out, tag::READ_AT, life, ticket, index.ok(), index.err());
             }
             Self::Stranger { known } => put!(out, tag::STRANGER, known),
-            Self::Introduction(said) => put!(out, tag::INTRODUCTION, said),
         }
     }
 }
@@ -203,7 +202,6 @@ impl Decode for Body {
             tag::STRANGER => Self::Stranger {
                 known: Decode::decode(input)?,
             },
-            tag::INTRODUCTION => Self::Introduction(Box::new(Decode::decode(input)?)),
             tag => {
                 return Err(DecodeError::Tag {
                     what: "raft message",

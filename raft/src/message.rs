@@ -51,8 +51,7 @@ impl Message {
             | Body::Proposed { .. }
             | Body::Read { .. }
             | Body::ReadAt { .. }
-            | Body::Stranger { .. }
-            | Body::Introduction(_) => true,
+            | Body::Stranger { .. } => true,
         }
     }
 
@@ -89,7 +88,6 @@ impl Message {
             },
             // The ticket of a read is only compared.
             Body::ReadAt { index, .. } => index.map_or(0, |at| at.0),
-            Body::Introduction(said) => said.cluster.map_or(0, |record| record.proposed.number),
             Body::Read { .. } | Body::Stranger { .. } => 0,
         };
         self.term.0.max(greatest) <= LIMIT
@@ -192,8 +190,34 @@ pub enum Body {
         /// The id of the storage that the sender knows.
         known: StorageId,
     },
-    /// The identity of the sender: the first message on every link.
-    Introduction(Box<Introduction>),
+}
+
+impl Body {
+    /// Returns the message in which a node introduces itself, the first on every link: a [`Propose`](Self::Propose) with
+    /// [`Introduction::TICKET`].
+    #[must_use]
+    pub fn introduction(said: &Introduction) -> Self {
+        Self::Propose {
+            life: 0,
+            first: Introduction::TICKET,
+            commands: said.to_commands(),
+        }
+    }
+
+    /// Returns the introduction in this message, if it is one.
+    #[inline]
+    #[must_use]
+    pub fn to_introduction(&self) -> Option<Introduction> {
+        let Self::Propose {
+            first: Introduction::TICKET,
+            commands,
+            ..
+        } = self
+        else {
+            return None;
+        };
+        Introduction::from_commands(commands)
+    }
 }
 
 /// Entries to append to a follower's log, or none.

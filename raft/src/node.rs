@@ -1,6 +1,5 @@
 //! The state of a Raft node that does not depend on its role: a [`Replica`], the term and the vote.
 
-use alloc::boxed::Box;
 use core::time::Duration;
 
 use synod_core::machine::mix;
@@ -155,8 +154,8 @@ impl ReplicaNode for Node {
         &mut self.replica
     }
 
-    fn introduction_message(&self, said: Box<Introduction>) -> Message {
-        self.message(Body::Introduction(said))
+    fn introduction_message(&self, said: &Introduction) -> Message {
+        self.message(Body::introduction(said))
     }
 
     fn write_state(&mut self) {

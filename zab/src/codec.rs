@@ -101,7 +101,6 @@ mod tag {
     pub(super) const READ: u8 = 17;
     pub(super) const READ_AT: u8 = 18;
     pub(super) const STRANGER: u8 = 19;
-    pub(super) const INTRODUCTION: u8 = 20;
 }
 
 /// Writes a tag, and the fields after it.
@@ -123,9 +122,10 @@ macro_rules! get {
 
 impl Encode for Body {
     fn since_protocol(&self) -> u16 {
-        match self {
-            Self::Introduction(_) => 2,
-            _ => 1,
+        if self.to_introduction().is_some() {
+            2
+        } else {
+            1
         }
     }
 
@@ -176,7 +176,6 @@ impl Encode for Body {
                 index,
             } => put!(out, tag::READ_AT, session, ticket, index.ok(), index.err()),
             Self::Stranger { known } => put!(out, tag::STRANGER, known),
-            Self::Introduction(said) => put!(out, tag::INTRODUCTION, **said),
         }
     }
 }
@@ -220,7 +219,6 @@ impl Decode for Body {
                 },
             },
             tag::STRANGER => get!(input, Stranger: known),
-            tag::INTRODUCTION => Self::Introduction(Box::new(Decode::decode(input)?)),
             tag => {
                 return Err(DecodeError::Tag {
                     what: "zab message",

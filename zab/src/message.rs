@@ -176,8 +176,34 @@ pub enum Body {
         /// The id of the storage that the sender knows.
         known: StorageId,
     },
-    /// The identity of the sender, the first message on every link.
-    Introduction(Box<Introduction>),
+}
+
+impl Body {
+    /// Returns the message in which a node introduces itself, the first on every link: a [`Request`](Self::Request) with
+    /// [`Introduction::TICKET`].
+    #[must_use]
+    pub fn introduction(said: &Introduction) -> Self {
+        Self::Request {
+            session: Session(0),
+            first: Introduction::TICKET,
+            commands: said.to_commands(),
+        }
+    }
+
+    /// Returns the introduction in this message, if it is one.
+    #[inline]
+    #[must_use]
+    pub fn to_introduction(&self) -> Option<Introduction> {
+        let Self::Request {
+            first: Introduction::TICKET,
+            commands,
+            ..
+        } = self
+        else {
+            return None;
+        };
+        Introduction::from_commands(commands)
+    }
 }
 
 /// A vote for a leader. Votes are compared by epoch, then by the end of the candidate's log, then by id. A vote is a
@@ -333,8 +359,7 @@ impl Message {
             | Body::UpToDate { .. }
             | Body::Leave { .. }
             | Body::Read { .. }
-            | Body::Stranger { .. }
-            | Body::Introduction(_) => true,
+            | Body::Stranger { .. } => true,
         }
     }
 }

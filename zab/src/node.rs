@@ -1,6 +1,5 @@
 //! The part of a node that does not depend on its role: a [`Replica`] and the epochs.
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use synod_core::replicated_log::{SnapshotId, Stamp};
@@ -213,8 +212,8 @@ impl ReplicaNode for Node {
         &mut self.replica
     }
 
-    fn introduction_message(&self, said: Box<Introduction>) -> Message {
-        self.message(Body::Introduction(said))
+    fn introduction_message(&self, said: &Introduction) -> Message {
+        self.message(Body::introduction(said))
     }
 
     fn write_state(&mut self) {

@@ -282,11 +282,14 @@ impl Machine for Zab {
         self.see(now);
         let is_current = self.node.replica.is_current(&envelope);
         let Envelope { from, message, .. } = envelope;
-        if self.node.replica.stopped || !is_current || !message.is_plausible() {
+        if self.node.replica.stopped || !is_current {
             return self.node.replica.drop_message();
         }
-        if let Body::Introduction(said) = &message.body {
-            return self.node.on_introduction(from, said);
+        if let Some(said) = message.body.to_introduction() {
+            return self.node.on_introduction(from, &said);
+        }
+        if !message.is_plausible() {
+            return self.node.replica.drop_message();
         }
         let answers = !matches!(message.body, Body::Stranger { .. });
         let stranger = |node: &Node, known| answers.then(|| node.message(Body::Stranger { known }));

@@ -79,8 +79,7 @@ pub(super) fn answer(said: &Body, context: &mut Context) -> Option<Body> {
         | Body::Requested { .. }
         | Body::Read { .. }
         | Body::ReadAt { .. }
-        | Body::Stranger { .. }
-        | Body::Introduction(_) => return None,
+        | Body::Stranger { .. } => return None,
     })
 }
 

@@ -65,6 +65,11 @@ pub enum TransportEvent {
         /// The reason.
         why: HandshakeError,
     },
+    /// The network could not accept a connection. The transport tries again after a short pause.
+    AcceptFailed {
+        /// The error of the network.
+        error: String,
+    },
     /// A link continues on a new connection, after a new security handshake, because the old
     /// connection was near its maximum age.
     Renewed {
@@ -72,11 +77,6 @@ pub enum TransportEvent {
         peer: NodeId,
         /// The address of the other node.
         remote: String,
-    },
-    /// The network could not accept a connection. The transport tries again after a short pause.
-    AcceptFailed {
-        /// The error of the network.
-        error: String,
     },
 }
 

@@ -113,7 +113,6 @@ mod tag {
     pub(super) const READ: u8 = 14;
     pub(super) const READ_AT: u8 = 15;
     pub(super) const STRANGER: u8 = 16;
-    pub(super) const INTRODUCTION: u8 = 24;
     pub(super) const QUORUM_READ: u8 = 17;
     pub(super) const QUORUM_READ_AT: u8 = 18;
     pub(super) const FILL: u8 = 19;
@@ -125,9 +124,10 @@ mod tag {
 
 impl Encode for Body {
     fn since_protocol(&self) -> u16 {
-        match self {
-            Self::Introduction(_) => 2,
-            _ => 1,
+        if self.to_introduction().is_some() {
+            2
+        } else {
+            1
         }
     }
 
@@ -242,10 +242,6 @@ impl Encode for Body {
                 out.put_u8(tag::STRANGER);
                 known.encode(out);
             }
-            Self::Introduction(said) => {
-                out.put_u8(tag::INTRODUCTION);
-                said.encode(out);
-            }
             Self::QuorumRead { life, round } => {
                 out.put_u8(tag::QUORUM_READ);
                 life.encode(out);
@@ -341,7 +337,6 @@ impl Decode for Body {
             tag::STRANGER => Self::Stranger {
                 known: Decode::decode(input)?,
             },
-            tag::INTRODUCTION => Self::Introduction(Box::new(Decode::decode(input)?)),
             tag::QUORUM_READ => Self::QuorumRead {
                 life: Decode::decode(input)?,
                 round: Decode::decode(input)?,

@@ -171,8 +171,34 @@ pub enum Body {
         /// The identity of the known storage.
         known: StorageId,
     },
-    /// Introduces the sender: the first message on every link.
-    Introduction(Box<Introduction>),
+}
+
+impl Body {
+    /// Returns the message in which a node introduces itself, the first on every link: a [`Propose`](Self::Propose) with
+    /// [`Introduction::TICKET`].
+    #[must_use]
+    pub fn introduction(said: &Introduction) -> Self {
+        Self::Propose {
+            life: 0,
+            first: Introduction::TICKET,
+            commands: said.to_commands(),
+        }
+    }
+
+    /// Returns the introduction in this message, if it is one.
+    #[inline]
+    #[must_use]
+    pub fn to_introduction(&self) -> Option<Introduction> {
+        let Self::Propose {
+            first: Introduction::TICKET,
+            commands,
+            ..
+        } = self
+        else {
+            return None;
+        };
+        Introduction::from_commands(commands)
+    }
 }
 
 /// Entries for a follower to accept, or none.
@@ -271,7 +297,6 @@ impl Message {
             | Body::Granted { .. }
             | Body::Fill { .. }
             | Body::Stranger { .. } => 0,
-            Body::Introduction(said) => said.cluster.map_or(0, |record| record.proposed.number),
         };
         let greatest = self.greatest().max(self.epoch.0);
         // Only classic ballots are promised by themselves.
@@ -330,11 +355,7 @@ impl Message {
             } => round.0.max(last.0).max(chosen.0),
             Body::Lease { round, nanos } | Body::Granted { round, nanos } => round.0.max(*nanos),
             Body::Fill { through } => through.0,
-            Body::TakeOver
-            | Body::Nack
-            | Body::Read { .. }
-            | Body::Stranger { .. }
-            | Body::Introduction(_) => 0,
+            Body::TakeOver | Body::Nack | Body::Read { .. } | Body::Stranger { .. } => 0,
         }
     }
 }

@@ -1,6 +1,5 @@
 //! The state that a node has in every role: a [`Replica`], the promise, and the slots that it holds.
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use synod_core::machine::{Ticket, TicketRange};
@@ -358,8 +357,8 @@ impl ReplicaNode for Node {
         &mut self.replica
     }
 
-    fn introduction_message(&self, said: Box<Introduction>) -> Message {
-        self.message(Body::Introduction(said))
+    fn introduction_message(&self, said: &Introduction) -> Message {
+        self.message(Body::introduction(said))
     }
 
     fn write_state(&mut self) {

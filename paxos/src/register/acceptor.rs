@@ -36,8 +36,7 @@ impl Node {
             | Body::Keys(_)
             | Body::Behind
             | Body::Configuration(_)
-            | Body::Stranger { .. }
-            | Body::Hello => None,
+            | Body::Stranger { .. } => None,
         }
     }
 

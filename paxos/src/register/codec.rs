@@ -170,7 +170,7 @@ impl Encode for Message {
     }
 
     fn since_protocol(&self) -> u16 {
-        if self.body == Body::Hello { 2 } else { 1 }
+        if self.body == Body::hello() { 2 } else { 1 }
     }
 }
 
@@ -198,7 +198,6 @@ mod tag {
     pub(super) const BEHIND: u8 = 10;
     pub(super) const CONFIGURATION: u8 = 11;
     pub(super) const STRANGER: u8 = 12;
-    pub(super) const HELLO: u8 = 13;
 }
 
 impl Encode for Body {
@@ -228,7 +227,6 @@ impl Encode for Body {
             Self::Behind => put!(out, tag::BEHIND),
             Self::Configuration(configuration) => put!(out, tag::CONFIGURATION, configuration),
             Self::Stranger { known } => put!(out, tag::STRANGER, known),
-            Self::Hello => put!(out, tag::HELLO),
         }
     }
 }
@@ -278,7 +276,6 @@ impl Decode for Body {
             })),
             tag::BEHIND => Self::Behind,
             tag::CONFIGURATION => Self::Configuration(Box::new(Decode::decode(input)?)),
-            tag::HELLO => Self::Hello,
             tag::STRANGER => Self::Stranger {
                 known: Decode::decode(input)?,
             },

@@ -194,7 +194,7 @@ impl CasPaxos {
                 }
                 return;
             }
-            Body::Hello => return,
+            _ if body == Body::hello() => return,
             Body::Configuration(configuration) => return self.adopt(*configuration),
             Body::Behind => {
                 self.is_of_this_epoch(from, epoch);
@@ -255,7 +255,7 @@ impl CasPaxos {
                     rescan.on_keys(node, &mut self.proposer, from, *page);
                 }
             }
-            Body::Behind | Body::Configuration(_) | Body::Stranger { .. } | Body::Hello => {}
+            Body::Behind | Body::Configuration(_) | Body::Stranger { .. } => {}
         }
     }
 
@@ -438,7 +438,7 @@ impl Machine for CasPaxos {
                 if self.node.config.identities != IdentitySource::Silent {
                     // The acceptors of a proposer must know each other's storage ids before that
                     // proposer fails.
-                    self.node.send(peer, Body::Hello);
+                    self.node.send(peer, Body::hello());
                 }
                 self.proposer.slots.relink(self.node.now);
             }

@@ -97,8 +97,18 @@ pub enum Body {
         /// The storage id that the sender knows.
         known: StorageId,
     },
-    /// The first message on every link. It only carries the sender's storage id.
-    Hello,
+}
+
+impl Body {
+    /// Returns the first message on every link, which only carries the sender's storage id: a [`Purged`](Self::Purged) in
+    /// a ballot that no proposer uses. A node of a version without this message takes it for a late answer.
+    #[must_use]
+    pub const fn hello() -> Self {
+        Self::Purged {
+            key: Key::Configuration,
+            ballot: Ballot::START,
+        }
+    }
 }
 
 /// A proposal.
@@ -205,7 +215,7 @@ impl Message {
                 Body::Configuration(configuration) => {
                     configuration.epoch() <= LAST_EPOCH && sane(&configuration.floor())
                 }
-                Body::List { .. } | Body::Behind | Body::Stranger { .. } | Body::Hello => true,
+                Body::List { .. } | Body::Behind | Body::Stranger { .. } => true,
             }
     }
 }

@@ -454,8 +454,7 @@ pub(crate) fn ask_acceptor(node: &mut Node, to: NodeId, body: Body) {
             | Body::Keys(_)
             | Body::Behind
             | Body::Configuration(_)
-            | Body::Stranger { .. }
-            | Body::Hello => u64::MAX,
+            | Body::Stranger { .. } => u64::MAX,
         };
         return node.propose(to, round, body);
     }

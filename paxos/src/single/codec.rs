@@ -13,7 +13,7 @@ impl Encode for Message {
     }
 
     fn since_protocol(&self) -> u16 {
-        if self.body == Body::Hello { 2 } else { 1 }
+        if self.body == Body::hello() { 2 } else { 1 }
     }
 }
 
@@ -55,7 +55,6 @@ mod tag {
     pub(super) const ASK: u8 = 9;
     pub(super) const COMPLETE: u8 = 10;
     pub(super) const STRANGER: u8 = 11;
-    pub(super) const HELLO: u8 = 12;
 }
 
 /// Writes a tag and the fields after it.
@@ -80,7 +79,6 @@ impl Encode for Body {
             Self::Ask => put!(out, tag::ASK),
             Self::Complete => put!(out, tag::COMPLETE),
             Self::Stranger { known } => put!(out, tag::STRANGER, known),
-            Self::Hello => put!(out, tag::HELLO),
         }
     }
 }
@@ -118,7 +116,6 @@ impl Decode for Body {
             },
             tag::ASK => Self::Ask,
             tag::COMPLETE => Self::Complete,
-            tag::HELLO => Self::Hello,
             tag::STRANGER => Self::Stranger {
                 known: Decode::decode(input)?,
             },

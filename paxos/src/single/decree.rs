@@ -264,7 +264,7 @@ impl Machine for Decree {
             if node.config.identities != IdentitySource::Silent {
                 // The acceptors of a proposer must know each other's storage ids before that
                 // proposer fails.
-                node.send(peer, Body::Hello);
+                node.send(peer, Body::hello());
             }
         }
         if let Some(proposer) = &mut self.proposer

@@ -79,8 +79,17 @@ pub enum Body {
         /// The storage id that the sender knows.
         known: StorageId,
     },
-    /// The first message on every link. It only carries the sender's storage id.
-    Hello,
+}
+
+impl Body {
+    /// Returns the first message on every link, which only carries the sender's storage id: a [`Prepare`](Self::Prepare) in
+    /// a ballot that no proposer uses. A node of a version without this message drops it.
+    #[must_use]
+    pub const fn hello() -> Self {
+        Self::Prepare {
+            ballot: Ballot::START,
+        }
+    }
 }
 
 /// Whether a ballot and, if it is fast, those in which its collisions are recovered are within the
@@ -98,6 +107,7 @@ impl Message {
         let within = |ballot: Ballot| ballot > Ballot::START && ballot.round <= Ballot::LAST_ROUND;
         let opens = |ballot: Ballot| ballot > Ballot::START && may_open(ballot);
         match &self.body {
+            body if *body == Body::hello() => true,
             Body::Prepare { ballot } | Body::Accept { ballot, .. } => opens(*ballot),
             Body::Any { ballot } => opens(*ballot) && ballot.is_fast(),
             Body::Promise { ballot, vote } => {
@@ -112,8 +122,7 @@ impl Message {
             | Body::Chosen { .. }
             | Body::Ask
             | Body::Complete
-            | Body::Stranger { .. }
-            | Body::Hello => true,
+            | Body::Stranger { .. } => true,
         }
     }
 }

@@ -77,8 +77,7 @@ impl Register {
             | Body::Keys { .. }
             | Body::Behind
             | Body::Configuration(_)
-            | Body::Stranger { .. }
-            | Body::Hello => 0,
+            | Body::Stranger { .. } => 0,
         };
         let mut rounds = sent.iter().map(|sent| round(&sent.message.body) % RESERVED);
         let inside = rounds.all(|round| round <= self.setup.rounds);

@@ -175,6 +175,7 @@ impl Play for Log {
     fn tell_message(names: &Names, message: &Message) -> String {
         let ballot = names.ballot(message.ballot);
         match &message.body {
+            body if body.to_introduction().is_some() => "introduction".into(),
             Body::Prepare { after } => format!("prepare {ballot} behind {}", after.0),
             Body::Promise(page) => format!("promise {ballot}, {}", votes(names, &page.runs)),
             Body::Nack => format!("refused in favour of {ballot}"),
@@ -210,7 +211,6 @@ impl Play for Log {
             Body::Beat { .. } => "beat".into(),
             Body::Piece(_) => "piece".into(),
             Body::Stranger { .. } => "stranger".into(),
-            Body::Introduction(_) => "introduction".into(),
             // No scenario of the log has these: fast rounds, reads without a leader, leases.
             Body::Offer(_)
             | Body::Voted(_)

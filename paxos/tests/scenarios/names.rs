@@ -58,6 +58,7 @@ impl Names {
 
     pub(crate) fn body(&self, body: &Body) -> String {
         match body {
+            body if *body == Body::hello() => "hello".into(),
             Body::Prepare { ballot } => format!("prepare {}", self.ballot(*ballot)),
             Body::Promise { ballot, vote: None } => format!("promise {}", self.ballot(*ballot)),
             Body::Promise {
@@ -88,7 +89,6 @@ impl Names {
             Body::Ask => "ask".into(),
             Body::Complete => "complete".into(),
             Body::Stranger { .. } => "stranger".into(),
-            Body::Hello => "hello".into(),
         }
     }
 

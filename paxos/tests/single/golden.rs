@@ -69,7 +69,7 @@ fn bodies() -> Vec<(Body, String)> {
         (Body::Ask, "09".into()),
         (Body::Complete, "0a".into()),
         (Body::Stranger { known }, format!("0b{}", u(9))),
-        (Body::Hello, "0c".into()),
+        (Body::hello(), format!("01{}{}", u(0), u(0))),
     ]
 }
 
@@ -121,7 +121,7 @@ fn records_of_version_1() {
 
 #[test]
 fn unknown_tags_are_errors() {
-    let message = Bytes::from([u(1), "0d".into()].concat());
+    let message = Bytes::from([u(1), "0c".into()].concat());
     let bytes: Vec<u8> = (0..message.len() / 2)
         .map(|at| {
             u8::from_str_radix(
@@ -132,7 +132,7 @@ fn unknown_tags_are_errors() {
         .map(Result::unwrap)
         .collect();
     let error = Message::decode_all(bytes.into()).unwrap_err();
-    assert_eq!(error.to_string(), "paxos message has the unknown tag 13");
+    assert_eq!(error.to_string(), "paxos message has the unknown tag 12");
     let error = Record::decode_all(Bytes::from_static(&[8])).unwrap_err();
     assert_eq!(error.to_string(), "paxos record has the unknown tag 8");
 }

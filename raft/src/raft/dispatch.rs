@@ -169,8 +169,7 @@ impl Raft {
             | Body::Proposed { .. }
             | Body::Read { .. }
             | Body::ReadAt { .. }
-            | Body::Stranger { .. }
-            | Body::Introduction(_) => unreachable!("handled for every term"),
+            | Body::Stranger { .. } => unreachable!("handled for every term"),
         }
     }
 

@@ -28,11 +28,14 @@ impl Machine for Raft {
         self.see(now);
         let is_current = self.node.replica.is_current(&envelope);
         let Envelope { from, message, .. } = envelope;
-        if self.node.replica.stopped || !is_current || !message.is_plausible() {
+        if self.node.replica.stopped || !is_current {
             return self.node.replica.drop_message();
         }
-        if let Body::Introduction(said) = message.body {
+        if let Some(said) = message.body.to_introduction() {
             return self.on_introduction(from, &said);
+        }
+        if !message.is_plausible() {
+            return self.node.replica.drop_message();
         }
         let answers = !matches!(message.body, Body::Stranger { .. });
         let stranger = |node: &Node, known| answers.then(|| node.message(Body::Stranger { known }));

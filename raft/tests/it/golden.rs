@@ -46,8 +46,9 @@ fn introduction() -> (Body, String) {
     let starts = format!("{}02000000{}{}", u(2), u(5), u(6));
     let cluster = format!("01{}{}{}0100", u(9), u(3), u(1));
     let known = format!("01{}{}{}", u(8), u(1), u(4));
-    let bytes = format!("0d{}{starts}{cluster}{known}", u(7));
-    (Body::Introduction(Box::new(said)), bytes)
+    let command = format!("{}{starts}{cluster}{known}", u(7));
+    let bytes = format!("08{}ffffffffffffffff0100000058000000{command}", u(0));
+    (Body::introduction(&said), bytes)
 }
 
 fn bodies() -> Vec<(Body, String)> {

@@ -104,6 +104,7 @@ fn body(message: &Message) -> String {
         Round(number) => format!(", round {number}"),
     };
     match &message.body {
+        body if body.to_introduction().is_some() => "introduction".into(),
         Body::Vote { pre: is_pre, last } => {
             let term = message.term.0 + u64::from(*is_pre);
             format!(
@@ -173,7 +174,6 @@ fn body(message: &Message) -> String {
             Err(denial) => format!("read-at nothing: {denial:?}"),
         },
         Body::Stranger { .. } => "stranger".into(),
-        Body::Introduction(_) => "introduction".into(),
     }
 }
 

@@ -33,7 +33,6 @@ impl Zab {
                     self.node.replica.drop_message();
                 }
             }
-            Body::Introduction(said) => self.node.on_introduction(from, &said),
             Body::Join { session, accepted } => self.on_join(Join {
                 node: from,
                 session,

@@ -69,8 +69,9 @@ fn introduction() -> (Body, String) {
     let starts = format!("{}02000000{}{}", u(2), u(5), u(6));
     let cluster = format!("01{}{}{}0100", u(9), u(3), u(1));
     let known = format!("01{}{}{}", u(8), u(1), u(4));
-    let bytes = format!("14{}{starts}{cluster}{known}", u(7));
-    (Body::Introduction(Box::new(said)), bytes)
+    let command = format!("{}{starts}{cluster}{known}", u(7));
+    let bytes = format!("0f{}ffffffffffffffff0100000058000000{command}", u(0));
+    (Body::introduction(&said), bytes)
 }
 
 fn elections() -> Vec<(Body, String)> {
@@ -262,7 +263,7 @@ fn service() -> Vec<(Body, String)> {
 fn the_encoding_of_each_message_is_pinned() {
     let bodies = [elections(), sessions(), service()].concat();
     let tags: std::collections::BTreeSet<_> = bodies.iter().map(|(_, hex)| &hex[..2]).collect();
-    assert_eq!(tags.len(), 20, "each kind of message is listed");
+    assert_eq!(tags.len(), 19, "each kind of message is listed");
     for (body, expected) in bodies {
         let generation = StorageId(1);
         let message = Message { generation, body };

@@ -116,7 +116,7 @@ fn in_session(cluster: &Cluster, body: Body) -> Body {
         Body::AckEpoch(history) => history.session = now,
         Body::Snapshot(piece) => piece.session = now,
         Body::Propose(proposal) => proposal.session = now,
-        Body::Vote(_) | Body::Ask { .. } | Body::Stranger { .. } | Body::Introduction(_) => {}
+        Body::Vote(_) | Body::Ask { .. } | Body::Stranger { .. } => {}
     }
     body
 }

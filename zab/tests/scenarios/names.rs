@@ -36,6 +36,7 @@ impl Names {
     /// Describes a message. The first word is its kind.
     pub(crate) fn message(&self, message: &Message) -> String {
         match &message.body {
+            body if body.to_introduction().is_some() => "introduction".into(),
             Body::Vote(heard) => {
                 let Some(vote) = heard.vote else {
                     return format!("vote for nobody, round {}", heard.round);
@@ -94,7 +95,6 @@ impl Names {
                 Err(denial) => format!("read-at nothing: {denial:?}"),
             },
             Body::Stranger { .. } => "stranger".into(),
-            Body::Introduction(_) => "introduction".into(),
         }
     }
 }

@@ -1,12 +1,13 @@
 //! The messages in which two nodes introduce themselves, and the events that may result.
 
+use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::{Bytes, BytesMut};
 
 use super::{ClusterRecord, StorageStart, StorageStarts};
 use crate::codec::{Decode, DecodeError, Encode};
-use crate::machine::{ClusterKey, NodeId, StorageId};
+use crate::machine::{ClusterKey, NodeId, StorageId, Ticket};
 use crate::replicated_log::Stamp;
 
 /// The message that a node sends when a link comes up.
@@ -23,6 +24,33 @@ pub struct Introduction {
     pub follows: Option<Stamp>,
     /// The storage that the sender knows for the receiver.
     pub known: Option<KnownStorage>,
+}
+
+/// An introduction travels as a forwarded proposal with a reserved ticket. The enums of messages are exhaustive, so a
+/// variant of its own would break programs that match on them, and transports with their own encoding.
+impl Introduction {
+    /// The reserved ticket. It is out of range, so a node of a version without introductions drops the message.
+    pub const TICKET: Ticket = Ticket(u64::MAX);
+
+    /// Returns the commands of the message that carries this introduction.
+    #[must_use]
+    pub fn to_commands(&self) -> Vec<Bytes> {
+        let mut out = BytesMut::new();
+        self.encode(&mut out);
+        alloc::vec![out.freeze()]
+    }
+
+    /// Reads an introduction from the commands of a message with the reserved ticket. Returns `None` for commands that no
+    /// correct peer sends.
+    #[must_use]
+    pub fn from_commands(commands: &[Bytes]) -> Option<Self> {
+        /// More than any cluster reaches.
+        const LAST_TERM: u64 = 1 << 62;
+        let [bytes] = commands else { return None };
+        let said = Self::decode_all(bytes.clone()).ok()?;
+        let term = said.cluster.map_or(0, |record| record.proposed.number);
+        (term <= LAST_TERM).then_some(said)
+    }
 }
 
 /// The storage that a node knows for a peer.

@@ -1,6 +1,5 @@
 //! What a protocol adds to its replica, and what it gets for that.
 
-use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -39,7 +38,7 @@ pub trait ReplicaNode: IdentityRules + Sized {
     fn replica_mut(&mut self) -> &mut ReplicaOf<Self>;
 
     /// Returns the message that carries an introduction.
-    fn introduction_message(&self, said: Box<Introduction>) -> Self::Message;
+    fn introduction_message(&self, said: &Introduction) -> Self::Message;
 
     /// Writes the durable state of the protocol, with the identity of the storage.
     fn write_state(&mut self);
@@ -90,7 +89,7 @@ impl<T: ReplicaNode> Identified for T {
     fn introduce(&mut self, peer: NodeId) {
         let follows = self.leadership().map(|(_, leadership)| leadership);
         if let Some(said) = self.replica().identity.introduction(peer, follows) {
-            let message = self.introduction_message(Box::new(said));
+            let message = self.introduction_message(&said);
             self.replica_mut().send(peer, message);
         }
     }
@@ -125,7 +124,7 @@ fn introduce_durable<T: ReplicaNode>(node: &mut T, peer: NodeId) {
     let Some(said) = said.and_then(|said| replica.durable_identity.restrict(&said)) else {
         return;
     };
-    let message = node.introduction_message(Box::new(said));
+    let message = node.introduction_message(&said);
     let replica = node.replica_mut();
     if replica.is_founded {
         // Safe before any write: the introduction names only starts and a key that are durable.

@@ -161,10 +161,9 @@ impl MultiPaxos {
             },
             // `step` handles an introduction earlier than all other messages. The others answer an earlier start of
             // this machine.
-            Body::Proposed { .. }
-            | Body::ReadAt { .. }
-            | Body::QuorumReadAt { .. }
-            | Body::Introduction(_) => node.replica.drop_message(),
+            Body::Proposed { .. } | Body::ReadAt { .. } | Body::QuorumReadAt { .. } => {
+                node.replica.drop_message()
+            }
             Body::Stranger { known } => {
                 if !node.on_stranger(from, known) {
                     node.replica.drop_message();

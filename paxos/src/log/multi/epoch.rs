@@ -43,8 +43,7 @@ impl Audience {
             | Body::Read { .. }
             | Body::ReadAt { .. }
             | Body::Fill { .. }
-            | Body::Stranger { .. }
-            | Body::Introduction(_) => Self::Everyone,
+            | Body::Stranger { .. } => Self::Everyone,
         }
     }
 }

@@ -42,8 +42,7 @@ impl Decree {
             | Body::Chosen { .. }
             | Body::Ask
             | Body::Complete
-            | Body::Stranger { .. }
-            | Body::Hello => unreachable!("not a request to an acceptor"),
+            | Body::Stranger { .. } => unreachable!("not a request to an acceptor"),
         };
         self.reply(from, reply);
     }
@@ -219,6 +218,7 @@ impl Decree {
         let votes = config.position(from).is_some();
         let proposes = |ballot: Ballot| ballot.proposer == from && config.proposers.contains(&from);
         match body {
+            _ if body == Body::hello() => {}
             Body::Prepare { ballot } | Body::Accept { ballot, .. } | Body::Any { ballot }
                 if self.acceptor.is_some() && proposes(ballot) =>
             {
@@ -252,7 +252,6 @@ impl Decree {
                 }
             }
             Body::Stranger { known } => self.on_stranger(known),
-            Body::Hello => {}
             Body::Prepare { .. }
             | Body::Accept { .. }
             | Body::Any { .. }

@@ -432,8 +432,7 @@ impl Told {
             | Body::Fill { .. }
             | Body::Lease { .. }
             | Body::Granted { .. }
-            | Body::Stranger { .. }
-            | Body::Introduction(_) => self.sent.push(envelope),
+            | Body::Stranger { .. } => self.sent.push(envelope),
         }
     }
 

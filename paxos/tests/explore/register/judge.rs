@@ -136,8 +136,7 @@ pub(super) fn update(
             | Body::Keys { .. }
             | Body::Behind
             | Body::Configuration(_)
-            | Body::Stranger { .. }
-            | Body::Hello => {}
+            | Body::Stranger { .. } => {}
         }
     }
     for sight in change.sights {

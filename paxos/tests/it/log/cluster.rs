@@ -612,6 +612,7 @@ pub(crate) fn outcome(events: &[Event], ticket: Ticket) -> String {
 
 pub(crate) fn kind(body: &Body) -> &'static str {
     match body {
+        body if body.to_introduction().is_some() => "Introduction",
         Body::Ask { .. } => "Ask",
         Body::Beat { .. } => "Beat",
         Body::TakeOver => "TakeOver",
@@ -636,6 +637,5 @@ pub(crate) fn kind(body: &Body) -> &'static str {
         Body::Lease { .. } => "Lease",
         Body::Granted { .. } => "Granted",
         Body::Stranger { .. } => "Stranger",
-        Body::Introduction(_) => "Introduction",
     }
 }

@@ -73,8 +73,9 @@ fn introduction() -> (Body, String) {
     let starts = format!("{}02000000{}{}", u(2), u(5), u(6));
     let cluster = format!("01{}{}{}0100", u(9), u(3), u(1));
     let known = format!("01{}{}{}", u(8), u(1), u(4));
-    let bytes = format!("18{}{starts}{cluster}{known}", u(7));
-    (Body::Introduction(Box::new(said)), bytes)
+    let command = format!("{}{starts}{cluster}{known}", u(7));
+    let bytes = format!("0c{}ffffffffffffffff0100000058000000{command}", u(0));
+    (Body::introduction(&said), bytes)
 }
 
 fn answers() -> Vec<(Body, String)> {
@@ -365,16 +366,16 @@ fn every_message_has_these_bytes() {
 
 /// Checks that all kinds are covered: tags 1 to 23, and no other.
 #[test]
-fn there_are_twenty_four_kinds() {
+fn there_are_twenty_three_kinds() {
     let mut tags: Vec<_> = bodies()
         .iter()
         .map(|(_, hex)| hex[..2].to_owned())
         .collect();
     tags.sort();
     tags.dedup();
-    let expected: Vec<_> = (1..=24).map(|tag| format!("{tag:02x}")).collect();
+    let expected: Vec<_> = (1..=23).map(|tag| format!("{tag:02x}")).collect();
     assert_eq!(tags, expected);
-    for tag in [0, 25, 255] {
+    for tag in [0, 24, 255] {
         let bytes = [&[0; 32][..], &[tag], &[0; 40][..]].concat();
         let error = Message::decode_all(bytes.into()).unwrap_err();
         assert_eq!(
