@@ -31,6 +31,8 @@ mod read_index;
 mod replica;
 mod restore;
 
+#[cfg(feature = "planted")]
+pub use apply_pipeline::planted;
 pub use apply_pipeline::{ApplyPipeline, ApplyPipelineSettings, LogOutbox, Unwrapped};
 pub use apply_queue::{ApplyQueue, NextEntries};
 pub use config_history::ConfigHistory;

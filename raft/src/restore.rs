@@ -33,9 +33,9 @@ impl Raft {
             node.write_state();
         }
         #[cfg(feature = "planted")]
-        if crate::planted::planted!(node, HandOutTwice) && restored.snapshot.is_some() {
-            let base = node.replica.log.base().index;
-            node.replica.pipeline.plant_redelivery(base);
+        if crate::planted::planted!(node, HandOutTwice) {
+            let replica = &mut node.replica;
+            synod_core::replication::planted::deliver_twice(&mut replica.pipeline, &replica.log);
         }
         let follower = Follower::new(&node, 0);
         let mut raft = Self {

@@ -1,6 +1,8 @@
 //! The delivery of committed entries, and the answers to proposals and reads. For authors of
 //! replicated logs.
 
+#[cfg(feature = "planted")]
+pub mod planted;
 mod requests;
 
 use alloc::vec::Vec;
@@ -126,21 +128,6 @@ impl ApplyPipeline {
             self.commit = index;
             self.has_work = true;
         }
-    }
-
-    /// Lowers the commit index, for a planted bug.
-    #[cfg(feature = "planted")]
-    #[doc(hidden)]
-    pub const fn plant_commit(&mut self, index: LogIndex) {
-        self.commit = index;
-    }
-
-    /// Delivers the entries after `base` in addition to the snapshot of the start, for a planted bug.
-    #[cfg(feature = "planted")]
-    #[doc(hidden)]
-    pub fn plant_redelivery(&mut self, base: LogIndex) {
-        self.queue = ApplyQueue::new(base);
-        self.queue.restore_at_start(base);
     }
 
     /// Records that more of the log is durable. Committed entries among it may be delivered.

@@ -412,7 +412,7 @@ impl Candidate {
         let stop = stop::end_of(&mut votes, node.epoch(), void_counts);
         let through = votes
             .last_key_value()
-            .map_or(node.chosen(), |(index, _)| *index);
+            .map_or_else(|| node.chosen(), |(index, _)| *index);
         Found {
             through,
             votes,

@@ -117,17 +117,16 @@ fn read_log(
         node.held.add(run.first, run.last);
         node.replica.log.durable.add(run.first, run.last);
     }
-    if let Some(meta) = snapshot {
-        if compacts {
-            node.replica.outbox.write(LogRecord::Compact {
-                through: meta.index(),
-                stamp: meta.stamp,
-            });
-        }
-        #[cfg(feature = "planted")]
-        if planted!(node, HandOutTwice) {
-            node.replica.pipeline.plant_redelivery(base);
-        }
+    if let Some(meta) = snapshot.filter(|_| compacts) {
+        node.replica.outbox.write(LogRecord::Compact {
+            through: meta.index(),
+            stamp: meta.stamp,
+        });
+    }
+    #[cfg(feature = "planted")]
+    if planted!(node, HandOutTwice) {
+        let replica = &mut node.replica;
+        synod_core::replication::planted::deliver_twice(&mut replica.pipeline, &replica.log);
     }
     Ok(node)
 }

@@ -96,8 +96,8 @@ impl MultiPaxos {
         self.role = Role::Leader(Box::new(Leader::new(node, ballot, found)));
         #[cfg(feature = "planted")]
         if crate::log::planted::planted!(node, ChosenGoesBack) {
-            let base = synod_core::replication::LocalLog::compacted(&node.replica.log);
-            node.replica.pipeline.plant_commit(base);
+            let replica = &mut node.replica;
+            synod_core::replication::planted::forget_commit(&mut replica.pipeline, &replica.log);
         }
         node.report_role(Part::Leader, "a quorum has promised its ballot");
         self.node.replica.pipeline.mark_work();
