@@ -41,7 +41,7 @@ const CASES: &[Case] = &[
         "a type's methods stand in few files",
         |tree| {
             let methods = "    fn one(&self) {}\n".repeat(41);
-            tree.put("raft/src/a.rs", &format!("impl Node {{\n{methods}}}\n"));
+            tree.put("raft/src/a.rs", format!("impl Node {{\n{methods}}}\n"));
         },
         "raft/src: Node has 41 methods in 1 files",
     ),
