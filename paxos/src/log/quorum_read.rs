@@ -139,9 +139,12 @@ impl QuorumReads {
         for peer in voters.into_iter().filter(|voter| *voter != me) {
             self.ask(node, peer);
         }
-        // This node's own answer counts only if it is a voter.
-        let (last, chosen) = last_vote(node);
-        self.on_answer(node, me, self.round, last, chosen);
+        // A node that voted in this epoch with another storage does not know those votes
+        // (`a_node_does_not_answer_for_its_lost_disk`).
+        if node.is_voter() {
+            let (last, chosen) = last_vote(node);
+            self.on_answer(node, me, self.round, last, chosen);
+        }
     }
 
     fn ask(&self, node: &mut Node, peer: NodeId) {

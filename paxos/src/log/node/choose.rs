@@ -99,19 +99,20 @@ impl Node {
             voters: membership.voters().to_vec(),
             learners: membership.learners().to_vec(),
         };
-        // A learner may have returned with another storage before it became a voter, without a message to this node.
-        let voters = membership.storages().iter().copied();
-        let voters: alloc::vec::Vec<_> = voters
-            .filter(|(node, _)| membership.is_voter(*node))
-            .collect();
+        self.assign_storages();
+        self.forget_removed();
+        self.tell(LogEvent::Detail(detail));
+    }
+
+    /// Records the storages that the configuration names for its voters. A learner may have returned with another
+    /// storage before it became a voter, without a message to this node.
+    pub(crate) fn assign_storages(&mut self) {
         let mut news = false;
-        for (node, storage) in voters {
-            news |= self.replica.identity.assign(node, storage);
+        for (node, storage) in self.replica.configs.current().storages() {
+            news |= self.replica.identity.assign(*node, *storage);
         }
         if news {
             self.write_state();
         }
-        self.forget_removed();
-        self.tell(LogEvent::Detail(detail));
     }
 }

@@ -938,3 +938,37 @@ fn a_leader_of_an_earlier_epoch_gives_way() {
     solo.say(3, solo.ballot(), nothing());
     assert_eq!(solo.status().role, Role::Follower);
 }
+
+/// A stop-sign names a new storage for node 3. After a crash at any record, a node that is in the new epoch knows that
+/// storage, and no longer the one that it had met.
+#[test]
+fn the_storages_of_a_configuration_survive_a_crash() {
+    use synod_core::Encode;
+    use synod_core::machine::StorageId;
+
+    let (ballot, known) = (b(2, 2), StorageId(7_777));
+    let mut payload = bytes::BytesMut::new();
+    (2_u8, 1_u64).encode(&mut payload);
+    vec![(n(3), known)].encode(&mut payload);
+    payload.extend_from_slice(&super::codec::some_config()[1..]);
+    let (kind, payload) = (EntryKind::Config, payload.freeze());
+    let stop = Entries::new(i(1), ballot.stamp(), [Entry { kind, payload }]);
+
+    let mut solo = Solo::new(1, 3);
+    solo.say(3, ballot, Body::Nack);
+    solo.settle();
+    solo.say(2, ballot, accept(stop, 1, 1));
+    let mut entered = 0;
+    for record in std::mem::take(&mut solo.writing).remove(0).1 {
+        solo.image.apply(record).unwrap();
+        let mut restarted = solo.restarted(3);
+        if restarted.status().committed == i(1) {
+            entered += 1;
+            restarted.say_in(1, 3, ballot, Body::Nack);
+            restarted.settle();
+            let sent = restarted.take_to(3);
+            assert!(sent.contains(&Body::Stranger { known }), "{sent:?}");
+        }
+    }
+    assert!(entered > 0);
+}

@@ -474,3 +474,33 @@ fn reads_outlive_elections() {
         .filter(|e| matches!(e, LogEvent::Read { .. } | LogEvent::Refused(..)));
     assert_eq!(reads.count(), 1);
 }
+
+/// Node 3 has returned with an empty disk, and passes through an epoch in which it was the only voter. Its own answer
+/// would hide everything that was chosen since.
+#[test]
+fn a_node_does_not_answer_for_its_lost_disk() {
+    use bytes::{Bytes, BytesMut};
+    use synod_core::Encode;
+    use synod_core::replicated_log::{Entries, Entry, EntryKind};
+
+    let alone = Bytes::from(Quorum::majority([n(3)]).unwrap().encode());
+    let mut payload = BytesMut::new();
+    (1_u8, Some(alone.clone())).encode(&mut payload);
+    (alone, None::<Bytes>).encode(&mut payload);
+    vec![n(2)].encode(&mut payload);
+    let (kind, payload, ballot) = (EntryKind::Config, payload.freeze(), b(2, 2));
+    let config = Entries::new(i(1), ballot.stamp(), [Entry { kind, payload }]);
+
+    let mut solo = Solo::with(3, 3, |builder| ON(builder.voters([])));
+    solo.say(2, ballot, Body::Page(page(0, 1, 1, &[config])));
+    solo.settle();
+    assert_eq!(solo.status().voters, [n(3)]);
+    let ticket = read(&mut solo);
+    solo.wait(ms(5_000));
+    let refused = LogEvent::Refused(ticket, Refusal::TimedOut);
+    assert!(
+        solo.events.contains(&refused),
+        "{}",
+        outcome(&solo.events, ticket)
+    );
+}
