@@ -273,13 +273,6 @@ impl Identity {
         one.refused || votes && self.cluster().is_none() && self.introduced.iter().any(doubts)
     }
 
-    /// Returns whether the messages of `peer` count under every [`StorageRule`]: the case of a running cluster.
-    #[inline]
-    pub(super) fn is_established(&self, peer: NodeId, storage: StorageId) -> bool {
-        let is_refused = self.introduced(peer).is_some_and(|one| one.refused);
-        self.cluster().is_some() && !is_refused && self.known().contains(&(peer, storage))
-    }
-
     /// Compares the storage that a message names with the known one of `peer`. Returns `None` if
     /// the messages of the peer must be ignored.
     fn recognise(

@@ -287,3 +287,12 @@ pub trait Identified: IdentityRules {
         }
     }
 }
+
+impl Identity {
+    /// Returns whether the messages of `peer` count under every [`StorageRule`]: the case of a running cluster.
+    #[inline]
+    pub(crate) fn is_established(&self, peer: NodeId, storage: StorageId) -> bool {
+        let is_refused = self.introduced(peer).is_some_and(|one| one.refused);
+        self.cluster().is_some() && !is_refused && self.known().contains(&(peer, storage))
+    }
+}
