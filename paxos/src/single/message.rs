@@ -82,11 +82,11 @@ pub enum Body {
 }
 
 impl Body {
-    /// Returns the first message on every link, which only carries the sender's storage id: a [`Prepare`](Self::Prepare) in
+    /// Returns the first message on every link, which only carries the sender's storage id: an [`Any`](Self::Any) in
     /// a ballot that no proposer uses. A node of a version without this message drops it.
     #[must_use]
     pub const fn hello() -> Self {
-        Self::Prepare {
+        Self::Any {
             ballot: Ballot::START,
         }
     }

@@ -69,7 +69,7 @@ fn bodies() -> Vec<(Body, String)> {
         (Body::Ask, "09".into()),
         (Body::Complete, "0a".into()),
         (Body::Stranger { known }, format!("0b{}", u(9))),
-        (Body::hello(), format!("01{}{}", u(0), u(0))),
+        (Body::hello(), format!("04{}{}", u(0), u(0))),
     ]
 }
 
