@@ -270,7 +270,9 @@ impl Identity {
         let doubts = |other: &Introduced| {
             other.doubts && (other.node == one.node || key.is_some() && other.final_key() == key)
         };
-        one.refused || votes && self.cluster().is_none() && self.introduced.iter().any(doubts)
+        one.refused
+            || self.founds_another_cluster(one.node)
+            || votes && self.cluster().is_none() && self.introduced.iter().any(doubts)
     }
 
     /// Compares the storage that a message names with the known one of `peer`. Returns `None` if

@@ -214,6 +214,27 @@ impl<L: Log> Cluster<L> {
             .map(|(id, _)| id.0)
     }
 
+    /// Returns three new nodes, if they elect `id`. Its disk is slow, so the key of the cluster is not final yet.
+    pub(crate) fn led_without_key(id: u64) -> Option<Self> {
+        let mut cluster = Self::new(0, 19);
+        cluster.hung = Some(id);
+        cluster.start(1, MemoryLog::new());
+        cluster.start(2, MemoryLog::new());
+        for _ in 0..2_000 {
+            cluster.run(1);
+            let server = cluster.server(n(id));
+            if server.log.status().role == Role::Leader {
+                assert_eq!(server.log.cluster(), None);
+                cluster.start(3, MemoryLog::new());
+                return Some(cluster);
+            }
+            if !server.writes.is_empty() {
+                cluster.end_write(id);
+            }
+        }
+        None
+    }
+
     pub(crate) fn elect(&mut self) -> u64 {
         for _ in 0..20_000 {
             self.run(1);

@@ -36,6 +36,7 @@ stories! {
     clusters_that_are_mixed_up_go_on_by_themselves
     one_peer_stops_no_healthy_node
     a_new_cluster_does_not_take_over_an_old_key
+    a_leader_without_a_key_stays_out_of_another_cluster
     a_restart_does_not_change_who_votes
     a_busy_leader_introduces_itself_first
     a_restarted_node_introduces_itself_first
@@ -267,6 +268,32 @@ fn a_busy_leader_introduces_itself_first<L: Log>() {
     old.propose(a);
     old.run(1);
     correct_the_address(linked_to_old(old, a, b), a, b);
+}
+
+/// An old cluster has never met its third node. That address leads to the first leader of a new cluster.
+fn a_leader_without_a_key_stays_out_of_another_cluster<L: Log>() {
+    let elected = |id| Some((id, Cluster::<L>::led_without_key(id)?));
+    let (stray, mut new) = (1..=2).find_map(elected).unwrap();
+
+    let mut old = Cluster::<L>::new(0, 20);
+    let others = [stray % 3 + 1, (stray + 1) % 3 + 1];
+    for id in others {
+        old.start(id, MemoryLog::new());
+    }
+    let leader = old.elect();
+    old.write(leader);
+    old.adopt(stray, new.take(stray));
+    old.run(2_000);
+    for id in others {
+        assert_eq!(old.stopped(id), None);
+    }
+    // The right node is still welcome.
+    old.crash(stray);
+    old.start(stray, MemoryLog::new());
+    old.run(2_000);
+    let leader = old.elect();
+    let written = old.write(leader);
+    assert!(old.committed(stray) >= written);
 }
 
 /// The link comes up during the first write of a start, while a second write gathers.

@@ -96,6 +96,15 @@ impl Identity {
             .is_some_and(|one| one.final_key().is_some())
     }
 
+    /// Returns whether `peer` lacks the final key of this node, and has met another node under this node's id. Its
+    /// cluster is too young to have a key by which the two could be told apart.
+    pub(super) fn founds_another_cluster(&self, peer: NodeId) -> bool {
+        self.cluster().is_some()
+            && self.introduced(peer).is_some_and(|one| {
+                one.doubts && one.cluster.map(|record| record.key) != self.cluster()
+            })
+    }
+
     /// Returns this node and the followers that have the same record.
     pub(super) fn holders(&self, leadership: Stamp, votes: bool) -> Vec<NodeId> {
         let mut holders = self.followers(leadership, votes);

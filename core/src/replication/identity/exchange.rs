@@ -141,6 +141,9 @@ pub trait Identified: IdentityRules {
                 }
             }
         }
+        if self.identity().founds_another_cluster(from) {
+            return;
+        }
         let nothing = KnownStorage {
             storage: self.identity().storage(),
             start: StorageStart::default(),
@@ -292,7 +295,9 @@ impl Identity {
     /// Returns whether the messages of `peer` count under every [`StorageRule`]: the case of a running cluster.
     #[inline]
     pub(crate) fn is_established(&self, peer: NodeId, storage: StorageId) -> bool {
-        let is_refused = self.introduced(peer).is_some_and(|one| one.refused);
-        self.cluster().is_some() && !is_refused && self.known().contains(&(peer, storage))
+        let is_suspect = self
+            .introduced(peer)
+            .is_some_and(|one| one.refused || one.doubts);
+        self.cluster().is_some() && !is_suspect && self.known().contains(&(peer, storage))
     }
 }
