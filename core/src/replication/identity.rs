@@ -413,19 +413,6 @@ impl Identity {
         }
     }
 
-    /// Records the storage with which a peer votes, as named by a configuration. Returns whether
-    /// this is new; the caller must then make it durable.
-    pub fn assign(&mut self, peer: NodeId, storage: StorageId) -> bool {
-        let known = self.storages.known().iter().find(|(node, _)| *node == peer);
-        let news = peer != self.node && known.is_none_or(|(_, known)| *known != storage);
-        if news {
-            self.forget(|node| node != peer);
-            self.storages.meet(peer, storage, true);
-            self.relink(peer);
-        }
-        news
-    }
-
     /// Removes nodes that are no longer members, since they may come back with another storage.
     /// Returns whether there were any. The caller must make that durable; otherwise it would refuse
     /// the new storage after a restart.

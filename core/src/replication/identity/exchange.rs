@@ -164,7 +164,9 @@ pub trait Identified: IdentityRules {
     fn on_known_storage(&mut self, from: NodeId, known: KnownStorage) -> bool {
         let me = self.identity().node;
         let ours = self.identity().storage();
-        let differs = self.identity().differs_from(known) && !self.is_storage_confirmed();
+        // A configuration confirms the id of a storage, which an older copy has as well.
+        let is_confirmed = known.storage != ours && self.is_storage_confirmed();
+        let differs = self.identity().differs_from(known) && !is_confirmed;
         // Only members count. A removed node may remember a storage that its cluster has forgotten.
         let counts = self.storage_rule(from) != StorageRule::Ignore
             && self.storage_rule(me) != StorageRule::Replace;
@@ -292,6 +294,29 @@ pub trait Identified: IdentityRules {
 }
 
 impl Identity {
+    /// Records the storage with which a peer votes, as named by a configuration. Returns whether
+    /// this is new; the caller must then make it durable.
+    pub fn assign(&mut self, peer: NodeId, storage: StorageId) -> bool {
+        let known = self.storages.known().iter().find(|(node, _)| *node == peer);
+        let news = peer != self.node && known.is_none_or(|(_, known)| *known != storage);
+        if news {
+            self.forget(|node| node != peer);
+            self.storages.meet(peer, storage, true);
+            match self.introduced(peer).filter(|one| one.storage == storage) {
+                Some(one) => self.note_start(peer, one.start),
+                None => self.relink(peer),
+            }
+        }
+        news
+    }
+
+    /// Returns whether `peer` has introduced itself on its current link, or no node does. A peer that answers and has
+    /// not introduced itself runs the first release.
+    #[must_use]
+    pub fn is_introduced(&self, peer: NodeId) -> bool {
+        self.is_silent() || self.introduced(peer).is_some()
+    }
+
     /// Returns whether the messages of `peer` count under every [`StorageRule`]: the case of a running cluster.
     #[inline]
     pub(crate) fn is_established(&self, peer: NodeId, storage: StorageId) -> bool {
