@@ -1,8 +1,12 @@
 //! [`Membership`]: the voters, their quorums and the learners of a replicated log.
 
+mod joint;
+
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
+use synod_core::machine::StorageId;
 use synod_core::replication::Members;
 use synod_core::{Change, Decode, DecodeError, Encode, NodeId, Refusal};
 
@@ -27,6 +31,10 @@ pub struct Membership {
     /// `None` on a joining node until it receives a configuration.
     phases: Option<RaftQuorums>,
     learners: Vec<NodeId>,
+    /// The old and the new voters of a joint configuration. `phases` then needs a quorum of each.
+    joint: Option<Box<(RaftQuorums, RaftQuorums)>>,
+    /// The storages with which voters vote, ascending by node.
+    storages: Vec<(NodeId, StorageId)>,
 }
 
 impl Membership {
@@ -35,6 +43,8 @@ impl Membership {
     pub const fn unknown() -> Self {
         Self {
             phases: None,
+            joint: None,
+            storages: Vec::new(),
             learners: Vec::new(),
         }
     }
@@ -50,7 +60,7 @@ impl Membership {
     ) -> Result<Self, NodeId> {
         let mut membership = Self {
             phases: Some(phases),
-            learners: Vec::new(),
+            ..Self::unknown()
         };
         for node in learners {
             if membership.contains(node) {
@@ -72,7 +82,7 @@ impl Membership {
         self.phases.as_ref()
     }
 
-    /// Returns the voters in ascending order.
+    /// Returns the voters in ascending order: in a joint configuration, the old and the new ones.
     #[must_use]
     pub fn voters(&self) -> &[NodeId] {
         self.phases.as_ref().map_or(&[], RaftQuorums::members)
@@ -149,7 +159,7 @@ impl Membership {
     pub fn with(&self, phases: RaftQuorums) -> Self {
         let mut next = Self {
             phases: Some(phases),
-            learners: Vec::new(),
+            ..Self::unknown()
         };
         for node in self.voters().iter().chain(&self.learners) {
             if !next.contains(*node) {
@@ -157,6 +167,14 @@ impl Membership {
             }
         }
         next
+    }
+
+    const fn version(&self) -> u8 {
+        if self.joint.is_none() && self.storages.is_empty() {
+            1
+        } else {
+            2
+        }
     }
 
     /// Returns the canonical encoding.
@@ -176,42 +194,75 @@ impl Members for Membership {
     fn learners(&self) -> &[NodeId] {
         self.learners()
     }
+
+    fn storages(&self) -> &[(NodeId, StorageId)] {
+        self.storages()
+    }
 }
 
-/// Version 1: the encoded quorums, if there are any, then the learners.
+/// Version 1: the encoded quorums, if there are any, then the learners. Version 2 is for configurations that
+/// are joint or name storages: the old quorums, the learners, the new quorums if there are any, and the storages.
 impl Encode for Membership {
     fn encode(&self, out: &mut BytesMut) {
-        1_u8.encode(out);
-        self.phases
-            .as_ref()
-            .map(|phases| Bytes::from(phases.encode()))
-            .encode(out);
+        let bytes = |phases: &RaftQuorums| Bytes::from(phases.encode());
+        let (old, new) = match self.joint.as_deref() {
+            Some((old, new)) => (Some(old), Some(new)),
+            None => (self.phases(), None),
+        };
+        self.version().encode(out);
+        old.map(bytes).encode(out);
         self.learners.encode(out);
+        if self.version() == 2 {
+            new.map(bytes).encode(out);
+            self.storages.encode(out);
+        }
     }
 }
 
 impl Decode for Membership {
     fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
         let found = u8::decode(input)?;
-        if found != 1 {
+        if !(1..=2).contains(&found) {
             return Err(DecodeError::Version {
                 what: "membership",
                 found,
-                supported: 1,
+                supported: 2,
             });
         }
         let invalid = |why| DecodeError::Invalid {
             what: "membership",
             why,
         };
-        let phases = match Option::<Bytes>::decode(input)? {
-            None => None,
-            Some(bytes) => {
-                Some(RaftQuorums::decode(&bytes).map_err(|_| invalid("holds no quorum system"))?)
-            }
+        let quorums = |input: &mut Bytes| {
+            let quorums = Option::<Bytes>::decode(input)?.map(|bytes| RaftQuorums::decode(&bytes));
+            quorums
+                .transpose()
+                .map_err(|_| invalid("holds no quorum system"))
         };
-        let learners = Vec::<NodeId>::decode(input)?;
-        let membership = Self { phases, learners };
+        let mut membership = Self {
+            phases: quorums(input)?,
+            learners: Decode::decode(input)?,
+            ..Self::unknown()
+        };
+        if found == 2 {
+            if let Some(new) = quorums(input)? {
+                membership
+                    .join(new)
+                    .map_err(|_| invalid("holds no joint quorum system"))?;
+            }
+            membership.storages = Decode::decode(input)?;
+        }
+        if membership.version() != found {
+            return Err(invalid("has a later version than it needs"));
+        }
+        let storages = membership.storages();
+        if !storages.is_sorted_by(|a, b| a.0 < b.0)
+            || storages.iter().any(|(node, _)| !membership.is_voter(*node))
+        {
+            return Err(invalid(
+                "names storages of others than voters or out of order",
+            ));
+        }
         let learners = membership.learners.as_slice();
         if !learners.is_sorted_by(|a, b| a < b) {
             return Err(invalid("names learners out of order"));

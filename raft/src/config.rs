@@ -37,6 +37,8 @@ pub struct Config {
     pub(crate) pre_vote: bool,
     #[cfg(feature = "planted")]
     pub(crate) planted: Option<crate::planted::Bug>,
+    #[cfg(feature = "planted")]
+    pub(crate) planted_change: Option<crate::planted::ChangeBug>,
 }
 
 /// Intervals and time-outs.
@@ -74,6 +76,8 @@ impl Config {
                 pre_vote: true,
                 #[cfg(feature = "planted")]
                 planted: None,
+                #[cfg(feature = "planted")]
+                planted_change: None,
             },
         }
     }
@@ -217,6 +221,14 @@ impl ConfigBuilder {
     #[must_use]
     pub const fn danger_plant(mut self, bug: crate::planted::Bug) -> Self {
         self.config.planted = Some(bug);
+        self
+    }
+
+    /// Plants one bug in changes of the voters.
+    #[cfg(feature = "planted")]
+    #[must_use]
+    pub const fn danger_plant_change(mut self, bug: crate::planted::ChangeBug) -> Self {
+        self.config.planted_change = Some(bug);
         self
     }
 

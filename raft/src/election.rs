@@ -42,6 +42,23 @@ impl Candidate {
     /// Starts an election in a new term. The term and the node's own vote are one record, and the requests wait for it:
     /// a candidate that forgot its vote could vote for another one in the same term.
     pub(crate) fn election(node: &mut Node) -> Option<Self> {
+        let candidate = Self::open_term(node)?;
+        candidate.request(node);
+        Some(candidate)
+    }
+
+    /// Starts an election that the leader has asked for. Voters ignore requests while they hear from a leader
+    /// (dissertation §4.2.3), so another message tells them first that its term is over.
+    pub(crate) fn successor(node: &mut Node) -> Option<Self> {
+        let candidate = Self::open_term(node)?;
+        for voter in node.membership().voters().to_vec() {
+            node.send(voter, Body::TERM);
+        }
+        candidate.request(node);
+        Some(candidate)
+    }
+
+    fn open_term(node: &mut Node) -> Option<Self> {
         node.term = node.term.next();
         node.vote = Some(node.replica.id());
         if !planted!(node, TermNotPersisted) {
@@ -54,7 +71,6 @@ impl Candidate {
         });
         // The node's own vote counts once it is durable.
         node.replica.outbox.note_after(Note::Voted(node.term));
-        candidate.request(node);
         Some(candidate)
     }
 

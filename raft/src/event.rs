@@ -27,7 +27,7 @@ pub enum RaftEvent {
     Membership {
         /// The index of the configuration.
         index: LogIndex,
-        /// The voters.
+        /// The voters: in a joint configuration, the old and the new ones.
         voters: Vec<NodeId>,
         /// The learners.
         learners: Vec<NodeId>,
@@ -67,6 +67,11 @@ pub enum RaftEvent {
     Compacted {
         /// The last dropped entry.
         through: LogIndex,
+    },
+    /// A transfer of the leadership has not ended within the shortest election time-out.
+    TransferTimedOut {
+        /// The voter that was to lead.
+        to: NodeId,
     },
 }
 

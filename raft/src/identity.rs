@@ -10,12 +10,14 @@ use crate::node::Node;
 impl IdentityRules for Node {
     fn storage_rule(&self, peer: NodeId) -> StorageRule {
         let membership = self.membership();
-        if membership.is_voter(peer) {
+        // A removal that is not committed may be rolled back.
+        let voted = self
+            .uncommitted_from()
+            .is_some_and(|before| before.is_voter(peer));
+        if membership.is_voter(peer) || voted {
             StorageRule::Keep
         } else if membership.contains(peer) {
-            // Safe while the voters cannot change: a voter whose log lags may take a new voter for a learner, and
-            // accept its empty disk. If voters could change, the configuration would have to name the storage of each,
-            // as that of Multi-Paxos does.
+            // The configuration that makes the learner a voter names its storage.
             StorageRule::Replace
         } else {
             StorageRule::Ignore
@@ -24,6 +26,14 @@ impl IdentityRules for Node {
 
     fn votes(&self) -> bool {
         self.is_voter()
+    }
+
+    fn is_storage_confirmed(&self) -> bool {
+        self.membership().storage_of(self.replica.id()) == Some(self.replica.storage())
+    }
+
+    fn founds_cluster(&self) -> bool {
+        self.membership().storages().is_empty()
     }
 
     fn is_lost_to(&self, nodes: &[NodeId]) -> bool {

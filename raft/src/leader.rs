@@ -6,17 +6,22 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entry, EntryKind};
-use synod_core::replication::{LeaderLogNode as _, ReadIndexQueue};
+use synod_core::replication::LeaderLogNode as _;
 use synod_core::{Instant, LogIndex, NodeId, Refusal};
 
 use crate::message::{Body, ForwardOutcome, ForwardRefusal};
 use crate::node::Node;
 use crate::planted::planted;
 use crate::progress::{Mode, Peer};
-use crate::{Membership, Position, Round};
+use crate::{Membership, Round};
+use changes::Changes;
+use read::Reads;
 
+mod changes;
 mod read;
 mod replicate;
+mod transfer;
+mod voters;
 
 /// The state of a leader.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -29,11 +34,8 @@ pub(crate) struct Leader {
     /// The last proposal that each node has forwarded, and the start of the node that sent it. Kept after the node is
     /// removed: a repeated message may arrive after the removal, or after the node has returned.
     forwarded: BTreeMap<NodeId, (u64, Ticket)>,
-    /// The latest round that has begun.
-    round: Round,
-    /// Whether a read waits for a round that has not begun.
-    round_wanted: bool,
-    pub(crate) reads: ReadIndexQueue,
+    pub(crate) reads: Reads,
+    pub(crate) changes: Changes,
     heartbeat_at: Instant,
     /// Whether a heartbeat is due to each peer that was sent nothing lately.
     heartbeat_due: bool,
@@ -61,9 +63,8 @@ impl Leader {
             peers: Vec::new(),
             slots: Vec::new(),
             forwarded: BTreeMap::new(),
-            round: Round(0),
-            round_wanted: false,
-            reads: ReadIndexQueue::default(),
+            reads: Reads::new(opened),
+            changes: Changes::default(),
             heartbeat_at: node.replica.now + node.config.timing.heartbeat,
             heartbeat_due: true,
             commit_at: None,
@@ -136,6 +137,9 @@ impl Leader {
         node: &mut Node,
         entry: Entry,
     ) -> Result<LogIndex, (Refusal, Entry)> {
+        if self.changes.transfer.is_some() {
+            return Err((Refusal::NoLeader, entry));
+        }
         let limit = node.replica.limits.uncommitted_bytes;
         let weight = entry.weight();
         if self.uncommitted > 0 && self.uncommitted + weight > limit {
@@ -201,6 +205,9 @@ impl Leader {
         node: &mut Node,
         commands: Vec<Bytes>,
     ) -> Result<LogIndex, ForwardRefusal> {
+        if self.changes.transfer.is_some() {
+            return Err(ForwardRefusal::NotLeader);
+        }
         let limits = &node.replica.limits;
         let clip = |value: usize| u32::try_from(value).unwrap_or(u32::MAX);
         if let Some(long) = commands
@@ -231,8 +238,9 @@ impl Leader {
         Ok(index)
     }
 
-    /// Appends a configuration, which is in force at once.
-    pub(crate) fn reconfigure(&mut self, node: &mut Node, membership: Membership) -> LogIndex {
+    /// Appends a configuration, which is in force at once. It ignores the limit on uncommitted bytes, or a leader under
+    /// load could not leave a joint configuration.
+    fn append_configuration(&mut self, node: &mut Node, membership: Membership) -> LogIndex {
         let entry = Entry {
             kind: EntryKind::Config,
             payload: membership.to_bytes(),
@@ -279,6 +287,19 @@ impl Leader {
                     .fold(own, u64::max),
             );
         }
+        let learners_count = planted!(node, ChangeBug::LearnerCounted);
+        if learners_count
+            || planted!(node, ChangeBug::JointAsOneMajority) && node.membership().is_joint()
+        {
+            let voters = node.membership().voters();
+            let counted = self
+                .peers
+                .iter()
+                .filter(|peer| learners_count || voters.contains(&peer.id));
+            let mut held: Vec<u64> = counted.map(|peer| peer.matched.0).chain([own]).collect();
+            held.sort_unstable_by(|a, b| b.cmp(a));
+            index = LogIndex(held[voters.len() / 2]);
+        }
         if index > node.replica.pipeline.commit()
             && (node.replica.log.stamp_at(index) == Some(node.term.stamp())
                 || planted!(node, CommitOldTermByCounting))
@@ -294,6 +315,21 @@ impl Leader {
             }
         }
         self.confirm_reads(node);
+    }
+
+    /// Answers the reads that a quorum has confirmed.
+    fn confirm_reads(&mut self, node: &mut Node) {
+        let Some(next) = self.reads.queue.next_round() else {
+            return;
+        };
+        if planted!(node, ReadUnconfirmed) {
+            return self.reads.answer(node, Round(u64::MAX));
+        }
+        let own = self.reads.round.0;
+        let round = Round(self.held_by_quorum(node, own, |peer| peer.round_acked.0));
+        if round >= next {
+            self.reads.answer(node, round);
+        }
     }
 
     // Answers of the followers.
@@ -340,62 +376,6 @@ impl Leader {
         }
     }
 
-    /// Handles the refusal of an append: the follower has no matching entry at `asked`.
-    pub(crate) fn on_conflict(
-        &mut self,
-        node: &mut Node,
-        from: NodeId,
-        asked: LogIndex,
-        hint: Position,
-        round: Round,
-    ) {
-        let Some(slot) = self.record_answer(node, from, round) else {
-            return;
-        };
-        // The last index at which the two logs can agree: up to the hint, the follower's log has no term later than the
-        // hint's.
-        let resume = node.replica.log.last_at_most(hint.index, hint.term.stamp());
-        self.peers[slot].refused(asked, resume.index);
-        self.replication_due = true;
-        self.confirm_reads(node);
-    }
-
-    /// Handles the answer to a snapshot chunk: the follower has stored the snapshot up to the offset in `stored`.
-    pub(crate) fn on_snapshot_got(
-        &mut self,
-        node: &mut Node,
-        from: NodeId,
-        stored: (synod_core::replicated_log::SnapshotId, u64),
-        round: Round,
-    ) {
-        let Some(slot) = self.record_answer(node, from, round) else {
-            return;
-        };
-        let size = match node.replica.pipeline.snapshot() {
-            Some(snapshot) if snapshot.id == stored.0 => snapshot.size,
-            // The snapshot was replaced. The storage reports that when the next chunk is loaded.
-            Some(_) | None => u64::MAX,
-        };
-        if let Mode::Snapshot {
-            id,
-            offset,
-            waiting,
-            ..
-        } = &mut self.peers[slot].mode
-            && *id == stored.0
-            // The storage is never asked for bytes beyond the end, whatever the peer answers.
-            && stored.1 <= size
-        {
-            // If the chunk at this offset is already being read or sent, this answer is a repeated one.
-            if !(*waiting && *offset == stored.1) {
-                *offset = stored.1;
-                *waiting = false;
-                self.replication_due = true;
-            }
-        }
-        self.confirm_reads(node);
-    }
-
     /// Notes that a peer has answered, and returns its index in `peers`. Drops answers of other nodes, and answers to a
     /// round that was not sent.
     fn record_answer(&mut self, node: &mut Node, from: NodeId, round: Round) -> Option<usize> {
@@ -414,8 +394,15 @@ impl Leader {
     // Time.
 
     pub(crate) fn deadline(&self) -> Instant {
-        self.commit_at
-            .map_or(self.heartbeat_at, |due| due.min(self.heartbeat_at))
+        let transfer = self
+            .changes
+            .transfer
+            .as_ref()
+            .map(|transfer| transfer.until);
+        [self.commit_at, transfer]
+            .into_iter()
+            .flatten()
+            .fold(self.heartbeat_at, Instant::min)
     }
 
     /// Whether a quorum has answered within the longest election time-out. Otherwise the leader steps down, so that its

@@ -193,6 +193,20 @@ pub enum Body {
 }
 
 impl Body {
+    /// The leader's request to start an election at once (dissertation §3.10, `TimeoutNow`): a pre-vote for a term that
+    /// no candidate asks for. A node of a version without transfers ignores it.
+    pub const TIMEOUT_NOW: Self = Self::Voted {
+        pre: true,
+        candidacy: Term::START,
+        granted: true,
+    };
+
+    /// An acknowledgement of nothing. It only tells the receiver the term of the sender.
+    pub(crate) const TERM: Self = Self::Appended {
+        matched: LogIndex::START,
+        round: Round(0),
+    };
+
     /// Returns the message in which a node introduces itself, the first on every link: a [`Propose`](Self::Propose) with
     /// [`Introduction::TICKET`].
     #[must_use]

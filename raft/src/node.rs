@@ -59,7 +59,33 @@ impl Node {
     }
 
     pub(crate) fn is_voter(&self) -> bool {
-        self.membership().is_voter(self.replica.id())
+        self.votes_in(self.membership())
+    }
+
+    /// Whether this node is a voter of `membership` with its present storage. A node that has returned with an empty disk
+    /// passes through configurations in which it voted with the lost one, and must not elect itself there
+    /// (`a_node_with_a_new_disk_does_not_vote_in_its_old_configurations`). Only founding voters have no named storage.
+    fn votes_in(&self, membership: &Membership) -> bool {
+        let id = self.replica.id();
+        match membership.storage_of(id) {
+            Some(storage) => storage == self.replica.storage(),
+            None => membership.is_voter(id) && self.config.founding.is_voter(id),
+        }
+    }
+
+    /// Whether this node starts elections. A removed voter does until it knows that its removal is committed: it may be
+    /// the only node that has that entry, and would refuse its vote to all others (dissertation §4.2.2).
+    pub(crate) fn may_campaign(&self) -> bool {
+        self.is_voter()
+            || self
+                .uncommitted_from()
+                .is_some_and(|before| self.votes_in(before))
+    }
+
+    /// Returns the configuration before the current one, unless the current one is known to be committed.
+    pub(crate) fn uncommitted_from(&self) -> Option<&Membership> {
+        let (configs, commit) = (&self.replica.configs, self.replica.pipeline.commit());
+        (configs.since() > commit).then(|| configs.at(configs.since().previous()))
     }
 
     // Messages.
@@ -175,6 +201,7 @@ impl LeaderLogNode for Node {
             learners: membership.learners().to_vec(),
         };
         self.replica.report_event(event);
+        self.assign_storages();
         self.forget_removed();
     }
 

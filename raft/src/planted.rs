@@ -58,8 +58,30 @@ impl Bug {
     ];
 }
 
+/// A way to break changes of the voters.
+#[cfg(feature = "planted")]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[non_exhaustive]
+pub enum ChangeBug {
+    /// The new configuration is appended before the joint one is committed.
+    Overlapping,
+    /// A joint configuration commits with one majority of all its voters.
+    JointAsOneMajority,
+    /// The acknowledgement of a learner counts before the learner is a voter.
+    LearnerCounted,
+    /// A leader that is no longer a voter keeps leading.
+    RemovedLeaderStays,
+}
+
 /// Whether a bug is planted in a node. Without the feature, this is `false` at compile time.
 macro_rules! planted {
+    ($node:expr, ChangeBug::$bug:ident) => {{
+        #[cfg(feature = "planted")]
+        let planted = $node.config.planted_change == Some(crate::planted::ChangeBug::$bug);
+        #[cfg(not(feature = "planted"))]
+        let planted = false;
+        planted
+    }};
     ($node:expr, $bug:ident) => {{
         #[cfg(feature = "planted")]
         let planted = $node.config.planted == Some(crate::planted::Bug::$bug);

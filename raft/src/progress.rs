@@ -10,6 +10,9 @@ use synod_core::{Instant, LogIndex, NodeId};
 
 use crate::Round;
 
+/// The most committed entries that are not sent yet to a peer that has caught up.
+const MAX_UNSENT: u64 = 1_000;
+
 /// A peer, as the leader sees it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Peer {
@@ -222,6 +225,15 @@ impl Peer {
         self.matched = self.matched.max(matched);
         self.next = self.next.max(self.matched.next());
         news
+    }
+
+    /// Whether the peer has answered within `timeout`, and would have everything up to `commit` within a round trip or
+    /// two. A voter that lags further delays commits (dissertation §4.2.1).
+    pub(crate) fn has_caught_up(&self, commit: LogIndex, now: Instant, timeout: Duration) -> bool {
+        self.linked
+            && self.mode == Mode::Replicate
+            && self.next.plus(MAX_UNSENT) > commit
+            && now.since(self.heard) <= timeout
     }
 
     /// Returns the last entry up to `end` that the peer may get: a removed peer gets none after its removal.

@@ -1,17 +1,19 @@
 //! The role of a node, and the transitions between roles.
 
-use synod_core::machine::LoadId;
+use alloc::boxed::Box;
+
+use synod_core::machine::{LoadId, Ticket};
 use synod_core::replicated_log::LogLoaded;
 use synod_core::replication::{Identified as _, LeaderLogNode as _, ReplicaNode as _};
-use synod_core::{Instant, LogIndex, NodeId, Role as StatusRole};
-use synod_quorum::Verdict;
+use synod_core::{Instant, NodeId, Refusal, Rejected, Role as StatusRole};
+use synod_quorum::{RaftQuorums, Verdict};
 
 use crate::election::Candidate;
 use crate::follower::Follower;
 use crate::leader::Leader;
 use crate::node::{Node, Note};
 use crate::planted::planted;
-use crate::{Body, Round, Term};
+use crate::{Body, Term};
 
 mod dispatch;
 mod machine;
@@ -31,10 +33,39 @@ pub struct Raft {
 pub(crate) enum Role {
     Follower(Follower),
     Candidate(Candidate),
-    Leader(Leader),
+    Leader(Box<Leader>),
 }
 
 impl Raft {
+    /// Proposes other voters with a quorum system of their own: weights, groups, or unequal quorums.
+    /// [`Change::Voters`](synod_core::Change::Voters) does the same for majorities.
+    ///
+    /// # Errors
+    ///
+    /// [`Rejected`] if the change was not proposed. It has no effect then.
+    pub fn reconfigure_quorums(
+        &mut self,
+        now: Instant,
+        quorums: RaftQuorums,
+    ) -> Result<Ticket, Rejected> {
+        self.as_leader(now, |leader, node| leader.change_quorums(node, quorums))
+    }
+
+    /// Handles a request that only a leader accepts.
+    pub(crate) fn as_leader<T>(
+        &mut self,
+        now: Instant,
+        request: impl FnOnce(&mut Leader, &mut Node) -> Result<T, Refusal>,
+    ) -> Result<T, Rejected> {
+        self.see(now);
+        let answer = match &mut self.role {
+            Role::Follower(_) | Role::Candidate(_) => Err(Refusal::NotLeader),
+            Role::Leader(_) if self.node.replica.stopped => Err(Refusal::Stopped),
+            Role::Leader(leader) => request(leader, &mut self.node),
+        };
+        answer.map_err(|refusal| self.node.replica.reject(None, refusal))
+    }
+
     // Transitions between roles, one function each.
 
     /// Becomes a follower of `leader` in `term`, which is the current term or a later one.
@@ -46,7 +77,8 @@ impl Raft {
             if let Some(chunk) = node.replica.log.seal(node.term.stamp()) {
                 node.write_entries(chunk);
             }
-            leader.refuse_reads(node);
+            leader.reads.refuse_all(node);
+            leader.changes.abandon(node);
             node.replica.pipeline.leader_contact(node.replica.now);
         }
         if leader != node.replica.leader {
@@ -92,6 +124,15 @@ impl Raft {
         }
     }
 
+    /// Starts an election at the request of the leader, without a pre-vote.
+    fn take_over(&mut self) {
+        if self.node.is_voter()
+            && let Some(candidate) = Candidate::successor(&mut self.node)
+        {
+            self.become_candidate(candidate, "the leader hands over");
+        }
+    }
+
     fn become_candidate(&mut self, candidate: Candidate, why: &'static str) {
         self.node.replica.leader = None;
         self.node.replica.abandon_forwards();
@@ -112,7 +153,7 @@ impl Raft {
         );
         node.replica.leader = Some(node.replica.id());
         node.agree_on_cluster();
-        self.role = Role::Leader(Leader::new(node));
+        self.role = Role::Leader(Box::new(Leader::new(node)));
         node.report_role(StatusRole::Leader, "won the election");
     }
 
@@ -175,11 +216,7 @@ impl Raft {
                 }
                 (Note::Deposed { term, leader }, _) if term == self.node.term => {
                     // Safe while other writes run: this note has waited for the write of the term.
-                    let body = Body::Appended {
-                        matched: LogIndex::START,
-                        round: Round(0),
-                    };
-                    self.node.send_now(leader, body);
+                    self.node.send_now(leader, Body::TERM);
                 }
                 (Note::Refused { term, asked, hint }, Role::Follower(follower))
                     if term == self.node.term =>
@@ -263,7 +300,7 @@ impl Raft {
                 let attempt = candidate.attempt + 1;
                 self.campaign(attempt, "the election was not decided in time");
             }
-            Role::Follower(follower) if now >= follower.deadline && self.node.is_voter() => {
+            Role::Follower(follower) if now >= follower.deadline && self.node.may_campaign() => {
                 let attempt = follower.attempt + 1;
                 self.campaign(attempt, "heard of no leader in time");
             }
@@ -275,6 +312,11 @@ impl Raft {
     /// `poll` only return an output that is ready.
     #[inline(never)]
     fn flush(&mut self) {
+        if let Role::Leader(leader) = &mut self.role
+            && !leader.advance_changes(&mut self.node)
+        {
+            self.become_follower(self.node.term, None, "is no longer a voter");
+        }
         let node = &mut self.node;
         match &mut self.role {
             Role::Leader(leader) => {

@@ -41,7 +41,7 @@ impl ReplicatedLog for Raft {
         match &mut self.role {
             Role::Leader(leader) => {
                 let ticket = node.replica.pipeline.begin_read();
-                leader.read(node, ticket);
+                leader.reads.add(node, ticket);
                 Ok(ticket)
             }
             Role::Follower(_) => node.replica.forward_read(),
@@ -50,42 +50,11 @@ impl ReplicatedLog for Raft {
     }
 
     fn reconfigure(&mut self, now: Instant, change: Change) -> Result<Ticket, Rejected> {
-        self.see(now);
-        let node = &mut self.node;
-        let Role::Leader(leader) = &mut self.role else {
-            return Err(node.replica.reject(None, Refusal::NotLeader));
-        };
-        let since = node.replica.configs.since();
-        let refusal = if node.replica.stopped {
-            Refusal::Stopped
-        } else if node.replica.pipeline.commit() < leader.opened {
-            // One change at a time, and none before this term has committed an entry. Otherwise two leaders could each
-            // have a change that the other does not know of (raft-dev, 2015-07; dissertation §4.1).
-            Refusal::ChangeUnderWay(leader.opened)
-        } else if node.replica.pipeline.commit() < since {
-            Refusal::ChangeUnderWay(since)
-        } else {
-            let next = match change {
-                Change::Voters(_) => Err(Refusal::Unsupported("a change of the voters")),
-                change => node.membership().after(&change),
-            };
-            match next {
-                Ok(membership) => {
-                    let index = leader.reconfigure(node, membership);
-                    return Ok(node.replica.track_proposal(index, node.term.stamp()));
-                }
-                Err(refusal) => refusal,
-            }
-        };
-        Err(node.replica.reject(None, refusal))
+        self.as_leader(now, |leader, node| leader.change_members(node, &change))
     }
 
-    fn transfer(&mut self, now: Instant, _: NodeId) -> Result<(), Rejected> {
-        self.see(now);
-        Err(self
-            .node
-            .replica
-            .reject(None, Refusal::Unsupported("a transfer of the leadership")))
+    fn transfer(&mut self, now: Instant, to: NodeId) -> Result<(), Rejected> {
+        self.as_leader(now, |leader, node| leader.transfer(node, to))
     }
 
     fn applied(&mut self, now: Instant, through: LogIndex) {

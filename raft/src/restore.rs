@@ -18,9 +18,10 @@ impl Raft {
     /// # Errors
     ///
     /// [`RestoreError`] if the stored state cannot belong to this node. Nothing has been changed.
-    pub fn new(config: Config, restored: Restored, now: Instant) -> Result<Self, RestoreError> {
+    pub fn new(mut config: Config, restored: Restored, now: Instant) -> Result<Self, RestoreError> {
         let stored = StoredState::read(config.replica(), &restored)?;
         let HardState { term, vote } = stored.protocol;
+        config.founding = stored.founding.clone();
         let log = restored.read_log(stored.founding.clone())?;
         let replica = stored.start(log, &restored, now)?;
         let mut node = Node {
@@ -32,6 +33,7 @@ impl Raft {
         if !node.replica.is_founded {
             node.write_state();
         }
+        node.assign_storages();
         #[cfg(feature = "planted")]
         if crate::planted::planted!(node, HandOutTwice) {
             let replica = &mut node.replica;

@@ -209,6 +209,10 @@ impl Members for Membership {
     fn learners(&self) -> &[NodeId] {
         self.learners()
     }
+
+    fn storages(&self) -> &[(NodeId, StorageId)] {
+        self.storages()
+    }
 }
 
 /// Version 1: the encoded quorums of phase 1, of phase 2 and of fast rounds, as far as known, then the learners.

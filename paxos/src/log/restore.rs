@@ -29,7 +29,6 @@ pub(super) fn restore(
     if !node.replica.is_founded {
         node.write_state();
     }
-    // A crash may have separated a configuration from the record of its storages.
     node.assign_storages();
     let mut leases = Leases::default();
     if is_new {

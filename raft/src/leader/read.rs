@@ -1,28 +1,52 @@
 //! Linearizable reads by read index (dissertation §6.4): how the leader uses the [`ReadIndexQueue`].
-//!
-//! [`ReadIndexQueue`]: synod_core::replication::ReadIndexQueue
 
 use synod_core::machine::Ticket;
-use synod_core::replication::ReadOrigin;
+use synod_core::replication::{ReadIndexQueue, ReadOrigin};
 use synod_core::{LogIndex, NodeId, Refusal};
 
-use super::Leader;
 use crate::Round;
 use crate::message::{Body, ForwardRefusal};
 use crate::node::Node;
 use crate::planted::planted;
 
-impl Leader {
+/// The reads that wait for a quorum to confirm the leadership.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(crate) struct Reads {
+    pub(super) queue: ReadIndexQueue,
+    /// The entry that opened the term.
+    opened: LogIndex,
+    /// The latest round that has begun.
+    pub(super) round: Round,
+    /// Whether a read waits for a round that has not begun.
+    pub(super) round_wanted: bool,
+}
+
+impl Reads {
+    pub(super) fn new(opened: LogIndex) -> Self {
+        Self {
+            queue: ReadIndexQueue::default(),
+            opened,
+            round: Round(0),
+            round_wanted: false,
+        }
+    }
+
     /// Accepts a read of this node's application.
-    pub(crate) fn read(&mut self, node: &Node, ticket: Ticket) {
+    pub(crate) fn add(&mut self, node: &Node, ticket: Ticket) {
         let round = self.request_round();
-        self.reads.here(ticket, self.read_index(node), round);
+        self.queue.here(ticket, self.read_index(node), round);
     }
 
     /// Accepts a read that a follower has forwarded.
-    pub(crate) fn on_read(&mut self, node: &mut Node, from: NodeId, life: u64, ticket: Ticket) {
+    pub(crate) fn add_forwarded(
+        &mut self,
+        node: &mut Node,
+        from: NodeId,
+        life: u64,
+        ticket: Ticket,
+    ) {
         let limit = node.replica.limits.pending_reads;
-        if self.reads.len() >= limit {
+        if self.queue.len() >= limit {
             let index = Err(ForwardRefusal::Busy {
                 limit: u32::try_from(limit).unwrap_or(u32::MAX),
             });
@@ -36,7 +60,7 @@ impl Leader {
             );
         }
         let round = self.request_round();
-        self.reads
+        self.queue
             .peer(from, life, ticket, self.read_index(node), round);
     }
 
@@ -52,30 +76,14 @@ impl Leader {
     /// Requests another round, which begins with the next messages, and returns its number.
     fn request_round(&mut self) -> Round {
         self.round_wanted = true;
-        self.replication_due = true;
         Round(self.round.0 + 1)
-    }
-
-    /// Answers the reads that a quorum has confirmed.
-    pub(super) fn confirm_reads(&mut self, node: &mut Node) {
-        let Some(next) = self.reads.next_round() else {
-            return;
-        };
-        if planted!(node, ReadUnconfirmed) {
-            return self.answer_reads(node, Round(u64::MAX));
-        }
-        let own = self.round.0;
-        let round = Round(self.held_by_quorum(node, own, |peer| peer.round_acked.0));
-        if round >= next {
-            self.answer_reads(node, round);
-        }
     }
 
     /// Answers the reads whose index is committed and which wait for `round` or an earlier one. A quorum has answered
     /// `round`.
-    fn answer_reads(&mut self, node: &mut Node, round: Round) {
+    pub(super) fn answer(&mut self, node: &mut Node, round: Round) {
         while let Some(read) = self
-            .reads
+            .queue
             .next_confirmed(round, node.replica.pipeline.commit())
         {
             match read.reader {
@@ -103,8 +111,8 @@ impl Leader {
 
     /// Refuses all pending reads, because this node no longer leads. None of them was answered, so the callers can
     /// repeat them.
-    pub(crate) fn refuse_reads(&mut self, node: &mut Node) {
-        for reader in self.reads.end() {
+    pub(crate) fn refuse_all(&mut self, node: &mut Node) {
+        for reader in self.queue.end() {
             match reader {
                 ReadOrigin::Here(tickets) => {
                     let refusal = Refusal::NotLeader;

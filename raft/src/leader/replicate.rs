@@ -14,12 +14,12 @@ use crate::message::{Append, Body, SnapshotChunk};
 use crate::node::Node;
 use crate::planted::planted;
 use crate::progress::{Mode, Peer};
-use crate::{RaftEvent, Round};
+use crate::{Position, RaftEvent, Round};
 
 impl Leader {
     /// Writes the open entries, and sends each peer what it lacks.
     pub(crate) fn flush(&mut self, node: &mut Node) {
-        if !self.replication_due {
+        if !self.replication_due && !self.reads.round_wanted {
             return;
         }
         self.replication_due = false;
@@ -30,10 +30,10 @@ impl Leader {
             }
         }
         let measures = |peer: &Peer| peer.window.wants_round(peer.bytes_ahead());
-        if self.round_wanted || self.heartbeat_due && self.peers.iter().any(measures) {
+        if self.reads.round_wanted || self.heartbeat_due && self.peers.iter().any(measures) {
             // While messages are in flight, a round also measures how late heartbeats arrive.
-            self.round_wanted = false;
-            self.round.0 += 1;
+            self.reads.round_wanted = false;
+            self.reads.round.0 += 1;
             // A leader whose own weight is a quorum needs no answer.
             self.confirm_reads(node);
         }
@@ -53,8 +53,8 @@ impl Leader {
 
     /// Sends one peer the entries that it lacks and has room for, or the next part of a snapshot, or a heartbeat.
     fn replicate_to(&mut self, node: &mut Node, slot: usize) {
-        let round = self.round;
-        let reading = !self.reads.is_empty();
+        let round = self.reads.round;
+        let reading = !self.reads.queue.is_empty();
         let peer = &mut self.peers[slot];
         if !peer.linked {
             return;
@@ -103,7 +103,7 @@ impl Leader {
         slot: usize,
         answer: Option<Vec<Entries>>,
     ) {
-        let round = self.round;
+        let round = self.reads.round;
         self.replication_due = true;
         let peer = &mut self.peers[slot];
         peer.load = None;
@@ -128,7 +128,7 @@ impl Leader {
         slot: usize,
         answer: Option<(synod_core::replicated_log::SnapshotMeta, u64, Bytes)>,
     ) {
-        let round = self.round;
+        let round = self.reads.round;
         self.replication_due = true;
         let peer = &mut self.peers[slot];
         peer.load = None;
@@ -169,6 +169,62 @@ impl Leader {
                 peer.stalled = node.replica.pipeline.snapshot().is_some_and(|s| s.id == id);
             }
         }
+    }
+
+    /// Handles the refusal of an append: the follower has no matching entry at `asked`.
+    pub(crate) fn on_conflict(
+        &mut self,
+        node: &mut Node,
+        from: NodeId,
+        asked: LogIndex,
+        hint: Position,
+        round: Round,
+    ) {
+        let Some(slot) = self.record_answer(node, from, round) else {
+            return;
+        };
+        // The last index at which the two logs can agree: up to the hint, the follower's log has no term later than the
+        // hint's.
+        let resume = node.replica.log.last_at_most(hint.index, hint.term.stamp());
+        self.peers[slot].refused(asked, resume.index);
+        self.replication_due = true;
+        self.confirm_reads(node);
+    }
+
+    /// Handles the answer to a snapshot chunk: the follower has stored the snapshot up to the offset in `stored`.
+    pub(crate) fn on_snapshot_got(
+        &mut self,
+        node: &mut Node,
+        from: NodeId,
+        stored: (synod_core::replicated_log::SnapshotId, u64),
+        round: Round,
+    ) {
+        let Some(slot) = self.record_answer(node, from, round) else {
+            return;
+        };
+        let size = match node.replica.pipeline.snapshot() {
+            Some(snapshot) if snapshot.id == stored.0 => snapshot.size,
+            // The snapshot was replaced. The storage reports that when the next chunk is loaded.
+            Some(_) | None => u64::MAX,
+        };
+        if let Mode::Snapshot {
+            id,
+            offset,
+            waiting,
+            ..
+        } = &mut self.peers[slot].mode
+            && *id == stored.0
+            // The storage is never asked for bytes beyond the end, whatever the peer answers.
+            && stored.1 <= size
+        {
+            // If the chunk at this offset is already being read or sent, this answer is a repeated one.
+            if !(*waiting && *offset == stored.1) {
+                *offset = stored.1;
+                *waiting = false;
+                self.replication_due = true;
+            }
+        }
+        self.confirm_reads(node);
     }
 
     pub(crate) fn slot_of_load(&self, load: synod_core::machine::LoadId) -> Option<usize> {

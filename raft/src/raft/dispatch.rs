@@ -39,6 +39,11 @@ impl Raft {
             Body::Vote { pre: false, .. } if term > self.node.term && self.is_led() => {
                 self.node.replica.drop_message();
             }
+            Body::TIMEOUT_NOW
+                if term == self.node.term && self.node.replica.leader == Some(from) =>
+            {
+                self.take_over()
+            }
             // A peer in an earlier term grants a pre-vote in that term.
             Body::Voted {
                 pre: true,
@@ -267,7 +272,9 @@ impl Raft {
 
     fn on_read(&mut self, from: NodeId, life: u64, ticket: Ticket) {
         match &mut self.role {
-            Role::Leader(leader) => leader.on_read(&mut self.node, from, life, ticket),
+            Role::Leader(leader) => leader
+                .reads
+                .add_forwarded(&mut self.node, from, life, ticket),
             Role::Follower(_) | Role::Candidate(_) => {
                 let index = Err(ForwardRefusal::NotLeader);
                 self.node.send(

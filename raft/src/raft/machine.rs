@@ -137,7 +137,7 @@ impl Machine for Raft {
                 at: candidate.deadline,
                 why: "undecided election",
             }),
-            Role::Follower(follower) => self.node.is_voter().then_some(Wake {
+            Role::Follower(follower) => self.node.may_campaign().then_some(Wake {
                 at: follower.deadline,
                 why: "silent leader",
             }),

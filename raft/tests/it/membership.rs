@@ -77,8 +77,8 @@ fn invalid_changes_are_refused() {
         text(refusal(Change::RemoveLearner(n(7)))),
         "n7 is not a learner"
     );
-    let voters = refusal(Change::Voters(vec![n(1)]));
-    assert!(matches!(voters, Refusal::Unsupported(_)));
+    let voters = refusal(Change::Voters(vec![n(1), n(7)]));
+    assert_eq!(text(voters), "n7 must be a learner before it votes");
 }
 
 #[test]

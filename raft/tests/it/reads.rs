@@ -156,8 +156,7 @@ fn an_election_without_a_time_out_makes_no_read_stale() {
     let asked = round(&mut solo);
     let lease = solo.raft.read(solo.now, ReadLevel::Lease).unwrap_err();
     assert!(matches!(lease.refusal, Refusal::Unsupported(_)));
-    let transfer = solo.raft.transfer(solo.now, NodeId(2)).unwrap_err();
-    assert!(matches!(transfer.refusal, Refusal::Unsupported(_)));
+    solo.raft.transfer(solo.now, NodeId(2)).unwrap();
     // Both peers have voted in term 2, and answer in that term.
     solo.say(2, 2, appended(0, 0));
     solo.say(3, 1, appended(1, asked));

@@ -10,6 +10,8 @@ use synod_raft::{Body, Config, ConfigBuilder, Message, Raft, RaftEvent};
 use synod_sim::check::{Observer, RaftSafety};
 use synod_sim::{Bounds, Budget, Framed, LogUnderTest, Plan, Start, SystemUnderTest, Wire};
 
+use crate::electable::Electable;
+
 /// The codec of messages.
 static WIRE: Framed = Framed(GroupId(1));
 
@@ -17,6 +19,7 @@ static WIRE: Framed = Framed(GroupId(1));
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Cluster {
     pub(crate) bug: Option<synod_raft::planted::Bug>,
+    pub(crate) change_bug: Option<synod_raft::planted::ChangeBug>,
 }
 
 impl SystemUnderTest for Cluster {
@@ -33,6 +36,10 @@ impl SystemUnderTest for Cluster {
         let builder = Settings::draw(start.plan).give(builder);
         let builder = match self.bug {
             Some(bug) => builder.danger_plant(bug),
+            None => builder,
+        };
+        let builder = match self.change_bug {
+            Some(bug) => builder.danger_plant_change(bug),
             None => builder,
         };
         let config = builder.build().expect("all drawn settings are valid");
@@ -52,7 +59,7 @@ impl SystemUnderTest for Cluster {
         Budget {
             lost_disks: (voters - 1) / 2,
             learners: 2,
-            voters: false,
+            voters: true,
         }
     }
 
@@ -96,6 +103,7 @@ impl SystemUnderTest for Cluster {
             RaftEvent::SnapshotOffered { .. } => Some("raft: snapshots offered"),
             RaftEvent::SnapshotInstalled { .. } => Some("raft: snapshots installed"),
             RaftEvent::Truncated { .. } => Some("raft: logs truncated"),
+            RaftEvent::TransferTimedOut { .. } => Some("raft: transfers timed out"),
             RaftEvent::Compacted { .. } => Some("raft: logs compacted"),
             _ => None,
         }
@@ -104,7 +112,7 @@ impl SystemUnderTest for Cluster {
 
 impl LogUnderTest for Cluster {
     fn observers(&self) -> Vec<Box<dyn Observer>> {
-        vec![Box::new(RaftSafety::new())]
+        vec![Box::new(RaftSafety::new()), Box::new(Electable::default())]
     }
 }
 

@@ -7,6 +7,7 @@
 )]
 
 mod cluster;
+mod electable;
 mod planted;
 mod seeds;
 mod topologies;

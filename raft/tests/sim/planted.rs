@@ -3,7 +3,7 @@
 
 use core::time::Duration;
 
-use synod_raft::planted::Bug;
+use synod_raft::planted::{Bug, ChangeBug};
 use synod_sim::{Campaign, Kv, ShrinkBudget, Simulation, test_shard};
 
 use crate::cluster::Cluster;
@@ -13,7 +13,13 @@ use crate::seeds;
 const BUDGET: u64 = 500;
 
 fn plant(bug: Bug) -> Simulation<Cluster, Kv> {
-    Simulation::new(Cluster { bug: Some(bug) }, Kv)
+    Simulation::new(
+        Cluster {
+            bug: Some(bug),
+            change_bug: None,
+        },
+        Kv,
+    )
 }
 
 /// Finds planted bugs on fresh seeds, and prints the number of seeds for each. `SYNOD_BUG` selects
@@ -71,6 +77,33 @@ fn each_planted_bug_is_found() {
         }
     }
     assert!(missed.is_empty(), "not found: {missed:?}");
+}
+
+/// Few seeds change the voters, so these seeds are the same for every commit. A removed leader that stays breaks no
+/// safety property: `tests/it/voters.rs` finds it.
+#[test]
+fn bugs_in_changes_of_the_voters_are_found() {
+    let bugs = [
+        ChangeBug::Overlapping,
+        ChangeBug::JointAsOneMajority,
+        ChangeBug::LearnerCounted,
+    ];
+    for bug in test_shard(3, bugs) {
+        let cluster = Cluster {
+            bug: None,
+            change_bug: Some(bug),
+        };
+        let summary = Campaign::new("voters", BUDGET)
+            .shrink(None)
+            .run(&Simulation::new(cluster, Kv));
+        let (seeds, failure, _) = summary
+            .failure
+            .unwrap_or_else(|| panic!("{bug:?} is not found"));
+        println!("{bug:?}: {} seeds, {}", seeds + 1, failure.breach.rule);
+        assert_ne!(failure.breach.rule, "nothing panics", "{}", failure.breach);
+        let clean = Simulation::new(Cluster::default(), Kv).run(failure.plan.seed);
+        assert!(clean.is_ok(), "without {bug:?}: {clean:?}");
+    }
 }
 
 /// The shrinker must reduce a failure to a much smaller one that violates the same invariant. It

@@ -19,7 +19,7 @@ type Place = (LogIndex, Stamp);
 /// survive a restart, a follower removes entries only to write others at the same index (figure 2),
 /// and a snapshot does not replace a longer log that agrees with it (§7).
 ///
-/// It assumes majorities of the founding nodes.
+/// The check of durability assumes majorities of the founding nodes, and ends when the voters change.
 #[derive(Debug, Default)]
 pub struct RaftSafety {
     /// The leader of each term.
@@ -29,6 +29,8 @@ pub struct RaftSafety {
     matching: HashMap<Place, (u64, Stamp), BuildHasherDefault<DefaultHasher>>,
     /// The term and role of each node after its last step.
     last: BTreeMap<usize, (u64, Role)>,
+    /// Whether a leader has had other voters than the founding nodes.
+    voters_changed: bool,
 }
 
 impl RaftSafety {
@@ -175,6 +177,8 @@ impl Observer for RaftSafety {
         status: &Status,
         cluster: Cluster<'_>,
     ) -> Result<(), InvariantViolation> {
+        let founders = cluster.stored[..cluster.voters].iter().map(|node| &node.id);
+        self.voters_changed |= status.role == Role::Leader && !founders.eq(&status.voters);
         let now = (status.era, status.role);
         let before = self.last.insert(node, now);
         if before == Some(now) {
@@ -236,6 +240,9 @@ impl Observer for RaftSafety {
         stamp: Stamp,
         cluster: Cluster<'_>,
     ) -> Result<(), InvariantViolation> {
+        if self.voters_changed {
+            return Ok(());
+        }
         // A node that has lost its disk neither votes nor leads.
         let nodes = &cluster.stored[..cluster.voters];
         let end = |node: &Stored| {

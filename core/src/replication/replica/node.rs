@@ -43,6 +43,20 @@ pub trait ReplicaNode: IdentityRules + Sized {
     /// Writes the durable state of the protocol, with the identity of the storage.
     fn write_state(&mut self);
 
+    /// Records the storages that the current configuration names for its voters. A learner may have returned with another
+    /// storage before it became a voter, without a message to this node. The protocol calls this when the configuration
+    /// changes, and at a start: a crash may have separated a configuration from this record.
+    fn assign_storages(&mut self) {
+        let replica = self.replica_mut();
+        let mut news = false;
+        for (node, storage) in replica.configs.current().storages() {
+            news |= replica.identity.assign(*node, *storage);
+        }
+        if news {
+            self.write_state();
+        }
+    }
+
     /// Returns whether a message counts that `from` has sent from `storage`. If this node knows another storage for the
     /// peer, it drops the message and answers with `stranger`. A message of that kind gets no answer: two nodes that do
     /// not recognise each other would exchange them without end.

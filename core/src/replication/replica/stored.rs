@@ -47,6 +47,9 @@ pub trait Members: Encode + Decode + Clone {
 
     /// Returns the learners in ascending order.
     fn learners(&self) -> &[NodeId];
+
+    /// Returns the storages with which voters vote, as far as the configuration names them.
+    fn storages(&self) -> &[(NodeId, StorageId)];
 }
 
 /// The settings that all replicated logs have.

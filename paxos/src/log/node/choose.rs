@@ -103,16 +103,4 @@ impl Node {
         self.forget_removed();
         self.tell(LogEvent::Detail(detail));
     }
-
-    /// Records the storages that the configuration names for its voters. A learner may have returned with another
-    /// storage before it became a voter, without a message to this node.
-    pub(crate) fn assign_storages(&mut self) {
-        let mut news = false;
-        for (node, storage) in self.replica.configs.current().storages() {
-            news |= self.replica.identity.assign(*node, *storage);
-        }
-        if news {
-            self.write_state();
-        }
-    }
 }

@@ -1,0 +1,134 @@
+//! The changes of the members and of the leadership that a leader has begun. One is under way at a time.
+
+use synod_core::machine::{Ghost, Ticket};
+use synod_core::replicated_log::LogEvent;
+use synod_core::{Change, LogIndex, NodeId, Refusal};
+use synod_quorum::RaftQuorums;
+
+use super::transfer::Transfer;
+use super::{Leader, voters};
+use crate::RaftEvent;
+use crate::node::Node;
+use crate::planted::planted;
+
+/// The state of a leader's changes that is not in its log.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
+pub(crate) struct Changes {
+    /// The ticket of a change of the voters, until the configuration of the new voters has an index.
+    ticket: Option<Ghost<Ticket>>,
+    pub(super) transfer: Option<Transfer>,
+}
+
+impl Changes {
+    /// Reports a change as unknown at the end of the leadership: the next leader completes it or rolls it back.
+    pub(crate) fn abandon(&mut self, node: &mut Node) {
+        if let Some(Ghost(ticket)) = self.ticket.take() {
+            node.replica.outbox.event_now(LogEvent::Unknown(ticket));
+        }
+    }
+}
+
+impl Leader {
+    /// Proposes a change of the members.
+    pub(crate) fn change_members(
+        &mut self,
+        node: &mut Node,
+        change: &Change,
+    ) -> Result<Ticket, Refusal> {
+        self.check_idle(node)?;
+        let current = node.membership();
+        let next = current.after(change)?;
+        if let (Change::Voters(_), Some(new)) = (change, next.phases()) {
+            let majority = RaftQuorums::majority(current.voters().iter().copied());
+            if current.phases() != majority.ok().as_ref() {
+                // Weights and groups would be lost silently.
+                return Err(Refusal::Unsupported(
+                    "a list of voters for quorums that are not majorities",
+                ));
+            }
+            return self.change_quorums(node, new.clone());
+        }
+        let index = self.append_configuration(node, next);
+        Ok(node.replica.track_proposal(index, node.term.stamp()))
+    }
+
+    /// Proposes the joint configuration that leads to the quorums `new`.
+    pub(crate) fn change_quorums(
+        &mut self,
+        node: &mut Node,
+        new: RaftQuorums,
+    ) -> Result<Ticket, Refusal> {
+        self.check_idle(node)?;
+        let joint = voters::joint(node, &self.peers, new)?;
+        self.append_configuration(node, joint);
+        let ticket = node.replica.pipeline.next_proposal();
+        self.changes.ticket = Some(Ghost(ticket));
+        Ok(ticket)
+    }
+
+    /// Starts a transfer of the leadership.
+    pub(crate) fn transfer(&mut self, node: &Node, to: NodeId) -> Result<(), Refusal> {
+        let successor = self.changes.transfer.as_ref().map(|transfer| transfer.to);
+        if to != successor.unwrap_or(node.config.id) {
+            self.check_idle(node)?;
+            self.changes.transfer = Some(Transfer::to(node, &self.peers, to)?);
+        }
+        Ok(())
+    }
+
+    /// Takes the next step of a change. Returns whether this node still leads.
+    pub(crate) fn advance_changes(&mut self, node: &mut Node) -> bool {
+        let is_committed = node.replica.pipeline.commit() >= self.last_change(node);
+        if node.membership().is_joint() {
+            // Every leader does this, also for the change of an earlier one.
+            if (is_committed || planted!(node, ChangeBug::Overlapping))
+                && let Some(next) = node.membership().leave_joint()
+            {
+                let index = self.append_configuration(node, next);
+                if let Some(Ghost(ticket)) = self.changes.ticket.take() {
+                    node.replica
+                        .pipeline
+                        .track_proposal(index, node.term.stamp(), ticket);
+                }
+            }
+            return true;
+        }
+        // A removed leader leads until its removal is committed (dissertation §4.2.2).
+        let is_removed = is_committed
+            && !self.slots.contains(&None)
+            && !planted!(node, ChangeBug::RemovedLeaderStays);
+        if is_removed && self.changes.transfer.is_none() {
+            self.changes.transfer = Transfer::to_any(node, &self.peers);
+        }
+        let Some(transfer) = &mut self.changes.transfer else {
+            return !is_removed;
+        };
+        transfer.advance(node, &self.peers);
+        if node.replica.now < transfer.until {
+            return true;
+        }
+        node.replica
+            .report_event(RaftEvent::TransferTimedOut { to: transfer.to });
+        self.changes.transfer = None;
+        !is_removed
+    }
+
+    /// Refuses a change while another one is under way.
+    fn check_idle(&self, node: &Node) -> Result<(), Refusal> {
+        let last = self.last_change(node);
+        if node.replica.pipeline.commit() < last || node.membership().is_joint() {
+            return Err(Refusal::ChangeUnderWay(last));
+        }
+        if self.changes.transfer.is_some() || !node.is_voter() {
+            return Err(Refusal::NoLeader);
+        }
+        Ok(())
+    }
+
+    /// Returns the entry that must be committed before the next configuration: the last configuration, and at least the
+    /// first entry of this term. Otherwise two leaders could each have a change that the other does not know of
+    /// (raft-dev, 2015-07; dissertation §4.1).
+    fn last_change(&self, node: &Node) -> LogIndex {
+        self.opened.max(node.replica.configs.since())
+    }
+}

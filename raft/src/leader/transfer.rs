@@ -1,0 +1,57 @@
+//! The transfer of the leadership (dissertation §3.10): the leader accepts no more proposals, sends the rest of its log to
+//! its successor, and asks the successor to start an election. Every accepted proposal is in the successor's log.
+
+use synod_core::{Instant, NodeId, Refusal};
+
+use super::voters::{check_version, has_caught_up};
+use crate::Body;
+use crate::node::Node;
+use crate::progress::Peer;
+
+/// A transfer that is under way.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(crate) struct Transfer {
+    pub(crate) to: NodeId,
+    /// When the leader gives up.
+    pub(crate) until: Instant,
+    is_requested: bool,
+}
+
+impl Transfer {
+    /// Starts a transfer. Refuses a successor that lags, because clients would wait for it in vain.
+    pub(crate) fn to(node: &Node, peers: &[Peer], to: NodeId) -> Result<Self, Refusal> {
+        let refuse = |rule| Err(Refusal::BadChange { node: to, rule });
+        if !node.membership().is_voter(to) {
+            return refuse("is not a voter");
+        }
+        if !has_caught_up(node, peers, to) {
+            return refuse("has not caught up with the leader");
+        }
+        check_version(node, to)?;
+        Ok(Self {
+            to,
+            until: node.replica.now + node.config.timing.election_min,
+            is_requested: false,
+        })
+    }
+
+    /// Starts a transfer to the voter with the longest log, if one has caught up.
+    pub(super) fn to_any(node: &Node, peers: &[Peer]) -> Option<Self> {
+        let possible = peers
+            .iter()
+            .filter_map(|peer| Some((peer.matched, Self::to(node, peers, peer.id).ok()?)));
+        possible
+            .max_by_key(|(matched, _)| *matched)
+            .map(|(_, transfer)| transfer)
+    }
+
+    /// Asks the successor to start an election, once it has the whole log.
+    pub(super) fn advance(&mut self, node: &mut Node, peers: &[Peer]) {
+        let has_log = |peer: &Peer| peer.id == self.to && peer.matched == node.replica.log.last();
+        if !self.is_requested && peers.iter().any(has_log) {
+            self.is_requested = true;
+            // Safe before any write: a voter may start an election at any time.
+            node.send_now(self.to, Body::TIMEOUT_NOW);
+        }
+    }
+}

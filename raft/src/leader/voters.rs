@@ -1,0 +1,65 @@
+//! The rules for a change of the voters (dissertation §4.2, §4.3).
+//!
+//! ```text
+//! old voters --request--> joint: a quorum of each --joint committed--> new voters --committed--> ticket resolves
+//! ```
+
+use synod_core::replication::ReplicaNode as _;
+use synod_core::{NodeId, Refusal};
+use synod_quorum::RaftQuorums;
+
+use crate::Membership;
+use crate::node::Node;
+use crate::progress::Peer;
+
+/// Returns the joint configuration that leads to `new`, if the cluster stays available with it.
+pub(super) fn joint(node: &Node, peers: &[Peer], new: RaftQuorums) -> Result<Membership, Refusal> {
+    let (replica, current) = (node.replica(), node.membership());
+    let storage_of = |id| {
+        let own = (replica.id(), replica.storage());
+        let mut known = replica.identity.known().iter().copied().chain([own]);
+        known.find_map(|(node, storage)| (node == id).then_some(storage))
+    };
+    let joint = current.enter_joint(new.clone(), storage_of)?;
+    // A node of the first release stops at a joint configuration.
+    for peer in peers.iter().filter(|peer| peer.linked) {
+        check_version(node, peer.id)?;
+    }
+    let is_ready = |id: NodeId| {
+        id == replica.id() || joint.storage_of(id).is_some() && has_caught_up(node, peers, id)
+    };
+    let voters = new.members().iter().copied();
+    let ready = new
+        .replication()
+        .set(voters.clone().filter(|id| is_ready(*id)));
+    let has_quorum = new.replication().is_quorum(ready) && new.election().is_quorum(ready);
+    for id in voters.filter(|id| !is_ready(*id)) {
+        let rule = if !current.is_voter(id) {
+            "has not caught up with the leader: a learner votes only when it answers and has the log"
+        } else if !has_quorum {
+            "has not caught up with the leader, and the new voters have no quorum without it"
+        } else {
+            continue;
+        };
+        return Err(Refusal::BadChange { node: id, rule });
+    }
+    Ok(joint)
+}
+
+/// Whether the peer `id` answers and has nearly all committed entries.
+pub(super) fn has_caught_up(node: &Node, peers: &[Peer], id: NodeId) -> bool {
+    let (commit, now) = (node.replica.pipeline.commit(), node.replica.now);
+    let timeout = node.config.timing.election_min;
+    peers
+        .iter()
+        .any(|peer| peer.id == id && peer.has_caught_up(commit, now, timeout))
+}
+
+/// Checks that a linked peer knows joint configurations and transfers.
+pub(super) fn check_version(node: &Node, id: NodeId) -> Result<(), Refusal> {
+    if node.replica.identity.is_introduced(id) {
+        return Ok(());
+    }
+    let rule = "has not introduced itself: if it runs an earlier version, upgrade it first";
+    Err(Refusal::BadChange { node: id, rule })
+}
