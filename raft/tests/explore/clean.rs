@@ -32,7 +32,12 @@ fn no_rule_is_broken_from_the_beginning() {
 
 #[test]
 fn no_rule_is_broken_from_deep_states() {
-    nothing_breaks(&Start::ALL[5..]);
+    nothing_breaks(&Start::ALL[5..13]);
+}
+
+#[test]
+fn no_rule_is_broken_in_a_change_of_the_voters() {
+    nothing_breaks(&Start::ALL[13..]);
 }
 
 /// The scripts must lead to the states that the names of the starts describe.
@@ -75,6 +80,8 @@ TornTail: n1 follower T2 [1] commit 0 | n2 follower T2 [1 2] commit 1 | n3 leade
 HalfSnapshot: n1 leader T1 [..3@1 1/12] commit 4 | n2 follower T1 [1 1/10 1/11 1/12] commit 4 | n3 follower T1 [1] commit 1; n1 to n3: a snapshot's bytes from 2 on
 OtherTail: n1 leader T1 [1 1/10 1/11] commit 1 | n2 follower T2 [1 2 2/20] commit 2 | n3 leader T2 [..2@2 2/20] commit 3; n3 to n1: a snapshot's bytes from 0 on; n3 to n1: a snapshot's bytes from 0 on
 LateSnapshot: n1 leader T1 [..2@1 1/11 1/12] commit 2 | n2 follower T1 [1] commit 1 | n3 follower T1 [1 1/10] commit 1; n1 to n2: [i2..=i4 @1]; n1 to n2: a snapshot's bytes from 0 on
+Shrinking: n1 leader T1 [1 1/C] commit 1 | n2 follower T1 [1] commit 1 | n3 follower T1 [1] commit 1; n1 to n2: [i2..=i2 @1]; n1 to n3: [i2..=i2 @1]
+Replacing: n1 leader T1 [1 1/C 1/C 1/C] commit 3 | n2 learner T1 [1 1/C 1/C] commit 2 | n3 learner T1 [1 1/C 1/C] commit 3; n1 to n2: [i4..=i4 @1]; n1 to n3: [i4..=i4 @1]
 ";
 
 /// Returns the visible state of the nodes without their ids, and the number of messages in flight.

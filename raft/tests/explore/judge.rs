@@ -5,9 +5,10 @@
 use core::fmt;
 
 use synod_core::replicated_log::MemoryLog;
-use synod_core::{LogIndex, ReplicatedLog, Role};
+use synod_core::{LogIndex, NodeId, ReplicatedLog, Role};
+use synod_quorum::Quorum;
 
-use crate::member::{Mark, Member, Setup, Sight, mark};
+use crate::member::{CONFIG, Mark, Member, Setup, Sight, mark};
 use crate::world::{State, World};
 
 /// A violated invariant.
@@ -85,7 +86,9 @@ impl fmt::Display for Log {
         for (place, (term, what)) in self.entries.iter().enumerate() {
             let comma = if place == 0 { "" } else { " " };
             write!(f, "{comma}{term}")?;
-            if *what > 0 {
+            if *what == CONFIG {
+                write!(f, "/C")?;
+            } else if *what > 0 {
                 write!(f, "/{}", what - 1)?;
             }
         }
@@ -110,6 +113,8 @@ pub(crate) struct View {
     /// The durable term. No later start may have an earlier one.
     pub(crate) durable_term: u64,
     durable: Log,
+    /// The election quorums after a restart.
+    election: Quorum,
     /// The log on the disk if the current write completes.
     shadow: Log,
 }
@@ -130,6 +135,7 @@ impl View {
             records: member.writing.as_ref().map(|(_, r)| r.len() as u32),
             durable_term: member.durable_term(setup),
             durable: Log::of(&member.disk),
+            election: member.durable_election(setup),
             shadow: Log::of(&member.shadow()),
         }
     }
@@ -234,7 +240,8 @@ impl History {
                         "what is committed follows what was committed",
                         || format!("{index} behind {}", self.ledger.len()),
                     )?;
-                    let twice = own.1 > 0 && self.ledger.iter().any(|((_, w), _)| *w == own.1);
+                    let twice = (1..CONFIG).contains(&own.1)
+                        && self.ledger.iter().any(|((_, w), _)| *w == own.1);
                     ensure(!twice, "one proposal becomes one entry", || {
                         format!("command {} again at {index}", own.1 - 1)
                     })?;
@@ -339,9 +346,13 @@ impl History {
                 continue;
             }
             let own = view.durable.end();
-            let votes = views.iter().filter(|other| own >= other.durable.end());
+            let votes = (1..)
+                .zip(views)
+                .filter(|(_, other)| own >= other.durable.end());
             ensure(
-                votes.count() <= views.len() / 2,
+                !view
+                    .election
+                    .is_quorum(view.election.set(votes.map(|(id, _)| NodeId(id)))),
                 "what is committed is durable where no election passes it by (Raft §5.4)",
                 || {
                     let n = node + 1;

@@ -10,9 +10,12 @@ use synod_core::replicated_log::{
     Committed, Entry, EntryKind, LogDisposition, LogEvent, LogLimits, LogRecord, MemoryLog,
     SnapshotMeta, Stamp,
 };
-use synod_core::{Instant, LogIndex, Machine, NodeId, ReadLevel, ReplicatedLog, Role};
+use synod_core::{
+    Change, Decode, Instant, LogIndex, Machine, NodeId, ReadLevel, ReplicatedLog, Role,
+};
+use synod_quorum::Quorum;
 use synod_raft::planted::Bug;
-use synod_raft::{Config, Message, Raft, RaftEvent};
+use synod_raft::{Config, Membership, Message, Raft, RaftEvent};
 
 /// Every link has this one incarnation forever. A message may therefore outlive its sender, and
 /// reach the sender's next start. A transport permits less.
@@ -58,13 +61,16 @@ impl Setup {
 /// The content of a log at an index: the term, and the payload of the entry as a number.
 pub(crate) type Mark = (u64, u64);
 
+/// The payload of a configuration in a [`Mark`].
+pub(crate) const CONFIG: u64 = u64::MAX;
+
 pub(crate) fn mark(stamp: Stamp, entry: &Entry) -> Mark {
     let what = match entry.kind {
         EntryKind::Blank => 0,
         EntryKind::Command | EntryKind::Named => {
             1 + u64::from(entry.payload.first().copied().unwrap_or(0))
         }
-        EntryKind::Config => u64::MAX,
+        EntryKind::Config => CONFIG,
     };
     (stamp.number, what)
 }
@@ -82,6 +88,8 @@ pub(crate) struct Member {
     applied: u64,
     /// The tickets and commands of the unresolved proposals since the last start.
     open: Vec<(u64, u8)>,
+    /// The pending change of the voters.
+    changing: Option<Ticket>,
     /// The pending read.
     pub(crate) reading: Option<u64>,
     /// The numbers of proposals and reads since the last start. They are part of the state, since
@@ -105,6 +113,8 @@ pub(crate) enum Input<'a> {
     Relink(NodeId),
     /// The application has taken a snapshot of all entries that it has applied.
     Snapshot,
+    /// The operator asks for these voters, one bit each.
+    Voters(u32),
 }
 
 /// A visible effect of a step.
@@ -154,6 +164,7 @@ impl Member {
             writing: None,
             applied: 0,
             open: Vec::new(),
+            changing: None,
             reading: None,
             asked: [0; 2],
             life,
@@ -168,6 +179,19 @@ impl Member {
         let id = self.raft.status().node;
         let raft = Raft::new(setup.config(id, 0), self.disk.restored(usize::MAX), NOW);
         raft.expect("what is durable can be restored").status().era
+    }
+
+    /// Returns the election quorums of the last configuration on the disk. No start has both configurations and snapshots.
+    pub(crate) fn durable_election(&self, setup: Setup) -> Quorum {
+        let Some((_, bytes)) = self.disk.restored(0).configs.pop() else {
+            return Quorum::majority(setup.ids()).expect("there are voters");
+        };
+        let membership = Membership::decode_all(bytes).expect("a configuration is readable");
+        membership
+            .phases()
+            .expect("it has voters")
+            .election()
+            .clone()
     }
 
     /// Returns the content of the disk if the current write completes.
@@ -244,6 +268,13 @@ impl Outcome {
                 }
             }
             Input::Relink(peer) => member.raft.link(NOW, peer, Link::Up(LINK)),
+            Input::Voters(bits) => {
+                let voters = (1..=3).filter(|id| bits >> (id - 1) & 1 == 1).map(NodeId);
+                let ticket = member
+                    .raft
+                    .reconfigure(NOW, Change::Voters(voters.collect()));
+                member.changing = Some(ticket.expect("a script asks for possible changes"));
+            }
             Input::Snapshot => member.take_snapshot(),
             Input::Crash(_) => unreachable!("a crash is not given to the machine"),
         }
@@ -360,10 +391,18 @@ impl Outcome {
         }
     }
 
-    /// Removes a resolved ticket and returns its command; `None` for a read.
+    /// Removes a resolved ticket and returns its command; `None` for a read or a change.
     fn settle(&mut self, ticket: Ticket) -> Option<u8> {
         if self.member.reading == Some(ticket.0) {
             self.member.reading = None;
+            return None;
+        }
+        if self
+            .member
+            .changing
+            .take_if(|open| *open == ticket)
+            .is_some()
+        {
             return None;
         }
         let open = &mut self.member.open;
@@ -381,9 +420,13 @@ impl Outcome {
             self.breach("what is handed out follows what was handed out", text);
         }
         let mut marks = Vec::new();
-        for (index, _, command, ticket) in committed.iter() {
+        for (index, kind, command, ticket) in committed.iter() {
             if let Some(ticket) = ticket
-                && self.settle(ticket) != command.first().copied()
+                && self.settle(ticket)
+                    != command
+                        .first()
+                        .copied()
+                        .filter(|_| kind != EntryKind::Config)
             {
                 self.breach(
                     "a ticket is settled with its own command",

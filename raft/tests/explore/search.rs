@@ -262,6 +262,7 @@ pub(crate) fn name(world: &World, action: Action) -> String {
         Kind::Finish => format!("n{node}'s write is durable"),
         Kind::Crash => format!("n{node} crashes with {what} records kept, and starts"),
         Kind::Relink => format!("n{node}'s link to n{what} comes up again"),
+        Kind::Voters => format!("n{node} changes the voters to {what:03b}"),
         Kind::Snapshot => format!("n{node} takes a snapshot"),
     };
     let held = if action.hold {

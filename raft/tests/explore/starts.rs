@@ -78,10 +78,14 @@ pub(crate) enum Start {
     OtherTail,
     /// A snapshot is in flight to n2, and so are the entries that it covers and one more.
     LateSnapshot,
+    /// n1 has appended the joint configuration from all three voters to n3 alone.
+    Shrinking,
+    /// n1 is the only voter, and has appended the joint configuration that leads to n2 and n3.
+    Replacing,
 }
 
 impl Start {
-    pub(crate) const ALL: [Self; 13] = [
+    pub(crate) const ALL: [Self; 15] = [
         Self::Alone,
         Self::BirthOfTwo,
         Self::BirthOfThree,
@@ -95,6 +99,8 @@ impl Start {
         Self::HalfSnapshot,
         Self::OtherTail,
         Self::LateSnapshot,
+        Self::Shrinking,
+        Self::Replacing,
     ];
 
     fn setup(self, plant: Option<Bug>) -> Setup {
@@ -200,6 +206,16 @@ impl Script {
                 self.propose(1, 10);
                 self.pump(&[1, 2]);
                 self.lose_all();
+            }
+            Start::Shrinking => {
+                self.lead();
+                self.act(Kind::Voters, 1, 0b100, false);
+            }
+            Start::Replacing => {
+                self.lead();
+                self.act(Kind::Voters, 1, 0b001, false);
+                self.pump(&[1, 2, 3]);
+                self.act(Kind::Voters, 1, 0b110, false);
             }
             Start::TwoLeaders => self.two_leaders(),
             Start::Divergent => {

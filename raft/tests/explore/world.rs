@@ -77,6 +77,8 @@ pub(crate) enum Kind {
     Crash,
     Relink,
     Snapshot,
+    /// Changes the voters, which are given as bits. Only scripts do that.
+    Voters,
 }
 
 /// The result of a node's step.
@@ -192,6 +194,7 @@ impl World {
             Kind::Crash => Input::Crash(what as usize),
             Kind::Relink => Input::Relink(NodeId(u64::from(what))),
             Kind::Snapshot => Input::Snapshot,
+            Kind::Voters => Input::Voters(what),
             Kind::Drop => unreachable!("a lost message is no step of a node"),
         };
         let outcome = Arc::clone(&self.members[member as usize]).step(self.setup, input);
@@ -414,7 +417,7 @@ fn spend(budget: &mut Budget, action: Action, leads: bool) {
         Kind::Crash => &mut budget.crashes,
         Kind::Copy => &mut budget.copies,
         Kind::Relink => &mut budget.relinks,
-        Kind::Deliver | Kind::Drop | Kind::Tick | Kind::Finish | Kind::Snapshot => {
+        Kind::Deliver | Kind::Drop | Kind::Tick | Kind::Finish | Kind::Snapshot | Kind::Voters => {
             return held(budget, action);
         }
     };

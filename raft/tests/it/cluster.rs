@@ -38,7 +38,8 @@ pub(crate) struct Cluster {
     pub(crate) stuck: Vec<NodeId>,
     pub(crate) messages: u64,
     configure: Rc<dyn Fn(ConfigBuilder) -> ConfigBuilder>,
-    voters: Vec<NodeId>,
+    /// The nodes that are started as founding voters.
+    pub(crate) voters: Vec<NodeId>,
 }
 
 pub(crate) const fn n(id: u64) -> NodeId {
@@ -216,6 +217,20 @@ impl Cluster {
             }
         }
         panic!("the cluster does not come to rest");
+    }
+
+    /// Finishes the writes of all nodes, and delivers the messages that they have sent: one hop.
+    pub(crate) fn hop(&mut self) {
+        for id in Vec::from_iter(self.servers.keys().copied()) {
+            self.pump(id);
+            if self.servers[&id].up {
+                self.sync(id);
+                self.pump(id);
+            }
+        }
+        for envelope in std::mem::take(&mut self.network) {
+            self.deliver(envelope);
+        }
     }
 
     /// Lets `duration` pass in steps of 1 ms.

@@ -32,3 +32,5 @@ mod snapshots;
 mod solo;
 mod tickets;
 mod timeouts;
+mod transfer;
+mod voters;

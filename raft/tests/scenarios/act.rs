@@ -207,7 +207,7 @@ impl Stage {
                 let (id, to) = (self.running(name)?, self.node(to)?);
                 let now = self.cluster.now;
                 match self.cluster.raft(id.0).transfer(now, to) {
-                    Ok(()) => Err("a transfer that is accepted needs a story".into()),
+                    Ok(()) => self.attend(id),
                     Err(rejected) => self.asked(request, id, Err(rejected)),
                 }
             }

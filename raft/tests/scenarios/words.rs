@@ -113,6 +113,7 @@ fn body(message: &Message) -> String {
                 position(*last)
             )
         }
+        &Body::TIMEOUT_NOW => "timeout-now".into(),
         Body::Voted {
             pre: is_pre,
             candidacy,

@@ -79,7 +79,8 @@ fn each_planted_bug_is_found() {
     assert!(missed.is_empty(), "not found: {missed:?}");
 }
 
-/// Few seeds change the voters, so these seeds are the same for every commit. A removed leader that stays breaks no
+/// A joint configuration lasts one round trip and few faults hit it, so
+/// these seeds are the same for every commit. A removed leader that stays breaks no
 /// safety property: `tests/it/voters.rs` finds it.
 #[test]
 fn bugs_in_changes_of_the_voters_are_found() {
@@ -93,7 +94,7 @@ fn bugs_in_changes_of_the_voters_are_found() {
             bug: None,
             change_bug: Some(bug),
         };
-        let summary = Campaign::new("voters", BUDGET)
+        let summary = seeds::changing_voters("voters", BUDGET as usize)
             .shrink(None)
             .run(&Simulation::new(cluster, Kv));
         let (seeds, failure, _) = summary

@@ -1,6 +1,6 @@
 //! Runs fresh seeds, and seeds that have found a bug earlier.
 
-use synod_sim::{Campaign, Kv, Simulation};
+use synod_sim::{Campaign, Kv, Plan, Simulation};
 
 use crate::cluster::Cluster;
 
@@ -45,6 +45,8 @@ const MARKS: &[(&str, u64)] = &[
     ("starts refused", 10),
     ("tickets unknown", 2_000),
     ("torn writes", 50),
+    ("transfers asked", 300),
+    ("voters changed", 100),
     ("writes failed", 50),
     ("writes kept without word", 30),
     ("writes without room", 200),
@@ -78,4 +80,25 @@ fn no_seed_breaks_raft() {
         let missed = summary.missed(MARKS);
         assert!(missed.is_empty(), "the simulator is blind: {missed:#?}");
     }
+}
+
+/// Returns a campaign of seeds in which the voters change.
+pub(crate) fn changing_voters(base: &str, seeds: usize) -> Campaign {
+    let all = Campaign::new(base, 0);
+    let changes = |seed: &u64| Plan::draw(*seed, &Cluster::default(), |_| true).voters_change;
+    all.clone()
+        .keep((0..).map(|k| all.seed(k)).filter(changes).take(seeds))
+}
+
+#[test]
+fn no_change_of_the_voters_breaks_raft() {
+    let seeds = std::env::var("SYNOD_SEEDS")
+        .ok()
+        .and_then(|seeds| seeds.parse().ok());
+    let summary = changing_voters(&format!("{} voters", base()), seeds.unwrap_or(50))
+        .replay_with("SYNOD_SEED={seed} cargo test -p synod-raft --test sim no_seed -- --nocapture")
+        .run(&Simulation::new(Cluster::default(), Kv));
+    println!("{summary}");
+    assert!(summary.failure.is_none(), "a seed broke raft, see above");
+    assert!(summary.marks.get("voters changed") > 0);
 }

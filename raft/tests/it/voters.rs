@@ -1,0 +1,295 @@
+//! Changes of the voters by joint consensus (Raft §6, dissertation §4).
+
+use synod_core::machine::Ticket;
+use synod_core::replicated_log::{LogLimits, MemoryLog};
+use synod_core::replication::IdentitySource;
+use synod_core::{Change, NodeId, ReadLevel, Refusal, ReplicatedLog, Role};
+use synod_quorum::{Quorum, RaftQuorums};
+use synod_raft::ConfigBuilder;
+use synod_raft::planted::ChangeBug;
+
+use crate::cluster::{Cluster, ms, n};
+use crate::membership::add;
+use crate::solo::Solo;
+
+fn ids(ids: &[u64]) -> Vec<NodeId> {
+    ids.iter().copied().map(n).collect()
+}
+
+/// Returns a cluster that node 1 leads. The learners have the ids after those of the voters.
+pub(crate) fn led(voters: u64, learners: u64) -> Cluster {
+    led_with(voters, learners, |builder| builder)
+}
+
+fn led_with(
+    voters: u64,
+    learners: u64,
+    configure: impl Fn(ConfigBuilder) -> ConfigBuilder + 'static,
+) -> Cluster {
+    let mut cluster = Cluster::with(voters, move |builder| {
+        configure(builder.identities(IdentitySource::Seed))
+    });
+    let (first, now) = (cluster.elect(), cluster.now);
+    cluster.raft(first.0).transfer(now, n(1)).unwrap();
+    cluster.settle();
+    for id in voters + 1..=voters + learners {
+        cluster.start(n(id), MemoryLog::new(), 0);
+        cluster.connect();
+        add(&mut cluster, n(1), Change::AddLearner(n(id)));
+    }
+    cluster.propose(n(1), "a").unwrap();
+    cluster.run(ms(100));
+    cluster
+}
+
+fn change(cluster: &mut Cluster, voters: &[u64]) -> Result<Ticket, Refusal> {
+    let now = cluster.now;
+    let ticket = cluster
+        .raft(1)
+        .reconfigure(now, Change::Voters(ids(voters)));
+    ticket.map_err(|rejected| rejected.refusal)
+}
+
+pub(crate) fn is_committed(cluster: &Cluster, at: NodeId, ticket: Ticket) -> bool {
+    matches!(&cluster.outcome(at, ticket)[..], [outcome] if outcome.starts_with("committed"))
+}
+
+/// Commits a command, and returns the voters of the leader.
+#[track_caller]
+fn working_voters(cluster: &mut Cluster) -> Vec<NodeId> {
+    cluster.run(ms(3_000));
+    let leader = cluster.leader().expect("a node leads");
+    let ticket = cluster.propose(leader, "z").unwrap();
+    cluster.settle();
+    assert!(is_committed(cluster, leader, ticket));
+    assert_eq!(cluster.commands(leader.0)[0], "a");
+    cluster.raft(leader.0).status().voters
+}
+
+#[test]
+fn all_voters_are_replaced_in_one_change() {
+    let mut cluster = led(3, 3);
+    let ticket = change(&mut cluster, &[4, 5, 6]).unwrap();
+    assert_eq!(cluster.raft(1).status().voters, ids(&[1, 2, 3, 4, 5, 6]));
+    assert!((0..10).any(|_| {
+        cluster.hop();
+        is_committed(&cluster, n(1), ticket)
+    }));
+    // The old voters may be switched off as soon as the ticket resolves.
+    (1..=3).for_each(|id| cluster.crash(n(id)));
+    assert_eq!(working_voters(&mut cluster), ids(&[4, 5, 6]));
+    assert_eq!(cluster.raft(4).status().learners, ids(&[1, 2, 3]));
+}
+
+#[test]
+fn a_dead_voter_is_replaced() {
+    let mut cluster = led(3, 1);
+    cluster.crash(n(3));
+    change(&mut cluster, &[1, 2, 4]).unwrap();
+    cluster.settle();
+    add(&mut cluster, n(1), Change::RemoveLearner(n(3)));
+    cluster.crash(n(1));
+    assert_eq!(working_voters(&mut cluster), ids(&[1, 2, 4]));
+}
+
+/// Returns whether the leader commits or reads during a change to 3, 4 and 5 while `silent` do not answer.
+fn decides_without(mut cluster: Cluster, silent: [u64; 2]) -> bool {
+    let before = cluster.raft(1).status().committed;
+    change(&mut cluster, &[3, 4, 5]).unwrap();
+    silent.iter().for_each(|id| cluster.isolate(n(*id)));
+    let read = cluster.read(n(1), ReadLevel::Linearizable).unwrap();
+    cluster.run(ms(100));
+    cluster.raft(1).status().committed > before || !cluster.outcome(n(1), read).is_empty()
+}
+
+#[test]
+fn a_joint_configuration_needs_a_quorum_of_each_side() {
+    assert!(!decides_without(led(3, 2), [2, 3]));
+    assert!(!decides_without(led(3, 2), [4, 5]));
+    assert!(decides_without(led(3, 2), [2, 4]));
+    for bug in [ChangeBug::Overlapping, ChangeBug::JointAsOneMajority] {
+        let cluster = led_with(3, 2, move |builder| builder.danger_plant_change(bug));
+        assert!(decides_without(cluster, [2, 3]), "{bug:?}");
+    }
+}
+
+#[test]
+fn a_removed_leader_hands_over_without_a_time_out() {
+    let leader_after = |mut cluster: Cluster| {
+        change(&mut cluster, &[2]).unwrap();
+        cluster.settle();
+        (cluster.leader(), cluster.raft(1).status().role)
+    };
+    assert_eq!(leader_after(led(3, 0)), (Some(n(2)), Role::Learner));
+    let planted = led_with(3, 0, |builder| {
+        builder.danger_plant_change(ChangeBug::RemovedLeaderStays)
+    });
+    assert_eq!(leader_after(planted).0, Some(n(1)));
+}
+
+/// In the change from 1 and 2 to 2 alone, there is a moment at which only the removed node can be elected.
+#[test]
+fn a_change_is_completed_or_rolled_back_after_a_crash_at_any_hop() {
+    for (voters, learners, new) in [(2, 0, &[2][..]), (1, 2, &[2, 3]), (3, 2, &[3, 4, 5])] {
+        for (hops, last_crashed) in (0..8).flat_map(|hops| [(hops, 1), (hops, voters + learners)]) {
+            let mut cluster = led(voters, learners);
+            let old = cluster.raft(1).status().voters;
+            let ticket = change(&mut cluster, new).unwrap();
+            (0..hops).for_each(|_| cluster.hop());
+            let is_acknowledged = is_committed(&cluster, n(1), ticket);
+            (1..=last_crashed).for_each(|id| cluster.crash(n(id)));
+            (1..=last_crashed).for_each(|id| cluster.restart(n(id)));
+            let now = working_voters(&mut cluster);
+            assert!(
+                now == ids(new) || now == old && !is_acknowledged,
+                "{new:?} after {hops} hops: {now:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_change_of_a_deposed_leader_is_unknown_and_rolled_back() {
+    let mut cluster = led(3, 1);
+    let ticket = change(&mut cluster, &[1, 4]).unwrap();
+    cluster.isolate(n(1));
+    cluster.run(ms(2_000));
+    cluster.heal();
+    cluster.run(ms(500));
+    assert_eq!(cluster.outcome(n(1), ticket), ["unknown"]);
+    assert_eq!(cluster.raft(1).status().voters, ids(&[1, 2, 3]));
+}
+
+#[test]
+fn no_change_begins_before_the_last_one_has_ended() {
+    let mut cluster = led(3, 1);
+    change(&mut cluster, &[1, 2, 4]).unwrap();
+    // Two round trips.
+    for _ in 0..4 {
+        assert!(matches!(
+            change(&mut cluster, &[1]),
+            Err(Refusal::ChangeUnderWay(_))
+        ));
+        cluster.hop();
+    }
+    change(&mut cluster, &[1]).unwrap();
+}
+
+#[test]
+fn a_change_that_would_stop_the_cluster_is_refused() {
+    let mut cluster = led(3, 1);
+    cluster.isolate(n(3));
+    cluster.isolate(n(4));
+    cluster.run(ms(400));
+    let refusal = change(&mut cluster, &[1, 2, 4]).unwrap_err().to_string();
+    assert!(refusal.starts_with("n4 has not caught up"), "{refusal}");
+    let refusal = change(&mut cluster, &[1, 3]).unwrap_err().to_string();
+    assert!(refusal.ends_with("no quorum without it"), "{refusal}");
+}
+
+#[test]
+fn a_peer_of_the_first_release_prevents_a_change() {
+    let mut solo = Solo::leading(|builder| builder.identities(IdentitySource::Seed));
+    let change = solo
+        .raft
+        .reconfigure(solo.now, Change::Voters(ids(&[1, 2])));
+    for rejected in [
+        change.unwrap_err(),
+        solo.raft.transfer(solo.now, n(2)).unwrap_err(),
+    ] {
+        assert!(
+            rejected.refusal.to_string().ends_with("upgrade it first"),
+            "{rejected}"
+        );
+    }
+}
+
+#[test]
+fn a_voter_that_missed_its_removal_deposes_no_leader() {
+    let mut cluster = led(3, 0);
+    cluster.crash(n(3));
+    change(&mut cluster, &[1, 2]).unwrap();
+    cluster.settle();
+    add(&mut cluster, n(1), Change::RemoveLearner(n(3)));
+    let term = cluster.raft(1).status().era;
+    cluster.restart(n(3));
+    assert_eq!(working_voters(&mut cluster), ids(&[1, 2]));
+    assert_eq!(cluster.raft(1).status().era, term);
+}
+
+#[test]
+fn quorums_of_their_own_are_not_replaced_by_a_list() {
+    let mut cluster = led(3, 0);
+    let count = |need| Quorum::count(need, ids(&[1, 2, 3])).unwrap();
+    let (now, quorums) = (cluster.now, RaftQuorums::new(&count(3), &count(1)).unwrap());
+    cluster.raft(1).reconfigure_quorums(now, quorums).unwrap();
+    cluster.settle();
+    assert!(matches!(
+        change(&mut cluster, &[1, 2]),
+        Err(Refusal::Unsupported(_))
+    ));
+    cluster.isolate(n(1));
+    assert_eq!(working_voters(&mut cluster), ids(&[1, 2, 3]));
+}
+
+/// Restarts a node with an empty disk, as one that joins.
+fn wipe(cluster: &mut Cluster, id: u64) {
+    cluster.crash(n(id));
+    cluster.voters.retain(|voter| voter.0 != id);
+    cluster.server(id).image = MemoryLog::new();
+    cluster.restart(n(id));
+}
+
+/// Nodes 1 and 4 commit an entry that node 2 lacks. Node 2 has never heard from node 4.
+#[test]
+fn the_empty_disk_of_a_promoted_learner_does_not_vote() {
+    let mut cluster = led(2, 0);
+    cluster.cut.push((n(4), n(2)));
+    crate::membership::join(&mut cluster, 0);
+    add(&mut cluster, n(1), Change::AddLearner(n(4)));
+    change(&mut cluster, &[1, 2, 4]).unwrap();
+    cluster.run(ms(10));
+    cluster.crash(n(2));
+    working_voters(&mut cluster);
+    cluster.crash(n(1));
+    wipe(&mut cluster, 4);
+    cluster.heal();
+    cluster.restart(n(2));
+    cluster.run(ms(3_000));
+    assert_eq!(cluster.leader(), None);
+}
+
+#[test]
+fn an_older_copy_of_a_promoted_learner_stops() {
+    let mut cluster = led(2, 1);
+    change(&mut cluster, &[1, 2, 3]).unwrap();
+    cluster.run(ms(10));
+    let copy = cluster.server(3).image.clone();
+    cluster.restart(n(3));
+    working_voters(&mut cluster);
+    cluster.server(3).image = copy;
+    cluster.restart(n(3));
+    cluster.run(ms(100));
+    assert_eq!(cluster.raft(3).status().role, Role::Stopped);
+}
+
+#[test]
+fn a_node_with_a_new_disk_does_not_vote_in_its_old_configurations() {
+    let limits = LogLimits {
+        message_bytes: 1,
+        in_flight_messages: 1,
+        ..LogLimits::default()
+    };
+    let mut cluster = led_with(1, 1, move |builder| builder.limits(limits.clone()));
+    change(&mut cluster, &[2]).unwrap();
+    cluster.run(ms(10));
+    wipe(&mut cluster, 1);
+    let reached = (0..100).any(|_| {
+        cluster.hop();
+        cluster.raft(1).status().voters == [n(1)]
+    });
+    assert!(reached);
+    cluster.isolate(n(1));
+    cluster.run(ms(3_000));
+    assert_eq!(cluster.raft(1).status().role, Role::Learner);
+}
