@@ -215,6 +215,6 @@ fn what_the_machine_rejects_comes_back() {
     assert_eq!(rejected.command, Some(long));
     assert!(matches!(rejected.refusal, Refusal::TooLarge { .. }));
     counted(&node.handle, |m| m.rejections == 1);
-    let transfer = block_on(node.handle.transfer(synod_core::NodeId(1)));
+    let transfer = block_on(node.handle.transfer(synod_core::NodeId(2)));
     assert!(transfer.is_err(), "there is nobody to transfer to");
 }
