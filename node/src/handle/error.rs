@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use alloc::boxed::Box;
-use synod_core::{LogIndex, Refusal, Rejected, StateMachineError, Status};
+use synod_core::{LogIndex, NodeId, Refusal, Rejected, StateMachineError, Status};
 
 /// The error of a proposal or a membership change.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -59,7 +59,78 @@ impl From<Rejected> for ReadError {
     }
 }
 
-/// The error of a leadership transfer that was not started.
+/// The error of [`Handle::replace_voter`](super::Handle::replace_voter),
+/// [`promote`](super::Handle::promote) and [`demote`](super::Handle::demote). The steps that were
+/// completed stay in effect.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum MembershipError {
+    /// This node does not lead, or no longer does. Repeat the call on the leader.
+    #[error("this node is not the leader")]
+    NotLeader {
+        /// The leader, if one is known.
+        leader: Option<NodeId>,
+    },
+    /// The node to replace is not a voter.
+    #[error("{0} is not a voter")]
+    NotAVoter(NodeId),
+    /// The node to promote is not a member.
+    #[error("{0} is not a learner: add it as one first")]
+    NotALearner(NodeId),
+    /// The replacement and the node to replace both vote.
+    #[error("{0} votes already: the replacement must be a new node or a learner")]
+    AlreadyAVoter(NodeId),
+    /// The node to demote is the only voter.
+    #[error("{0} is the only voter: promote another node first")]
+    LastVoter(NodeId),
+    /// The time ended while this learner lacked entries or did not answer. It stays a learner.
+    #[error("the learner {0} has not caught up: check that it runs and reaches the leader")]
+    NotCaughtUp(NodeId),
+    /// The time ended while no majority of the next voters was ready. The voters are unchanged.
+    #[error(
+        "only {ready} of the {voters} next voters answer and are up to date, which is not a majority"
+    )]
+    NoQuorum {
+        /// The number of next voters that answer and have caught up.
+        ready: usize,
+        /// The number of next voters.
+        voters: usize,
+    },
+    /// The time ended while the protocol refused a step.
+    #[error("refused: {0}")]
+    Refused(Refusal),
+    /// The time ended during an election or before a commit. A proposed step may still take effect.
+    #[error("the change was not committed within {} ms", within.as_millis())]
+    TimedOut {
+        /// The given time.
+        within: Duration,
+    },
+    /// This node has stopped. A proposed step may still take effect.
+    #[error("this node has stopped")]
+    Stopped,
+}
+
+impl MembershipError {
+    /// Returns whether the same call may succeed later, on the node that leads then. The
+    /// caller must limit its attempts, because the cause may last.
+    #[must_use]
+    pub const fn is_transient(&self) -> bool {
+        match self {
+            Self::NotLeader { .. }
+            | Self::NotCaughtUp(_)
+            | Self::NoQuorum { .. }
+            | Self::Refused(_)
+            | Self::TimedOut { .. }
+            | Self::Stopped => true,
+            Self::NotAVoter(_)
+            | Self::NotALearner(_)
+            | Self::AlreadyAVoter(_)
+            | Self::LastVoter(_) => false,
+        }
+    }
+}
+
+/// The error of a leadership transfer.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransferError {
@@ -69,6 +140,17 @@ pub enum TransferError {
     /// This node has stopped.
     #[error("this node has stopped")]
     Stopped,
+    /// The leader that was to step down has no link to another voter.
+    #[error("no other voter is linked")]
+    NoSuccessor,
+    /// The leader began to step down and knows no other leader yet. The transfer may still succeed.
+    #[error("{to} has not taken over within {} ms", within.as_millis())]
+    TimedOut {
+        /// The target of the transfer.
+        to: NodeId,
+        /// The given time.
+        within: Duration,
+    },
 }
 
 /// The error of a snapshot. The node continues without it.

@@ -3,12 +3,14 @@
 mod committed;
 mod error;
 mod events;
+mod members;
 mod metrics;
 mod pending;
 pub(crate) mod request;
 mod serve;
 mod sessions;
 pub(crate) mod status_watch;
+pub(crate) mod successor;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -25,7 +27,8 @@ use synod_core::{Change, Clock, LogIndex, NodeId, ReadLevel, Refusal, Rejected, 
 
 pub use committed::{CommittedEntry, CommittedStream};
 pub use error::{
-    CommittedError, ProposeError, ReadError, SnapshotError, Stopped, TransferError, WaitError,
+    CommittedError, MembershipError, ProposeError, ReadError, SnapshotError, Stopped,
+    TransferError, WaitError,
 };
 pub(crate) use events::EventBroadcast;
 #[doc(hidden)]
@@ -41,7 +44,7 @@ pub(crate) use sessions::SessionSupport;
 
 use crate::mailbox::{Answer, Cost, Full, Inbox, Promise};
 use crate::sync::lock;
-use request::Request;
+use request::{ProposeResult, Request};
 use status_watch::StatusWatch;
 
 /// The state that handles and the driver share.
@@ -176,13 +179,19 @@ impl Handle {
     ///
     /// [`ProposeError`], as for a proposal.
     pub async fn reconfigure(&self, change: Change) -> Result<LogIndex, ProposeError> {
+        self.request_change(|promise| Request::Reconfigure(change, promise))
+            .await
+    }
+
+    async fn request_change(
+        &self,
+        request: impl FnOnce(Promise<ProposeResult>) -> Request,
+    ) -> Result<LogIndex, ProposeError> {
         let cost = Cost {
             bytes: Entry::OVERHEAD,
             ..Cost::ONE
         };
-        let sent = self
-            .shared
-            .send(cost, |promise| Request::Reconfigure(change, promise));
+        let sent = self.shared.send(cost, request);
         let answer = match sent {
             Ok(answer) => answer,
             Err(full) => {
@@ -305,6 +314,10 @@ impl Handle {
     /// within [`shutdown_grace`](crate::ConfigBuilder::shutdown_grace), answers all of them and
     /// completes the write under way. Returns when the node has ended, also if it ended with an
     /// error.
+    ///
+    /// After the last answer, a leader transfers its leadership as [`step_down`](Self::step_down)
+    /// does, and waits up to 500 ms of the grace until another node leads. It does not wait if the
+    /// protocol rejects the transfer.
     pub async fn shutdown(&self) {
         // A closed inbox means that the node is already ending.
         let _closed = self.shared.inbox.push_free(Request::Shutdown);

@@ -61,6 +61,9 @@ pub(crate) enum Request {
     ProposeMany(Vec<Bytes>, Promise<Vec<ProposeResult>>),
     Read(Bytes, ReadLevel, Promise<ReadResult>),
     Reconfigure(Change, Promise<ProposeResult>),
+    /// A change that was derived from these voters. It is displaced if the voters differ by now,
+    /// or it would undo a concurrent change.
+    ReconfigureFrom(Vec<NodeId>, Change, Promise<ProposeResult>),
     Transfer(NodeId, Promise<Result<(), Rejected>>),
     Snapshot(Promise<Result<SnapshotMeta, SnapshotError>>),
     /// Committed entries after this index.

@@ -66,7 +66,7 @@ where
             applier.flush(now, false);
         }
         let applier = self.state_machine.running();
-        match self.shutdown.poll(now, &self.requests, applier) {
+        match self.shutdown.poll(log, now, &self.requests, applier) {
             Flow::Idle => Ok(Flow::of(busy)),
             flow => Ok(flow),
         }
@@ -209,6 +209,13 @@ impl<L: ReplicatedLog> Service<L> {
             }
             Request::Reconfigure(change, promise) => {
                 requests.add_proposal(log.reconfigure(now, change), promise, wakers);
+            }
+            Request::ReconfigureFrom(voters, change, promise) => {
+                if log.status().voters == voters {
+                    requests.add_proposal(log.reconfigure(now, change), promise, wakers);
+                } else {
+                    promise.resolve(Err(ProposeError::Displaced), wakers);
+                }
             }
             Request::Transfer(to, promise) => promise.resolve(log.transfer(now, to), wakers),
             Request::Snapshot(promise) => self.snapshots.request(promise),

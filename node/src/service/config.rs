@@ -150,7 +150,7 @@ impl ConfigBuilder {
         self
     }
 
-    /// Sets how long a shutdown waits for requests under way. Default 5 s.
+    /// Sets how long a shutdown waits for requests under way and for the next leader. Default 5 s.
     pub const fn shutdown_grace(mut self, grace: Duration) -> Self {
         self.0.shutdown_grace = grace;
         self

@@ -1,10 +1,16 @@
 //! The phases of a graceful shutdown.
 
-use synod_core::Instant;
+use core::time::Duration;
+
+use synod_core::{Instant, NodeId, ReplicatedLog, Status};
 
 use super::requests::Requests;
 use crate::apply::Applier;
 use crate::driver::Flow;
+use crate::handle::successor::{other_leader, successor};
+
+/// The longest wait for the next leader. After this time an ordinary election is no slower.
+const HAND_OVER: Duration = Duration::from_millis(500);
 
 /// The phase of a shutdown.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -12,39 +18,76 @@ pub(super) enum Shutdown {
     No,
     /// The node waits for requests under way, at most until this time.
     Draining(Instant),
+    /// The node waits until another node leads, because `to` may need its entries and its vote.
+    /// The wait ends at `until`, and the grace at `end`.
+    HandingOver {
+        to: NodeId,
+        until: Instant,
+        end: Instant,
+    },
     /// The state machine finishes its jobs, at most until this time.
     Finishing(Instant),
     Finished,
 }
 
 impl Shutdown {
-    /// Continues a shutdown: at first all requests are answered, then the state machine finishes.
+    /// Continues a shutdown: all requests are answered, a leader hands over, and the state machine
+    /// finishes. The requests come first, because a change of the leader could leave them unknown.
     pub(super) fn poll(
         &mut self,
+        log: &mut impl ReplicatedLog,
         now: Instant,
         requests: &Requests,
         applier: Option<&mut Applier>,
     ) -> Flow {
-        if let Self::Draining(until) = *self
-            && (now >= until || requests.is_empty())
-            && let Some(applier) = applier
-        {
-            applier.close();
-            *self = Self::Finishing(until);
-            return Flow::Busy;
-        }
         match *self {
-            Self::Finishing(until) if now >= until => Flow::Done,
+            Self::Draining(end) if now >= end => self.become_finishing(end, applier),
+            Self::Draining(end) if requests.is_empty() => match successor(&log.status()) {
+                Some(to) if log.transfer(now, to).is_ok() => self.become_handing_over(to, now, end),
+                Some(_) | None => self.become_finishing(end, applier),
+            },
+            Self::HandingOver { to, until, end }
+                if now >= until || has_transfer_ended(&log.status(), to) =>
+            {
+                self.become_finishing(end, applier)
+            }
+            Self::Finishing(end) if now >= end => Flow::Done,
             Self::Finished => Flow::Done,
-            Self::No | Self::Draining(_) | Self::Finishing(_) => Flow::Idle,
+            Self::No | Self::Draining(_) | Self::HandingOver { .. } | Self::Finishing(_) => {
+                Flow::Idle
+            }
         }
+    }
+
+    fn become_handing_over(&mut self, to: NodeId, now: Instant, end: Instant) -> Flow {
+        // The other half of the remaining grace is for the state machine.
+        let until = now + HAND_OVER.min(end.since(now) / 2);
+        *self = Self::HandingOver { to, until, end };
+        Flow::Busy
+    }
+
+    fn become_finishing(&mut self, end: Instant, applier: Option<&mut Applier>) -> Flow {
+        let Some(applier) = applier else {
+            return Flow::Idle;
+        };
+        applier.close();
+        *self = Self::Finishing(end);
+        Flow::Busy
     }
 
     /// Returns the time at which the shutdown stops waiting.
     pub(super) const fn deadline(self) -> Option<Instant> {
         match self {
-            Self::Draining(until) | Self::Finishing(until) => Some(until),
+            Self::Draining(until) | Self::HandingOver { until, .. } | Self::Finishing(until) => {
+                Some(until)
+            }
             Self::No | Self::Finished => None,
         }
     }
+}
+
+/// Returns whether another node leads, or the link to the target of the transfer has ended.
+fn has_transfer_ended(status: &Status, to: NodeId) -> bool {
+    let mut peers = status.peers.iter();
+    other_leader(status).is_some() || peers.any(|peer| peer.node == to && !peer.linked)
 }

@@ -100,7 +100,9 @@ impl<L> Service<L> {
         let wakers = &mut self.wakers;
         for request in taken.into_iter().map(|(request, _)| request).chain(queued) {
             match request {
-                Request::Propose(_, promise) | Request::Reconfigure(_, promise) => {
+                Request::Propose(_, promise)
+                | Request::Reconfigure(_, promise)
+                | Request::ReconfigureFrom(_, _, promise) => {
                     promise.resolve(Err(ProposeError::Stopped), wakers);
                 }
                 Request::ProposeMany(commands, promise) => {

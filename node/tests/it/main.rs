@@ -10,6 +10,7 @@
 mod client;
 #[path = "../cluster/mod.rs"]
 mod cluster;
+mod cluster_members;
 mod driver_basic;
 mod driver_events;
 mod driver_failures;

@@ -1,0 +1,264 @@
+//! Changes of the voters and of the leader that take several steps.
+//!
+//! Each step follows from the committed membership alone. So a repeated call continues a change, on
+//! any leader.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use futures::FutureExt as _;
+use synod_core::{Change, Instant, NodeId, Refusal, Rejected, Role, Status};
+
+use super::request::Request;
+use super::successor::{other_leader, successor};
+use super::{Handle, MembershipError, ProposeError, Stopped, TransferError, WaitError};
+
+/// The pause before a step is tried again.
+const RETRY: Duration = Duration::from_millis(20);
+
+impl Handle {
+    /// Replaces the voter `old`, which may be down, by `new`: adds `new` as a learner, waits until
+    /// it has caught up, exchanges the two in one change of the voters, and removes `old` from the
+    /// cluster. Returns when all of this is committed; `old` can be stopped then.
+    ///
+    /// Call it on the leader. `new` must run without voters in its configuration, and the
+    /// transports of all members must know its address.
+    ///
+    /// The call is idempotent: it skips the steps that are done. Dropping the future starts no
+    /// further step.
+    ///
+    /// # Errors
+    ///
+    /// [`MembershipError`], after `within` at the latest. Completed steps stay in effect. After
+    /// [`NotLeader`](MembershipError::NotLeader), repeat the call on the next leader; this is
+    /// always necessary if `old` leads.
+    pub async fn replace_voter(
+        &self,
+        old: NodeId,
+        new: NodeId,
+        within: Duration,
+    ) -> Result<(), MembershipError> {
+        let goal = Goal::Replace { old, new };
+        Reconfiguration::new(self, within).reach(goal).await
+    }
+
+    /// Makes a learner a voter once it has caught up. Does nothing if it votes already.
+    ///
+    /// # Errors
+    ///
+    /// [`MembershipError`], as for [`replace_voter`](Self::replace_voter).
+    pub async fn promote(&self, learner: NodeId, within: Duration) -> Result<(), MembershipError> {
+        let goal = Goal::Promote(learner);
+        Reconfiguration::new(self, within).reach(goal).await
+    }
+
+    /// Makes a voter a learner. A node that is not a member is added as a learner, because
+    /// Multi-Paxos removes a former voter from the cluster and a repeated call must continue there.
+    ///
+    /// # Errors
+    ///
+    /// [`MembershipError`], as for [`replace_voter`](Self::replace_voter).
+    pub async fn demote(&self, voter: NodeId, within: Duration) -> Result<(), MembershipError> {
+        let goal = Goal::Demote(voter);
+        Reconfiguration::new(self, within).reach(goal).await
+    }
+
+    /// Transfers the leadership to the linked voter with the most entries. Waits until another node
+    /// leads, and returns that node.
+    ///
+    /// # Errors
+    ///
+    /// [`TransferError`]: this node does not lead, has no link to a voter, or knows no other leader
+    /// after `within`; or the protocol rejects the transfer.
+    pub async fn step_down(&self, within: Duration) -> Result<NodeId, TransferError> {
+        let status = self.status().await;
+        let status = status.map_err(|Stopped| TransferError::Stopped)?;
+        if status.role != Role::Leader {
+            return Err(TransferError::Rejected(Rejected {
+                command: None,
+                leader: other_leader(&status),
+                refusal: Refusal::NotLeader,
+            }));
+        }
+        let to = successor(&status).ok_or(TransferError::NoSuccessor)?;
+        self.transfer(to).await?;
+        let led = self.wait_for_status(|status| other_leader(status).is_some(), within);
+        match led.await {
+            Ok(status) => Ok(status.leader.unwrap_or(to)),
+            Err(WaitError::TimedOut { .. }) => Err(TransferError::TimedOut { to, within }),
+            Err(WaitError::Stopped) => Err(TransferError::Stopped),
+        }
+    }
+}
+
+/// The membership that a caller asks for.
+#[derive(Clone, Copy)]
+enum Goal {
+    Replace { old: NodeId, new: NodeId },
+    Promote(NodeId),
+    Demote(NodeId),
+}
+
+impl Goal {
+    /// Returns the next change after the membership in `status`; `None` if the goal is reached.
+    fn next_step(self, status: &Status) -> Result<Option<Change>, MembershipError> {
+        let votes = |node| status.voters.contains(&node);
+        let learns = |node| status.learners.contains(&node);
+        let voters = |removed: Option<NodeId>, added: Option<NodeId>| {
+            let kept = status.voters.iter().copied();
+            let kept = kept.filter(|voter| Some(*voter) != removed);
+            Ok(Some(Change::Voters(kept.chain(added).collect())))
+        };
+        match self {
+            Self::Replace { old, new } => match (votes(old), votes(new)) {
+                (true, true) => Err(MembershipError::AlreadyAVoter(new)),
+                (true, false) if learns(new) => voters(Some(old), Some(new)),
+                (true, false) => Ok(Some(Change::AddLearner(new))),
+                (false, true) => Ok(learns(old).then_some(Change::RemoveLearner(old))),
+                (false, false) => Err(MembershipError::NotAVoter(old)),
+            },
+            Self::Promote(node) if votes(node) => Ok(None),
+            Self::Promote(node) if learns(node) => voters(None, Some(node)),
+            Self::Promote(node) => Err(MembershipError::NotALearner(node)),
+            Self::Demote(node) if status.voters == [node] => Err(MembershipError::LastVoter(node)),
+            Self::Demote(node) if votes(node) => voters(Some(node), None),
+            Self::Demote(node) => Ok((!learns(node)).then_some(Change::AddLearner(node))),
+        }
+    }
+}
+
+/// One call that changes the membership.
+struct Reconfiguration<'a> {
+    handle: &'a Handle,
+    began: Instant,
+    within: Duration,
+    /// The error for the caller if the time ends now.
+    obstacle: MembershipError,
+}
+
+impl<'a> Reconfiguration<'a> {
+    fn new(handle: &'a Handle, within: Duration) -> Self {
+        Self {
+            handle,
+            began: handle.shared.clock.now(),
+            within,
+            obstacle: MembershipError::TimedOut { within },
+        }
+    }
+
+    /// Takes steps until the goal is reached or the time has ended.
+    async fn reach(mut self, goal: Goal) -> Result<(), MembershipError> {
+        let clock = &self.handle.shared.clock;
+        let alarm = clock.sleep_until(self.began + self.within);
+        let outcome = futures::select_biased! {
+            outcome = self.take_steps(goal).fuse() => Some(outcome),
+            () = alarm.fuse() => None,
+        };
+        outcome.unwrap_or(Err(self.obstacle))
+    }
+
+    async fn take_steps(&mut self, goal: Goal) -> Result<(), MembershipError> {
+        loop {
+            let status = self.committed_membership().await?;
+            let Some(change) = goal.next_step(&status)? else {
+                return Ok(());
+            };
+            if let Change::Voters(voters) = &change {
+                self.wait_for_voters(&status, voters).await?;
+            }
+            self.propose(status.voters, change).await?;
+        }
+    }
+
+    /// Returns a status of this node as the leader whose membership is committed. A status may show
+    /// a configuration that is only proposed, and that the next leader discards.
+    async fn committed_membership(&self) -> Result<Status, MembershipError> {
+        loop {
+            // A leader of Multi-Paxos is a candidate for a round trip after the voters change.
+            let first = self.wait(|now| now.role != Role::Candidate).await?;
+            if first.role != Role::Leader {
+                let leader = other_leader(&first);
+                return Err(MembershipError::NotLeader { leader });
+            }
+            let later = self.wait(|now| now.committed >= first.last || has_changed(&first, now));
+            let later = later.await?;
+            if !has_changed(&first, &later) {
+                return Ok(later);
+            }
+        }
+    }
+
+    /// Waits until each new voter and a majority of all `voters` have answered during this call and
+    /// hold the entries that are committed in `status`. Otherwise the change could stop the cluster.
+    async fn wait_for_voters(
+        &mut self,
+        status: &Status,
+        voters: &[NodeId],
+    ) -> Result<(), MembershipError> {
+        loop {
+            let now = self.committed_membership().await?;
+            let is_ready = |node: NodeId| {
+                let peer = now.peers.iter().find(|peer| peer.node == node);
+                let peer = peer.filter(|peer| peer.linked && peer.heard > Some(self.began));
+                node == now.node || peer.is_some_and(|peer| peer.matched >= status.committed)
+            };
+            let missing = || voters.iter().copied().filter(|node| !is_ready(*node));
+            let (ready, voters) = (voters.len() - missing().count(), voters.len());
+            self.obstacle = match missing().find(|node| !status.voters.contains(node)) {
+                Some(learner) => MembershipError::NotCaughtUp(learner),
+                None if ready <= voters / 2 => MembershipError::NoQuorum { ready, voters },
+                None => return Ok(()),
+            };
+            self.pause().await;
+        }
+    }
+
+    /// Proposes a change unless the voters differ from `voters`. Returns `Ok` also after a failure
+    /// that may pass; the next status shows whether the change has happened.
+    async fn propose(
+        &mut self,
+        voters: Vec<NodeId>,
+        change: Change,
+    ) -> Result<(), MembershipError> {
+        let within = self.within;
+        self.obstacle = MembershipError::TimedOut { within };
+        let request = |promise| Request::ReconfigureFrom(voters, change, promise);
+        let refusal = match self.handle.request_change(request).await {
+            Ok(_) => return Ok(()),
+            Err(ProposeError::Stopped) => return Err(MembershipError::Stopped),
+            Err(ProposeError::Rejected(rejected)) => Some(rejected.refusal),
+            Err(ProposeError::Refused(refusal)) => Some(refusal),
+            Err(ProposeError::Displaced | ProposeError::Unknown) => None,
+        };
+        // No refusal is final: each protocol has its own measure of a caught-up learner, and ZAB
+        // reports one that still synchronises as `Unsupported`.
+        if let Some(refusal) = refusal {
+            self.obstacle = MembershipError::Refused(refusal);
+        }
+        self.pause().await;
+        Ok(())
+    }
+
+    async fn wait(
+        &self,
+        condition: impl FnMut(&Status) -> bool,
+    ) -> Result<Status, MembershipError> {
+        let found = self.handle.wait_for_status(condition, self.within).await;
+        found.map_err(|error| match error {
+            WaitError::TimedOut { .. } => self.obstacle,
+            WaitError::Stopped => MembershipError::Stopped,
+        })
+    }
+
+    async fn pause(&self) {
+        let clock = &self.handle.shared.clock;
+        clock.sleep_until(clock.now() + RETRY).await;
+    }
+}
+
+/// Returns whether the leadership or the membership differs.
+fn has_changed(earlier: &Status, later: &Status) -> bool {
+    (earlier.role, earlier.era) != (later.role, later.era)
+        || earlier.voters != later.voters
+        || earlier.learners != later.learners
+}

@@ -1,0 +1,243 @@
+//! Tests of changes of the voters and of the leader, on Raft in memory and in virtual time.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use synod_core::mem::{MemNetwork, MemStorage};
+use synod_core::{Change, NodeId, Refusal, Role};
+use synod_node::{ApplyOn, Config, Handle, MembershipError, TransferError};
+use synod_raft::Message;
+use tokio::time::{Instant, sleep};
+
+use crate::cluster::{SOON, raft, start_on};
+use crate::driver_support::Ledger;
+
+const NEW: NodeId = NodeId(4);
+
+/// A time that is shorter than an election time-out.
+const AT_ONCE: Duration = Duration::from_millis(50);
+
+struct Cluster {
+    network: MemNetwork<Message>,
+    nodes: BTreeMap<NodeId, Handle>,
+}
+
+impl Cluster {
+    /// Starts three voters. Returns the cluster, its leader and the followers.
+    async fn three() -> (Self, Handle, [NodeId; 2]) {
+        let mut cluster = Self {
+            network: MemNetwork::new(1024),
+            nodes: BTreeMap::new(),
+        };
+        for id in 1..=3 {
+            cluster.start(NodeId(id), &[1, 2, 3]).await;
+        }
+        let leader = cluster.leader().await;
+        leader.propose("first".into()).await.unwrap();
+        let followers = [0, 1].map(|k| NodeId((leader.node().0 + k) % 3 + 1));
+        (cluster, leader, followers)
+    }
+
+    async fn start(&mut self, id: NodeId, voters: &[u64]) {
+        let config = Config::builder().apply_on(ApplyOn::Driver).build().unwrap();
+        let (transport, raft) = (self.network.join(id), raft(id.0, voters).build().unwrap());
+        let started = start_on(
+            transport,
+            raft,
+            MemStorage::new(),
+            Ledger::default(),
+            config,
+        );
+        self.nodes.insert(id, started.await.0);
+    }
+
+    async fn leader(&self) -> Handle {
+        let began = Instant::now();
+        loop {
+            for node in self.nodes.values() {
+                if node
+                    .status()
+                    .await
+                    .is_ok_and(|status| status.role == Role::Leader)
+                {
+                    return node.clone();
+                }
+            }
+            assert!(began.elapsed() < SOON, "no leader");
+            sleep(Duration::from_millis(1)).await;
+        }
+    }
+
+    async fn assert_members(&self, voters: &[NodeId], learners: &[NodeId]) {
+        let status = self.leader().await.status().await.unwrap();
+        let mut voters = voters.to_vec();
+        voters.sort_unstable();
+        assert_eq!((status.voters, &status.learners[..]), (voters, learners));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dead_voter_is_replaced_and_a_second_call_changes_nothing() {
+    let (mut cluster, leader, [dead, other]) = Cluster::three().await;
+    cluster.network.leave(dead);
+    cluster.start(NEW, &[]).await;
+    leader.replace_voter(dead, NEW, SOON).await.unwrap();
+    cluster
+        .assert_members(&[leader.node(), other, NEW], &[])
+        .await;
+    let last = leader.status().await.unwrap().last;
+    leader.replace_voter(dead, NEW, SOON).await.unwrap();
+    assert_eq!(leader.status().await.unwrap().last, last);
+    cluster.network.leave(other);
+    leader.propose("needs the new voter".into()).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_leader_completes_the_replacement_of_a_leader() {
+    let (mut cluster, old, [a, b]) = Cluster::three().await;
+    cluster.start(NEW, &[]).await;
+    let first = old.replace_voter(old.node(), NEW, SOON).await;
+    assert!(
+        matches!(first, Err(MembershipError::NotLeader { .. })),
+        "{first:?}"
+    );
+    let next = cluster.leader().await;
+    next.replace_voter(old.node(), NEW, SOON).await.unwrap();
+    cluster.assert_members(&[a, b, NEW], &[]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_absent_replacement_stays_a_learner_until_it_runs() {
+    let (mut cluster, leader, [a, b]) = Cluster::three().await;
+    let began = Instant::now();
+    assert_eq!(
+        leader.replace_voter(a, NEW, SOON).await,
+        Err(MembershipError::NotCaughtUp(NEW))
+    );
+    assert!(began.elapsed() < SOON + AT_ONCE);
+    cluster.assert_members(&[leader.node(), a, b], &[NEW]).await;
+    cluster.start(NEW, &[]).await;
+    leader.replace_voter(a, NEW, SOON).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_uncommitted_step_is_not_reported_as_done() {
+    let (cluster, leader, followers) = Cluster::three().await;
+    for follower in followers {
+        cluster.network.mute(leader.node(), follower, true);
+    }
+    for _ in 0..2 {
+        assert_eq!(
+            leader.demote(NEW, AT_ONCE).await,
+            Err(MembershipError::TimedOut { within: AT_ONCE })
+        );
+        assert_eq!(leader.status().await.unwrap().learners, [NEW]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_promotion_does_not_undo_a_demotion() {
+    let (mut cluster, leader, [a, b]) = Cluster::three().await;
+    leader.reconfigure(Change::AddLearner(NEW)).await.unwrap();
+    let (promoted, ()) = tokio::join!(leader.promote(NEW, SOON), async {
+        leader.demote(a, SOON).await.unwrap();
+        cluster.start(NEW, &[]).await;
+    });
+    promoted.unwrap();
+    cluster.assert_members(&[leader.node(), b, NEW], &[a]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn mistaken_requests_change_nothing() {
+    use MembershipError::{AlreadyAVoter, NoQuorum, NotALearner, NotAVoter, NotLeader};
+
+    let (cluster, leader, [a, b]) = Cluster::three().await;
+    let unknown = NodeId(9);
+    assert_eq!(
+        leader.replace_voter(a, b, SOON).await,
+        Err(AlreadyAVoter(b))
+    );
+    assert_eq!(
+        leader.replace_voter(unknown, NEW, SOON).await,
+        Err(NotAVoter(unknown))
+    );
+    assert_eq!(leader.promote(NEW, SOON).await, Err(NotALearner(NEW)));
+    assert_eq!(
+        cluster.nodes[&a].demote(b, SOON).await,
+        Err(NotLeader {
+            leader: Some(leader.node())
+        })
+    );
+    cluster.network.mute(a, leader.node(), true);
+    assert_eq!(
+        leader.demote(b, SOON).await,
+        Err(NoQuorum {
+            ready: 1,
+            voters: 2
+        })
+    );
+    cluster.assert_members(&[leader.node(), a, b], &[]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_only_voter_keeps_its_role_and_stops_at_once() {
+    let (_cluster, leader, followers) = Cluster::three().await;
+    for follower in followers {
+        leader.demote(follower, SOON).await.unwrap();
+    }
+    let id = leader.node();
+    assert_eq!(
+        leader.demote(id, SOON).await,
+        Err(MembershipError::LastVoter(id))
+    );
+    assert_eq!(
+        leader.step_down(SOON).await,
+        Err(TransferError::NoSuccessor)
+    );
+    let began = Instant::now();
+    leader.shutdown().await;
+    assert!(began.elapsed() < AT_ONCE);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_steps_down_for_the_voter_with_the_most_entries() {
+    for lagging in 0..2 {
+        let (cluster, leader, followers) = Cluster::three().await;
+        cluster
+            .network
+            .mute(leader.node(), followers[lagging], true);
+        leader.propose("second".into()).await.unwrap();
+        assert_eq!(leader.step_down(AT_ONCE).await, Ok(followers[1 - lagging]));
+        let again = leader.step_down(AT_ONCE).await;
+        assert!(
+            matches!(again, Err(TransferError::Rejected(why)) if why.refusal == Refusal::NotLeader)
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_stops_answers_its_requests_and_hands_over() {
+    let (cluster, leader, _) = Cluster::three().await;
+    let began = Instant::now();
+    let under_way = leader.propose("second".into());
+    leader.shutdown().await;
+    under_way.await.unwrap();
+    cluster
+        .leader()
+        .await
+        .propose("third".into())
+        .await
+        .unwrap();
+    assert!(began.elapsed() < AT_ONCE);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_stops_even_if_its_successor_hangs() {
+    let (cluster, leader, followers) = Cluster::three().await;
+    for follower in followers {
+        cluster.network.mute(follower, leader.node(), true);
+    }
+    let began = Instant::now();
+    leader.shutdown().await;
+    assert!((500..550).contains(&began.elapsed().as_millis()));
+}
