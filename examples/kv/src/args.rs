@@ -26,7 +26,8 @@ pub(crate) enum Action {
     Put(Addresses, Bytes, Bytes),
     Get(Addresses, Bytes, ReadLevel),
     Status(Addresses),
-    Members(Addresses, MembersAction),
+    Members(Addresses, MembersAction, Duration),
+    Transfer(Addresses, NodeId, Duration),
 }
 
 /// The settings of the demonstration.
@@ -65,6 +66,10 @@ pub(crate) enum MembersAction {
     List,
     AddLearner(NodeId, String),
     RemoveLearner(NodeId),
+    /// The old voter, the new one, and its address.
+    Replace(NodeId, NodeId, String),
+    Promote(NodeId),
+    Demote(NodeId),
 }
 
 /// Parses the command line.
@@ -88,9 +93,10 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
         "get" => get(parser),
         "status" => status(parser),
         "members" => members(parser),
+        "transfer" => transfer(parser),
         "help" => Ok(Action::Help(crate::help::MAIN)),
         other => Err(format!(
-            "there is no command `{other}`; there are: demo, serve, put, get, status, members"
+            "there is no command `{other}`; there are: demo, serve, put, get, status, members, transfer"
         )),
     }
 }
@@ -227,6 +233,7 @@ struct ClientArgs {
     cluster: Addresses,
     words: Vec<Bytes>,
     level: ReadLevel,
+    timeout: Option<Duration>,
 }
 
 /// Parses the arguments of a client command; `None` for `--help`.
@@ -235,6 +242,7 @@ fn client(mut parser: lexopt::Parser, command: &str) -> Result<Option<ClientArgs
         cluster: Addresses::new(),
         words: Vec::new(),
         level: ReadLevel::Linearizable,
+        timeout: None,
     };
     while let Some(arg) = next(&mut parser)? {
         match arg {
@@ -243,6 +251,10 @@ fn client(mut parser: lexopt::Parser, command: &str) -> Result<Option<ClientArgs
                 add_addresses(&mut args.cluster, "--cluster", &text(&mut parser)?)?;
             }
             Long("stale") if command == "get" => args.level = ReadLevel::Stale,
+            Long("timeout") if matches!(command, "members" | "transfer") => {
+                let seconds = number(&mut parser, "--timeout", 1, 86_400)?;
+                args.timeout = Some(Duration::from_secs(seconds));
+            }
             Value(word) => {
                 use std::os::unix::ffi::OsStringExt as _;
                 args.words.push(word.into_vec().into());
@@ -296,7 +308,7 @@ fn status(parser: lexopt::Parser) -> Result<Action, String> {
 
 fn members(parser: lexopt::Parser) -> Result<Action, String> {
     let Some(args) = client(parser, "members")? else {
-        return Ok(Action::Help(crate::help::CLIENT));
+        return Ok(Action::Help(crate::help::MEMBERS));
     };
     let words: Vec<String> = args
         .words
@@ -311,14 +323,37 @@ fn members(parser: lexopt::Parser) -> Result<Action, String> {
             MembersAction::AddLearner(node, address)
         }
         ["remove-learner", node] => MembersAction::RemoveLearner(node_id(node)?),
+        ["replace", old, new] => {
+            let (old, (new, address)) = (node_id(old)?, one_address("the new node", new)?);
+            if old == new {
+                return Err(format!("the new node needs another id than {}", old.0));
+            }
+            MembersAction::Replace(old, new, address)
+        }
+        ["promote", node] => MembersAction::Promote(node_id(node)?),
+        ["demote", node] => MembersAction::Demote(node_id(node)?),
         _ => {
             return Err(format!(
-                "members takes: list, add-learner ID=HOST:PORT or remove-learner ID; not `{}`",
+                "members takes: list, add-learner ID=HOST:PORT, remove-learner ID, \
+                 replace OLD NEW=HOST:PORT, promote ID or demote ID; not `{}`",
                 words.join(" ")
             ));
         }
     };
-    Ok(Action::Members(args.cluster, action))
+    let within = args.timeout.unwrap_or(Duration::from_secs(60));
+    Ok(Action::Members(args.cluster, action, within))
+}
+
+fn transfer(parser: lexopt::Parser) -> Result<Action, String> {
+    let Some(args) = client(parser, "transfer")? else {
+        return Ok(Action::Help(crate::help::MEMBERS));
+    };
+    let [to] = &args.words[..] else {
+        return Err(missing("transfer", "the ID of one voter"));
+    };
+    let to = node_id(&to.escape_ascii().to_string())?;
+    let within = args.timeout.unwrap_or(Duration::from_secs(5));
+    Ok(Action::Transfer(args.cluster, to, within))
 }
 
 fn encoding(text: &str) -> Result<&'static Encoding, String> {
@@ -371,7 +406,8 @@ fn address(text: &str) -> Result<String, String> {
     Ok(text.into())
 }
 
-fn one_address(option: &str, text: &str) -> Result<(NodeId, String), String> {
+/// Parses `ID=HOST:PORT`.
+pub(crate) fn one_address(option: &str, text: &str) -> Result<(NodeId, String), String> {
     let Some((id, host)) = text.split_once('=') else {
         return Err(format!("{option} ({text}) must be ID=HOST:PORT"));
     };

@@ -8,7 +8,8 @@ synod-kv: a key-value service that survives the loss of its leader
   synod-kv put      set a key
   synod-kv get      read a key
   synod-kv status   what each node is doing
-  synod-kv members  who belongs to the cluster; add and remove nodes that do not vote
+  synod-kv members  who belongs to the cluster; add, remove and replace nodes
+  synod-kv transfer make another voter the leader
 
 `synod-kv COMMAND --help` tells more.
 ";
@@ -42,9 +43,11 @@ synod-kv serve: run one node
   --data DIR                 where the write-ahead log is; made if it is not there
   --client-addr HOST:PORT    where clients are served
   --cluster-id N             nodes of another cluster are refused (1)
-  --join                     join a cluster that runs: see `members add-learner`
+  --join                     join a cluster that runs: see `members --help`
   --exit-with-stdin          stop when standard input ends, as when a parent process dies
   --protocol NAME            raft, multi-paxos, fast-paxos or zab: the same on all nodes (raft)
+
+On SIGTERM or Ctrl-C a leader hands over to another voter before it stops (not with zab).
 
 A node serves as many clients as half of the open files that the process may have (`ulimit -n`).
 Beyond that, the connection that has been idle for the longest time is closed for a new one.
@@ -67,11 +70,28 @@ pub(crate) const CLIENT: &str = "\
 synod-kv put KEY VALUE --cluster ...
 synod-kv get KEY [--stale] --cluster ...
 synod-kv status --cluster ...
-synod-kv members [list | add-learner ID=HOST:PORT | remove-learner ID] --cluster ...
 
   --cluster ID=HOST:PORT,...  the client addresses of the nodes; or set SYNOD_KV_CLUSTER
   --stale                     ask any one node, which may lag behind
 
 A put is applied once, however often it is tried again. A get is linearizable: it sees every write
 that was acknowledged before it began.
+";
+
+pub(crate) const MEMBERS: &str = "\
+synod-kv members [list]                     show the voters and the learners
+synod-kv members add-learner ID=HOST:PORT   add a node that receives the log and does not vote
+synod-kv members remove-learner ID          remove such a node
+synod-kv members replace OLD NEW=HOST:PORT  replace a voter, which may be down or lead
+synod-kv members promote ID                 make a learner a voter, once it has caught up
+synod-kv members demote ID                  make a voter a learner
+synod-kv transfer ID                        make this voter the leader (not with zab)
+
+  --cluster ID=HOST:PORT,...  the client addresses of all nodes, a new one too; or set
+                              SYNOD_KV_CLUSTER
+  --timeout SECS              how long replace, promote, demote (60) and transfer (5) keep trying
+
+Start a new node first: with a new id, an empty directory, --join, and all members in --peers.
+HOST:PORT is its address in --peers. After a time-out or an interruption, repeat the command to
+continue.
 ";

@@ -8,9 +8,9 @@
 //! |---|---|
 //! | `store`, `codec` | the application and the encoding of its commands |
 //! | `protocol` | the choice of the replicated log |
-//! | `serve`, `service`, `connections`, `security` | a node |
+//! | `serve`, `service`, `connections`, `security`, `address_book` | a node |
 //! | `wire`, `client` | the protocol between clients and nodes, and the client |
-//! | `commands`, `args`, `help`, `output` | the command line |
+//! | `commands`, `members`, `leader`, `args`, `help`, `output` | the command line |
 //! | `demo` | the demonstration |
 #![allow(
     clippy::alloc_instead_of_core,
@@ -19,6 +19,7 @@
     reason = "a program has std"
 )]
 
+mod address_book;
 mod args;
 mod client;
 mod codec;
@@ -26,6 +27,8 @@ mod commands;
 mod connections;
 mod demo;
 mod help;
+mod leader;
+mod members;
 mod output;
 #[cfg(feature = "planted")]
 mod planted;
@@ -91,7 +94,12 @@ fn act(action: Action) -> Result<(), String> {
             Action::Put(cluster, key, value) => return commands::put(cluster, key, value).await,
             Action::Get(cluster, key, level) => return commands::get(cluster, key, level).await,
             Action::Status(cluster) => return commands::status(&cluster).await,
-            Action::Members(cluster, action) => return commands::members(&cluster, action).await,
+            Action::Members(cluster, action, within) => {
+                return members::run(&cluster, action, within).await;
+            }
+            Action::Transfer(cluster, to, within) => {
+                return members::transfer(&cluster, to, within).await;
+            }
         }
         Ok(())
     });

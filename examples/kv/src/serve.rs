@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use synod_core::io::StorageError;
-use synod_core::{Clock as _, ClusterId, NodeId, SessionLimits, Sessions, Storage as _};
+use synod_core::{Clock as _, ClusterId, NodeId, SessionLimits, Sessions, Status, Storage as _};
 use synod_node::clock::TokioClock;
 use synod_node::stream::{
     InsecurePlaintext, StreamConfig, StreamTransport, TokioTcp, TransportEvent,
@@ -21,7 +21,8 @@ use synod_zab::Zab;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-use crate::args::ServeArgs;
+use crate::address_book::AddressBook;
+use crate::args::{Addresses, ServeArgs};
 use crate::output::log_line;
 use crate::protocol::{NodeSettings, Protocol, ProtocolName};
 use crate::service::{Service, accept};
@@ -60,7 +61,10 @@ async fn run_on<P: Protocol>(args: ServeArgs) -> Result<(), String> {
     })?;
     let clients = TcpListener::bind(&args.client_addr).await;
     let clients = clients.map_err(|e| format!("cannot listen at {}: {e}", args.client_addr))?;
-    let (transport, reached) = connect::<P>(&args, clock).await?;
+    let (book, mut peers) = AddressBook::open(&args.data)?;
+    peers.extend(args.peers.clone());
+    report_missing_addresses(&log.status(), &peers);
+    let (transport, reached) = connect::<P>(&args, &peers, clock).await?;
     if is_new && !args.join {
         wait_for_founder(&args, reached).await;
     }
@@ -76,6 +80,7 @@ async fn run_on<P: Protocol>(args: ServeArgs) -> Result<(), String> {
     let service = Arc::new(Service {
         handle: handle.clone(),
         leader: known_leader,
+        book: Arc::new(book),
         introduce: Box::new(move |node, address| {
             let entered = transport.set_peer(node, address);
             entered.map_err(|error| error.to_string())
@@ -116,6 +121,16 @@ fn open_log(args: &ServeArgs) -> Result<Wal, String> {
     Ok(wal)
 }
 
+fn report_missing_addresses(status: &Status, peers: &Addresses) {
+    let members = status.voters.iter().chain(&status.learners);
+    for member in members.filter(|member| !peers.contains_key(member)) {
+        log_line(&format!(
+            "node {} has no address of node {}: if that is still a member, add it to --peers",
+            status.node.0, member.0
+        ));
+    }
+}
+
 /// Returns whether the directory is empty or does not exist.
 fn is_empty(data: &Path) -> bool {
     std::fs::read_dir(data).map_or(true, |mut entries| entries.next().is_none())
@@ -141,6 +156,7 @@ async fn wait_for_founder(args: &ServeArgs, mut reached: watch::Receiver<BTreeSe
 /// Makes the transport, and a watch of the peers that it has reached.
 async fn connect<P: Protocol>(
     args: &ServeArgs,
+    peers: &Addresses,
     clock: TokioClock,
 ) -> Result<
     (
@@ -151,7 +167,7 @@ async fn connect<P: Protocol>(
 > {
     let id = args.id;
     let mut config = StreamConfig::builder(id, ClusterId(args.cluster_id));
-    for (peer, address) in &args.peers {
+    for (peer, address) in peers {
         if *peer != id {
             config = config.peer(*peer, address);
         }

@@ -5,14 +5,16 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use synod_core::{Change, NodeId};
-use synod_node::{Handle, ProposeError};
+use synod_core::{Change, NodeId, Refusal, Status};
+use synod_node::{Handle, MembershipError, ProposeError, TransferError};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
+use crate::address_book::AddressBook;
+use crate::args::{Addresses, one_address};
 use crate::connections::{Activity, Connections, detect_dead_client, limit};
-use crate::wire::{FrameReader, Request, Response, write};
+use crate::wire::{ATTEMPT, FrameReader, Request, Response, write};
 
 /// The most requests under way on a connection, beyond which it is not read.
 const UNDER_WAY: usize = 256;
@@ -24,7 +26,8 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct Service {
     pub(crate) handle: Handle,
     pub(crate) leader: watch::Receiver<Option<NodeId>>,
-    /// Adds a node to the address book.
+    pub(crate) book: Arc<AddressBook>,
+    /// Gives the address of a node to the transport.
     pub(crate) introduce: Box<dyn Fn(NodeId, String) -> Result<(), String> + Send + Sync>,
 }
 
@@ -89,12 +92,57 @@ impl Service {
                 Ok(status) => Response::Status(status.into()),
                 Err(stopped) => Response::Refused(None, stopped.to_string()),
             },
-            Request::Introduce(node, address) => match (self.introduce)(node, address) {
-                Ok(()) => Response::Changed(None),
-                Err(why) => Response::Refused(None, why),
-            },
+            Request::Introduce(node, address) => done(self.add_address(node, &address).await),
+            Request::Forget(node) => done(self.store(move |all| drop(all.remove(&node))).await),
             Request::AddLearner(node) => self.change(Change::AddLearner(node)).await,
             Request::RemoveLearner(node) => self.change(Change::RemoveLearner(node)).await,
+            Request::Replace { old, new } => {
+                progress(self.handle.replace_voter(old, new, ATTEMPT).await)
+            }
+            Request::Promote(node) => progress(self.handle.promote(node, ATTEMPT).await),
+            Request::Demote(node) => progress(self.handle.demote(node, ATTEMPT).await),
+            Request::Transfer(to) => self.transfer(to).await,
+            Request::StepDown => {
+                let led = self.handle.step_down(ATTEMPT).await;
+                done(led.map(drop).map_err(|error| error.to_string()))
+            }
+        }
+    }
+
+    async fn add_address(&self, node: NodeId, address: &str) -> Result<(), String> {
+        // A malformed line in the file would prevent the next start.
+        let (node, address) = one_address("a node", &format!("{}={address}", node.0))?;
+        (self.introduce)(node, address.clone())?;
+        self.store(move |all| drop(all.insert(node, address))).await
+    }
+
+    /// Changes the stored addresses on another thread, or a slow sync would delay heartbeats.
+    async fn store(
+        &self,
+        change: impl FnOnce(&mut Addresses) + Send + 'static,
+    ) -> Result<(), String> {
+        let book = Arc::clone(&self.book);
+        let stored = tokio::task::spawn_blocking(move || book.update(change)).await;
+        stored.map_err(|error| error.to_string())?
+    }
+
+    async fn transfer(&self, to: NodeId) -> Response {
+        if self.handle.leader() == Some(to) {
+            return Response::Changed(None);
+        }
+        match self.handle.transfer(to).await {
+            Ok(()) => {}
+            Err(TransferError::Rejected(rejected))
+                if matches!(rejected.refusal, Refusal::Unsupported(_)) =>
+            {
+                return Response::Refused(None, format!("{} by this protocol", rejected.refusal));
+            }
+            Err(error) => return Response::Unfinished(error.to_string()),
+        }
+        let leads = |status: &Status| status.leader == Some(to);
+        match self.handle.wait_for_status(leads, ATTEMPT).await {
+            Ok(_) => Response::Changed(None),
+            Err(_) => Response::Unfinished(format!("node {} has not taken over", to.0)),
         }
     }
 
@@ -107,5 +155,20 @@ impl Service {
             }
             Err(other) => Response::Refused(*self.leader.borrow(), other.to_string()),
         }
+    }
+}
+
+fn done(outcome: Result<(), String>) -> Response {
+    match outcome {
+        Ok(()) => Response::Changed(None),
+        Err(why) => Response::Refused(None, why),
+    }
+}
+
+fn progress(outcome: Result<(), MembershipError>) -> Response {
+    match outcome {
+        Ok(()) => Response::Changed(None),
+        Err(error) if error.is_transient() => Response::Unfinished(error.to_string()),
+        Err(error) => Response::Refused(None, error.to_string()),
     }
 }

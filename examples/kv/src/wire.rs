@@ -2,6 +2,7 @@
 //! request or response.
 
 use std::io;
+use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_core::client::{ClientRequest, ClientResponse};
@@ -11,6 +12,9 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 /// The longest request or response, in bytes.
 pub(crate) const LIMIT: usize = 4 << 20;
+
+/// How long a node works on a request before it answers [`Response::Unfinished`].
+pub(crate) const ATTEMPT: Duration = Duration::from_secs(2);
 
 /// The only group.
 const GROUP: GroupId = GroupId(0);
@@ -28,6 +32,18 @@ pub(crate) enum Request {
     AddLearner(NodeId),
     /// Removes a node that does not vote.
     RemoveLearner(NodeId),
+    /// Replaces a voter.
+    Replace { old: NodeId, new: NodeId },
+    /// Makes a learner a voter.
+    Promote(NodeId),
+    /// Makes a voter a learner.
+    Demote(NodeId),
+    /// Makes this voter the leader.
+    Transfer(NodeId),
+    /// Deletes the stored address of a former member.
+    Forget(NodeId),
+    /// Makes another voter the leader.
+    StepDown,
 }
 
 /// The response of a node.
@@ -41,6 +57,9 @@ pub(crate) enum Response {
     Refused(Option<NodeId>, String),
     /// The outcome is unknown.
     Unknown,
+    /// A change of the voters or of the leader is not complete, for this reason. The same request
+    /// to the leader continues it.
+    Unfinished(String),
 }
 
 /// The status of a node.
@@ -127,6 +146,28 @@ impl Encode for Request {
                 out.put_u8(4);
                 node.encode(out);
             }
+            Self::Replace { old, new } => {
+                out.put_u8(5);
+                old.encode(out);
+                new.encode(out);
+            }
+            Self::Promote(node) => {
+                out.put_u8(6);
+                node.encode(out);
+            }
+            Self::Demote(node) => {
+                out.put_u8(7);
+                node.encode(out);
+            }
+            Self::Transfer(node) => {
+                out.put_u8(8);
+                node.encode(out);
+            }
+            Self::Forget(node) => {
+                out.put_u8(9);
+                node.encode(out);
+            }
+            Self::StepDown => out.put_u8(10),
         }
     }
 }
@@ -139,6 +180,15 @@ impl Decode for Request {
             2 => Self::Introduce(Decode::decode(input)?, Decode::decode(input)?),
             3 => Self::AddLearner(Decode::decode(input)?),
             4 => Self::RemoveLearner(Decode::decode(input)?),
+            5 => Self::Replace {
+                old: Decode::decode(input)?,
+                new: Decode::decode(input)?,
+            },
+            6 => Self::Promote(Decode::decode(input)?),
+            7 => Self::Demote(Decode::decode(input)?),
+            8 => Self::Transfer(Decode::decode(input)?),
+            9 => Self::Forget(Decode::decode(input)?),
+            10 => Self::StepDown,
             tag => {
                 return Err(DecodeError::Tag {
                     what: "request",
@@ -170,6 +220,10 @@ impl Encode for Response {
                 why.encode(out);
             }
             Self::Unknown => out.put_u8(4),
+            Self::Unfinished(why) => {
+                out.put_u8(5);
+                why.encode(out);
+            }
         }
     }
 }
@@ -182,6 +236,7 @@ impl Decode for Response {
             2 => Self::Changed(Decode::decode(input)?),
             3 => Self::Refused(Decode::decode(input)?, Decode::decode(input)?),
             4 => Self::Unknown,
+            5 => Self::Unfinished(Decode::decode(input)?),
             tag => {
                 return Err(DecodeError::Tag {
                     what: "response",

@@ -46,8 +46,8 @@ pub struct Shared {
     /// The number of commands from the input that clients have, and how many of them are complete.
     pub(crate) input_taken: AtomicU64,
     pub(crate) input_done: AtomicU64,
-    /// The nodes that have lost their disk and will not return.
-    pub(crate) retired: Mutex<BTreeSet<NodeId>>,
+    /// The nodes that have lost their disk or were replaced, and will not return.
+    pub retired: Mutex<BTreeSet<NodeId>>,
     /// Whether the input has ended.
     pub(crate) input_ended: AtomicBool,
     seed: u64,

@@ -8,5 +8,6 @@
 
 mod command_line;
 mod demo;
+mod members;
 mod service;
 mod support;
