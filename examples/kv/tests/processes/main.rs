@@ -13,7 +13,7 @@
 //! | `cluster`, `load`, `writer` | the processes and the clients |
 //! | `syncs` | the check of acknowledgements after a failed sync |
 //! | `planted_bugs` | trials that must detect a planted bug |
-//! | `limits`, `names`, `slow`, `storages`, `tls` | trials with a schedule of their own |
+//! | `limits`, `names`, `replace`, `slow`, `storages`, `tls` | trials with a schedule of their own |
 #![allow(
     clippy::unwrap_used,
     clippy::std_instead_of_core,
@@ -31,6 +31,7 @@ mod network;
 mod plan;
 mod planted_bugs;
 mod proxy;
+mod replace;
 mod slow;
 mod storages;
 mod syncs;
@@ -317,6 +318,7 @@ fn trials(settings: Settings) -> Vec<Trial> {
         .chain([zab])
         .chain(limits)
         .chain(own)
+        .chain(replace::trials(settings))
         .chain(storages::trials(settings))
         .chain(planted_bugs)
         .chain(tls::trials())

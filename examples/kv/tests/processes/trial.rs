@@ -21,11 +21,11 @@ use crate::proxy::Proxies;
 use crate::{load, machine};
 
 /// The interval between checks of the progress.
-const TICK: Duration = Duration::from_millis(5);
+pub(crate) const TICK: Duration = Duration::from_millis(5);
 
 /// The time-out of a request. It is longer than an election, and short enough that some outcomes
 /// remain unknown.
-const PATIENCE: Duration = Duration::from_millis(1500);
+pub(crate) const PATIENCE: Duration = Duration::from_millis(1500);
 
 /// The time-out after the end of all faults, until which the cluster must have a leader, answer,
 /// agree, and have closed all connections with damaged bytes. It usually takes much less. But a
@@ -143,7 +143,7 @@ pub(crate) fn run(spec: &Spec, settings: Settings, env: &[(&str, &str)]) -> Resu
     ))
 }
 
-async fn interrupted() {
+pub(crate) async fn interrupted() {
     while !INTERRUPTED.load(Ordering::Relaxed) {
         sleep(Duration::from_millis(50)).await;
     }
@@ -251,7 +251,7 @@ async fn trial(
 }
 
 /// The final state of the cluster.
-struct Found {
+pub(crate) struct Found {
     recovered: Duration,
     contents: std::collections::BTreeMap<bytes::Bytes, bytes::Bytes>,
     /// The number of commands that each node has applied; `None` if the nodes differ.
@@ -259,7 +259,7 @@ struct Found {
 }
 
 /// Checks that the cluster answers and its replicas agree after all faults have ended.
-async fn peace(
+pub(crate) async fn peace(
     cluster: &mut Cluster,
     shared: &Arc<Shared>,
     tasks: &mut JoinSet<Result<(), String>>,
@@ -318,7 +318,7 @@ async fn peace(
     })
 }
 
-fn alive(cluster: &mut Cluster) -> Result<(), String> {
+pub(crate) fn alive(cluster: &mut Cluster) -> Result<(), String> {
     match cluster.ended().first() {
         Some((node, status)) => Err(format!("node {} has ended by itself: {status}", node.0)),
         None => Ok(()),
@@ -353,31 +353,11 @@ async fn verdict(
         acknowledged,
         answered,
         unknown,
-        refused,
+        ..
     } = shared.recorder.tally();
     let asked = history.len() as u64;
-    let mut wrong = Vec::new();
-    match found.applied {
-        None => wrong.push("the nodes do not agree".into()),
-        Some(applied) => {
-            let counted = count(&history, (acknowledged, unknown), &found.contents, applied);
-            if (counted.lost, counted.duplicated) != (0, 0) {
-                wrong.push(format!("not exactly once: {counted:?}, {applied} applied"));
-            }
-        }
-    }
+    let mut wrong = violations(shared, &found).await?;
     wrong.extend(faults.quiet.broken_by(&history));
-    match check_history(history).await {
-        Some((Verdict::Linearizable(_), _)) => {}
-        Some((Verdict::NotLinearizable(_), evidence)) => {
-            wrong.push(format!("not linearizable:\n{evidence}"));
-        }
-        Some((Verdict::Unknown { keys, .. }, _)) => {
-            wrong.push(format!("whether it is linearizable is unknown: {keys:?}"));
-        }
-        None => return Err("the judge has failed".into()),
-    }
-    wrong.extend(refused.map(|why| format!("a request was refused: {why}")));
     let pause = shared
         .recorder
         .longest_pause(began, healed + found.recovered);
@@ -413,6 +393,39 @@ async fn verdict(
     Ok(Judged { summary, wrong })
 }
 
+/// Checks the history of the clients against the final state, and returns the failed checks.
+pub(crate) async fn violations(shared: &Shared, found: &Found) -> Result<Vec<String>, String> {
+    let history = shared.recorder.history();
+    let Tally {
+        acknowledged,
+        unknown,
+        refused,
+        ..
+    } = shared.recorder.tally();
+    let mut wrong = Vec::new();
+    match found.applied {
+        None => wrong.push("the nodes do not agree".into()),
+        Some(applied) => {
+            let counted = count(&history, (acknowledged, unknown), &found.contents, applied);
+            if (counted.lost, counted.duplicated) != (0, 0) {
+                wrong.push(format!("not exactly once: {counted:?}, {applied} applied"));
+            }
+        }
+    }
+    match check_history(history).await {
+        Some((Verdict::Linearizable(_), _)) => {}
+        Some((Verdict::NotLinearizable(_), evidence)) => {
+            wrong.push(format!("not linearizable:\n{evidence}"));
+        }
+        Some((Verdict::Unknown { keys, .. }, _)) => {
+            wrong.push(format!("whether it is linearizable is unknown: {keys:?}"));
+        }
+        None => return Err("the judge has failed".into()),
+    }
+    wrong.extend(refused.map(|why| format!("a request was refused: {why}")));
+    Ok(wrong)
+}
+
 /// Returns the reason why a trial is not valid.
 fn too_little(spec: &Spec, shared: &Shared, faults: &Faults) -> Option<String> {
     let acknowledged = shared.recorder.tally().acknowledged;
@@ -429,7 +442,7 @@ fn write(dir: &Path, name: &str, text: &str) -> Result<(), String> {
     fs::write(&path, format!("{text}\n")).map_err(|error| format!("{}: {error}", path.display()))
 }
 
-fn keep_history(dir: &Path, shared: &Shared) -> Result<(), String> {
+pub(crate) fn keep_history(dir: &Path, shared: &Shared) -> Result<(), String> {
     let mut text = String::new();
     for (id, record) in shared.recorder.history().iter() {
         let (from, to) = (record.invoked_at(), record.completed_at());
