@@ -57,6 +57,13 @@ impl Follower {
         self.deadline = node.replica.now + self.timeout;
     }
 
+    /// Waits only a quarter of the time-out after the link to the leader has ended, as it does when the leader's process
+    /// ends. If only this link has failed, the other voters still hear from the leader and refuse the pre-vote.
+    pub(crate) fn on_leader_unlinked(&mut self, node: &Node) {
+        self.heard = None;
+        self.deadline = self.deadline.min(node.replica.now + self.timeout / 4);
+    }
+
     /// Notes that the leader is alive.
     fn on_leader_contact(&mut self, node: &mut Node, round: Round) {
         self.heard = Some(node.replica.now);

@@ -95,7 +95,11 @@ impl Machine for Raft {
                     candidate.request_from(node, peer);
                 }
             }
-            Role::Follower(_) => {}
+            Role::Follower(follower) => {
+                if link == Link::Down && node.replica.leader == Some(peer) {
+                    follower.on_leader_unlinked(node);
+                }
+            }
         }
     }
 

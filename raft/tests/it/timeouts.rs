@@ -578,3 +578,23 @@ fn a_silent_removed_learner_is_forgotten() {
     }
     assert_eq!(solo.status().peers.len(), 2);
 }
+
+#[test]
+fn followers_wait_no_full_time_out_when_the_links_of_the_leader_end() {
+    let mut cluster = crate::voters::led(3, 0);
+    cluster.crash(n(1));
+    cluster.run(ms(150));
+    assert!(cluster.leader().is_some());
+}
+
+#[test]
+fn the_end_of_one_link_deposes_no_leader() {
+    let mut cluster = crate::voters::led(3, 0);
+    let (now, term) = (cluster.now, cluster.raft(1).status().era);
+    cluster.raft(2).link(now, n(1), Link::Down);
+    cluster.run(ms(2_000));
+    assert_eq!(
+        (cluster.leader(), cluster.raft(1).status().era),
+        (Some(n(1)), term)
+    );
+}
