@@ -205,8 +205,9 @@ impl Identity {
     /// Removes all doubts about this node, which has received the whole history of a leader.
     pub fn clear_doubts(&mut self) {
         self.doubted_by.clear();
+        let ours = self.cluster();
         for one in &mut self.introduced {
-            one.doubts = false;
+            one.doubts = one.founds_another_cluster(ours);
         }
     }
 
@@ -271,7 +272,7 @@ impl Identity {
             other.doubts && (other.node == one.node || key.is_some() && other.final_key() == key)
         };
         one.refused
-            || self.founds_another_cluster(one.node)
+            || one.founds_another_cluster(self.cluster())
             || votes && self.cluster().is_none() && self.introduced.iter().any(doubts)
     }
 
@@ -317,7 +318,10 @@ impl Identity {
         };
         for mut one in core::mem::take(&mut self.introduced) {
             one.refused |= one.final_key().is_some_and(|theirs| theirs != ours);
-            if !one.refused && members.contains(&one.node) {
+            if !one.refused
+                && !one.founds_another_cluster(Some(ours))
+                && members.contains(&one.node)
+            {
                 match self.storages.meet(one.node, one.storage, true) {
                     // The next message of this peer is answered with the known storage.
                     StorageCheck::Stranger { .. } => {}

@@ -37,6 +37,7 @@ stories! {
     one_peer_stops_no_healthy_node
     a_new_cluster_does_not_take_over_an_old_key
     a_leader_without_a_key_stays_out_of_another_cluster
+    two_clusters_without_keys_stay_apart
     a_restart_does_not_change_who_votes
     a_busy_leader_introduces_itself_first
     a_restarted_node_introduces_itself_first
@@ -272,6 +273,15 @@ fn a_busy_leader_introduces_itself_first<L: Log>() {
 
 /// An old cluster has never met its third node. That address leads to the first leader of a new cluster.
 fn a_leader_without_a_key_stays_out_of_another_cluster<L: Log>() {
+    with_a_stray_leader::<L>(true);
+}
+
+/// The same, and the other cluster has no key yet either.
+fn two_clusters_without_keys_stay_apart<L: Log>() {
+    with_a_stray_leader::<L>(false);
+}
+
+fn with_a_stray_leader<L: Log>(has_key: bool) {
     let elected = |id| Some((id, Cluster::<L>::led_without_key(id)?));
     let (stray, mut new) = (1..=2).find_map(elected).unwrap();
 
@@ -280,8 +290,10 @@ fn a_leader_without_a_key_stays_out_of_another_cluster<L: Log>() {
     for id in others {
         old.start(id, MemoryLog::new());
     }
-    let leader = old.elect();
-    old.write(leader);
+    if has_key {
+        let leader = old.elect();
+        old.write(leader);
+    }
     old.adopt(stray, new.take(stray));
     old.run(2_000);
     for id in others {

@@ -96,15 +96,6 @@ impl Identity {
             .is_some_and(|one| one.final_key().is_some())
     }
 
-    /// Returns whether `peer` lacks the final key of this node, and has met another node under this node's id. Its
-    /// cluster is too young to have a key by which the two could be told apart.
-    pub(super) fn founds_another_cluster(&self, peer: NodeId) -> bool {
-        self.cluster().is_some()
-            && self.introduced(peer).is_some_and(|one| {
-                one.doubts && one.cluster.map(|record| record.key) != self.cluster()
-            })
-    }
-
     /// Returns this node and the followers that have the same record.
     pub(super) fn holders(&self, leadership: Stamp, votes: bool) -> Vec<NodeId> {
         let mut holders = self.followers(leadership, votes);
@@ -122,6 +113,14 @@ impl Identity {
 
     pub(super) fn is_silent(&self) -> bool {
         self.source == IdentitySource::Silent
+    }
+}
+
+impl Introduced {
+    /// Returns whether this peer lacks the final key `ours`, and has met another node under this node's id. Its cluster is
+    /// too young to have a key by which the two could be told apart.
+    pub(super) fn founds_another_cluster(&self, ours: Option<ClusterKey>) -> bool {
+        ours.is_some() && self.doubts && self.cluster.map(|record| record.key) != ours
     }
 }
 

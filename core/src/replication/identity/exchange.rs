@@ -141,7 +141,8 @@ pub trait Identified: IdentityRules {
                 }
             }
         }
-        if self.identity().founds_another_cluster(from) {
+        let (peer, ours) = (self.identity().introduced(from), self.identity().cluster());
+        if peer.is_some_and(|peer| peer.founds_another_cluster(ours)) {
             return;
         }
         let nothing = KnownStorage {
