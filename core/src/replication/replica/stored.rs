@@ -121,7 +121,15 @@ impl<P: ProtocolState, C: Members> StoredState<P, C> {
         let (settings, current) = (self.settings, configs.current());
         let members = [current.voters(), current.learners()].concat();
         let stored = [self.founding.voters(), current.voters(), &members];
-        check_voters(settings.founding.voters(), stored)?;
+        // After a change of the voters, the settings may name those of any time. That is harmless unless the nodes that are
+        // not members could found a cluster of their own.
+        let (given, founders) = (settings.founding.voters(), self.founding.voters());
+        let has_changed =
+            !current.storages().is_empty() || !founders.is_empty() && founders != current.voters();
+        let outsiders = given.iter().filter(|node| !members.contains(node)).count();
+        if !has_changed || 2 * outsiders > given.len() {
+            check_voters(given, stored)?;
+        }
 
         let mut pipeline = ApplyPipeline::new(
             log.compacted(),
