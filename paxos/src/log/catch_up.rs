@@ -3,18 +3,18 @@
 use alloc::format;
 use alloc::vec::Vec;
 
+use synod_core::NodeId;
 use synod_core::replicated_log::{
     Entries, LogDisposition, LogEvent, LogRecord, Run, SnapshotMeta, SnapshotSource,
 };
 use synod_core::replication::{LocalLog as _, ReplicaNode as _};
-use synod_core::{Decode, NodeId};
 
+use super::PaxosEvent;
 use super::membership::{History, OpenConfigs};
 use super::message::{SlotRange, SnapshotChunk};
 use super::node::{Node, Note, Replica};
 use super::planted::planted;
 use super::slots::Slots;
-use super::{Membership, PaxosEvent};
 use crate::Ballot;
 
 /// Takes over the chosen entries of a range, if they follow those that are here.
@@ -162,15 +162,9 @@ pub(crate) fn on_snapshot_chunk(node: &mut Node, from: NodeId, chunk: SnapshotCh
 }
 
 /// Replaces the entries that a snapshot covers. Votes beyond it stay: a quorum may have chosen them.
-fn install(node: &mut Node, meta: SnapshotMeta) {
-    let membership = match Membership::decode_all(meta.config.clone()) {
-        Ok(membership) => membership,
-        Err(error) => {
-            let evidence = format!("the configuration of snapshot {}: {error}", meta.id);
-            return node
-                .replica
-                .fail_stop("configurations in snapshots are readable", evidence);
-        }
+fn install(node: &mut Node, mut meta: SnapshotMeta) {
+    let Some(membership) = node.snapshot_config(&mut meta) else {
+        return;
     };
     if membership.epoch() < node.epoch() {
         let (now, then) = (node.epoch(), membership.epoch());

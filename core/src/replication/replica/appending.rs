@@ -41,11 +41,14 @@ pub trait LeaderLogNode: ReplicaNode<Log = LeaderLog> {
 
     /// Appends the entries of a leader: to the log, the configurations and the disk.
     fn append(&mut self, entries: Entries) {
-        for (index, entry) in LeaderLog::configs(&entries) {
-            self.adopt(index, entry);
-        }
+        let configs = LeaderLog::configs(&entries).next().map(|_| entries.clone());
         self.replica_mut().log.append(entries.clone());
         self.write_entries(entries);
+        // After the entries: a configuration makes this node forget the storages of removed members, and a crash must not
+        // leave them as voters with unknown storages.
+        for (index, entry) in configs.iter().flat_map(LeaderLog::configs) {
+            self.adopt(index, entry);
+        }
     }
 
     /// Adopts a configuration when it is appended. It is then in force (Raft dissertation §4.1); in ZAB the quorums of the
@@ -90,15 +93,9 @@ pub trait LeaderLogNode: ReplicaNode<Log = LeaderLog> {
     /// Replaces the log by a received snapshot. `note` returns once that is durable, and is to be followed by
     /// [`ApplyPipeline::installed`](crate::replication::ApplyPipeline::installed). Returns `false` if the snapshot's
     /// configuration is not readable; the node has stopped then.
-    fn install(&mut self, meta: SnapshotMeta, note: Self::Note) -> bool {
-        let config = match Self::Config::decode_all(meta.config.clone()) {
-            Ok(config) => config,
-            Err(error) => {
-                let evidence = format!("the configuration of snapshot {}: {error}", meta.id);
-                let rule = "configurations in snapshots are readable";
-                self.replica_mut().fail_stop(rule, evidence);
-                return false;
-            }
+    fn install(&mut self, mut meta: SnapshotMeta, note: Self::Note) -> bool {
+        let Some(config) = self.snapshot_config(&mut meta) else {
+            return false;
         };
         // One record: no crash leaves the snapshot beside the old log, or a part of one beside a part of the other
         // (ZOOKEEPER-3642).

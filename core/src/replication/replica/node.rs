@@ -1,10 +1,13 @@
 //! What a protocol adds to its replica, and what it gets for that.
 
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Members, Replica};
+use crate::codec::Decode;
 use crate::machine::{NodeId, StorageId};
+use crate::replicated_log::SnapshotMeta;
 use crate::replication::{
     Identified, Identity, IdentityEvent, IdentityRules, Introduction, LocalLog,
 };
@@ -42,6 +45,27 @@ pub trait ReplicaNode: IdentityRules + Sized {
 
     /// Writes the durable state of the protocol, with the identity of the storage.
     fn write_state(&mut self);
+
+    /// Returns the configuration of a received snapshot, or stops this node if it is not readable.
+    ///
+    /// A node that has joined knows no voters before the first configuration in the log, so its snapshot may name none.
+    /// The founding configuration is in force there, and replaces the one in `meta`. Otherwise this node would forget the
+    /// storages of all its peers.
+    fn snapshot_config(&mut self, meta: &mut SnapshotMeta) -> Option<Self::Config> {
+        let mut config = Self::Config::decode_all(meta.config.clone());
+        if config
+            .as_ref()
+            .is_ok_and(|config| config.voters().is_empty())
+        {
+            meta.config = self.replica().founding.clone();
+            config = Self::Config::decode_all(meta.config.clone());
+        }
+        if let Err(error) = &config {
+            let evidence = format!("the configuration of snapshot {}: {error}", meta.id);
+            self.stop("configurations in snapshots are readable", evidence);
+        }
+        config.ok()
+    }
 
     /// Records the storages that the current configuration names for its voters. A learner may have returned with another
     /// storage before it became a voter, without a message to this node. The protocol calls this when the configuration

@@ -972,3 +972,21 @@ fn the_storages_of_a_configuration_survive_a_crash() {
     }
     assert!(entered > 0);
 }
+
+/// A node that has joined does not know the voters before the first configuration in the log.
+#[test]
+fn a_snapshot_without_voters_leaves_the_founding_ones() {
+    let meta = four().log(n(4)).describe(i(1)).unwrap();
+    let (ballot, chunk) = (meta.stamp.into(), bytes::Bytes::new());
+    let chunk = synod_paxos::log::SnapshotChunk {
+        meta,
+        offset: 0,
+        chunk,
+    };
+    let mut solo = Solo::new(3, 3);
+    solo.say(1, ballot, Body::Piece(Box::new(chunk)));
+    solo.settle();
+    for status in [solo.status(), solo.restarted(3).status()] {
+        assert_eq!((status.snapshot, status.voters), (i(1), ids(&[1, 2, 3])));
+    }
+}
