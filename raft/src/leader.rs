@@ -310,6 +310,7 @@ impl Leader {
                 .weight(node.replica.pipeline.commit(), index)
                 .min(self.uncommitted);
             node.replica.pipeline.commit_to(index);
+            self.changes.on_commit(node);
             if self.commit_at.is_none() {
                 self.commit_at = Some(node.replica.now + node.config.timing.commit_delay);
             }

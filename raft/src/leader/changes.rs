@@ -14,12 +14,23 @@ use crate::planted::planted;
 /// The state of a leader's changes that is not in its log.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Changes {
-    /// The ticket of a change of the voters, until the configuration of the new voters has an index.
+    /// The ticket of a change of the voters, until the configuration of the new voters is committed.
     ticket: Option<Ghost<Ticket>>,
     pub(super) transfer: Option<Transfer>,
 }
 
 impl Changes {
+    /// Attaches the ticket to the configuration of the new voters, once that is committed. Earlier, the entry could be
+    /// displaced although the next leader completes the change.
+    pub(super) fn on_commit(&mut self, node: &mut Node) {
+        let has_ended =
+            |_: &mut _| !node.membership().is_joint() && node.uncommitted_from().is_none();
+        if let Some(Ghost(ticket)) = self.ticket.take_if(has_ended) {
+            let (index, stamp) = (node.replica.configs.since(), node.term.stamp());
+            node.replica.pipeline.track_proposal(index, stamp, ticket);
+        }
+    }
+
     /// Reports a change as unknown at the end of the leadership: the next leader completes it or rolls it back.
     pub(crate) fn abandon(&mut self, node: &mut Node) {
         if let Some(Ghost(ticket)) = self.ticket.take() {
@@ -84,12 +95,7 @@ impl Leader {
             if (is_committed || planted!(node, ChangeBug::Overlapping))
                 && let Some(next) = node.membership().leave_joint()
             {
-                let index = self.append_configuration(node, next);
-                if let Some(Ghost(ticket)) = self.changes.ticket.take() {
-                    node.replica
-                        .pipeline
-                        .track_proposal(index, node.term.stamp(), ticket);
-                }
+                self.append_configuration(node, next);
             }
             return true;
         }

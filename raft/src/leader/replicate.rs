@@ -64,7 +64,13 @@ impl Leader {
         let messages = limits.in_flight_messages;
         let in_flight = limits.in_flight_bytes.min(window);
         let max_bytes = limits.message_bytes.min(window);
-        let end = peer.last_to_send(node.replica.log.sealed());
+        let mut end = peer.last_to_send(node.replica.log.sealed());
+        let commit = node.replica.pipeline.commit();
+        if commit < self.opened && !node.membership().is_voter(peer.id) {
+            // An earlier leader may have begun to promote this learner. With entries that no voter has, it would refuse
+            // every candidate and never campaign (`a_learner_with_a_later_term_blocks_no_election`).
+            end = end.min(commit);
+        }
         // An index before the start of this log has no term to compare, so a probe there would never succeed. This also
         // concerns a removed peer that has all its entries but has not acknowledged them: its `next` is after `end`.
         let base = node.replica.log.base().index;
@@ -74,7 +80,7 @@ impl Leader {
             match node.replica.log.read(peer.next, end, max_bytes) {
                 Some(entries) if peer.probes_without_entries(entries.weight()) => break,
                 Some(entries) => send_entries(node, peer, entries, round),
-                None => load_entries(node, peer),
+                None => load_entries(node, peer, end),
             }
         }
         if let Mode::Snapshot { .. } = peer.mode {
@@ -326,13 +332,13 @@ fn send_empty(node: &mut Node, peer: &mut Peer, round: Round) {
 }
 
 /// Loads the entries that a peer needs next, or offers the snapshot if they are compacted.
-fn load_entries(node: &mut Node, peer: &mut Peer) {
+fn load_entries(node: &mut Node, peer: &mut Peer, end: LogIndex) {
     let after = peer.next.previous();
     if after >= node.replica.log.base().index {
         let load = LogLoad::Entries {
             after,
             // Only durable entries have left memory (contract rule 8).
-            through: peer.last_to_send(node.replica.log.durable()),
+            through: end.min(node.replica.log.durable()),
             max_bytes: node.replica.limits.message_bytes.min(peer.window.bytes()),
         };
         peer.load = Some(node.replica.outbox.load(load));

@@ -1,12 +1,12 @@
 //! Changes of the voters by joint consensus (Raft §6, dissertation §4).
 
 use synod_core::machine::Ticket;
-use synod_core::replicated_log::{LogLimits, MemoryLog};
+use synod_core::replicated_log::{LogLimits, LogRecord, MemoryLog};
 use synod_core::replication::IdentitySource;
-use synod_core::{Change, NodeId, ReadLevel, Refusal, ReplicatedLog, Role};
+use synod_core::{Change, LogIndex, NodeId, ReadLevel, Refusal, ReplicatedLog, Role};
 use synod_quorum::{Quorum, RaftQuorums};
-use synod_raft::ConfigBuilder;
 use synod_raft::planted::ChangeBug;
+use synod_raft::{Body, Config, ConfigBuilder, Raft, Round, SnapshotChunk};
 
 use crate::cluster::{Cluster, ms, n};
 use crate::membership::add;
@@ -292,4 +292,112 @@ fn a_node_with_a_new_disk_does_not_vote_in_its_old_configurations() {
     cluster.isolate(n(1));
     cluster.run(ms(3_000));
     assert_eq!(cluster.raft(1).status().role, Role::Learner);
+}
+
+#[test]
+fn a_change_that_the_next_leader_completes_is_not_displaced() {
+    let mut cluster = led(3, 1);
+    let ticket = change(&mut cluster, &[2, 3, 4]).unwrap();
+    (0..2).for_each(|_| cluster.hop());
+    cluster.isolate(n(1));
+    cluster.run(ms(1_000));
+    cluster.heal();
+    assert_eq!(working_voters(&mut cluster), ids(&[2, 3, 4]));
+    assert_eq!(cluster.outcome(n(1), ticket), ["unknown"]);
+}
+
+/// Only node 1 has the joint configuration. The next leader reaches only the learner before it crashes. With an entry
+/// of that term, the learner would refuse node 1, which refuses the remaining voter.
+#[test]
+fn a_learner_with_a_later_term_blocks_no_election() {
+    let mut cluster = led(3, 1);
+    change(&mut cluster, &[1, 2, 3, 4]).unwrap();
+    cluster.isolate(n(1));
+    let next = (0..2_000).find_map(|_| {
+        cluster.now = cluster.now + ms(1);
+        cluster.tick();
+        cluster.hop();
+        cluster.leader().filter(|leader| *leader != n(1))
+    });
+    let next = next.unwrap();
+    cluster.cut.push((next, n(5 - next.0)));
+    cluster.run(ms(100));
+    cluster.crash(next);
+    cluster.heal();
+    working_voters(&mut cluster);
+}
+
+/// A crash between the two records would leave node 2 a voter with an unknown storage.
+#[test]
+fn a_storage_is_forgotten_only_after_the_removal_is_written() {
+    let mut cluster = led(3, 1);
+    cluster.crash(n(3));
+    change(&mut cluster, &[1, 3, 4]).unwrap();
+    cluster.settle();
+    add(&mut cluster, n(1), Change::RemoveLearner(n(2)));
+    cluster.restart(n(3));
+    cluster.hop();
+    cluster.pump(n(3));
+    let mut image = cluster.server(3).image.clone();
+    let records = Vec::from_iter(cluster.server(3).writing[0].1.clone());
+    assert!(
+        records
+            .iter()
+            .any(|record| matches!(record, LogRecord::Put(_)))
+    );
+    [1, 2, 3, 4].into_iter().for_each(|id| cluster.crash(n(id)));
+    for record in records {
+        image.apply(record).unwrap();
+        let mut cluster = cluster.clone();
+        cluster.server(3).image = image.clone();
+        cluster.restart(n(3));
+        wipe(&mut cluster, 2);
+        cluster.run(ms(2_000));
+        assert_eq!(cluster.leader(), None);
+    }
+}
+
+/// A node that has joined does not know the voters before the first configuration in the log.
+#[test]
+fn a_snapshot_without_voters_leaves_the_founding_ones() {
+    let meta = led(3, 1).raft(4).describe(LogIndex(1)).unwrap();
+    let chunk = SnapshotChunk {
+        meta,
+        offset: 0,
+        chunk: bytes::Bytes::new(),
+        round: Round(0),
+    };
+    let mut solo = Solo::new(3, 3);
+    solo.say(2, 9, Body::Snapshot(Box::new(chunk)));
+    solo.settle();
+    let status = solo.raft.status();
+    assert_eq!(
+        (status.snapshot, status.voters),
+        (LogIndex(1), ids(&[1, 2, 3]))
+    );
+}
+
+#[test]
+fn a_node_restarts_with_the_voters_before_or_after_a_change() {
+    let mut cluster = led(3, 2);
+    change(&mut cluster, &[1, 2, 4]).unwrap();
+    cluster.settle();
+    change(&mut cluster, &[1, 4, 5]).unwrap();
+    for _ in 0..4 {
+        cluster.hop();
+        let starts = |voters: &[u64]| {
+            let config = Config::builder(n(1)).voters(ids(voters)).build().unwrap();
+            Raft::new(
+                config,
+                cluster.servers[&n(1)].image.restored(0),
+                cluster.now,
+            )
+            .is_ok()
+        };
+        assert!(starts(&[1, 2, 3]) && starts(&[1, 2, 4]) && starts(&[1, 4, 5]));
+        assert!(
+            !starts(&[1, 8, 9]),
+            "nodes 8 and 9 could found another cluster"
+        );
+    }
 }
