@@ -22,7 +22,7 @@ impl Quorum {
     /// ```
     ///
     /// # Errors
-    /// There are more than [`MAX_QUORUMS`], or the search needs too many steps.
+    /// There are more than [`MAX_QUORUMS`](crate::MAX_QUORUMS), or the search needs too many steps.
     pub fn minimal_quorums(&self) -> Result<Vec<NodeSet>, TooComplex> {
         representatives(self, &Classes::distinct(self.all()), &mut Budget::new())
     }
