@@ -12,6 +12,7 @@
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use core::future::Future;
+use core::time::Duration;
 
 use bytes::BytesMut;
 use futures::io::{AsyncReadExt, AsyncWriteExt};
@@ -27,6 +28,10 @@ use super::{
     TransportEvent,
 };
 use crate::sync::lock;
+
+/// How long a new node tries only its own addresses. After that it accepts a peer that it cannot
+/// reach, because some networks permit connections in one direction only.
+const OWN_ADDRESSES_FIRST: Duration = Duration::from_secs(5);
 
 /// The result of a handshake that did not make a new link.
 pub(crate) enum Unlinked {
@@ -100,6 +105,7 @@ pub(crate) async fn answer<M>(shared: &Arc<Shared<M>>, incoming: Incoming) -> Li
             Err(why) => return Err(why.into()),
         };
         let checked = shared.check_hello(&hello, None, &*identity);
+        let checked = checked.and_then(|()| shared.check_caller(&hello, key));
         if let Err(why) = checked.and_then(|()| shared.check_cluster_key(key)) {
             return Err(refuse(stream, hello.from, why).await);
         }
@@ -271,6 +277,24 @@ impl<M> Shared<M> {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Refuses a member of a cluster that dials this node before this node belongs to one. With a
+    /// wrong address, that member would take the place of a real peer, and this node would count
+    /// the nodes of two clusters in one quorum.
+    fn check_caller(&self, hello: &Hello, theirs: Option<ClusterKey>) -> Result<(), Refusal> {
+        if theirs.is_none() || lock(&self.cluster).is_some() {
+            return Ok(());
+        }
+        let is_young = self.clock.now().since(self.started) < OWN_ADDRESSES_FIRST;
+        let table = lock(&self.table);
+        let is_suspect = table
+            .link(hello.from)
+            .map_or(is_young, |link| link.boot != hello.boot);
+        if is_suspect && table.has_address(hello.from) {
+            return Err(Refusal::NewNode);
+        }
+        Ok(())
     }
 
     /// Checks that the peer speaks this protocol, is the intended node, and may have a link.

@@ -153,6 +153,11 @@ pub enum Refusal {
     /// A reason that this build does not know.
     #[error("a reason unknown to this version (code {0})")]
     Other(u8),
+    /// The node that refuses is new. It joins a cluster only through the addresses that it has itself.
+    #[error(
+        "a new node joins a cluster by dialling: if this lasts, one of the two has a wrong address"
+    )]
+    NewNode,
 }
 
 /// The greeting on a new connection that continues an existing link, before the old connection
@@ -396,7 +401,7 @@ impl Encode for Refusal {
                 node.encode(out);
             }
             Self::Full(limit) => limit.encode(out),
-            Self::Superseded | Self::Closing | Self::Other(_) => {}
+            Self::Superseded | Self::Closing | Self::NewNode | Self::Other(_) => {}
         }
     }
 }
@@ -416,6 +421,7 @@ impl Refusal {
             Self::Superseded => 10,
             Self::Closing => 11,
             Self::ClusterKey { .. } => 12,
+            Self::NewNode => 13,
             Self::Other(code) => *code,
         }
     }
@@ -455,6 +461,7 @@ impl Decode for Refusal {
                 let (ours, theirs) = (ClusterKey(ours), ClusterKey(theirs));
                 Self::ClusterKey { ours, theirs }
             }
+            13 => Self::NewNode,
             code => Self::Other(code),
         })
     }

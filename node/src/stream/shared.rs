@@ -13,7 +13,7 @@ use std::sync::Mutex;
 use futures::future::{BoxFuture, Either, select};
 use futures::task::AtomicWaker;
 use synod_core::machine::{ClusterKey, LinkId};
-use synod_core::{Clock, NodeId};
+use synod_core::{Clock, Instant, NodeId};
 
 use super::event::Counters;
 use super::hello::NEWEST;
@@ -29,6 +29,7 @@ pub(crate) struct Shared<M> {
     pub(crate) config: StreamConfig,
     /// A random number that identifies this start of the transport.
     pub(crate) boot: u64,
+    pub(crate) started: Instant,
     /// The key of the cluster, once the node belongs to one.
     pub(crate) cluster: Mutex<Option<ClusterKey>>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -57,6 +58,7 @@ impl<M> Shared<M> {
         }
         Self {
             cluster: Mutex::default(),
+            started: clock.now(),
             // The keys of the standard hasher are random numbers of the operating system.
             boot: RandomState::new().hash_one(config.node),
             inbound: Inbound::new(config.limits.inbound_bytes, config.limits.inbound_frames),

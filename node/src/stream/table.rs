@@ -114,6 +114,11 @@ impl Table {
         addresses.any(|address| host(address) == wanted)
     }
 
+    /// Returns whether this node dials `peer`.
+    pub(crate) fn has_address(&self, peer: NodeId) -> bool {
+        self.peers.get(&peer).is_some_and(|p| p.address.is_some())
+    }
+
     pub(crate) const fn closing(&self) -> bool {
         self.closing
     }
@@ -160,8 +165,7 @@ impl Table {
         if self.closing {
             return Err(Refusal::Closing);
         }
-        let known = self.peers.get(&node).is_some_and(|p| p.address.is_some());
-        if !known && !self.accept_unknown {
+        if !self.has_address(node) && !self.accept_unknown {
             return Err(Refusal::UnknownPeer(node));
         }
         self.room(node)

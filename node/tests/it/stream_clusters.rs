@@ -48,3 +48,24 @@ async fn a_node_without_a_cluster_is_let_in() {
     let _new = Node::start(&hub, config(2, &[1]));
     first.up(2).await;
 }
+
+/// The new node cannot reach the member that dials it. Either the member has a wrong address, or
+/// the network permits one direction only.
+#[tokio::test(start_paused = true)]
+async fn a_new_node_tries_its_own_addresses_first() {
+    let hub = Hub::default();
+    let began = tokio::time::Instant::now();
+    let member = Node::start(&hub, config(1, &[2]));
+    member.transport.enter_cluster(ClusterKey(7));
+    let mut new = Node::start(
+        &hub,
+        config(2, &[]).peer(synod_core::NodeId(1), "elsewhere"),
+    );
+    let refusal = member.event(|event| match event {
+        TransportEvent::RefusedBy { why, .. } => Some(why.to_string()),
+        _ => None,
+    });
+    assert_eq!(refusal.await, Refusal::NewNode.to_string());
+    new.up(1).await;
+    assert!(began.elapsed().as_secs() >= 5);
+}
