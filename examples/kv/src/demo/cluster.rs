@@ -1,12 +1,14 @@
 //! The nodes as processes. All of them are stopped in any case: they are killed when [`Cluster`] is
 //! dropped, and end by themselves when the pipe to them closes.
 
+use core::sync::atomic::{AtomicU64, Ordering};
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
+use std::sync::LazyLock;
 
 use synod_core::NodeId;
 use tempfile::TempDir;
@@ -211,14 +213,12 @@ impl Cluster {
 pub fn free_ports(count: u64) -> Result<Vec<u16>, String> {
     const LOWEST: u64 = 10_000;
     const HIGHEST: u64 = 32_000;
-    let seed = fresh_seed();
+    // Calls continue one sequence: the ports of an earlier call look free while their nodes are down.
+    static NEXT: LazyLock<AtomicU64> = LazyLock::new(|| AtomicU64::new(fresh_seed()));
     let mut held = BTreeMap::new();
-    for attempt in 0..10_000 {
-        let port = LOWEST + synod_core::machine::mix(seed, attempt) % (HIGHEST - LOWEST);
+    for _ in 0..10_000 {
+        let port = LOWEST + NEXT.fetch_add(1, Ordering::Relaxed) % (HIGHEST - LOWEST);
         let port = u16::try_from(port).unwrap_or(u16::MAX);
-        if held.contains_key(&port) {
-            continue;
-        }
         if let Ok(listener) = TcpListener::bind(("127.0.0.1", port)) {
             held.insert(port, listener);
         }

@@ -1,7 +1,5 @@
 //! Helpers that run the program and clusters of nodes.
 
-use std::hash::{BuildHasher as _, RandomState};
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -57,15 +55,6 @@ impl Process {
     }
 }
 
-/// Returns a free port below the range for outgoing connections. So the port of a node is still
-/// free at its restart, and a connection to a dead node cannot reach its own port.
-fn free_port() -> TcpListener {
-    let draws = (0_u64..).map(|n| RandomState::new().hash_one(n));
-    let ports = draws.map(|draw| u16::try_from(10_000 + draw % 22_000).unwrap());
-    let mut free = ports.filter_map(|port| TcpListener::bind(("127.0.0.1", port)).ok());
-    free.next().unwrap()
-}
-
 /// A cluster in a directory of its own.
 pub(crate) struct Cluster {
     pub(crate) dir: tempfile::TempDir,
@@ -76,11 +65,8 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn new(nodes: usize) -> Self {
-        let held: Vec<TcpListener> = (0..2 * nodes).map(|_| free_port()).collect();
-        let addresses: Vec<String> = held
-            .iter()
-            .map(|listener| listener.local_addr().unwrap().to_string())
-            .collect();
+        let ports = synod_kv::free_ports(2 * nodes as u64).unwrap();
+        let addresses = Vec::from_iter(ports.iter().map(|port| format!("127.0.0.1:{port}")));
         let list = |part: &[String]| {
             let named = part.iter().zip(1..).map(|(at, id)| format!("{id}={at}"));
             named.collect::<Vec<_>>().join(",")
