@@ -6,7 +6,7 @@ use synod_core::replicated_log::{LogPosition, LogRecord, SnapshotId, SnapshotSou
 use synod_core::replication::{Identified as _, LeaderLogNode as _, Round};
 use synod_core::{Instant, LogIndex, NodeId, Role};
 
-use crate::message::{Body, History, Notification, Proposal, SnapshotChunk};
+use crate::message::{Body, History, Notification, PeerState, Proposal, SnapshotChunk};
 use crate::node::{Node, Note};
 use crate::planted::planted;
 use crate::{Epoch, Session};
@@ -92,6 +92,15 @@ impl Follower {
     pub(crate) fn has_elected(&self, heard: &Notification) -> bool {
         self.elected == Some(heard.round)
             && heard.vote.is_some_and(|vote| vote.leader == self.leader)
+    }
+
+    /// Returns the successor if this vote is a nomination by the leader. A leader that follows another node for any
+    /// other reason has ended the session earlier. Before the leader's first answer, a vote may be older than the session.
+    pub(crate) fn nominee(&self, from: NodeId, heard: &Notification) -> Option<NodeId> {
+        let is_nomination = from == self.leader
+            && self.phase != Phase::Joining
+            && heard.standing == PeerState::Following;
+        heard.vote.filter(|_| is_nomination).map(|vote| vote.leader)
     }
 
     /// Records that a message has come from the leader.

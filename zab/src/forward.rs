@@ -1,6 +1,7 @@
 //! Forwards proposals and reads to the leader (ZooKeeper: `REQUEST` and `SYNC`).
 
-use synod_core::replication::Forward;
+use synod_core::Refusal;
+use synod_core::replication::{AbandonedForward, Forward};
 
 use crate::Body;
 use crate::follower::Follower;
@@ -22,5 +23,20 @@ impl Follower {
             // Safe before any write: a request depends on nothing that this node has stored.
             node.send_now(self.leader, body);
         }
+    }
+}
+
+/// Refuses all forwarded requests after a nomination. Their outcome is known: the link is ordered, so the answers to
+/// accepted requests have arrived, and the leader accepts no more in this session.
+pub(crate) fn refuse_forwards(node: &mut Node) {
+    let replica = &mut node.replica;
+    for forward in replica.forwards.give_up() {
+        let forward = match forward {
+            AbandonedForward::Unanswered(tickets) => AbandonedForward::Unsent(tickets),
+            AbandonedForward::Unsent(_) | AbandonedForward::Reads(_) => forward,
+        };
+        replica
+            .pipeline
+            .fail_forwarded(forward, Refusal::NoLeader, &mut replica.outbox);
     }
 }

@@ -4,8 +4,8 @@
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use synod_core::machine::{LoadId, Ticket};
-use synod_core::replicated_log::{Entry, EntryKind, LogLoaded, LogPosition, SnapshotId};
+use synod_core::machine::Ticket;
+use synod_core::replicated_log::{Entry, EntryKind, LogPosition};
 use synod_core::replication::{LeaderLogNode as _, Round};
 use synod_core::{Instant, LogIndex, NodeId, Refusal};
 
@@ -22,11 +22,13 @@ mod proposals;
 mod reads;
 mod replicate;
 mod synchronisation;
+mod transfer;
 
 use learners::Learners;
 use proposals::{Proposals, VoterChange};
 use reads::Reads;
 use replicate::Update;
+pub(crate) use transfer::Transfer;
 
 /// The state of a node that was elected.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -55,6 +57,9 @@ pub(crate) struct Leader {
     /// Whether the next flush may have something to write or to send.
     flush_due: bool,
     voter_change: Option<VoterChange>,
+    pub(crate) transfer: Option<Transfer>,
+    /// The leader that has nominated this node, and the session with it, until a quorum has joined.
+    pub(crate) predecessor: Option<(NodeId, Session)>,
 }
 
 /// The phases of a leadership (Zab §III).
@@ -85,6 +90,8 @@ impl Leader {
             commit_due: false,
             flush_due: true,
             voter_change: None,
+            transfer: None,
+            predecessor: None,
         }
     }
 
@@ -114,7 +121,7 @@ impl Leader {
         node: &mut Node,
         entry: Entry,
     ) -> Result<LogIndex, (Refusal, Entry)> {
-        if !self.is_established() {
+        if !self.is_established() || self.transfer.is_some() {
             return Err((Refusal::NoLeader, entry));
         }
         if let Err(refusal) = self.proposals.admit(node, &entry) {
@@ -157,7 +164,7 @@ impl Leader {
         node: &mut Node,
         commands: Vec<Bytes>,
     ) -> Result<LogIndex, ForwardRefusal> {
-        if !self.is_established() {
+        if !self.is_established() || self.transfer.is_some() {
             return Err(ForwardRefusal::NotLeader);
         }
         let admitted = self.proposals.admit_forwarded(node, &commands);
@@ -330,7 +337,7 @@ impl Leader {
 
     /// Writes the new entries, and sends to each learner what it lacks.
     pub(crate) fn flush(&mut self, node: &mut Node) -> Stays {
-        if !self.flush_due {
+        if !self.flush_due && self.transfer.is_none() {
             return Ok(());
         }
         self.flush_due = false;
@@ -351,6 +358,7 @@ impl Leader {
         self.commit_due = false;
         self.heartbeat_due = false;
         self.dismiss_removed(node);
+        self.abort_failed_transfer(node);
         if !self.is_established() {
             return Ok(());
         }
@@ -360,7 +368,19 @@ impl Leader {
         if self.proposals.needs_epoch(node) {
             return self.begin_next_epoch(node);
         }
+        if let Some(transfer) = &mut self.transfer {
+            transfer.advance(node, &self.learners);
+        }
         Ok(())
+    }
+
+    fn abort_failed_transfer(&mut self, node: &mut Node) {
+        let has_failed = |transfer: &mut Transfer| !transfer.is_viable(node, &self.learners);
+        if let Some(transfer) = self.transfer.take_if(has_failed)
+            && let Some(successor) = transfer.abort(node, &self.learners)
+        {
+            self.remove_learner(node, successor);
+        }
     }
 
     fn update(&self, node: &Node) -> Update {
@@ -384,48 +404,12 @@ impl Leader {
         }
     }
 
-    /// Sends the entries or the snapshot chunk that were loaded for a learner.
-    pub(crate) fn on_loaded(&mut self, node: &mut Node, load: LoadId, answer: Option<LogLoaded>) {
-        let update = self.update(node);
-        let Some(learner) = self.learners.of_load(load) else {
-            return;
-        };
-        self.flush_due = true;
-        match answer {
-            Some(LogLoaded::Entries { runs, .. }) => learner.entries_loaded(node, runs, &update),
-            Some(LogLoaded::Snapshot {
-                meta,
-                offset,
-                chunk,
-            }) => learner.snapshot_loaded(node, Some((meta, offset, chunk))),
-            None if learner.snapshot.is_some() => learner.snapshot_loaded(node, None),
-            None => learner.entries_loaded(node, Vec::new(), &update),
-        }
-    }
-
-    /// Continues a snapshot transfer after the learner has stored the snapshot up to `offset`.
-    pub(crate) fn on_snapshot_got(
-        &mut self,
-        node: &mut Node,
-        from: NodeId,
-        session: Session,
-        (id, offset): (SnapshotId, u64),
-    ) {
-        let Some(learner) = self.learners.hear(node, from, session) else {
-            return;
-        };
-        if learner.snapshot_stored(id, offset) {
-            self.flush_due = true;
-        } else {
-            node.replica.drop_message();
-        }
-    }
-
     // Time.
 
     pub(crate) fn deadline(&self) -> Instant {
-        let commit = self.announce_commit_at;
-        commit.map_or(self.next_heartbeat, |at| at.min(self.next_heartbeat))
+        let transfer = self.transfer.map(|transfer| transfer.until);
+        let others = self.announce_commit_at.into_iter().chain(transfer);
+        others.fold(self.next_heartbeat, Instant::min)
     }
 
     /// Schedules heartbeats and commit messages that are due. Returns an error if the leader must resign.

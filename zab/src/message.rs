@@ -50,7 +50,8 @@ pub struct Message {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Body {
-    /// The sender's vote, or its leader (a notification of `FastLeaderElection`).
+    /// The sender's vote, or its leader (a notification of `FastLeaderElection`). A leader that tells a learner that
+    /// it follows another node nominates that node as its successor.
     Vote(Notification),
     /// Asks the receiver for its vote (the request of `LeaderElection`).
     Ask {

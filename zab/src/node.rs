@@ -125,6 +125,18 @@ impl Node {
         self.replica.report_role(role, self.accepted.0, why);
     }
 
+    /// Gives up the forwarded requests, and reports that this node has no leader.
+    pub(crate) fn forget_leader(&mut self, why: &'static str) {
+        self.replica.leader = None;
+        self.replica.abandon_forwards();
+        let role = if self.is_voter() {
+            Role::Candidate
+        } else {
+            Role::Learner
+        };
+        self.report_role(role, why);
+    }
+
     /// Resolves the proposals of earlier epochs: the epoch of `stamp` has an established leader. A proposal that is
     /// missing in the epoch's initial history will never be committed.
     pub(crate) fn resolve_earlier_epochs(&mut self, stamp: Stamp) {

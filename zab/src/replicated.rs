@@ -11,7 +11,9 @@ use synod_core::{
 };
 use synod_quorum::RaftQuorums;
 
+use crate::leader::{Leader, Transfer};
 use crate::learner::Learner;
+use crate::node::Node;
 use crate::zab::{Role, Zab};
 use crate::{Membership, ZabEvent};
 
@@ -45,38 +47,42 @@ impl Zab {
         now: Instant,
         next: Result<Membership, Refusal>,
     ) -> Result<Ticket, Rejected> {
+        let ticket = self.change_as_leader(now, |leader, node| {
+            let next = next?;
+            check_joint_size(node.membership(), &next)?;
+            if let Some(node) = leader.learners.missing_voter(node, &next) {
+                // Otherwise no entry could be committed until a quorum has caught up. ZooKeeper has the same rule.
+                let rule = "has not caught up with the leader, and no quorum of the new voters has";
+                return Err(Refusal::BadChange { node, rule });
+            }
+            let index = leader.reconfigure(node, next)?;
+            Ok(node.replica.track_proposal(index, leader.proposals.stamp))
+        })?;
+        self.announce_leadership();
+        Ok(ticket)
+    }
+
+    /// Runs `change` if this node is an established leader whose configuration is committed.
+    fn change_as_leader<T>(
+        &mut self,
+        now: Instant,
+        change: impl FnOnce(&mut Leader, &mut Node) -> Result<T, Refusal>,
+    ) -> Result<T, Rejected> {
         self.see(now);
         let node = &mut self.node;
         let Role::Leading(leader) = &mut self.role else {
-            return Err(self.node.replica.reject(None, Refusal::NotLeader));
+            return Err(node.replica.reject(None, Refusal::NotLeader));
         };
-        let refusal = if node.replica.stopped {
-            Refusal::Stopped
+        let outcome = if node.replica.stopped {
+            Err(Refusal::Stopped)
         } else if !leader.is_established() {
-            Refusal::NoLeader
+            Err(Refusal::NoLeader)
         } else if let Some(since) = node.change_under_way() {
-            Refusal::ChangeUnderWay(since)
+            Err(Refusal::ChangeUnderWay(since))
         } else {
-            let next = next.and_then(|next| {
-                check_joint_size(node.membership(), &next)?;
-                if leader.learners.have_synchronised(node, &next) {
-                    return Ok(next);
-                }
-                // Otherwise no entry could be committed until a quorum has caught up. ZooKeeper has the same rule.
-                Err(Refusal::Unsupported(
-                    "a set of voters of which no quorum is up to date",
-                ))
-            });
-            match next.and_then(|next| leader.reconfigure(node, next)) {
-                Ok(index) => {
-                    let ticket = node.replica.track_proposal(index, leader.proposals.stamp);
-                    self.announce_leadership();
-                    return Ok(ticket);
-                }
-                Err(refusal) => refusal,
-            }
+            change(leader, node)
         };
-        Err(self.node.replica.reject(None, refusal))
+        outcome.map_err(|refusal| node.replica.reject(None, refusal))
     }
 }
 
@@ -133,12 +139,16 @@ impl ReplicatedLog for Zab {
         self.propose_membership(now, next)
     }
 
-    fn transfer(&mut self, now: Instant, _: NodeId) -> Result<(), Rejected> {
-        self.see(now);
-        Err(self
-            .node
-            .replica
-            .reject(None, Refusal::Unsupported("a transfer of the leadership")))
+    fn transfer(&mut self, now: Instant, to: NodeId) -> Result<(), Rejected> {
+        self.change_as_leader(now, |leader, node| match leader.transfer {
+            Some(transfer) if transfer.to == to => Ok(()),
+            Some(_) => Err(Refusal::NoLeader),
+            None if to == node.replica.id() => Ok(()),
+            None => {
+                leader.transfer = Some(Transfer::new(node, &leader.learners, to)?);
+                Ok(())
+            }
+        })
     }
 
     fn applied(&mut self, now: Instant, through: LogIndex) {

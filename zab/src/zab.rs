@@ -7,7 +7,7 @@ use synod_core::machine::{
 };
 use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord, Restored};
 use synod_core::replication::{Identified as _, ReplicaNode as _, StoredState};
-use synod_core::{Instant, Machine, NodeId, Rejected, Role as Part};
+use synod_core::{Instant, Machine, NodeId, Rejected};
 
 use crate::election::Recipients;
 use crate::follower::{Follower, Stays};
@@ -87,17 +87,10 @@ impl Zab {
             }
             Role::Leading(leader) => leader.resign(node),
         }
-        node.replica.leader = None;
-        node.replica.abandon_forwards();
+        node.forget_leader(why);
         self.round += 1;
         let looking = Looking::new(node, self.round, self.failures);
         self.failures = self.failures.saturating_add(1);
-        let part = if node.is_voter() {
-            Part::Candidate
-        } else {
-            Part::Learner
-        };
-        node.report_role(part, why);
         node.replica
             .report_event(ZabEvent::Election { round: self.round });
         looking.send_vote(node, Recipients::All, None);
@@ -117,16 +110,18 @@ impl Zab {
         let elected = (!looking.leads(leader)).then_some(self.round);
         let joins = looking.take_joins();
         if leader == self.node.replica.id() {
-            self.become_leading(joins);
+            self.become_leading(joins, None);
         } else {
             self.become_following(leader, elected, joins);
         }
     }
 
-    /// Leads after an election. A quorum must still accept the leader's epoch and then its history.
-    fn become_leading(&mut self, joins: Vec<Join>) {
+    /// Leads after an election, or after a nomination by `predecessor`. A quorum must still accept the leader's epoch
+    /// and then its history.
+    fn become_leading(&mut self, joins: Vec<Join>, predecessor: Option<(NodeId, Session)>) {
         self.node.replica.pipeline.mark_work();
         let mut leader = Leader::new(&self.node, joins);
+        leader.predecessor = predecessor;
         let stays = leader.discover(&mut self.node);
         self.role = Role::Leading(leader);
         self.announce_leadership();

@@ -68,6 +68,7 @@ impl Leader {
         }
         let epoch = last.next();
         self.epoch = Some(epoch);
+        self.predecessor = None;
         node.accept(epoch);
         // The leader's own acceptance counts once it is durable, like that of a follower.
         node.replica.outbox.note_after(Note::Accepted(epoch));
@@ -163,6 +164,7 @@ impl Leader {
         }
         // A learner that acknowledges the blank entry knows that the configuration is committed, in any epoch.
         next.voter_change = self.voter_change;
+        next.transfer = self.transfer;
         *self = next;
         self.discover(node)
     }

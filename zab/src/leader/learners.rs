@@ -140,19 +140,27 @@ impl Learners {
         phases: Option<&RaftQuorums>,
         from: LogIndex,
     ) -> bool {
-        let ready = self
-            .all
-            .iter()
-            .filter(|learner| learner.counts() && learner.matched >= from);
         phases.is_some_and(|phases| {
             let quorum = phases.replication();
-            quorum.is_quorum(quorum.set(ready.map(|learner| learner.id).chain([node.replica.id()])))
+            quorum.is_quorum(quorum.set(self.holders(node, from)))
         })
     }
 
-    /// Whether a quorum of these voters has all that is committed.
-    pub(crate) fn have_synchronised(&self, node: &Node, membership: &Membership) -> bool {
-        self.replicate(node, membership.phases(), node.replica.pipeline.commit())
+    /// Returns a voter of `membership` that lacks committed entries, unless a quorum has them all.
+    pub(crate) fn missing_voter(&self, node: &Node, membership: &Membership) -> Option<NodeId> {
+        let commit = node.replica.pipeline.commit();
+        if self.replicate(node, membership.phases(), commit) {
+            return None;
+        }
+        let mut voters = membership.voters().iter().copied();
+        voters.find(|voter| !self.holders(node, commit).any(|id| id == *voter))
+    }
+
+    /// Returns this node, and the learners whose acknowledgements count and whose log is durable up to `index`.
+    fn holders(&self, node: &Node, index: LogIndex) -> impl Iterator<Item = NodeId> {
+        let holds = move |learner: &&Learner| learner.counts() && learner.matched >= index;
+        let learners = self.all.iter().filter(holds).map(|learner| learner.id);
+        learners.chain([node.replica.id()])
     }
 
     /// Returns the highest value that a replication quorum has reached, with `own` as the value of this node.

@@ -1,6 +1,9 @@
 //! Synchronisation (Zab §III, phase 2): the leader brings a quorum to the history that its epoch begins with.
 
-use synod_core::replicated_log::Stamp;
+use alloc::vec::Vec;
+
+use synod_core::machine::LoadId;
+use synod_core::replicated_log::{LogLoaded, SnapshotId, Stamp};
 use synod_core::replication::Identified as _;
 use synod_core::{LogIndex, NodeId, Role};
 
@@ -43,6 +46,43 @@ impl Leader {
     fn synchronise_all(&mut self, node: &mut Node) {
         for learner in self.learners.iter_mut() {
             self.flush_due |= synchronise(node, learner, self.phase, self.proposals.stamp);
+        }
+    }
+
+    /// Sends the entries or the snapshot chunk that were loaded for a learner.
+    pub(crate) fn on_loaded(&mut self, node: &mut Node, load: LoadId, answer: Option<LogLoaded>) {
+        let update = self.update(node);
+        let Some(learner) = self.learners.of_load(load) else {
+            return;
+        };
+        self.flush_due = true;
+        match answer {
+            Some(LogLoaded::Entries { runs, .. }) => learner.entries_loaded(node, runs, &update),
+            Some(LogLoaded::Snapshot {
+                meta,
+                offset,
+                chunk,
+            }) => learner.snapshot_loaded(node, Some((meta, offset, chunk))),
+            None if learner.snapshot.is_some() => learner.snapshot_loaded(node, None),
+            None => learner.entries_loaded(node, Vec::new(), &update),
+        }
+    }
+
+    /// Continues a snapshot transfer after the learner has stored the snapshot up to `offset`.
+    pub(crate) fn on_snapshot_got(
+        &mut self,
+        node: &mut Node,
+        from: NodeId,
+        session: Session,
+        (id, offset): (SnapshotId, u64),
+    ) {
+        let Some(learner) = self.learners.hear(node, from, session) else {
+            return;
+        };
+        if learner.snapshot_stored(id, offset) {
+            self.flush_due = true;
+        } else {
+            node.replica.drop_message();
         }
     }
 

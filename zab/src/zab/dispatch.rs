@@ -1,15 +1,18 @@
 //! Dispatches messages and durable writes to the role of the node.
 
+use alloc::vec::Vec;
+
 use synod_core::machine::TicketRange;
 use synod_core::replication::Identified as _;
 use synod_core::{NodeId, Role as Part};
 
 use super::{Role, Zab};
-use crate::Body;
 use crate::follower::Stays;
+use crate::forward::refuse_forwards;
 use crate::learner::Join;
 use crate::message::{Notification, PeerState};
 use crate::node::Note;
+use crate::{Body, Session};
 
 impl Zab {
     pub(super) fn on_message(&mut self, from: NodeId, body: Body) {
@@ -50,6 +53,9 @@ impl Zab {
                         Err("the leader has gone")
                     }
                     Role::Following(_) => Ok(()),
+                    Role::Leading(leader) if leader.predecessor == Some((from, session)) => {
+                        Err("its nomination is withdrawn")
+                    }
                     Role::Leading(leader) => {
                         let mut learners = leader.learners.iter();
                         if learners.any(|l| (l.id, l.session) == (from, session)) {
@@ -95,7 +101,42 @@ impl Zab {
                 // needs no answer.
             }
             Role::Leading(_) if heard.standing == PeerState::Looking => self.answer_vote(from),
-            Role::Following(_) | Role::Leading(_) => {}
+            Role::Following(follower) => {
+                if let Some(successor) = follower.nominee(from, &heard) {
+                    let predecessor = (from, follower.session);
+                    self.on_nomination(predecessor, successor);
+                }
+            }
+            Role::Leading(leader) => {
+                let accepted = leader
+                    .transfer
+                    .take_if(|transfer| transfer.is_accepted(from, &heard));
+                if let Some(transfer) = accepted {
+                    transfer.complete(&mut self.node, &mut leader.learners);
+                    leader.resign(&mut self.node);
+                    self.node.forget_leader("it transfers the leadership");
+                    self.become_following(from, None, Vec::new());
+                }
+            }
+        }
+    }
+
+    /// Leads or follows without an election, because the leader has nominated `successor`.
+    fn on_nomination(&mut self, predecessor: (NodeId, Session), successor: NodeId) {
+        let why = "the leader has nominated a successor";
+        let node = &mut self.node;
+        refuse_forwards(node);
+        let view = node.view(&[]);
+        let can_lead = successor == view.me && node.is_voter() && view.is_quorum(view.linked());
+        let can_follow = node.replica.link_to(successor).is_some();
+        if node.is_hanging() || !(can_lead || can_follow) {
+            return self.become_looking(why);
+        }
+        node.forget_leader(why);
+        if can_lead {
+            self.become_leading(Vec::new(), Some(predecessor));
+        } else {
+            self.become_following(successor, None, Vec::new());
         }
     }
 
@@ -253,6 +294,9 @@ impl Zab {
                 self.become_looking("the link to the leader is gone");
             }
             Role::Following(_) => {}
+            Role::Leading(leader) if leader.predecessor.is_some_and(|(id, _)| id == peer) => {
+                self.become_looking("the link to its predecessor is gone");
+            }
             Role::Leading(leader) => leader.remove_learner(&self.node, peer),
         }
     }

@@ -224,7 +224,11 @@ fn new_voters_need_a_quorum_that_is_up_to_date() {
     solo.admit(2, 1);
     solo.say(7, join(1, 0));
     solo.settle();
-    let behind = Refusal::Unsupported("a set of voters of which no quorum is up to date");
+    let rule = "has not caught up with the leader, and no quorum of the new voters has";
+    let behind = Refusal::BadChange {
+        node: NodeId(7),
+        rule,
+    };
     assert_eq!(
         change(&mut solo, &[3, 7]),
         Err(behind),

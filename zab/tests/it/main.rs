@@ -32,5 +32,6 @@ mod slow_links;
 mod solo;
 mod storage_identity;
 mod synchronisation;
+mod transfer;
 mod voter_changes;
 mod zookeeper;

@@ -156,8 +156,8 @@ fn invalid_and_blocking_changes_are_refused() {
     );
     cluster.crash(4);
     let behind = change(&mut cluster, 3, voters(&[3, 4]));
-    let why = "a set of voters of which no quorum is up to date";
-    assert_eq!(behind, Err(Refusal::Unsupported(why)));
+    let rule = "has not caught up with the leader, and no quorum of the new voters has";
+    assert_eq!(behind, Err(Refusal::BadChange { node: n(4), rule }));
 }
 
 /// The node has missed all changes, and knows only voters that have left.

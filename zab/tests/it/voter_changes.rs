@@ -203,13 +203,3 @@ fn a_leader_with_a_slow_disk_limits_its_memory() {
     solo.settle();
     assert!(solo.propose("0123456789").is_some());
 }
-
-#[test]
-fn transfer_of_the_leadership_is_not_supported() {
-    let mut solo = Solo::leading(|builder| builder);
-    let refused = solo.zab.transfer(solo.now, NodeId(2)).unwrap_err().refusal;
-    assert_eq!(
-        refused,
-        Refusal::Unsupported("a transfer of the leadership")
-    );
-}

@@ -89,6 +89,9 @@ impl SystemUnderTest for Cluster {
     }
 
     fn mark(&self, event: &LogEvent<ZabEvent>) -> Option<&'static str> {
+        if matches!(event, LogEvent::Role(change) if change.why == "it transfers the leadership") {
+            return Some("zab: transfers completed");
+        }
         let LogEvent::Detail(detail) = event else {
             return None;
         };
@@ -100,6 +103,7 @@ impl SystemUnderTest for Cluster {
             ZabEvent::SnapshotInstalled { .. } => Some("zab: snapshots installed"),
             ZabEvent::Truncated { .. } => Some("zab: logs truncated"),
             ZabEvent::Compacted { .. } => Some("zab: logs compacted"),
+            ZabEvent::TransferAborted { .. } => Some("zab: transfers aborted"),
             _ => None,
         }
     }

@@ -33,6 +33,8 @@ const MARKS: &[(&str, u64)] = &[
     ("proposals displaced", 200),
     ("zab: logs truncated", 200),
     ("zab: snapshots installed", 200),
+    ("zab: transfers aborted", 10),
+    ("zab: transfers completed", 50),
     ("requests refused later", 5_000),
     ("requests rejected as too many", 5_000),
     ("restarts with a snapshot", 1_000),
