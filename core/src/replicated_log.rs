@@ -4,6 +4,7 @@
 //! [`LogRecord`] is the type of the records on a disk. [`MemoryLog`] is the content of such a disk
 //! as a value in memory.
 
+mod bounded_reads;
 mod codec;
 mod contract;
 mod entry;
@@ -12,6 +13,7 @@ mod memory;
 mod position;
 mod record;
 
+pub use bounded_reads::BoundedReads;
 pub use contract::{
     Change, Committed, FailStop, LogCommand, LogEvent, PeerStatus, ReadLevel, Refusal, Rejected,
     ReplicatedLog, Role, RoleChange, SessionToken, Status,

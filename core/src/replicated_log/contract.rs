@@ -67,6 +67,24 @@ pub trait ReplicatedLog:
 
     /// Returns the current state of this node.
     fn status(&self) -> Status;
+
+    /// Returns the best target of a [`transfer`](Self::transfer); `None` on a node that does not
+    /// lead. The default is the linked voter with the most entries. Among equal voters it is the
+    /// one that answered last, because a hung node keeps its link.
+    fn successor(&self) -> Option<NodeId> {
+        let peers = self.status().peers.into_iter();
+        let voters = peers.filter(|peer| peer.voter && peer.linked);
+        let best = voters.max_by_key(|peer| (peer.matched, peer.heard));
+        best.map(|peer| peer.node)
+    }
+
+    /// Returns whether a peer is receiving a snapshot, and would have to start again if this node
+    /// took another one.
+    fn is_sending_snapshot(&self) -> bool {
+        let status = self.status();
+        let lacks = |peer: &PeerStatus| peer.linked && peer.matched < status.compacted;
+        status.peers.iter().any(lacks)
+    }
 }
 
 /// The methods of [`ReplicatedLog`] as data.
@@ -316,6 +334,8 @@ pub enum Role {
     Learner,
     /// Has stopped permanently.
     Stopped,
+    /// Receives the log and votes, and has no state machine.
+    Witness,
 }
 
 impl fmt::Display for Role {
@@ -326,6 +346,7 @@ impl fmt::Display for Role {
             Self::Candidate => "candidate",
             Self::Learner => "learner",
             Self::Stopped => "stopped",
+            Self::Witness => "witness",
         })
     }
 }

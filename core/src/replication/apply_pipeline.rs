@@ -40,6 +40,8 @@ pub struct ApplyPipeline {
     snapshot: Option<SnapshotMeta>,
     /// The proposals of this node that have an index.
     pub proposals: PendingProposals,
+    /// Whether an installed snapshot is delivered. A witness only stores it.
+    pub restores_snapshots: bool,
     pub(super) recovery: Recovery,
     queue: ApplyQueue,
     /// When this node last led or heard from its leader.
@@ -72,6 +74,7 @@ impl ApplyPipeline {
             commit: base,
             snapshot: None,
             proposals: PendingProposals::new(),
+            restores_snapshots: true,
             recovery: Recovery::KeepsTerms,
             queue: ApplyQueue::new(base),
             last_contact: Instant::START,
@@ -362,8 +365,10 @@ impl ApplyPipeline {
             .forget_through(index, |ticket| outbox.event_now(LogEvent::Unknown(ticket)));
         self.displace_older(index, stamp, outbox);
         outbox.note_after(note);
-        // The application reads the snapshot from the disk, so it must be current there first.
-        outbox.event_after(LogEvent::Restore(meta.clone()));
+        if self.restores_snapshots {
+            // The application reads the snapshot from the disk, so it must be current there first.
+            outbox.event_after(LogEvent::Restore(meta.clone()));
+        }
         self.snapshot = Some(meta);
     }
 
