@@ -75,9 +75,11 @@ macro_rules! put {
     }};
 }
 
+pub(crate) use put;
+
 impl Encode for Body {
     fn since_protocol(&self) -> u16 {
-        if self.to_introduction().is_some() {
+        if self.to_introduction().is_some() || self.to_extension().is_some() {
             2
         } else {
             1

@@ -9,6 +9,7 @@ use synod_core::replicated_log::LogLimits;
 use synod_core::replication::{IdentitySource, ReplicaSettings};
 use synod_quorum::RaftQuorums;
 
+use crate::lease::LeaseTerms;
 use crate::{ConfigError, Membership};
 
 /// The settings of a node. The builder has checked them.
@@ -35,6 +36,14 @@ pub struct Config {
     pub(crate) limits: LogLimits,
     pub(crate) forward: bool,
     pub(crate) pre_vote: bool,
+    pub(crate) lease: Option<LeaseTerms>,
+    pub(crate) priority: u32,
+    pub(crate) witness: bool,
+    pub(crate) serve_snapshots: bool,
+    /// The limit in bytes per second.
+    snapshot_bandwidth: Option<u64>,
+    #[cfg(feature = "planted")]
+    pub(crate) planted_lease: Option<crate::planted::LeaseBug>,
     #[cfg(feature = "planted")]
     pub(crate) planted: Option<crate::planted::Bug>,
     #[cfg(feature = "planted")]
@@ -74,6 +83,13 @@ impl Config {
                 limits: LogLimits::default(),
                 forward: true,
                 pre_vote: true,
+                lease: None,
+                priority: 0,
+                witness: false,
+                serve_snapshots: false,
+                snapshot_bandwidth: None,
+                #[cfg(feature = "planted")]
+                planted_lease: None,
                 #[cfg(feature = "planted")]
                 planted: None,
                 #[cfg(feature = "planted")]
@@ -92,6 +108,18 @@ impl Config {
     /// shortest election time-out.
     pub(crate) fn heartbeat_delay(&self) -> Duration {
         self.timing.election_min / 8
+    }
+
+    /// Whether this node has settings that the leader must know.
+    pub(crate) const fn has_profile(&self) -> bool {
+        self.priority > 0 || self.witness || self.serve_snapshots
+    }
+
+    /// Returns the limit on the bytes of snapshots in one heartbeat interval.
+    pub(crate) fn snapshot_allowance(&self) -> Option<usize> {
+        let scaled =
+            u128::from(self.snapshot_bandwidth?).saturating_mul(self.timing.heartbeat.as_nanos());
+        Some(usize::try_from(scaled / 1_000_000_000).unwrap_or(usize::MAX))
     }
 
     /// Returns the settings that all replicated logs have.
@@ -209,6 +237,60 @@ impl ConfigBuilder {
         self
     }
 
+    /// Enables reads at [`ReadLevel::Lease`](synod_core::ReadLevel::Lease), which the leader answers without a message.
+    /// On a follower, or while the leader has no lease, such a read is linearizable. Default: no leases.
+    ///
+    /// The reads are linearizable as long as no two clocks drift apart by more than `max_drift` within `duration`. A clock
+    /// that stops while others run breaks that: a suspended virtual machine, a laptop that sleeps.
+    ///
+    /// Set the same values on all voters. A failed leader is replaced after `duration` at the earliest, and a node takes
+    /// part in no election for `duration` after its start. When you shorten or remove the lease, keep each node down for
+    /// the old `duration`.
+    #[must_use]
+    pub const fn leader_lease(mut self, duration: Duration, max_drift: Duration) -> Self {
+        self.config.lease = Some(LeaseTerms {
+            duration,
+            max_drift,
+        });
+        self
+    }
+
+    /// Sets the priority of this node as a leader. A leader hands over to the voter of the highest priority above its own,
+    /// once that voter has kept up for twice the longest election time-out. Priorities never prevent an election.
+    /// Default: 0.
+    #[must_use]
+    pub const fn priority(mut self, priority: u32) -> Self {
+        self.config.priority = priority;
+        self
+    }
+
+    /// Sets whether this node is a witness: it votes and stores the log, but delivers nothing to a state machine, and
+    /// rejects proposals and reads. It leads only until another voter has its entries. Default: `false`.
+    ///
+    /// A witness saves the memory and the processor time of the state machine, but no disk space: it stores a copy of
+    /// the leader's snapshot. The setting may therefore change at any restart.
+    #[must_use]
+    pub const fn witness(mut self, is_witness: bool) -> Self {
+        self.config.witness = is_witness;
+        self
+    }
+
+    /// Limits all snapshot transfers in the cluster together while this node leads. A transfer must end before the sender
+    /// replaces its snapshot, or it starts again. Default: no limit.
+    #[must_use]
+    pub const fn snapshot_bandwidth(mut self, bytes_per_second: u64) -> Self {
+        self.config.snapshot_bandwidth = Some(bytes_per_second);
+        self
+    }
+
+    /// Sets whether this node, as a follower, sends its snapshot to other nodes on the leader's behalf. That spares the
+    /// leader's disk and network. If the transfer fails, the leader sends its own snapshot. Default: `false`.
+    #[must_use]
+    pub const fn serve_snapshots(mut self, serves: bool) -> Self {
+        self.config.serve_snapshots = serves;
+        self
+    }
+
     /// Sets the limits on messages, queues and memory.
     #[must_use]
     pub const fn limits(mut self, limits: LogLimits) -> Self {
@@ -229,6 +311,14 @@ impl ConfigBuilder {
     #[must_use]
     pub const fn danger_plant_change(mut self, bug: crate::planted::ChangeBug) -> Self {
         self.config.planted_change = Some(bug);
+        self
+    }
+
+    /// Plants one bug in leases.
+    #[cfg(feature = "planted")]
+    #[must_use]
+    pub const fn danger_plant_lease(mut self, bug: crate::planted::LeaseBug) -> Self {
+        self.config.planted_lease = Some(bug);
         self
     }
 
@@ -270,6 +360,7 @@ impl ConfigBuilder {
     pub fn for_exploration(self) -> Result<Config, ConfigError> {
         let mut config = self.build()?;
         config.pre_vote = false;
+        config.snapshot_bandwidth = None;
         config.identities = IdentitySource::Silent;
         config.timing.heartbeat = Duration::ZERO;
         config.timing.election_min = Duration::ZERO;
@@ -297,6 +388,34 @@ impl Config {
         }
         if max <= min {
             return Err(ConfigError::TimeoutsNotSpread { min, max });
+        }
+        if let Some(LeaseTerms {
+            duration,
+            max_drift,
+        }) = self.lease
+            && (max_drift.is_zero()
+                || duration <= max_drift.saturating_add(heartbeat)
+                || duration > min)
+        {
+            return Err(ConfigError::Lease {
+                duration,
+                max_drift,
+                heartbeat,
+                min,
+            });
+        }
+        if let Some(bytes_per_second) = self.snapshot_bandwidth
+            && self.snapshot_allowance() == Some(0)
+        {
+            return Err(ConfigError::SnapshotBandwidth {
+                bytes_per_second,
+                heartbeat,
+            });
+        }
+        if self.witness && self.priority > 0 {
+            return Err(ConfigError::WitnessWithPriority {
+                priority: self.priority,
+            });
         }
         Ok(self.limits.check()?)
     }

@@ -52,6 +52,10 @@ impl Candidate {
     pub(crate) fn successor(node: &mut Node) -> Option<Self> {
         let candidate = Self::open_term(node)?;
         for voter in node.membership().voters().to_vec() {
+            // The leader's own release may arrive later than the vote request.
+            if let Some(release) = node.grants.last_release() {
+                node.send(voter, release.into());
+            }
             node.send(voter, Body::TERM);
         }
         candidate.request(node);
@@ -158,7 +162,7 @@ pub(crate) fn on_pre_vote(node: &mut Node, from: NodeId, term: Term, last: Posit
 /// Answers a vote request in this node's term. Returns whether this node has voted for the candidate. Learners vote,
 /// too: a candidate may know earlier than they do that they have become voters.
 pub(crate) fn on_vote(node: &mut Node, from: NodeId, last: Position) -> bool {
-    let free = node.vote.is_none_or(|vote| vote == from);
+    let free = node.vote.is_none_or(|vote| vote == from) && !node.is_bound_by_lease();
     // A node that takes itself for a learner may already be a voter, and may have forgotten entries that it had
     // acknowledged. A node that knows that it is a voter ignores a cluster of which it may have forgotten something.
     let whole = node.is_voter() || !node.replica.identity.is_doubted();

@@ -47,4 +47,35 @@ pub enum ConfigError {
         /// The node.
         node: NodeId,
     },
+    /// A lease must last until it is renewed, and must end before an election is due.
+    #[error(
+        "leader_lease ({duration:?}) must be longer than its max_drift ({max_drift:?}), which must not be 0, and the \
+         heartbeat_interval ({heartbeat:?}) together, and not longer than election_timeout_min ({min:?})"
+    )]
+    Lease {
+        /// The length of the lease.
+        duration: Duration,
+        /// The drift of the clocks.
+        max_drift: Duration,
+        /// The heartbeat interval.
+        heartbeat: Duration,
+        /// The shortest election time-out.
+        min: Duration,
+    },
+    /// With this bandwidth, no snapshot would be sent.
+    #[error(
+        "snapshot_bandwidth ({bytes_per_second} bytes/s) must allow one byte in each heartbeat_interval ({heartbeat:?})"
+    )]
+    SnapshotBandwidth {
+        /// The bandwidth.
+        bytes_per_second: u64,
+        /// The heartbeat interval.
+        heartbeat: Duration,
+    },
+    /// A witness does not stay the leader, so its priority would have no effect.
+    #[error("the priority ({priority}) of a witness must be 0")]
+    WitnessWithPriority {
+        /// The priority.
+        priority: u32,
+    },
 }

@@ -73,6 +73,15 @@ pub enum RaftEvent {
         /// The voter that was to lead.
         to: NodeId,
     },
+    /// A follower needs entries that are compacted, and another follower sends it a snapshot.
+    SnapshotDelegated {
+        /// The sender.
+        from: NodeId,
+        /// The receiver.
+        to: NodeId,
+        /// The snapshot.
+        id: SnapshotId,
+    },
 }
 
 impl From<IdentityEvent> for RaftEvent {

@@ -3,14 +3,16 @@
 use alloc::format;
 use core::time::Duration;
 
-use synod_core::replicated_log::{Entries, LogPosition, LogRecord, SnapshotSource};
+use bytes::Bytes;
+use synod_core::replicated_log::{Entries, LogPosition, SnapshotId, SnapshotMeta};
 use synod_core::replication::LeaderLogNode as _;
 use synod_core::{Instant, LogIndex, NodeId};
 
 use crate::message::{Append, SnapshotChunk};
 use crate::node::{Node, Note};
 use crate::planted::planted;
-use crate::{Body, Position, Round, Term};
+use crate::snapshot::{self, Staged};
+use crate::{Body, Extension, Position, Round, Term, relay, witness};
 
 /// The state of a follower or a learner.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -33,6 +35,8 @@ pub(crate) struct Follower {
     answer_wanted: bool,
     /// Whether this node's term is durable.
     is_term_durable: bool,
+    /// When the next profile is due. A node with the default settings sends none.
+    profile_at: Option<Instant>,
 }
 
 impl Follower {
@@ -49,7 +53,20 @@ impl Follower {
             scheduled_ack: None,
             answer_wanted: false,
             is_term_durable: false,
+            profile_at: node.config.has_profile().then_some(Instant::START),
         }
+    }
+
+    /// Returns when this node starts an election, if it does so at all.
+    pub(crate) fn campaigns_at(&self, node: &Node) -> Option<Instant> {
+        // The grants of all followers end together. The random part of the time-out keeps their elections apart.
+        let unbound = match node.config.lease {
+            Some(_) => {
+                node.grants.end() + self.timeout.saturating_sub(node.config.timing.election_min) / 4
+            }
+            None => Instant::START,
+        };
+        node.may_campaign().then(|| self.deadline.max(unbound))
     }
 
     /// Restarts the election time-out.
@@ -215,15 +232,30 @@ impl Follower {
         true
     }
 
-    /// Handles a chunk of a snapshot (Raft §7).
-    pub(crate) fn on_snapshot(&mut self, node: &mut Node, from: NodeId, message: SnapshotChunk) {
-        let SnapshotChunk {
-            meta,
-            offset,
-            chunk,
-            round,
-        } = message;
-        self.on_leader_contact(node, round);
+    /// Handles a chunk of the leader's snapshot (Raft §7).
+    pub(crate) fn on_snapshot(&mut self, node: &mut Node, message: SnapshotChunk) {
+        self.on_leader_contact(node, message.round);
+        self.receive_chunk(node, message.meta, message.offset, message.chunk);
+    }
+
+    /// Handles a chunk of a snapshot from any node in this term. The snapshot's entries were committed in this term or an
+    /// earlier one, so the leader has them, too (Raft §5.4.3).
+    pub(crate) fn on_chunk(
+        &mut self,
+        node: &mut Node,
+        meta: SnapshotMeta,
+        offset: u64,
+        chunk: Bytes,
+    ) {
+        if node.config.witness && node.replica.log.stamp_at(meta.index()) == Some(meta.stamp) {
+            // The leader may have delegated this snapshot, and waits for an acknowledgement then.
+            self.ack = self.ack.max(Some(meta.index()));
+            return witness::on_chunk(node, meta, offset, chunk);
+        }
+        self.receive_chunk(node, meta, offset, chunk);
+    }
+
+    fn receive_chunk(&mut self, node: &mut Node, meta: SnapshotMeta, offset: u64, chunk: Bytes) {
         let end = LogPosition {
             stamp: meta.stamp,
             index: meta.index(),
@@ -240,43 +272,81 @@ impl Follower {
             self.ack = self.ack.max(Some(node.replica.pipeline.commit()));
             return;
         }
-        let staged = node
-            .replica
-            .staged
-            .filter(|(id, _)| *id == meta.id)
-            .map_or(0, |(_, bytes)| bytes);
-        let len = chunk.len() as u64;
-        if offset != staged {
-            // This chunk belongs to another transfer. The answer says where to continue.
-            let got = Body::SnapshotGot {
-                id: meta.id,
-                offset: staged,
-                round: self.round,
-            };
-            return node.send(from, got);
+        let id = meta.id;
+        match snapshot::stage(node, &meta, offset, chunk) {
+            Staged::Expected(offset) => {
+                if let Some(leader) = node.replica.leader {
+                    let round = self.round;
+                    node.send(leader, Body::SnapshotGot { id, offset, round });
+                }
+            }
+            Staged::Invalid => node.replica.drop_message(),
+            Staged::Partly(offset) => {
+                let term = node.term;
+                node.replica
+                    .outbox
+                    .note_after(Note::Staged { term, id, offset });
+            }
+            Staged::Completely => {
+                if node.install(meta, Note::Installed(end.index)) {
+                    self.ack = Some(end.index);
+                    self.scheduled_ack = None;
+                }
+            }
         }
-        let done = staged + len;
-        if done > meta.size || (len == 0 && done < meta.size) {
-            return node.replica.drop_message();
+    }
+
+    /// Grants a lease to the leader, no longer than this node would wait after a restart.
+    pub(crate) fn on_lease(
+        &self,
+        node: &mut Node,
+        leader: NodeId,
+        requested: Instant,
+        duration: Duration,
+    ) {
+        let Some(terms) = node.config.lease.filter(|_| self.is_term_durable) else {
+            return;
+        };
+        let duration = duration.min(terms.duration);
+        if node
+            .grants
+            .grant((node.term, requested), node.replica.now + duration)
+        {
+            // Safe before any write: after a restart this node waits as if it had just granted a lease.
+            node.send_now(
+                leader,
+                Extension::Granted {
+                    requested,
+                    duration,
+                }
+                .into(),
+            );
         }
-        node.replica.outbox.write(LogRecord::Stage {
-            lane: SnapshotSource::Received,
-            id: meta.id,
-            offset,
-            chunk,
-        });
-        node.replica.staged = Some((meta.id, done));
-        if done < meta.size {
-            let note = Note::Staged {
-                term: node.term,
-                id: meta.id,
-                offset: done,
-            };
-            return node.replica.outbox.note_after(note);
+    }
+
+    /// Sends a chunk of this node's snapshot on the leader's behalf.
+    pub(crate) fn on_send_chunk(
+        &self,
+        node: &mut Node,
+        to: NodeId,
+        chunk: (SnapshotId, u64),
+        max_bytes: u32,
+    ) {
+        if node.config.serve_snapshots && self.is_term_durable {
+            relay::send_chunk(node, to, chunk, max_bytes as usize);
         }
-        if node.install(meta, Note::Installed(end.index)) {
-            self.ack = Some(end.index);
-            self.scheduled_ack = None;
+    }
+
+    /// Sends this node's profile to the leader, and schedules a repetition in case that it is lost.
+    #[cold]
+    pub(crate) fn send_profile(&mut self, node: &mut Node) {
+        if let Some(leader) = node.replica.leader
+            && self.profile_at.is_some()
+            && self.is_term_durable
+        {
+            self.profile_at = Some(node.replica.now + node.config.timing.election_min);
+            // Safe before any write: a profile promises nothing.
+            node.send_now(leader, Extension::Profile(node.profile()).into());
         }
     }
 
@@ -316,6 +386,9 @@ impl Follower {
         if self.scheduled_ack <= Some(matched) {
             self.scheduled_ack = None;
         }
+        if self.profile_at.is_some_and(|due| node.replica.now >= due) {
+            self.send_profile(node);
+        }
         self.send_appended(node, matched);
     }
 
@@ -334,12 +407,7 @@ impl Follower {
     }
 
     /// Tells the leader that a snapshot is durable up to `offset`.
-    pub(crate) fn report_stored(
-        &self,
-        node: &mut Node,
-        id: synod_core::replicated_log::SnapshotId,
-        offset: u64,
-    ) {
+    pub(crate) fn report_stored(&self, node: &mut Node, id: SnapshotId, offset: u64) {
         let Some(leader) = node.replica.leader else {
             return;
         };

@@ -15,11 +15,16 @@ use crate::planted::planted;
 use crate::progress::{Mode, Peer};
 use crate::{Membership, Round};
 use changes::Changes;
+use lease::Lease;
 use read::Reads;
+use snapshots::Snapshots;
 
 mod changes;
+mod lease;
+mod priority;
 mod read;
 mod replicate;
+mod snapshots;
 mod transfer;
 mod voters;
 
@@ -36,6 +41,8 @@ pub(crate) struct Leader {
     forwarded: BTreeMap<NodeId, (u64, Ticket)>,
     pub(crate) reads: Reads,
     pub(crate) changes: Changes,
+    lease: Lease,
+    snapshots: Snapshots,
     heartbeat_at: Instant,
     /// Whether a heartbeat is due to each peer that was sent nothing lately.
     heartbeat_due: bool,
@@ -65,6 +72,8 @@ impl Leader {
             forwarded: BTreeMap::new(),
             reads: Reads::new(opened),
             changes: Changes::default(),
+            lease: Lease::default(),
+            snapshots: Snapshots::new(node),
             heartbeat_at: node.replica.now + node.config.timing.heartbeat,
             heartbeat_due: true,
             commit_at: None,
@@ -333,6 +342,13 @@ impl Leader {
         }
     }
 
+    /// Whether this node knows without asking that it leads, and which entries are committed.
+    pub(crate) fn holds_lease(&self, node: &Node) -> bool {
+        // The leader needs no grant of its own: it stops leading before it votes.
+        let until = self.held_by_quorum(node, u64::MAX, |peer| peer.leased_until.as_nanos());
+        node.replica.now.as_nanos() < until && node.replica.pipeline.commit() >= self.opened
+    }
+
     // Answers of the followers.
 
     /// Notes that a peer is alive: it is sending a long message, and its answers arrive only after that.
@@ -421,6 +437,7 @@ impl Leader {
             self.heartbeat_at = node.replica.now + node.config.timing.heartbeat;
             self.heartbeat_due = true;
             self.replication_due = true;
+            self.snapshots = Snapshots::new(node);
             for peer in &mut self.peers {
                 // A probe or a snapshot chunk whose answer was lost is sent again.
                 peer.retry(

@@ -10,7 +10,10 @@ use synod_core::replicated_log::{Entries, SnapshotId, SnapshotMeta, Stamp};
 use synod_core::replication::Introduction;
 pub use synod_core::replication::{ForwardOutcome, ForwardRefusal, Round};
 
-use crate::{Position, Term};
+use crate::{Extension, Position, Term};
+
+/// A number greater than any cluster reaches, and far from an overflow.
+pub(crate) const LIMIT: u64 = 1 << 62;
 
 /// A message, with the storage and the term of its sender.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -58,8 +61,6 @@ impl Message {
     /// Whether all numbers leave room to count on from them. No cluster reaches greater ones in its lifetime, and a
     /// node that accepted one would overflow later, in an election or at the end of the log.
     fn is_in_range(&self) -> bool {
-        /// More than any cluster reaches, and far from an overflow.
-        const LIMIT: u64 = 1 << 62;
         let position = |at: &Position| at.term.0.max(at.index.0);
         let greatest = match &self.body {
             Body::Vote { last, .. } => position(last),
@@ -81,6 +82,10 @@ impl Message {
                     .max(snapshot.meta.stamp.number)
             }
             Body::SnapshotGot { id, offset, round } => id.index.0.max(*offset).max(round.0),
+            Body::Propose {
+                first: Extension::TICKET,
+                ..
+            } => 0,
             Body::Propose { first, .. } => first.0,
             Body::Proposed { first, outcome, .. } => match outcome {
                 ForwardOutcome::Accepted(index) => index.0.max(first.0),
@@ -231,6 +236,20 @@ impl Body {
             return None;
         };
         Introduction::from_commands(commands)
+    }
+
+    /// Returns the extension in this message, if it is one.
+    #[must_use]
+    pub fn to_extension(&self) -> Option<Extension> {
+        let Self::Propose {
+            first: Extension::TICKET,
+            commands,
+            ..
+        } = self
+        else {
+            return None;
+        };
+        Extension::from_commands(commands).ok()
     }
 }
 

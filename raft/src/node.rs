@@ -1,16 +1,19 @@
 //! The state of a Raft node that does not depend on its role: a [`Replica`], the term and the vote.
 
+use alloc::boxed::Box;
+use alloc::vec::Vec;
 use core::time::Duration;
 
-use synod_core::machine::mix;
-use synod_core::replicated_log::SnapshotId;
+use synod_core::machine::{LoadId, mix};
+use synod_core::replicated_log::{SnapshotId, SnapshotMeta};
 use synod_core::replication::{
-    Identified as _, Introduction, LeaderLog, LeaderLogNode, ReplicaNode,
+    Identified as _, IdentityRules as _, Introduction, LeaderLog, LeaderLogNode, ReplicaNode,
 };
-use synod_core::{LogIndex, NodeId, Role};
+use synod_core::{Instant, LogIndex, NodeId, Role};
 
+use crate::lease::Grants;
 use crate::record::HardState;
-use crate::{Body, Config, Membership, Message, Position, RaftEvent, Term};
+use crate::{Body, Config, Membership, Message, Position, Profile, RaftEvent, Term};
 
 pub(crate) type Replica = synod_core::replication::Replica<Membership, Message, RaftEvent, Note>;
 
@@ -41,6 +44,10 @@ pub(crate) enum Note {
         id: SnapshotId,
         offset: u64,
     },
+    /// A witness may ask for the next chunk of the leader's snapshot.
+    ChunkCopied,
+    /// A witness's copy of this snapshot is current on disk.
+    Copied(Box<SnapshotMeta>),
 }
 
 /// The parts of a node that do not depend on its role.
@@ -51,6 +58,12 @@ pub(crate) struct Node {
     /// The latest term that this node has seen: durable, as the vote (Raft figure 2).
     pub(crate) term: Term,
     pub(crate) vote: Option<NodeId>,
+    pub(crate) grants: Grants,
+    /// The voter of a higher priority that has not led since this node handed over to it, and the number of attempts.
+    pub(crate) failed_hand_overs: Option<(NodeId, u32)>,
+    /// The snapshot chunks that are being loaded for other nodes, and the time of the last such load.
+    pub(crate) relays: Vec<(LoadId, NodeId)>,
+    pub(crate) relayed_at: Option<Instant>,
 }
 
 impl Node {
@@ -86,6 +99,41 @@ impl Node {
     pub(crate) fn uncommitted_from(&self) -> Option<&Membership> {
         let (configs, commit) = (&self.replica.configs, self.replica.pipeline.commit());
         (configs.since() > commit).then(|| configs.at(configs.since().previous()))
+    }
+
+    /// Whether a lease that this node has granted forbids it to vote and to campaign.
+    pub(crate) fn is_bound_by_lease(&self) -> bool {
+        self.replica.now < self.grants.end()
+    }
+
+    /// Returns the role that this node reports while it follows.
+    pub(crate) fn following_role(&self) -> Role {
+        match (self.is_voter(), self.config.witness) {
+            (true, false) => Role::Follower,
+            (true, true) => Role::Witness,
+            (false, _) => Role::Learner,
+        }
+    }
+
+    /// Describes this node for the leader.
+    pub(crate) fn profile(&self) -> Profile {
+        // Without links to a quorum, a successor would only depose the leader.
+        let could_lead = || {
+            let reached = [self.linked().as_slice(), &[self.config.id]].concat();
+            self.can_elect(&reached) && self.can_hold(&reached)
+        };
+        let priority = self.config.priority;
+        Profile {
+            priority: if priority > 0 && could_lead() {
+                priority
+            } else {
+                0
+            },
+            is_witness: self.config.witness,
+            serves_snapshots: self.config.serve_snapshots,
+            snapshot: self.replica.pipeline.snapshot().map(|meta| meta.id),
+            staged: self.replica.staged,
+        }
     }
 
     // Messages.
@@ -161,7 +209,13 @@ impl Node {
         let spread = u64::try_from(spread.as_nanos()).unwrap_or(u64::MAX);
         let draw = mix(self.config.seed, mix(self.term.0, attempt));
         let extra = if spread == 0 { 0 } else { draw % spread };
-        timing.election_min + Duration::from_nanos(extra)
+        // A witness lets the other voters campaign first.
+        let shortest = if self.config.witness {
+            timing.election_max
+        } else {
+            timing.election_min
+        };
+        shortest + Duration::from_nanos(extra)
     }
 }
 

@@ -73,11 +73,31 @@ pub enum ChangeBug {
     RemovedLeaderStays,
 }
 
+/// A way to break leases.
+#[cfg(feature = "planted")]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[non_exhaustive]
+pub enum LeaseBug {
+    /// A leader answers reads by its lease after it has begun a transfer.
+    ServedAfterTransfer,
+    /// A leader uses the whole lease, although its clock may be slow.
+    IgnoresDrift,
+    /// A node votes at once after a restart.
+    GrantForgotten,
+}
+
 /// Whether a bug is planted in a node. Without the feature, this is `false` at compile time.
 macro_rules! planted {
     ($node:expr, ChangeBug::$bug:ident) => {{
         #[cfg(feature = "planted")]
         let planted = $node.config.planted_change == Some(crate::planted::ChangeBug::$bug);
+        #[cfg(not(feature = "planted"))]
+        let planted = false;
+        planted
+    }};
+    ($node:expr, LeaseBug::$bug:ident) => {{
+        #[cfg(feature = "planted")]
+        let planted = $node.config.planted_lease == Some(crate::planted::LeaseBug::$bug);
         #[cfg(not(feature = "planted"))]
         let planted = false;
         planted

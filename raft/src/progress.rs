@@ -8,7 +8,7 @@ use synod_core::replicated_log::SnapshotId;
 use synod_core::replication::LinkWindow;
 use synod_core::{Instant, LogIndex, NodeId};
 
-use crate::Round;
+use crate::{Profile, Round};
 
 /// The most committed entries that are not sent yet to a peer that has caught up.
 const MAX_UNSENT: u64 = 1_000;
@@ -45,6 +45,12 @@ pub(crate) struct Peer {
     pub(crate) removed_at: Option<LogIndex>,
     /// The load under way for this peer.
     pub(crate) load: Option<LoadId>,
+    /// The time until which the leader may rely on this peer's grant of a lease.
+    pub(crate) leased_until: Instant,
+    /// The peer's latest description of itself on the current link.
+    pub(crate) profile: Profile,
+    /// Whether this witness is ready for a chunk of the leader's snapshot.
+    pub(crate) copy_wanted: bool,
 }
 
 /// The way in which a peer gets the log.
@@ -72,7 +78,20 @@ pub(crate) enum Mode {
         chunk_bytes: usize,
         /// When the leader began to wait for that chunk.
         waiting_since: Instant,
+        /// The node that sends the chunks.
+        source: Source,
+        /// The number of requests to a follower since the last progress that have timed out.
+        timeouts: u8,
     },
+}
+
+/// The sender of a snapshot.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(crate) enum Source {
+    /// The leader decides before the first chunk.
+    Undecided,
+    Leader,
+    Follower(NodeId),
 }
 
 impl Peer {
@@ -104,6 +123,9 @@ impl Peer {
             stalled: false,
             removed_at: None,
             load: None,
+            leased_until: Instant::START,
+            profile: Profile::default(),
+            copy_wanted: false,
         }
     }
 
@@ -131,7 +153,7 @@ impl Peer {
     }
 
     /// Starts to send a snapshot, because the next entry is compacted.
-    pub(crate) fn become_snapshot(&mut self, id: SnapshotId) {
+    pub(crate) fn become_snapshot(&mut self, id: SnapshotId, source: Source) {
         self.forget_in_flight();
         self.mode = Mode::Snapshot {
             id,
@@ -139,6 +161,8 @@ impl Peer {
             waiting: false,
             chunk_bytes: 0,
             waiting_since: Instant::START,
+            source,
+            timeouts: 0,
         };
     }
 
@@ -151,22 +175,23 @@ impl Peer {
         self.window.restart();
         self.round_sent = self.round_acked;
         self.commit_sent = LogIndex::START;
-        match self.mode {
+        // The peer may have restarted with other settings.
+        self.profile = Profile::default();
+        self.copy_wanted = false;
+        match &mut self.mode {
             Mode::Snapshot {
-                id,
-                offset,
-                waiting_since,
+                source: Source::Leader,
+                waiting,
+                chunk_bytes,
                 ..
             } => {
+                *waiting = false;
+                *chunk_bytes = 0;
                 self.forget_in_flight();
-                self.mode = Mode::Snapshot {
-                    id,
-                    offset,
-                    waiting: false,
-                    chunk_bytes: 0,
-                    waiting_since,
-                };
             }
+            // A restarted peer accepts chunks of a follower only once it knows the leader. The transfer resumes after
+            // the probe.
+            Mode::Snapshot { .. } => self.become_probe(end.next()),
             Mode::Probe { .. } | Mode::Replicate => {
                 // The peer has not answered in this term. The leader assumes that it has the whole log: probed from the
                 // start, it would be sent every entry that it already has.
@@ -190,8 +215,13 @@ impl Peer {
             Mode::Snapshot {
                 waiting,
                 waiting_since,
+                source,
+                timeouts,
                 ..
             } if now.since(*waiting_since) >= timeout => {
+                if *waiting && *source != Source::Leader {
+                    *timeouts = timeouts.saturating_add(1);
+                }
                 *waiting = false;
             }
             Mode::Probe { .. } | Mode::Replicate | Mode::Snapshot { .. } => {}

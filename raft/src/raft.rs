@@ -13,7 +13,7 @@ use crate::follower::Follower;
 use crate::leader::Leader;
 use crate::node::{Node, Note};
 use crate::planted::planted;
-use crate::{Body, Term};
+use crate::{Body, Term, relay, snapshot, witness};
 
 mod dispatch;
 mod machine;
@@ -48,7 +48,16 @@ impl Raft {
         now: Instant,
         quorums: RaftQuorums,
     ) -> Result<Ticket, Rejected> {
+        self.check_state_machine()?;
         self.as_leader(now, |leader, node| leader.change_quorums(node, quorums))
+    }
+
+    /// Rejects a request whose ticket could not resolve, because this node delivers no entries.
+    pub(crate) fn check_state_machine(&self) -> Result<(), Rejected> {
+        if self.node.config.witness {
+            return Err(witness::reject(&self.node, None));
+        }
+        Ok(())
     }
 
     /// Handles a request that only a leader accepts.
@@ -93,18 +102,15 @@ impl Raft {
             }
         }
         node.replica.leader = leader;
+        node.failed_hand_overs
+            .take_if(|(to, _)| Some(*to) == leader);
         node.agree_on_cluster();
         let attempt = match &self.role {
             Role::Candidate(candidate) => candidate.attempt + 1,
             Role::Follower(_) | Role::Leader(_) => 0,
         };
         self.role = Role::Follower(Follower::new(node, attempt));
-        let role = if node.is_voter() {
-            StatusRole::Follower
-        } else {
-            StatusRole::Learner
-        };
-        node.report_role(role, why);
+        node.report_role(node.following_role(), why);
     }
 
     /// Starts a pre-vote, or an election if pre-votes are disabled.
@@ -127,6 +133,7 @@ impl Raft {
     /// Starts an election at the request of the leader, without a pre-vote.
     fn take_over(&mut self) {
         if self.node.is_voter()
+            && !self.node.is_bound_by_lease()
             && let Some(candidate) = Candidate::successor(&mut self.node)
         {
             self.become_candidate(candidate, "the leader hands over");
@@ -175,7 +182,9 @@ impl Raft {
     fn is_led(&self) -> bool {
         match &self.role {
             Role::Leader(_) => true,
-            Role::Follower(follower) => follower.is_led(&self.node),
+            Role::Follower(follower) => {
+                follower.is_led(&self.node) || self.node.is_bound_by_lease()
+            }
             Role::Candidate(_) => false,
         }
     }
@@ -228,12 +237,20 @@ impl Raft {
                 {
                     follower.report_stored(&mut self.node, id, offset);
                 }
+                (Note::ChunkCopied, Role::Follower(follower)) => {
+                    follower.send_profile(&mut self.node)
+                }
+                (Note::Copied(meta), _) => {
+                    witness::skip_committed(&mut self.node);
+                    snapshot::compact(&mut self.node, *meta);
+                }
                 // The role or the term that these notes are for has ended.
                 (
                     Note::Voted(_)
                     | Note::Refused { .. }
                     | Note::Deposed { .. }
-                    | Note::Staged { .. },
+                    | Note::Staged { .. }
+                    | Note::ChunkCopied,
                     _,
                 ) => {}
             }
@@ -250,6 +267,9 @@ impl Raft {
         let Some(answer) = node.replica.on_loaded(load, answer, |_| None) else {
             return;
         };
+        if let Some(to) = relay::take_receiver(node, load) {
+            return relay::on_loaded(node, to, answer);
+        }
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
@@ -300,7 +320,11 @@ impl Raft {
                 let attempt = candidate.attempt + 1;
                 self.campaign(attempt, "the election was not decided in time");
             }
-            Role::Follower(follower) if now >= follower.deadline && self.node.may_campaign() => {
+            Role::Follower(follower)
+                if follower
+                    .campaigns_at(&self.node)
+                    .is_some_and(|at| now >= at) =>
+            {
                 let attempt = follower.attempt + 1;
                 self.campaign(attempt, "heard of no leader in time");
             }
@@ -335,6 +359,9 @@ impl Raft {
         }
         if self.node.replica.outbox.has_note() {
             self.run_notes();
+        }
+        if self.node.config.witness {
+            witness::skip_committed(&mut self.node);
         }
         self.node.replica.deliver(|_| None);
     }

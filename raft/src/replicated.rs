@@ -4,15 +4,15 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use synod_core::machine::Ticket;
-use synod_core::replicated_log::{Entry, LogEvent, PeerStatus, SnapshotMeta};
+use synod_core::replicated_log::{Entry, PeerStatus, SnapshotMeta};
 use synod_core::{
     Change, Instant, LogIndex, NodeId, ReadLevel, Refusal, Rejected, ReplicatedLog,
-    Role as StatusRole, Status,
+    Role as StatusRole, SessionToken, Status,
 };
 
-use crate::RaftEvent;
 use crate::progress::Peer;
 use crate::raft::{Raft, Role};
+use crate::{RaftEvent, relay, snapshot, witness};
 
 impl ReplicatedLog for Raft {
     type Detail = RaftEvent;
@@ -20,6 +20,9 @@ impl ReplicatedLog for Raft {
     fn propose(&mut self, now: Instant, command: Bytes) -> Result<Ticket, Rejected> {
         self.see(now);
         let node = &mut self.node;
+        if node.config.witness {
+            return Err(witness::reject(node, Some(command)));
+        }
         let command = node.replica.admit(command)?;
         match &mut self.role {
             Role::Leader(leader) => match leader.propose(node, Entry::command(command)) {
@@ -34,7 +37,15 @@ impl ReplicatedLog for Raft {
 
     fn read(&mut self, now: Instant, level: ReadLevel) -> Result<Ticket, Rejected> {
         self.see(now);
+        self.check_state_machine()?;
         let node = &mut self.node;
+        let level = match &self.role {
+            _ if level != ReadLevel::Lease || node.config.lease.is_none() => level,
+            Role::Leader(leader) if leader.holds_lease(node) => {
+                ReadLevel::Session(SessionToken(node.replica.pipeline.commit()))
+            }
+            Role::Leader(_) | Role::Follower(_) | Role::Candidate(_) => ReadLevel::Linearizable,
+        };
         if let Some(ticket) = node.replica.read(level)? {
             return Ok(ticket);
         }
@@ -50,6 +61,7 @@ impl ReplicatedLog for Raft {
     }
 
     fn reconfigure(&mut self, now: Instant, change: Change) -> Result<Ticket, Rejected> {
+        self.check_state_machine()?;
         self.as_leader(now, |leader, node| leader.change_members(node, &change))
     }
 
@@ -65,16 +77,30 @@ impl ReplicatedLog for Raft {
     }
 
     fn describe(&self, applied: LogIndex) -> Option<SnapshotMeta> {
+        self.check_state_machine().ok()?;
         self.node.replica.describe(applied)
     }
 
     fn compact(&mut self, now: Instant, snapshot: SnapshotMeta) {
         self.see(now);
-        let replica = &mut self.node.replica;
-        if let Some(through) = replica.compact(snapshot) {
-            let event = LogEvent::Detail(RaftEvent::Compacted { through });
-            replica.outbox.event_after(event);
+        snapshot::compact(&mut self.node, snapshot);
+        if let Role::Follower(follower) = &mut self.role {
+            follower.send_profile(&mut self.node);
         }
+    }
+
+    fn successor(&self) -> Option<NodeId> {
+        match &self.role {
+            Role::Leader(leader) => leader.successor(&self.node),
+            Role::Follower(_) | Role::Candidate(_) => None,
+        }
+    }
+
+    fn is_sending_snapshot(&self) -> bool {
+        let compacted = self.node.replica.log.base().index;
+        let receives = |peer: &Peer| peer.linked && peer.matched < compacted;
+        relay::is_active(&self.node)
+            || matches!(&self.role, Role::Leader(leader) if leader.peers.iter().any(receives))
     }
 
     fn status(&self) -> Status {
@@ -83,8 +109,7 @@ impl ReplicatedLog for Raft {
         let role = match &self.role {
             Role::Leader(_) => StatusRole::Leader,
             Role::Candidate(_) => StatusRole::Candidate,
-            Role::Follower(_) if node.is_voter() => StatusRole::Follower,
-            Role::Follower(_) => StatusRole::Learner,
+            Role::Follower(_) => node.following_role(),
         };
         let peer = |peer: &Peer| PeerStatus {
             node: peer.id,

@@ -1,11 +1,15 @@
 //! The start of a node, from an empty storage or from what a crash has left.
 
+use alloc::vec::Vec;
+
 use synod_core::Instant;
 use synod_core::replicated_log::Restored;
 use synod_core::replication::{ReplicaNode as _, StoredState};
 
 use crate::follower::Follower;
+use crate::lease::Grants;
 use crate::node::Node;
+use crate::planted::planted;
 use crate::raft::{Raft, Role};
 use crate::record::HardState;
 use crate::{Config, RestoreError};
@@ -23,19 +27,30 @@ impl Raft {
         let HardState { term, vote } = stored.protocol;
         config.founding = stored.founding.clone();
         let log = restored.read_log(stored.founding.clone())?;
-        let replica = stored.start(log, &restored, now)?;
+        let mut replica = stored.start(log, &restored, now)?;
+        replica.pipeline.restores_snapshots = !config.witness;
         let mut node = Node {
             config,
             replica,
             term,
             vote,
+            grants: Grants::new(Instant::START),
+            failed_hand_overs: None,
+            relays: Vec::new(),
+            relayed_at: None,
         };
+        if let Some(terms) = node.config.lease
+            && !planted!(node, LeaseBug::GrantForgotten)
+        {
+            // This node may have granted a lease just before it stopped.
+            node.grants = Grants::new(now + terms.duration);
+        }
         if !node.replica.is_founded {
             node.write_state();
         }
         node.assign_storages();
         #[cfg(feature = "planted")]
-        if crate::planted::planted!(node, HandOutTwice) {
+        if planted!(node, HandOutTwice) {
             let replica = &mut node.replica;
             synod_core::replication::planted::deliver_twice(&mut replica.pipeline, &replica.log);
         }

@@ -5,7 +5,8 @@ use synod_core::replicated_log::LogEvent;
 use synod_core::{Change, LogIndex, NodeId, Refusal};
 use synod_quorum::RaftQuorums;
 
-use super::transfer::Transfer;
+use super::priority::Preferred;
+use super::transfer::{Transfer, best_successor};
 use super::{Leader, voters};
 use crate::RaftEvent;
 use crate::node::Node;
@@ -17,6 +18,7 @@ pub(crate) struct Changes {
     /// The ticket of a change of the voters, until the configuration of the new voters is committed.
     ticket: Option<Ghost<Ticket>>,
     pub(super) transfer: Option<Transfer>,
+    preferred: Preferred,
 }
 
 impl Changes {
@@ -78,13 +80,25 @@ impl Leader {
     }
 
     /// Starts a transfer of the leadership.
-    pub(crate) fn transfer(&mut self, node: &Node, to: NodeId) -> Result<(), Refusal> {
+    pub(crate) fn transfer(&mut self, node: &mut Node, to: NodeId) -> Result<(), Refusal> {
         let successor = self.changes.transfer.as_ref().map(|transfer| transfer.to);
         if to != successor.unwrap_or(node.config.id) {
             self.check_idle(node)?;
-            self.changes.transfer = Some(Transfer::to(node, &self.peers, to)?);
+            self.begin_transfer(node, to)?;
         }
         Ok(())
+    }
+
+    fn begin_transfer(&mut self, node: &mut Node, to: NodeId) -> Result<(), Refusal> {
+        self.changes.transfer = Some(Transfer::to(node, &self.peers, to)?);
+        self.lease.release(node, &mut self.peers);
+        Ok(())
+    }
+
+    /// Returns the best target of a transfer.
+    pub(crate) fn successor(&self, node: &Node) -> Option<NodeId> {
+        let chosen = self.changes.transfer.as_ref().map(|transfer| transfer.to);
+        chosen.or_else(|| best_successor(node, &self.peers).map(|peer| peer.id))
     }
 
     /// Takes the next step of a change. Returns whether this node still leads.
@@ -103,8 +117,18 @@ impl Leader {
         let is_removed = is_committed
             && !self.slots.contains(&None)
             && !planted!(node, ChangeBug::RemovedLeaderStays);
-        if is_removed && self.changes.transfer.is_none() {
-            self.changes.transfer = Transfer::to_any(node, &self.peers);
+        if is_committed && self.changes.transfer.is_none() {
+            let successor = if is_removed {
+                self.successor(node)
+            } else if self.heartbeat_due {
+                self.changes.preferred.poll(node, &self.peers)
+            } else {
+                None
+            };
+            if let Some(to) = successor {
+                let begun = self.begin_transfer(node, to);
+                debug_assert!(begun.is_ok(), "only possible successors are chosen");
+            }
         }
         let Some(transfer) = &mut self.changes.transfer else {
             return !is_removed;

@@ -3,18 +3,19 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use bytes::Bytes;
 use synod_core::replicated_log::{Entries, LogLoad};
 use synod_core::replication::LeaderLogNode as _;
-use synod_core::{LogIndex, NodeId};
+use synod_core::{Instant, LogIndex, NodeId};
 
-use super::Leader;
+use super::{Leader, Lease, snapshots};
 use crate::message::{Append, Body, SnapshotChunk};
 use crate::node::Node;
 use crate::planted::planted;
 use crate::progress::{Mode, Peer};
-use crate::{Position, RaftEvent, Round};
+use crate::{Position, Profile, Round};
 
 impl Leader {
     /// Writes the open entries, and sends each peer what it lacks.
@@ -39,6 +40,9 @@ impl Leader {
         }
         for slot in 0..self.peers.len() {
             self.replicate_to(node, slot);
+        }
+        if self.heartbeat_due && self.changes.transfer.is_none() {
+            Lease::renew(node, &self.peers);
         }
         if self.peers.iter().any(Peer::can_be_forgotten) {
             self.peers.retain(|peer| !peer.can_be_forgotten());
@@ -83,9 +87,10 @@ impl Leader {
                 None => load_entries(node, peer, end),
             }
         }
-        if let Mode::Snapshot { .. } = peer.mode {
-            load_snapshot(node, peer);
+        if peer.copy_wanted || matches!(peer.mode, Mode::Snapshot { .. }) {
+            self.snapshots.advance(node, &mut self.peers, slot);
         }
+        let peer = &mut self.peers[slot];
         let probe = peer.may_send(messages, in_flight) && matches!(peer.mode, Mode::Probe { .. });
         let wanted = probe
             || (reading && peer.round_sent < round)
@@ -217,6 +222,7 @@ impl Leader {
             id,
             offset,
             waiting,
+            timeouts,
             ..
         } = &mut self.peers[slot].mode
             && *id == stored.0
@@ -227,10 +233,33 @@ impl Leader {
             if !(*waiting && *offset == stored.1) {
                 *offset = stored.1;
                 *waiting = false;
+                *timeouts = 0;
                 self.replication_due = true;
             }
         }
         self.confirm_reads(node);
+    }
+
+    /// Records the profile of a peer. With it, a witness asks for the next chunk of this node's snapshot.
+    pub(crate) fn on_profile(&mut self, from: NodeId, profile: Profile) {
+        if let Some(peer) = self.peer(from) {
+            peer.copy_wanted = profile.is_witness;
+            peer.profile = profile;
+            self.replication_due = true;
+        }
+    }
+
+    /// Handles the answer to a request for a lease.
+    pub(crate) fn on_granted(
+        &mut self,
+        node: &Node,
+        from: NodeId,
+        requested: Instant,
+        duration: Duration,
+    ) {
+        if let Some(peer) = self.peers.iter_mut().find(|peer| peer.id == from) {
+            self.lease.on_granted(node, peer, requested, duration);
+        }
     }
 
     pub(crate) fn slot_of_load(&self, load: synod_core::machine::LoadId) -> Option<usize> {
@@ -344,44 +373,7 @@ fn load_entries(node: &mut Node, peer: &mut Peer, end: LogIndex) {
         peer.load = Some(node.replica.outbox.load(load));
         return;
     }
-    match node.replica.pipeline.snapshot() {
-        Some(snapshot) => {
-            let id = snapshot.id;
-            peer.become_snapshot(id);
-            node.replica
-                .report_event(RaftEvent::SnapshotOffered { to: peer.id, id });
-        }
-        None => {
-            // A log is compacted only up to a snapshot.
-            debug_assert!(false, "{} needs a snapshot and there is none", peer.id);
-            peer.become_probe(node.replica.log.base().index.next());
-        }
-    }
-}
-
-fn load_snapshot(node: &mut Node, peer: &mut Peer) {
-    let chunk = node.replica.limits.snapshot_chunk_bytes;
-    let max_bytes = chunk.min(peer.window.bytes());
-    if let Mode::Snapshot {
-        id,
-        offset,
-        waiting,
-        waiting_since,
-        chunk_bytes,
-    } = &mut peer.mode
-        && !*waiting
-        && peer.load.is_none()
-    {
-        *waiting = true;
-        *chunk_bytes = 0;
-        *waiting_since = node.replica.now;
-        let load = LogLoad::Snapshot {
-            id: *id,
-            offset: *offset,
-            max_bytes,
-        };
-        peer.load = Some(node.replica.outbox.load(load));
-    }
+    snapshots::offer(node, peer);
 }
 
 /// Whether a peer has committed entries and does not know yet that they are committed.

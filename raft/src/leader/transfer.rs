@@ -27,22 +27,18 @@ impl Transfer {
         if !has_caught_up(node, peers, to) {
             return refuse("has not caught up with the leader");
         }
+        if peers
+            .iter()
+            .any(|peer| peer.id == to && peer.profile.is_witness)
+        {
+            return refuse("is a witness");
+        }
         check_version(node, to)?;
         Ok(Self {
             to,
             until: node.replica.now + node.config.timing.election_min,
             is_requested: false,
         })
-    }
-
-    /// Starts a transfer to the voter with the longest log, if one has caught up.
-    pub(super) fn to_any(node: &Node, peers: &[Peer]) -> Option<Self> {
-        let possible = peers
-            .iter()
-            .filter_map(|peer| Some((peer.matched, Self::to(node, peers, peer.id).ok()?)));
-        possible
-            .max_by_key(|(matched, _)| *matched)
-            .map(|(_, transfer)| transfer)
     }
 
     /// Asks the successor to start an election, once it has the whole log.
@@ -54,4 +50,16 @@ impl Transfer {
             node.send_now(self.to, Body::TIMEOUT_NOW);
         }
     }
+}
+
+/// Returns the possible successor of the highest priority. Among those it returns the one with the longest log and the
+/// latest answer.
+pub(crate) fn best_successor<'a>(
+    node: &Node,
+    peers: impl IntoIterator<Item = &'a Peer>,
+) -> Option<&'a Peer> {
+    let is_possible =
+        |peer: &&Peer| Transfer::to(node, core::slice::from_ref(peer), peer.id).is_ok();
+    let possible = peers.into_iter().filter(is_possible);
+    possible.max_by_key(|peer| (peer.profile.priority, peer.matched, peer.heard))
 }

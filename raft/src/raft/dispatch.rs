@@ -11,7 +11,7 @@ use super::{Raft, Role};
 use crate::follower::Follower;
 use crate::message::{ForwardOutcome, ForwardRefusal};
 use crate::node::Node;
-use crate::{Body, Message, Round, Term, election};
+use crate::{Body, Extension, Message, Round, Term, election};
 
 impl Raft {
     pub(super) fn on_message(&mut self, from: NodeId, message: Message) {
@@ -23,6 +23,16 @@ impl Raft {
                     self.node.replica.drop_message();
                 }
             }
+            Body::Propose {
+                first: Extension::TICKET,
+                commands,
+                ..
+            } => match Extension::from_commands(&commands) {
+                Ok(extension) if extension.is_plausible(term) => {
+                    self.on_extension(from, term, extension)
+                }
+                Ok(_) | Err(_) => self.node.replica.drop_message(),
+            },
             Body::Vote { pre: true, last } => {
                 let led = self.is_led();
                 election::on_pre_vote(&mut self.node, from, term, last, led);
@@ -116,6 +126,64 @@ impl Raft {
         }
     }
 
+    /// Handles an extension. None of them changes the term or the role: the messages of Raft beside them do.
+    fn on_extension(&mut self, from: NodeId, term: Term, extension: Extension) {
+        let node = &mut self.node;
+        let is_leader = node.replica.leader == Some(from);
+        match (extension, &mut self.role) {
+            (Extension::Release { term, through }, _) => node.grants.release((term, through)),
+            _ if term != node.term => node.replica.drop_message(),
+            (
+                Extension::Lease {
+                    requested,
+                    duration,
+                },
+                Role::Follower(follower),
+            ) if is_leader => {
+                follower.on_lease(node, from, requested, duration);
+            }
+            (
+                Extension::Granted {
+                    requested,
+                    duration,
+                },
+                Role::Leader(leader),
+            ) => {
+                leader.on_granted(node, from, requested, duration);
+            }
+            (Extension::Profile(profile), Role::Leader(leader)) => leader.on_profile(from, profile),
+            (
+                Extension::SendChunk {
+                    to,
+                    id,
+                    offset,
+                    max_bytes,
+                },
+                Role::Follower(follower),
+            ) if is_leader => {
+                follower.on_send_chunk(node, to, (id, offset), max_bytes);
+            }
+            (
+                Extension::Chunk {
+                    meta,
+                    offset,
+                    chunk,
+                },
+                Role::Follower(follower),
+            ) if node.replica.leader.is_some() => {
+                follower.on_chunk(node, meta, offset, chunk);
+            }
+            (
+                Extension::Lease { .. }
+                | Extension::Granted { .. }
+                | Extension::Profile(_)
+                | Extension::SendChunk { .. }
+                | Extension::Chunk { .. },
+                _,
+            ) => node.replica.drop_message(),
+        }
+    }
+
     /// Becomes a follower if a peer is in a later term.
     fn observe_term(&mut self, term: Term) {
         if term > self.node.term {
@@ -145,7 +213,7 @@ impl Raft {
             }
             Body::Snapshot(snapshot) => {
                 if let Some((follower, node)) = self.follow_leader(from, term) {
-                    follower.on_snapshot(node, from, *snapshot);
+                    follower.on_snapshot(node, *snapshot);
                 }
             }
             Body::Appended { matched, round } => {

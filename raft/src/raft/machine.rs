@@ -95,11 +95,11 @@ impl Machine for Raft {
                     candidate.request_from(node, peer);
                 }
             }
-            Role::Follower(follower) => {
-                if link == Link::Down && node.replica.leader == Some(peer) {
-                    follower.on_leader_unlinked(node);
-                }
-            }
+            Role::Follower(follower) if node.replica.leader == Some(peer) => match link {
+                Link::Up(_) => follower.send_profile(node),
+                Link::Down => follower.on_leader_unlinked(node),
+            },
+            Role::Follower(_) => {}
         }
     }
 
@@ -141,8 +141,8 @@ impl Machine for Raft {
                 at: candidate.deadline,
                 why: "undecided election",
             }),
-            Role::Follower(follower) => self.node.may_campaign().then_some(Wake {
-                at: follower.deadline,
+            Role::Follower(follower) => follower.campaigns_at(&self.node).map(|at| Wake {
+                at,
                 why: "silent leader",
             }),
         };

@@ -327,6 +327,20 @@ impl Cluster {
         }
     }
 
+    /// Restarts a node with further settings, which last until its next restart.
+    pub(crate) fn restart_with(
+        &mut self,
+        id: NodeId,
+        configure: impl Fn(ConfigBuilder) -> ConfigBuilder + 'static,
+    ) {
+        let common = Rc::clone(&self.configure);
+        let own = Rc::new(move |builder| configure(common(builder)));
+        let common = std::mem::replace(&mut self.configure, own);
+        self.crash(id);
+        self.restart(id);
+        self.configure = common;
+    }
+
     /// Returns the commands that were delivered to a node's state machine.
     pub(crate) fn commands(&self, id: u64) -> Vec<String> {
         let server = &self.servers[&NodeId(id)];

@@ -8,29 +8,35 @@
 )]
 
 mod basics;
+mod bounded_reads;
 mod bounds;
 mod chaos;
 mod cluster;
 mod codec;
 mod elections;
 mod exchanges;
+mod extensions;
 mod golden;
 mod hung_disk;
 mod identity;
 mod invalid_messages;
 mod late_messages;
+mod leases;
 mod limits;
 mod membership;
 mod out_of_range;
 mod outputs;
+mod priorities;
 mod reads;
 mod regressions;
 mod released_api;
 mod replication;
 mod slow_links;
+mod snapshot_flow;
 mod snapshots;
 mod solo;
 mod tickets;
 mod timeouts;
 mod transfer;
 mod voters;
+mod witnesses;

@@ -21,7 +21,7 @@ pub(crate) fn led(voters: u64, learners: u64) -> Cluster {
     led_with(voters, learners, |builder| builder)
 }
 
-fn led_with(
+pub(crate) fn led_with(
     voters: u64,
     learners: u64,
     configure: impl Fn(ConfigBuilder) -> ConfigBuilder + 'static,

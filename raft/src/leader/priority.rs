@@ -1,0 +1,56 @@
+//! Priorities. They never affect a vote, so any voter with the log can be elected. The leader then hands over to a voter
+//! that ranks higher.
+
+use synod_core::{Instant, NodeId};
+
+use super::transfer::best_successor;
+use crate::Profile;
+use crate::node::Node;
+use crate::progress::Peer;
+
+/// The wait for a hand-over doubles with each failed one, at most this often.
+const MAX_DOUBLINGS: u32 = 6;
+
+/// The voter that ranks higher than this leader, and since when it has been ready without interruption.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
+pub(super) struct Preferred(Option<(NodeId, Instant)>);
+
+impl Preferred {
+    /// Returns the voter to hand over to now. The leader calls this with each heartbeat.
+    pub(super) fn poll(&mut self, node: &mut Node, peers: &[Peer]) -> Option<NodeId> {
+        let (own, now) = (rank(&node.profile()), node.replica.now);
+        let best = best_successor(node, peers).filter(|peer| rank(&peer.profile) > own);
+        let Some(to) = best.map(|peer| peer.id) else {
+            self.0 = None;
+            return None;
+        };
+        // Voters of equal rank overtake each other under load, so the earlier one stays while it is ready.
+        let stays = |id| {
+            let earlier = peers.iter().filter(|peer| peer.id == id);
+            let rank_of = |peer: &Peer| rank(&peer.profile);
+            best_successor(node, earlier).map(rank_of) == best.map(rank_of)
+        };
+        self.0.take_if(|(id, _)| !stays(*id));
+        let (to, since) = *self.0.get_or_insert((to, now));
+        // A node that restarts in a loop must not take the leadership each time. A witness serves no client, so it
+        // does not wait for that.
+        let wait = if node.config.witness {
+            node.config.timing.heartbeat
+        } else {
+            node.config.timing.election_max.saturating_mul(2)
+        };
+        let failed = node.failed_hand_overs.filter(|(id, _)| *id == to);
+        let failed = failed.map_or(0, |(_, count)| count);
+        if now.since(since) < wait.saturating_mul(1 << failed) {
+            return None;
+        }
+        self.0 = None;
+        node.failed_hand_overs = Some((to, MAX_DOUBLINGS.min(failed + 1)));
+        Some(to)
+    }
+}
+
+/// Orders nodes as leaders. A witness ranks below every priority.
+fn rank(profile: &Profile) -> Option<u32> {
+    (!profile.is_witness).then_some(profile.priority)
+}

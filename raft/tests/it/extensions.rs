@@ -1,0 +1,129 @@
+//! The bytes of extensions, and extensions that no correct peer sends.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_core::machine::{StorageId, Ticket};
+use synod_core::replicated_log::{SnapshotId, SnapshotMeta, Stamp};
+use synod_core::{Encode, Instant, LogIndex};
+use synod_raft::{Body, Extension, Profile, Term};
+
+use crate::cluster::n;
+use crate::solo::{Solo, append, at};
+
+const ID: SnapshotId = SnapshotId {
+    origin: StorageId(10),
+    index: LogIndex(11),
+};
+
+fn chunk(change: fn(&mut SnapshotMeta)) -> Extension {
+    let mut meta = SnapshotMeta {
+        id: ID,
+        stamp: Stamp::of(1),
+        config: Bytes::new(),
+        size: 9,
+    };
+    change(&mut meta);
+    Extension::Chunk {
+        meta,
+        offset: 0,
+        chunk: "ab".into(),
+    }
+}
+
+#[test]
+fn the_bytes_are_pinned() {
+    let (requested, duration) = (Instant::from_nanos(7), Duration::from_nanos(8));
+    let mut profile = Profile::default();
+    (profile.priority, profile.is_witness, profile.snapshot) = (3, true, Some(ID));
+    for (extension, golden) in [
+        (
+            Extension::Lease {
+                requested,
+                duration,
+            },
+            "01 0700000000000000 0800000000000000",
+        ),
+        (
+            Extension::Granted {
+                requested,
+                duration,
+            },
+            "02 0700000000000000 0800000000000000",
+        ),
+        (
+            Extension::Release {
+                term: Term(2),
+                through: requested,
+            },
+            "03 0200000000000000 0700000000000000",
+        ),
+        (
+            Extension::Profile(profile),
+            "04 03000000 01 00 01 0a00000000000000 0b00000000000000 00",
+        ),
+        (
+            Extension::SendChunk {
+                to: n(4),
+                id: ID,
+                offset: 5,
+                max_bytes: 6,
+            },
+            "05 0400000000000000 0a00000000000000 0b00000000000000 0500000000000000 06000000",
+        ),
+        (
+            chunk(|_| {}),
+            "06 0a00000000000000 0b00000000000000 0100000000000000 0000000000000000 00000000 \
+             0900000000000000 0000000000000000 6162",
+        ),
+    ] {
+        let body = Body::from(extension.clone());
+        assert_eq!(
+            (body.to_extension(), body.since_protocol()),
+            (Some(extension), 2)
+        );
+        let Body::Propose {
+            life: 0,
+            first: Ticket(0xffff_ffff_ffff_fffe),
+            commands,
+        } = body
+        else {
+            panic!("{body:?}");
+        };
+        let hex = Vec::from_iter(commands.concat().iter().map(|byte| format!("{byte:02x}")));
+        assert_eq!(hex.concat(), golden.replace(' ', ""));
+    }
+}
+
+#[test]
+fn an_unknown_extension_is_not_a_proposal() {
+    let mut solo = Solo::leading(|builder| builder);
+    for commands in [vec![], vec!["\x01".into()], vec!["later".into()]] {
+        solo.say(
+            2,
+            1,
+            Body::Propose {
+                life: 0,
+                first: Ticket(u64::MAX - 1),
+                commands,
+            },
+        );
+    }
+    assert_eq!((solo.status().last, solo.take()), (LogIndex(1), vec![]));
+}
+
+#[test]
+fn an_impossible_chunk_is_not_stored() {
+    let is_stored = |extension: Extension| {
+        let mut solo = Solo::new(1, 3);
+        solo.say(2, 1, append(at(0, 0), 1, 1, 0));
+        solo.settle();
+        solo.say(3, 1, extension.into());
+        !solo.writing.is_empty()
+    };
+    assert!(is_stored(chunk(|_| {})));
+    assert!(!is_stored(chunk(|meta| meta.stamp.number = 2)));
+    assert!(!is_stored(chunk(|meta| meta.stamp.node = 1)));
+    assert!(!is_stored(chunk(|meta| meta.id.index = LogIndex(u64::MAX))));
+    assert!(!is_stored(chunk(|meta| meta.size = 1)));
+}

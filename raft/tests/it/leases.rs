@@ -1,0 +1,249 @@
+//! Leader leases (dissertation §6.4.1).
+
+use synod_core::machine::Link;
+use synod_core::replicated_log::LogEvent;
+use synod_core::{Change, Instant, Machine, ReadLevel, ReplicatedLog, Role};
+use synod_raft::planted::LeaseBug;
+use synod_raft::{Body, Config, ConfigBuilder, Extension, Term};
+
+use crate::cluster::{Cluster, ms, n};
+use crate::solo::{Solo, append, appended, at, vote, voted};
+use crate::voters::led_with;
+
+fn leased(builder: ConfigBuilder) -> ConfigBuilder {
+    builder.leader_lease(ms(250), ms(20))
+}
+
+/// Whether a node answers a read without a message from a peer.
+fn serves(solo: &mut Solo) -> bool {
+    let asked = solo.raft.read(solo.now, ReadLevel::Lease).unwrap();
+    solo.pump();
+    matches!(solo.events.last(), Some(LogEvent::Read { ticket, .. }) if *ticket == asked)
+}
+
+fn serves_in(cluster: &mut Cluster, id: u64) -> bool {
+    let ticket = cluster.read(n(id), ReadLevel::Lease).unwrap();
+    cluster.pump(n(id));
+    !cluster.outcome(n(id), ticket).is_empty()
+}
+
+fn grant(solo: &mut Solo, requested: Instant, millis: u64) {
+    let duration = ms(millis);
+    solo.say(
+        2,
+        solo.term(),
+        Extension::Granted {
+            requested,
+            duration,
+        }
+        .into(),
+    );
+}
+
+fn request(millis: u64) -> Body {
+    let (requested, duration) = (Instant::from_millis(millis), ms(9_000));
+    Extension::Lease {
+        requested,
+        duration,
+    }
+    .into()
+}
+
+fn release(term: u64, millis: u64) -> Body {
+    let (term, through) = (Term(term), Instant::from_millis(millis));
+    Extension::Release { term, through }.into()
+}
+
+/// Returns a follower of node 2 in term 1, which has just granted the request of time 7.
+fn grantor() -> Solo {
+    let mut solo = Solo::with(1, 3, leased);
+    solo.wait(ms(250));
+    solo.say(2, 1, append(at(0, 0), 1, 1, 0));
+    solo.settle();
+    solo.take();
+    solo.say(2, 1, request(7));
+    let (requested, duration) = (Instant::from_millis(7), ms(250));
+    assert_eq!(
+        solo.take_to(2),
+        [Extension::Granted {
+            requested,
+            duration
+        }
+        .into()]
+    );
+    solo
+}
+
+/// Whether a node votes for node 3, after it has learnt that the term of its leader is over.
+fn votes(solo: &mut Solo) -> bool {
+    solo.say(3, 2, appended(0, 0));
+    solo.say(3, 2, vote(true, at(1, 1)));
+    solo.say(3, 2, vote(false, at(1, 1)));
+    solo.settle();
+    let answers = solo.take_to(3);
+    let granted = answers.contains(&voted(false, 2, true));
+    assert!(answers.contains(&voted(true, 3, granted)), "{answers:?}");
+    granted
+}
+
+#[test]
+fn a_lease_counts_from_its_request_less_the_drift() {
+    let length = |granted, configure: fn(ConfigBuilder) -> ConfigBuilder| {
+        let mut solo = Solo::leading(configure);
+        let requested = solo.now;
+        assert!(!serves(&mut solo), "an acknowledgement is not a grant");
+        solo.now = requested + ms(40);
+        grant(&mut solo, requested, granted);
+        // No tick: the process is paused.
+        while serves(&mut solo) && solo.now < requested + ms(999) {
+            solo.now = solo.now + ms(1);
+        }
+        solo.now.since(requested)
+    };
+    assert_eq!(length(900, leased), ms(230));
+    assert_eq!(length(100, leased), ms(80));
+    let planted = |builder| leased(builder).danger_plant_lease(LeaseBug::IgnoresDrift);
+    assert_eq!(length(900, planted), ms(250));
+}
+
+#[test]
+fn a_lease_needs_a_commit_of_its_term_and_a_request_in_the_past() {
+    let mut solo = Solo::with(1, 3, leased);
+    solo.win(&[2, 3]);
+    let now = solo.now;
+    grant(&mut solo, now, 250);
+    assert!(!serves(&mut solo));
+    solo.say(2, 1, appended(1, 0));
+    assert!(serves(&mut solo));
+    solo.now = now + ms(230);
+    grant(&mut solo, now + ms(231), 250);
+    assert!(!serves(&mut solo));
+}
+
+#[test]
+fn a_follower_keeps_its_grant_in_a_later_term() {
+    let mut solo = grantor();
+    solo.wait(ms(249));
+    assert!(!votes(&mut solo));
+    solo.wait(ms(1));
+    assert!(votes(&mut solo));
+}
+
+#[test]
+fn a_follower_does_not_campaign_during_its_grant() {
+    let mut solo = grantor();
+    solo.say(2, 1, Body::TIMEOUT_NOW);
+    solo.raft.link(solo.now, n(2), Link::Down);
+    solo.wait(ms(250));
+    assert_eq!(solo.role(), Role::Follower);
+    solo.wait(ms(75));
+    assert_eq!(solo.role(), Role::Candidate);
+}
+
+#[test]
+fn a_restart_ends_no_grant() {
+    let mut solo = Solo::on(1, 3, grantor().image, leased);
+    solo.say(3, 1, release(1, 3));
+    solo.wait(ms(249));
+    assert!(!votes(&mut solo));
+    solo.wait(ms(1));
+    assert!(votes(&mut solo));
+    let planted = |builder| leased(builder).danger_plant_lease(LeaseBug::GrantForgotten);
+    assert!(votes(&mut Solo::on(1, 3, grantor().image, planted)));
+}
+
+#[test]
+fn a_release_ends_only_the_grants_before_it() {
+    for (term, through, ends) in [(1, 6, false), (0, 9, false), (2, 9, false), (1, 7, true)] {
+        let mut solo = grantor();
+        solo.say(2, 1, release(term, through));
+        // Neither a repeated request nor one of another node or term begins a grant.
+        solo.say(2, 1, request(7));
+        solo.say(3, 1, request(10));
+        solo.say(2, 0, request(10));
+        assert_eq!(votes(&mut solo), ends, "{term} {through}");
+    }
+}
+
+#[test]
+fn a_leader_uses_no_lease_during_a_transfer() {
+    let serves_after = |configure: fn(ConfigBuilder) -> ConfigBuilder| {
+        let mut cluster = led_with(3, 0, configure);
+        assert!(serves_in(&mut cluster, 1));
+        // The grants of this heartbeat arrive after the transfer has begun.
+        cluster.now = cluster.now + ms(50);
+        cluster.tick();
+        cluster.hop();
+        let now = cluster.now;
+        cluster.raft(1).transfer(now, n(2)).unwrap();
+        cluster.hop();
+        cluster.isolate(n(1));
+        cluster.settle();
+        assert_eq!(cluster.leader(), Some(n(2)));
+        serves_in(&mut cluster, 1)
+    };
+    assert!(!serves_after(leased));
+    assert!(serves_after(
+        |builder| leased(builder).danger_plant_lease(LeaseBug::ServedAfterTransfer)
+    ));
+}
+
+#[test]
+fn a_successor_repeats_the_release() {
+    let mut cluster = led_with(5, 0, leased);
+    cluster.cut = vec![(n(1), n(3)), (n(1), n(4)), (n(1), n(5))];
+    let now = cluster.now;
+    cluster.raft(1).transfer(now, n(2)).unwrap();
+    cluster.settle();
+    assert_eq!(cluster.leader(), Some(n(2)));
+}
+
+#[test]
+fn the_lease_returns_after_a_failed_transfer() {
+    let mut cluster = led_with(3, 0, leased);
+    cluster.isolate(n(2));
+    let now = cluster.now;
+    cluster.raft(1).transfer(now, n(2)).unwrap();
+    cluster.run(ms(299));
+    assert!(!serves_in(&mut cluster, 1));
+    cluster.run(ms(52));
+    assert!(serves_in(&mut cluster, 1));
+}
+
+#[test]
+fn a_joint_configuration_needs_grants_of_the_new_voters() {
+    let mut cluster = led_with(3, 2, leased);
+    assert!(serves_in(&mut cluster, 1));
+    let (now, change) = (cluster.now, Change::Voters(vec![n(1), n(4), n(5)]));
+    cluster.raft(1).reconfigure(now, change).unwrap();
+    assert!(!serves_in(&mut cluster, 1));
+    cluster.run(ms(50));
+    assert!(serves_in(&mut cluster, 1));
+}
+
+#[test]
+fn a_follower_asks_the_leader() {
+    let mut cluster = led_with(3, 0, leased);
+    assert!(!serves_in(&mut cluster, 2));
+    cluster.settle();
+    assert!(matches!(
+        cluster.server(2).events.last(),
+        Some(LogEvent::Read { .. })
+    ));
+}
+
+#[test]
+fn a_lease_lies_between_a_heartbeat_and_an_election() {
+    for (duration, drift, is_valid) in [
+        (300, 1, true),
+        (301, 1, false),
+        (71, 20, true),
+        (70, 20, false),
+        (200, 0, false),
+    ] {
+        let built = Config::builder(n(1))
+            .leader_lease(ms(duration), ms(drift))
+            .build();
+        assert_eq!(built.is_ok(), is_valid, "{duration} {drift}");
+    }
+}

@@ -1,0 +1,104 @@
+//! Priorities of leaders.
+
+use synod_core::machine::Link;
+use synod_core::replicated_log::LogEvent;
+use synod_core::{Machine, ReplicatedLog};
+use synod_raft::{Body, RaftEvent};
+
+use crate::cluster::{ms, n};
+use crate::voters::led;
+
+#[test]
+fn the_highest_priority_leads_after_one_transfer_and_stays() {
+    let mut cluster = led(5, 0);
+    let term = cluster.raft(1).status().era;
+    cluster.restart_with(n(4), |builder| builder.priority(1));
+    cluster.run(ms(500));
+    cluster.restart_with(n(3), |builder| builder.priority(2));
+    cluster.run(ms(500));
+    assert_eq!(cluster.raft(1).successor(), Some(n(3)));
+    cluster.restart_with(n(5), |builder| builder.priority(2));
+    cluster.run(ms(690));
+    assert_eq!(cluster.leader(), Some(n(1)));
+    cluster.run(ms(110));
+    assert_eq!(cluster.leader(), Some(n(3)));
+    cluster.run(ms(3_000));
+    assert_eq!(cluster.raft(3).status().era, term + 1);
+
+    // A hand-over that has succeeded does not delay the next one.
+    cluster.crash(n(5));
+    let now = cluster.now;
+    cluster.raft(3).transfer(now, n(1)).unwrap();
+    cluster.run(ms(1_300));
+    assert_eq!(
+        (cluster.leader(), cluster.raft(3).status().era),
+        (Some(n(3)), term + 3)
+    );
+}
+
+#[test]
+fn the_lowest_priority_wins_if_it_alone_has_the_log() {
+    let mut cluster = led(3, 0);
+    cluster.crash(n(3));
+    cluster.propose(n(1), "b").unwrap();
+    cluster.settle();
+    cluster.crash(n(1));
+    cluster.restart_with(n(3), |builder| builder.priority(9));
+    assert_eq!(cluster.elect(), n(2));
+    cluster.run(ms(1_300));
+    assert_eq!(cluster.leader(), Some(n(3)));
+    assert_eq!(cluster.commands(3), ["a", "b"]);
+}
+
+#[test]
+fn a_node_that_restarts_in_a_loop_does_not_lead() {
+    let mut cluster = led(3, 0);
+    for _ in 0..4 {
+        cluster.restart_with(n(3), |builder| builder.priority(1));
+        cluster.run(ms(1_000));
+        assert_eq!(cluster.leader(), Some(n(1)));
+        cluster.crash(n(3));
+        cluster.run(ms(50));
+    }
+    cluster.restart(n(3));
+    cluster.run(ms(2_000));
+    assert_eq!(cluster.leader(), Some(n(1)), "the priority is forgotten");
+}
+
+#[test]
+fn a_node_without_links_to_a_quorum_deposes_no_leader() {
+    let mut cluster = led(5, 0);
+    let (term, now) = (cluster.raft(1).status().era, cluster.now);
+    cluster.restart_with(n(5), |builder| builder.priority(1));
+    for peer in 2..=4 {
+        cluster.raft(5).link(now, n(peer), Link::Down);
+    }
+    cluster.run(ms(3_000));
+    assert_eq!(cluster.raft(1).status().era, term);
+}
+
+#[test]
+fn failed_hand_overs_become_rare() {
+    let mut cluster = led(3, 0);
+    cluster.restart_with(n(3), |builder| builder.priority(1));
+    for _ in 0..400 {
+        cluster.now = cluster.now + ms(50);
+        cluster.tick();
+        cluster.pump(n(1));
+        cluster
+            .network
+            .retain(|sent| sent.message.body != Body::TIMEOUT_NOW);
+        cluster.settle();
+    }
+    let failure = LogEvent::Detail(RaftEvent::TransferTimedOut { to: n(3) });
+    let failures = cluster
+        .server(1)
+        .events
+        .iter()
+        .filter(|event| **event == failure);
+    assert_eq!(
+        failures.count(),
+        4,
+        "after waits of 1.2, 2.4, 4.8 and 9.6 s"
+    );
+}

@@ -1,0 +1,194 @@
+//! The pace of snapshots, and snapshots that a follower sends.
+
+use bytes::Bytes;
+use synod_core::ReplicatedLog;
+use synod_core::replicated_log::{LogEvent, LogLimits, LogLoad, LogLoaded};
+use synod_raft::{Config, ConfigBuilder, RaftEvent};
+
+use crate::basics::snapshot;
+use crate::cluster::{Cluster, ms, n};
+use crate::voters::{is_committed, led_with};
+
+pub(crate) const LEADERS: &str = "the state of the leader, in forty bytes.";
+const FOLLOWERS: &str = "the same state as a follower encodes it.";
+
+/// Allows 5 bytes for each heartbeat, in chunks of up to 3, and retains no entry before a snapshot.
+pub(crate) fn slow(builder: ConfigBuilder) -> ConfigBuilder {
+    let mut limits = LogLimits::default();
+    (limits.retained_entries, limits.snapshot_chunk_bytes) = (0, 3);
+    builder.limits(limits).snapshot_bandwidth(100)
+}
+
+/// Returns the content of a node's current snapshot.
+pub(crate) fn stored(cluster: &mut Cluster, id: u64) -> Bytes {
+    let image = &cluster.server(id).image;
+    let Some(meta) = image.restored(0).snapshot else {
+        return Bytes::new();
+    };
+    let mut content = Vec::new();
+    while (content.len() as u64) < meta.size {
+        let load = LogLoad::Snapshot {
+            id: meta.id,
+            offset: content.len() as u64,
+            max_bytes: 100,
+        };
+        let Some(LogLoaded::Snapshot { chunk, .. }) = image.load(&load) else {
+            panic!("the snapshot ends early");
+        };
+        content.extend(chunk);
+    }
+    content.into()
+}
+
+pub(crate) fn staged(cluster: &mut Cluster, id: u64) -> u64 {
+    let staged = cluster.server(id).image.restored(0).staged;
+    staged.map_or(0, |(_, bytes)| bytes)
+}
+
+pub(crate) fn commit_and_compact(
+    cluster: &mut Cluster,
+    command: &str,
+    states: &[(u64, &'static str)],
+) {
+    cluster.propose(n(1), command).unwrap();
+    cluster.run(ms(2));
+    for (id, state) in states {
+        let applied = cluster.raft(*id).status().applied;
+        snapshot(cluster, n(*id), applied.0, state.as_bytes());
+    }
+    cluster.settle();
+}
+
+/// Returns five nodes. Nodes 4 and 5 are down and need a snapshot; nodes 1 and 2 have one.
+fn lagging(follower_serves: bool) -> Cluster {
+    let mut cluster = led_with(5, 0, slow);
+    cluster.restart_with(n(2), move |builder| {
+        builder.serve_snapshots(follower_serves)
+    });
+    cluster.crash(n(4));
+    cluster.crash(n(5));
+    commit_and_compact(&mut cluster, "b", &[(1, LEADERS), (2, FOLLOWERS)]);
+    cluster
+}
+
+#[test]
+fn all_transfers_share_the_bandwidth_and_delay_no_commit() {
+    for follower_serves in [false, true] {
+        let mut cluster = lagging(follower_serves);
+        cluster.restart(n(4));
+        cluster.restart(n(5));
+        for heartbeat in 1..=16 {
+            let ticket = cluster.propose(n(1), "c").unwrap();
+            cluster.settle();
+            assert!(is_committed(&cluster, n(1), ticket));
+            let mut received =
+                |id| staged(&mut cluster, id) + stored(&mut cluster, id).len() as u64;
+            let received = received(4) + received(5);
+            // The last chunk of a snapshot may be shorter than its share.
+            assert!((5 * heartbeat - 2..=5 * heartbeat).contains(&received));
+            assert_eq!(cluster.raft(1).is_sending_snapshot(), received < 80);
+            cluster.run(ms(50));
+        }
+        assert_eq!(cluster.commands(5).len(), 16);
+    }
+}
+
+#[test]
+fn a_follower_sends_its_snapshot_and_resumes_after_a_crash_of_the_receiver() {
+    let mut cluster = lagging(true);
+    assert!(!cluster.raft(2).is_sending_snapshot());
+    cluster.restart(n(4));
+    cluster.run(ms(200));
+    assert!(cluster.raft(2).is_sending_snapshot());
+    cluster.crash(n(4));
+    cluster.run(ms(3_000));
+    assert!(!cluster.raft(2).is_sending_snapshot());
+    cluster.restart(n(4));
+    cluster.run(ms(200));
+    assert_eq!(stored(&mut cluster, 4), FOLLOWERS);
+    let mut events = cluster.server(1).events.iter();
+    assert!(events.any(|event| matches!(event, LogEvent::Detail(RaftEvent::SnapshotDelegated { from, .. }) if *from == n(2))));
+}
+
+#[test]
+fn single_lost_chunks_do_not_end_a_delegation() {
+    let mut cluster = lagging(true);
+    cluster.restart(n(4));
+    for _ in 0..3 {
+        cluster.cut.push((n(2), n(4)));
+        cluster.run(ms(100));
+        cluster.heal();
+        cluster.run(ms(1_200));
+    }
+    cluster.run(ms(400));
+    assert_eq!(stored(&mut cluster, 4), FOLLOWERS);
+}
+
+#[test]
+fn the_leader_takes_over_a_transfer_that_fails() {
+    let ends = |within, fault: fn(&mut Cluster)| {
+        let mut cluster = lagging(true);
+        cluster.restart(n(4));
+        cluster.run(ms(100));
+        fault(&mut cluster);
+        cluster.run(ms(within));
+        assert_eq!(stored(&mut cluster, 4), LEADERS, "within {within} ms");
+    };
+    ends(450, |cluster| cluster.crash(n(2)));
+    ends(451, |cluster| {
+        commit_and_compact(cluster, "c", &[(2, FOLLOWERS)])
+    });
+    ends(1_100, |cluster| cluster.isolate(n(2)));
+    ends(3_000, |cluster| cluster.cut.push((n(2), n(4))));
+}
+
+#[test]
+fn a_snapshot_that_the_log_does_not_continue_is_not_delegated() {
+    let mut cluster = lagging(true);
+    commit_and_compact(&mut cluster, "c", &[(1, LEADERS)]);
+    cluster.restart(n(4));
+    cluster.run(ms(400));
+    assert_eq!(stored(&mut cluster, 4), LEADERS);
+}
+
+#[test]
+fn a_bandwidth_that_allows_nothing_is_refused() {
+    let build = |rate| Config::builder(n(1)).snapshot_bandwidth(rate).build();
+    assert_eq!(
+        build(19).unwrap_err().to_string(),
+        "snapshot_bandwidth (19 bytes/s) must allow one byte in each heartbeat_interval (50ms)"
+    );
+    assert!(build(20).is_ok() && build(u64::MAX).is_ok());
+}
+
+#[test]
+fn a_follower_far_behind_costs_bounded_memory_and_no_round_trip() {
+    const LIMIT: usize = 16 << 10;
+    let mut cluster = led_with(3, 0, |builder| {
+        let mut limits = LogLimits::default();
+        (
+            limits.log_bytes,
+            limits.uncommitted_bytes,
+            limits.in_flight_bytes,
+        ) = (LIMIT, LIMIT, LIMIT);
+        (limits.message_bytes, limits.command_bytes) = (LIMIT / 4, LIMIT / 4);
+        builder.limits(limits)
+    });
+    cluster.crash(n(3));
+    let command = "x".repeat(1_000);
+    for round in 0..2_000 {
+        if round == 1_500 {
+            cluster.restart(n(3));
+        }
+        cluster.propose(n(1), &command).unwrap();
+        cluster.hop();
+        cluster.hop();
+        let status = cluster.raft(1).status();
+        assert_eq!(status.committed, status.last, "after one round trip");
+        assert!(status.log_bytes + status.peers[1].in_flight_bytes <= 3 * LIMIT);
+    }
+    assert!(
+        cluster.commands(3).len() > 1_990,
+        "the follower has caught up under load"
+    );
+}

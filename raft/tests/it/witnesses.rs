@@ -1,0 +1,123 @@
+//! Witnesses: two full voters, and node 3 without a state machine.
+
+use synod_core::replicated_log::LogEvent;
+use synod_core::{Change, LogIndex, ReadLevel, Refusal, ReplicatedLog, Role};
+use synod_raft::{Config, ConfigBuilder};
+
+use crate::cluster::{Cluster, ms, n};
+use crate::snapshot_flow::{LEADERS, commit_and_compact, slow, staged, stored};
+use crate::voters::led_with;
+
+fn witness(builder: ConfigBuilder) -> ConfigBuilder {
+    builder.witness(true)
+}
+
+fn witnessed() -> Cluster {
+    let mut cluster = led_with(3, 0, slow);
+    cluster.restart_with(n(3), witness);
+    cluster.settle();
+    cluster
+}
+
+fn has_delivered(cluster: &mut Cluster) -> bool {
+    let mut events = cluster.server(3).events.iter();
+    events.any(|event| matches!(event, LogEvent::Committed(_) | LogEvent::Restore(_)))
+}
+
+#[test]
+fn a_witness_serves_no_application_and_is_not_a_successor() {
+    let mut cluster = witnessed();
+    assert_eq!(cluster.raft(3).status().role, Role::Witness);
+    let rejected = cluster.propose(n(3), "b").unwrap_err();
+    assert_eq!(
+        (rejected.refusal, rejected.leader, rejected.command),
+        (Refusal::NotLeader, Some(n(1)), Some("b".into()))
+    );
+    assert!(cluster.read(n(3), ReadLevel::Stale).is_err());
+    assert_eq!(cluster.raft(3).describe(LogIndex(1)), None);
+    assert_eq!(cluster.raft(1).successor(), Some(n(2)));
+
+    // The leader learns again on a new link that the node is a witness.
+    cluster.connect();
+    cluster.settle();
+    let now = cluster.now;
+    let rejected = cluster.raft(1).transfer(now, n(3)).unwrap_err();
+    assert_eq!(rejected.refusal.to_string(), "n3 is a witness");
+    assert!(witness(Config::builder(n(1))).priority(1).build().is_err());
+}
+
+#[test]
+fn a_full_voter_campaigns_first() {
+    let mut cluster = witnessed();
+    cluster.crash(n(1));
+    assert_eq!(cluster.elect(), n(2));
+}
+
+#[test]
+fn a_witness_that_alone_has_compacted_entries_passes_them_on() {
+    let mut cluster = witnessed();
+    cluster.crash(n(2));
+    commit_and_compact(&mut cluster, "b", &[(1, LEADERS)]);
+    cluster.propose(n(1), "c").unwrap();
+    cluster.run(ms(800));
+    assert_eq!(
+        cluster.raft(3).status().compacted,
+        cluster.raft(1).status().compacted
+    );
+
+    cluster.crash(n(1));
+    cluster.restart(n(2));
+    assert_eq!(cluster.elect(), n(3));
+    let now = cluster.now;
+    let rejected = cluster
+        .raft(3)
+        .reconfigure(now, Change::AddLearner(n(4)))
+        .unwrap_err();
+    assert_eq!(
+        (rejected.refusal, rejected.leader),
+        (Refusal::NoLeader, None)
+    );
+    cluster.run(ms(500));
+    assert_eq!(cluster.leader(), Some(n(2)));
+    assert_eq!(stored(&mut cluster, 2), LEADERS);
+    assert_eq!(cluster.commands(2), ["c"]);
+    assert!(!has_delivered(&mut cluster));
+}
+
+#[test]
+fn a_witness_compacts_only_after_its_copy_which_resumes_after_a_crash() {
+    let mut cluster = witnessed();
+    commit_and_compact(&mut cluster, "b", &[(1, LEADERS)]);
+    cluster.run(ms(550));
+    assert!(staged(&mut cluster, 3) >= 25);
+    assert!(cluster.raft(1).is_sending_snapshot());
+    assert_eq!(cluster.raft(3).status().compacted, LogIndex::START);
+    cluster.restart_with(n(3), witness);
+    cluster.run(ms(150));
+    assert_eq!(stored(&mut cluster, 3), LEADERS);
+    cluster.run(ms(1_000));
+    assert!(!cluster.raft(1).is_sending_snapshot());
+
+    commit_and_compact(&mut cluster, "c", &[(1, "later")]);
+    cluster.run(ms(400));
+    assert_eq!(stored(&mut cluster, 3), "later");
+}
+
+#[test]
+fn a_witness_restores_no_snapshot_until_it_restarts_as_a_full_voter() {
+    let mut cluster = witnessed();
+    cluster.crash(n(3));
+    commit_and_compact(&mut cluster, "b", &[(1, LEADERS)]);
+    cluster.propose(n(1), "c").unwrap();
+    for _ in 0..2 {
+        cluster.restart_with(n(3), witness);
+        cluster.run(ms(500));
+        assert_eq!(stored(&mut cluster, 3), LEADERS);
+        assert!(!has_delivered(&mut cluster));
+    }
+    cluster.restart_with(n(3), |builder| builder);
+    cluster.settle();
+    let mut events = cluster.server(3).events.iter();
+    assert!(events.any(|event| matches!(event, LogEvent::Restore(_))));
+    assert_eq!(cluster.commands(3), ["c"]);
+}
