@@ -10,7 +10,7 @@ use futures::FutureExt as _;
 use synod_core::{Change, Instant, NodeId, Refusal, Rejected, Role, Status};
 
 use super::request::Request;
-use super::successor::{other_leader, successor};
+use super::successor::other_leader;
 use super::{Handle, MembershipError, ProposeError, Stopped, TransferError, WaitError};
 
 /// The pause before a step is tried again.
@@ -63,12 +63,12 @@ impl Handle {
         Reconfiguration::new(self, within).reach(goal).await
     }
 
-    /// Transfers the leadership to the linked voter with the most entries. Waits until another node
+    /// Transfers the leadership to the voter that the protocol prefers. Waits until another node
     /// leads, and returns that node.
     ///
     /// # Errors
     ///
-    /// [`TransferError`]: this node does not lead, has no link to a voter, or knows no other leader
+    /// [`TransferError`]: this node does not lead, has no possible successor, or knows no other leader
     /// after `within`; or the protocol rejects the transfer.
     pub async fn step_down(&self, within: Duration) -> Result<NodeId, TransferError> {
         let status = self.status().await;
@@ -80,7 +80,8 @@ impl Handle {
                 refusal: Refusal::NotLeader,
             }));
         }
-        let to = successor(&status).ok_or(TransferError::NoSuccessor)?;
+        let to = self.request_transfer(Request::Successor).await?;
+        let to = to.ok_or(TransferError::NoSuccessor)?;
         self.transfer(to).await?;
         let led = self.wait_for_status(|status| other_leader(status).is_some(), within);
         match led.await {

@@ -157,13 +157,29 @@ impl Handle {
 
     /// Queries the state machine. `level` sets the consistency of the answer.
     pub fn read(&self, query: Bytes, level: ReadLevel) -> Reading {
+        self.request_read(query, |query, promise| Request::Read(query, level, promise))
+    }
+
+    /// Queries the state machine with bounded staleness: the answer reflects every write that was
+    /// acknowledged at least `max_staleness` before this call. While such reads are frequent, any
+    /// replica answers them without waiting for the leader. A replica that has been cut off for
+    /// longer than the bound refuses them. Clocks need not be synchronised.
+    pub fn read_within(&self, query: Bytes, max_staleness: Duration) -> Reading {
+        self.request_read(query, |query, promise| {
+            Request::ReadWithin(query, max_staleness, promise)
+        })
+    }
+
+    fn request_read(
+        &self,
+        query: Bytes,
+        request: impl FnOnce(Bytes, Promise<request::ReadResult>) -> Request,
+    ) -> Reading {
         let cost = Cost {
             held: query.len() + Entry::OVERHEAD,
             ..Cost::ONE
         };
-        let sent = self
-            .shared
-            .send(cost, |promise| Request::Read(query, level, promise));
+        let sent = self.shared.send(cost, |promise| request(query, promise));
         match sent {
             Ok(answer) => Reading::waiting(answer),
             Err(full) => Reading::failed(match self.rejected(full, None) {
@@ -212,14 +228,17 @@ impl Handle {
     ///
     /// [`TransferError`]: the transfer was not started.
     pub async fn transfer(&self, to: NodeId) -> Result<(), TransferError> {
-        let sent = self
-            .shared
-            .send(Cost::ONE, |promise| Request::Transfer(to, promise));
-        match sent {
-            Ok(answer) => match answer.await {
-                Some(answer) => answer.map_err(TransferError::Rejected),
-                None => Err(TransferError::Stopped),
-            },
+        let started = self.request_transfer(|promise| Request::Transfer(to, promise));
+        started.await?.map_err(TransferError::Rejected)
+    }
+
+    /// Sends a request that is a step of a transfer, and waits for its answer.
+    async fn request_transfer<T>(
+        &self,
+        request: impl FnOnce(Promise<T>) -> Request,
+    ) -> Result<T, TransferError> {
+        match self.shared.send(Cost::ONE, request) {
+            Ok(answer) => answer.await.ok_or(TransferError::Stopped),
             Err(full) => Err(match self.rejected(full, None) {
                 Some(rejected) => TransferError::Rejected(rejected),
                 None => TransferError::Stopped,

@@ -1,6 +1,7 @@
 //! The requests of handles to the driver of a replicated log, and the results.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use bytes::Bytes;
 use synod_core::replicated_log::{Entries, SnapshotMeta};
@@ -60,11 +61,14 @@ pub(crate) enum Request {
     Propose(Bytes, Promise<ProposeResult>),
     ProposeMany(Vec<Bytes>, Promise<Vec<ProposeResult>>),
     Read(Bytes, ReadLevel, Promise<ReadResult>),
+    ReadWithin(Bytes, Duration, Promise<ReadResult>),
     Reconfigure(Change, Promise<ProposeResult>),
     /// A change that was derived from these voters. It is displaced if the voters differ by now,
     /// or it would undo a concurrent change.
     ReconfigureFrom(Vec<NodeId>, Change, Promise<ProposeResult>),
     Transfer(NodeId, Promise<Result<(), Rejected>>),
+    /// The best target of a transfer.
+    Successor(Promise<Option<NodeId>>),
     Snapshot(Promise<Result<SnapshotMeta, SnapshotError>>),
     /// Committed entries after this index.
     Fetch(LogIndex, Promise<FetchResult>),

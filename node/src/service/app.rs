@@ -82,6 +82,7 @@ where
         now: Instant,
         event: LogEvent<L::Detail>,
     ) -> Result<(), NodeError> {
+        self.bounded_reads.observe(&event);
         let mut fail =
             |ticket, proposal, read| self.requests.fail(ticket, proposal, read, &mut self.wakers);
         match event {
@@ -207,6 +208,10 @@ impl<L: ReplicatedLog> Service<L> {
             Request::Read(query, level, promise) => {
                 requests.add_read(log.read(now, level), query, promise, wakers);
             }
+            Request::ReadWithin(query, max_staleness, promise) => {
+                let admission = self.bounded_reads.read(log, now, max_staleness);
+                requests.add_read(admission, query, promise, wakers);
+            }
             Request::Reconfigure(change, promise) => {
                 requests.add_proposal(log.reconfigure(now, change), promise, wakers);
             }
@@ -218,6 +223,7 @@ impl<L: ReplicatedLog> Service<L> {
                 }
             }
             Request::Transfer(to, promise) => promise.resolve(log.transfer(now, to), wakers),
+            Request::Successor(promise) => promise.resolve(log.successor(), wakers),
             Request::Snapshot(promise) => self.snapshots.request(promise),
             Request::Fetch(after, promise) => self.fetches.push(after, promise, self.delivered),
             Request::Shutdown => self.begin_shutdown(now),

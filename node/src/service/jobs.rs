@@ -6,7 +6,7 @@ use core::mem;
 use core::task::Context;
 
 use synod_core::machine::Ticket;
-use synod_core::replicated_log::{Committed, PeerStatus, SnapshotMeta};
+use synod_core::replicated_log::{Committed, SnapshotMeta};
 use synod_core::{Instant, LogIndex, ReplicatedLog};
 
 use super::shutdown::Shutdown;
@@ -61,11 +61,7 @@ impl<L: ReplicatedLog> Service<L> {
     /// progress.
     pub(super) fn poll_snapshots(&mut self, cx: &Context<'_>, log: &L, now: Instant) -> bool {
         let mut busy = false;
-        let sending = || {
-            let status = log.status();
-            let lacks = |peer: &PeerStatus| peer.linked && peer.matched < status.compacted;
-            status.peers.iter().any(lacks)
-        };
+        let sending = || log.is_sending_snapshot();
         if self.snapshots.is_due(self.applied, sending) {
             self.push_job(Job::Freeze, now);
             busy = true;

@@ -7,7 +7,7 @@ use synod_core::{Instant, NodeId, ReplicatedLog, Status};
 use super::requests::Requests;
 use crate::apply::Applier;
 use crate::driver::Flow;
-use crate::handle::successor::{other_leader, successor};
+use crate::handle::successor::other_leader;
 
 /// The longest wait for the next leader. After this time an ordinary election is no slower.
 const HAND_OVER: Duration = Duration::from_millis(500);
@@ -42,7 +42,7 @@ impl Shutdown {
     ) -> Flow {
         match *self {
             Self::Draining(end) if now >= end => self.become_finishing(end, applier),
-            Self::Draining(end) if requests.is_empty() => match successor(&log.status()) {
+            Self::Draining(end) if requests.is_empty() => match log.successor() {
                 Some(to) if log.transfer(now, to).is_ok() => self.become_handing_over(to, now, end),
                 Some(_) | None => self.become_finishing(end, applier),
             },

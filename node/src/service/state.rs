@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use core::marker::PhantomData;
 use core::mem;
 
+use synod_core::replicated_log::BoundedReads;
 use synod_core::{Instant, LogIndex};
 
 use super::Config;
@@ -45,6 +46,7 @@ pub(super) struct Service<L> {
     /// Requests taken from the inbox, with their bytes.
     pub(super) taken: VecDeque<(Request, usize)>,
     pub(super) requests: Requests,
+    pub(super) bounded_reads: BoundedReads,
     pub(super) state_machine: StateMachinePhase,
     /// Results of the state machine; kept for its memory.
     pub(super) done: Vec<Done>,
@@ -72,6 +74,7 @@ impl<L> Service<L> {
             config,
             taken: VecDeque::new(),
             requests: Requests::default(),
+            bounded_reads: BoundedReads::default(),
             delivered: worker.applied(),
             applied: worker.applied(),
             state_machine: StateMachinePhase::NotStarted(worker),
@@ -109,10 +112,15 @@ impl<L> Service<L> {
                     let stopped = commands.iter().map(|_| Err(ProposeError::Stopped));
                     promise.resolve(stopped.collect(), wakers);
                 }
-                Request::Read(_, _, promise) => promise.resolve(Err(ReadError::Stopped), wakers),
+                Request::Read(.., promise) | Request::ReadWithin(.., promise) => {
+                    promise.resolve(Err(ReadError::Stopped), wakers)
+                }
                 Request::Snapshot(promise) => promise.resolve(Err(SnapshotError::Stopped), wakers),
                 // For these a dropped promise means that the node has stopped.
-                Request::Transfer(..) | Request::Fetch(..) | Request::Shutdown => {}
+                Request::Transfer(..)
+                | Request::Successor(_)
+                | Request::Fetch(..)
+                | Request::Shutdown => {}
             }
         }
     }
