@@ -18,6 +18,8 @@ const MAX_UNSENT: u64 = 1_000;
 pub(crate) struct Peer {
     pub(crate) id: NodeId,
     pub(crate) linked: bool,
+    /// When the link last changed, or the term began.
+    pub(crate) relinked_at: Instant,
     /// The last entry that is known to be durable at the peer and to match the leader's. Only rises.
     pub(crate) matched: LogIndex,
     /// The next entry to send. Always greater than `matched`.
@@ -105,6 +107,7 @@ impl Peer {
         Self {
             id,
             linked,
+            relinked_at: now,
             matched: LogIndex::START,
             next,
             mode: Mode::Probe {
@@ -180,7 +183,6 @@ impl Peer {
         self.copy_wanted = false;
         match &mut self.mode {
             Mode::Snapshot {
-                source: Source::Leader,
                 waiting,
                 chunk_bytes,
                 ..
@@ -189,9 +191,6 @@ impl Peer {
                 *chunk_bytes = 0;
                 self.forget_in_flight();
             }
-            // A restarted peer accepts chunks of a follower only once it knows the leader. The transfer resumes after
-            // the probe.
-            Mode::Snapshot { .. } => self.become_probe(end.next()),
             Mode::Probe { .. } | Mode::Replicate => {
                 // The peer has not answered in this term. The leader assumes that it has the whole log: probed from the
                 // start, it would be sent every entry that it already has.

@@ -274,6 +274,7 @@ impl Leader {
             self.forwarded.remove(&id);
         }
         if let Some(peer) = self.peer(id) {
+            peer.relinked_at = node.replica.now;
             peer.relink(linked, node.replica.log.last());
         }
     }

@@ -54,6 +54,8 @@ impl Snapshots {
         } = &mut peer.mode
             && !*waiting
             && peer.load.is_none()
+            // A peer drops the chunks of a follower until it knows the leader.
+            && (*source == Source::Leader || peer.heard > peer.relinked_at)
         {
             *waiting = true;
             *chunk_bytes = 0;

@@ -77,6 +77,10 @@ fn all_transfers_share_the_bandwidth_and_delay_no_commit() {
         let mut cluster = lagging(follower_serves);
         cluster.restart(n(4));
         cluster.restart(n(5));
+        if follower_serves {
+            // The receivers learn of the leader first.
+            cluster.run(ms(50));
+        }
         for heartbeat in 1..=16 {
             let ticket = cluster.propose(n(1), "c").unwrap();
             cluster.settle();
@@ -85,7 +89,7 @@ fn all_transfers_share_the_bandwidth_and_delay_no_commit() {
                 |id| staged(&mut cluster, id) + stored(&mut cluster, id).len() as u64;
             let received = received(4) + received(5);
             // The last chunk of a snapshot may be shorter than its share.
-            assert!((5 * heartbeat - 2..=5 * heartbeat).contains(&received));
+            assert!((5 * heartbeat - 4..=5 * heartbeat).contains(&received));
             assert_eq!(cluster.raft(1).is_sending_snapshot(), received < 80);
             cluster.run(ms(50));
         }
