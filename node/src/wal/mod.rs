@@ -93,6 +93,8 @@
 //! One case is not detected: if the power fails *and* the disk damages a record of the last
 //! batches, `durable` may be too old to be a proof. Then the record is cut as if it were torn.
 //!
+//! [`inspect()`] and [`verify`] apply the same rules to a closed log without changing it.
+//!
 //! # Simulation and faults
 //!
 //! [`Engine`] is the log without threads, and it accesses files only through [`Directory`] and
@@ -106,6 +108,7 @@ mod descriptors;
 mod directory;
 mod engine;
 mod format;
+mod inspect;
 mod load;
 mod log_files;
 mod open_segments;
@@ -130,6 +133,7 @@ pub use config::{WalConfig, WalConfigBuilder, WalConfigError};
 pub use directory::{Directory as Files, DirectoryLock as Held};
 pub use directory::{Directory, DirectoryLock, File};
 pub use engine::Engine;
+pub use inspect::{Inspection, inspect, verify};
 pub use load::Reader;
 pub use log_files::WalStats;
 pub use os_directory::OsDirectory;

@@ -147,16 +147,79 @@ impl Directory for OsDirectory {
 
     fn lock(&self, name: &str) -> io::Result<Option<DirectoryLock>> {
         let file = self.open_file(name, Self::options().create(true).truncate(false))?;
-        match file.try_lock() {
-            Ok(()) => Ok(Some(Box::new(file))),
-            Err(TryLockError::WouldBlock) => Ok(None),
-            Err(TryLockError::Error(error)) => Err(error),
-        }
+        held(file.try_lock(), file)
     }
 
     fn random(&self) -> u64 {
         // The keys of the standard hasher are random numbers of the operating system.
         RandomState::new().build_hasher().finish()
+    }
+}
+
+/// A directory whose files are opened without the right to write.
+#[derive(Debug)]
+pub(super) struct ReadOnlyDirectory(OsDirectory);
+
+impl ReadOnlyDirectory {
+    pub(super) fn new(path: &Path) -> Self {
+        Self(OsDirectory {
+            directory: path.into(),
+            reserve: Reserve::shared(),
+        })
+    }
+}
+
+impl Directory for ReadOnlyDirectory {
+    fn place(&self, name: &str) -> String {
+        self.0.place(name)
+    }
+
+    fn list(&self) -> io::Result<Vec<String>> {
+        self.0.list()
+    }
+
+    fn create(&self, _: &str) -> io::Result<Arc<dyn File>> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn open(&self, name: &str) -> io::Result<Arc<dyn File>> {
+        let file = self.0.open_file(name, OpenOptions::new().read(true))?;
+        Ok(self.0.file(file))
+    }
+
+    fn rename(&self, _: &str, _: &str) -> io::Result<()> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn remove(&self, _: &str) -> io::Result<()> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn sync_dir(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Takes a lock that excludes a writer and no other reader.
+    fn lock(&self, name: &str) -> io::Result<Option<DirectoryLock>> {
+        match self.0.open_file(name, OpenOptions::new().read(true)) {
+            Ok(file) => held(file.try_lock_shared(), file),
+            // A copy may lack the file. A writer would have created it.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Some(Box::new(()))),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn random(&self) -> u64 {
+        self.0.random()
+    }
+}
+
+/// Turns an attempt to lock `file` into the result of [`Directory::lock`].
+fn held(attempt: Result<(), TryLockError>, file: fs::File) -> io::Result<Option<DirectoryLock>> {
+    match attempt {
+        Ok(()) => Ok(Some(Box::new(file))),
+        Err(TryLockError::WouldBlock) => Ok(None),
+        Err(TryLockError::Error(error)) => Err(error),
     }
 }
 

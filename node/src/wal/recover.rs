@@ -109,12 +109,20 @@ impl Engine {
     }
 }
 
-/// Opens the log in `dir`.
-fn recover(dir: LogDirectory, config: WalConfig) -> Result<(Engine, OpenReport), StorageError> {
-    let lock = dir.lock(LOCK)?;
+/// The result of reading a directory, before any repair.
+struct Survey {
+    inventory: Inventory,
+    mark: Mark,
+    chain: Vec<Seq>,
+    report: OpenReport,
+    found: Replay,
+    owner: Owner,
+}
+
+fn survey(dir: &LogDirectory, config: &WalConfig) -> Result<Survey, StorageError> {
     let names = dir.list()?;
-    let mut inventory = Inventory::of(&names);
-    let mark = Watermark::read(&dir, config.group(), &names)?;
+    let inventory = Inventory::of(&names);
+    let mark = Watermark::read(dir, config.group(), &names)?;
     let chain = inventory.chain();
     let mut report = OpenReport {
         created: chain.is_empty(),
@@ -122,10 +130,10 @@ fn recover(dir: LogDirectory, config: WalConfig) -> Result<(Engine, OpenReport),
         watermark_lost: !chain.is_empty() && !matches!(mark, Mark::At { .. }),
         ..OpenReport::default()
     };
-    let mut found = match chain.split_first() {
-        Some((oldest, later)) => replay(&dir, &config, (*oldest, later), mark, &mut report)?,
+    let found = match chain.split_first() {
+        Some((oldest, later)) => replay(dir, config, (*oldest, later), mark, &mut report)?,
         None => {
-            check_new(&dir, &inventory, mark)?;
+            check_new(dir, &inventory, mark)?;
             Replay::empty(dir.random())
         }
     };
@@ -133,6 +141,44 @@ fn recover(dir: LogDirectory, config: WalConfig) -> Result<(Engine, OpenReport),
         group: config.group(),
         log: found.log,
     };
+    Ok(Survey {
+        inventory,
+        mark,
+        chain,
+        report,
+        found,
+        owner,
+    })
+}
+
+/// Reads and checks the log in `dir` as a start does, and writes nothing.
+pub(super) fn read_unrepaired(
+    dir: &LogDirectory,
+    config: &WalConfig,
+) -> Result<(Shared, OpenReport), StorageError> {
+    let survey = survey(dir, config)?;
+    let (mut catalog, report) = (survey.found.catalog, survey.report);
+    for (stored, span) in &survey.found.unproven {
+        catalog.apply(stored, *span);
+    }
+    check_complete(dir, &survey.chain, &catalog)?;
+    check_snapshots(dir, &survey.inventory, &catalog, report.repaired.as_ref())?;
+    let (snapshot, _staged) = open_snapshots(dir, survey.owner, &catalog)?;
+    let segments = OpenSegments::new(dir.clone(), survey.inventory.segments);
+    Ok((Shared::new(catalog, segments, snapshot), report))
+}
+
+/// Opens the log in `dir`.
+fn recover(dir: LogDirectory, config: WalConfig) -> Result<(Engine, OpenReport), StorageError> {
+    let lock = dir.lock(LOCK)?;
+    let Survey {
+        mut inventory,
+        mark,
+        chain,
+        report,
+        mut found,
+        owner,
+    } = survey(&dir, &config)?;
     let obsolete = inventory.take_obsolete(&found.catalog);
     let FirstSegment {
         header,
@@ -142,6 +188,10 @@ fn recover(dir: LogDirectory, config: WalConfig) -> Result<(Engine, OpenReport),
     check_complete(&dir, &chain, &found.catalog)?;
     check_snapshots(&dir, &inventory, &found.catalog, report.repaired.as_ref())?;
     let (snapshot, staged) = open_snapshots(&dir, owner, &found.catalog)?;
+    let staged_file = staged.as_ref().map(|(file, _)| file);
+    for file in snapshot.as_deref().into_iter().chain(staged_file) {
+        file.cut_rest()?;
+    }
     let last_snapshot = inventory.snapshots.last().copied();
     for seq in obsolete {
         dir.remove(&FileName::Segment(seq).to_string())?;
@@ -227,7 +277,7 @@ fn begin_segment(dir: &LogDirectory, config: &WalConfig, found: &mut Replay) -> 
     let mut bytes = header.to_bytes(config.group());
     let mut snapshots: BTreeSet<Serial> = found.catalog.snapshots().collect();
     let mut head = RecordHead::first(header.first, header.salt);
-    for stored in &unproven {
+    for (stored, _) in &unproven {
         let start = bytes.len() as u64;
         write_record(config.group(), head, stored, &mut bytes);
         head = head.following();

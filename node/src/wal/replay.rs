@@ -31,7 +31,7 @@ pub(super) struct Replay {
     pub(super) first: Number,
     /// Whole records that may exist only in the cache of the operating system: the last batch
     /// before the restart, or a part of it. They are written again to the next segment.
-    pub(super) unproven: Vec<Stored>,
+    pub(super) unproven: Vec<(Stored, Span)>,
     /// The last segment, and the end of its proven records in bytes.
     pub(super) last: Option<(LogFile, u64)>,
 }
@@ -142,7 +142,7 @@ impl Reading<'_> {
 
     /// Reads the last segment and checks its end for damage. Returns the unproven records and their
     /// start.
-    fn last(&mut self, segment: &Segment) -> Result<(Vec<Stored>, u64), StorageError> {
+    fn last(&mut self, segment: &Segment) -> Result<(Vec<(Stored, Span)>, u64), StorageError> {
         let mut scan = Scan::new(segment.file.clone(), segment.begin)?;
         let mut unproven: Vec<Taken> = Vec::new();
         self.proven = self.proven.max(segment.header.kept);
@@ -172,7 +172,7 @@ impl Reading<'_> {
             }
         }
         let end = unproven.first().map_or(end, |taken| taken.span.start);
-        let unproven = unproven.into_iter().map(|taken| taken.stored);
+        let unproven = unproven.into_iter().map(|taken| (taken.stored, taken.span));
         Ok((unproven.collect(), end))
     }
 

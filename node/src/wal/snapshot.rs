@@ -80,9 +80,8 @@ impl SnapshotFile {
         })
     }
 
-    /// Opens a file with at least `len` bytes of snapshot `id`, and cuts the bytes after
-    /// them: it was never acknowledged. With `verify` all contents are read and checked; without,
-    /// each piece is when it is used.
+    /// Opens a file with at least `len` bytes of snapshot `id`. With `verify` all contents are read
+    /// and checked; without, each piece is when it is used.
     pub(super) fn open(
         dir: &LogDirectory,
         owner: Owner,
@@ -110,7 +109,7 @@ impl SnapshotFile {
         found.map(|()| snapshot)
     }
 
-    /// Finds the pieces of the first `len` bytes, and cuts the rest of the file.
+    /// Finds the pieces of the first `len` bytes.
     fn find_pieces(&mut self, len: u64, verify: bool) -> Result<(), StorageError> {
         let size = self.file.size()?;
         while self.len < len {
@@ -129,7 +128,12 @@ impl SnapshotFile {
             let what = format!("has no piece that ends at {len}");
             return Err(self.file.corrupt(self.end, advise(what)));
         }
-        if size > self.end {
+        Ok(())
+    }
+
+    /// Cuts the bytes after the contents, which were never acknowledged.
+    pub(super) fn cut_rest(&self) -> Result<(), StorageError> {
+        if self.file.size()? > self.end {
             self.file.set_len(self.end)?;
         }
         Ok(())

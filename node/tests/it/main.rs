@@ -49,6 +49,7 @@ mod wal_disk;
 mod wal_exact;
 mod wal_explore;
 mod wal_files;
+mod wal_inspect;
 mod wal_loads;
 mod wal_planted_bugs;
 mod wal_rot;

@@ -1,0 +1,183 @@
+//! Offline inspection: the checks of a start, without its repairs.
+
+use alloc::string::ToString;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::iter;
+use core::ops::{Bound, RangeBounds};
+use std::path::Path;
+use std::sync::Mutex;
+
+use bytes::Bytes;
+use synod_core::LogIndex;
+use synod_core::io::StorageError;
+use synod_core::machine::LogProtocol;
+use synod_core::replicated_log::{Entries, LogLoad, LogLoaded, Restored};
+
+use super::config::WalConfig;
+use super::directory::{Directory, DirectoryLock};
+use super::format::LOCK;
+use super::load::Reader;
+use super::log_files::LogDirectory;
+use super::os_directory::ReadOnlyDirectory;
+use super::recover::read_unrepaired;
+use super::report::OpenReport;
+
+/// The most bytes of one read.
+const LOAD_BYTES: usize = 1 << 20;
+
+/// A read-only view of a log, with the contents that the next start would find. No node can open
+/// the log while the view exists.
+///
+/// ```no_run
+/// use synod_node::wal::{self, WalConfig};
+///
+/// let log = wal::verify("data/1", WalConfig::default())?;
+/// for run in log.entries(..) {
+///     for (index, entry) in run?.iter() {
+///         println!("{index} {:?} {:?}", entry.kind, entry.payload);
+///     }
+/// }
+/// # Ok::<(), synod_core::io::StorageError>(())
+/// ```
+#[derive(Debug)]
+pub struct Inspection {
+    report: OpenReport,
+    contents: Restored,
+    reader: Reader,
+    _lock: DirectoryLock,
+}
+
+/// Reads and checks all records of the log at `path`. Creates no file and changes no byte, so it
+/// also works on a read-only or full disk. Blocks.
+///
+/// # Errors
+///
+/// [`StorageError::Corrupt`] with the file and offset of the first damage, [`StorageError::InUse`]
+/// while a node has the log open, [`StorageError::Version`], and [`StorageError::Io`], also if
+/// there is no log. A torn write is not an error: see [`Inspection::report`].
+pub fn inspect(path: impl AsRef<Path>, config: WalConfig) -> Result<Inspection, StorageError> {
+    Inspection::open_on(Arc::new(ReadOnlyDirectory::new(path.as_ref())), config)
+}
+
+/// Does the checks of [`inspect`], and also checks every byte of the current snapshot.
+///
+/// # Errors
+///
+/// Those of [`inspect`].
+pub fn verify(path: impl AsRef<Path>, config: WalConfig) -> Result<Inspection, StorageError> {
+    let inspection = inspect(path, config)?;
+    inspection
+        .snapshot()
+        .try_for_each(|chunk| chunk.map(drop))?;
+    Ok(inspection)
+}
+
+impl Inspection {
+    /// Inspects the log in another kind of directory.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`inspect`].
+    pub fn open_on(directory: Arc<dyn Directory>, config: WalConfig) -> Result<Self, StorageError> {
+        let dir = LogDirectory::new(directory);
+        let lock = dir.lock(LOCK)?;
+        let (shared, report) = read_unrepaired(&dir, &config)?;
+        if report.created {
+            return Err(StorageError::Io {
+                operation: "inspect",
+                place: dir.place(""),
+                reason: "there is no log; name the data directory of a node".to_string(),
+            });
+        }
+        Ok(Self {
+            report,
+            contents: shared.restored(),
+            reader: Reader::new(Arc::new(Mutex::new(shared)), dir, 0),
+            _lock: lock,
+        })
+    }
+
+    /// Returns the report that the next start would give. [`OpenReport::repaired`] is a torn write
+    /// that is still on the disk.
+    #[must_use]
+    pub const fn report(&self) -> &OpenReport {
+        &self.report
+    }
+
+    /// Returns the contents of the log, without [`Restored::tail`].
+    #[must_use]
+    pub const fn contents(&self) -> &Restored {
+        &self.contents
+    }
+
+    /// Returns the protocol that wrote the log. The state of the first release does not name it.
+    #[must_use]
+    pub fn protocol(&self) -> Option<LogProtocol> {
+        let state = self.contents.state.as_ref()?;
+        [LogProtocol::Raft, LogProtocol::MultiPaxos, LogProtocol::Zab]
+            .into_iter()
+            .find(|protocol| protocol.read_state(&mut state.clone()) == Ok(true))
+    }
+
+    /// Reads the stored entries in `range` in order, committed or not, about 1 MiB at a time. Skips
+    /// gaps, and ends after an error.
+    pub fn entries(
+        &self,
+        range: impl RangeBounds<LogIndex>,
+    ) -> impl Iterator<Item = Result<Entries, StorageError>> {
+        let mut after = match range.start_bound() {
+            Bound::Included(first) => LogIndex(first.0.saturating_sub(1)),
+            Bound::Excluded(after) => *after,
+            Bound::Unbounded => LogIndex::START,
+        };
+        let through = match range.end_bound() {
+            Bound::Included(last) => *last,
+            Bound::Excluded(end) => LogIndex(end.0.saturating_sub(1)),
+            Bound::Unbounded => self.contents.last(),
+        };
+        let loads = iter::from_fn(move || {
+            let runs = &self.contents.runs;
+            let next = runs.get(runs.partition_point(|run| run.last <= after))?;
+            let load = LogLoad::Entries {
+                after: after.max(next.first.previous()),
+                through,
+                max_bytes: LOAD_BYTES,
+            };
+            match self.reader.load(&load).transpose()? {
+                Ok(LogLoaded::Entries { runs, .. }) => {
+                    after = runs.last()?.last();
+                    Some(Vec::from_iter(runs.into_iter().map(Ok)))
+                }
+                Ok(LogLoaded::Snapshot { .. }) => unreachable!("entries were requested"),
+                Err(error) => {
+                    after = self.contents.last();
+                    Some(alloc::vec![Err(error)])
+                }
+            }
+        });
+        loads.flatten()
+    }
+
+    /// Reads the current snapshot in chunks, if there is one. Ends after an error.
+    pub fn snapshot(&self) -> impl Iterator<Item = Result<Bytes, StorageError>> + Send + use<> {
+        let reader = self.reader.clone();
+        let mut next = self.contents.snapshot.as_ref().map(|meta| (meta.id, 0));
+        iter::from_fn(move || {
+            let (id, offset) = next.take()?;
+            let load = LogLoad::Snapshot {
+                id,
+                offset,
+                max_bytes: LOAD_BYTES,
+            };
+            match reader.load(&load).transpose()? {
+                Ok(LogLoaded::Snapshot { chunk, .. }) => {
+                    next = Some((id, offset + chunk.len() as u64));
+                    (!chunk.is_empty()).then_some(Ok(chunk))
+                }
+                Ok(LogLoaded::Entries { .. }) => unreachable!("a chunk was requested"),
+                Err(error) => Some(Err(error)),
+            }
+        })
+    }
+}

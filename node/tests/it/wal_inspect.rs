@@ -1,0 +1,135 @@
+//! Tests of offline inspection: it finds what a start finds, and changes nothing.
+
+use std::fs;
+use std::sync::Arc;
+
+use synod_core::LogIndex;
+use synod_core::io::StorageError;
+use synod_core::machine::{Rng, StorageId};
+use synod_core::replicated_log::{
+    Entries, Entry, LogDisposition, LogRecord, SnapshotId, SnapshotMeta, SnapshotSource, Stamp,
+};
+use synod_node::wal::sim_files::{Fault, SimFiles};
+use synod_node::wal::{self, Engine, Inspection, OsDirectory, WalConfig};
+
+use crate::wal_support::{Workload, config, flat, open};
+
+#[test]
+fn an_inspection_after_a_crash_agrees_with_the_next_start_and_changes_no_byte() {
+    let mut torn = 0;
+    for seed in 0..200 {
+        let (files, mut rng) = (SimFiles::new(seed), Rng::new(seed));
+        let (mut engine, _) = open(&files, None).unwrap();
+        files.fault_at(files.operations() + rng.below(80), Fault::Crash);
+        Workload::random(seed, 20).run(&mut engine);
+        let files = files.power_loss(&mut rng);
+        let image = || {
+            Vec::from_iter(
+                files
+                    .files()
+                    .into_iter()
+                    .filter(|(name, _)| name != "lock")
+                    .map(|(name, _)| (files.contents(&name), name)),
+            )
+        };
+        let (before, copy) = (image(), files.fork());
+
+        let log = Inspection::open_on(Arc::new(files.clone()), config(None)).unwrap();
+        let entries = Vec::from_iter(log.entries(..).map(Result::unwrap));
+        let size: usize = log.snapshot().map(|chunk| chunk.unwrap().len()).sum();
+        assert!(image() == before, "seed {seed}");
+
+        let whole = WalConfig::builder()
+            .group(config(None).group())
+            .segment_bytes(4096)
+            .tail_bytes(1 << 24);
+        let (started, report) = Engine::open(Arc::new(copy), whole.build().unwrap()).unwrap();
+        let mut restored = started.restored().unwrap();
+        assert_eq!(
+            flat(&entries),
+            flat(&std::mem::take(&mut restored.tail)),
+            "seed {seed}"
+        );
+        assert_eq!(
+            (log.contents(), log.report()),
+            (&restored, &report),
+            "seed {seed}"
+        );
+        assert_eq!(size as u64, restored.snapshot.map_or(0, |meta| meta.size));
+        torn += u32::from(report.repaired.is_some());
+    }
+    assert!(torn > 0);
+}
+
+#[test]
+fn damage_in_a_record_or_a_snapshot_is_named_with_its_file_and_offset() {
+    let dir = tempfile::tempdir().unwrap();
+    let verify = || wal::verify(&dir, config(None));
+    let directory = Arc::new(OsDirectory::new(&dir).unwrap());
+    let (mut engine, _) = Engine::open(directory, config(None)).unwrap();
+    let (stamp, entry) = (Stamp::of(1), Entry::command("needle".into()));
+    let put = |first| LogRecord::Put(Entries::new(LogIndex(first), stamp, vec![entry.clone(); 3]));
+    let id = SnapshotId {
+        origin: StorageId(1),
+        index: LogIndex(1),
+    };
+    let meta = SnapshotMeta {
+        id,
+        stamp,
+        config: "".into(),
+        size: 6,
+    };
+    let records = [
+        put(1),
+        put(7),
+        LogRecord::Stage {
+            lane: SnapshotSource::Taken,
+            id,
+            offset: 0,
+            chunk: "needle".into(),
+        },
+        LogRecord::Activate {
+            meta,
+            log: LogDisposition::Keep,
+        },
+    ];
+    engine.write(records.into_iter().collect()).unwrap();
+    assert!(matches!(verify(), Err(StorageError::InUse { .. })));
+    drop(engine);
+
+    let log = verify().unwrap();
+    let runs = log.entries(LogIndex(2)..LogIndex(9)).map(Result::unwrap);
+    assert_eq!(
+        Vec::from_iter(runs.map(|run| (run.first().0, run.last().0))),
+        [(2, 3), (7, 8)]
+    );
+
+    let mut damaged = 0;
+    for path in fs::read_dir(&dir).unwrap().map(|file| file.unwrap().path()) {
+        let mut bytes = fs::read(&path).unwrap();
+        let Some(at) = bytes.windows(6).position(|bytes| bytes == b"needle") else {
+            continue;
+        };
+        let mut flip = || {
+            bytes[at] ^= 1;
+            fs::write(&path, &bytes).unwrap();
+        };
+        flip();
+        let Err(StorageError::Corrupt { place, offset, .. }) = verify() else {
+            panic!("the damage in {path:?} is not found");
+        };
+        assert!(path.to_str() == Some(&place) && at as u64 - offset < 100);
+        flip();
+        damaged += 1;
+    }
+    assert_eq!(damaged, 2);
+}
+
+#[test]
+fn a_directory_without_a_log_is_an_error_and_stays_empty() {
+    let dir = tempfile::tempdir().unwrap();
+    wal::inspect(dir.path().join("absent"), config(None)).unwrap_err();
+    let error = wal::inspect(&dir, config(None)).unwrap_err();
+    assert!(error.to_string().contains("there is no log"), "{error}");
+    assert_eq!(fs::read_dir(&dir).unwrap().count(), 0);
+}
