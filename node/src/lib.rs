@@ -19,8 +19,9 @@ pub mod wal;
 pub use apply::ApplyOn;
 pub use driver::{Driver, Environment, Limits, MachineHandle, NodeError};
 pub use handle::{
-    CommittedError, EventOrGap, Events, Handle, MembershipError, Metrics, NodeEvent, ProposeError,
-    ProposeResponse, ReadError, ReadResponse, SnapshotError, Stopped, TransferError, WaitError,
+    CommittedError, EventOrGap, Events, Handle, MembershipError, Metrics, NodeEvent, NodeReport,
+    ProposeError, ProposeResponse, ReadError, ReadResponse, SnapshotError, Stopped, TransferError,
+    WaitError,
 };
 pub use service::{Config, ConfigBuilder, ConfigError, Node};
 

@@ -152,7 +152,7 @@ pub fn connect_within<T: ClientTransport, C: Clock>(
             bytes: usize::MAX,
             held: limits.max_bytes,
         }),
-        status: StatusWatch::default(),
+        status: StatusWatch::new(),
     });
     // `RandomState` takes its keys from the operating system.
     let machine = machine.with_entropy(RandomState::new().hash_one("client"));

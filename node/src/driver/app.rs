@@ -1,6 +1,7 @@
 //! The interface between the event loop and the layer above its machine.
 
 use core::task::Context;
+use core::time::Duration;
 
 use synod_core::machine::{Batch, Link};
 use synod_core::{Instant, Machine, NodeId};
@@ -59,6 +60,9 @@ pub(crate) trait App<M: Machine>: Send {
     /// Called when the added records are durable.
     fn on_written(&mut self, machine: &mut M, now: Instant);
 
+    /// Called when any write is durable, with its duration.
+    fn on_synced(&mut self, _took: Duration) {}
+
     /// Returns the next load that this layer needs, with a key for the answer.
     fn next_load(&mut self) -> Option<(u64, M::Load)>;
 
@@ -93,4 +97,6 @@ pub(crate) struct Traffic {
     pub(crate) writes: u64,
     pub(crate) records: u64,
     pub(crate) loads: u64,
+    /// The start of the write under way.
+    pub(crate) writing_since: Option<Instant>,
 }

@@ -167,6 +167,10 @@ where
         let (of_machine, of_app) = (write.of_machine, write.of_app);
         self.write = None;
         result?;
+        if let Some(since) = self.traffic.writing_since.take() {
+            // A storage may block in `poll`, so the time of the round could be too early.
+            self.app.on_synced(self.clock.now().since(since));
+        }
         if let Some(id) = of_machine {
             self.machine.persisted(self.now, id);
         }
@@ -261,6 +265,7 @@ where
             return false;
         }
         self.traffic.writes += 1;
+        self.traffic.writing_since = Some(self.now);
         self.traffic.records += records.len() as u64;
         self.write = Some(Write {
             done: self.storage.write(records),

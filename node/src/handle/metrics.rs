@@ -3,13 +3,25 @@
 use core::sync::atomic::{AtomicU64, Ordering};
 
 macro_rules! metrics {
-    ($($(#[$doc:meta])* $name:ident,)*) => {
+    ($($(#[doc = $doc:literal])* $name:ident,)*) => {
         /// Counters of the work of a node since it started, as of the end of the driver's last
         /// turn. They never decrease.
         #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
         #[non_exhaustive]
         pub struct Metrics {
-            $($(#[$doc])* pub $name: u64,)*
+            $($(#[doc = $doc])* pub $name: u64,)*
+        }
+
+        impl Metrics {
+            /// The name and the description of each counter.
+            #[cfg(feature = "metrics")]
+            pub(crate) const DESCRIPTIONS: &[(&str, &str)] =
+                &[$((stringify!($name), concat!($($doc),*)),)*];
+
+            /// Returns the name and the value of each counter.
+            pub fn iter(&self) -> impl Iterator<Item = (&'static str, u64)> + use<> {
+                [$((stringify!($name), self.$name),)*].into_iter()
+            }
         }
 
         /// The same counters, which the driver stores at the end of every turn.
@@ -57,4 +69,14 @@ metrics! {
     loads,
     /// Times that the driver was polled.
     turns,
+    /// Times that the node became a candidate.
+    elections,
+    /// Leaderships that the node has learned of, including the first.
+    leader_changes,
+    /// Accepted proposals and reads that ended as displaced, refused or unknown.
+    failures,
+    /// Snapshots that the node failed to take.
+    snapshot_failures,
+    /// Links that went down or were replaced.
+    link_losses,
 }

@@ -3,9 +3,11 @@
 mod committed;
 mod error;
 mod events;
+mod histogram;
 mod members;
 mod metrics;
 mod pending;
+mod report;
 pub(crate) mod request;
 mod serve;
 mod sessions;
@@ -34,9 +36,11 @@ pub(crate) use events::EventBroadcast;
 #[doc(hidden)]
 pub use events::EventOrGap as Observed;
 pub use events::{AnyDetail, EventOrGap, Events, NodeEvent};
+pub use histogram::Histogram;
 pub use metrics::Metrics;
 pub(crate) use metrics::SharedMetrics;
 pub use pending::{Proposal, Proposals, Reading};
+pub use report::{Latencies, NodeReport, SnapshotActivity, SnapshotReport};
 #[doc(hidden)]
 pub use request::{ProposeResponse as Applied, ReadResponse as Answered};
 pub use request::{ProposeResponse, ReadResponse};
@@ -52,6 +56,7 @@ pub(crate) struct Shared {
     pub(crate) inbox: Inbox<Request>,
     pub(crate) events: EventBroadcast,
     pub(crate) status: StatusWatch,
+    pub(crate) report: StatusWatch<NodeReport>,
     /// Each stream of committed entries has a clone, so the count of these limits the streams.
     pub(crate) streams: Arc<Mutex<()>>,
     pub(crate) max_streams: usize,
@@ -252,10 +257,17 @@ impl Handle {
     ///
     /// [`Stopped`].
     pub async fn status(&self) -> Result<Status, Stopped> {
-        let mut watcher = self.shared.status.watch();
-        self.shared.request_status()?;
-        let news = core::future::poll_fn(|cx| watcher.poll(cx)).await;
-        news.map(Arc::unwrap_or_clone).ok_or(Stopped)
+        self.shared.present(&self.shared.status).await
+    }
+
+    /// Returns the status together with counters, latencies, links and the state of snapshots. The
+    /// call counts towards no limit, and needs no quorum, disk or state machine.
+    ///
+    /// # Errors
+    ///
+    /// [`Stopped`].
+    pub async fn report(&self) -> Result<NodeReport, Stopped> {
+        self.shared.present(&self.shared.report).await
     }
 
     /// Waits until `condition` holds for the status of the node, and returns that status.
@@ -375,6 +387,15 @@ impl Shared {
             let (promise, answer) = Promise::new(permit);
             (request(promise), answer)
         })
+    }
+
+    /// Makes the driver publish to `watch`, and returns the value.
+    async fn present<T: PartialEq + Clone>(&self, watch: &StatusWatch<T>) -> Result<T, Stopped> {
+        let mut watcher = watch.watch();
+        watch.request();
+        self.inbox.nudge().map_err(|_| Stopped)?;
+        let news = core::future::poll_fn(|cx| watcher.poll(cx)).await;
+        news.map(Arc::unwrap_or_clone).ok_or(Stopped)
     }
 
     /// Makes the driver publish the present status.

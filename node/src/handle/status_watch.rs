@@ -13,10 +13,9 @@ use synod_core::Status;
 
 use crate::sync::lock;
 
-#[derive(Default)]
-struct State {
+struct State<T> {
     version: u64,
-    status: Option<Arc<Status>>,
+    status: Option<Arc<T>>,
     /// By the id of the watcher, which removes its entry when it is dropped.
     wakers: BTreeMap<u64, Waker>,
     watchers: u64,
@@ -24,22 +23,36 @@ struct State {
 }
 
 /// Wakes all watchers after it has released the lock: a task may poll as soon as it is woken.
-fn wake_all(mut state: MutexGuard<'_, State>) {
+fn wake_all<T>(mut state: MutexGuard<'_, State<T>>) {
     let wakers = mem::take(&mut state.wakers);
     drop(state);
     wakers.into_values().for_each(Waker::wake);
 }
 
-/// A watch channel for the status of a node. The driver publishes only while there are watchers.
-#[derive(Default)]
-pub(crate) struct StatusWatch {
-    state: Mutex<State>,
+/// A watch channel for the status or the report of a node. The driver publishes only while there
+/// are watchers.
+pub(crate) struct StatusWatch<T = Status> {
+    state: Mutex<State<T>>,
     watchers: AtomicUsize,
     /// Whether a watcher needs the present status. One status answers all requests.
     requested: AtomicBool,
 }
 
-impl StatusWatch {
+impl<T: PartialEq + Clone> StatusWatch<T> {
+    pub(crate) const fn new() -> Self {
+        Self {
+            state: Mutex::new(State {
+                version: 0,
+                status: None,
+                wakers: BTreeMap::new(),
+                watchers: 0,
+                ended: false,
+            }),
+            watchers: AtomicUsize::new(0),
+            requested: AtomicBool::new(false),
+        }
+    }
+
     pub(crate) fn is_watched(&self) -> bool {
         self.watchers.load(Ordering::Relaxed) > 0
     }
@@ -56,7 +69,7 @@ impl StatusWatch {
     }
 
     /// Publishes `status` if it has changed or was requested.
-    pub(crate) fn publish(&self, status: Status, requested: bool) {
+    pub(crate) fn publish(&self, status: T, requested: bool) {
         let mut state = lock(&self.state);
         if requested || state.status.as_deref() != Some(&status) {
             state.version += 1;
@@ -91,7 +104,7 @@ impl StatusWatch {
         .await;
     }
 
-    pub(crate) fn watch(&self) -> StatusWatcher<'_> {
+    pub(crate) fn watch(&self) -> StatusWatcher<'_, T> {
         self.watchers.fetch_add(1, Ordering::Relaxed);
         let mut state = lock(&self.state);
         state.watchers += 1;
@@ -106,16 +119,16 @@ impl StatusWatch {
 }
 
 /// A receiver of statuses that are published after it was made.
-pub(crate) struct StatusWatcher<'a> {
-    watch: &'a StatusWatch,
+pub(crate) struct StatusWatcher<'a, T> {
+    watch: &'a StatusWatch<T>,
     id: u64,
     seen: u64,
-    pub(crate) last: Option<Arc<Status>>,
+    pub(crate) last: Option<Arc<T>>,
 }
 
-impl StatusWatcher<'_> {
+impl<T: Clone> StatusWatcher<'_, T> {
     /// Returns the next status, or `None` once the node has ended.
-    pub(crate) fn poll(&mut self, cx: &Context<'_>) -> Poll<Option<Arc<Status>>> {
+    pub(crate) fn poll(&mut self, cx: &Context<'_>) -> Poll<Option<Arc<T>>> {
         let mut state = lock(&self.watch.state);
         if state.ended {
             return Poll::Ready(None);
@@ -130,13 +143,13 @@ impl StatusWatcher<'_> {
     }
 
     /// Returns the last status that was received.
-    pub(crate) fn into_last(mut self) -> Option<Box<Status>> {
+    pub(crate) fn into_last(mut self) -> Option<Box<T>> {
         let last = self.last.take()?;
         Some(Box::new(Arc::unwrap_or_clone(last)))
     }
 }
 
-impl Drop for StatusWatcher<'_> {
+impl<T> Drop for StatusWatcher<'_, T> {
     fn drop(&mut self) {
         self.watch.watchers.fetch_sub(1, Ordering::Relaxed);
         lock(&self.watch.state).wakers.remove(&self.id);
@@ -150,7 +163,7 @@ mod tests {
 
     #[test]
     fn a_dropped_watcher_is_forgotten() {
-        let watch = StatusWatch::default();
+        let watch = StatusWatch::<Status>::new();
         for _ in 0..100 {
             let mut watcher = watch.watch();
             let waker = noop_waker();

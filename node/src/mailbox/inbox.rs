@@ -199,8 +199,7 @@ impl<R> Inbox<R> {
         }
         // Requests whose future was dropped may be in the queue without a permit.
         let further = cost.requests.saturating_sub(1);
-        let others = Arc::strong_count(&self.usage) - 1 + self.usage.further.load(Relaxed);
-        if others.saturating_add(cost.requests) > self.limits.requests
+        if self.outstanding().saturating_add(cost.requests) > self.limits.requests
             || state.queue.len() >= self.limits.requests
         {
             return Err(Full::Requests);
@@ -225,6 +224,11 @@ impl<R> Inbox<R> {
         state.queue.push_back((request, bytes));
         Self::wake(state);
         Ok(answer)
+    }
+
+    /// Returns the number of requests that hold a permit.
+    pub(crate) fn outstanding(&self) -> usize {
+        Arc::strong_count(&self.usage) - 1 + self.usage.further.load(Relaxed)
     }
 
     /// Queues a request that counts towards no limit.

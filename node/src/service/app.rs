@@ -3,11 +3,14 @@
 use alloc::sync::Arc;
 use core::mem;
 use core::task::Context;
+use core::time::Duration;
 
 use synod_core::machine::{Batch, Link};
 use synod_core::replicated_log::{LogEvent, LogLoad, LogLoaded, LogRecord};
 use synod_core::{Instant, NodeId, ReplicatedLog};
 
+#[cfg(feature = "metrics")]
+use super::export::Exporter;
 use super::shutdown::Shutdown;
 use super::snapshots::Ended;
 use super::state::{Service, StateMachinePhase};
@@ -15,7 +18,9 @@ use crate::NodeError;
 use crate::apply::Applier;
 use crate::driver::{App, Flow, Traffic};
 use crate::handle::request::Request;
-use crate::handle::{NodeEvent, ProposeError, ReadError};
+use crate::handle::{
+    Latencies, NodeEvent, NodeReport, ProposeError, ReadError, SnapshotActivity, SnapshotReport,
+};
 use crate::sync::lock;
 
 /// The most requests that one round takes.
@@ -41,6 +46,9 @@ where
         log.applied(now, self.applied);
         let snapshot = log.status().snapshot;
         self.snapshots.begin_with(self.applied.since(snapshot));
+        self.monitor.started = now;
+        #[cfg(feature = "metrics")]
+        self.start_exporter(log.status().node);
         Ok(())
     }
 
@@ -54,6 +62,11 @@ where
             self.shared.inbox.take(&mut self.taken, REQUESTS, cx);
         }
         let now = clock();
+        self.requests.now = now;
+        #[cfg(feature = "metrics")]
+        if let Some(exporter) = &mut self.exporter {
+            exporter.poll(now);
+        }
         let mut busy = !self.taken.is_empty();
         while let Some((request, _)) = self.taken.pop_front() {
             self.accept(log, now, request);
@@ -101,6 +114,7 @@ where
             LogEvent::Restore(meta) => self.on_restore(meta, now),
             LogEvent::Role(change) => {
                 *lock(&self.shared.leader) = change.leader;
+                self.monitor.on_role(&change, now, &mut self.metrics);
                 self.shared.events.emit(|| NodeEvent::Role(change));
             }
             LogEvent::Detail(detail) => {
@@ -114,6 +128,7 @@ where
     }
 
     fn add_records(&mut self, records: &mut Batch<LogRecord>) -> bool {
+        self.monitor.on_write(records);
         if let Some(ended) = self.snapshots.observe(records) {
             self.on_snapshot_ended(&ended);
         }
@@ -127,6 +142,10 @@ where
                 log.compact(now, meta);
             }
         }
+    }
+
+    fn on_synced(&mut self, took: Duration) {
+        self.monitor.sync.record(took);
     }
 
     fn next_load(&mut self) -> Option<(u64, LogLoad)> {
@@ -164,6 +183,7 @@ where
     }
 
     fn on_link(&mut self, peer: NodeId, link: Link) {
+        self.monitor.on_link(peer, link, &mut self.metrics);
         self.shared.events.emit(|| NodeEvent::Link(peer, link));
     }
 
@@ -172,7 +192,10 @@ where
             StateMachinePhase::Running(applier) => applier.deadline(),
             StateMachinePhase::NotStarted(_) | StateMachinePhase::Ended => None,
         };
-        self.shutdown.deadline().into_iter().chain(flush).min()
+        let deadlines = self.shutdown.deadline().into_iter().chain(flush);
+        #[cfg(feature = "metrics")]
+        let deadlines = deadlines.chain(self.exporter.as_ref().and_then(Exporter::deadline));
+        deadlines.min()
     }
 
     fn end_turn(&mut self, log: &L, now: Instant, traffic: &Traffic) {
@@ -181,6 +204,16 @@ where
             applier.flush(now, is_watched);
         }
         self.publish_metrics(traffic);
+        #[cfg(feature = "metrics")]
+        if let Some(mut exporter) = self.exporter.take_if(|e| e.deadline().is_none()) {
+            exporter.export(&self.report(log, now, traffic));
+            self.exporter = Some(exporter);
+        }
+        if self.shared.report.take_request() {
+            self.shared
+                .report
+                .publish(self.report(log, now, traffic), true);
+        }
         if is_watched {
             let requested = self.shared.status.take_request();
             self.shared.status.publish(log.status(), requested);
@@ -228,6 +261,48 @@ impl<L: ReplicatedLog> Service<L> {
             Request::Fetch(after, promise) => self.fetches.push(after, promise, self.delivered),
             Request::Shutdown => self.begin_shutdown(now),
         }
+    }
+
+    fn report(&self, log: &L, now: Instant, traffic: &Traffic) -> NodeReport {
+        let (status, monitor) = (log.status(), &self.monitor);
+        let activity = match (monitor.receiving, self.snapshots.progress()) {
+            _ if !self.restores.is_empty() => SnapshotActivity::Restoring,
+            (Some((_, bytes)), _) => SnapshotActivity::Receiving { bytes },
+            (None, Some(bytes)) => SnapshotActivity::Taking { bytes },
+            (None, None) => SnapshotActivity::Idle,
+        };
+        NodeReport {
+            cluster: log.cluster(),
+            metrics: self.metrics,
+            latencies: Latencies {
+                commit: self.requests.commit.histogram.clone(),
+                sync: monitor.sync.histogram.clone(),
+                apply: monitor.apply.histogram.clone(),
+                read: self.requests.read.histogram.clone(),
+            },
+            now,
+            uptime: now.since(monitor.started),
+            leader_age: status.leader.map(|_| now.since(monitor.leader_since)),
+            links: monitor.links.iter().copied().collect(),
+            write_age: traffic.writing_since.map(|since| now.since(since)),
+            outstanding_requests: self.shared.inbox.outstanding(),
+            snapshot: SnapshotReport {
+                activity,
+                ..monitor.snapshot.clone()
+            },
+            status,
+        }
+    }
+
+    #[cfg(feature = "metrics")]
+    fn start_exporter(&mut self, node: NodeId) {
+        let latencies = [
+            ("commit", &mut self.requests.commit),
+            ("sync", &mut self.monitor.sync),
+            ("apply", &mut self.monitor.apply),
+            ("read", &mut self.requests.read),
+        ];
+        self.exporter = Some(Exporter::new(&self.config.name, node, latencies));
     }
 
     fn publish_metrics(&mut self, traffic: &Traffic) {

@@ -65,7 +65,8 @@ impl Config {
 pub struct ConfigBuilder(Config);
 
 impl ConfigBuilder {
-    /// Sets the name of the node in the names of its threads. Default `synod`.
+    /// Sets the name of the node in the names of its threads and in the labels of its metrics.
+    /// Default `synod`.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.0.name = name.into();
         self

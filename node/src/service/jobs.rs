@@ -14,7 +14,7 @@ use super::snapshots::Ended;
 use super::state::Service;
 use crate::NodeError;
 use crate::apply::{Done, Job};
-use crate::handle::{NodeEvent, ProposeError, ReadError};
+use crate::handle::{NodeEvent, ProposeError, ReadError, SnapshotError};
 
 impl<L: ReplicatedLog> Service<L> {
     /// Delivers committed entries to the state machine and to the streams of committed entries.
@@ -25,6 +25,7 @@ impl<L: ReplicatedLog> Service<L> {
         self.snapshots
             .count(count, committed.entries.weight() as u64);
         let last = committed.last();
+        self.monitor.on_delivered(last, now);
         self.delivered = self.delivered.max(last);
         let max_bytes = self.config.fetch_bytes;
         self.fetches
@@ -102,6 +103,7 @@ impl<L: ReplicatedLog> Service<L> {
         self.done = done;
         if self.applied > before {
             log.applied(now, self.applied);
+            self.monitor.on_applied(self.applied, now);
         }
         Ok(busy)
     }
@@ -137,6 +139,7 @@ impl<L: ReplicatedLog> Service<L> {
             Done::Restored(meta) => {
                 self.restores.ended();
                 self.metrics.restores += 1;
+                self.monitor.snapshot.size_bytes = Some(meta.size);
                 self.applied = self.applied.max(meta.index());
                 self.shared.events.emit(|| NodeEvent::Restored(meta));
             }
@@ -153,11 +156,17 @@ impl<L: ReplicatedLog> Service<L> {
         let result = match ended {
             Ended::Taken(meta) => {
                 self.metrics.snapshots += 1;
+                self.monitor.snapshot.size_bytes = Some(meta.size);
+                self.monitor.snapshot.last_error = None;
                 let event = NodeEvent::SnapshotTaken(meta.clone());
                 self.shared.events.emit(|| event);
                 Ok(meta.clone())
             }
             Ended::Failed(error) => {
+                if !matches!(error, SnapshotError::Superseded | SnapshotError::Nothing) {
+                    self.metrics.snapshot_failures += 1;
+                    self.monitor.snapshot.last_error = Some(error.to_string());
+                }
                 let event = NodeEvent::SnapshotFailed(error.to_string());
                 self.shared.events.emit(|| event);
                 Err(error.clone())

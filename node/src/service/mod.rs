@@ -6,11 +6,15 @@
 //! | `jobs` | jobs for the state machine, and their results |
 //! | `state` | the service's data, its creation and its end |
 //! | `requests`, `fetches`, `snapshots`, `restores`, `shutdown` | parts with their own state, which do not know the service |
+//! | `monitor`, `export` | measurements for reports, and their export to the `metrics` crate |
 
 mod app;
 mod config;
+#[cfg(feature = "metrics")]
+mod export;
 mod fetches;
 mod jobs;
+mod monitor;
 mod pending;
 mod requests;
 mod restores;
@@ -96,7 +100,8 @@ where
                 held: config.max_response_bytes,
             }),
             events: EventBroadcast::new(config.max_events),
-            status: StatusWatch::default(),
+            status: StatusWatch::new(),
+            report: StatusWatch::new(),
             streams: Arc::default(),
             max_streams: config.max_streams,
             metrics: SharedMetrics::default(),

@@ -1,11 +1,13 @@
 //! Proposals and reads of handles, from their submission to the log until their answers.
 
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use synod_core::Rejected;
 use synod_core::machine::Ticket;
+use synod_core::{Instant, Rejected};
 
+use super::monitor::Latency;
 use super::pending::{PendingProposal, PendingRead, ProposalGroups, TicketMap, response_bytes};
 use crate::apply::{AppliedEntries, Job};
 use crate::handle::request::{ProposeResult, ReadResult};
@@ -19,14 +21,19 @@ type Admission = Result<Ticket, Rejected>;
 /// The proposals and reads that the log has accepted and that have no answer yet.
 #[derive(Default)]
 pub(super) struct Requests {
-    proposals: TicketMap<PendingProposal>,
-    reads: TicketMap<PendingRead>,
+    /// The time of the present round. Each request is kept with the time of its acceptance.
+    pub(super) now: Instant,
+    proposals: TicketMap<(PendingProposal, Instant)>,
+    reads: TicketMap<(PendingRead, Instant)>,
     groups: ProposalGroups,
-    /// The number of queries that the state machine has not answered.
-    queries: usize,
+    /// The times of the reads whose queries the state machine has not answered, in its order.
+    queries: VecDeque<Instant>,
     accepted_commands: u64,
     accepted_reads: u64,
     rejections: u64,
+    failures: u64,
+    pub(super) commit: Latency,
+    pub(super) read: Latency,
 }
 
 impl Requests {
@@ -51,7 +58,7 @@ impl Requests {
         match admission {
             Ok(ticket) => self
                 .proposals
-                .insert(ticket, PendingProposal::Single(promise)),
+                .insert(ticket, (PendingProposal::Single(promise), self.now)),
             Err(rejected) => {
                 self.rejections += 1;
                 promise.resolve(Err(rejected.into()), wakers);
@@ -71,8 +78,10 @@ impl Requests {
             match admission {
                 Ok(ticket) => {
                     self.accepted_commands += 1;
-                    self.proposals
-                        .insert(ticket, PendingProposal::Member { group, position });
+                    self.proposals.insert(
+                        ticket,
+                        (PendingProposal::Member { group, position }, self.now),
+                    );
                 }
                 Err(rejected) => {
                     self.rejections += 1;
@@ -94,7 +103,7 @@ impl Requests {
         match admission {
             Ok(ticket) => {
                 self.accepted_reads += 1;
-                self.reads.insert(ticket, (query, promise));
+                self.reads.insert(ticket, ((query, promise), self.now));
             }
             Err(rejected) => {
                 self.rejections += 1;
@@ -105,8 +114,8 @@ impl Requests {
 
     /// Returns the state machine's job for a read that the log has confirmed.
     pub(super) fn start_query(&mut self, ticket: Ticket) -> Option<Job> {
-        let (query, promise) = self.reads.take(ticket)?;
-        self.queries += 1;
+        let ((query, promise), since) = self.reads.take(ticket)?;
+        self.queries.push_back(since);
         Some(Job::Query(query, promise))
     }
 
@@ -117,7 +126,10 @@ impl Requests {
         answer: ReadResult,
         wakers: &mut Wakers,
     ) {
-        self.queries -= 1;
+        if let Some(since) = self.queries.pop_front() {
+            self.read.record(self.now.since(since));
+        }
+        self.failures += u64::from(answer.is_err());
         let bytes = answer.as_ref().map_or(0, |answer| answer.response.len());
         promise.resolve_holding(answer, bytes, wakers);
     }
@@ -128,7 +140,8 @@ impl Requests {
             return;
         };
         for (k, response) in (0..).zip(entries.responses) {
-            if let Some(pending) = self.proposals.take(Ticket(first + k)) {
+            if let Some((pending, since)) = self.proposals.take(Ticket(first + k)) {
+                self.commit.record(self.now.since(since));
                 let index = entries.first.plus(k);
                 self.resolve(pending, Ok(ProposeResponse { index, response }), wakers);
             }
@@ -143,33 +156,36 @@ impl Requests {
         read: ReadError,
         wakers: &mut Wakers,
     ) {
-        if let Some(pending) = self.proposals.take(ticket) {
+        if let Some((pending, _)) = self.proposals.take(ticket) {
+            self.failures += 1;
             self.resolve(pending, Err(proposal), wakers);
-        } else if let Some((_, promise)) = self.reads.take(ticket) {
+        } else if let Some(((_, promise), _)) = self.reads.take(ticket) {
+            self.failures += 1;
             promise.resolve(Err(read), wakers);
         }
     }
 
     /// Answers all requests that the log has not resolved as unknown.
     pub(super) fn fail_all(&mut self, wakers: &mut Wakers) {
-        for pending in self.proposals.drain() {
+        for (pending, _) in self.proposals.drain() {
             self.resolve(pending, Err(ProposeError::Unknown), wakers);
         }
-        for (_, promise) in self.reads.drain() {
+        for ((_, promise), _) in self.reads.drain() {
             promise.resolve(Err(ReadError::Unknown), wakers);
         }
     }
 
     /// Returns whether all requests have been answered.
     pub(super) fn is_empty(&self) -> bool {
-        self.proposals.is_empty() && self.reads.is_empty() && self.queries == 0
+        self.proposals.is_empty() && self.reads.is_empty() && self.queries.is_empty()
     }
 
-    /// Copies the numbers of accepted and rejected requests to `metrics`.
+    /// Copies the numbers of accepted, rejected and failed requests to `metrics`.
     pub(super) const fn report(&self, metrics: &mut Metrics) {
         metrics.proposals = self.accepted_commands;
         metrics.reads = self.accepted_reads;
         metrics.rejections = self.rejections;
+        metrics.failures = self.failures;
     }
 
     /// Answers a proposal.

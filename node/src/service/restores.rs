@@ -81,6 +81,10 @@ impl Restores {
         }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.queue.is_empty()
+    }
+
     /// Removes the first restore, which has ended.
     pub(super) fn ended(&mut self) {
         self.queue.pop_front();

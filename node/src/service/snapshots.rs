@@ -181,6 +181,15 @@ impl Snapshots {
         Some(Ended::Failed(error.into()))
     }
 
+    /// Returns the bytes so far of the snapshot under way.
+    pub(super) const fn progress(&self) -> Option<u64> {
+        match &self.phase {
+            Phase::Idle => None,
+            Phase::Freezing => Some(0),
+            Phase::Storing(storing) => Some(storing.meta.size),
+        }
+    }
+
     /// Returns whether a record is ready to be written.
     pub(super) const fn has_record(&self) -> bool {
         matches!(&self.phase, Phase::Storing(storing) if storing.next.is_some())

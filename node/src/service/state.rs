@@ -10,7 +10,10 @@ use synod_core::replicated_log::BoundedReads;
 use synod_core::{Instant, LogIndex};
 
 use super::Config;
+#[cfg(feature = "metrics")]
+use super::export::Exporter;
 use super::fetches::Fetches;
+use super::monitor::Monitor;
 use super::requests::Requests;
 use super::restores::Restores;
 use super::shutdown::Shutdown;
@@ -63,6 +66,10 @@ pub(super) struct Service<L> {
     /// Whether all requests were answered because the node has ended.
     ended: bool,
     pub(super) metrics: Metrics,
+    pub(super) monitor: Monitor,
+    /// `None` until the node runs.
+    #[cfg(feature = "metrics")]
+    pub(super) exporter: Option<Exporter>,
     log: PhantomData<fn() -> L>,
 }
 
@@ -86,6 +93,9 @@ impl<L> Service<L> {
             shutdown: Shutdown::No,
             ended: false,
             metrics: Metrics::default(),
+            monitor: Monitor::default(),
+            #[cfg(feature = "metrics")]
+            exporter: None,
             log: PhantomData,
         }
     }
@@ -139,8 +149,14 @@ impl<L> Service<L> {
         // Queries that the state machine has not answered are dropped with it, which answers them.
         self.done.clear();
         self.state_machine = StateMachinePhase::Ended;
+        #[cfg(feature = "metrics")]
+        if let Some(exporter) = &mut self.exporter {
+            self.requests.report(&mut self.metrics);
+            exporter.end(&self.metrics);
+        }
         let why = error.cloned().map(Arc::new);
         self.shared.events.end(NodeEvent::Ended(why));
+        self.shared.report.end();
         self.shared.status.end();
         self.wakers.wake_all();
     }

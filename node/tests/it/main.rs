@@ -23,6 +23,7 @@ mod driver_snapshots;
 mod driver_streams;
 mod driver_support;
 mod driver_whole;
+mod monitoring;
 mod one_process;
 mod raft_cluster;
 mod released_api;

@@ -1,0 +1,125 @@
+//! The export of reports to the `metrics` crate. `docs/monitoring.md` lists the names.
+
+use alloc::format;
+use alloc::string::ToString;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use metrics::{Counter, Gauge, Label, Unit};
+use synod_core::{Instant, NodeId, Role};
+
+use super::monitor::Latency;
+use crate::handle::{Metrics, NodeReport, SnapshotActivity};
+
+/// The shortest time between two exports. A report in every turn would slow a busy node down.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+/// The name, the description and the value of a gauge.
+type GaugeSource = (&'static str, &'static str, fn(&NodeReport) -> f64);
+
+#[rustfmt::skip]
+const GAUGES: &[GaugeSource] = &[
+    ("up", "Whether the node runs.", |_| 1.0),
+    ("is_leader", "Whether the node leads.", |r| (r.status.role == Role::Leader).into()),
+    ("has_leader", "Whether the node knows a leader.", |r| r.status.leader.is_some().into()),
+    ("term", "The term, ballot round or epoch.", |r| r.status.era as f64),
+    ("last_index", "The last entry of the log.", |r| r.status.last.0 as f64),
+    ("durable_index", "The last durable entry.", |r| r.status.durable.0 as f64),
+    ("committed_index", "The last committed entry.", |r| r.status.committed.0 as f64),
+    ("applied_index", "The last applied entry.", |r| r.status.applied.0 as f64),
+    ("snapshot_index", "The last entry in the snapshot.", |r| r.status.snapshot.0 as f64),
+    ("log_bytes", "Entries in memory.", |r| r.status.log_bytes as f64),
+    ("uncommitted_bytes", "Uncommitted entries of a leader.", |r| r.status.uncommitted_bytes as f64),
+    ("voters", "The number of voters.", |r| r.status.voters.len() as f64),
+    ("learners", "The number of learners.", |r| r.status.learners.len() as f64),
+    ("links", "Peers to which a link is up.", |r| r.links.len() as f64),
+    ("max_lag_entries", "Entries that the slowest peer of a leader lacks.", max_lag),
+    ("outstanding_requests", "Requests whose answer is not fetched.", |r| r.outstanding_requests as f64),
+    ("write_age_seconds", "The age of the write under way.", |r| r.write_age.unwrap_or_default().as_secs_f64()),
+    ("snapshot_bytes", "The size of the last snapshot.", |r| r.snapshot.size_bytes.unwrap_or(0) as f64),
+    ("snapshot_active", "Whether a snapshot is under way.", |r| (r.snapshot.activity != SnapshotActivity::Idle).into()),
+];
+
+/// The counters and gauges of one node.
+pub(super) struct Exporter {
+    /// Each counter with its last exported value. Increments keep a counter correct when a node
+    /// restarts within its process.
+    counters: Vec<(Counter, u64)>,
+    gauges: Vec<Gauge>,
+    /// The earliest time of the next export.
+    next: Instant,
+    /// Whether the last turn was too early for an export.
+    is_postponed: bool,
+}
+
+impl Exporter {
+    /// Registers all series of a node with the recorder.
+    pub(super) fn new(name: &str, node: NodeId, latencies: [(&str, &mut Latency); 4]) -> Self {
+        let labels = [
+            Label::new("name", name.to_string()),
+            Label::new("node", node.0.to_string()),
+        ];
+        for (what, latency) in latencies {
+            let name = format!("synod_{what}_duration_seconds");
+            metrics::describe_histogram!(
+                name.clone(),
+                Unit::Seconds,
+                format!("The {what} latency.")
+            );
+            latency.exported = Some(metrics::histogram!(name, labels.iter()));
+        }
+        let counters = Metrics::DESCRIPTIONS.iter().map(|(name, description)| {
+            let name = format!("synod_{name}_total");
+            metrics::describe_counter!(name.clone(), description.trim());
+            (metrics::counter!(name, labels.iter()), 0)
+        });
+        let gauges = GAUGES.iter().map(|(name, description, _)| {
+            let name = format!("synod_{name}");
+            metrics::describe_gauge!(name.clone(), *description);
+            metrics::gauge!(name, labels.iter())
+        });
+        Self {
+            counters: counters.collect(),
+            gauges: gauges.collect(),
+            next: Instant::START,
+            is_postponed: false,
+        }
+    }
+
+    /// Decides whether the turn at `now` ends with an export.
+    pub(super) fn poll(&mut self, now: Instant) {
+        self.is_postponed = now < self.next;
+    }
+
+    /// Returns the time of a postponed export, so that a node that falls idle exports its last
+    /// values. `None` means that the export is due in this turn.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.is_postponed.then_some(self.next)
+    }
+
+    pub(super) fn export(&mut self, report: &NodeReport) {
+        self.next = report.now + INTERVAL;
+        self.count(&report.metrics);
+        for (gauge, (_, _, value)) in self.gauges.iter().zip(GAUGES) {
+            gauge.set(value(report));
+        }
+    }
+
+    /// Exports the last counts and resets the gauges, or an ended node would still seem to lead.
+    pub(super) fn end(&mut self, metrics: &Metrics) {
+        self.count(metrics);
+        self.gauges.iter().for_each(|gauge| gauge.set(0.0));
+    }
+
+    fn count(&mut self, metrics: &Metrics) {
+        for ((counter, exported), (_, value)) in self.counters.iter_mut().zip(metrics.iter()) {
+            counter.increment(value - *exported);
+            *exported = value;
+        }
+    }
+}
+
+fn max_lag(report: &NodeReport) -> f64 {
+    let slowest = report.status.peers.iter().map(|peer| peer.matched).min();
+    slowest.map_or(0, |matched| report.status.last.since(matched)) as f64
+}
