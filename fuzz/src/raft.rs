@@ -13,9 +13,10 @@ use synod_core::replicated_log::{
     Entries, Entry, LogEvent, LogLimits, LogLoad, MemoryLog, SnapshotId, SnapshotMeta, Stamp,
 };
 use synod_core::{Change, Encode, Instant, LogIndex, Machine, NodeId, ReadLevel, ReplicatedLog};
+use synod_quorum::RaftQuorums;
 use synod_raft::{
-    Append, Body, Config, ForwardOutcome, ForwardRefusal, Membership, Message, Position, Raft,
-    Round, SnapshotChunk, Term,
+    Append, Body, Config, Extension, ForwardOutcome, ForwardRefusal, Membership, Message, Position,
+    Profile, Raft, Round, SnapshotChunk, Term,
 };
 
 const ME: NodeId = NodeId(1);
@@ -55,10 +56,18 @@ struct Node {
 impl Node {
     fn new(script: &mut Unstructured<'_>) -> Result<Self> {
         let voters = script.int_in_range(1..=4)?;
-        let config = Config::builder(ME)
+        let seed: u8 = script.arbitrary()?;
+        let mut builder = Config::builder(ME).witness(seed % 4 == 3);
+        if seed >= 128 {
+            builder = builder
+                .leader_lease(Duration::from_millis(200), Duration::from_millis(10))
+                .serve_snapshots(true)
+                .snapshot_bandwidth(100);
+        }
+        let config = builder
             .identities(synod_core::replication::IdentitySource::Seed)
             .voters((1..=voters).map(NodeId))
-            .seed(u64::from(script.arbitrary::<u8>()?))
+            .seed(u64::from(seed))
             .limits(LogLimits {
                 retained_entries: 2,
                 snapshot_chunk_bytes: 3,
@@ -130,7 +139,8 @@ impl Node {
             }
             14 => _ = self.raft.propose(now, payload(script)?),
             15 => {
-                let level = [ReadLevel::Linearizable, ReadLevel::Stale][script.choose_index(2)?];
+                let level = [ReadLevel::Linearizable, ReadLevel::Stale, ReadLevel::Lease]
+                    [script.choose_index(3)?];
                 _ = self.raft.read(now, level);
             }
             16 => {
@@ -271,6 +281,7 @@ fn body(script: &mut Unstructured<'_>) -> Result<Body> {
                 false => Err(denial(script)?),
             },
         },
+        _ if script.arbitrary()? => extension(script)?.into(),
         _ => Body::Stranger {
             known: StorageId(number(script)?),
         },
@@ -301,18 +312,54 @@ fn append(script: &mut Unstructured<'_>) -> Result<Append> {
 }
 
 fn config_bytes(script: &mut Unstructured<'_>) -> Result<Bytes> {
-    let config = Config::builder(ME)
-        .identities(synod_core::replication::IdentitySource::Seed)
-        .voters((1..=script.int_in_range(1..=4)?).map(NodeId))
-        .build()
-        .expect("the settings are valid");
-    let raft = Raft::new(config, MemoryLog::new().restored(0), Instant::START)
-        .expect("an empty disk is a start");
-    let described = raft.describe(LogIndex::START).map(|meta| meta.config);
-    match (script.int_in_range(0..=3)?, described) {
-        (0, _) | (_, None) => payload(script),
-        (_, Some(config)) => Ok(config),
+    let voters = (1..=script.int_in_range(1..=4)?).map(NodeId);
+    let quorums = RaftQuorums::majority(voters).expect("the voters are distinct");
+    let membership = Membership::new(quorums, Vec::new()).expect("there are no learners");
+    match script.int_in_range(0..=3)? {
+        0 => payload(script),
+        _ => Ok(membership.to_bytes()),
     }
+}
+
+fn extension(script: &mut Unstructured<'_>) -> Result<Extension> {
+    let requested = Instant::from_nanos(number(script)?);
+    let duration = Duration::from_millis(number(script)?);
+    Ok(match script.int_in_range(0..=5)? {
+        0 => Extension::Lease {
+            requested,
+            duration,
+        },
+        1 => Extension::Granted {
+            requested,
+            duration,
+        },
+        2 => Extension::Release {
+            term: term(script)?,
+            through: requested,
+        },
+        3 => {
+            let mut profile = Profile::default();
+            (
+                profile.priority,
+                profile.is_witness,
+                profile.serves_snapshots,
+            ) = script.arbitrary()?;
+            profile.snapshot = Some(snapshot_id(script)?);
+            profile.staged = Some((snapshot_id(script)?, number(script)?));
+            Extension::Profile(profile)
+        }
+        4 => Extension::SendChunk {
+            to: NodeId(number(script)?),
+            id: snapshot_id(script)?,
+            offset: number(script)?,
+            max_bytes: script.arbitrary()?,
+        },
+        _ => Extension::Chunk {
+            meta: meta(script)?,
+            offset: number(script)?,
+            chunk: payload(script)?,
+        },
+    })
 }
 
 fn meta(script: &mut Unstructured<'_>) -> Result<SnapshotMeta> {
