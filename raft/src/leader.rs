@@ -439,6 +439,9 @@ impl Leader {
             self.replication_due = true;
             self.snapshots = Snapshots::new(node);
             for peer in &mut self.peers {
+                if !node.config.timing.election_min.is_zero() {
+                    peer.await_entry(node.replica.pipeline.commit(), node.replica.now);
+                }
                 // A probe or a snapshot chunk whose answer was lost is sent again.
                 peer.retry(
                     node.replica.now,

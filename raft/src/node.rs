@@ -59,7 +59,7 @@ pub(crate) struct Node {
     pub(crate) term: Term,
     pub(crate) vote: Option<NodeId>,
     pub(crate) grants: Grants,
-    /// The voter of a higher priority that has not led since this node handed over to it, and the number of attempts.
+    /// The target of the last hand-over by priority, until that voter leads, and the number of attempts in a row.
     pub(crate) failed_hand_overs: Option<(NodeId, u32)>,
     /// The snapshot chunks that are being loaded for other nodes, and the time of the last such load.
     pub(crate) relays: Vec<(LoadId, NodeId)>,

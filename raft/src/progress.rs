@@ -53,6 +53,10 @@ pub(crate) struct Peer {
     pub(crate) profile: Profile,
     /// Whether this witness is ready for a chunk of the leader's snapshot.
     pub(crate) copy_wanted: bool,
+    /// The size of the chunk that is on its way to this witness.
+    pub(crate) copy_bytes: usize,
+    /// A committed entry that the peer lacked at a heartbeat, and the time of that heartbeat.
+    awaited: Option<(LogIndex, Instant)>,
 }
 
 /// The way in which a peer gets the log.
@@ -129,6 +133,8 @@ impl Peer {
             leased_until: Instant::START,
             profile: Profile::default(),
             copy_wanted: false,
+            copy_bytes: 0,
+            awaited: None,
         }
     }
 
@@ -181,6 +187,7 @@ impl Peer {
         // The peer may have restarted with other settings.
         self.profile = Profile::default();
         self.copy_wanted = false;
+        self.copy_bytes = 0;
         match &mut self.mode {
             Mode::Snapshot {
                 waiting,
@@ -265,6 +272,22 @@ impl Peer {
             && now.since(self.heard) <= timeout
     }
 
+    /// Starts to measure how long the peer takes to store `commit`, unless it still lacks an earlier entry.
+    pub(crate) fn await_entry(&mut self, commit: LogIndex, now: Instant) {
+        let is_missing = |(index, _): &(LogIndex, Instant)| self.matched < *index;
+        self.awaited = self
+            .awaited
+            .into_iter()
+            .chain([(commit, now)])
+            .find(is_missing);
+    }
+
+    /// Whether the peer has lacked a committed entry for longer than `timeout`. A peer whose disk hangs still answers.
+    pub(crate) fn is_stuck(&self, now: Instant, timeout: Duration) -> bool {
+        self.awaited
+            .is_some_and(|(index, since)| self.matched < index && now.since(since) > timeout)
+    }
+
     /// Returns the last entry up to `end` that the peer may get: a removed peer gets none after its removal.
     pub(crate) fn last_to_send(&self, end: LogIndex) -> LogIndex {
         self.removed_at.map_or(end, |last| end.min(last))
@@ -317,7 +340,9 @@ impl Peer {
                 chunk_bytes,
                 ..
             } => chunk_bytes,
-            Mode::Probe { .. } | Mode::Replicate | Mode::Snapshot { .. } => self.in_flight_bytes,
+            Mode::Probe { .. } | Mode::Replicate | Mode::Snapshot { .. } => {
+                self.in_flight_bytes + self.copy_bytes
+            }
         }
     }
 

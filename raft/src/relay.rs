@@ -60,7 +60,8 @@ pub(crate) fn on_loaded(node: &mut Node, to: NodeId, answer: Option<LogLoaded>) 
 
 /// Whether a chunk was requested so recently that more requests may follow.
 pub(crate) fn is_active(node: &Node) -> bool {
-    let timeout = node.config.timing.election_max;
+    // The leader repeats a lost request after two election time-outs.
+    let timeout = node.config.timing.election_max.saturating_mul(3);
     node.relayed_at
         .is_some_and(|at| node.replica.now.since(at) <= timeout)
 }

@@ -169,6 +169,9 @@ impl Handle {
     /// acknowledged at least `max_staleness` before this call. While such reads are frequent, any
     /// replica answers them without waiting for the leader. A replica that has been cut off for
     /// longer than the bound refuses them. Clocks need not be synchronised.
+    ///
+    /// The bound is measured on the node's clock. Time in which that clock stands still, as in a
+    /// suspended machine, adds to the staleness.
     pub fn read_within(&self, query: Bytes, max_staleness: Duration) -> Reading {
         self.request_read(query, |query, promise| {
             Request::ReadWithin(query, max_staleness, promise)

@@ -133,6 +133,11 @@ impl Leader {
         let Some(transfer) = &mut self.changes.transfer else {
             return !is_removed;
         };
+        if self.heartbeat_due && node.config.lease.is_some() {
+            // A successor ignores the request while it is bound: after its start, or if the release was lost.
+            self.lease.release(node, &mut self.peers);
+            transfer.is_requested = false;
+        }
         transfer.advance(node, &self.peers);
         if node.replica.now < transfer.until {
             return true;

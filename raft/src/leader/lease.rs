@@ -18,10 +18,18 @@ pub(crate) struct Lease {
 
 impl Lease {
     /// Asks the voters for a lease that begins now.
-    pub(super) fn renew(node: &mut Node, peers: &[Peer]) {
+    pub(super) fn renew(&self, node: &mut Node, peers: &[Peer]) {
         let Some(terms) = node.config.lease else {
             return;
         };
+        // A successor with a slow disk asks for votes late. It would depose this leader and then find the voters bound.
+        let pause = node.config.timing.election_min;
+        if self
+            .released
+            .is_some_and(|at| node.replica.now < at + pause)
+        {
+            return;
+        }
         let (requested, duration) = (node.replica.now, terms.duration);
         for peer in peers {
             if node.membership().is_voter(peer.id) {

@@ -1,9 +1,12 @@
 //! Priorities. They never affect a vote, so any voter with the log can be elected. The leader then hands over to a voter
 //! that ranks higher.
 
+use alloc::vec::Vec;
+
+use synod_core::replication::IdentityRules as _;
 use synod_core::{Instant, NodeId};
 
-use super::transfer::best_successor;
+use super::transfer::{best_successor, keeps_up};
 use crate::Profile;
 use crate::node::Node;
 use crate::progress::Peer;
@@ -19,7 +22,8 @@ impl Preferred {
     /// Returns the voter to hand over to now. The leader calls this with each heartbeat.
     pub(super) fn poll(&mut self, node: &mut Node, peers: &[Peer]) -> Option<NodeId> {
         let (own, now) = (rank(&node.profile()), node.replica.now);
-        let best = best_successor(node, peers).filter(|peer| rank(&peer.profile) > own);
+        let best = best_successor(node, peers)
+            .filter(|peer| rank(&peer.profile) > own && can_elect(node, peers));
         let Some(to) = best.map(|peer| peer.id) else {
             self.0 = None;
             return None;
@@ -32,15 +36,14 @@ impl Preferred {
         };
         self.0.take_if(|(id, _)| !stays(*id));
         let (to, since) = *self.0.get_or_insert((to, now));
-        // A node that restarts in a loop must not take the leadership each time. A witness serves no client, so it
-        // does not wait for that.
-        let wait = if node.config.witness {
+        // A node that restarts in a loop must not take the leadership each time. A witness serves no client, so its first
+        // attempt does not wait for that.
+        let failed = node.failed_hand_overs.map_or(0, |(_, count)| count);
+        let wait = if node.config.witness && failed == 0 {
             node.config.timing.heartbeat
         } else {
             node.config.timing.election_max.saturating_mul(2)
         };
-        let failed = node.failed_hand_overs.filter(|(id, _)| *id == to);
-        let failed = failed.map_or(0, |(_, count)| count);
         if now.since(since) < wait.saturating_mul(1 << failed) {
             return None;
         }
@@ -48,6 +51,15 @@ impl Preferred {
         node.failed_hand_overs = Some((to, MAX_DOUBLINGS.min(failed + 1)));
         Some(to)
     }
+}
+
+/// Whether an election could succeed. A successor skips the pre-vote, and election quorums may be larger than the
+/// replication quorum that keeps this leader.
+fn can_elect(node: &Node, peers: &[Peer]) -> bool {
+    let ready = peers.iter().filter(|peer| keeps_up(node, peer));
+    node.can_elect(&Vec::from_iter(
+        ready.map(|peer| peer.id).chain([node.config.id]),
+    ))
 }
 
 /// Orders nodes as leaders. A witness ranks below every priority.

@@ -10,7 +10,7 @@ use synod_core::replicated_log::{Entries, LogLoad};
 use synod_core::replication::LeaderLogNode as _;
 use synod_core::{Instant, LogIndex, NodeId};
 
-use super::{Leader, Lease, snapshots};
+use super::{Leader, snapshots};
 use crate::message::{Append, Body, SnapshotChunk};
 use crate::node::Node;
 use crate::planted::planted;
@@ -41,8 +41,8 @@ impl Leader {
         for slot in 0..self.peers.len() {
             self.replicate_to(node, slot);
         }
-        if self.heartbeat_due && self.changes.transfer.is_none() {
-            Lease::renew(node, &self.peers);
+        if self.heartbeat_due {
+            self.lease.renew(node, &self.peers);
         }
         if self.peers.iter().any(Peer::can_be_forgotten) {
             self.peers.retain(|peer| !peer.can_be_forgotten());
@@ -244,6 +244,7 @@ impl Leader {
     pub(crate) fn on_profile(&mut self, from: NodeId, profile: Profile) {
         if let Some(peer) = self.peer(from) {
             peer.copy_wanted = profile.is_witness;
+            peer.copy_bytes = 0;
             peer.profile = profile;
             self.replication_due = true;
         }

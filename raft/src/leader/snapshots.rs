@@ -31,17 +31,23 @@ impl Snapshots {
     /// Requests the next chunk for a peer, if it needs one and the bandwidth allows it.
     #[cold]
     pub(super) fn advance(&mut self, node: &mut Node, peers: &mut [Peer], slot: usize) {
+        // With shared bandwidth, each transfer could be too slow to end before the next snapshot.
+        let must_wait = self.allowance.is_some()
+            && !is_urgent(node, &peers[slot])
+            && peers.iter().any(|peer| is_urgent(node, peer));
         choose_source(node, peers, slot);
         let peer = &mut peers[slot];
+        let knows_leader = knows_leader(peer);
         let longest = node.replica.limits.snapshot_chunk_bytes;
         let on_own_link = longest.min(peer.window.bytes());
-        if self.allowance == Some(0) {
+        if must_wait || self.allowance == Some(0) {
             return;
         }
         if core::mem::take(&mut peer.copy_wanted)
             && let Some((id, offset)) = next_copy(node, peer)
         {
-            return relay::send_chunk(node, peer.id, (id, offset), self.take(on_own_link));
+            peer.copy_bytes = self.take(on_own_link);
+            return relay::send_chunk(node, peer.id, (id, offset), peer.copy_bytes);
         }
         if let Mode::Snapshot {
             id,
@@ -54,8 +60,7 @@ impl Snapshots {
         } = &mut peer.mode
             && !*waiting
             && peer.load.is_none()
-            // A peer drops the chunks of a follower until it knows the leader.
-            && (*source == Source::Leader || peer.heard > peer.relinked_at)
+            && (*source == Source::Leader || knows_leader)
         {
             *waiting = true;
             *chunk_bytes = 0;
@@ -94,7 +99,7 @@ impl Snapshots {
 }
 
 /// Starts a snapshot for a peer whose next entry is compacted.
-pub(super) fn offer(node: &mut Node, peer: &mut Peer) {
+pub(super) fn offer(node: &Node, peer: &mut Peer) {
     let Some(id) = node.replica.pipeline.snapshot().map(|snapshot| snapshot.id) else {
         // A log is compacted only up to a snapshot.
         debug_assert!(false, "{} needs a snapshot and there is none", peer.id);
@@ -123,7 +128,11 @@ fn choose_source(node: &mut Node, peers: &mut [Peer], slot: usize) {
             return;
         }
         Source::Follower(_) => None,
-        Source::Undecided => served.max_by_key(|(_, id)| id.index),
+        Source::Undecided => match served.max_by_key(|(_, id)| id.index) {
+            Some(_) if !knows_leader(&peers[slot]) => return,
+            // A peer of the first release accepts only the leader's chunks.
+            best => best.filter(|_| node.replica.identity.is_introduced(to)),
+        },
     };
     if let Some((from, id)) = delegate {
         peers[slot].become_snapshot(id, Source::Follower(from));
@@ -139,9 +148,24 @@ fn choose_source(node: &mut Node, peers: &mut [Peer], slot: usize) {
 /// Returns the snapshot that a peer would send, if the leader's log continues it.
 fn served_snapshot(node: &Node, peer: &Peer) -> Option<(NodeId, SnapshotId)> {
     let id = peer.profile.snapshot?;
-    let answers = node.replica.now.since(peer.heard) <= node.config.timing.election_max;
     let fits = id.index >= node.replica.log.base().index;
-    (peer.profile.serves_snapshots && answers && fits).then_some((peer.id, id))
+    (peer.profile.serves_snapshots && answers(node, peer) && fits).then_some((peer.id, id))
+}
+
+/// Whether a peer has answered on its current link. Until then it may drop the chunks of a follower.
+fn knows_leader(peer: &Peer) -> bool {
+    peer.heard > peer.relinked_at
+}
+
+fn answers(node: &Node, peer: &Peer) -> bool {
+    node.replica.now.since(peer.heard) <= node.config.timing.election_max
+}
+
+/// Whether a voter waits for a snapshot. It precedes learners, and the copies of witnesses.
+fn is_urgent(node: &Node, peer: &Peer) -> bool {
+    matches!(peer.mode, Mode::Snapshot { .. })
+        && node.membership().is_voter(peer.id)
+        && answers(node, peer)
 }
 
 /// Returns the chunk of this node's snapshot that a witness needs next, so that it can compact its log.

@@ -14,7 +14,7 @@ pub(crate) struct Transfer {
     pub(crate) to: NodeId,
     /// When the leader gives up.
     pub(crate) until: Instant,
-    is_requested: bool,
+    pub(super) is_requested: bool,
 }
 
 impl Transfer {
@@ -58,8 +58,15 @@ pub(crate) fn best_successor<'a>(
     node: &Node,
     peers: impl IntoIterator<Item = &'a Peer>,
 ) -> Option<&'a Peer> {
-    let is_possible =
-        |peer: &&Peer| Transfer::to(node, core::slice::from_ref(peer), peer.id).is_ok();
+    let is_possible = |peer: &&Peer| {
+        keeps_up(node, peer) && Transfer::to(node, core::slice::from_ref(peer), peer.id).is_ok()
+    };
     let possible = peers.into_iter().filter(is_possible);
     possible.max_by_key(|peer| (peer.profile.priority, peer.matched, peer.heard))
+}
+
+/// Whether a peer answers and stores entries in time, so that it could also store a vote.
+pub(super) fn keeps_up(node: &Node, peer: &Peer) -> bool {
+    let (now, timeout) = (node.replica.now, node.config.timing.election_min);
+    peer.has_caught_up(node.replica.pipeline.commit(), now, timeout) && !peer.is_stuck(now, timeout)
 }

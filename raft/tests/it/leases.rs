@@ -204,9 +204,10 @@ fn the_lease_returns_after_a_failed_transfer() {
     cluster.isolate(n(2));
     let now = cluster.now;
     cluster.raft(1).transfer(now, n(2)).unwrap();
-    cluster.run(ms(299));
+    // The successor may be slow, and would need the votes of unbound followers.
+    cluster.run(ms(549));
     assert!(!serves_in(&mut cluster, 1));
-    cluster.run(ms(52));
+    cluster.run(ms(102));
     assert!(serves_in(&mut cluster, 1));
 }
 
@@ -246,4 +247,15 @@ fn a_lease_lies_between_a_heartbeat_and_an_election() {
             .build();
         assert_eq!(built.is_ok(), is_valid, "{duration} {drift}");
     }
+}
+
+#[test]
+fn a_node_that_has_just_started_takes_over_when_it_is_unbound() {
+    let mut cluster = led_with(3, 0, leased);
+    cluster.restart_with(n(2), |builder| builder);
+    cluster.run(ms(200));
+    let now = cluster.now;
+    cluster.raft(1).transfer(now, n(2)).unwrap();
+    cluster.run(ms(100));
+    assert_eq!(cluster.leader(), Some(n(2)));
 }

@@ -3,10 +3,11 @@
 use synod_core::machine::Link;
 use synod_core::replicated_log::LogEvent;
 use synod_core::{Machine, ReplicatedLog};
+use synod_quorum::{Quorum, RaftQuorums};
 use synod_raft::{Body, RaftEvent};
 
 use crate::cluster::{ms, n};
-use crate::voters::led;
+use crate::voters::{led, led_with};
 
 #[test]
 fn the_highest_priority_leads_after_one_transfer_and_stays() {
@@ -101,4 +102,38 @@ fn failed_hand_overs_become_rare() {
         4,
         "after waits of 1.2, 2.4, 4.8 and 9.6 s"
     );
+}
+
+#[test]
+fn a_voter_with_a_hung_disk_is_not_a_successor() {
+    let mut cluster = led(3, 0);
+    cluster.restart_with(n(3), |builder| builder.priority(1));
+    cluster.run(ms(50));
+    cluster.stuck.push(n(3));
+    cluster.propose(n(1), "b").unwrap();
+    cluster.run(ms(250));
+    assert_eq!(
+        cluster.raft(1).successor(),
+        Some(n(3)),
+        "the disk may only be slow"
+    );
+    cluster.run(ms(150));
+    assert_eq!(cluster.raft(1).successor(), Some(n(2)));
+}
+
+#[test]
+fn a_leader_stays_while_no_election_could_succeed() {
+    let mut cluster = led_with(5, 0, |builder| {
+        let of_five = |size| Quorum::count(size, (1..=5).map(n)).unwrap();
+        builder.quorums(RaftQuorums::new(&of_five(4), &of_five(2)).unwrap())
+    });
+    cluster.restart_with(n(2), |builder| builder.priority(1));
+    cluster.run(ms(50));
+    cluster.stuck = vec![n(4), n(5)];
+    cluster.propose(n(1), "b").unwrap();
+    cluster.run(ms(2_000));
+    assert_eq!(cluster.leader(), Some(n(1)));
+    cluster.stuck.pop();
+    cluster.run(ms(1_400));
+    assert_eq!(cluster.leader(), Some(n(2)));
 }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use synod_core::ReplicatedLog;
 use synod_core::replicated_log::{LogEvent, LogLimits, LogLoad, LogLoaded};
+use synod_core::replication::IdentitySource;
 use synod_raft::{Config, ConfigBuilder, RaftEvent};
 
 use crate::basics::snapshot;
@@ -122,7 +123,9 @@ fn single_lost_chunks_do_not_end_a_delegation() {
         cluster.cut.push((n(2), n(4)));
         cluster.run(ms(100));
         cluster.heal();
-        cluster.run(ms(1_200));
+        cluster.run(ms(1_000));
+        assert!(cluster.raft(2).is_sending_snapshot());
+        cluster.run(ms(200));
     }
     cluster.run(ms(400));
     assert_eq!(stored(&mut cluster, 4), FOLLOWERS);
@@ -195,4 +198,12 @@ fn a_follower_far_behind_costs_bounded_memory_and_no_round_trip() {
         cluster.commands(3).len() > 1_990,
         "the follower has caught up under load"
     );
+}
+
+#[test]
+fn a_peer_of_the_first_release_gets_the_snapshot_of_the_leader() {
+    let mut cluster = lagging(true);
+    cluster.restart_with(n(4), |builder| builder.identities(IdentitySource::Silent));
+    cluster.run(ms(500));
+    assert_eq!(stored(&mut cluster, 4), LEADERS);
 }

@@ -95,7 +95,7 @@ fn a_witness_compacts_only_after_its_copy_which_resumes_after_a_crash() {
     cluster.restart_with(n(3), witness);
     cluster.run(ms(150));
     assert_eq!(stored(&mut cluster, 3), LEADERS);
-    cluster.run(ms(1_000));
+    cluster.run(ms(2_000));
     assert!(!cluster.raft(1).is_sending_snapshot());
 
     commit_and_compact(&mut cluster, "c", &[(1, "later")]);
@@ -120,4 +120,31 @@ fn a_witness_restores_no_snapshot_until_it_restarts_as_a_full_voter() {
     let mut events = cluster.server(3).events.iter();
     assert!(events.any(|event| matches!(event, LogEvent::Restore(_))));
     assert_eq!(cluster.commands(3), ["c"]);
+}
+
+#[test]
+fn a_witness_that_alone_reaches_a_quorum_leads_most_of_the_time() {
+    let mut cluster = led_with(5, 0, slow);
+    cluster.restart_with(n(3), witness);
+    let others = [1, 2, 4, 5].map(n);
+    cluster.cut = others
+        .iter()
+        .flat_map(|a| others.map(|b| (*a, b)))
+        .collect();
+    let term = cluster.raft(3).status().era;
+    cluster.run(ms(10_000));
+    assert!(cluster.raft(3).status().era <= term + 7);
+}
+
+#[test]
+fn a_voter_gets_its_snapshot_before_a_witness_gets_a_copy() {
+    let mut cluster = led_with(5, 0, |builder| slow(builder).snapshot_bandwidth(60));
+    cluster.restart_with(n(3), witness);
+    cluster.crash(n(4));
+    commit_and_compact(&mut cluster, "b", &[(1, LEADERS)]);
+    cluster.restart(n(4));
+    cluster.run(ms(700));
+    assert_eq!(stored(&mut cluster, 4), LEADERS);
+    cluster.run(ms(700));
+    assert_eq!(stored(&mut cluster, 3), LEADERS);
 }
