@@ -6,6 +6,7 @@ mod apply;
 pub mod client;
 pub mod clock;
 pub mod driver;
+mod error;
 pub mod handle;
 mod mailbox;
 mod released;

@@ -1,7 +1,6 @@
 //! The handle: the application's access to its node.
 
 mod committed;
-mod error;
 mod events;
 mod histogram;
 mod members;
@@ -27,11 +26,11 @@ use bytes::Bytes;
 use synod_core::replicated_log::{Entry, SnapshotMeta};
 use synod_core::{Change, Clock, LogIndex, NodeId, ReadLevel, Refusal, Rejected, Status};
 
-pub use committed::{CommittedEntry, CommittedStream};
-pub use error::{
+pub use crate::error::{
     CommittedError, MembershipError, ProposeError, ReadError, SnapshotError, Stopped,
     TransferError, WaitError,
 };
+pub use committed::{CommittedEntry, CommittedStream};
 pub(crate) use events::EventBroadcast;
 #[doc(hidden)]
 pub use events::EventOrGap as Observed;

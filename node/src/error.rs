@@ -59,8 +59,8 @@ impl From<Rejected> for ReadError {
     }
 }
 
-/// The error of [`Handle::replace_voter`](super::Handle::replace_voter),
-/// [`promote`](super::Handle::promote) and [`demote`](super::Handle::demote). The steps that were
+/// The error of [`Handle::replace_voter`](crate::Handle::replace_voter),
+/// [`promote`](crate::Handle::promote) and [`demote`](super::Handle::demote). The steps that were
 /// completed stay in effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -207,7 +207,7 @@ pub enum CommittedError {
     Stopped,
 }
 
-/// The error of [`Handle::wait_for_status`](super::Handle::wait_for_status).
+/// The error of [`Handle::wait_for_status`](crate::Handle::wait_for_status).
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum WaitError {
