@@ -50,6 +50,7 @@ pub use peer_storages::{PeerStorages, StorageCheck};
 pub use pending_proposals::{PendingProposals, ProposalOutcome};
 pub use read_index::{PendingRead, ReadIndexQueue, ReadOrigin, Round};
 pub use replica::{
-    LeaderLogNode, Members, ProtocolState, Replica, ReplicaNode, ReplicaSettings, StoredState,
+    Genesis, LeaderLogNode, Members, ProtocolState, Recoverable, Replica, ReplicaNode,
+    ReplicaSettings, StoredNode, StoredState,
 };
 pub use restore::{RestoreError, STATE_MACHINE_RULE, check_voters, state_machine_ahead};

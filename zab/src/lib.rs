@@ -7,6 +7,7 @@ extern crate std;
 
 mod codec;
 mod config;
+mod disaster;
 mod election;
 mod error;
 mod event;

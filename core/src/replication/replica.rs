@@ -24,7 +24,9 @@ use crate::replication::{
 pub use appending::LeaderLogNode;
 use durable_identity::DurableIdentity;
 pub use node::ReplicaNode;
-pub use stored::{Members, ProtocolState, ReplicaSettings, StoredState};
+pub use stored::{
+    Genesis, Members, ProtocolState, Recoverable, ReplicaSettings, StoredNode, StoredState,
+};
 
 /// A node of a replicated log without its role: time, links, storage, log, configurations, and the
 /// requests of its application.

@@ -81,6 +81,7 @@ mod catch_up;
 mod codec;
 mod config;
 mod delivery;
+mod disaster;
 mod elect;
 mod error;
 mod event;

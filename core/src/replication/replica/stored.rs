@@ -9,6 +9,8 @@
 //! | node, storage id, [`ProtocolState`], storage ids of the peers, founding configuration | 1 |
 //! | [`StoredIdentity`] | 2 |
 
+mod disaster;
+
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -22,6 +24,7 @@ use crate::replication::{
     ApplyPipeline, ApplyPipelineSettings, ConfigHistory, DiskWatch, ForwardQueue, Identity,
     IdentitySource, LocalLog, RestoreError, StoredIdentity, check_voters,
 };
+pub use disaster::{Genesis, Recoverable, StoredNode};
 
 /// The state that a node starts from: read from its storage, or drawn for an empty one.
 #[derive(Debug)]
