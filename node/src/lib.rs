@@ -3,6 +3,7 @@
 extern crate alloc;
 
 mod apply;
+pub mod backup;
 pub mod client;
 pub mod clock;
 pub mod driver;

@@ -62,7 +62,7 @@ impl Gathered {
                 self.entries += committed.entries.len();
                 self.urgent |= committed.ticket.is_some();
             }
-            Job::Query(..) | Job::Freeze | Job::Restore(..) => self.urgent = true,
+            Job::Query(..) | Job::Freeze | Job::Backup(_) | Job::Restore(..) => self.urgent = true,
         }
         self.since.get_or_insert(now);
         self.jobs.push(job);
@@ -205,7 +205,7 @@ fn work(mut worker: Worker, queue: &Queue, results: &Results) {
                         pace.after();
                     }
                 }
-                Job::Freeze | Job::Restore(..) => {
+                Job::Freeze | Job::Backup(_) | Job::Restore(..) => {
                     results.append(&mut answers);
                     results.push(worker.run(job));
                 }

@@ -15,7 +15,7 @@ use synod_core::{Chunks, LogIndex, Refusal, StateMachine, StateMachineError};
 
 use super::snapshot_channel::ChunkReceiver;
 use crate::NodeError;
-use crate::handle::request::ReadResult;
+use crate::handle::request::{BackupResult, ReadResult};
 use crate::handle::{HELD, ReadError, ReadResponse};
 use crate::mailbox::Promise;
 
@@ -25,6 +25,8 @@ pub(crate) enum Job {
     Query(Bytes, Promise<ReadResult>),
     /// Freezes the state for a snapshot.
     Freeze,
+    /// Freezes the state for a backup.
+    Backup(Promise<BackupResult>),
     Restore(SnapshotMeta, ChunkReceiver),
 }
 
@@ -36,6 +38,7 @@ pub(crate) enum Done {
     Skipped(Option<Ticket>, usize),
     Answered(Promise<ReadResult>, ReadResult),
     Frozen(LogIndex, Result<Chunks, StateMachineError>),
+    Backup(Promise<BackupResult>, BackupResult),
     /// The restore has taken a chunk, so there is room for another.
     ChunkTaken,
     /// The state machine was restored from the snapshot.
@@ -178,6 +181,13 @@ impl Worker {
                 Done::Frozen(self.applied, Err(error))
             }
             Job::Freeze => guarded(|| Done::Frozen(self.applied, self.machine.snapshot())),
+            Job::Backup(promise) if self.void => {
+                Done::Backup(promise, Err(ReadError::Unknown.into()))
+            }
+            Job::Backup(promise) => guarded(|| {
+                let frozen = self.machine.snapshot().map(|chunks| (self.applied, chunks));
+                Done::Backup(promise, frozen.map_err(Into::into))
+            }),
             Job::Restore(meta, chunks) => guarded(|| self.restore(meta, chunks)),
         }
     }

@@ -79,4 +79,6 @@ metrics! {
     snapshot_failures,
     /// Links that went down or were replaced.
     link_losses,
+    /// States that were frozen for a backup.
+    backups,
 }

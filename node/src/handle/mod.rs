@@ -20,6 +20,7 @@ use core::future::Future;
 use core::pin::pin;
 use core::task::Poll;
 use core::time::Duration;
+use std::path::PathBuf;
 use std::sync::Mutex;
 
 use bytes::Bytes;
@@ -45,10 +46,14 @@ pub use request::{ProposeResponse as Applied, ReadResponse as Answered};
 pub use request::{ProposeResponse, ReadResponse};
 pub(crate) use sessions::SessionSupport;
 
+use crate::backup::{self, Backup, BackupError, BackupInfo, BackupKind};
 use crate::mailbox::{Answer, Cost, Full, Inbox, Promise};
 use crate::sync::lock;
 use request::{ProposeResult, Request};
 use status_watch::StatusWatch;
+
+/// The most backups under way. Each keeps a frozen state, which may be a whole copy.
+const MAX_BACKUPS: usize = 2;
 
 /// The state that handles and the driver share.
 pub(crate) struct Shared {
@@ -59,6 +64,8 @@ pub(crate) struct Shared {
     /// Each stream of committed entries has a clone, so the count of these limits the streams.
     pub(crate) streams: Arc<Mutex<()>>,
     pub(crate) max_streams: usize,
+    /// The same for backups.
+    pub(crate) backups: Arc<Mutex<()>>,
     pub(crate) metrics: SharedMetrics,
     pub(crate) clock: Arc<dyn Clock>,
     /// The leader in the last event about roles.
@@ -337,6 +344,47 @@ impl Handle {
         }
     }
 
+    /// Writes a [backup](crate::backup) to a new file, on a thread of its own. The backup has every
+    /// write that any node acknowledged before the call. Dropping the future does not end the thread.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`backup`](Self::backup) and [`backup::save`].
+    pub async fn backup_to(&self, path: impl Into<PathBuf>) -> Result<BackupInfo, BackupError> {
+        let path = path.into();
+        backup::save_on_thread(self.backup(ReadLevel::Linearizable).await?, path).await
+    }
+
+    /// Freezes the state that a read at `level` would see, for a backup to any destination.
+    /// [`ReadLevel::Stale`] needs no quorum, and may miss acknowledged writes.
+    ///
+    /// # Errors
+    ///
+    /// [`BackupError::Read`] as for a read, [`BackupError::Busy`] while two backups are not dropped,
+    /// [`BackupError::StateMachine`], and [`BackupError::Nothing`] for an unconfirmed empty state.
+    pub async fn backup(&self, level: ReadLevel) -> Result<Backup, BackupError> {
+        let permit = acquire(&self.shared.backups, MAX_BACKUPS);
+        let permit = permit.ok_or(BackupError::Busy { limit: MAX_BACKUPS })?;
+        let sent = self
+            .shared
+            .send(Cost::ONE, |promise| Request::Backup(level, promise));
+        let answer = sent.map_err(|full| {
+            self.rejected(full, None)
+                .map_or(ReadError::Stopped, ReadError::from)
+        })?;
+        let (index, chunks) = answer.await.ok_or(ReadError::Stopped)??;
+        let kind = match level {
+            ReadLevel::Linearizable | ReadLevel::Lease => BackupKind::Linearizable,
+            ReadLevel::Session(_) | ReadLevel::Stale => BackupKind::Local,
+        };
+        if kind == BackupKind::Local && index == LogIndex::START {
+            return Err(BackupError::Nothing);
+        }
+        let status = self.status().await.map_err(|Stopped| ReadError::Stopped)?;
+        let info = BackupInfo::new(kind, self.node, index, status.last);
+        Ok(Backup::new(&info, chunks, permit))
+    }
+
     /// Returns the counters of the node.
     #[must_use]
     pub fn metrics(&self) -> Metrics {
@@ -408,9 +456,7 @@ impl Shared {
 
     /// Returns a permit for a stream of committed entries, unless the limit is reached.
     fn acquire_stream(&self) -> Option<Arc<Mutex<()>>> {
-        let _one_by_one = lock(&self.streams);
-        let is_free = Arc::strong_count(&self.streams) <= self.max_streams;
-        is_free.then(|| Arc::clone(&self.streams))
+        acquire(&self.streams, self.max_streams)
     }
 
     /// Names the limit that was reached, with its value; `None` if the node has stopped.
@@ -423,6 +469,12 @@ impl Shared {
             Full::Closed => return None,
         })
     }
+}
+
+/// Returns a clone of `permits`, unless there are `limit` clones.
+fn acquire(permits: &Arc<Mutex<()>>, limit: usize) -> Option<Arc<Mutex<()>>> {
+    let _one_by_one = lock(permits);
+    (Arc::strong_count(permits) <= limit).then(|| Arc::clone(permits))
 }
 
 /// The name in errors of the resource that `max_response_bytes` limits.

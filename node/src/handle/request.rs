@@ -5,9 +5,10 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use synod_core::replicated_log::{Entries, SnapshotMeta};
-use synod_core::{Change, LogIndex, NodeId, ReadLevel, Rejected, SessionToken};
+use synod_core::{Change, Chunks, LogIndex, NodeId, ReadLevel, Rejected, SessionToken};
 
 use super::{ProposeError, ReadError, SnapshotError};
+use crate::backup::BackupError;
 use crate::mailbox::Promise;
 
 /// The result of a command that took effect.
@@ -48,6 +49,9 @@ impl ReadResponse {
 pub(crate) type ProposeResult = Result<ProposeResponse, ProposeError>;
 pub(crate) type ReadResult = Result<ReadResponse, ReadError>;
 
+/// A frozen state, with its last entry.
+pub(crate) type BackupResult = Result<(LogIndex, Chunks), BackupError>;
+
 /// The answer to a fetch of entries that have been compacted away.
 pub(crate) struct Compacted {
     /// The first entry that is left.
@@ -70,6 +74,7 @@ pub(crate) enum Request {
     /// The best target of a transfer.
     Successor(Promise<Option<NodeId>>),
     Snapshot(Promise<Result<SnapshotMeta, SnapshotError>>),
+    Backup(ReadLevel, Promise<BackupResult>),
     /// Committed entries after this index.
     Fetch(LogIndex, Promise<FetchResult>),
     Shutdown,

@@ -258,6 +258,9 @@ impl<L: ReplicatedLog> Service<L> {
             Request::Transfer(to, promise) => promise.resolve(log.transfer(now, to), wakers),
             Request::Successor(promise) => promise.resolve(log.successor(), wakers),
             Request::Snapshot(promise) => self.snapshots.request(promise),
+            Request::Backup(level, promise) => {
+                requests.add_backup(log.read(now, level), promise, wakers);
+            }
             Request::Fetch(after, promise) => self.fetches.push(after, promise, self.delivered),
             Request::Shutdown => self.begin_shutdown(now),
         }

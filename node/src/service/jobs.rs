@@ -135,6 +135,10 @@ impl<L: ReplicatedLog> Service<L> {
                     self.on_snapshot_ended(&ended);
                 }
             }
+            Done::Backup(promise, frozen) => {
+                self.metrics.backups += u64::from(frozen.is_ok());
+                promise.resolve(frozen, &mut self.wakers);
+            }
             Done::ChunkTaken => self.restores.chunk_taken(),
             Done::Restored(meta) => {
                 self.restores.ended();

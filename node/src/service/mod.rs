@@ -103,6 +103,7 @@ where
             status: StatusWatch::new(),
             report: StatusWatch::new(),
             streams: Arc::default(),
+            backups: Arc::default(),
             max_streams: config.max_streams,
             metrics: SharedMetrics::default(),
             clock: Arc::clone(&clock) as Arc<dyn Clock>,

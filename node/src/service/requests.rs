@@ -10,7 +10,7 @@ use synod_core::{Instant, Rejected};
 use super::monitor::Latency;
 use super::pending::{PendingProposal, PendingRead, ProposalGroups, TicketMap, response_bytes};
 use crate::apply::{AppliedEntries, Job};
-use crate::handle::request::{ProposeResult, ReadResult};
+use crate::handle::request::{BackupResult, ProposeResult, ReadResult};
 use crate::handle::{Metrics, ProposeError, ProposeResponse, ReadError};
 use crate::mailbox::Promise;
 use crate::sync::Wakers;
@@ -25,6 +25,8 @@ pub(super) struct Requests {
     pub(super) now: Instant,
     proposals: TicketMap<(PendingProposal, Instant)>,
     reads: TicketMap<(PendingRead, Instant)>,
+    /// Backups that wait until the log has confirmed their read.
+    backups: TicketMap<Promise<BackupResult>>,
     groups: ProposalGroups,
     /// The times of the reads whose queries the state machine has not answered, in its order.
     queries: VecDeque<Instant>,
@@ -112,9 +114,25 @@ impl Requests {
         }
     }
 
+    /// Keeps a backup until the log confirms its read, or answers it with the rejection.
+    pub(super) fn add_backup(
+        &mut self,
+        admission: Admission,
+        promise: Promise<BackupResult>,
+        wakers: &mut Wakers,
+    ) {
+        match admission {
+            Ok(ticket) => self.backups.insert(ticket, promise),
+            Err(rejected) => promise.resolve(Err(ReadError::from(rejected).into()), wakers),
+        }
+    }
+
     /// Returns the state machine's job for a read that the log has confirmed.
     pub(super) fn start_query(&mut self, ticket: Ticket) -> Option<Job> {
-        let ((query, promise), since) = self.reads.take(ticket)?;
+        let Some(((query, promise), since)) = self.reads.take(ticket) else {
+            let promise = self.backups.take(ticket)?;
+            return (!promise.is_abandoned()).then_some(Job::Backup(promise));
+        };
         self.queries.push_back(since);
         Some(Job::Query(query, promise))
     }
@@ -162,11 +180,15 @@ impl Requests {
         } else if let Some(((_, promise), _)) = self.reads.take(ticket) {
             self.failures += 1;
             promise.resolve(Err(read), wakers);
+        } else if let Some(promise) = self.backups.take(ticket) {
+            promise.resolve(Err(read.into()), wakers);
         }
     }
 
     /// Answers all requests that the log has not resolved as unknown.
     pub(super) fn fail_all(&mut self, wakers: &mut Wakers) {
+        // A dropped promise tells a backup that the node has stopped.
+        self.backups = TicketMap::default();
         for (pending, _) in self.proposals.drain() {
             self.resolve(pending, Err(ProposeError::Unknown), wakers);
         }

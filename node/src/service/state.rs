@@ -130,6 +130,7 @@ impl<L> Service<L> {
                 Request::Transfer(..)
                 | Request::Successor(_)
                 | Request::Fetch(..)
+                | Request::Backup(..)
                 | Request::Shutdown => {}
             }
         }

@@ -137,6 +137,9 @@ pub(super) const WATERMARK: &str = "durable";
 /// The file that the process with the open log has locked.
 pub(super) const LOCK: &str = "lock";
 
+/// The file that marks a log into which a backup is not completely restored.
+pub(super) const INCOMPLETE: &str = "restore-incomplete";
+
 /// A staged snapshot, with its durable length.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Staged {

@@ -50,6 +50,7 @@
 //! | `log-new.tmp` | a segment that is not complete |
 //! | `snapshot-….dat` | a snapshot, staged or current as the log determines |
 //! | `durable` | the number of the last record that is known to be durable |
+//! | `restore-incomplete` | present while a backup is restored; no node starts on such a directory |
 //! | `lock` | locked by the process that has opened the log |
 //!
 //! The lock is a lock of the operating system (`flock` on Unix). It ends with its process, and a
@@ -108,6 +109,7 @@ mod descriptors;
 mod directory;
 mod engine;
 mod format;
+mod import;
 mod inspect;
 mod load;
 mod log_files;
@@ -133,6 +135,7 @@ pub use config::{WalConfig, WalConfigBuilder, WalConfigError};
 pub use directory::{Directory as Files, DirectoryLock as Held};
 pub use directory::{Directory, DirectoryLock, File};
 pub use engine::Engine;
+pub(crate) use import::{Import, ImportError};
 pub use inspect::{Inspection, inspect, verify};
 pub use load::Reader;
 pub use log_files::WalStats;

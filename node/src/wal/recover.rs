@@ -25,10 +25,11 @@ use synod_core::io::StorageError;
 
 use super::catalog::{Catalog, Span};
 use super::config::WalConfig;
-use super::directory::Directory;
+use super::directory::{Directory, DirectoryLock};
 use super::engine::{Engine, Staging, salt};
 use super::format::{
-    FileName, LOCK, Number, RecordHead, SegmentHeader, Seq, Serial, WATERMARK, advise, write_record,
+    FileName, INCOMPLETE, LOCK, Number, RecordHead, SegmentHeader, Seq, Serial, WATERMARK, advise,
+    write_record,
 };
 use super::log_files::LogDirectory;
 use super::open_segments::OpenSegments;
@@ -105,7 +106,10 @@ impl Engine {
         directory: Arc<dyn Directory>,
         config: WalConfig,
     ) -> Result<(Self, OpenReport), StorageError> {
-        recover(LogDirectory::new(directory), config)
+        let dir = LogDirectory::new(directory);
+        let lock = dir.lock(LOCK)?;
+        let names = list_complete(&dir)?;
+        recover(dir, lock, &names, config)
     }
 }
 
@@ -119,10 +123,26 @@ struct Survey {
     owner: Owner,
 }
 
-fn survey(dir: &LogDirectory, config: &WalConfig) -> Result<Survey, StorageError> {
+/// Lists the files, unless they are those of an interrupted restore.
+fn list_complete(dir: &LogDirectory) -> Result<Vec<String>, StorageError> {
     let names = dir.list()?;
-    let inventory = Inventory::of(&names);
-    let mark = Watermark::read(dir, config.group(), &names)?;
+    if names.iter().any(|name| name == INCOMPLETE) {
+        return Err(StorageError::Io {
+            operation: "open",
+            place: dir.place(""),
+            reason: "the restore of a backup was interrupted; run it again".to_string(),
+        });
+    }
+    Ok(names)
+}
+
+fn survey(
+    dir: &LogDirectory,
+    names: &[String],
+    config: &WalConfig,
+) -> Result<Survey, StorageError> {
+    let inventory = Inventory::of(names);
+    let mark = Watermark::read(dir, config.group(), names)?;
     let chain = inventory.chain();
     let mut report = OpenReport {
         created: chain.is_empty(),
@@ -156,7 +176,7 @@ pub(super) fn read_unrepaired(
     dir: &LogDirectory,
     config: &WalConfig,
 ) -> Result<(Shared, OpenReport), StorageError> {
-    let survey = survey(dir, config)?;
+    let survey = survey(dir, &list_complete(dir)?, config)?;
     let (mut catalog, report) = (survey.found.catalog, survey.report);
     for (stored, span) in &survey.found.unproven {
         catalog.apply(stored, *span);
@@ -168,9 +188,13 @@ pub(super) fn read_unrepaired(
     Ok((Shared::new(catalog, segments, snapshot), report))
 }
 
-/// Opens the log in `dir`.
-fn recover(dir: LogDirectory, config: WalConfig) -> Result<(Engine, OpenReport), StorageError> {
-    let lock = dir.lock(LOCK)?;
+/// Opens the log in `dir`, which has the files `names`.
+pub(super) fn recover(
+    dir: LogDirectory,
+    lock: DirectoryLock,
+    names: &[String],
+    config: WalConfig,
+) -> Result<(Engine, OpenReport), StorageError> {
     let Survey {
         mut inventory,
         mark,
@@ -178,7 +202,7 @@ fn recover(dir: LogDirectory, config: WalConfig) -> Result<(Engine, OpenReport),
         report,
         mut found,
         owner,
-    } = survey(&dir, &config)?;
+    } = survey(&dir, names, &config)?;
     let obsolete = inventory.take_obsolete(&found.catalog);
     let FirstSegment {
         header,

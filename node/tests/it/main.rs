@@ -7,6 +7,8 @@
     reason = "tests fail loudly, and a test has std"
 )]
 
+mod backup;
+mod backup_support;
 mod client;
 #[path = "../cluster/mod.rs"]
 mod cluster;

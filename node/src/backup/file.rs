@@ -1,0 +1,109 @@
+//! Verifying a backup, and storing it in a file.
+
+use alloc::format;
+use std::fs::{self, File};
+use std::io::{self, Read, Write as _};
+use std::path::{Path, PathBuf};
+use std::thread;
+
+use futures::channel::oneshot;
+use synod_core::StateMachineError;
+
+use super::error::BackupError;
+use super::format::Decoder;
+use super::info::{BackupInfo, random};
+
+/// Reads a backup to its end and checks every byte.
+///
+/// # Errors
+///
+/// [`BackupError::NotABackup`], [`BackupError::Version`], [`BackupError::Damaged`], or the error of
+/// the source.
+pub fn verify(source: impl Read) -> Result<BackupInfo, BackupError> {
+    let mut decoder = Decoder::begin(source)?;
+    while decoder.next()?.is_some() {}
+    Ok(decoder.info)
+}
+
+/// Verifies a backup while it copies it to a new file, which on Unix only its owner can read. The
+/// file gets its name when it is complete and durable. A crash may leave a file `….partial`.
+///
+/// # Errors
+///
+/// Those of [`verify`], [`BackupError::Exists`] and [`BackupError::Io`].
+pub fn save(source: impl Read, path: impl AsRef<Path>) -> Result<BackupInfo, BackupError> {
+    let path = path.as_ref();
+    check_absent(path)?;
+    let partial = Partial(path.with_added_extension(format!("{:016x}.partial", random())));
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let file = options.write(true).create_new(true).open(&partial.0);
+    let file = file.map_err(BackupError::io("create", path))?;
+    let info = verify(Tee {
+        source,
+        file: &file,
+        path,
+    })?;
+    file.sync_all().map_err(BackupError::io("sync", path))?;
+    // Unlike a rename, a link fails if the name was taken meanwhile. Not all file systems have links.
+    if fs::hard_link(&partial.0, path).is_err() {
+        check_absent(path)?;
+        fs::rename(&partial.0, path).map_err(BackupError::io("create", path))?;
+    }
+    drop(partial);
+    #[cfg(unix)]
+    File::open(path.with_file_name("."))
+        .and_then(|directory| directory.sync_all())
+        .map_err(BackupError::io("sync the directory of", path))?;
+    Ok(info)
+}
+
+/// Calls [`save`] on a thread of its own.
+pub(crate) async fn save_on_thread(
+    source: impl Read + Send + 'static,
+    path: PathBuf,
+) -> Result<BackupInfo, BackupError> {
+    let ((done, result), target) = (oneshot::channel(), path.clone());
+    thread::Builder::new()
+        .name("synod-backup".into())
+        .spawn(move || drop(done.send(save(source, target))))
+        .map_err(BackupError::io("start a thread for", &path))?;
+    result
+        .await
+        .map_err(|_| StateMachineError::new("its snapshot has panicked"))?
+}
+
+fn check_absent(path: &Path) -> Result<(), BackupError> {
+    match path.symlink_metadata() {
+        Ok(_) => Err(BackupError::Exists(path.into())),
+        Err(_) => Ok(()),
+    }
+}
+
+/// The name of an unfinished file, which is removed when this is dropped.
+struct Partial(PathBuf);
+
+impl Drop for Partial {
+    fn drop(&mut self) {
+        let _renamed_or_never_created = fs::remove_file(&self.0);
+    }
+}
+
+/// A reader that copies its bytes to a file.
+struct Tee<'a, R> {
+    source: R,
+    file: &'a File,
+    path: &'a Path,
+}
+
+impl<R: Read> Read for Tee<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let len = self.source.read(buffer)?;
+        let written = self.file.write_all(&buffer[..len]);
+        written
+            .map_err(BackupError::io("write", self.path))
+            .map_err(io::Error::other)?;
+        Ok(len)
+    }
+}

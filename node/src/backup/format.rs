@@ -1,0 +1,214 @@
+//! The bytes of a backup.
+//!
+//! ```text
+//! "synodbak" | version | frame(header) | frame(DATA, bytes) ... | frame(END, size, checksum)
+//! ```
+//!
+//! The checksum of a frame locates damage. The checksum at the end covers the header and all
+//! contents, so it also detects whole frames that are missing, swapped or from another backup.
+
+use alloc::string::ToString;
+use alloc::vec::Vec;
+use core::time::Duration;
+use std::io::Read;
+use std::time::UNIX_EPOCH;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use crc32fast::Hasher;
+use synod_core::frame::{HEADER, frame_len, read_frame, write_frame};
+use synod_core::{Decode, DecodeError, Encode, GroupId};
+
+use super::error::BackupError;
+use super::info::{BackupInfo, BackupKind};
+
+const MAGIC: &[u8] = b"synodbak";
+const VERSION: u8 = 1;
+const GROUP: GroupId = GroupId(0);
+const DATA: u8 = 1;
+const END: u8 = 2;
+
+/// The most contents of one frame, in bytes. It bounds the memory of a reader.
+pub(super) const CHUNK_MAX: usize = 1 << 20;
+
+/// The writer of the frames of one backup.
+pub(super) struct Encoder {
+    checksum: Hasher,
+    size: u64,
+}
+
+impl Encoder {
+    pub(super) fn begin(info: &BackupInfo, out: &mut BytesMut) -> Self {
+        out.put_slice(MAGIC);
+        out.put_u8(VERSION);
+        let body = out.len() + HEADER;
+        write_frame(GROUP, out, |out| encode_header(info, out));
+        let mut checksum = Hasher::new();
+        checksum.update(&out[body..]);
+        Self { checksum, size: 0 }
+    }
+
+    pub(super) fn data(&mut self, chunk: &[u8], out: &mut BytesMut) {
+        self.checksum.update(chunk);
+        self.size += chunk.len() as u64;
+        write_frame(GROUP, out, |out| {
+            out.put_u8(DATA);
+            out.put_slice(chunk);
+        });
+    }
+
+    pub(super) fn end(self, out: &mut BytesMut) {
+        let totals = (self.size, self.checksum.finalize());
+        write_frame(GROUP, out, |out| (END, totals).encode(out));
+    }
+}
+
+/// A reader of a backup that checks every byte.
+pub(super) struct Decoder<R> {
+    frames: Frames<R>,
+    checksum: Hasher,
+    /// The header, and the size of the contents so far.
+    pub(super) info: BackupInfo,
+}
+
+impl<R: Read> Decoder<R> {
+    pub(super) fn begin(source: R) -> Result<Self, BackupError> {
+        let mut frames = Frames {
+            source,
+            start: 0,
+            end: 0,
+        };
+        let mut front = Vec::new();
+        frames.fill(&mut front, MAGIC.len() + 1)?;
+        match front.strip_prefix(MAGIC) {
+            Some([VERSION]) => {}
+            Some(&[found]) => {
+                return Err(BackupError::Version {
+                    found,
+                    supported: VERSION,
+                });
+            }
+            _ => return Err(BackupError::NotABackup),
+        }
+        let header = frames.next()?;
+        let mut checksum = Hasher::new();
+        checksum.update(&header);
+        let Header(info) = Header::decode_all(header).map_err(|error| frames.damaged(error))?;
+        Ok(Self {
+            frames,
+            checksum,
+            info,
+        })
+    }
+
+    /// Returns the next chunk. Only `None` proves that the earlier chunks are the whole backup.
+    pub(super) fn next(&mut self) -> Result<Option<Bytes>, BackupError> {
+        let mut body = self.frames.next()?;
+        match u8::decode(&mut body) {
+            Ok(DATA) => {
+                self.checksum.update(&body);
+                self.info.size_bytes += body.len() as u64;
+                Ok(Some(body))
+            }
+            Ok(END) => {
+                let totals = (self.info.size_bytes, self.checksum.clone().finalize());
+                if Decode::decode_all(body) != Ok(totals) {
+                    return Err(self.frames.damaged(
+                        "earlier frames are missing, out of order or from another backup",
+                    ));
+                }
+                self.frames.expect_end().map(|()| None)
+            }
+            _ => Err(self.frames.damaged("the frame has an unknown tag")),
+        }
+    }
+}
+
+struct Frames<R> {
+    source: R,
+    /// The offsets of the present frame and of the next byte.
+    start: u64,
+    end: u64,
+}
+
+impl<R: Read> Frames<R> {
+    fn next(&mut self) -> Result<Bytes, BackupError> {
+        const LIMIT: usize = CHUNK_MAX + 1;
+        self.start = self.end;
+        let mut frame = Vec::new();
+        self.fill(&mut frame, HEADER)?;
+        let len = frame_len(&frame, LIMIT).map_err(|error| self.damaged(error))?;
+        let len = len.unwrap_or(HEADER);
+        self.fill(&mut frame, len)?;
+        if frame.len() < len {
+            return Err(self.damaged(format_args!("it is cut off after {} bytes", self.end)));
+        }
+        match read_frame(&mut frame.into(), LIMIT) {
+            Ok((GROUP, body)) => Ok(body),
+            Ok(_) => Err(self.damaged("the frame does not belong to a backup")),
+            Err(error) => Err(self.damaged(error)),
+        }
+    }
+
+    fn expect_end(&mut self) -> Result<(), BackupError> {
+        self.start = self.end;
+        self.fill(&mut Vec::new(), 1)?;
+        if self.end > self.start {
+            return Err(self.damaged("there are bytes after its end"));
+        }
+        Ok(())
+    }
+
+    /// Reads until `buffer` has `len` bytes or the source ends.
+    fn fill(&mut self, buffer: &mut Vec<u8>, len: usize) -> Result<(), BackupError> {
+        let missing = len - buffer.len();
+        buffer.reserve_exact(missing);
+        let read = self
+            .source
+            .by_ref()
+            .take(missing as u64)
+            .read_to_end(buffer);
+        self.end += read.map_err(BackupError::of_source)? as u64;
+        Ok(())
+    }
+
+    fn damaged(&self, what: impl ToString) -> BackupError {
+        BackupError::Damaged {
+            offset: self.start,
+            what: what.to_string(),
+        }
+    }
+}
+
+fn encode_header(info: &BackupInfo, out: &mut BytesMut) {
+    let created = info.created.duration_since(UNIX_EPOCH).unwrap_or_default();
+    info.id.encode(out);
+    out.put_u8(info.kind as u8);
+    info.node.encode(out);
+    info.index.encode(out);
+    info.log_end.encode(out);
+    created.as_secs().encode(out);
+}
+
+struct Header(BackupInfo);
+
+impl Decode for Header {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        let (what, why) = ("backup header", "has a time that is out of range");
+        Ok(Self(BackupInfo {
+            id: Decode::decode(input)?,
+            kind: match u8::decode(input)? {
+                1 => BackupKind::Linearizable,
+                2 => BackupKind::Local,
+                3 => BackupKind::Recovered,
+                tag => return Err(DecodeError::Tag { what, tag }),
+            },
+            node: Decode::decode(input)?,
+            index: Decode::decode(input)?,
+            log_end: Decode::decode(input)?,
+            created: UNIX_EPOCH
+                .checked_add(Duration::from_secs(Decode::decode(input)?))
+                .ok_or(DecodeError::Invalid { what, why })?,
+            size_bytes: 0,
+        }))
+    }
+}

@@ -1,0 +1,95 @@
+//! The description of a backup.
+
+use core::fmt;
+use core::hash::BuildHasher as _;
+use std::hash::RandomState;
+use std::time::SystemTime;
+
+use synod_core::{LogIndex, NodeId};
+
+/// The description of a backup.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct BackupInfo {
+    /// A random number, which only copies of this backup share.
+    pub id: u64,
+    /// The guarantee for the contents.
+    pub kind: BackupKind,
+    /// The node whose state it is.
+    pub node: NodeId,
+    /// The last entry whose effect the backup contains.
+    pub index: LogIndex,
+    /// The last entry in the log of the node at that time.
+    pub log_end: LogIndex,
+    /// The time of the backup, in whole seconds.
+    pub created: SystemTime,
+    /// The size of the state, without the frames of the file.
+    pub size_bytes: u64,
+}
+
+impl BackupInfo {
+    /// Describes a backup that begins now.
+    pub(crate) fn new(kind: BackupKind, node: NodeId, index: LogIndex, log_end: LogIndex) -> Self {
+        Self {
+            id: random(),
+            kind,
+            node,
+            index,
+            log_end,
+            created: SystemTime::now(),
+            size_bytes: 0,
+        }
+    }
+}
+
+/// The guarantee for the contents of a backup.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum BackupKind {
+    /// The backup has every write that was acknowledged before it was requested.
+    Linearizable = 1,
+    /// The backup has the writes that one node had applied. Acknowledged writes may be missing.
+    Local = 2,
+    /// The backup has the whole log of a [`Survivor`](super::Survivor), committed or not.
+    Recovered = 3,
+}
+
+/// Returns a random number. The keys of the standard hasher come from the operating system.
+pub(super) fn random() -> u64 {
+    RandomState::new().hash_one(SystemTime::now())
+}
+
+impl fmt::Display for BackupInfo {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            id,
+            kind,
+            node,
+            index,
+            size_bytes,
+            ..
+        } = self;
+        write!(
+            f,
+            "{kind} backup {id:016x} of {node} at {index}, {size_bytes} bytes"
+        )?;
+        if *kind == BackupKind::Local && self.log_end > *index {
+            write!(
+                f,
+                " (the node had not applied its entries up to {})",
+                self.log_end
+            )?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for BackupKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Linearizable => "linearizable",
+            Self::Local => "local",
+            Self::Recovered => "recovered",
+        })
+    }
+}

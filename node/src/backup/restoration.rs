@@ -1,0 +1,197 @@
+//! The restoration of a backup as the log of a node of a new cluster.
+
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::fmt;
+use std::fs::File;
+use std::io::{Read, Seek as _};
+use std::path::Path;
+
+use bytes::Bytes;
+use synod_core::machine::ClusterKey;
+use synod_core::replicated_log::{LogDisposition, LogRecord, SnapshotSource};
+use synod_core::replication::{Genesis, Recoverable};
+use synod_core::{LogIndex, NodeId};
+
+use super::error::BackupError;
+use super::file::verify;
+use super::format::Decoder;
+use super::info::BackupInfo;
+use crate::wal::{Import, ImportError, OsDirectory, WalConfig};
+
+/// The highest first index. The protocols accept indexes up to twice as high.
+const INDEX_MAX: u64 = 1 << 61;
+
+/// The settings of [`restore`].
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct RestoreOptions {
+    name: String,
+    index_gap: u64,
+    wal: WalConfig,
+}
+
+impl RestoreOptions {
+    /// Makes the default settings. `name` distinguishes clusters that are restored from one backup:
+    /// use the same name on all voters, and a new name for each new cluster.
+    pub fn new(name: impl Into<String>) -> Self {
+        Self {
+            name: name.into(),
+            index_gap: 1_000_000_000_000,
+            wal: WalConfig::default(),
+        }
+    }
+
+    /// Sets the number of indexes that the new log skips; the same on all voters. Default 10¹².
+    ///
+    /// The gap must exceed the number of entries that were committed after the backup. Session ids
+    /// and tokens are indexes, so a client of the old cluster could otherwise share its session
+    /// with a new client, and get that client's responses.
+    pub const fn index_gap(mut self, entries: u64) -> Self {
+        self.index_gap = entries;
+        self
+    }
+
+    /// Sets the configuration of the new log. Its group must be the one that the node starts with.
+    pub const fn wal(mut self, config: WalConfig) -> Self {
+        self.wal = config;
+        self
+    }
+}
+
+/// The result of [`restore`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct RestoreReport {
+    /// The backup.
+    pub backup: BackupInfo,
+    /// The node to which the directory belongs.
+    pub node: NodeId,
+    /// The voters of the new cluster.
+    pub voters: Vec<NodeId>,
+    /// The key of the new cluster. Only nodes with the same key work together.
+    pub cluster: ClusterKey,
+    /// The index of the restored state in the new log.
+    pub index: LogIndex,
+}
+
+/// Makes the write-ahead log of one voter of a new cluster in an empty or absent `directory`.
+/// `config` is the configuration with which the node will start.
+///
+/// Call this for every voter, with copies of one file and with the same voters and options. The
+/// restored nodes refuse nodes of the old cluster, nodes that were restored differently, and voters
+/// that start empty.
+///
+/// The file is verified before the directory is touched. After a later failure or a crash, no node
+/// starts on the incomplete log, and the same call replaces it.
+///
+/// # Errors
+///
+/// Those of [`verify`], [`BackupError::NotAVoter`], [`BackupError::IndexTooHigh`],
+/// [`BackupError::NotEmpty`], [`BackupError::Io`] and [`BackupError::Storage`].
+pub fn restore<L: Recoverable>(
+    file: impl AsRef<Path>,
+    directory: impl AsRef<Path>,
+    config: &L::Config,
+    options: &RestoreOptions,
+) -> Result<RestoreReport, BackupError> {
+    let (path, directory) = (file.as_ref(), directory.as_ref());
+    let mut file = File::open(path).map_err(BackupError::io("open", path))?;
+    let backup = verify(&file)?;
+    file.rewind().map_err(BackupError::io("rewind", path))?;
+
+    let index = first_index(backup.index, options.index_gap)?;
+    let origin = [&backup.id.to_le_bytes(), options.name.as_bytes()].concat();
+    let genesis = L::genesis(config, index, &origin);
+    if !genesis.voters.contains(&genesis.node) {
+        return Err(BackupError::NotAVoter(genesis.node));
+    }
+    let target = OsDirectory::new(directory).map_err(BackupError::io("create", directory))?;
+    let mut log =
+        Import::begin(Arc::new(target), options.wal.clone()).map_err(|error| match error {
+            ImportError::NotEmpty(name) => BackupError::NotEmpty {
+                directory: directory.into(),
+                name,
+            },
+            ImportError::Storage(error) => error.into(),
+        })?;
+    if copy(file, &genesis, &mut log)? != backup {
+        let what = "the file was overwritten during the restore".into();
+        return Err(BackupError::Damaged { offset: 0, what });
+    }
+    log.finish()?;
+    let Genesis {
+        node,
+        voters,
+        cluster,
+        ..
+    } = genesis;
+    Ok(RestoreReport {
+        backup,
+        node,
+        voters,
+        cluster,
+        index,
+    })
+}
+
+fn first_index(index: LogIndex, gap: u64) -> Result<LogIndex, BackupError> {
+    match index.0.saturating_add(gap) {
+        // A snapshot covers at least one entry.
+        sum @ ..=INDEX_MAX => Ok(LogIndex(sum.max(1))),
+        _ => Err(BackupError::IndexTooHigh {
+            index,
+            gap,
+            limit: INDEX_MAX,
+        }),
+    }
+}
+
+/// Writes the backup as the snapshot of the log, and the state of the node.
+fn copy(source: impl Read, genesis: &Genesis, log: &mut Import) -> Result<BackupInfo, BackupError> {
+    let mut decoder = Decoder::begin(source)?;
+    let mut meta = genesis.snapshot.clone();
+    let (lane, id) = (SnapshotSource::Taken, meta.id);
+    let stage = |offset, chunk| LogRecord::Stage {
+        lane,
+        id,
+        offset,
+        chunk,
+    };
+    while let Some(chunk) = decoder.next()? {
+        log.write(stage(meta.size, chunk))?;
+        meta.size = decoder.info.size_bytes;
+    }
+    if meta.size == 0 {
+        // An empty snapshot is staged as one empty chunk.
+        log.write(stage(0, Bytes::new()))?;
+    }
+    log.write(LogRecord::State(genesis.state.clone()))?;
+    log.write(LogRecord::Activate {
+        meta,
+        log: LogDisposition::Replace,
+    })?;
+    Ok(decoder.info)
+}
+
+impl fmt::Display for RestoreReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            backup,
+            node,
+            voters,
+            cluster,
+            index,
+        } = self;
+        writeln!(f, "restored {node} from the {backup}")?;
+        writeln!(
+            f,
+            "the new cluster has the voters {voters:?} and continues after {index}"
+        )?;
+        write!(
+            f,
+            "its key is {cluster}: restore every voter, and check that all show this key"
+        )
+    }
+}

@@ -1,0 +1,219 @@
+//! Recovery from the loss of a majority: the directory of a stopped node becomes a backup.
+
+use alloc::collections::BTreeMap;
+use core::fmt;
+use std::path::Path;
+
+use bytes::Bytes;
+use synod_core::machine::LogProtocol;
+use synod_core::replicated_log::{Entry, EntryKind, SnapshotMeta};
+use synod_core::replication::{Recoverable, StoredNode};
+use synod_core::{Chunks, LogIndex, StateMachine, StateMachineError};
+
+use super::error::BackupError;
+use super::info::{BackupInfo, BackupKind};
+use super::source::Backup;
+use crate::wal::{self, Inspection, WalConfig};
+
+/// The directory of a stopped node whose cluster has lost its majority forever. It is only read.
+///
+/// ```no_run
+/// use synod_node::backup::{self, Survivor};
+/// use synod_node::wal::WalConfig;
+///
+/// # fn example(empty: impl synod_core::StateMachine + Send + 'static) -> Result<(), backup::BackupError> {
+/// let survivor = Survivor::open::<synod_raft::Raft>("data/2", WalConfig::default())?;
+/// println!("{}", survivor.report()); // compare all survivors, and read the risks
+/// backup::save(survivor.into_backup(empty)?, "recovered.backup")?;
+/// # Ok(()) }
+/// ```
+#[derive(Debug)]
+pub struct Survivor {
+    log: Inspection,
+    report: SurvivorReport,
+    command: fn(&Entry) -> Option<Bytes>,
+    repeat_window: u64,
+}
+
+impl Survivor {
+    /// Verifies the log that a node of the protocol `L` has left in `directory`.
+    ///
+    /// # Errors
+    ///
+    /// [`BackupError::Storage`] if the log is in use, absent or damaged, [`BackupError::Protocol`]
+    /// if another protocol wrote it, and [`BackupError::Nothing`] if it has no entries.
+    pub fn open<L: Recoverable>(
+        directory: impl AsRef<Path>,
+        config: WalConfig,
+    ) -> Result<Self, BackupError> {
+        let log = wal::verify(directory, config)?;
+        let contents = log.contents();
+        let snapshot = contents
+            .snapshot
+            .as_ref()
+            .map_or(LogIndex::START, SnapshotMeta::index);
+        let last = contents.last().max(snapshot);
+        let stored = L::examine(contents)?.filter(|_| last > LogIndex::START);
+        let runs = contents.runs.iter().filter(|run| run.last > snapshot);
+        let present = runs.map(|run| run.last.since(run.first.previous().max(snapshot)));
+        let report = SurvivorReport {
+            stored: stored.ok_or(BackupError::Nothing)?,
+            snapshot,
+            last,
+            missing: last.since(snapshot) - present.sum::<u64>(),
+        };
+        Ok(Self {
+            log,
+            report,
+            command: L::command,
+            repeat_window: L::repeat_window(),
+        })
+    }
+
+    /// Returns the facts by which survivors are compared. Their text includes the risks.
+    #[must_use]
+    pub const fn report(&self) -> &SurvivorReport {
+        &self.report
+    }
+
+    /// Restores the survivor's snapshot in `state_machine`, applies every later entry, and freezes
+    /// the result. Uncommitted entries count, because the lost nodes may have acknowledged them.
+    ///
+    /// `state_machine` must be as on the first start of a node, with the same wrappers and limits.
+    ///
+    /// # Errors
+    ///
+    /// [`BackupError::StateMachineNotEmpty`], [`BackupError::StateMachine`] and
+    /// [`BackupError::Storage`].
+    pub fn into_backup(
+        self,
+        mut state_machine: impl StateMachine + Send + 'static,
+    ) -> Result<Backup, BackupError> {
+        let SurvivorReport { snapshot, last, .. } = self.report;
+        if state_machine.applied() > LogIndex::START {
+            return Err(BackupError::StateMachineNotEmpty(state_machine.applied()));
+        }
+        if snapshot > LogIndex::START {
+            let unreadable = |error| StateMachineError::new(alloc::format!("{error}"));
+            let chunks = self
+                .log
+                .snapshot()
+                .map(move |chunk| chunk.map_err(unreadable));
+            state_machine.restore(Chunks::new(chunks))?;
+        }
+        let last_copies = self.last_copies()?;
+        for run in self.log.entries(snapshot.next()..) {
+            for (index, entry) in run?.iter() {
+                let last_copy = self.name(entry).and_then(|name| last_copies.get(&name));
+                if last_copy.is_none_or(|copy| *copy == index)
+                    && let Some(command) = (self.command)(entry)
+                {
+                    // A slice would keep a whole block of the log in memory.
+                    state_machine.apply(index, &Bytes::copy_from_slice(&command));
+                }
+            }
+        }
+        let info = BackupInfo::new(BackupKind::Recovered, self.report.stored.node, last, last);
+        // The chunks of a durable state machine may need its files.
+        Ok(Backup::new(&info, state_machine.snapshot()?, state_machine))
+    }
+
+    /// Returns the last index of each proposal that the log may have several times.
+    fn last_copies(&self) -> Result<BTreeMap<Bytes, LogIndex>, BackupError> {
+        let before = LogIndex(self.report.last.0.saturating_sub(self.repeat_window));
+        let mut copies = BTreeMap::new();
+        for run in self.log.entries(before.next()..) {
+            copies.extend(
+                run?.iter()
+                    .filter_map(|(index, entry)| Some((self.name(entry)?, index))),
+            );
+        }
+        Ok(copies)
+    }
+
+    /// Returns the identity of a proposal, which follows the command in a named entry.
+    fn name(&self, entry: &Entry) -> Option<Bytes> {
+        let command = (self.command)(entry).filter(|_| entry.kind == EntryKind::Named)?;
+        entry
+            .payload
+            .get(command.len()..)
+            .map(Bytes::copy_from_slice)
+    }
+}
+
+/// The contents of a [`Survivor`]. Of several survivors of one cluster, recover the one with the
+/// greatest [`StoredNode::rank`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct SurvivorReport {
+    /// The node, its cluster and its rank.
+    pub stored: StoredNode,
+    /// The last entry that its snapshot covers.
+    pub snapshot: LogIndex,
+    /// Its last entry.
+    pub last: LogIndex,
+    /// The number of entries between the two that it lacks. Only Multi-Paxos leaves gaps.
+    pub missing: u64,
+}
+
+impl SurvivorReport {
+    fn write_risks(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (stored, last, missing) = (&self.stored, self.last, self.missing);
+        f.write_str(
+            "risks of a recovery:\n- acknowledged writes that never reached this node are lost\n",
+        )?;
+        if last > stored.committed {
+            let first = stored.committed.next();
+            writeln!(
+                f,
+                "- the entries {first} to {last} take effect without proof of their commit; a client may have seen some fail"
+            )?;
+        }
+        if missing > 0 {
+            writeln!(
+                f,
+                "- the log has gaps (missing entries: {missing}), and the entries after them take effect"
+            )?;
+        }
+        if stored.protocol == LogProtocol::MultiPaxos {
+            f.write_str(
+                "- a survivor with a lower rank may have chosen entries that this node lacks\n",
+            )?;
+        }
+        if !stored.voters.contains(&stored.node) {
+            f.write_str("- this node is not a voter, so no commit has waited for it\n")?;
+        }
+        f.write_str("- if a majority of the old voters runs again, two clusters accept writes: keep all old nodes stopped")
+    }
+}
+
+impl fmt::Display for SurvivorReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let StoredNode {
+            protocol,
+            node,
+            term,
+            voters,
+            learners,
+            rank: (stamp, index),
+            ..
+        } = &self.stored;
+        write!(f, "{node} ({protocol}) in term {term}, ")?;
+        match self.stored.cluster {
+            Some(key) => writeln!(f, "cluster {key}")?,
+            None => writeln!(f, "without a cluster key")?,
+        }
+        writeln!(f, "voters {voters:?}, learners {learners:?}")?;
+        writeln!(
+            f,
+            "snapshot up to {}, log up to {}",
+            self.snapshot, self.last
+        )?;
+        let rank = (stamp.number, stamp.node, index.0);
+        writeln!(
+            f,
+            "rank {rank:?}: compare from the left, and recover the survivor with the greatest"
+        )?;
+        self.write_risks(f)
+    }
+}
