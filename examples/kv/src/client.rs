@@ -102,8 +102,26 @@ impl KvClient {
         Answer::decode_all(response).map_err(|error| ClientError::Refused(error.to_string()))
     }
 
+    /// Sets a key.
+    ///
+    /// # Errors
+    ///
+    /// The reason why the write was not acknowledged.
+    pub async fn put(
+        &mut self,
+        key: Bytes,
+        value: Bytes,
+        within: Duration,
+    ) -> Result<(), ClientError> {
+        self.change(key, Change::Put(value), within).await.map(drop)
+    }
+
     /// Returns the value of a key, if it has one.
-    pub(crate) async fn get(
+    ///
+    /// # Errors
+    ///
+    /// The reason why there is no answer.
+    pub async fn get(
         &mut self,
         key: Bytes,
         level: ReadLevel,

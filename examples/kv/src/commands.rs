@@ -11,7 +11,6 @@ use crate::args::Addresses;
 use crate::client::KvClient;
 use crate::leader::{leading_view, unlisted_leader, views};
 use crate::output::{print_bytes, print_line};
-use crate::store::Change;
 
 /// The time-out of a command.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,7 +40,7 @@ async fn explain(error: &ClientError, cluster: &Addresses) -> String {
 /// Sets a key.
 pub(crate) async fn put(cluster: Addresses, key: Bytes, value: Bytes) -> Result<(), String> {
     let mut client = KvClient::new(Arc::new(cluster.clone()))?;
-    let done = client.change(key, Change::Put(value), TIMEOUT).await;
+    let done = client.put(key, value, TIMEOUT).await;
     if let Err(error) = done {
         return Err(explain(&error, &cluster).await);
     }

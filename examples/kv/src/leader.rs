@@ -21,7 +21,7 @@ const ELECTION: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Returns the status of each node, or the reason why it is missing.
-pub(crate) async fn views(cluster: &Addresses) -> Vec<(NodeId, Result<View, String>)> {
+pub async fn views(cluster: &Addresses) -> Vec<(NodeId, Result<View, String>)> {
     let asked = cluster.iter().map(|(node, address)| async move {
         let view = async { Admin::connect(*node, address).await?.view(STATUS).await };
         let view = view.await;

@@ -52,6 +52,8 @@ pub use demo::record::{Recorder, Tally};
 pub use demo::verify::{Counted, agreement, check_history, count, read_all};
 pub use demo::views::Views;
 pub use demo::watch::watch;
+pub use leader::views;
+pub use wire::View;
 
 /// The exit code of a command that failed.
 const FAILED: u8 = 1;

@@ -64,15 +64,20 @@ pub(crate) enum Response {
 
 /// The status of a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct View {
-    pub(crate) node: NodeId,
+pub struct View {
+    /// The node.
+    pub node: NodeId,
     pub(crate) role: String,
     pub(crate) era: u64,
-    pub(crate) leader: Option<NodeId>,
-    pub(crate) committed: LogIndex,
-    pub(crate) applied: LogIndex,
+    /// The leader, if the node knows one.
+    pub leader: Option<NodeId>,
+    /// The last entry that the node knows to be committed.
+    pub committed: LogIndex,
+    /// The last entry in its store.
+    pub applied: LogIndex,
     pub(crate) durable: LogIndex,
-    pub(crate) snapshot: LogIndex,
+    /// The last entry in its snapshot.
+    pub snapshot: LogIndex,
     pub(crate) voters: Vec<NodeId>,
     pub(crate) learners: Vec<NodeId>,
 }

@@ -10,10 +10,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, kill_process};
 use synod_core::NodeId;
 use synod_kv::Addresses;
 
 use crate::proxy::Proxies;
+
+/// The program of this version.
+pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_synod-kv");
 
 /// The time-out for the effect of a signal.
 const SOON: Duration = Duration::from_secs(5);
@@ -22,6 +26,8 @@ const SOON: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug)]
 pub(crate) struct Layout {
     pub(crate) dir: PathBuf,
+    /// The program of the nodes that start from now on.
+    pub(crate) program: PathBuf,
     /// The addresses for other nodes, and those for clients.
     pub(crate) peers: Addresses,
     pub(crate) clients: Arc<Addresses>,
@@ -52,6 +58,7 @@ impl Layout {
         };
         Ok(Self {
             dir: dir.into(),
+            program: PROGRAM.into(),
             peers: addresses(),
             clients: Arc::new(addresses()),
             prefix: BTreeMap::new(),
@@ -111,13 +118,9 @@ struct Life {
 }
 
 impl Life {
-    fn send(&self, node: NodeId, name: &str) -> Result<(), String> {
-        let script = format!("kill -s {name} {}", self.child.id());
-        let sent = Command::new("sh").args(["-c", &script]).status();
-        if sent.is_ok_and(|status| status.success()) {
-            return Ok(());
-        }
-        Err(format!("cannot send SIG{name} to node {}", node.0))
+    fn send(&self, node: NodeId, signal: Signal) -> Result<(), String> {
+        let sent = kill_process(Pid::from_child(&self.child), signal);
+        sent.map_err(|error| format!("cannot send {signal:?} to node {}: {error}", node.0))
     }
 }
 
@@ -167,7 +170,7 @@ impl Cluster {
         }
         words.extend(self.layout.prefix.get(&node).into_iter().flatten().cloned());
         words.extend(wrapper.iter().cloned());
-        words.push(env!("CARGO_BIN_EXE_synod-kv").into());
+        words.push(self.layout.program.display().to_string());
         let log = self.open_log(node).map_err(failed)?;
         let peers = self.layout.peers.iter().map(|(peer, address)| {
             let proxy = self.proxies.as_ref();
@@ -225,35 +228,54 @@ impl Cluster {
         killed.map(Some)
     }
 
+    pub(crate) fn kill_all(&mut self) -> Result<(), String> {
+        let mut nodes = self.layout.nodes().into_iter();
+        nodes.try_for_each(|node| self.kill(node).map(drop))
+    }
+
+    /// Stops a running node with SIGTERM, and checks that it ends without an error.
+    pub(crate) async fn terminate(&mut self, node: NodeId) -> Result<(), String> {
+        let life = self.lives.get_mut(&node).expect("the node runs");
+        life.send(node, Signal::TERM)?;
+        let since = Instant::now();
+        while matches!(life.child.try_wait(), Ok(None)) && since.elapsed() < 4 * SOON {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        match self.kill(node)? {
+            Some(status) if status.success() => Ok(()),
+            status => Err(format!("node {} after SIGTERM: {status:?}", node.0)),
+        }
+    }
+
     /// Pauses a node with SIGSTOP.
     pub(crate) fn pause(&mut self, node: NodeId) -> Result<bool, String> {
-        self.signal(node, "STOP", true)
+        self.signal(node, Signal::STOP, true)
     }
 
     /// Continues a paused node with SIGCONT.
     pub(crate) fn resume(&mut self, node: NodeId) -> Result<bool, String> {
-        self.signal(node, "CONT", false)
+        self.signal(node, Signal::CONT, false)
     }
 
     /// Sends SIGHUP, so that the node reloads its certificates.
     pub(crate) fn hang_up(&self, node: NodeId) -> Result<(), String> {
         let life = self.lives.get(&node);
-        life.map_or(Ok(()), |life| life.send(node, "HUP"))
+        life.map_or(Ok(()), |life| life.send(node, Signal::HUP))
     }
 
-    fn signal(&mut self, node: NodeId, name: &str, pauses: bool) -> Result<bool, String> {
+    fn signal(&mut self, node: NodeId, signal: Signal, pauses: bool) -> Result<bool, String> {
         let Some(life) = self.lives.get_mut(&node) else {
             return Ok(false);
         };
         if life.is_paused == pauses {
             return Ok(false);
         }
-        life.send(node, name)?;
+        life.send(node, signal)?;
         let process = life.child.id().to_string();
         let until = Instant::now() + SOON;
         while is_stopped(&process) != pauses {
             if Instant::now() > until {
-                return Err(format!("SIG{name} did nothing to node {}", node.0));
+                return Err(format!("{signal:?} did nothing to node {}", node.0));
             }
             std::thread::yield_now();
         }

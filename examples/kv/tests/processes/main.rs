@@ -13,7 +13,9 @@
 //! | `cluster`, `load`, `writer` | the processes and the clients |
 //! | `syncs` | the check of acknowledgements after a failed sync |
 //! | `planted_bugs` | trials that must detect a planted bug |
-//! | `limits`, `names`, `replace`, `slow`, `storages`, `tls` | trials with a schedule of their own |
+//! | `limits`, `names`, `replace`, `slow`, `storages`, `tls`, `upgrade` | trials with a schedule of their own |
+//! | `operator` | the steps that such trials share |
+//! | `commands`, `measure` | commands that are not tests |
 #![allow(
     clippy::unwrap_used,
     clippy::std_instead_of_core,
@@ -22,12 +24,15 @@
 )]
 
 mod cluster;
+mod commands;
 mod faults;
 mod limits;
 mod load;
 mod machine;
+mod measure;
 mod names;
 mod network;
+mod operator;
 mod plan;
 mod planted_bugs;
 mod proxy;
@@ -37,6 +42,7 @@ mod storages;
 mod syncs;
 mod tls;
 mod trial;
+mod upgrade;
 mod writer;
 
 use std::hash::{BuildHasher as _, RandomState};
@@ -273,19 +279,27 @@ fn main() -> ExitCode {
         let spec = TRIALS.iter().find(|spec| spec.name == name);
         let done = spec.ok_or_else(|| "no such trial".into());
         let done = done.and_then(|spec| machine::inside(spec, settings));
-        return match done {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(why) => {
-                machine::complain(&why);
-                ExitCode::FAILURE
-            }
-        };
+        return exit_code(done);
+    }
+    std::thread::spawn(until_interrupted);
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    if let Some(done) = commands::run(&words, settings) {
+        return exit_code(done);
     }
     let mut args = Arguments::from_args();
     // A trial mostly waits, so more of them run at the same time.
     args.test_threads.get_or_insert(2);
-    std::thread::spawn(until_interrupted);
     libtest_mimic::run(&args, trials(settings)).exit_code()
+}
+
+fn exit_code(done: Result<(), String>) -> ExitCode {
+    match done {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(why) => {
+            machine::complain(&why);
+            ExitCode::FAILURE
+        }
+    }
 }
 
 fn trials(settings: Settings) -> Vec<Trial> {
@@ -319,6 +333,7 @@ fn trials(settings: Settings) -> Vec<Trial> {
         .chain(limits)
         .chain(own)
         .chain(replace::trials(settings))
+        .chain(upgrade::replay::trials(settings))
         .chain(storages::trials(settings))
         .chain(planted_bugs)
         .chain(tls::trials())

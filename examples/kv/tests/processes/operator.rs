@@ -1,0 +1,212 @@
+//! The steps of trials in which an operator works on a cluster.
+
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+
+use libtest_mimic::Trial;
+use synod_core::NodeId;
+use synod_kv::{KvClient, Shared, watch};
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{Instant, sleep};
+
+use crate::cluster::{Cluster, Layout};
+use crate::trial::{self, PATIENCE, PEACE, Settings, TICK};
+
+/// The protocols that have a machine of their own.
+pub(crate) const MACHINES: [&str; 3] = ["raft", "multi-paxos", "zab"];
+
+/// The number of writes that must be acknowledged between two steps.
+const WRITES: u64 = 200;
+
+/// Makes a trial of `steps` for each of the [`MACHINES`].
+pub(crate) fn trials(
+    name: &'static str,
+    settings: Settings,
+    steps: impl AsyncFn(Settings, &Path) -> Result<(), String> + Copy + Send + 'static,
+) -> [Trial; 3] {
+    MACHINES.map(|protocol| {
+        let settings = Settings {
+            protocol,
+            ..settings
+        };
+        let test = format!("{name}_on_{}", protocol.replace('-', "_"));
+        Trial::test(test, move || {
+            Ok(run(name, async |dir| steps(settings, dir).await)?)
+        })
+    })
+}
+
+/// Runs `steps` in a new directory, which is kept if they fail.
+pub(crate) fn run(
+    name: &str,
+    steps: impl AsyncFnOnce(&Path) -> Result<(), String>,
+) -> Result<(), String> {
+    let dir = tempfile::TempDir::with_prefix_in(name, env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    let outcome = runtime.block_on(async {
+        tokio::select! {
+            done = steps(dir.path()) => Some(done),
+            () = trial::interrupted() => None,
+        }
+    });
+    runtime.shutdown_background();
+    let outcome = outcome.ok_or("interrupted")?;
+    outcome.map_err(|why| format!("{why}\nkept: {}", dir.keep().display()))
+}
+
+/// A cluster on the loopback interface, with the status of its nodes.
+pub(crate) struct Operator {
+    pub(crate) cluster: Cluster,
+    pub(crate) shared: Arc<Shared>,
+    _watchers: JoinSet<()>,
+}
+
+impl Operator {
+    /// Lays out a cluster, and starts no node.
+    pub(crate) fn new(settings: Settings, dir: &Path, nodes: u64) -> Result<Self, String> {
+        let mut layout = Layout::loopback(dir, nodes)?;
+        layout.protocol = settings.protocol;
+        let shared = Arc::new(Shared::new(
+            Arc::clone(&layout.clients),
+            settings.seed,
+            PATIENCE,
+        ));
+        let nodes = layout.nodes().into_iter();
+        Ok(Self {
+            _watchers: nodes.map(|node| watch(Arc::clone(&shared), node)).collect(),
+            cluster: Cluster::new(layout, None),
+            shared,
+        })
+    }
+
+    /// Starts all nodes, and returns the leader.
+    pub(crate) async fn start_all(&mut self) -> Result<NodeId, String> {
+        for node in self.cluster.layout.nodes() {
+            self.cluster.start(node, &[])?;
+        }
+        self.settled().await
+    }
+
+    /// Waits until `node` answers clients.
+    pub(crate) async fn serves(&mut self, node: NodeId) -> Result<(), String> {
+        let only = self.shared.only(node);
+        let answers = async || synod_kv::views(&only).await.pop()?.1.map(drop).ok();
+        self.until(&format!("{node} starts"), answers).await
+    }
+
+    pub(crate) async fn leader(&mut self) -> Result<NodeId, String> {
+        trial::led(&mut self.cluster, &self.shared).await
+    }
+
+    /// Waits until the running nodes follow a leader and have applied its present log. Returns the leader.
+    pub(crate) async fn settled(&mut self) -> Result<NodeId, String> {
+        let mut running = (*self.shared.cluster).clone();
+        running.retain(|node, _| self.cluster.runs(*node));
+        let mut goal = None;
+        self.until("the nodes catch up", async || {
+            let views = synod_kv::views(&running).await.into_iter();
+            let views: Vec<_> = views.map(|(_, view)| view.ok()).collect::<Option<_>>()?;
+            let leader = views.iter().find(|view| view.leader == Some(view.node))?;
+            let goal = *goal.get_or_insert(leader.committed);
+            let all = views
+                .iter()
+                .all(|view| view.leader == leader.leader && view.applied >= goal);
+            all.then_some(leader.node)
+        })
+        .await
+    }
+
+    /// Waits until the load has made progress.
+    pub(crate) async fn wait_for_writes(&mut self) -> Result<(), String> {
+        let shared = Arc::clone(&self.shared);
+        let acknowledged = || shared.recorder.tally().acknowledged;
+        let goal = acknowledged() + WRITES;
+        self.until("writes are acknowledged", async || {
+            (acknowledged() >= goal).then_some(())
+        })
+        .await
+    }
+
+    /// Repeats `probe` until it has a result. Fails if a node ends, or after [`PEACE`].
+    pub(crate) async fn until<T>(
+        &mut self,
+        what: &str,
+        mut probe: impl AsyncFnMut() -> Option<T>,
+    ) -> Result<T, String> {
+        let since = Instant::now();
+        while since.elapsed() < PEACE {
+            trial::alive(&mut self.cluster)?;
+            if let Some(found) = probe().await {
+                return Ok(found);
+            }
+            sleep(TICK).await;
+        }
+        Err(format!("not within {PEACE:?}: {what}"))
+    }
+
+    /// Sets a key, outside of the recorded history.
+    pub(crate) async fn put(&self, key: &str, value: &str) -> Result<(), String> {
+        let mut client = KvClient::new(Arc::clone(&self.shared.cluster))?;
+        let done = client
+            .put(key.to_owned().into(), value.to_owned().into(), PEACE)
+            .await;
+        done.map_err(|error| format!("put {key}: {error}"))
+    }
+
+    /// Waits until `node` has this value in its own store.
+    pub(crate) async fn holds(
+        &mut self,
+        node: NodeId,
+        key: &str,
+        value: &str,
+    ) -> Result<(), String> {
+        let mut client = KvClient::new(self.shared.only(node))?;
+        self.until(&format!("{node} has the value of {key}"), async || {
+            let found = client
+                .get(
+                    key.to_owned().into(),
+                    synod_core::ReadLevel::Stale,
+                    PATIENCE,
+                )
+                .await;
+            (found.ok()?? == value).then_some(())
+        })
+        .await
+    }
+
+    /// Runs a command of the program in the directory of the trial, and returns its output.
+    pub(crate) async fn command(&self, words: &str) -> Result<String, String> {
+        let nodes = self.shared.cluster.iter();
+        let list = Vec::from_iter(nodes.map(|(node, address)| format!("{}={address}", node.0)));
+        let mut command = Command::new(&self.cluster.layout.program);
+        command
+            .args(words.split(' '))
+            .current_dir(&self.cluster.layout.dir);
+        command.env("SYNOD_KV_CLUSTER", list.join(","));
+        let output = spawn_blocking(move || command.output()).await.unwrap();
+        let output = output.map_err(|error| error.to_string())?;
+        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        if output.status.success() {
+            return Ok(said);
+        }
+        Err(format!("{words}: {said}"))
+    }
+
+    /// Ends the load, and checks its history against the state of the nodes.
+    pub(crate) async fn judge(
+        &mut self,
+        mut clients: JoinSet<Result<(), String>>,
+    ) -> Result<(), String> {
+        let found = trial::peace(&mut self.cluster, &self.shared, &mut clients).await?;
+        let wrong = trial::violations(&self.shared, &found).await?;
+        if wrong.is_empty() {
+            return Ok(());
+        }
+        trial::keep_history(&self.cluster.layout.dir, &self.shared)?;
+        Err(wrong.join("\n"))
+    }
+}
