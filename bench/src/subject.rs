@@ -80,6 +80,7 @@ impl<M> Network<M> {
     }
 
     /// Puts `message` into the inbox of node `to`.
+    #[inline(always)]
     pub fn send(&mut self, to: usize, message: M) {
         self.sent += 1;
         if let Some(scale) = self.scale {

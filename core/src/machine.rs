@@ -9,18 +9,20 @@ mod contract;
 mod entropy;
 mod ghost;
 mod id;
+mod in_place;
 mod outbox;
 mod rng;
 mod time;
 
 pub use batch::Batch;
-pub use contract::{Envelope, Input, Link, Machine, Output};
+pub use contract::{Envelope, Input, Link, Machine, Output, OutputSink};
 pub use entropy::entropy;
 pub use ghost::Ghost;
 pub use id::{
     ClusterId, ClusterKey, GroupId, LinkId, LoadId, LogIndex, LogProtocol, NodeId, StorageId,
     Ticket, TicketRange, WriteId,
 };
+pub use in_place::push_with;
 pub use outbox::Outbox;
 pub use rng::{Rng, mix};
 pub use time::{Instant, Wake};

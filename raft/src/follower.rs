@@ -111,9 +111,24 @@ impl Follower {
     }
 
     /// Handles entries of the leader (Raft figure 2, `AppendEntries`, receiver).
-    pub(crate) fn on_append(&mut self, node: &mut Node, mut append: Append) {
+    #[inline]
+    pub(crate) fn on_append(&mut self, node: &mut Node, append: Append) {
         self.answer_wanted |= append.entries.is_empty() || append.round > self.round;
         self.on_leader_contact(node, append.round);
+        let (end, entries) = (node.replica.log.last_place(), &append.entries);
+        let continues = entries.first() == end.index.next() && append.before.stamp() == end.stamp;
+        if !continues || entries.is_empty() || entries.stamp() < end.stamp {
+            return self.reconcile(node, append);
+        }
+        // The entries follow the end of this log, so that there is nothing to compare or to truncate.
+        let verified = entries.last();
+        node.append(append.entries);
+        self.on_verified(node, verified, append.commit);
+    }
+
+    /// Handles an append that may be empty, overlap this log, or conflict with it.
+    #[inline(never)]
+    fn reconcile(&mut self, node: &mut Node, mut append: Append) {
         let before = append.entries.first().previous();
         let base = node.replica.log.base().index;
         if before < base {
@@ -139,16 +154,20 @@ impl Follower {
         } else {
             entries.last()
         };
-        if !self.append_new(node, entries) {
-            return;
+        if self.append_new(node, entries) {
+            self.on_verified(node, verified, append.commit);
         }
+    }
+
+    /// Notes that this log matches the leader's up to `verified`. The leader has committed the entries up to `commit`.
+    fn on_verified(&mut self, node: &mut Node, verified: LogIndex, commit: LogIndex) {
         // Commit no entries beyond those that this append has shown to match the leader's (figure 2, step 5).
         if planted!(node, CommitBeyondMatch) {
             node.replica
                 .pipeline
-                .commit_to(append.commit.min(node.replica.log.last()));
+                .commit_to(commit.min(node.replica.log.last()));
         }
-        node.replica.pipeline.commit_to(append.commit.min(verified));
+        node.replica.pipeline.commit_to(commit.min(verified));
         self.ack = self.ack.max(Some(verified));
     }
 
@@ -397,7 +416,7 @@ impl Follower {
             return;
         };
         // Safe while other writes run: the entries up to `matched` are durable, and the term was written earlier.
-        node.send_now(
+        node.send_now_in_place(
             leader,
             Body::Appended {
                 matched,

@@ -8,6 +8,7 @@ use crate::node::Node;
 
 impl Node {
     /// Sends the requests that wait to be forwarded.
+    #[inline(never)]
     pub(crate) fn send_forwards(&mut self, leader: NodeId) {
         let life = self.replica.identity.life();
         while let Some(forward) = self.replica.next_forward() {

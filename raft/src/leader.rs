@@ -113,6 +113,8 @@ impl Leader {
     }
 
     /// Forgets the progress of a peer that has returned with another storage.
+    #[cold]
+    #[inline(never)]
     pub(crate) fn reset_peer(&mut self, node: &Node, id: NodeId) {
         let next = node.replica.log.last().next();
         let linked = node.replica.link_to(id).is_some();
@@ -328,10 +330,15 @@ impl Leader {
     }
 
     /// Answers the reads that a quorum has confirmed.
+    #[inline]
     fn confirm_reads(&mut self, node: &mut Node) {
-        let Some(next) = self.reads.queue.next_round() else {
-            return;
-        };
+        if let Some(next) = self.reads.queue.next_round() {
+            self.confirm_round(node, next);
+        }
+    }
+
+    #[inline(never)]
+    fn confirm_round(&mut self, node: &mut Node, next: Round) {
         if planted!(node, ReadUnconfirmed) {
             return self.reads.answer(node, Round(u64::MAX));
         }

@@ -157,8 +157,18 @@ impl Node {
 
     /// Sends a message without waiting for a write. Each caller says why that is safe.
     pub(crate) fn send_now(&mut self, to: NodeId, body: Body) {
-        let message = self.message(body);
-        self.replica.send_now(to, message);
+        self.send_now_in_place(to, body);
+    }
+
+    /// Like [`send_now`](Self::send_now), but inlined, so that the caller builds the message in the outbox.
+    #[inline(always)]
+    pub(crate) fn send_now_in_place(&mut self, to: NodeId, body: Body) {
+        let (generation, term) = (self.replica.storage(), self.term);
+        self.replica.send_now_with(to, || Message {
+            generation,
+            term,
+            body,
+        });
     }
 
     pub(crate) fn report_role(&mut self, role: Role, why: &'static str) {
@@ -187,6 +197,7 @@ impl Node {
     }
 
     /// Notes what is to be done once everything written so far is durable: one note for all writes since the last.
+    #[inline]
     pub(crate) fn note_written(&mut self, ack: Option<LogIndex>) {
         let stored = self.take_written();
         let ack = ack.map(|matched| (self.term, matched));

@@ -11,7 +11,7 @@ use synod_quorum::{RaftQuorums, Verdict};
 use crate::election::Candidate;
 use crate::follower::Follower;
 use crate::leader::Leader;
-use crate::node::{Node, Note};
+use crate::node::{Node, Note, Replica};
 use crate::planted::planted;
 use crate::{Body, Term, relay, snapshot, witness};
 
@@ -83,9 +83,7 @@ impl Raft {
         if let Role::Leader(leader) = &mut self.role {
             // Write the open entries, as a flush just before the transition would have done: a crash here leaves the
             // same state.
-            if let Some(chunk) = node.replica.log.seal(node.term.stamp()) {
-                node.write_entries(chunk);
-            }
+            node.write_open(node.term.stamp());
             leader.reads.refuse_all(node);
             leader.changes.abandon(node);
             node.replica.pipeline.leader_contact(node.replica.now);
@@ -330,6 +328,15 @@ impl Raft {
             }
             Role::Candidate(_) | Role::Follower(_) => {}
         }
+    }
+
+    /// Returns the replica, after a flush if one is due.
+    #[inline]
+    fn flushed(&mut self) -> &mut Replica {
+        if self.node.replica.take_flush() {
+            self.flush();
+        }
+        &mut self.node.replica
     }
 
     /// Writes and sends what the inputs since the last flush require. Not inlined into `poll`, because most calls of

@@ -288,9 +288,9 @@ impl Follower {
     // Broadcast.
 
     /// Appends the entries that the leader proposes, if there are any, and commits up to its commit index.
-    pub(crate) fn on_proposal(&mut self, node: &mut Node, proposal: Proposal) -> Stays {
+    pub(crate) fn on_proposal(&mut self, node: &mut Node, mut proposal: Proposal) -> Stays {
         let Proposal {
-            entries,
+            ref mut entries,
             commit,
             round,
             ..
@@ -300,9 +300,8 @@ impl Follower {
         if self.is_following() {
             node.replica.pipeline.leader_contact(node.replica.now);
         }
-        let mut entries = entries;
         if planted!(node, TruncationSkipped) && entries.first() <= node.replica.log.last() {
-            entries = entries.after(node.replica.log.last());
+            *entries = entries.after(node.replica.log.last());
         }
         if !entries.is_empty() {
             let last = node.replica.log.last_place();
@@ -312,7 +311,7 @@ impl Follower {
                 // With a gap in its log, the node would acknowledge entries that it does not have (ZOOKEEPER-4925).
                 return Err("the leader's proposals do not follow the end of this log");
             }
-            node.append(entries);
+            node.append(proposal.entries);
             self.has_new_entries = true;
         }
         #[cfg(feature = "planted")]
@@ -354,7 +353,7 @@ impl Follower {
     fn acknowledge_up_to(&self, node: &mut Node, last: LogIndex) {
         let (session, round) = (self.session, self.round);
         // Safe while other writes run: everything up to `last` is durable.
-        node.send_now(
+        node.send_now_in_place(
             self.leader,
             Body::Ack {
                 session,

@@ -9,6 +9,7 @@ use crate::node::Node;
 
 impl Follower {
     /// Sends the requests that were forwarded since the last flush.
+    #[inline(never)]
     pub(crate) fn send_forwards(&self, node: &mut Node) {
         let session = self.session;
         while let Some(forward) = node.replica.next_forward() {

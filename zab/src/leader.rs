@@ -340,10 +340,13 @@ impl Leader {
         if !self.flush_due && self.transfer.is_none() {
             return Ok(());
         }
+        self.replicate(node)
+    }
+
+    #[inline(never)]
+    fn replicate(&mut self, node: &mut Node) -> Stays {
         self.flush_due = false;
-        if let Some(chunk) = node.replica.log.seal(self.proposals.stamp) {
-            node.write_entries(chunk);
-        }
+        node.write_open(self.proposals.stamp);
         let measures = |learner: &Learner| learner.window.wants_round(learner.bytes_on_link());
         if self.reads.needs_round() || self.heartbeat_due && self.learners.iter().any(measures) {
             // While bytes are in flight, a round also measures how late heartbeats arrive.
@@ -452,9 +455,7 @@ impl Leader {
 
     /// Ends the leadership. The proposals stay in the log, and the learners look for another leader.
     pub(crate) fn resign(&mut self, node: &mut Node) {
-        if let Some(chunk) = node.replica.log.seal(self.proposals.stamp) {
-            node.write_entries(chunk);
-        }
+        node.write_open(self.proposals.stamp);
         node.note_written(None);
         self.reads.refuse_all(node);
         for learner in self.learners.iter() {

@@ -117,8 +117,15 @@ impl Node {
 
     /// Sends a message without waiting for a write. Each caller says why that is safe.
     pub(crate) fn send_now(&mut self, to: NodeId, body: Body) {
-        let message = self.message(body);
-        self.replica.send_now(to, message);
+        self.send_now_in_place(to, body);
+    }
+
+    /// Like [`send_now`](Self::send_now), but inlined, so that the caller builds the message in the outbox.
+    #[inline(always)]
+    pub(crate) fn send_now_in_place(&mut self, to: NodeId, body: Body) {
+        let generation = self.replica.storage();
+        self.replica
+            .send_now_with(to, || Message { generation, body });
     }
 
     pub(crate) fn report_role(&mut self, role: Role, why: &'static str) {

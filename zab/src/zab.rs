@@ -3,10 +3,10 @@
 use alloc::vec::Vec;
 
 use synod_core::machine::{
-    ClusterKey, Envelope, Link, LinkId, LoadId, Output, Ticket, Wake, WriteId,
+    ClusterKey, Envelope, Link, LinkId, LoadId, Output, OutputSink, Ticket, Wake, WriteId,
 };
 use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord, Restored};
-use synod_core::replication::{Identified as _, ReplicaNode as _, StoredState};
+use synod_core::replication::{Identified as _, ReplicaNode as _, StoredState, drain_replica};
 use synod_core::{Instant, Machine, NodeId, Rejected};
 
 use crate::election::Recipients;
@@ -15,7 +15,7 @@ use crate::leader::Leader;
 use crate::learner::Join;
 use crate::looking::Looking;
 use crate::message::{Notification, PeerState, Vote};
-use crate::node::Node;
+use crate::node::{Node, Replica};
 use crate::{Body, Config, Event, Message, RestoreError, Session, ZabEvent};
 
 mod dispatch;
@@ -204,6 +204,15 @@ impl Zab {
         self.look_unless(stays);
     }
 
+    /// Returns the replica, after a flush if one is due.
+    #[inline]
+    fn flushed(&mut self) -> &mut Replica {
+        if self.node.replica.take_flush() {
+            self.flush();
+        }
+        &mut self.node.replica
+    }
+
     /// Writes and sends everything that the inputs since the last flush have produced. Not inlined into `poll`, which
     /// usually has an output ready.
     #[inline(never)]
@@ -229,7 +238,11 @@ impl Zab {
             }
         };
         self.look_unless(stays);
-        self.on_notes();
+        if self.node.replica.outbox.has_note() {
+            self.on_notes();
+        } else {
+            self.reset_failures();
+        }
         self.node.replica.deliver(|_| None);
     }
 
@@ -276,7 +289,7 @@ impl Machine for Zab {
     fn step(&mut self, now: Instant, envelope: Envelope<Message>) {
         self.see(now);
         let is_current = self.node.replica.is_current(&envelope);
-        let Envelope { from, message, .. } = envelope;
+        let (from, message) = (envelope.from, &envelope.message);
         if self.node.replica.stopped || !is_current {
             return self.node.replica.drop_message();
         }
@@ -291,7 +304,16 @@ impl Machine for Zab {
         if !self.node.admits(from, message.generation, stranger) {
             return;
         }
-        self.on_message(from, message.body);
+        // The two messages of normal operation are handled here, which saves their copies.
+        match envelope.message.body {
+            Body::Propose(proposal) => self.on_proposal(from, proposal),
+            Body::Ack {
+                session,
+                last,
+                round,
+            } => self.on_ack(from, session, last, round),
+            body => self.on_message(from, body),
+        }
         self.reset_failures();
     }
 
@@ -352,10 +374,11 @@ impl Machine for Zab {
     }
 
     fn poll(&mut self) -> Option<Output<Message, LogRecord, Event, LogLoad>> {
-        if self.node.replica.take_flush() {
-            self.flush();
-        }
-        self.node.replica.poll()
+        self.flushed().poll()
+    }
+
+    fn drain(&mut self, sink: &mut impl OutputSink<Self>) {
+        drain_replica(self, Self::flushed, sink);
     }
 
     fn deadline(&self) -> Option<Wake> {

@@ -1,8 +1,8 @@
 //! Our own machines, `synod-raft`, `synod-paxos` and `synod-zab`.
 
 use bytes::Bytes;
-use synod_core::machine::{Envelope, Link, LinkId, Output};
-use synod_core::replicated_log::{Entries, EntryKind, LogEvent, Restored};
+use synod_core::machine::{Batch, Envelope, Link, LinkId, LoadId, OutputSink, WriteId};
+use synod_core::replicated_log::{Entries, EntryKind, LogEvent, LogLoad, LogRecord, Restored};
 use synod_core::{Encode, Instant, NodeId, ReplicatedLog, Role};
 use synod_paxos::log::MultiPaxos;
 use synod_raft::Raft;
@@ -55,11 +55,14 @@ pub(super) struct Synod<L: ReplicatedLog> {
 impl<L: ReplicatedLog<Message: Encode>> Synod<L> {
     pub(super) fn new(work: &Work, start: Start<L>) -> Self {
         let ids: Vec<NodeId> = (1..=work.nodes as u64).rev().map(NodeId).collect();
+        // One run for each window, and a few for the election and the windows that are not full.
+        let runs = (work.warm_up() + work.entries) / work.window + 8;
+        let runs = usize::try_from(runs).expect("the entries fit into memory");
         let mut cluster = Self {
             nodes: ids.iter().map(|id| start(*id, &ids)).collect(),
             network: Network::new(work.nodes),
             now: Instant::START,
-            handed: vec![Vec::new(); work.nodes],
+            handed: ids.iter().map(|_| Vec::with_capacity(runs)).collect(),
             committed: vec![0; work.nodes],
         };
         for (at, id) in ids.iter().enumerate() {
@@ -82,26 +85,14 @@ impl<L: ReplicatedLog<Message: Encode>> Synod<L> {
     /// Carries out what a node asks for. A write is durable at once: the handed out records are the storage, and
     /// the log that the bench reads at the end is what was handed out to the state machine.
     fn act(&mut self, at: usize) {
-        let node = &mut self.nodes[at];
-        while let Some(output) = node.poll() {
-            match output {
-                Output::Send(envelope) => {
-                    self.network
-                        .send(position(envelope.to, self.committed.len()), envelope);
-                }
-                Output::Persist(write, _records) => node.persisted(self.now, write),
-                Output::Event(LogEvent::Committed(committed)) => {
-                    let commands = committed
-                        .iter()
-                        .filter(|(_, kind, ..)| *kind == EntryKind::Command);
-                    self.committed[at] += commands.count() as u64;
-                    node.applied(self.now, committed.last());
-                    self.handed[at].push(committed.entries);
-                }
-                Output::Event(_) => {}
-                Output::Load(..) => unreachable!("nothing has left memory"),
-            }
-        }
+        let mut sink = Sink {
+            nodes: self.nodes.len(),
+            now: self.now,
+            network: &mut self.network,
+            handed: &mut self.handed[at],
+            committed: &mut self.committed[at],
+        };
+        self.nodes[at].drain(&mut sink);
     }
 
     fn handle_all(&mut self, at: usize) -> bool {
@@ -111,6 +102,44 @@ impl<L: ReplicatedLog<Message: Encode>> Synod<L> {
             any = true;
         }
         any
+    }
+}
+
+/// The network, the storage and the state machine of one node.
+struct Sink<'a, M> {
+    nodes: usize,
+    now: Instant,
+    network: &'a mut Network<Envelope<M>>,
+    handed: &'a mut Vec<Entries>,
+    committed: &'a mut u64,
+}
+
+impl<L: ReplicatedLog> OutputSink<L> for Sink<'_, L::Message> {
+    #[inline(always)]
+    fn send(&mut self, envelope: Envelope<L::Message>) {
+        self.network
+            .send(position(envelope.to, self.nodes), envelope);
+    }
+
+    #[inline(always)]
+    fn persist(&mut self, node: &mut L, write: WriteId, _records: Batch<LogRecord>) {
+        node.persisted(self.now, write);
+    }
+
+    fn load(&mut self, _: &mut L, _: LoadId, _: LogLoad) {
+        unreachable!("nothing has left memory");
+    }
+
+    #[inline(always)]
+    fn event(&mut self, node: &mut L, event: L::Event) {
+        if let LogEvent::Committed(committed) = event {
+            let commands = committed
+                .iter()
+                .filter(|(_, kind, ..)| *kind == EntryKind::Command);
+            *self.committed += commands.count() as u64;
+            node.applied(self.now, committed.last());
+            self.handed.push(committed.entries);
+        }
     }
 }
 

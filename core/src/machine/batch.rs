@@ -32,10 +32,16 @@ impl<R> Batch<R> {
 
     /// Appends a record.
     pub fn push(&mut self, record: R) {
+        self.push_with(|| record);
+    }
+
+    /// Appends the record that `make` returns, which is built in place if it is the first.
+    #[inline(always)]
+    pub(crate) fn push_with(&mut self, make: impl FnOnce() -> R) {
         if self.head.is_none() {
-            self.head = Some(record);
+            self.head.get_or_insert_with(make);
         } else {
-            self.rest.push(record);
+            self.rest.push(make());
         }
     }
 

@@ -10,6 +10,7 @@ use crate::machine::{Batch, ClusterKey, Instant, LinkId, LoadId, NodeId, Wake, W
 /// 1. It reports each input: [`call`](Self::call), [`step`](Self::step), [`link`](Self::link),
 ///    [`tick`](Self::tick), [`persisted`](Self::persisted) and [`loaded`](Self::loaded).
 /// 2. It calls [`poll`](Self::poll) until that returns `None`, and carries out each [`Output`].
+///    [`drain`](Self::drain) does the same in one call.
 /// 3. It calls [`tick`](Self::tick) at [`deadline`](Self::deadline).
 /// 4. It drops the machine when the storage fails. A machine cannot go on after a failed write.
 ///
@@ -79,6 +80,19 @@ pub trait Machine {
     #[allow(clippy::type_complexity)]
     fn poll(&mut self) -> Option<Output<Self::Message, Self::Record, Self::Event, Self::Load>>;
 
+    /// Passes outputs to `sink`, until there are no more or the sink has no room. The outputs and
+    /// their order are those of [`poll`](Self::poll), but a machine may move them with fewer copies.
+    fn drain(&mut self, sink: &mut impl OutputSink<Self>)
+    where
+        Self: Sized,
+    {
+        while sink.has_room()
+            && let Some(output) = self.poll()
+        {
+            output.pass_to(self, sink);
+        }
+    }
+
     /// Returns when the driver must call [`tick`](Self::tick). The value may change with every
     /// input. An idle machine returns `None` and costs nothing.
     fn deadline(&self) -> Option<Wake>;
@@ -97,6 +111,46 @@ pub enum Output<M, R, E, L> {
     /// Pass this event to the application, which may act on it at once. After a restart an event
     /// can come again.
     Event(E),
+}
+
+impl<M, R, E, L> Output<M, R, E, L> {
+    /// Calls the method of `sink` that belongs to this output.
+    #[inline(never)]
+    pub(crate) fn pass_to<T>(self, machine: &mut T, sink: &mut impl OutputSink<T>)
+    where
+        T: Machine<Message = M, Record = R, Event = E, Load = L>,
+    {
+        match self {
+            Self::Send(envelope) => sink.send(envelope),
+            Self::Persist(write, records) => sink.persist(machine, write, records),
+            Self::Load(id, load) => sink.load(machine, id, load),
+            Self::Event(event) => sink.event(machine, event),
+        }
+    }
+}
+
+/// The part of a driver that carries out the outputs of [`Machine::drain`].
+///
+/// A method that gets the machine may report inputs to it, such as an applied entry. The same call
+/// of `drain` passes on the outputs that these inputs cause.
+pub trait OutputSink<M: Machine> {
+    /// Returns whether the sink takes another output. If not, the output stays in the machine.
+    /// Default: `true`.
+    fn has_room(&mut self) -> bool {
+        true
+    }
+
+    /// Carries out an [`Output::Send`].
+    fn send(&mut self, envelope: Envelope<M::Message>);
+
+    /// Carries out an [`Output::Persist`].
+    fn persist(&mut self, machine: &mut M, write: WriteId, records: Batch<M::Record>);
+
+    /// Carries out an [`Output::Load`].
+    fn load(&mut self, machine: &mut M, id: LoadId, load: M::Load);
+
+    /// Carries out an [`Output::Event`].
+    fn event(&mut self, machine: &mut M, event: M::Event);
 }
 
 /// A message with its sender, receiver and link.

@@ -4,7 +4,7 @@ use alloc::collections::VecDeque;
 use core::hash::{Hash, Hasher};
 use core::mem;
 
-use crate::machine::{Batch, Envelope, LoadId, NodeId, Output, WriteId};
+use crate::machine::{Batch, Envelope, LoadId, NodeId, Output, WriteId, push_with};
 
 /// A queue of a machine's outputs that holds back those which depend on a write until it is
 /// durable.
@@ -78,6 +78,19 @@ impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
         self.latest()
     }
 
+    /// Like [`write`](Self::write), but builds the record in place, which saves a copy.
+    #[inline(always)]
+    pub fn write_with(&mut self, make: impl FnOnce() -> R) -> WriteId {
+        self.gathering.push_with(make);
+        self.latest()
+    }
+
+    /// Builds an output in place that waits for no write.
+    #[inline(always)]
+    pub(crate) fn output_now(&mut self, make: impl FnOnce() -> Output<M, R, E, L>) {
+        push_with(&mut self.ready, make);
+    }
+
     /// Sends a message without waiting for any write. Each call needs a comment that says why this
     /// is safe. The message overtakes those that [`send_after`](Self::send_after) holds back for
     /// the same peer, so a protocol that depends on the order of a link must not mix the two where
@@ -111,8 +124,10 @@ impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
 
     /// Makes `note` available from [`next_note`](Self::next_note) once everything written so far is
     /// durable.
+    #[inline(always)]
     pub fn note_after(&mut self, note: N) {
-        self.notes.push_back((self.latest(), note));
+        let after = self.latest();
+        push_with(&mut self.notes, || (after, note));
     }
 
     /// Requests data that is no longer in memory.
@@ -130,6 +145,7 @@ impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
     ///
     /// If [`poll`](Self::poll) never returned `write`. The caller is broken, and the machine would
     /// otherwise send messages that depend on data which is not on disk.
+    #[inline]
     pub fn persisted(&mut self, write: WriteId) {
         assert!(
             write <= self.issued,
@@ -137,6 +153,13 @@ impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
             self.issued
         );
         self.durable = self.durable.max(write);
+        if !self.held.is_empty() {
+            self.release();
+        }
+    }
+
+    #[inline(never)]
+    fn release(&mut self) {
         let durable = self.durable;
         let due = |held: &mut (WriteId, _)| held.0 <= durable;
         while let Some((_, output)) = self.held.pop_front_if(due) {
@@ -156,6 +179,7 @@ impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
     /// Returns the next note whose write is durable. A machine calls this until it returns `None`,
     /// in [`Machine::persisted`](crate::machine::Machine::persisted) and after every
     /// [`note_after`](Self::note_after).
+    #[inline]
     pub fn next_note(&mut self) -> Option<N> {
         let durable = self.durable;
         let note = self.notes.pop_front_if(|(after, _)| *after <= durable);
@@ -215,8 +239,29 @@ impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
         if self.gathering.is_empty() || !self.has_room() {
             return None;
         }
+        Some(Output::Persist(self.issue(), self.take_records()))
+    }
+
+    /// Returns the next output that is ready, and leaves it in the outbox.
+    pub(crate) fn peek_ready(&self) -> Option<&Output<M, R, E, L>> {
+        self.ready.front()
+    }
+
+    /// Returns the next output that is ready.
+    #[inline(always)]
+    pub(crate) fn next_ready(&mut self) -> Option<Output<M, R, E, L>> {
+        self.ready.pop_front()
+    }
+
+    /// Starts the next write, and returns its id.
+    pub(crate) const fn issue(&mut self) -> WriteId {
         self.issued.0 += 1;
-        Some(Output::Persist(self.issued, mem::take(&mut self.gathering)))
+        self.issued
+    }
+
+    /// Returns the records of the write that was just [issued](Self::issue).
+    pub(crate) fn take_records(&mut self) -> Batch<R> {
+        mem::take(&mut self.gathering)
     }
 
     /// Returns the write that must be durable before everything written so far is.

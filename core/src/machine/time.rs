@@ -55,6 +55,7 @@ impl Add<Duration> for Instant {
     type Output = Self;
 
     /// Saturates at [`Instant::NEVER`].
+    #[inline]
     fn add(self, by: Duration) -> Self {
         Self(
             self.0

@@ -132,7 +132,26 @@ impl Entries {
     ///
     /// If there are more than `u32::MAX`.
     pub fn new(first: LogIndex, stamp: Stamp, entries: impl IntoIterator<Item = Entry>) -> Self {
-        let shared: Arc<[Entry]> = entries.into_iter().collect();
+        Self::from_shared(first, stamp, entries.into_iter().collect())
+    }
+
+    /// Like [`new`](Self::new), but moves the entries out of a vector, which keeps its memory.
+    ///
+    /// # Panics
+    ///
+    /// If there are more than `u32::MAX`.
+    #[inline(always)]
+    pub fn take(first: LogIndex, stamp: Stamp, entries: &mut Vec<Entry>) -> Self {
+        let is_single = entries.len() == 1;
+        let shared: Arc<[Entry]> = match entries.pop_if(|_| is_single) {
+            Some(entry) => Arc::new([entry]),
+            None => entries.drain(..).collect(),
+        };
+        Self::from_shared(first, stamp, shared)
+    }
+
+    #[inline(always)]
+    fn from_shared(first: LogIndex, stamp: Stamp, shared: Arc<[Entry]>) -> Self {
         let to = u32::try_from(shared.len()).expect("a run is far below 2^32 entries");
         let weight = shared.iter().map(Entry::weight).sum();
         Self {
@@ -210,6 +229,7 @@ impl Entries {
     }
 
     /// Returns the entries in order.
+    #[inline]
     #[must_use]
     pub fn as_slice(&self) -> &[Entry] {
         match &self.shared {

@@ -11,7 +11,7 @@ use core::time::Duration;
 use bytes::BytesMut;
 
 use crate::codec::Encode;
-use crate::machine::{Instant, LogIndex, Outbox, StorageId, Ticket, TicketRange, Wake};
+use crate::machine::{Instant, LogIndex, Outbox, Output, StorageId, Ticket, TicketRange, Wake};
 use crate::replicated_log::{
     Committed, Entries, LogEvent, LogLoad, LogRecord, Refusal, SnapshotId, SnapshotMeta,
 };
@@ -43,7 +43,7 @@ pub struct ApplyPipeline {
     /// Whether an installed snapshot is delivered. A witness only stores it.
     pub restores_snapshots: bool,
     pub(super) recovery: Recovery,
-    queue: ApplyQueue,
+    pub(super) queue: ApplyQueue,
     /// When this node last led or heard from its leader.
     last_contact: Instant,
     /// Whether `deliver` may have something to do.
@@ -150,6 +150,7 @@ impl ApplyPipeline {
     /// Records that the state machine has applied every entry up to `through`. Returns whether it
     /// is ahead of the delivered entries: a durable state machine has applied them before this
     /// start, so they are committed.
+    #[inline]
     #[must_use]
     pub fn on_applied(&mut self, through: LogIndex) -> bool {
         let before = self.queue.delivered();
@@ -246,6 +247,7 @@ impl ApplyPipeline {
     /// Delivers entries that are committed and durable on this node, as far as the window allows,
     /// and then answers the reads that waited for them. `unwrap` returns `None` for a run that
     /// the application receives as it is in the log.
+    #[inline(never)]
     pub fn deliver<M, D, N>(
         &mut self,
         log: &impl LocalLog,
@@ -258,8 +260,12 @@ impl ApplyPipeline {
         let through = self.commit.min(log.durable());
         let limit = self.settings.unapplied_bytes;
         while let Some(want) = self.queue.next(through, limit) {
-            match log.chunk_from(want.first) {
-                Some(chunk) => self.deliver_run(want.cut(chunk), outbox, &mut unwrap),
+            match log.chunk_at(want.first) {
+                Some(run) if want.covers(run) => self.deliver_run(run, outbox, &mut unwrap),
+                Some(run) => {
+                    let part = want.cut(run.after(want.first.previous()));
+                    self.deliver_run(&part, outbox, &mut unwrap);
+                }
                 None => {
                     let load = LogLoad::Entries {
                         after: want.first.previous(),
@@ -277,24 +283,33 @@ impl ApplyPipeline {
         }
     }
 
+    #[inline(always)]
     fn deliver_run<M, D, N>(
         &mut self,
-        entries: Entries,
+        entries: &Entries,
         outbox: &mut LogOutbox<M, D, N>,
         unwrap: &mut impl FnMut(&Entries) -> Option<Unwrapped>,
     ) {
-        self.queue.deliver(&entries);
-        let Some(parts) = unwrap(&entries) else {
-            return self.report_committed(entries, None, outbox);
-        };
-        for (part, named) in parts {
-            self.report_committed(part, named, outbox);
+        self.queue.deliver(entries);
+        if let Some(parts) = unwrap(entries) {
+            for (part, named) in parts {
+                self.report_committed(part, named, outbox);
+            }
+            return;
         }
+        let ticket = self.proposals.resolve_all(entries);
+        if self.proposals.any_pending() {
+            return self.report_committed(entries.clone(), None, outbox);
+        }
+        outbox.output_now(|| {
+            let entries = entries.clone();
+            Output::Event(LogEvent::Committed(Committed { entries, ticket }))
+        });
     }
 
     /// Reports committed entries, and resolves the proposals at their indexes. `named` is the ticket
     /// of the first entry, if the entry itself has named it.
-    #[inline]
+    #[inline(never)]
     fn report_committed<M, D, N>(
         &mut self,
         entries: Entries,
@@ -341,7 +356,7 @@ impl ApplyPipeline {
         let before = self.queue.delivered();
         for run in runs {
             if let Some(part) = self.queue.part_of(&run, end) {
-                self.deliver_run(part, outbox, &mut unwrap);
+                self.deliver_run(&part, outbox, &mut unwrap);
             }
         }
         if self.queue.delivered() == before && before < end {

@@ -86,6 +86,12 @@ pub struct NextEntries {
 }
 
 impl NextEntries {
+    /// Returns whether the whole of `run` may be delivered next.
+    #[inline]
+    pub(crate) const fn covers(&self, run: &Entries) -> bool {
+        run.first().0 == self.first.0 && run.last().0 <= self.through.0 && run.weight() <= self.room
+    }
+
     /// Returns the part that may be delivered of a run that starts at [`first`](Self::first). It
     /// fits into the free space, but has at least one entry. Otherwise an entry longer than the
     /// limit could never be delivered.
@@ -183,8 +189,8 @@ impl ApplyQueue {
     #[inline]
     #[must_use]
     pub fn next(&self, through: LogIndex, limit: usize) -> Option<NextEntries> {
-        let stopped = self.load.is_some() || self.paused.is_some() || self.is_barred();
-        if self.delivered >= through || stopped || self.unapplied_bytes >= limit {
+        let stopped = || self.load.is_some() || self.paused.is_some() || self.is_barred();
+        if self.delivered >= through || stopped() || self.unapplied_bytes >= limit {
             return None;
         }
         Some(NextEntries {
@@ -376,6 +382,12 @@ impl ApplyQueue {
             .insert((index, first), WaitingReads { count, until });
     }
 
+    /// Returns whether a snapshot, entries up to `through` or reads wait for delivery.
+    #[inline]
+    pub(crate) fn has_waiting(&self, through: LogIndex) -> bool {
+        self.delivered < through || self.starting || !self.waiting_reads.is_empty()
+    }
+
     /// Returns the next reads to answer, and the index that they need. Everything up to this index
     /// is delivered.
     #[inline]
@@ -451,42 +463,4 @@ impl ApplyQueue {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Breaks an invariant, which `check` must notice.
-    fn broken(how: impl FnOnce(&mut ApplyQueue)) {
-        let mut queue = ApplyQueue::new(LogIndex(4));
-        queue.check();
-        how(&mut queue);
-        queue.check();
-    }
-
-    #[test]
-    #[should_panic(expected = "the window counts every unapplied byte")]
-    fn check_finds_a_wrong_window() {
-        broken(|queue| queue.unapplied_bytes = 1);
-    }
-
-    #[test]
-    #[should_panic(expected = "applied entries were delivered")]
-    fn check_finds_an_applied_entry_that_was_not_delivered() {
-        broken(|queue| queue.applied = LogIndex(5));
-    }
-
-    #[test]
-    #[should_panic(expected = "waiting reads are pending")]
-    fn check_finds_a_waiting_read_that_is_not_pending() {
-        broken(|queue| {
-            queue.begin_read();
-            let (at, reads) = (
-                LogIndex(5),
-                TicketRange {
-                    first: Ticket(1),
-                    count: 2,
-                },
-            );
-            queue.schedule_read(at, reads, Instant::START, at);
-        });
-    }
-}
+mod tests;

@@ -36,6 +36,7 @@ impl DiskWatch {
 
     /// Returns whether writes are in flight and none has completed for longer than `limit`. Always
     /// `false` if `limit` is zero, which is for tests in which time does not advance.
+    #[inline]
     #[must_use]
     pub fn hangs(&self, now: Instant, limit: Duration) -> bool {
         let since = self.0.filter(|_| !limit.is_zero());

@@ -431,6 +431,7 @@ impl Identity {
     }
 
     /// Records another start if the node has run for long enough. Returns whether it did.
+    #[inline]
     fn renew(&mut self, now: Instant) -> bool {
         if self.renewed == Instant::START {
             self.renewed = now;

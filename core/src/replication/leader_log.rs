@@ -6,11 +6,13 @@
 //!            |<------------------- terms ------------------------>|
 //! ```
 
+mod read;
+
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::mem;
 
-use crate::machine::LogIndex;
+use crate::machine::{LogIndex, push_with};
 use crate::replicated_log::{Entries, Entry, EntryKind, LogPosition, Stamp};
 
 /// The log of a protocol in which one leader at a time appends, such as Raft and ZAB. Terms never
@@ -124,6 +126,7 @@ impl LeaderLog {
     }
 
     /// Returns the term of the entry at `index`, or `None` after the end and before the base.
+    #[inline]
     #[must_use]
     pub fn stamp_at(&self, index: LogIndex) -> Option<Stamp> {
         if index > self.last || index < self.base.index {
@@ -132,12 +135,17 @@ impl LeaderLog {
         if index == self.base.index {
             return Some(self.base.stamp);
         }
-        // Most calls ask for the last term.
-        self.terms
-            .iter()
-            .rev()
-            .find(|term| term.index <= index)
-            .map(|term| term.stamp)
+        match self.terms.back() {
+            // Most calls ask for the last term.
+            Some(term) if term.index <= index => Some(term.stamp),
+            _ => self.earlier_stamp_at(index),
+        }
+    }
+
+    #[cold]
+    fn earlier_stamp_at(&self, index: LogIndex) -> Option<Stamp> {
+        let term = self.terms.iter().rfind(|term| term.index <= index);
+        term.map(|term| term.stamp)
     }
 
     /// Returns the last position up to `index` whose term is at most `stamp`, where a conflict may
@@ -213,6 +221,7 @@ impl LeaderLog {
         (self.base.stamp == stamp).then_some(self.base.index)
     }
 
+    #[inline]
     fn extend_terms(&mut self, first: LogIndex, stamp: Stamp) {
         if self.terms.back().is_none_or(|term| term.stamp != stamp) {
             self.terms.push_back(LogPosition {
@@ -223,6 +232,7 @@ impl LeaderLog {
     }
 
     /// Adds an entry of this leader, and returns its index.
+    #[inline(always)]
     pub fn open(&mut self, stamp: Stamp, entry: Entry) -> LogIndex {
         self.last = self.last.next();
         self.extend_terms(self.last, stamp);
@@ -233,26 +243,30 @@ impl LeaderLog {
 
     /// Makes one shared run of the open entries, if there are any.
     pub fn seal(&mut self, stamp: Stamp) -> Option<Entries> {
+        self.seal_in_place(stamp).cloned()
+    }
+
+    pub(crate) fn seal_in_place(&mut self, stamp: Stamp) -> Option<&Entries> {
         if self.open.is_empty() {
             return None;
         }
         let first = LogIndex(self.last.0 + 1 - self.open.len() as u64);
-        // `drain` keeps the memory of the vector for the next entries.
-        let run = Entries::new(first, stamp, self.open.drain(..));
-        self.open_weight = 0;
-        self.bytes += run.weight();
-        self.runs.push_back(run.clone());
-        Some(run)
+
+        let run = Entries::take(first, stamp, &mut self.open);
+        self.bytes += mem::take(&mut self.open_weight);
+        push_with(&mut self.runs, || run);
+        self.runs.back()
     }
 
     /// Appends entries that the leader has sent.
+    #[inline(always)]
     pub fn append(&mut self, entries: Entries) {
         debug_assert_eq!(entries.first(), self.last.next(), "a log has no gap");
         debug_assert!(self.open.is_empty(), "only a leader has open entries");
         self.extend_terms(entries.first(), entries.stamp());
         self.last = entries.last();
         self.bytes += entries.weight();
-        self.runs.push_back(entries);
+        push_with(&mut self.runs, || entries);
     }
 
     /// Removes all entries from `from` on (Raft §5.3: a conflict with the leader's log).
@@ -336,6 +350,7 @@ impl LeaderLog {
 
     /// Removes entries up to `through` from memory, the oldest first, while they exceed `limit`
     /// bytes. Entries stay in memory until they are durable.
+    #[inline]
     pub fn evict(&mut self, limit: usize, through: LogIndex) {
         while self.bytes > limit
             && let Some(run) = self.runs.front()
@@ -346,87 +361,6 @@ impl LeaderLog {
         }
     }
 
-    /// Returns sealed entries of one term from `from` on, at most `limit` bytes but at least one
-    /// entry. Returns `None` if the first entry is on disk only.
-    #[must_use]
-    pub fn read(&self, from: LogIndex, through: LogIndex, limit: usize) -> Option<Entries> {
-        if let Some(run) = self.runs.back()
-            && run.first() == from
-            && from > self.base.index
-            && run.last() <= through
-            && run.weight() <= limit
-        {
-            // Most calls ask for exactly the run that was sealed last.
-            return Some(run.clone());
-        }
-        let position = self.find(from)?;
-        let run = &self.runs[position];
-        let mut part = run.within(from, limit);
-        if part.last() > through {
-            part = part.through(through);
-        }
-        let follows = self.runs.get(position + 1);
-        if part.last() < run.last()
-            || part.last() >= through
-            || follows.is_none_or(|next| next.stamp() != part.stamp())
-        {
-            return Some(part);
-        }
-        self.join(part, position, through, limit)
-    }
-
-    /// Adds the following small runs of the same term, so that a follower gets them in one message.
-    fn join(
-        &self,
-        head: Entries,
-        position: usize,
-        through: LogIndex,
-        limit: usize,
-    ) -> Option<Entries> {
-        let mut room = limit.saturating_sub(head.weight());
-        let stamp = head.stamp();
-        let mut parts = alloc::vec![head];
-        for run in self.runs.range(position + 1..) {
-            if run.stamp() != stamp || run.first() > through || run.weight() > room {
-                break;
-            }
-            room -= run.weight();
-            parts.push(run.through(through));
-        }
-        Entries::join(&parts)
-    }
-
-    /// Returns the position in `runs` of the run with `index`.
-    fn find(&self, index: LogIndex) -> Option<usize> {
-        // A run may start before the base.
-        if index <= self.base.index {
-            return None;
-        }
-        // Most calls ask for the last runs.
-        let end = self.runs.len();
-        for position in (end.saturating_sub(3)..end).rev() {
-            if self.runs[position].contains(index) {
-                return Some(position);
-            }
-        }
-        let position = self.runs.partition_point(|run| run.last() < index);
-        self.runs
-            .get(position)
-            .is_some_and(|run| run.contains(index))
-            .then_some(position)
-    }
-
-    /// Returns the run that contains `index`, from there on, without joining further runs.
-    #[must_use]
-    pub fn chunk_from(&self, index: LogIndex) -> Option<Entries> {
-        let run = &self.runs[self.find(index)?];
-        Some(if run.first() == index {
-            run.clone()
-        } else {
-            run.after(index.previous())
-        })
-    }
-
     /// Returns the last sealed entry.
     #[must_use]
     pub fn sealed(&self) -> LogIndex {
@@ -434,8 +368,15 @@ impl LeaderLog {
     }
 
     /// Returns the weight of the entries after `after` up to `through` that are in memory.
+    #[inline]
     #[must_use]
     pub fn weight(&self, after: LogIndex, through: LogIndex) -> usize {
+        if let Some(run) = self.runs.back()
+            && run.first().previous() == after
+            && run.last() == through
+        {
+            return run.weight();
+        }
         let mut total = 0;
         for run in self.runs.iter().rev() {
             if run.last() <= after {

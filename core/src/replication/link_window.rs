@@ -91,6 +91,7 @@ impl LinkWindow {
 
     /// Records a message that ends with the entry `last` and has the number `round`. With it,
     /// `under_way` bytes are in flight.
+    #[inline]
     pub fn sent(&mut self, now: Instant, under_way: usize, last: LogIndex, round: Round) {
         if self.budget.is_zero() {
             return;
@@ -107,19 +108,24 @@ impl LinkWindow {
     }
 
     /// Records that the peer has stored every entry up to `through`.
+    #[inline]
     pub fn stored(&mut self, now: Instant, through: LogIndex) {
         if let Some((_, sample)) = self.entries.take_if(|(last, _)| *last <= through)
-            && now.since(sample.at) <= self.budget
+            && now <= sample.at + self.budget
         {
             self.grow(sample);
         }
     }
 
     /// Records that the peer has answered `round`.
+    #[inline]
     pub fn answered(&mut self, now: Instant, round: Round) {
-        let Some((_, sample)) = self.round.take_if(|(asked, _)| *asked <= round) else {
-            return;
-        };
+        if let Some((_, sample)) = self.round.take_if(|(asked, _)| *asked <= round) {
+            self.measure(now, sample);
+        }
+    }
+
+    fn measure(&mut self, now: Instant, sample: Sample) {
         let took = now.since(sample.at);
         if sample.bytes <= Self::SMALL {
             // A single late answer does not mean that the latency has grown.

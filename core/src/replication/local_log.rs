@@ -25,8 +25,13 @@ pub trait LocalLog {
     /// Returns the term of the entry at `index`, which may be the last compacted one.
     fn stamp_at(&self, index: LogIndex) -> Option<Stamp>;
 
+    /// Returns the run that contains `index`, if that entry is in memory.
+    fn chunk_at(&self, index: LogIndex) -> Option<&Entries>;
+
     /// Returns a run that begins at `index`, if that entry is in memory.
-    fn chunk_from(&self, index: LogIndex) -> Option<Entries>;
+    fn chunk_from(&self, index: LogIndex) -> Option<Entries> {
+        self.chunk_at(index).map(|run| run.after(index.previous()))
+    }
 
     /// Removes every entry up to `through`, which has the term `stamp`.
     fn compact(&mut self, through: LogIndex, stamp: Stamp);
@@ -76,8 +81,8 @@ impl LocalLog for LeaderLog {
     }
 
     #[inline]
-    fn chunk_from(&self, index: LogIndex) -> Option<Entries> {
-        self.chunk_from(index)
+    fn chunk_at(&self, index: LogIndex) -> Option<&Entries> {
+        self.chunk_at(index)
     }
 
     #[inline]

@@ -6,7 +6,7 @@ mod reproposed;
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 
-use crate::machine::{Ghost, Instant, LogIndex, Ticket};
+use crate::machine::{Ghost, Instant, LogIndex, Ticket, push_with};
 use crate::replicated_log::{Entries, Stamp};
 
 /// Reads have ticket numbers of their own, so that a read between two proposals does not split a
@@ -102,6 +102,7 @@ impl PendingProposals {
     }
 
     /// Records the indexes of `count` proposals, whose tickets start at `ticket`.
+    #[inline]
     pub fn track(&mut self, first: LogIndex, count: u64, stamp: Stamp, ticket: Ticket) {
         if let Some(run) = self.pending.back_mut()
             && run.stamp == stamp
@@ -112,7 +113,7 @@ impl PendingProposals {
             run.count += count;
             return;
         }
-        self.pending.push_back(ProposalRun {
+        push_with(&mut self.pending, || ProposalRun {
             first,
             count,
             stamp,
@@ -144,15 +145,24 @@ impl PendingProposals {
     /// Returns whether a proposal of another term than `stamp` is pending.
     #[inline]
     pub(crate) fn any_outside(&self, stamp: Stamp) -> bool {
-        match self.pending.len() {
-            0 => false,
-            1 => self.pending[0].stamp != stamp,
-            _ => self.pending.iter().any(|run| run.stamp != stamp),
-        }
+        self.pending.iter().any(|run| run.stamp != stamp)
+    }
+
+    /// Resolves all pending proposals if they are exactly these committed entries, as on a lightly
+    /// loaded leader. Returns the first ticket.
+    #[inline]
+    pub(crate) fn resolve_all(&mut self, entries: &Entries) -> Option<Ticket> {
+        let is_alone = self.pending.len() == 1;
+        let run = self.pending.pop_front_if(|run| {
+            is_alone
+                && run.first == entries.first()
+                && run.count == entries.len() as u64
+                && run.stamp == entries.stamp()
+        })?;
+        Some(Ticket(run.ticket.0))
     }
 
     /// Splits committed entries into runs with consecutive tickets and runs without tickets.
-    #[inline]
     pub(crate) fn resolve_committed(
         &mut self,
         entries: Entries,
@@ -161,16 +171,7 @@ impl PendingProposals {
         if self.pending.is_empty() {
             return tell(entries, None);
         }
-        // The common case of a lightly loaded leader: exactly these entries are pending.
-        if self.pending.len() == 1
-            && self.pending[0].first == entries.first()
-            && self.pending[0].count == entries.len() as u64
-            && self.pending[0].stamp == entries.stamp()
-        {
-            let ticket = Ticket(self.pending[0].ticket.0);
-            self.pending.pop_front();
-            return tell(entries, Some(ticket));
-        }
+
         let stamp = entries.stamp();
         let mut rest = entries;
         while !rest.is_empty() {

@@ -1,6 +1,7 @@
 //! The state that a node of a replicated log has in every role, the same for Raft, Multi-Paxos and ZAB.
 
 mod appending;
+mod drain;
 mod durable_identity;
 mod node;
 mod requests;
@@ -22,6 +23,7 @@ use crate::replication::{
     ApplyPipeline, ConfigHistory, DiskWatch, ForwardQueue, Identity, LeaderLog, LogOutbox,
 };
 pub use appending::LeaderLogNode;
+pub use drain::drain_replica;
 use durable_identity::DurableIdentity;
 pub use node::ReplicaNode;
 pub use stored::{
@@ -145,13 +147,29 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
     ///
     /// Only the first write of a storage is always waited for. Every message names the storage, and a node that loses
     /// its disk after its name was heard would return as a stranger.
-    #[inline]
     pub fn send_now(&mut self, to: NodeId, message: M) {
         if !self.is_founded {
             return self.send(to, message);
         }
         if let Some(envelope) = self.envelope(to, message) {
             self.outbox.send_now(envelope);
+        }
+    }
+
+    /// Like [`send_now`](Self::send_now), but builds the message in the outbox: for the messages that every entry causes.
+    #[inline(always)]
+    pub fn send_now_with(&mut self, to: NodeId, make: impl FnOnce() -> M) {
+        let from = self.id;
+        match self.link_to(to) {
+            Some(link) if self.is_founded => self.outbox.output_now(|| {
+                Output::Send(Envelope {
+                    from,
+                    to,
+                    link,
+                    message: make(),
+                })
+            }),
+            Some(_) | None => self.send(to, make()),
         }
     }
 
@@ -202,6 +220,7 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
     // The disk.
 
     /// Marks a write as durable, and all before it.
+    #[inline]
     pub fn write_ended(&mut self, write: WriteId) {
         while let Some(envelope) = self.introductions.pop() {
             // Safe while later writes run: the introduction names the identity in the first write.
@@ -231,15 +250,11 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
     /// Returns the next output.
     #[inline]
     pub fn poll(&mut self) -> Option<Output<M, LogRecord, LogEvent<D>, LogLoad>> {
-        if self.stopped && !self.outbox.has_ready() {
-            // Nothing new is written or sent. Outputs that were ready, or wait for a write under way, remain true.
-            return None;
+        if self.outbox.has_ready() || drain::begins_write(self) {
+            self.outbox.poll()
+        } else {
+            None
         }
-        // Asked beforehand, so that the output is not copied on its way to the driver.
-        if self.outbox.writes_next() {
-            self.disk.begins(self.now);
-        }
-        self.outbox.poll()
     }
 
     /// The next time at which [`tick`](Self::tick) has something to do.

@@ -2,7 +2,7 @@
 //!
 //! A *turn* is one poll of the driver's future. It has several *rounds*, and each round looks once
 //! at every source of inputs, then asks the machine for outputs. Inputs only change the machine's
-//! state and mark work. The machine does that work when [`Machine::poll`] asks for outputs, so all
+//! state and mark work. The machine does that work when [`Machine::drain`] asks for outputs, so all
 //! inputs of a round share one write and one message to each peer.
 
 use alloc::collections::VecDeque;
@@ -13,7 +13,7 @@ use std::sync::Mutex;
 
 use futures::future::BoxFuture;
 use synod_core::io::{Delivery, StorageError};
-use synod_core::machine::{Batch, ClusterKey, Output, WriteId};
+use synod_core::machine::{Batch, ClusterKey, Envelope, LoadId, OutputSink, WriteId};
 use synod_core::{Clock, Instant, Machine, Storage, Transport};
 
 use super::NodeError;
@@ -229,26 +229,19 @@ where
 
     /// Asks the machine for outputs and carries them out.
     fn poll_outputs(&mut self, cx: &Context<'_>) -> Result<bool, NodeError> {
-        let mut busy = false;
-        for _ in 0..OUTPUTS {
-            if self.outgoing.is_sending() || !self.app.has_room(cx) {
-                break;
-            }
-            let Some(output) = self.machine.poll() else {
-                break;
-            };
-            busy = true;
-            match output {
-                Output::Send(envelope) => {
-                    self.traffic.sent += 1;
-                    self.outgoing.push(envelope);
-                }
-                Output::Persist(id, records) => self.writes.push_back((id, records)),
-                Output::Load(id, load) => self.loads.push(LoadOrigin::Machine(id), load),
-                Output::Event(event) => self.app.on_event(&mut self.machine, self.now, event)?,
-            }
-        }
-        Ok(busy)
+        let mut sink = Sink {
+            cx,
+            now: self.now,
+            app: &mut self.app,
+            writes: &mut self.writes,
+            loads: &mut self.loads,
+            outgoing: &mut self.outgoing,
+            traffic: &mut self.traffic,
+            taken: 0,
+            result: Ok(()),
+        };
+        self.machine.drain(&mut sink);
+        sink.result.map(|()| sink.taken > 0)
     }
 
     /// Starts the next write if none is under way. The next round polls it.
@@ -323,5 +316,53 @@ where
         };
         self.app.on_end(result.as_ref().err());
         result
+    }
+}
+
+/// The parts of the event loop that carry out the outputs of one round.
+struct Sink<'r, 'w, 'a, M: Machine, A> {
+    cx: &'r Context<'w>,
+    now: Instant,
+    app: &'r mut A,
+    writes: &'r mut VecDeque<(WriteId, Batch<M::Record>)>,
+    loads: &'r mut Loads<'a, M>,
+    outgoing: &'r mut Outgoing<'a, M::Message>,
+    traffic: &'r mut Traffic,
+    /// The number of outputs so far.
+    taken: usize,
+    /// The result of the last event. An error ends the round.
+    result: Result<(), NodeError>,
+}
+
+impl<M: Machine<Message: Send>, A: App<M>> OutputSink<M> for Sink<'_, '_, '_, M, A> {
+    fn has_room(&mut self) -> bool {
+        self.result.is_ok()
+            && self.taken < OUTPUTS
+            && !self.outgoing.is_sending()
+            && self.app.has_room(self.cx)
+    }
+
+    #[inline]
+    fn send(&mut self, envelope: Envelope<M::Message>) {
+        self.taken += 1;
+        self.traffic.sent += 1;
+        self.outgoing.push(envelope);
+    }
+
+    #[inline]
+    fn persist(&mut self, _: &mut M, write: WriteId, records: Batch<M::Record>) {
+        self.taken += 1;
+        self.writes.push_back((write, records));
+    }
+
+    fn load(&mut self, _: &mut M, id: LoadId, load: M::Load) {
+        self.taken += 1;
+        self.loads.push(LoadOrigin::Machine(id), load);
+    }
+
+    #[inline]
+    fn event(&mut self, machine: &mut M, event: M::Event) {
+        self.taken += 1;
+        self.result = self.app.on_event(machine, self.now, event);
     }
 }

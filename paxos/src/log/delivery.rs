@@ -46,10 +46,13 @@ pub(crate) fn on_loaded(
 }
 
 /// Removes the identities from entries of fast rounds. The entries that this start has proposed get their tickets.
+#[inline]
 fn unwrap_offers(fast: &mut FastRounds, life: u64, entries: &Entries) -> Option<Unwrapped> {
-    if !ProposalId::any_in(entries) {
-        return None;
-    }
+    ProposalId::any_in(entries).then(|| split_by_tickets(fast, life, entries))
+}
+
+#[inline(never)]
+fn split_by_tickets(fast: &mut FastRounds, life: u64, entries: &Entries) -> Unwrapped {
     let mut parts = Unwrapped::new();
     let (mut first, mut run) = (entries.first(), Vec::<Entry>::new());
     let mut ticket: Option<Ticket> = None;
@@ -65,7 +68,7 @@ fn unwrap_offers(fast: &mut FastRounds, life: u64, entries: &Entries) -> Option<
         run.push(ProposalId::strip(entry));
     }
     parts.push((Entries::new(first, entries.stamp(), run), ticket));
-    Some(parts)
+    parts
 }
 
 /// Returns the ticket of an entry that this start has proposed in fast rounds, if it is unresolved.

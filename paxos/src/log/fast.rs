@@ -261,15 +261,21 @@ impl FastRounds {
     pub(crate) fn settle(&mut self, chosen: LogIndex, slots: &Slots, life: u64) -> Vec<Ticket> {
         self.decided.raise(chosen);
         if self.is_open() || !self.tally.is_empty() {
-            let next = chosen.next();
-            self.tally = self.tally.split_off(&next);
-            self.missing = self.missing.split_off(&next);
-            let spare = self.spare.split_off(&next);
-            let gone = core::mem::replace(&mut self.spare, spare);
-            let gone = gone.values().flatten().map(Entry::weight);
-            self.spare_bytes -= gone.sum::<usize>();
+            self.forget_through(chosen);
         }
         self.offers.settle(chosen, slots, life)
+    }
+
+    /// Drops the votes and the spare values of chosen slots.
+    #[inline(never)]
+    fn forget_through(&mut self, chosen: LogIndex) {
+        let next = chosen.next();
+        self.tally = self.tally.split_off(&next);
+        self.missing = self.missing.split_off(&next);
+        let spare = self.spare.split_off(&next);
+        let gone = core::mem::replace(&mut self.spare, spare);
+        let gone = gone.values().flatten().map(Entry::weight);
+        self.spare_bytes -= gone.sum::<usize>();
     }
 
     /// Returns the first slot beyond `chosen` and `last` of which nothing is known.

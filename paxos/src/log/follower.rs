@@ -63,7 +63,7 @@ impl Follower {
     /// Accepts entries of the leader, whose ballot is promised (phase 2b).
     pub(crate) fn on_accept(&mut self, node: &mut Node, from: NodeId, accept: Accept) {
         let Accept {
-            entries,
+            ref entries,
             chosen,
             pushed,
             round,
@@ -77,7 +77,11 @@ impl Follower {
         node.replica.pipeline.leader_contact(node.replica.now);
         self.chosen = self.chosen.max(chosen);
         self.pushed = self.pushed.max(pushed);
-        vote(node, entries);
+        if entries.first() > node.held.last() && !entries.is_empty() {
+            node.put(accept.entries);
+        } else {
+            vote(node, accept.entries);
+        }
         if planted!(node, ChosenWithoutBallot) {
             let end = node.replica.log.gapless_end(node.chosen()).min(chosen);
             node.held.raise(end);
@@ -251,11 +255,12 @@ impl Follower {
         let round = self.round;
         // Safe while other writes run: the answer contains only slots that a note has marked as durable, in a ballot
         // whose promise is durable.
-        node.send_now(leader, Body::Accepted { held, round });
+        node.send_now_in_place(leader, Body::Accepted { held, round });
     }
 }
 
 /// Votes for the leader's entries that are not held yet.
+#[inline(never)]
 fn vote(node: &mut Node, entries: Entries) {
     let mut rest = entries;
     if rest.first() <= node.chosen() {

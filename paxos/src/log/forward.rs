@@ -10,6 +10,7 @@ use super::node::Node;
 use crate::Ballot;
 
 /// Sends the queued requests to the leader.
+#[inline(never)]
 pub(crate) fn send_forwards(node: &mut Node, leader: NodeId) {
     let life = node.life;
     while let Some(forward) = node.replica.next_forward() {

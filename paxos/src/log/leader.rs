@@ -219,8 +219,9 @@ impl Leader {
         held: &SlotSet,
         round: Round,
     ) -> bool {
+        let (last, sealed) = (held.last(), node.replica.log.sealed());
         // The peer may know open slots that this leader does not know, without a limit.
-        let plausible = node.fast.is_open() || held.last() <= node.replica.log.sealed();
+        let plausible = last <= sealed || node.fast.is_open();
         let peer = self.peers.get_mut(from);
         let Some(peer) = peer.filter(|peer| round <= peer.round_sent && plausible) else {
             node.replica.drop_message();
@@ -231,19 +232,17 @@ impl Leader {
         peer.window.stored(node.replica.now, held.through());
         peer.round_acked = peer.round_acked.max(round);
         // This bounds the memory for open slots.
-        let known = node
-            .replica
-            .log
-            .sealed()
-            .max(super::fast::window_end(node.chosen()));
-        let part = (held.last() > known).then(|| {
+        let known = sealed.max(super::fast::window_end(node.chosen()));
+        let part = (last > known).then(|| {
             let mut part = held.clone();
             part.clamp(known);
             part
         });
         let news = peer.acknowledged(part.as_ref().unwrap_or(held), node.replica.now);
         self.due |= self.fast.on_answer(node, from);
-        self.due |= news;
+        // In classic rounds, the answer of a member that was sent every entry causes no message.
+        let is_served = peer.next > sealed && peer.leaving.is_none();
+        self.due |= news && (!is_served || node.config.fast || node.config.thrifty);
         if news {
             self.advance(node);
         } else {
@@ -320,7 +319,9 @@ impl Leader {
 
     /// Begins the time-out of the slots that are open and undecided.
     pub(crate) fn watch_open(&mut self, node: &Node) {
-        self.fast.watch(node, self.peers.last_acked());
+        if node.fast.is_open() {
+            self.fast.watch(node, self.peers.last_acked());
+        }
     }
 
     /// Decides the open slots whose time-out has ended.

@@ -4,10 +4,10 @@
 use alloc::boxed::Box;
 
 use synod_core::machine::{
-    ClusterKey, Envelope, Link, LinkId, LoadId, Output, Ticket, Wake, WriteId,
+    ClusterKey, Envelope, Link, LinkId, LoadId, Output, OutputSink, Ticket, Wake, WriteId,
 };
 use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord, Restored};
-use synod_core::replication::{Identified as _, ReplicaNode as _};
+use synod_core::replication::{Identified as _, ReplicaNode as _, drain_replica};
 use synod_core::{Instant, Machine, NodeId, Refusal, Rejected};
 
 use super::elect::Election;
@@ -16,7 +16,7 @@ use super::follower::Follower;
 use super::forward::send_forwards;
 use super::leader::Leader;
 use super::lease::Leases;
-use super::node::{Node, Note};
+use super::node::{Node, Note, Replica};
 use super::prepare::Candidate;
 use super::quorum_read::QuorumReads;
 use super::removal::Removal;
@@ -154,6 +154,15 @@ impl MultiPaxos {
 
     // Outputs.
 
+    /// Returns the replica, after a flush if one is due.
+    #[inline]
+    fn flushed(&mut self) -> &mut Replica {
+        if self.node.replica.take_flush() {
+            self.flush();
+        }
+        &mut self.node.replica
+    }
+
     /// Writes and sends everything that has gathered since the last flush. It is not inlined into `poll`, which
     /// usually has only an output to return.
     #[inline(never)]
@@ -203,6 +212,7 @@ impl MultiPaxos {
     }
 
     /// Continues quorum reads, and asks for blanks in the open slots that they wait for.
+    #[inline(never)]
     fn continue_quorum_reads(&mut self) {
         let node = &mut self.node;
         self.quorum_reads.flush(node);
@@ -311,7 +321,7 @@ impl Machine for MultiPaxos {
     fn step(&mut self, now: Instant, envelope: Envelope<Message>) {
         self.see(now);
         let is_current = self.node.replica.is_current(&envelope);
-        let Envelope { from, message, .. } = envelope;
+        let (from, message) = (envelope.from, &envelope.message);
         if self.node.replica.stopped || !is_current {
             return self.node.replica.drop_message();
         }
@@ -328,8 +338,14 @@ impl Machine for MultiPaxos {
             return;
         }
         self.restart_replaced_peer();
-        if self.is_of_epoch(from, &message) {
-            self.on_message(from, message);
+        if self.is_of_epoch(from, message) {
+            let ballot = message.ballot;
+            // The two messages of normal operation are handled here, which saves a copy.
+            match envelope.message.body {
+                Body::Accept(accept) => self.on_accept(from, ballot, accept),
+                Body::Accepted { ref held, round } => self.on_accepted(from, ballot, held, round),
+                _ => self.on_message(from, envelope.message),
+            }
         }
         self.follow_configuration();
     }
@@ -413,10 +429,11 @@ impl Machine for MultiPaxos {
     }
 
     fn poll(&mut self) -> Option<Output<Message, LogRecord, Event, LogLoad>> {
-        if self.node.replica.take_flush() {
-            self.flush();
-        }
-        self.node.replica.poll()
+        self.flushed().poll()
+    }
+
+    fn drain(&mut self, sink: &mut impl OutputSink<Self>) {
+        drain_replica(self, Self::flushed, sink);
     }
 
     fn deadline(&self) -> Option<Wake> {

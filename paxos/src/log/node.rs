@@ -149,7 +149,19 @@ impl Node {
     /// The ballot in the message may not be durable yet. A receiver concludes from it only that a node prepares, and
     /// may try a higher ballot.
     pub(crate) fn send_now(&mut self, to: NodeId, body: Body) {
-        self.replica.send_now(to, self.message(body));
+        self.send_now_in_place(to, body);
+    }
+
+    /// Like [`send_now`](Self::send_now), but inlined, so that the caller builds the message in the outbox.
+    #[inline(always)]
+    pub(crate) fn send_now_in_place(&mut self, to: NodeId, body: Body) {
+        let (generation, ballot, epoch) = (self.replica.storage(), self.promised, self.epoch());
+        self.replica.send_now_with(to, || Message {
+            generation,
+            ballot,
+            epoch,
+            body,
+        });
     }
 
     /// Sends a message like [`send_now`](Self::send_now), as a member of an epoch that has ended here.
@@ -255,20 +267,28 @@ impl Node {
         for (index, entry) in Slots::configs(&entries) {
             self.open_configs.insert(index, entry.clone());
         }
-        self.replica.outbox.write(LogRecord::Put(entries.clone()));
+        self.replica
+            .outbox
+            .write_with(|| LogRecord::Put(entries.clone()));
         self.replica.log.put(entries);
         self.hold(first, last);
     }
 
     /// Writes the entries that a leader has added since the last call, as votes of its ballot.
     pub(crate) fn seal(&mut self, ballot: Ballot) {
+        let (first, last) = (self.replica.log.sealed().next(), self.replica.log.last());
+        if first <= last {
+            self.hold(first, last);
+        }
         if let Some(chunk) = self.replica.log.seal(ballot) {
-            self.hold(chunk.first(), chunk.last());
-            self.replica.outbox.write(LogRecord::Put(chunk));
+            self.replica
+                .outbox
+                .write_with(|| LogRecord::Put(chunk.clone()));
         }
     }
 
     /// Adds slots to `held`: they are written, and chosen or accepted in the promised ballot.
+    #[inline]
     pub(crate) fn hold(&mut self, first: LogIndex, last: LogIndex) {
         self.held.add(first, last);
         self.unnoted = true;
@@ -276,6 +296,7 @@ impl Node {
     }
 
     /// Marks what is held as durable when everything written so far is: one note for all writes since the last.
+    #[inline]
     pub(crate) fn note_held(&mut self) {
         if core::mem::take(&mut self.unnoted) {
             self.replica

@@ -39,10 +39,16 @@ impl Removal {
     }
 
     /// Follows a change of the learners, which may have removed or added this node.
+    #[inline]
     pub(crate) fn follow_changes(&mut self, node: &Node) {
-        if self.since == node.replica.configs.since() {
-            return;
+        if self.since != node.replica.configs.since() {
+            self.on_change(node);
         }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn on_change(&mut self, node: &Node) {
         self.since = node.replica.configs.since();
         if self.out != is_out(node) {
             *self = Self::new(node);

@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use synod_core::{Decode, DecodeError, Encode, LogIndex};
 
 /// A set of slots: all up to one, and perhaps runs after the first gap.
-#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
+#[derive(PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(try_from = "Plain", into = "Plain"))]
 pub struct SlotSet {
@@ -73,6 +73,7 @@ impl SlotSet {
     }
 
     /// Adds `first..=last`.
+    #[inline]
     pub fn add(&mut self, first: LogIndex, last: LogIndex) {
         if last < first {
             return;
@@ -80,8 +81,11 @@ impl SlotSet {
         if first <= self.through.next() {
             return self.raise(last);
         }
-        // Most new runs follow all others.
-        let (mut first, mut last) = (first, last);
+        self.add_beyond(first, last);
+    }
+
+    #[cold]
+    fn add_beyond(&mut self, mut first: LogIndex, mut last: LogIndex) {
         self.beyond.retain(|(start, end)| {
             let apart = *start > last.next() || end.next() < first;
             if !apart {
@@ -95,15 +99,21 @@ impl SlotSet {
     }
 
     /// Adds all slots up to `through`.
+    #[inline]
     pub fn raise(&mut self, through: LogIndex) {
         if through <= self.through {
             return;
         }
         self.through = through;
-        if self.beyond.is_empty() {
-            return;
+        if !self.beyond.is_empty() {
+            self.join_reached();
         }
-        let mut reached = through;
+    }
+
+    /// Joins the runs that no gap separates from `through` any more.
+    #[cold]
+    fn join_reached(&mut self) {
+        let mut reached = self.through;
         self.beyond.retain(|(start, end)| {
             if *start <= reached.next() {
                 reached = reached.max(*end);
@@ -124,6 +134,7 @@ impl SlotSet {
     }
 
     /// Returns the set for a message: only the first runs, if there are too many.
+    #[inline]
     pub(crate) fn truncated(&self) -> Self {
         let mut short = self.clone();
         short.beyond.truncate(Self::MOST_STRETCHES);
@@ -137,6 +148,22 @@ impl SlotSet {
             end = *last;
             apart && first <= last
         })
+    }
+}
+
+impl Clone for SlotSet {
+    #[inline]
+    fn clone(&self) -> Self {
+        // Most sets have no gap, and even the clone of an empty vector is a call.
+        let beyond = if self.beyond.is_empty() {
+            Vec::new()
+        } else {
+            self.beyond.clone()
+        };
+        Self {
+            through: self.through,
+            beyond,
+        }
     }
 }
 

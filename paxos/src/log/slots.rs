@@ -10,6 +10,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use synod_core::LogIndex;
+use synod_core::machine::push_with;
 use synod_core::replicated_log::{Entries, Entry, EntryKind, Run, Stamp};
 use synod_core::replication::{LocalLog, Recovery};
 
@@ -139,19 +140,19 @@ impl Slots {
     }
 
     /// Joins the open entries to one chunk, if there are any.
-    pub(crate) fn seal(&mut self, ballot: Ballot) -> Option<Entries> {
+    pub(crate) fn seal(&mut self, ballot: Ballot) -> Option<&Entries> {
         if self.open.is_empty() {
             return None;
         }
         let first = self.sealed().next();
-        // Drained, not taken: the vector keeps its memory.
-        let chunk = Entries::new(first, ballot.stamp(), self.open.drain(..));
+        let chunk = Entries::take(first, ballot.stamp(), &mut self.open);
         self.open_weight = 0;
-        self.push(chunk.clone());
-        Some(chunk)
+        self.push(chunk);
+        self.chunks.back()
     }
 
     /// Adds entries after all others.
+    #[inline(always)]
     fn push(&mut self, entries: Entries) {
         let run = Run {
             first: entries.first(),
@@ -165,10 +166,11 @@ impl Slots {
             _ => self.runs.push_back(run),
         }
         self.bytes += entries.weight();
-        self.chunks.push_back(entries);
+        push_with(&mut self.chunks, || entries);
     }
 
     /// Replaces the contents of slots.
+    #[inline(always)]
     pub(crate) fn put(&mut self, entries: Entries) {
         debug_assert!(
             self.open.is_empty(),
@@ -184,6 +186,11 @@ impl Slots {
         if entries.first() > self.sealed() {
             return self.push(entries);
         }
+        self.replace(entries);
+    }
+
+    #[inline(never)]
+    fn replace(&mut self, entries: Entries) {
         let (first, last) = (entries.first(), entries.last());
         self.cut_runs(first, last);
         let position = self.runs.partition_point(|run| run.last < first);
@@ -260,6 +267,7 @@ impl Slots {
         self.chunks.front().map(Entries::first)
     }
 
+    #[inline]
     fn find(&self, index: LogIndex) -> Option<usize> {
         // Most calls ask for one of the last chunks.
         let end = self.chunks.len();
@@ -268,6 +276,11 @@ impl Slots {
                 return Some(position);
             }
         }
+        self.search(index)
+    }
+
+    #[inline(never)]
+    fn search(&self, index: LogIndex) -> Option<usize> {
         let position = self.chunks.partition_point(|chunk| chunk.last() < index);
         let chunk = self.chunks.get(position)?;
         chunk.contains(index).then_some(position)
@@ -275,6 +288,7 @@ impl Slots {
 
     /// Returns the entries in memory from `from` on, without the open ones: at most `limit` bytes of one ballot, but
     /// at least one entry. Returns `None` if the first one is not in memory.
+    #[inline]
     pub(crate) fn read(&self, from: LogIndex, through: LogIndex, limit: usize) -> Option<Entries> {
         if let Some(chunk) = self.chunks.back()
             && chunk.first() == from
@@ -284,6 +298,12 @@ impl Slots {
             // Most calls ask for the whole last chunk.
             return Some(chunk.clone());
         }
+        self.read_parts(from, through, limit)
+    }
+
+    /// Reads entries that are a part of a chunk, or several chunks.
+    #[inline(never)]
+    fn read_parts(&self, from: LogIndex, through: LogIndex, limit: usize) -> Option<Entries> {
         let position = self.find(from)?;
         let mut part = self.chunks[position].within(from, limit);
         if part.last() > through {
@@ -383,13 +403,9 @@ impl LocalLog for Slots {
         self.bytes + self.open_weight
     }
 
-    fn chunk_from(&self, index: LogIndex) -> Option<Entries> {
-        let chunk = &self.chunks[self.find(index)?];
-        Some(if chunk.first() == index {
-            chunk.clone()
-        } else {
-            chunk.after(index.previous())
-        })
+    #[inline]
+    fn chunk_at(&self, index: LogIndex) -> Option<&Entries> {
+        self.find(index).map(|position| &self.chunks[position])
     }
 
     fn compact(&mut self, through: LogIndex, stamp: Stamp) {

@@ -96,7 +96,21 @@ impl Window {
 
     /// Forgets all requests: no entries are missing, or the answers are useless.
     pub(crate) fn clear(&mut self) {
-        *self = Self::default();
+        // Field by field, because a follower calls this for every message of its leader.
+        let Self {
+            asked,
+            early,
+            size,
+            known,
+            passed_over,
+        } = self;
+        asked.clear();
+        if !early.is_empty() {
+            early.clear();
+        }
+        *size = RangeSize::default();
+        *known = LogIndex::START;
+        passed_over.clear();
     }
 
     /// Returns when the first answer is late.

@@ -19,16 +19,18 @@ use crate::{Position, Profile, Round};
 
 impl Leader {
     /// Writes the open entries, and sends each peer what it lacks.
+    #[inline]
     pub(crate) fn flush(&mut self, node: &mut Node) {
-        if !self.replication_due && !self.reads.round_wanted {
-            return;
+        if self.replication_due || self.reads.round_wanted {
+            self.replicate(node);
         }
+    }
+
+    #[inline(never)]
+    fn replicate(&mut self, node: &mut Node) {
         self.replication_due = false;
-        if let Some(chunk) = node.replica.log.seal(node.term.stamp()) {
-            node.write_entries(chunk);
-            if planted!(node, CountUnwritten) {
-                self.advance_commit(node);
-            }
+        if node.write_open(node.term.stamp()) && planted!(node, CountUnwritten) {
+            self.advance_commit(node);
         }
         let measures = |peer: &Peer| peer.window.wants_round(peer.bytes_ahead());
         if self.reads.round_wanted || self.heartbeat_due && self.peers.iter().any(measures) {
@@ -286,6 +288,7 @@ impl Leader {
 /// Safe before this node's own write is durable: the leader's term has been durable since its candidacy, an entry of
 /// that term means nothing until a quorum has it on disk, and the leader counts itself only once its own write is
 /// durable (dissertation §10.2.1, on writing to the leader's disk in parallel).
+#[inline(always)]
 fn send_entries(node: &mut Node, peer: &mut Peer, entries: Entries, round: Round) {
     let Some(before) = node.replica.log.stamp_at(entries.first().previous()) else {
         debug_assert!(false, "the entry before what is in the log is known");
@@ -302,6 +305,7 @@ fn send_entries(node: &mut Node, peer: &mut Peer, entries: Entries, round: Round
     peer.sent(last, bytes);
 }
 
+#[inline(always)]
 fn send_append(node: &mut Node, peer: &mut Peer, append: Append) {
     let bytes_ahead = peer.bytes_ahead() + append.entries.weight();
     peer.window.sent(
@@ -315,11 +319,12 @@ fn send_append(node: &mut Node, peer: &mut Peer, append: Append) {
     peer.quiet = false;
     peer.sent_at = node.replica.now;
     // Safe for the reasons at `send_entries`.
-    node.send_now(peer.id, Body::Append(append));
+    node.send_now_in_place(peer.id, Body::Append(append));
 }
 
 /// Sends an append without entries: a heartbeat, a probe, the announcement of a commit, or the request to confirm a
 /// round.
+#[inline(never)]
 fn send_empty(node: &mut Node, peer: &mut Peer, round: Round) {
     let (at, before) = match peer.mode {
         // The peer lacks entries from before the start of this log. Every log contains the position before the first
@@ -363,6 +368,7 @@ fn send_empty(node: &mut Node, peer: &mut Peer, round: Round) {
 }
 
 /// Loads the entries that a peer needs next, or offers the snapshot if they are compacted.
+#[inline(never)]
 fn load_entries(node: &mut Node, peer: &mut Peer, end: LogIndex) {
     let after = peer.next.previous();
     if after >= node.replica.log.base().index {

@@ -14,6 +14,7 @@ use crate::node::Node;
 use crate::{Body, Extension, Message, Round, Term, election};
 
 impl Raft {
+    #[inline(never)]
     pub(super) fn on_message(&mut self, from: NodeId, message: Message) {
         let term = message.term;
         let stale = term < self.node.term;
@@ -246,6 +247,7 @@ impl Raft {
         }
     }
 
+    #[inline]
     pub(super) fn on_appended(
         &mut self,
         from: NodeId,
@@ -260,6 +262,7 @@ impl Raft {
 
     /// Returns this node as a follower of `from`, the leader of `term`. If the term has another leader, stops this node
     /// and returns `None`.
+    #[inline(always)]
     pub(super) fn follow_leader(
         &mut self,
         from: NodeId,
@@ -364,6 +367,7 @@ impl Raft {
     }
 
     /// Forgets the progress of a learner that has replaced its storage.
+    #[inline]
     pub(super) fn reset_replaced_peer(&mut self) {
         if let Some(peer) = self.node.identity_mut().take_replaced()
             && let Role::Leader(leader) = &mut self.role

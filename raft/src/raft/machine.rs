@@ -1,10 +1,10 @@
 //! Raft as a [`Machine`]: the inputs and outputs of a node.
 
 use synod_core::machine::{
-    ClusterKey, Envelope, Link, LinkId, LoadId, Output, Ticket, Wake, WriteId,
+    ClusterKey, Envelope, Link, LinkId, LoadId, Output, OutputSink, Ticket, Wake, WriteId,
 };
 use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord};
-use synod_core::replication::{Identified as _, ReplicaNode as _};
+use synod_core::replication::{Identified as _, ReplicaNode as _, drain_replica};
 use synod_core::{Instant, Machine, NodeId, Rejected};
 
 use super::{Raft, Role};
@@ -27,7 +27,7 @@ impl Machine for Raft {
     fn step(&mut self, now: Instant, envelope: Envelope<Message>) {
         self.see(now);
         let is_current = self.node.replica.is_current(&envelope);
-        let Envelope { from, message, .. } = envelope;
+        let (from, message) = (envelope.from, &envelope.message);
         if self.node.replica.stopped || !is_current {
             return self.node.replica.drop_message();
         }
@@ -43,17 +43,27 @@ impl Machine for Raft {
             return;
         }
         self.reset_replaced_peer();
-        match message.body {
+        let Message {
+            generation, term, ..
+        } = *message;
+        match envelope.message.body {
             // The two messages of normal operation skip the checks for other terms.
-            Body::Append(append) if message.term == self.node.term => {
-                if let Some((follower, node)) = self.follow_leader(from, message.term) {
+            Body::Append(append) if term == self.node.term => {
+                if let Some((follower, node)) = self.follow_leader(from, term) {
                     follower.on_append(node, append);
                 }
             }
-            Body::Appended { matched, round } if message.term == self.node.term => {
+            Body::Appended { matched, round } if term == self.node.term => {
                 self.on_appended(from, matched, round);
             }
-            body => self.on_message(from, Message { body, ..message }),
+            body => self.on_message(
+                from,
+                Message {
+                    generation,
+                    term,
+                    body,
+                },
+            ),
         }
     }
 
@@ -122,10 +132,11 @@ impl Machine for Raft {
     }
 
     fn poll(&mut self) -> Option<Output<Message, LogRecord, Event, LogLoad>> {
-        if self.node.replica.take_flush() {
-            self.flush();
-        }
-        self.node.replica.poll()
+        self.flushed().poll()
+    }
+
+    fn drain(&mut self, sink: &mut impl OutputSink<Self>) {
+        drain_replica(self, Self::flushed, sink);
     }
 
     fn deadline(&self) -> Option<Wake> {

@@ -13,6 +13,7 @@ mod bounds;
 mod chaos;
 mod cluster;
 mod codec;
+mod drain;
 mod elections;
 mod exchanges;
 mod extensions;

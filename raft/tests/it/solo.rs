@@ -111,6 +111,7 @@ impl Solo {
 
     /// Collects the outputs of the node. The disk does nothing.
     pub(crate) fn pump(&mut self) {
+        crate::drain::assert_drains_as_it_polls(&self.raft);
         while let Some(output) = self.raft.poll() {
             self.raft.check();
             match output {

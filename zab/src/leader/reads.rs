@@ -96,10 +96,15 @@ impl Reads {
 
     /// Answers the reads that a quorum has confirmed. A follower that answers a round has accepted no later epoch until
     /// then, so no entry of a later epoch was committed.
+    #[inline]
     pub(super) fn confirm(&mut self, node: &mut Node, learners: &Learners) {
-        let Some(next) = self.queue.next_round() else {
-            return;
-        };
+        if let Some(next) = self.queue.next_round() {
+            self.confirm_round(node, learners, next);
+        }
+    }
+
+    #[inline(never)]
+    fn confirm_round(&mut self, node: &mut Node, learners: &Learners, next: Round) {
         if planted!(node, ReadUnconfirmed) {
             return self.answer(node, Round(u64::MAX));
         }

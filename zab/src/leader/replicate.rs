@@ -79,9 +79,11 @@ impl Learner {
         }
         self.load_snapshot(node);
         let confirms = update.has_reads && self.round_sent < update.round;
-        let is_idle = node.replica.now.since(self.sent_at) >= node.config.timing.heartbeat / 2;
+        let is_idle = || node.replica.now.since(self.sent_at) >= node.config.timing.heartbeat / 2;
         let lacks_commit = self.commit_sent < update.commit.min(self.next.previous());
-        if confirms || (update.is_heartbeat && is_idle) || (update.announces_commit && lacks_commit)
+        if confirms
+            || (update.is_heartbeat && is_idle())
+            || (update.announces_commit && lacks_commit)
         {
             let none = Entries::empty(self.next, update.stamp);
             self.send(node, none, update);
@@ -92,6 +94,7 @@ impl Learner {
     ///
     /// Safe before this node's own write is durable: an entry is committed only after a quorum has it on disk, and the
     /// leader counts itself only after its own write.
+    #[inline(always)]
     fn send(&mut self, node: &mut Node, entries: Entries, update: &Update) {
         let (commit, round) = (update.commit, update.round);
         let (last, bytes) = (entries.last(), entries.weight());
@@ -109,12 +112,13 @@ impl Learner {
             commit,
             round,
         };
-        node.send_now(self.id, Body::Propose(proposal));
+        node.send_now_in_place(self.id, Body::Propose(proposal));
     }
 
     // Entries that have left memory.
 
     /// Loads the next entries from storage, or starts a snapshot transfer if they are compacted.
+    #[inline(never)]
     fn load_entries(&mut self, node: &mut Node, end: LogIndex) {
         let after = self.next.previous();
         if after < node.replica.log.base().index {

@@ -3,18 +3,19 @@
 use alloc::vec::Vec;
 
 use synod_core::machine::TicketRange;
-use synod_core::replication::Identified as _;
-use synod_core::{NodeId, Role as Part};
+use synod_core::replication::{Identified as _, Round};
+use synod_core::{LogIndex, NodeId, Role as Part};
 
 use super::{Role, Zab};
 use crate::follower::Stays;
 use crate::forward::refuse_forwards;
 use crate::learner::Join;
-use crate::message::{Notification, PeerState};
+use crate::message::{Notification, PeerState, Proposal};
 use crate::node::Note;
 use crate::{Body, Session};
 
 impl Zab {
+    #[inline(never)]
     pub(super) fn on_message(&mut self, from: NodeId, body: Body) {
         if let Role::Looking(looking) = &mut self.role
             && has_no_session(&body)
@@ -22,6 +23,12 @@ impl Zab {
             looking.hear(from);
         }
         match body {
+            Body::Propose(proposal) => self.on_proposal(from, proposal),
+            Body::Ack {
+                session,
+                last,
+                round,
+            } => self.on_ack(from, session, last, round),
             Body::Vote(heard) => self.on_vote(from, heard),
             Body::Ask { round } => {
                 let notification = Notification {
@@ -69,7 +76,6 @@ impl Zab {
             Body::AckEpoch(_)
             | Body::SnapshotGot { .. }
             | Body::AckLeader { .. }
-            | Body::Ack { .. }
             | Body::Request { .. }
             | Body::Read { .. } => self.on_learner_message(from, body),
             Body::NewEpoch { .. }
@@ -77,7 +83,6 @@ impl Zab {
             | Body::Snapshot(_)
             | Body::NewLeader { .. }
             | Body::UpToDate { .. }
-            | Body::Propose(_)
             | Body::Requested { .. }
             | Body::ReadAt { .. } => self.on_leader_message(from, body),
         }
@@ -165,6 +170,30 @@ impl Zab {
 
     // Sessions between a leader and its learners.
 
+    /// Handles entries of a leader. Drops them unless they belong to the current session of this node.
+    #[inline(always)]
+    pub(super) fn on_proposal(&mut self, from: NodeId, proposal: Proposal) {
+        match &mut self.role {
+            Role::Following(follower)
+                if (follower.leader, follower.session) == (from, proposal.session) =>
+            {
+                follower.hear(self.node.replica.now);
+                let stays = follower.on_proposal(&mut self.node, proposal);
+                self.look_unless(stays);
+            }
+            Role::Following(_) | Role::Looking(_) | Role::Leading(_) => {
+                self.node.replica.drop_message()
+            }
+        }
+    }
+
+    pub(super) fn on_ack(&mut self, from: NodeId, session: Session, last: LogIndex, round: Round) {
+        match &mut self.role {
+            Role::Leading(leader) => leader.on_ack(&mut self.node, from, session, last, round),
+            Role::Following(_) | Role::Looking(_) => self.node.replica.drop_message(),
+        }
+    }
+
     /// Handles a message of a follower or an observer.
     fn on_learner_message(&mut self, from: NodeId, body: Body) {
         let node = &mut self.node;
@@ -183,14 +212,6 @@ impl Zab {
             }
             Body::AckLeader { session } => {
                 leader.on_ack_leader(node, from, session);
-                Ok(())
-            }
-            Body::Ack {
-                session,
-                last,
-                round,
-            } => {
-                leader.on_ack(node, from, session, last, round);
                 Ok(())
             }
             Body::Request {
@@ -220,7 +241,6 @@ impl Zab {
             | Body::Requested { session, .. }
             | Body::ReadAt { session, .. } => *session,
             Body::Snapshot(chunk) => chunk.session,
-            Body::Propose(proposal) => proposal.session,
             _ => unreachable!("`on_message` passes messages of leaders only"),
         };
         let Role::Following(follower) = &mut self.role else {
@@ -262,7 +282,6 @@ impl Zab {
             Body::Snapshot(chunk) => follower.on_snapshot(node, *chunk),
             Body::NewLeader { base, .. } => follower.on_new_leader(node, base),
             Body::UpToDate { .. } => follower.on_up_to_date(node),
-            Body::Propose(proposal) => follower.on_proposal(node, proposal),
             Body::Requested {
                 first,
                 count,

@@ -284,6 +284,7 @@ pub trait Identified: IdentityRules {
 
     /// Records another start if this node has run for long enough. A log calls this when it writes
     /// entries.
+    #[inline]
     fn renew_start(&mut self, now: Instant) {
         if self.identity_mut().renew(now) {
             self.write_identity();

@@ -7,6 +7,7 @@ use crate::codec::Decode;
 use crate::machine::LogIndex;
 use crate::replicated_log::{
     Entries, Entry, LogDisposition, LogEvent, LogPosition, LogRecord, SnapshotId, SnapshotMeta,
+    Stamp,
 };
 use crate::replication::{ConfigHistory, Identified, LeaderLog};
 
@@ -25,13 +26,18 @@ pub trait LeaderLogNode: ReplicaNode<Log = LeaderLog> {
     /// nothing of the new ones.
     fn clamp_note(note: &mut Self::Note, end: LogIndex);
 
-    /// Writes a run of entries that is in the log.
-    fn write_entries(&mut self, entries: Entries) {
+    /// Seals the open entries of a leader and writes them. Returns whether there were any.
+    #[inline(always)]
+    fn write_open(&mut self, stamp: Stamp) -> bool {
         let replica = self.replica_mut();
-        replica.unnoted = Some(entries.last());
-        replica.outbox.write(LogRecord::Put(entries));
+        let Some(run) = replica.log.seal_in_place(stamp) else {
+            return false;
+        };
+        replica.unnoted = Some(run.last());
+        replica.outbox.write_with(|| LogRecord::Put(run.clone()));
         let now = replica.now;
         self.renew_start(now);
+        true
     }
 
     /// Returns the last entry written since the last call: a note about writes is due.
@@ -40,19 +46,28 @@ pub trait LeaderLogNode: ReplicaNode<Log = LeaderLog> {
     }
 
     /// Appends the entries of a leader: to the log, the configurations and the disk.
+    #[inline(always)]
     fn append(&mut self, entries: Entries) {
         let configs = LeaderLog::configs(&entries).next().map(|_| entries.clone());
-        self.replica_mut().log.append(entries.clone());
-        self.write_entries(entries);
+        let replica = self.replica_mut();
+        replica.unnoted = Some(entries.last());
+        replica
+            .outbox
+            .write_with(|| LogRecord::Put(entries.clone()));
+        replica.log.append(entries);
+        let now = replica.now;
+        self.renew_start(now);
+        let Some(configs) = configs else { return };
         // After the entries: a configuration makes this node forget the storages of removed members, and a crash must not
         // leave them as voters with unknown storages.
-        for (index, entry) in configs.iter().flat_map(LeaderLog::configs) {
+        for (index, entry) in LeaderLog::configs(&configs) {
             self.adopt(index, entry);
         }
     }
 
     /// Adopts a configuration when it is appended. It is then in force (Raft dissertation §4.1); in ZAB the quorums of the
     /// configuration before it decide as well until it is committed.
+    #[cold]
     fn adopt(&mut self, index: LogIndex, entry: &Entry) {
         match Self::Config::decode_all(entry.payload.clone()) {
             Ok(config) => {

@@ -189,10 +189,12 @@ impl<C: Members, M, D, N, L: LocalLog> Replica<C, M, D, N, L> {
     ///
     /// Returns whether the state machine has applied entries before this start that were not delivered since. The
     /// protocol then marks them as committed.
+    #[inline]
     #[must_use]
     pub fn on_applied(&mut self, through: LogIndex) -> bool {
         let last = self.log.last();
         if through > last {
+            core::hint::cold_path();
             self.fail_stop(STATE_MACHINE_RULE, state_machine_ahead(through, last));
             return false;
         }
@@ -203,7 +205,9 @@ impl<C: Members, M, D, N, L: LocalLog> Replica<C, M, D, N, L> {
     /// `None` for a run that the application receives as it is in the log.
     #[inline]
     pub fn deliver(&mut self, unwrap: impl FnMut(&Entries) -> Option<Unwrapped>) {
-        self.pipeline.deliver(&self.log, &mut self.outbox, unwrap);
+        if self.pipeline.queue.has_waiting(self.pipeline.commit()) {
+            self.pipeline.deliver(&self.log, &mut self.outbox, unwrap);
+        }
         let limit = self.limits.log_bytes;
         self.log.evict(limit, self.pipeline.commit());
     }

@@ -149,6 +149,7 @@ impl Coordinator {
     // Time.
 
     /// Begins the time-out of open slots. `acked` is the last slot that a follower has acknowledged.
+    #[inline(never)]
     pub(super) fn watch(&mut self, node: &Node, acked: LogIndex) {
         if !node.fast.is_open() {
             return;

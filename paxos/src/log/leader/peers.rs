@@ -80,6 +80,10 @@ impl Peers {
         self.all.iter_mut()
     }
 
+    pub(super) fn at_mut(&mut self, position: usize) -> &mut Peer {
+        &mut self.all[position]
+    }
+
     pub(crate) fn get(&self, id: NodeId) -> Option<&Peer> {
         self.all.iter().find(|peer| peer.id == id)
     }

@@ -70,10 +70,15 @@ impl Reads {
     }
 
     /// Answers the reads that a quorum has confirmed.
+    #[inline]
     pub(super) fn confirm(&mut self, node: &mut Node, peers: &Peers) {
-        let Some(next) = self.queue.next_round() else {
-            return;
-        };
+        if let Some(next) = self.queue.next_round() {
+            self.confirm_round(node, peers, next);
+        }
+    }
+
+    #[inline(never)]
+    fn confirm_round(&mut self, node: &mut Node, peers: &Peers, next: Round) {
         if planted!(node, ReadUnconfirmed) {
             return self.answer(node, Round(u64::MAX));
         }

@@ -22,10 +22,15 @@ impl Leader {
     }
 
     /// Writes and sends everything that has gathered since the last call.
+    #[inline]
     pub(crate) fn flush(&mut self, node: &mut Node) {
-        if !self.due {
-            return;
+        if self.due {
+            self.replicate(node);
         }
+    }
+
+    #[inline(never)]
+    fn replicate(&mut self, node: &mut Node) {
         self.due = false;
         self.open_fast(node);
         node.seal(self.ballot);
@@ -44,12 +49,10 @@ impl Leader {
         }
         self.thrifty.choose_quorum(node, &self.peers);
         let pushed = self.pushed(node);
-        let mut peers = core::mem::take(&mut self.peers);
-        for peer in peers.iter_mut() {
-            self.send_entries(node, peer, pushed);
+        for position in 0..self.peers.iter().len() {
+            self.send_entries(node, position, pushed);
         }
-        peers.drop_gone(node);
-        self.peers = peers;
+        self.peers.drop_gone(node);
         if self.commit_due.is_some() && self.peers.iter().all(|peer| !lacks_news(node, peer)) {
             self.commit_due = None;
         }
@@ -59,7 +62,8 @@ impl Leader {
     }
 
     /// Sends one peer the entries that it may have now, or a heartbeat.
-    fn send_entries(&self, node: &mut Node, peer: &mut Peer, pushed: LogIndex) {
+    fn send_entries(&mut self, node: &mut Node, position: usize, pushed: LogIndex) {
+        let peer = self.peers.at_mut(position);
         if !peer.linked {
             return;
         }
@@ -139,6 +143,8 @@ impl Leader {
     }
 
     /// Forgets what a peer has acknowledged with another storage.
+    #[cold]
+    #[inline(never)]
     pub(crate) fn restart_peer(&mut self, node: &Node, id: NodeId) {
         let next = self.pushed(node);
         let linked = node.replica.link_to(id).is_some();
@@ -150,6 +156,7 @@ impl Leader {
     }
 
     /// Follows a change of the learners that this node has not learned by counting votes.
+    #[inline]
     pub(crate) fn follow_changes(&mut self, node: &mut Node) {
         if self.peers.is_outdated(node) {
             self.advance(node);
@@ -184,6 +191,7 @@ impl Leader {
 ///
 /// Safe before this node's own write is durable: the ballot is durably promised since phase 1 began, a vote has no
 /// effect until a quorum has cast it durably, and the leader counts its own vote only when it is written.
+#[inline(always)]
 fn send(node: &mut Node, peer: &mut Peer, entries: Entries, pushed: LogIndex, round: Round) {
     let under_way = peer.in_flight_bytes() + entries.weight();
     peer.window
@@ -198,7 +206,7 @@ fn send(node: &mut Node, peer: &mut Peer, entries: Entries, pushed: LogIndex, ro
         round,
         fast: node.fast.first_open(),
     };
-    node.send_now(peer.id, Body::Accept(accept));
+    node.send_now_in_place(peer.id, Body::Accept(accept));
 }
 
 /// Returns the first run of the leader's own proposals between two slots.

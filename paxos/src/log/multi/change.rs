@@ -35,6 +35,7 @@ impl DeferredChange {
     }
 
     /// Proposes the change if this node can, or refuses it if its time is over. Returns whether it did one of them.
+    #[inline(never)]
     pub(super) fn settle(&self, node: &mut Node, role: &mut Role) -> bool {
         let (ends, why) = match role {
             Role::Leader(leader) if !node.fast.is_open() => {

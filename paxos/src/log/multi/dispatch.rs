@@ -5,7 +5,9 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::{Ticket, TicketRange};
 use synod_core::replicated_log::{Entries, SnapshotId};
-use synod_core::replication::{ForwardOutcome, ForwardRefusal, Identified as _, LocalLog as _};
+use synod_core::replication::{
+    ForwardOutcome, ForwardRefusal, Identified as _, LocalLog as _, Round,
+};
 use synod_core::{LogIndex, NodeId};
 
 use super::epoch::Audience;
@@ -17,12 +19,13 @@ use crate::log::forward::on_proposed;
 use crate::log::message::{Accept, Body, Message, SlotRange, SnapshotChunk};
 use crate::log::planted::planted;
 use crate::log::voter::{count_votes, on_offer};
-use crate::log::{Epoch, Votes, fetch, quorum_read};
+use crate::log::{Epoch, SlotSet, Votes, fetch, quorum_read};
 
 impl MultiPaxos {
     /// Returns whether a message counts here, by its epoch. A node sends chosen entries to members of earlier epochs,
     /// and fetches them from members of later ones. It ignores everything else from them, and they repeat their
     /// requests.
+    #[inline(always)]
     pub(super) fn is_of_epoch(&mut self, from: NodeId, message: &Message) -> bool {
         let (here, there) = (self.node.epoch(), message.epoch);
         let audience = Audience::of(&message.body);
@@ -47,6 +50,7 @@ impl MultiPaxos {
     }
 
     /// Handles a message that counts in this epoch.
+    #[inline(never)]
     pub(super) fn on_message(&mut self, from: NodeId, message: Message) {
         let (ballot, epoch) = (message.ballot, message.epoch);
         let node = &mut self.node;
@@ -89,16 +93,7 @@ impl MultiPaxos {
             Body::Promise(range) => self.on_promise(from, ballot, &range),
             Body::Nack => self.on_nack(from, ballot),
             Body::Accept(accept) => self.on_accept(from, ballot, accept),
-            Body::Accepted { held, round } => match &mut self.role {
-                Role::Leader(leader) if ballot == leader.ballot => {
-                    if leader.on_accepted(node, from, &held, round) {
-                        self.election.is_busy(from);
-                    }
-                }
-                Role::Leader(_) | Role::Follower(_) | Role::Candidate(_) => {
-                    node.replica.drop_message()
-                }
-            },
+            Body::Accepted { held, round } => self.on_accepted(from, ballot, &held, round),
             Body::Fetch {
                 after,
                 through,
@@ -174,6 +169,7 @@ impl MultiPaxos {
 
     /// Forgets the acknowledgements of a learner whose storage was replaced. Otherwise it could become a voter by
     /// them.
+    #[inline]
     pub(super) fn restart_replaced_peer(&mut self) {
         if let Some(peer) = self.node.identity_mut().take_replaced()
             && let Role::Leader(leader) = &mut self.role
@@ -254,7 +250,8 @@ impl MultiPaxos {
     }
 
     /// Accepts entries of a leader (phase 2b).
-    fn on_accept(&mut self, from: NodeId, ballot: Ballot, accept: Accept) {
+    #[inline(always)]
+    pub(super) fn on_accept(&mut self, from: NodeId, ballot: Ballot, accept: Accept) {
         #[cfg(feature = "planted")]
         self.take_back(ballot);
         if ballot.proposer != from || from == self.node.id() {
@@ -279,6 +276,27 @@ impl MultiPaxos {
         match &mut self.role {
             Role::Follower(follower) => follower.on_accept(&mut self.node, from, accept),
             Role::Candidate(_) | Role::Leader(_) => self.node.replica.drop_message(),
+        }
+    }
+
+    /// Counts the votes of a follower.
+    #[inline]
+    pub(super) fn on_accepted(
+        &mut self,
+        from: NodeId,
+        ballot: Ballot,
+        held: &SlotSet,
+        round: Round,
+    ) {
+        match &mut self.role {
+            Role::Leader(leader) if ballot == leader.ballot => {
+                if leader.on_accepted(&mut self.node, from, held, round) {
+                    self.election.is_busy(from);
+                }
+            }
+            Role::Leader(_) | Role::Follower(_) | Role::Candidate(_) => {
+                self.node.replica.drop_message()
+            }
         }
     }
 

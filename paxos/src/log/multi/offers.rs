@@ -35,9 +35,13 @@ pub(crate) fn propose(node: &mut Node, command: Bytes) -> Result<Ticket, (Refusa
 
 /// Finds slots for the commands that wait for one.
 pub(super) fn flush(node: &mut Node, role: &mut Role) {
-    if !node.fast.offers.any() {
-        return;
+    if node.fast.offers.any() {
+        place(node, role);
     }
+}
+
+#[inline(never)]
+fn place(node: &mut Node, role: &mut Role) {
     match (role, node.replica.leader) {
         (Role::Leader(_) | Role::Follower(_), Some(_)) if node.fast.is_open() => {
             while let Some(entries) = next_offer(node) {

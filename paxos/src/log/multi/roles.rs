@@ -195,6 +195,7 @@ impl MultiPaxos {
 
     /// Follows configurations that have come into force. Called after nearly every input, and nearly always without
     /// any.
+    #[inline(always)]
     pub(crate) fn follow_configuration(&mut self) {
         if self.node.replica.stopped {
             return;
@@ -216,6 +217,7 @@ impl MultiPaxos {
     /// found may have been known to be chosen earlier, and other nodes may have chosen entries after it. Moreover,
     /// the next voters have promised the old ballot nothing.
     #[cold]
+    #[inline(never)]
     fn enter_epoch(&mut self) {
         self.epoch = self.node.epoch();
         self.leases.leave_epoch();

@@ -22,6 +22,9 @@ impl Node {
             "{index} is not held: {:?}",
             self.held
         );
+        if index <= self.chosen() {
+            return;
+        }
         let stop = self.open_configs.first_stop(self.epoch());
         let index = stop.map_or(index, |stop| index.min(stop));
         if index <= self.chosen() {
@@ -42,9 +45,13 @@ impl Node {
         let unknown = self
             .fast
             .settle(self.chosen(), &self.replica.log, self.life);
-        self.lose_tickets(unknown);
+        if !unknown.is_empty() {
+            self.lose_tickets(unknown);
+        }
     }
 
+    #[cold]
+    #[inline(never)]
     fn adopt(&mut self, index: LogIndex, entry: &Entry) {
         let membership = match Membership::decode_all(entry.payload.clone()) {
             Ok(membership) => membership,
