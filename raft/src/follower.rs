@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use synod_core::replicated_log::{Entries, LogPosition, SnapshotId, SnapshotMeta};
-use synod_core::replication::LeaderLogNode as _;
+use synod_core::replication::{Identified as _, LeaderLogNode as _};
 use synod_core::{Instant, LogIndex, NodeId};
 
 use crate::message::{Append, SnapshotChunk};
@@ -13,6 +13,11 @@ use crate::node::{Node, Note};
 use crate::planted::planted;
 use crate::snapshot::{self, Staged};
 use crate::{Body, Extension, Position, Round, Term, relay, witness};
+
+/// The time after which an idle follower repeats its introduction to the leader.
+const INTRODUCTION_INTERVAL: Duration = Duration::from_secs(5);
+
+const COMMITTED_RULE: &str = "committed entries never change (Raft §5.4.3)";
 
 /// The state of a follower or a learner.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -37,6 +42,8 @@ pub(crate) struct Follower {
     is_term_durable: bool,
     /// When the next profile is due. A node with the default settings sends none.
     profile_at: Option<Instant>,
+    /// When this node repeats its introduction.
+    introduce_at: Instant,
 }
 
 impl Follower {
@@ -53,6 +60,7 @@ impl Follower {
             scheduled_ack: None,
             answer_wanted: false,
             is_term_durable: false,
+            introduce_at: node.replica.now + INTRODUCTION_INTERVAL,
             profile_at: node.config.has_profile().then_some(Instant::START),
         }
     }
@@ -234,8 +242,7 @@ impl Follower {
                     node.replica.log.stamp_at(index).map(Term::from),
                     node.replica.pipeline.commit()
                 );
-                node.replica
-                    .fail_stop("committed entries never change (Raft §5.4.3)", evidence);
+                node.replica.fail_stop(COMMITTED_RULE, evidence);
                 return false;
             }
             if index <= node.replica.pipeline.commit() {
@@ -279,7 +286,13 @@ impl Follower {
             stamp: meta.stamp,
             index: meta.index(),
         };
-        let covered = node.replica.log.stamp_at(end.index) == Some(end.stamp);
+        let own = node.replica.log.stamp_at(end.index);
+        let covered = own == Some(end.stamp);
+        if let Some(own) = own.filter(|_| !covered && end.index <= node.replica.pipeline.commit()) {
+            let evidence =
+                format!("a snapshot ends at {end:?}, the committed entry here has {own:?}");
+            return node.replica.fail_stop(COMMITTED_RULE, evidence);
+        }
         if end.index <= node.replica.pipeline.commit()
             || (covered && !planted!(node, SnapshotOverMatchingLog))
         {
@@ -380,6 +393,16 @@ impl Follower {
             self.acknowledge(node, matched);
         }
         let writes = !node.replica.outbox.is_settled();
+        if asked
+            && !writes
+            && node.replica.now >= self.introduce_at
+            && let Some(leader) = node.replica.leader
+        {
+            // If the introduction on this link was lost, the leader takes this node for one of the first release, and
+            // refuses changes of the voters. A node that writes entries introduces itself again anyway.
+            self.introduce_at = node.replica.now + INTRODUCTION_INTERVAL;
+            node.introduce(leader);
+        }
         if writes && asked && self.is_term_durable {
             // Answer heartbeats and rounds during a write, or a slow disk would look like a dead node to the leader,
             // and its reads would wait for the disk. The answer acknowledges only durable entries, and none while a

@@ -21,8 +21,12 @@ pub(super) fn joint(node: &Node, peers: &[Peer], new: RaftQuorums) -> Result<Mem
         known.find_map(|(node, storage)| (node == id).then_some(storage))
     };
     let joint = current.enter_joint(new.clone(), storage_of)?;
-    // A node of the first release stops at a joint configuration.
-    for peer in peers.iter().filter(|peer| peer.linked) {
+    // A node of the first release stops at a joint configuration. The version of a silent peer is as unknown as that of
+    // an unlinked one, and it must not prevent its own replacement.
+    let answers = |peer: &&Peer| {
+        peer.linked && replica.now.since(peer.heard) <= node.config.timing.election_max
+    };
+    for peer in peers.iter().filter(answers) {
         check_version(node, peer.id)?;
     }
     let is_ready = |id: NodeId| {

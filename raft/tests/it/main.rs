@@ -27,6 +27,7 @@ mod limits;
 mod membership;
 mod out_of_range;
 mod outputs;
+mod pitfalls;
 mod priorities;
 mod reads;
 mod regressions;

@@ -17,7 +17,7 @@ use crate::solo::{Solo, acks, append, appended, appends, at};
 const STATE: &[u8] = b"the whole state";
 
 /// A snapshot of a leader of nodes 1 to 3.
-fn meta(index: u64, term: u64) -> SnapshotMeta {
+pub(crate) fn meta(index: u64, term: u64) -> SnapshotMeta {
     let known = Solo::leading(|builder| builder);
     let config = known.raft.describe(LogIndex(1)).unwrap().config;
     SnapshotMeta {
@@ -31,7 +31,7 @@ fn meta(index: u64, term: u64) -> SnapshotMeta {
     }
 }
 
-fn chunk(meta: &SnapshotMeta, from: usize, to: usize) -> Body {
+pub(crate) fn chunk(meta: &SnapshotMeta, from: usize, to: usize) -> Body {
     Body::Snapshot(Box::new(SnapshotChunk {
         meta: meta.clone(),
         offset: from as u64,

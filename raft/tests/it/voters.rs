@@ -401,3 +401,30 @@ fn a_node_restarts_with_the_voters_before_or_after_a_change() {
         );
     }
 }
+
+/// Until an introduction arrives, the leader takes the peer for a node of the first release.
+#[test]
+fn a_lost_introduction_does_not_prevent_changes_in_an_idle_cluster() {
+    let mut cluster = led(3, 0);
+    cluster.cut.push((n(3), n(1)));
+    cluster.restart(n(3));
+    cluster.run(ms(100));
+    cluster.heal();
+    cluster.run(ms(100));
+    assert!(change(&mut cluster, &[1, 3]).is_err());
+    cluster.run(ms(6_000));
+    change(&mut cluster, &[1, 3]).unwrap();
+}
+
+#[test]
+fn a_voter_that_runs_on_an_empty_disk_does_not_prevent_its_replacement() {
+    let mut cluster = led(3, 1);
+    // Its introduction is lost, and its later answers do not count.
+    cluster.cut.push((n(3), n(1)));
+    wipe(&mut cluster, 3);
+    cluster.run(ms(100));
+    cluster.heal();
+    cluster.run(ms(1_000));
+    change(&mut cluster, &[1, 2, 4]).unwrap();
+    assert_eq!(working_voters(&mut cluster), ids(&[1, 2, 4]));
+}

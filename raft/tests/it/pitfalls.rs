@@ -1,0 +1,187 @@
+//! Known mistakes of Raft implementations that no other module tests. `raft/tests/README.md` lists all of them.
+
+use synod_core::replicated_log::{LogLimits, MemoryLog};
+use synod_core::{Change, LogIndex, Machine, ReplicatedLog, Role};
+use synod_raft::{Body, ConfigBuilder};
+
+use crate::basics::snapshot;
+use crate::cluster::{Cluster, ms, n};
+use crate::snapshots::{chunk, meta};
+use crate::solo::{Solo, append, appended, at, voted};
+use crate::voters::{led, led_with};
+
+fn retain_nothing(builder: ConfigBuilder) -> ConfigBuilder {
+    builder.limits(LogLimits {
+        retained_entries: 0,
+        snapshot_chunk_bytes: 1,
+        ..LogLimits::default()
+    })
+}
+
+/// Returns the leader of nodes 1 to 3, with the joint configuration for nodes 1, 4 and 5 at index 2.
+fn joint() -> Solo {
+    let mut solo = Solo::leading(|builder| builder.learners([n(4), n(5)]));
+    acknowledge(&mut solo, [4, 5], 1);
+    let change = Change::Voters(vec![n(1), n(4), n(5)]);
+    solo.raft.reconfigure(solo.now, change).unwrap();
+    solo.settle();
+    solo
+}
+
+fn acknowledge(solo: &mut Solo, peers: [u64; 2], index: u64) {
+    for peer in peers {
+        solo.say(peer, solo.term(), appended(index, 0));
+    }
+    solo.settle();
+}
+
+fn restarted(image: &MemoryLog) -> Solo {
+    Solo::on(1, 3, image.clone(), |builder| builder)
+}
+
+/// Whether node 1 wins an election in which only `voters` grant their votes.
+fn wins(image: &MemoryLog, voters: [u64; 2]) -> bool {
+    let mut solo = restarted(image);
+    solo.campaign(&[2, 3, 4, 5]);
+    for voter in voters {
+        solo.say(voter, solo.term(), voted(false, solo.term(), true));
+    }
+    solo.role() == Role::Leader
+}
+
+#[test]
+fn no_crash_leaves_an_entry_without_its_term() {
+    let mut solo = Solo::new(1, 3);
+    solo.say(2, 7, append(at(0, 0), 7, 1, 0));
+    for record in solo.writing.into_iter().flat_map(|(_, records)| records) {
+        solo.image.apply(record).unwrap();
+        assert_eq!(restarted(&solo.image).term(), 7);
+    }
+    assert_eq!(solo.image.last(), LogIndex(1));
+}
+
+#[test]
+fn a_restarted_node_campaigns_by_a_configuration_that_it_has_not_applied() {
+    let mut solo = joint();
+    assert!(!wins(&solo.image, [2, 3]) && !wins(&solo.image, [4, 5]));
+    assert!(wins(&solo.image, [2, 4]));
+    acknowledge(&mut solo, [2, 4], 2);
+    acknowledge(&mut solo, [4, 5], 3);
+    assert_eq!(solo.status().committed, LogIndex(3));
+    assert_eq!(restarted(&solo.image).status().applied, LogIndex(0));
+    assert!(!wins(&solo.image, [2, 3]) && wins(&solo.image, [4, 5]));
+}
+
+#[test]
+fn a_joint_configuration_is_restored_from_a_snapshot() {
+    let mut leader = joint();
+    acknowledge(&mut leader, [2, 4], 2);
+    let mut solo = Solo::new(1, 3);
+    solo.say(
+        2,
+        1,
+        chunk(&leader.raft.describe(LogIndex(2)).unwrap(), 0, 0),
+    );
+    solo.settle();
+    assert_eq!(solo.status().compacted, LogIndex(2));
+    assert!(!wins(&solo.image, [2, 3]) && !wins(&solo.image, [4, 5]));
+    assert!(wins(&solo.image, [2, 4]));
+}
+
+#[test]
+fn a_leader_steps_down_if_one_side_of_a_joint_configuration_is_silent() {
+    for (answering, leads) in [([2, 3], false), ([4, 5], false), ([2, 4], true)] {
+        let mut solo = joint();
+        for _ in 0..20 {
+            solo.wait(ms(50));
+            acknowledge(&mut solo, answering, 1);
+        }
+        assert_eq!(solo.role() == Role::Leader, leads, "{answering:?}");
+    }
+}
+
+#[test]
+fn a_full_limit_delays_no_step_of_a_change() {
+    let limits = LogLimits {
+        uncommitted_bytes: 1_000,
+        command_bytes: 50,
+        ..LogLimits::default()
+    };
+    let mut solo = Solo::leading(|builder| builder.limits(limits.clone()));
+    while solo.propose("x").is_some() {}
+    solo.raft
+        .reconfigure(solo.now, Change::Voters(vec![n(1), n(2)]))
+        .unwrap();
+    solo.settle();
+    let joint = solo.status().last.0;
+    acknowledge(&mut solo, [2, 3], joint - 1);
+    while solo.propose("x").is_some() {}
+    acknowledge(&mut solo, [2, 3], joint);
+    assert_eq!(solo.status().voters, [n(1), n(2)]);
+}
+
+#[test]
+fn a_snapshot_that_contradicts_a_committed_entry_stops_the_node() {
+    let mut solo = Solo::new(1, 3);
+    solo.say(2, 1, append(at(0, 0), 1, 9, 6));
+    solo.settle();
+    solo.say(3, 2, chunk(&meta(6, 2), 0, 15));
+    assert_eq!(
+        solo.stopped(),
+        Some("committed entries never change (Raft §5.4.3)")
+    );
+}
+
+#[test]
+fn the_receiver_of_a_snapshot_gets_no_entries_and_survives_another_compaction() {
+    let mut cluster = led_with(3, 0, retain_nothing);
+    let commit_and_compact = |cluster: &mut Cluster, state| {
+        cluster.propose(n(1), "b").unwrap();
+        for _ in 0..4 {
+            cluster.pump(n(1));
+            let mut sent = cluster.network.iter().filter(|sent| sent.to == n(3));
+            assert!(!sent.any(|sent| matches!(&sent.message.body, Body::Append(append) if !append.entries.is_empty())));
+            cluster.hop();
+        }
+        let applied = cluster.raft(1).status().applied;
+        snapshot(cluster, n(1), applied.0, state);
+    };
+    cluster.crash(n(3));
+    commit_and_compact(&mut cluster, b"the earlier state");
+    cluster.restart(n(3));
+    (0..6).for_each(|_| cluster.hop());
+    assert!(
+        cluster.raft(1).is_sending_snapshot(),
+        "a driver can postpone its next snapshot"
+    );
+    commit_and_compact(&mut cluster, b"the later state");
+    cluster.propose(n(1), "c").unwrap();
+    cluster.run(ms(100));
+    assert_eq!(
+        cluster.server(3).image.snapshot_contents().unwrap(),
+        "the later state"
+    );
+    assert_eq!(cluster.commands(3).last().unwrap(), "c");
+}
+
+#[test]
+fn a_successor_campaigns_only_when_the_whole_log_is_on_its_disk() {
+    let mut cluster = led(3, 0);
+    cluster.stuck = vec![n(2)];
+    cluster.propose(n(1), "b").unwrap();
+    let now = cluster.now;
+    cluster.raft(1).transfer(now, n(2)).unwrap();
+    cluster.run(ms(100));
+    assert_eq!(cluster.raft(2).status().role, Role::Follower);
+    cluster.stuck.clear();
+    cluster.settle();
+    assert_eq!(cluster.leader(), Some(n(2)));
+}
+
+#[test]
+fn early_ticks_do_not_move_the_election() {
+    let mut solo = Solo::new(1, 3);
+    let deadline = solo.raft.deadline();
+    (0..10).for_each(|_| solo.wait(ms(7)));
+    assert_eq!(solo.raft.deadline(), deadline);
+}
