@@ -79,7 +79,7 @@ pub enum ZabEvent {
         /// The last dropped entry.
         through: LogIndex,
     },
-    /// This leader has given up a transfer and accepts proposals again. The successor has not taken over within half of
+    /// This leader has given up a transfer and accepts proposals again. The successor has not accepted within half of
     /// the sync limit, has declined, or has lost its link.
     TransferAborted {
         /// The successor.

@@ -45,7 +45,7 @@ pub(crate) struct Leader {
     pub(crate) learners: Learners,
     pub(crate) proposals: Proposals,
     reads: Reads,
-    /// The time of the election.
+    /// The time of the election, or of the last aborted transfer.
     since: Instant,
     next_heartbeat: Instant,
     /// Whether the next flush sends heartbeats to idle learners.
@@ -379,9 +379,12 @@ impl Leader {
 
     fn abort_failed_transfer(&mut self, node: &mut Node) {
         let has_failed = |transfer: &mut Transfer| !transfer.is_viable(node, &self.learners);
-        if let Some(transfer) = self.transfer.take_if(has_failed)
-            && let Some(successor) = transfer.abort(node, &self.learners)
-        {
+        let Some(transfer) = self.transfer.take_if(has_failed) else {
+            return;
+        };
+        // The quorum may depend on the successor, which needs time to join again.
+        self.since = node.replica.now;
+        if let Some(successor) = transfer.abort(node, &self.learners) {
             self.remove_learner(node, successor);
         }
     }
@@ -393,7 +396,7 @@ impl Leader {
             round: self.reads.round(),
             has_reads: !self.reads.is_empty(),
             is_heartbeat: self.heartbeat_due,
-            announces_commit: self.commit_due,
+            announces_commit: self.commit_due || self.transfer.is_some(),
             holds_voter_change: self.voter_change.is_some(),
         }
     }

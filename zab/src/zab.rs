@@ -124,7 +124,16 @@ impl Zab {
         leader.predecessor = predecessor;
         let stays = leader.discover(&mut self.node);
         self.role = Role::Leading(leader);
-        self.announce_leadership();
+        if predecessor.is_some() {
+            // Accepts after a write: with a hung disk this node would depose the leader and never open its epoch.
+            self.node.write_state();
+            let acceptance = Body::Vote(self.notification());
+            for peer in self.node.linked() {
+                self.node.send(peer, acceptance.clone());
+            }
+        } else {
+            self.announce_leadership();
+        }
         self.look_unless(stays);
     }
 

@@ -214,3 +214,39 @@ fn transfers_and_changes_of_the_members_do_not_overlap() {
     assert_eq!(transfer(&mut cluster, 3, 2), Err(Refusal::NoLeader));
     assert_eq!(add(&mut cluster, 9).unwrap_err().refusal, Refusal::NoLeader);
 }
+
+#[test]
+fn a_successor_with_a_hung_disk_does_not_depose_an_idle_leader() {
+    for mut cluster in clusters(3) {
+        cluster.stuck = vec![n(1)];
+        transfer(&mut cluster, 3, 1).unwrap();
+        cluster.run(ms(500));
+        assert!(has_aborted(&cluster, 3));
+        cluster.propose(3, "a").unwrap();
+    }
+}
+
+#[test]
+fn a_leader_whose_quorum_needs_the_successor_survives_an_abort() {
+    for mut cluster in clusters(2) {
+        cluster.latency = ms(30);
+        cluster.run(ms(2_000));
+        let epoch = cluster.zab(2).status().era;
+        transfer(&mut cluster, 2, 1).unwrap();
+        ignore_nomination(&mut cluster, 1);
+        cluster.run(ms(2_000));
+        assert!(all_follow(&cluster, 2));
+        assert_eq!(cluster.zab(2).status().era, epoch);
+    }
+}
+
+#[test]
+fn a_follower_without_a_link_to_the_successor_learns_of_the_last_commit() {
+    let [mut cluster, _] = clusters(3);
+    cluster.latency = ms(0);
+    cluster.part(n(1), n(2));
+    cluster.propose(3, "a").unwrap();
+    transfer(&mut cluster, 3, 1).unwrap();
+    cluster.settle();
+    assert_eq!(cluster.commands(2), "a");
+}
