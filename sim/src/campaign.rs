@@ -273,6 +273,26 @@ impl Summary {
         }
     }
 
+    /// Prints the summary, and checks that no seed has failed and that each of these events has
+    /// occurred. A single seed, as in a replay, need not reach the events.
+    ///
+    /// # Panics
+    ///
+    /// If a check fails.
+    #[track_caller]
+    pub fn assert_reached(&self, events: &[&'static str]) {
+        println!("{self}");
+        assert!(self.failure.is_none(), "a seed has failed, see above");
+        for event in events {
+            let is_reached = self.seeds == 1 || self.marks.get(event) > 0;
+            assert!(
+                is_reached,
+                "none of {} seeds has reached: {event}",
+                self.seeds
+            );
+        }
+    }
+
     /// Returns the counters in `wanted` that are lower than demanded. The demands are per thousand
     /// seeds.
     #[must_use]

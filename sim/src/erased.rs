@@ -6,6 +6,7 @@
 
 use alloc::boxed::Box;
 use core::fmt;
+use core::time::Duration;
 
 use bytes::Bytes;
 use synod_core::machine::{Envelope, Input, Link, LoadId, Output, Rng, WriteId};
@@ -259,10 +260,13 @@ trait Hidden: Sync {
     fn needs_order(&self) -> bool;
     fn budget(&self, voters: usize) -> Budget;
     fn notices_older_copies(&self) -> bool;
+    fn adjust_plan(&self, plan: &mut Plan);
     fn bounds(&self, plan: &Plan) -> Bounds;
     fn device(&self, id: NodeId, seed: u64) -> Option<Box<dyn Device>>;
     fn observers(&self) -> Vec<Box<dyn Observer>>;
     fn strict_level(&self, plan: &Plan, rng: &mut Rng) -> ReadLevel;
+    fn max_staleness(&self, plan: &Plan, rng: &mut Rng) -> Option<Duration>;
+    fn is_witness(&self, plan: &Plan, id: NodeId) -> bool;
 }
 
 impl<S: LogUnderTest> Hidden for S {
@@ -290,6 +294,10 @@ impl<S: LogUnderTest> Hidden for S {
         SystemUnderTest::notices_older_copies(self)
     }
 
+    fn adjust_plan(&self, plan: &mut Plan) {
+        SystemUnderTest::adjust_plan(self, plan);
+    }
+
     fn bounds(&self, plan: &Plan) -> Bounds {
         SystemUnderTest::bounds(self, plan)
     }
@@ -304,6 +312,14 @@ impl<S: LogUnderTest> Hidden for S {
 
     fn strict_level(&self, plan: &Plan, rng: &mut Rng) -> ReadLevel {
         LogUnderTest::strict_level(self, plan, rng)
+    }
+
+    fn max_staleness(&self, plan: &Plan, rng: &mut Rng) -> Option<Duration> {
+        LogUnderTest::max_staleness(self, plan, rng)
+    }
+
+    fn is_witness(&self, plan: &Plan, id: NodeId) -> bool {
+        LogUnderTest::is_witness(self, plan, id)
     }
 }
 
@@ -346,6 +362,10 @@ impl<'a> SystemUnderTest for AnySubject<'a> {
         self.subject.notices_older_copies()
     }
 
+    fn adjust_plan(&self, plan: &mut Plan) {
+        self.subject.adjust_plan(plan);
+    }
+
     fn bounds(&self, plan: &Plan) -> Bounds {
         self.subject.bounds(plan)
     }
@@ -374,5 +394,13 @@ impl LogUnderTest for AnySubject<'_> {
 
     fn strict_level(&self, plan: &Plan, rng: &mut Rng) -> ReadLevel {
         self.subject.strict_level(plan, rng)
+    }
+
+    fn max_staleness(&self, plan: &Plan, rng: &mut Rng) -> Option<Duration> {
+        self.subject.max_staleness(plan, rng)
+    }
+
+    fn is_witness(&self, plan: &Plan, id: NodeId) -> bool {
+        self.subject.is_witness(plan, id)
     }
 }

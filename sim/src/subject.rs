@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use core::fmt;
+use core::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use synod_core::frame::{read_frame, write_frame};
@@ -91,6 +92,13 @@ pub trait SystemUnderTest: Sync {
         false
     }
 
+    /// Changes the plan that a seed has drawn, to direct a campaign at faults that seldom meet by
+    /// chance. The result must depend on the plan alone. See [`Plan::focus_on`] and
+    /// [`Plan::lose_disks_while_voters_change`].
+    fn adjust_plan(&self, plan: &mut Plan) {
+        let _ = plan;
+    }
+
     /// Returns the limits that no node of a run may exceed. The simulator checks them after every
     /// step.
     fn bounds(&self, plan: &Plan) -> Bounds {
@@ -146,6 +154,21 @@ pub trait LogUnderTest: SystemUnderTest<Machine: ReplicatedLog, Disk = MemoryLog
         let _ = (plan, rng);
         ReadLevel::Linearizable
     }
+
+    /// Returns a bound to turn a client's stale read into one with bounded staleness
+    /// ([`BoundedReads`](synod_core::replicated_log::BoundedReads)). The read must then see all
+    /// entries that were committed this long before it.
+    fn max_staleness(&self, plan: &Plan, rng: &mut Rng) -> Option<Duration> {
+        let _ = (plan, rng);
+        None
+    }
+
+    /// Returns whether a node stores the log and delivers no entries. The simulator expects no
+    /// state of it, and proposes no voters that are all witnesses.
+    fn is_witness(&self, plan: &Plan, id: NodeId) -> bool {
+        let _ = (plan, id);
+        false
+    }
 }
 
 impl Plan {
@@ -157,7 +180,9 @@ impl Plan {
             needs_order: subject.needs_order(),
             budget: &|voters| subject.budget(voters),
         };
-        Self::of(seed, &founding, &plays)
+        let mut plan = Self::of(seed, &founding, &plays);
+        subject.adjust_plan(&mut plan);
+        plan
     }
 }
 

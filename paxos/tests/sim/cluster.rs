@@ -20,6 +20,8 @@ static WIRE: Framed = Framed(GroupId(1));
 pub(crate) struct Cluster {
     pub(crate) bug: Option<Bug>,
     pub(crate) fast: bool,
+    /// A change to the plan of every seed.
+    pub(crate) focus: Option<fn(&mut Plan)>,
 }
 
 impl SystemUnderTest for Cluster {
@@ -80,6 +82,12 @@ impl SystemUnderTest for Cluster {
             lost_disks: (voters - 1) / 2,
             learners: 2,
             voters: true,
+        }
+    }
+
+    fn adjust_plan(&self, plan: &mut Plan) {
+        if let Some(focus) = self.focus {
+            focus(plan);
         }
     }
 

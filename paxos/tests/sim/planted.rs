@@ -25,6 +25,7 @@ fn simulation(bug: Bug, is_planted: bool) -> Simulation<Cluster, Kv> {
     let cluster = Cluster {
         bug: is_planted.then_some(bug),
         fast: Bug::FAST.contains(&bug),
+        focus: None,
     };
     Simulation::new(cluster, Kv)
 }

@@ -1,6 +1,6 @@
 //! Fresh seeds, and seeds that have found a bug before.
 
-use synod_sim::{Campaign, Kv, Simulation};
+use synod_sim::{Campaign, Kv, Plan, Simulation};
 
 use crate::cluster::Cluster;
 
@@ -128,4 +128,19 @@ fn no_seed_breaks_fast_paxos() {
         let missed = summary.missed(FAST_MARKS);
         assert!(missed.is_empty(), "the simulator is blind: {missed:#?}");
     }
+}
+
+#[test]
+fn lost_disks_are_replaced_while_the_voters_change() {
+    let cluster = Cluster {
+        focus: Some(Plan::lose_disks_while_voters_change),
+        ..Cluster::default()
+    };
+    Campaign::from_env(BASE, 60)
+        .replay_with("SYNOD_SEED={seed} cargo test -p synod-paxos --test sim lost_disks")
+        .run(&Simulation::new(cluster, Kv))
+        .assert_reached(&[
+            "disks lost during a change of the voters",
+            "lost voters replaced",
+        ]);
 }

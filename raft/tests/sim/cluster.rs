@@ -5,12 +5,13 @@ use core::time::Duration;
 use synod_core::machine::{Envelope, Rng, mix};
 use synod_core::replicated_log::{LogEvent, LogLimits, MemoryLog};
 use synod_core::replication::IdentitySource;
-use synod_core::{GroupId, NodeId};
+use synod_core::{GroupId, NodeId, ReadLevel, Role};
 use synod_raft::{Body, Config, ConfigBuilder, Message, Raft, RaftEvent};
 use synod_sim::check::{Observer, RaftSafety};
 use synod_sim::{Bounds, Budget, Framed, LogUnderTest, Plan, Start, SystemUnderTest, Wire};
 
 use crate::electable::Electable;
+use crate::options::Options;
 
 /// The codec of messages.
 static WIRE: Framed = Framed(GroupId(1));
@@ -20,6 +21,17 @@ static WIRE: Framed = Framed(GroupId(1));
 pub(crate) struct Cluster {
     pub(crate) bug: Option<synod_raft::planted::Bug>,
     pub(crate) change_bug: Option<synod_raft::planted::ChangeBug>,
+    pub(crate) lease_bug: Option<synod_raft::planted::LeaseBug>,
+    /// Whether each seed draws [`Options`].
+    pub(crate) has_options: bool,
+    /// A change to the plan of every seed.
+    pub(crate) focus: Option<fn(&mut Plan)>,
+}
+
+impl Cluster {
+    fn options(&self, plan: &Plan) -> Option<Options> {
+        self.has_options.then(|| Options::draw(plan))
+    }
 }
 
 impl SystemUnderTest for Cluster {
@@ -33,7 +45,14 @@ impl SystemUnderTest for Cluster {
         if start.voters.contains(&start.id) {
             builder = builder.voters(start.voters.iter().copied());
         }
-        let builder = Settings::draw(start.plan).give(builder);
+        let settings = Settings::draw(start.plan);
+        if let Some(options) = self.options(start.plan) {
+            builder = options.give(builder, &start, Duration::from_millis(settings.shortest));
+        }
+        if let Some(bug) = self.lease_bug {
+            builder = builder.danger_plant_lease(bug);
+        }
+        let builder = settings.give(builder);
         let builder = match self.bug {
             Some(bug) => builder.danger_plant(bug),
             None => builder,
@@ -60,6 +79,12 @@ impl SystemUnderTest for Cluster {
             lost_disks: (voters - 1) / 2,
             learners: 2,
             voters: true,
+        }
+    }
+
+    fn adjust_plan(&self, plan: &mut Plan) {
+        if let Some(focus) = self.focus {
+            focus(plan);
         }
     }
 
@@ -94,6 +119,9 @@ impl SystemUnderTest for Cluster {
     }
 
     fn mark(&self, event: &LogEvent<RaftEvent>) -> Option<&'static str> {
+        if matches!(event, LogEvent::Role(change) if change.role == Role::Witness) {
+            return Some("raft: witnesses that follow");
+        }
         let LogEvent::Detail(detail) = event else {
             return None;
         };
@@ -102,6 +130,7 @@ impl SystemUnderTest for Cluster {
             RaftEvent::Election { pre: false, .. } => Some("raft: elections"),
             RaftEvent::SnapshotOffered { .. } => Some("raft: snapshots offered"),
             RaftEvent::SnapshotInstalled { .. } => Some("raft: snapshots installed"),
+            RaftEvent::SnapshotDelegated { .. } => Some("raft: snapshots delegated"),
             RaftEvent::Truncated { .. } => Some("raft: logs truncated"),
             RaftEvent::TransferTimedOut { .. } => Some("raft: transfers timed out"),
             RaftEvent::Compacted { .. } => Some("raft: logs compacted"),
@@ -113,6 +142,24 @@ impl SystemUnderTest for Cluster {
 impl LogUnderTest for Cluster {
     fn observers(&self) -> Vec<Box<dyn Observer>> {
         vec![Box::new(RaftSafety::new()), Box::new(Electable::default())]
+    }
+
+    fn strict_level(&self, plan: &Plan, rng: &mut Rng) -> ReadLevel {
+        let has_leases = self.options(plan).is_some_and(|options| options.has_leases);
+        if has_leases && rng.chance(900_000) {
+            ReadLevel::Lease
+        } else {
+            ReadLevel::Linearizable
+        }
+    }
+
+    fn max_staleness(&self, _: &Plan, rng: &mut Rng) -> Option<Duration> {
+        (self.has_options && rng.chance(700_000)).then(|| Duration::from_millis(1 << rng.below(12)))
+    }
+
+    fn is_witness(&self, plan: &Plan, id: NodeId) -> bool {
+        self.options(plan)
+            .is_some_and(|options| options.is_witness(plan, id))
     }
 }
 

@@ -8,6 +8,7 @@
 
 mod cluster;
 mod electable;
+mod options;
 mod planted;
 mod seeds;
 mod topologies;

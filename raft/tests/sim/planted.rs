@@ -3,10 +3,11 @@
 
 use core::time::Duration;
 
-use synod_raft::planted::{Bug, ChangeBug};
+use synod_raft::planted::{Bug, ChangeBug, LeaseBug};
 use synod_sim::{Campaign, Kv, ShrinkBudget, Simulation, test_shard};
 
 use crate::cluster::Cluster;
+use crate::options::strain_leases;
 use crate::seeds;
 
 /// The number of seeds in which the simulator must find each bug.
@@ -16,7 +17,7 @@ fn plant(bug: Bug) -> Simulation<Cluster, Kv> {
     Simulation::new(
         Cluster {
             bug: Some(bug),
-            change_bug: None,
+            ..Cluster::default()
         },
         Kv,
     )
@@ -91,8 +92,8 @@ fn bugs_in_changes_of_the_voters_are_found() {
     ];
     for bug in test_shard(3, bugs) {
         let cluster = Cluster {
-            bug: None,
             change_bug: Some(bug),
+            ..Cluster::default()
         };
         let summary = seeds::changing_voters("voters", BUDGET as usize)
             .shrink(None)
@@ -104,6 +105,38 @@ fn bugs_in_changes_of_the_voters_are_found() {
         assert_ne!(failure.breach.rule, "nothing panics", "{}", failure.breach);
         let clean = Simulation::new(Cluster::default(), Kv).run(failure.plan.seed);
         assert!(clean.is_ok(), "without {bug:?}: {clean:?}");
+    }
+}
+
+/// Each bug must show as a stale read. The seeds are the same for every commit. A grant that is
+/// forgotten in a restart needs a rarer schedule: `tests/it/leases.rs` finds it.
+#[test]
+fn bugs_in_leases_are_found() {
+    let simulation = |lease_bug| {
+        let cluster = Cluster {
+            lease_bug,
+            has_options: true,
+            focus: Some(strain_leases),
+            ..Cluster::default()
+        };
+        Simulation::new(cluster, Kv)
+    };
+    for bug in [LeaseBug::ServedAfterTransfer, LeaseBug::IgnoresDrift] {
+        let summary = Campaign::new("leases", BUDGET)
+            .shrink(None)
+            .run(&simulation(Some(bug)));
+        let (earlier, failure, _) = summary
+            .failure
+            .unwrap_or_else(|| panic!("{bug:?} is not found"));
+        println!("{bug:?}: {} seeds, {}", earlier + 1, failure.breach);
+        assert_eq!(
+            failure.breach.rule,
+            "a read sees what was committed before it was asked"
+        );
+        assert!(
+            simulation(None).run(failure.plan.seed).is_ok(),
+            "without {bug:?}"
+        );
     }
 }
 

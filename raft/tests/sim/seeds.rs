@@ -3,6 +3,7 @@
 use synod_sim::{Campaign, Kv, Plan, Simulation};
 
 use crate::cluster::Cluster;
+use crate::options::strain_leases;
 
 /// The default base of fresh seeds.
 const BASE: &str = "synod";
@@ -101,4 +102,43 @@ fn no_change_of_the_voters_breaks_raft() {
     println!("{summary}");
     assert!(summary.failure.is_none(), "a seed broke raft, see above");
     assert!(summary.marks.get("voters changed") > 0);
+}
+
+#[test]
+fn lost_disks_are_replaced_while_the_voters_change() {
+    let cluster = Cluster {
+        focus: Some(Plan::lose_disks_while_voters_change),
+        ..Cluster::default()
+    };
+    Campaign::from_env(BASE, 60)
+        .replay_with("SYNOD_SEED={seed} cargo test -p synod-raft --test sim lost_disks")
+        .run(&Simulation::new(cluster, Kv))
+        .assert_reached(&[
+            "disks lost during a change of the voters",
+            "lost voters replaced",
+        ]);
+}
+
+/// Half of the seeds change the voters and lose disks, a quarter strains leases, and a quarter keeps its plan.
+#[test]
+fn no_option_breaks_raft() {
+    let focus = |plan: &mut Plan| match plan.seed >> 8 & 3 {
+        0 => {}
+        1 => strain_leases(plan),
+        _ => plan.lose_disks_while_voters_change(),
+    };
+    let cluster = Cluster {
+        has_options: true,
+        focus: Some(focus),
+        ..Cluster::default()
+    };
+    Campaign::from_env(BASE, 120)
+        .replay_with("SYNOD_SEED={seed} cargo test -p synod-raft --test sim no_option")
+        .run(&Simulation::new(cluster, Kv))
+        .assert_reached(&[
+            "bounded reads answered",
+            "lost voters replaced",
+            "raft: snapshots delegated",
+            "raft: witnesses that follow",
+        ]);
 }

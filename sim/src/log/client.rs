@@ -2,9 +2,13 @@
 //! until it receives an answer.
 
 mod judge;
+mod waiter;
+
+use core::time::Duration;
 
 use bytes::Bytes;
 use synod_core::machine::{Rng, Ticket, mix};
+use synod_core::replicated_log::BoundedReads;
 use synod_core::{LogIndex, ReadLevel, Refusal, Rejected, ReplicatedLog, SessionToken};
 
 use super::{Item, Op, Ret, SimContext};
@@ -16,11 +20,11 @@ use crate::sessions::Header;
 use crate::subject::LogUnderTest;
 use crate::trace::{What, Who, note};
 use crate::world::{MILLI, SECOND};
+use waiter::NOBODY;
+pub(super) use waiter::{Asked, Waiter};
 
 /// The time after which a client gives up.
 const GIVE_UP: u64 = 4 * SECOND;
-/// The client of a waiter that belongs to no client.
-const NOBODY: usize = usize::MAX;
 /// The number of operations that each client still requests after the end of faults.
 const AT_THE_END: u64 = 2;
 
@@ -36,6 +40,8 @@ pub(super) struct Clients<'a, A: Application> {
     /// that they saw.
     order: Vec<((u64, u64), OpId)>,
     history: History<Op<A>, Ret<A>>,
+    /// The state of each node's reads with bounded staleness, since its start.
+    pub(super) bounded: Vec<BoundedReads>,
 }
 
 #[derive(Debug)]
@@ -87,38 +93,6 @@ struct Pending<Op> {
     times: u32,
 }
 
-/// The kind of a request.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Asked {
-    Command,
-    Linearizable,
-    Session,
-    Stale,
-}
-
-/// The receiver of a ticket's result.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Waiter {
-    client: usize,
-    version: u64,
-    /// The attempt, if the request is a command.
-    pub(super) attempt: Option<u64>,
-    pub(super) asked: Asked,
-    /// The least index that a read must see.
-    pub(super) floor: LogIndex,
-}
-
-impl Waiter {
-    /// The waiter of a ticket that no client waits for.
-    pub(super) const NOBODY: Self = Self {
-        client: NOBODY,
-        version: 0,
-        attempt: None,
-        asked: Asked::Command,
-        floor: LogIndex::START,
-    };
-}
-
 impl<'a, A: Application> Clients<'a, A> {
     pub(super) fn new(app: &'a A, plan: &Plan) -> Self {
         let steady = plan.work.clients as usize;
@@ -134,6 +108,7 @@ impl<'a, A: Application> Clients<'a, A> {
             unique: 0,
             order: Vec::new(),
             history: History::new(),
+            bounded: vec![BoundedReads::default(); plan.nodes.len()],
         }
     }
 
@@ -246,7 +221,10 @@ impl<'a, A: Application> Clients<'a, A> {
         let (asked, bytes) = match self.app.request(&op) {
             Request::Command(bytes) => (Asked::Command, bytes),
             Request::Query(bytes) => match rng.below(10) {
-                0..2 => (Asked::Stale, bytes),
+                0..2 => {
+                    let bound = stage.subject().max_staleness(stage.plan(), &mut rng);
+                    (bound.map_or(Asked::Stale, Asked::Bounded), bytes)
+                }
                 2..5 => (Asked::Session, bytes),
                 _ => (Asked::Linearizable, bytes),
             },
@@ -291,8 +269,17 @@ impl<'a, A: Application> Clients<'a, A> {
         self.client_later(stage, client, 10 * MILLI);
     }
 
+    /// Returns the bound of a client's pending read, if it has one.
+    pub(super) fn max_staleness(&self, client: usize) -> Option<Duration> {
+        let Asked::Bounded(bound) = self.clients[client].pending.as_ref()?.asked else {
+            return None;
+        };
+        Some(bound)
+    }
+
     /// Sends a client's pending operation to one of `members`, or to any node if that is empty.
-    /// Returns the node, the ticket and its waiter if the node accepts the request.
+    /// Returns the node, the ticket and its waiter if the node accepts the request. A linearizable
+    /// or bounded read must see `committed`.
     pub(super) fn attempt(
         &mut self,
         stage: &mut SimContext<'_, impl LogUnderTest>,
@@ -375,7 +362,7 @@ impl<'a, A: Application> Clients<'a, A> {
             attempt: (asked == Asked::Command).then_some(self.attempts),
             asked,
             floor: match asked {
-                Asked::Linearizable => committed,
+                Asked::Linearizable | Asked::Bounded(_) => committed,
                 Asked::Session => state.seen,
                 Asked::Command | Asked::Stale => LogIndex::START,
             },
@@ -383,7 +370,7 @@ impl<'a, A: Application> Clients<'a, A> {
     }
 
     fn ask(
-        &self,
+        &mut self,
         stage: &mut SimContext<'_, impl LogUnderTest>,
         node: usize,
         client: usize,
@@ -407,6 +394,7 @@ impl<'a, A: Application> Clients<'a, A> {
             Asked::Linearizable => log.read(now, strict),
             Asked::Session => log.read(now, ReadLevel::Session(SessionToken(waiter.floor))),
             Asked::Stale => log.read(now, ReadLevel::Stale),
+            Asked::Bounded(bound) => self.bounded[node].read(log, now, bound),
         }
     }
 

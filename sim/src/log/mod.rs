@@ -13,7 +13,7 @@ use core::marker::PhantomData;
 
 use synod_core::machine::Rng;
 use synod_core::replicated_log::{LogRecord, SnapshotMeta};
-use synod_core::{ReplicatedLog, Role};
+use synod_core::{Change, ReplicatedLog, Role, Status};
 
 use crate::application::Application;
 use crate::erased::AnySubject;
@@ -23,6 +23,7 @@ use crate::run::{Outcome, Run};
 use crate::subject::{Event, LogUnderTest};
 use crate::world::{self, MILLI, Scenario, ScenarioFactory};
 use client::{Clients, Waiter};
+use members::Operator;
 use oracle::Oracle;
 use replica::Replica;
 use step::Seen;
@@ -48,6 +49,8 @@ pub enum Item {
     Piece(usize),
     /// The whole snapshot of this node is durable.
     Snapshot(usize, SnapshotMeta),
+    /// The operator takes the next step to replace the members that have lost their disks.
+    Repair,
 }
 
 /// An [`Application`] on a replicated log, in one run.
@@ -58,6 +61,7 @@ pub struct LogScenario<'a, S: LogUnderTest, A: Application> {
     seen: Vec<Seen>,
     clients: Clients<'a, A>,
     oracle: Oracle<A>,
+    operator: Operator,
     on: PhantomData<fn(&S)>,
 }
 
@@ -83,6 +87,7 @@ impl<S: LogUnderTest, A: Application> ScenarioFactory<S> for A {
             seen: plan.nodes.iter().map(|_| Seen::default()).collect(),
             clients: Clients::new(self, plan),
             oracle: Oracle::new(self.machine(), subject.observers()),
+            operator: Operator::new(plan),
             on: PhantomData,
         }
     }
@@ -109,6 +114,14 @@ impl<S: LogUnderTest, A: Application> Scenario<S> for LogScenario<'_, S, A> {
                 if self.clients.on_timer(stage, client, version) {
                     self.attempt(stage, client);
                 }
+            }
+            Item::Repair => {
+                if let Some((leader, status)) = self.leader_status(stage)
+                    && let Some(change) = members::next_repair(stage, &status)
+                {
+                    self.reconfigure(stage, leader, &change);
+                }
+                stage.later(200 * MILLI, Item::Repair);
             }
             Item::Worked(node) => {
                 if let Some(replica) = &mut self.replicas[node] {
@@ -146,6 +159,19 @@ impl<S: LogUnderTest, A: Application> Scenario<S> for LogScenario<'_, S, A> {
         if !stage.plan().machine.durable {
             self.replicas[node] = None;
         }
+    }
+
+    fn admit_disk_loss(&mut self, stage: &mut SimContext<'_, S>, node: usize) -> bool {
+        if !self.operator.can_spare(stage, node) {
+            return false;
+        }
+        if let Some((leader, ticket)) = self.operator.last_request(stage)
+            && let Some(replica) = &self.replicas[leader]
+            && replica.tickets.contains_key(&ticket)
+        {
+            stage.mark("disks lost during a change of the voters");
+        }
+        true
     }
 
     fn on_disk_lost(&mut self, _: &mut SimContext<'_, S>, node: usize) {
@@ -187,23 +213,28 @@ impl<S: LogUnderTest, A: Application> Scenario<S> for LogScenario<'_, S, A> {
     }
 
     fn provoke(&mut self, stage: &mut SimContext<'_, S>, fault: Fault, node: usize, rng: &mut Rng) {
-        let leader = self.leader(stage);
         match fault {
             Fault::Learner => {
-                if let Some(leader) = leader
-                    && let Some(ticket) = members::change_members(stage, leader, rng)
-                    && let Some(replica) = &mut self.replicas[leader]
+                let Some((leader, status)) = self.leader_status(stage) else {
+                    return;
+                };
+                let change = members::draw_change(stage, &status, rng);
+                if self.reconfigure(stage, leader, &change)
+                    && let Change::Voters(voters) = change
                 {
-                    replica.expect(stage, ticket, Waiter::NOBODY);
+                    members::endanger(stage, &[status.voters, voters].concat(), rng);
                 }
             }
-            Fault::Transfer => members::transfer(stage, leader.unwrap_or(node), node),
+            Fault::Transfer => members::transfer(stage, self.leader(stage).unwrap_or(node), node),
             other => unreachable!("{other:?} is not the scene's"),
         }
     }
 
     fn on_faults_end(&mut self, stage: &mut SimContext<'_, S>) {
         self.clients.last_turns(stage);
+        if stage.plan().voters_change && stage.plan().lost_disks > 0 {
+            stage.later(0, Item::Repair);
+        }
     }
 
     fn pending_work(&self, stage: &SimContext<'_, S>) -> Option<String> {
@@ -228,13 +259,35 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         } else {
             Vec::new()
         };
-        let committed = self.oracle.ledger.last();
+        let committed = match self.clients.max_staleness(client) {
+            Some(bound) => self.oracle.committed_before(stage, bound),
+            None => self.oracle.ledger.last(),
+        };
         if let Some((node, ticket, waiter)) =
             self.clients.attempt(stage, client, &members, committed)
             && let Some(replica) = &mut self.replicas[node]
         {
             replica.expect(stage, ticket, waiter);
         }
+    }
+
+    /// Asks the leader for a change of the members. Returns whether the leader has accepted it.
+    fn reconfigure(
+        &mut self,
+        stage: &mut SimContext<'_, S>,
+        leader: usize,
+        change: &Change,
+    ) -> bool {
+        let ticket = self.operator.request(stage, leader, change);
+        if let (Some(ticket), Some(replica)) = (ticket, &mut self.replicas[leader]) {
+            replica.expect(stage, ticket, Waiter::NOBODY);
+        }
+        ticket.is_some()
+    }
+
+    fn leader_status(&self, stage: &SimContext<'_, S>) -> Option<(usize, Status)> {
+        let leader = self.leader(stage)?;
+        Some((leader, stage.machine(leader)?.status()))
     }
 
     /// Returns the leader of the latest term, as far as the nodes' status shows it.

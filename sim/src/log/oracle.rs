@@ -1,6 +1,7 @@
 //! The reference against which all nodes are checked.
 
 use core::hash::{Hash, Hasher};
+use core::time::Duration;
 use std::hash::DefaultHasher;
 
 use bytes::Bytes;
@@ -17,6 +18,8 @@ use crate::subject::LogUnderTest;
 /// The committed entries of the cluster, their effects, and the checks of the protocol.
 pub(super) struct Oracle<A: Application> {
     pub(super) ledger: Ledger,
+    /// The virtual time at which each entry of the ledger was first delivered.
+    times: Vec<u64>,
     /// The reference state machine, which applies all committed commands.
     pub(super) reference: Sessions<A::Machine>,
     observers: Vec<Box<dyn Observer>>,
@@ -26,6 +29,7 @@ impl<A: Application> Oracle<A> {
     pub(super) fn new(machine: A::Machine, observers: Vec<Box<dyn Observer>>) -> Self {
         Self {
             ledger: Ledger::default(),
+            times: Vec::new(),
             reference: Sessions::new(machine),
             observers,
         }
@@ -77,6 +81,20 @@ impl<A: Application> Oracle<A> {
         }
     }
 
+    /// Returns the last entry that was committed more than `age` ago, even on the slowest clock.
+    pub(super) fn committed_before(
+        &self,
+        stage: &SimContext<'_, impl LogUnderTest>,
+        age: Duration,
+    ) -> LogIndex {
+        let slowest = u128::from(1_000_000 - stage.plan().drift_ppm);
+        let age = (age.as_nanos() * 1_000_000).div_ceil(slowest);
+        LogIndex(
+            self.times
+                .partition_point(|at| u128::from(stage.now() - at) > age) as u64,
+        )
+    }
+
     /// Returns whether the reference state machine gave this response at `index`.
     pub(super) fn agrees(&self, index: LogIndex, response: &Bytes) -> bool {
         self.ledger.get(index).map(|fact| fact.response) == Some(hash_of(response))
@@ -93,7 +111,10 @@ impl<A: Application> Oracle<A> {
     ) -> bool {
         let command = (fact.kind == EntryKind::Command).then(|| fact.payload.clone());
         match self.ledger.note(index, fact) {
-            Ok(true) => stage.decided(),
+            Ok(true) => {
+                self.times.push(stage.now());
+                stage.decided();
+            }
             Ok(false) => return false,
             Err(breach) => {
                 stage.fail(breach);

@@ -2,7 +2,7 @@
 
 use synod_core::ReplicatedLog;
 
-use super::{LogScenario, SimContext};
+use super::{LogScenario, SimContext, members};
 use crate::application::Application;
 use crate::check::InvariantViolation;
 use crate::subject::LogUnderTest;
@@ -11,11 +11,11 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
     /// Returns the nodes that must be complete at the end: founding nodes that kept their disks,
     /// and learners. If the voters change, these are the members that the leader knows.
     pub(super) fn core(&self, stage: &SimContext<'_, S>) -> Vec<usize> {
-        let leader = self.leader(stage).and_then(|i| stage.machine(i));
-        let status = leader.map(ReplicatedLog::status);
+        let status = self.leader_status(stage).map(|(_, status)| status);
         if let Some(status) = status.as_ref().filter(|_| stage.plan().voters_change) {
             let members = status.voters.iter().chain(&status.learners);
-            return members.filter_map(|id| stage.place(*id)).collect();
+            let members = members.filter_map(|id| stage.place(*id));
+            return members.filter(|i| stage.stored(*i).lost == 0).collect();
         }
         let learners = status.map(|status| status.learners);
         let learners = learners.unwrap_or_default();
@@ -32,6 +32,11 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         let last = self.oracle.ledger.last();
         if let Some(waiting) = self.clients.pending_work() {
             return Some(waiting);
+        }
+        if let Some((_, status)) = self.leader_status(stage)
+            && let Some(change) = members::next_repair(stage, &status)
+        {
+            return Some(format!("a lost disk still needs {change:?}: {status:?}"));
         }
         for i in self.core(stage) {
             let id = stage.id(i);
@@ -56,7 +61,8 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         let differs = |i: &usize| {
             let replica = self.replicas[*i].as_ref();
             let replica = replica.filter(|_| stage.machine(*i).is_some());
-            replica.is_some_and(|replica| replica.machine.snapshot() != expected)
+            !stage.subject().is_witness(stage.plan(), stage.id(*i))
+                && replica.is_some_and(|replica| replica.machine.snapshot() != expected)
         };
         if let Some(i) = self.core(stage).into_iter().find(differs) {
             let evidence = format!("{} differs at {}", stage.id(i), self.oracle.ledger.last());

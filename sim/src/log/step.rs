@@ -1,6 +1,6 @@
 //! The start, the events and the steps of a node, and their checks.
 
-use synod_core::replicated_log::LogEvent;
+use synod_core::replicated_log::{BoundedReads, LogEvent};
 use synod_core::{LogIndex, ReplicatedLog, Role, Status};
 
 use super::{Detail, LogScenario, Replica, SimContext};
@@ -117,6 +117,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
     /// Handles the start of a node: tells its log the applied index of the state machine.
     pub(super) fn restart(&mut self, stage: &mut SimContext<'_, S>, i: usize) {
         self.seen[i].uncommitted = (0, 0);
+        self.clients.bounded[i] = BoundedReads::default();
         let replica = self.replicas[i].get_or_insert_with(|| Replica::new(self.app, i));
         let (applied, now) = (replica.applied, stage.local(i));
         let again = stage.life(i) > 1;
@@ -169,8 +170,18 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             return;
         };
         let (clients, oracle) = (&mut self.clients, &mut self.oracle);
+        let before = clients.bounded[i].clone();
+        clients.bounded[i].observe(&event);
         match event {
-            LogEvent::Committed(committed) => replica.committed(stage, clients, oracle, committed),
+            // `BoundedReads` has started this read for itself.
+            LogEvent::Read { ticket, .. }
+            | LogEvent::Refused(ticket, _)
+            | LogEvent::Unknown(ticket)
+                if clients.bounded[i] != before && !replica.tickets.contains_key(&ticket) => {}
+            LogEvent::Committed(committed) => {
+                self.operator.on_committed(stage, i, &committed);
+                replica.committed(stage, clients, oracle, committed);
+            }
             LogEvent::Read { ticket, index } => {
                 replica.read_ready(stage, clients, oracle, ticket, index)
             }

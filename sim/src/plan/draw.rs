@@ -116,7 +116,7 @@ impl Plan {
 
     /// Reduces a load that no disk or state machine could handle. A cluster that is always
     /// overloaded proves nothing, and would fail the checks for progress.
-    fn relieve(&mut self) {
+    pub(super) fn relieve(&mut self) {
         let busy = |took: DurationRange, each: u64| took.mean() * each;
         let second = Duration::from_secs(1).as_nanos() as u64;
         while self.demand() > Self::MOST {

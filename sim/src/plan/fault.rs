@@ -117,8 +117,8 @@ pub struct Budget {
     /// The number of further nodes that may be added and removed as learners.
     pub learners: usize,
     /// Whether the voters may change as well. They do in half of the seeds in which learners
-    /// change. In these seeds no disk is lost, since the number of permitted losses depends on the
-    /// voters.
+    /// change. In these seeds no disk is lost, unless the subject asks for it with
+    /// [`Plan::lose_disks_while_voters_change`](crate::Plan::lose_disks_while_voters_change).
     pub voters: bool,
 }
 

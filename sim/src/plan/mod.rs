@@ -4,6 +4,7 @@
 
 mod draw;
 mod fault;
+mod focus;
 
 use core::fmt;
 use core::time::Duration;
@@ -24,14 +25,18 @@ pub struct DurationRange {
 }
 
 impl DurationRange {
-    const fn micros(low: u64, high: u64) -> Self {
+    /// Creates a range from microseconds.
+    #[must_use]
+    pub const fn micros(low: u64, high: u64) -> Self {
         Self {
             low: low * 1_000,
             high: high * 1_000,
         }
     }
 
-    const fn millis(low: u64, high: u64) -> Self {
+    /// Creates a range from milliseconds.
+    #[must_use]
+    pub const fn millis(low: u64, high: u64) -> Self {
         Self::micros(low * 1_000, high * 1_000)
     }
 
@@ -75,7 +80,7 @@ pub struct Plan {
     /// The number of founding nodes. They are the first ones in `nodes`; the others can be added as
     /// learners.
     pub voters: usize,
-    /// The number of founding nodes that may lose their disk.
+    /// The number of nodes that may lose their disk: founding nodes, or any if the voters change.
     pub lost_disks: usize,
     /// Whether the voters may change. Any node can then become a voter and be removed again.
     pub voters_change: bool,

@@ -300,6 +300,11 @@ impl<'a, S: SystemUnderTest, I> SimContext<'a, S, I> {
         self.kernel.note(who, what, text);
     }
 
+    /// Schedules the loss of a node's disk in `after` nanoseconds.
+    pub(crate) fn lose_disk_later(&mut self, node: usize, after: u64) {
+        self.kernel.later(after, Happening::LoseDisk { node });
+    }
+
     /// Returns whether the trace keeps steps.
     pub(crate) const fn is_traced(&self) -> bool {
         self.kernel.is_traced()

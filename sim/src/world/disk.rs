@@ -24,8 +24,6 @@ pub(super) struct Disks<S: SystemUnderTest, I> {
     /// The contents, which the checks read.
     pub(super) stored: Vec<Stored<S::Disk>>,
     drives: Vec<Drive<S, I>>,
-    /// The number of disks that were lost or damaged.
-    lost: usize,
 }
 
 /// The jobs and faults of one disk.
@@ -98,7 +96,6 @@ impl<S: SystemUnderTest, I> Disks<S, I> {
         Self {
             stored: stored.collect(),
             drives: drives.collect(),
-            lost: 0,
         }
     }
 

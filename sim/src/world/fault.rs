@@ -119,9 +119,16 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
         self.stage.crash_behind(node, outputs);
     }
 
+    fn admit_loss(&mut self, i: usize) -> bool {
+        let stage = &mut self.stage;
+        !stage.is_calm()
+            && stage.disks.may_lose(&stage.kernel.plan, i)
+            && (!stage.plan().voters_change || self.scene.admit_disk_loss(stage, i))
+    }
+
     /// Crashes a node, which restarts with the same id and an empty disk or an older copy.
-    fn lose_disk(&mut self, i: usize) {
-        if self.stage.disks.admit_loss(&self.stage.kernel.plan, i) {
+    pub(super) fn lose_disk(&mut self, i: usize) {
+        if self.admit_loss(i) {
             self.crash(i);
             let stage = &mut self.stage;
             let copy = stage.disks.older_copy(&stage.kernel, i);
@@ -132,7 +139,7 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
 
     /// Crashes a node and damages its disk.
     fn rot(&mut self, i: usize, rng: &mut Rng) {
-        if self.stage.disks.admit_loss(&self.stage.kernel.plan, i) {
+        if self.admit_loss(i) {
             self.crash(i);
             self.stage.disks.rot(&mut self.stage.kernel, i, rng);
         }

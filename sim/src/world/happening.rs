@@ -56,6 +56,8 @@ pub(super) enum Happening<M, L, I> {
     Start { node: usize },
     /// The fault with this number in the schedule occurs.
     Fault(u64),
+    /// A node loses its disk, if the cluster can spare it.
+    LoseDisk { node: usize },
     /// A paused node continues.
     Resume { node: usize, life: u64 },
     /// The end of a partition: messages pass again.
@@ -82,6 +84,7 @@ impl<M, L, I> Happening<M, L, I> {
             | Self::Scenario(_)
             | Self::Start { .. }
             | Self::Fault(_)
+            | Self::LoseDisk { .. }
             | Self::Resume { .. }
             | Self::Heal { .. }
             | Self::Calm

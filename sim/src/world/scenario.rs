@@ -203,6 +203,17 @@ pub trait Scenario<S: SystemUnderTest>: Sized {
         self.ends(context, node);
     }
 
+    /// Decides whether a node loses its disk now, in a run whose voters change. Only the scenario knows the voters
+    /// that must keep a quorum.
+    fn admit_disk_loss(
+        &mut self,
+        context: &mut SimContext<'_, S, Self::Item>,
+        node: usize,
+    ) -> bool {
+        let _ = (context, node);
+        false
+    }
+
     /// Learns that a node has lost its disk, and with it everything that the scenario keeps there.
     fn on_disk_lost(&mut self, context: &mut SimContext<'_, S, Self::Item>, node: usize) {
         self.forgets(context, node);

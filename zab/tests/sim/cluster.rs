@@ -18,6 +18,8 @@ static WIRE: Framed = Framed(GroupId(1));
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Cluster {
     pub(crate) bug: Option<synod_zab::planted::Bug>,
+    /// A change to the plan of every seed.
+    pub(crate) focus: Option<fn(&mut Plan)>,
 }
 
 impl SystemUnderTest for Cluster {
@@ -59,6 +61,12 @@ impl SystemUnderTest for Cluster {
             lost_disks: (voters - 1) / 2,
             learners: 2,
             voters: true,
+        }
+    }
+
+    fn adjust_plan(&self, plan: &mut Plan) {
+        if let Some(focus) = self.focus {
+            focus(plan);
         }
     }
 

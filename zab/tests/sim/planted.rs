@@ -13,7 +13,13 @@ use crate::seeds;
 const BUDGET: u64 = 500;
 
 fn plant(bug: Bug) -> Simulation<Cluster, Kv> {
-    Simulation::new(Cluster { bug: Some(bug) }, Kv)
+    Simulation::new(
+        Cluster {
+            bug: Some(bug),
+            focus: None,
+        },
+        Kv,
+    )
 }
 
 /// Finds planted bugs on fresh seeds, and prints the number of seeds for each. `SYNOD_BUG` selects

@@ -1,6 +1,6 @@
 //! Runs fresh seeds, and seeds that have found a bug earlier.
 
-use synod_sim::{Campaign, Kv, Simulation};
+use synod_sim::{Campaign, Fault, Kv, Plan, Simulation};
 
 use crate::cluster::Cluster;
 
@@ -79,4 +79,16 @@ fn no_seed_breaks_zab() {
         let missed = summary.missed(MARKS);
         assert!(missed.is_empty(), "the simulator is blind: {missed:#?}");
     }
+}
+
+#[test]
+fn no_transfer_breaks_zab() {
+    let cluster = Cluster {
+        bug: None,
+        focus: Some(|plan| plan.focus_on(Fault::Transfer)),
+    };
+    Campaign::from_env(BASE, 30)
+        .replay_with("SYNOD_SEED={seed} cargo test -p synod-zab --test sim no_transfer")
+        .run(&Simulation::new(cluster, Kv))
+        .assert_reached(&["zab: transfers completed", "zab: transfers aborted"]);
 }

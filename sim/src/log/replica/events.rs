@@ -7,7 +7,7 @@ use synod_core::LogIndex;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Committed, EntryKind, SnapshotMeta};
 
-use super::{Clients, Oracle, Replica, SimContext, Waiter, Work};
+use super::{Asked, Clients, Oracle, Replica, SimContext, Waiter, Work};
 use crate::application::Application;
 use crate::check::{InvariantViolation, ensure};
 use crate::sessions::Header;
@@ -99,12 +99,13 @@ impl<A: Application> Replica<'_, A> {
         };
         let id = stage.id(self.node);
         let handed = self.handed;
-        let fresh = ensure(
-            index >= waiter.floor,
-            "a read sees what was committed before it was asked",
-            || format!("{id} answers {waiter:?} at {index}"),
-        );
+        let fresh = ensure(index >= waiter.floor, waiter.asked.rule(), || {
+            format!("{id} answers {waiter:?} at {index}")
+        });
         stage.must(fresh);
+        if matches!(waiter.asked, Asked::Bounded(_)) {
+            stage.mark("bounded reads answered");
+        }
         let ready = ensure(
             handed >= index,
             "a read is ready once its index is handed out",

@@ -29,21 +29,21 @@ impl<S: SystemUnderTest, I> Disks<S, I> {
         }
     }
 
-    /// Returns whether this node may lose its disk, and counts the loss if so. The protocol promises
-    /// to survive a limited number of losses, once all other nodes have met the node and have made
-    /// their knowledge of it durable.
-    pub(in crate::world) fn admit_loss(&mut self, plan: &Plan, i: usize) -> bool {
+    /// Returns whether this node may lose its disk. The protocol promises to survive a limited
+    /// number of losses. A founder must be durably known to all other founders first.
+    pub(in crate::world) fn may_lose(&self, plan: &Plan, i: usize) -> bool {
         let knows = |other: usize| {
             other == i
                 || self.stored[other].lost > 0
                 || self.drives[other].met.storages[i] == Acquaintance::Durable
         };
-        let is_admitted = i < plan.voters
-            && self.stored[i].lost == 0
-            && self.lost < plan.lost_disks
-            && (0..plan.voters).all(knows);
-        self.lost += usize::from(is_admitted);
-        is_admitted
+        let is_covered = if i < plan.voters {
+            (0..plan.voters).all(knows)
+        } else {
+            plan.voters_change
+        };
+        let lost = self.stored.iter().filter(|stored| stored.lost > 0).count();
+        is_covered && self.stored[i].lost == 0 && lost < plan.lost_disks
     }
 
     /// Returns the older copy of its disk with which this node restarts: in half of the cases in
@@ -57,7 +57,9 @@ impl<S: SystemUnderTest, I> Disks<S, I> {
             let met = self.drives[other].met.starts[i];
             other == i || self.stored[other].lost > 0 || met == Acquaintance::Durable
         };
+        // A voter that joins later has not met the start that the copy lacks.
         let is_noticed = kernel.subject.notices_older_copies()
+            && !kernel.plan.voters_change
             && self.drives[i].device.is_none()
             && (0..kernel.plan.voters).all(knows);
         // Drawn from the seed alone, so that all other random numbers are the same with and without
