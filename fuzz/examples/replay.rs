@@ -16,6 +16,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("decode_hashring", synod_fuzz::decode::hashring),
     ("decode_greeting", synod_fuzz::decode::greeting),
     ("open_wal", synod_fuzz::wal::open_damaged),
+    ("read_backup", synod_fuzz::backup::read),
     ("step_raft", synod_fuzz::raft::step_anything),
     ("step_paxos", synod_fuzz::paxos::step_anything),
     ("step_zab", synod_fuzz::zab::step_anything),

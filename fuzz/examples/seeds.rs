@@ -33,6 +33,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     write("decode_hashring", hashring()?)?;
     write("decode_greeting", greetings())?;
     write("open_wal", scripts(1, 12, 200))?;
+    write("read_backup", [backup()?])?;
     write("step_raft", scripts(2, 24, 400))?;
     write("step_paxos", scripts(7, 24, 400))?;
     write("step_zab", scripts(9, 24, 400))?;
@@ -48,6 +49,17 @@ fn write(target: &str, seeds: impl IntoIterator<Item = Vec<u8>>) -> Result<(), B
         std::fs::write(dir.join(format!("seed-{number:02}")), seed)?;
     }
     Ok(())
+}
+
+/// Returns the bodies of the frames of a valid backup, each after its length.
+fn backup() -> Result<Vec<u8>, Box<dyn Error>> {
+    let header = [&[0; 8][..], &[1], &[0; 32]].concat();
+    let end = tagged(2, &bytes_of(&(5_u64, 0xeb46_d0ef_u32)));
+    let seed = [header, tagged(1, b"state"), end]
+        .map(|body| tagged(body.len() as u8, &body))
+        .concat();
+    synod_node::backup::verify(&synod_fuzz::backup::framed(&seed)[..])?;
+    Ok(seed)
 }
 
 fn bytes_of(value: &impl Encode) -> Vec<u8> {

@@ -13,7 +13,7 @@ use synod_core::replicated_log::{
 };
 use synod_core::{GroupId, LogIndex};
 use synod_node::wal::sim_files::SimFiles;
-use synod_node::wal::{Directory, Engine, WalConfig};
+use synod_node::wal::{Directory, Engine, Inspection, WalConfig};
 
 /// Small, so that a short log has several segments.
 fn config() -> WalConfig {
@@ -41,7 +41,18 @@ fn run(script: &mut Unstructured<'_>) -> Result<()> {
     }
     // Twice: what the first start repairs, the second finds in order.
     for _ in 0..2 {
-        match Engine::open(Arc::new(files.clone()), config()) {
+        let inspected = Inspection::open_on(Arc::new(files.clone()), config()).map(|log| {
+            log.entries(..).for_each(drop);
+            log.snapshot().for_each(drop);
+            log.report().clone()
+        });
+        let opened = Engine::open(Arc::new(files.clone()), config());
+        if let Ok((_, report)) = &opened
+            && !report.created
+        {
+            assert_eq!(inspected.as_ref(), Ok(report));
+        }
+        match opened {
             Ok((engine, _)) if forged => use_it(engine),
             Ok((engine, _)) => check(&engine, written),
             Err(error) => assert!(!error.to_string().is_empty()),
