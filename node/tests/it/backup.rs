@@ -45,6 +45,7 @@ macro_rules! on_every_protocol {
 on_every_protocol! {
     a_restored_cluster_has_the_writes_and_sessions_of_the_backup_and_grows
     old_empty_and_differently_restored_nodes_are_refused
+    a_restored_voter_ignores_a_majority_that_started_empty
     a_recovery_keeps_the_whole_log_and_leaves_the_survivor_unchanged
 }
 
@@ -155,6 +156,22 @@ async fn old_empty_and_differently_restored_nodes_are_refused<P: Protocol>() {
     let ended = timeout(SOON, site.nodes.remove(&3).unwrap().1).await;
     let error = ended.unwrap().unwrap().unwrap_err().to_string();
     assert!(error.contains("older copy"), "{error}");
+}
+
+async fn a_restored_voter_ignores_a_majority_that_started_empty<P: Protocol>() {
+    let mut site = Site::<P>::found(&[1]).await;
+    site.write('a').await;
+    site.backup(1, "file").await;
+    site.kill(&[1]).await;
+    site.restore("file", "new", 1, THREE).unwrap();
+    for (word, id) in [("new", 1), ("empty", 2), ("empty", 3)] {
+        site.start(word, id, THREE).await;
+    }
+    site.write('x').await;
+    site.kill(&[2, 3]).await;
+    site.restore("file", "new", 2, THREE).unwrap();
+    site.start("new", 2, THREE).await;
+    assert_eq!(site.read(1).await, "a");
 }
 
 async fn a_recovery_keeps_the_whole_log_and_leaves_the_survivor_unchanged<P: Protocol>() {
