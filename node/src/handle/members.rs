@@ -231,8 +231,7 @@ impl<'a> Reconfiguration<'a> {
             Err(ProposeError::Refused(refusal)) => Some(refusal),
             Err(ProposeError::Displaced | ProposeError::Unknown) => None,
         };
-        // No refusal is final: each protocol has its own measure of a caught-up learner, and ZAB
-        // reports one that still synchronises as `Unsupported`.
+        // No refusal is final: each protocol has its own measure of a caught-up learner.
         if let Some(refusal) = refusal {
             self.obstacle = MembershipError::Refused(refusal);
         }

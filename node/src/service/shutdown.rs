@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use synod_core::{Instant, NodeId, ReplicatedLog, Status};
+use synod_core::{Instant, NodeId, ReplicatedLog, Role, Status};
 
 use super::requests::Requests;
 use crate::apply::Applier;
@@ -88,6 +88,31 @@ impl Shutdown {
 
 /// Returns whether another node leads, or the link to the target of the transfer has ended.
 fn has_transfer_ended(status: &Status, to: NodeId) -> bool {
-    let mut peers = status.peers.iter();
-    other_leader(status).is_some() || peers.any(|peer| peer.node == to && !peer.linked)
+    // A ZAB leader does not list a peer without a link, and only leaders list peers.
+    let is_linked = status
+        .peers
+        .iter()
+        .any(|peer| peer.node == to && peer.linked);
+    other_leader(status).is_some() || status.role == Role::Leader && !is_linked
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_core::replicated_log::Restored;
+    use synod_zab::{Config, Zab};
+
+    use super::*;
+
+    #[test]
+    fn a_transfer_ends_when_the_leader_no_longer_lists_its_target() {
+        let config = Config::builder(NodeId(1)).voters([1, 2].map(NodeId));
+        let log = Zab::new(config.build().unwrap(), Restored::default(), Instant::START);
+        let mut status = log.unwrap().status();
+        assert!(
+            !has_transfer_ended(&status, NodeId(2)),
+            "during the election"
+        );
+        status.role = Role::Leader;
+        assert!(has_transfer_ended(&status, NodeId(2)));
+    }
 }
