@@ -69,7 +69,7 @@ fn config(voters: u64, seed: u64) -> Config {
             ..LogLimits::default()
         });
     // A third of them in fast rounds.
-    let config = if seed % 3 == 0 {
+    let config = if seed.is_multiple_of(3) {
         config.fast_rounds()
     } else {
         config

@@ -344,7 +344,7 @@ impl Handle {
         }
     }
 
-    /// Writes a [backup](crate::backup) to a new file, on a thread of its own. The backup has every
+    /// Writes a [backup] to a new file, on a thread of its own. The backup has every
     /// write that any node acknowledged before the call. Dropping the future does not end the thread.
     ///
     /// # Errors
