@@ -47,7 +47,8 @@ impl RestoreOptions {
     ///
     /// The gap must exceed the number of entries that were committed after the backup. Session ids
     /// and tokens are indexes, so a client of the old cluster could otherwise share its session
-    /// with a new client, and get that client's responses.
+    /// with a new client, and get that client's responses. For the same reason, a second restore of
+    /// any backup of one cluster needs twice the gap, if the first has served clients.
     pub const fn index_gap(mut self, entries: u64) -> Self {
         self.index_gap = entries;
         self
@@ -189,6 +190,7 @@ impl fmt::Display for RestoreReport {
             f,
             "the new cluster has the voters {voters:?} and continues after {index}"
         )?;
+        f.write_str("if an earlier restore has served clients at such indexes, restore with a greater index gap\n")?;
         write!(
             f,
             "its key is {cluster}: restore every voter, and check that all show this key"

@@ -32,7 +32,8 @@ pub struct Survivor {
     log: Inspection,
     report: SurvivorReport,
     command: fn(&Entry) -> Option<Bytes>,
-    repeat_window: u64,
+    /// The last entry to apply.
+    through: LogIndex,
 }
 
 impl Survivor {
@@ -46,7 +47,9 @@ impl Survivor {
         directory: impl AsRef<Path>,
         config: WalConfig,
     ) -> Result<Self, BackupError> {
-        let log = wal::verify(directory, config)?;
+        let log = wal::inspect(directory, config)?;
+        // A partly received snapshot is not used, so its damage must not prevent a recovery.
+        log.snapshot().try_for_each(|chunk| chunk.map(drop))?;
         let contents = log.contents();
         let snapshot = contents
             .snapshot
@@ -66,7 +69,7 @@ impl Survivor {
             log,
             report,
             command: L::command,
-            repeat_window: L::repeat_window(),
+            through: last,
         })
     }
 
@@ -74,6 +77,14 @@ impl Survivor {
     #[must_use]
     pub const fn report(&self) -> &SurvivorReport {
         &self.report
+    }
+
+    /// Leaves out the entries after `last`, for example those from [`StoredNode::outdated_from`] on.
+    /// Entries that are proven to be committed always stay.
+    #[must_use]
+    pub fn through(mut self, last: LogIndex) -> Self {
+        self.through = last.max(self.report.stored.committed).min(self.report.last);
+        self
     }
 
     /// Restores the survivor's snapshot in `state_machine`, applies every later entry, and freezes
@@ -102,7 +113,7 @@ impl Survivor {
             state_machine.restore(Chunks::new(chunks))?;
         }
         let last_copies = self.last_copies()?;
-        for run in self.log.entries(snapshot.next()..) {
+        for run in self.log.entries(snapshot.next()..=self.through) {
             for (index, entry) in run?.iter() {
                 let last_copy = self.name(entry).and_then(|name| last_copies.get(&name));
                 if last_copy.is_none_or(|copy| *copy == index)
@@ -113,16 +124,22 @@ impl Survivor {
                 }
             }
         }
-        let info = BackupInfo::new(BackupKind::Recovered, self.report.stored.node, last, last);
+        let info = BackupInfo::new(
+            BackupKind::Recovered,
+            self.report.stored.node,
+            self.through,
+            last,
+        );
         // The chunks of a durable state machine may need its files.
         Ok(Backup::new(&info, state_machine.snapshot()?, state_machine))
     }
 
-    /// Returns the last index of each proposal that the log may have several times.
+    /// Returns the last index of each uncommitted proposal of fast rounds. A proposal that loses its
+    /// slot is offered in a later one, so only its last copy can be committed.
     fn last_copies(&self) -> Result<BTreeMap<Bytes, LogIndex>, BackupError> {
-        let before = LogIndex(self.report.last.0.saturating_sub(self.repeat_window));
+        let first = self.report.stored.committed.next();
         let mut copies = BTreeMap::new();
-        for run in self.log.entries(before.next()..) {
+        for run in self.log.entries(first..=self.through) {
             copies.extend(
                 run?.iter()
                     .filter_map(|(index, entry)| Some((self.name(entry)?, index))),
@@ -172,12 +189,20 @@ impl SurvivorReport {
         if missing > 0 {
             writeln!(
                 f,
-                "- the log has gaps (missing entries: {missing}), and the entries after them take effect"
+                "- the log has gaps (missing entries: {missing}), and later entries are applied without them"
+            )?;
+        }
+        if let Some(first) = stored.outdated_from {
+            writeln!(
+                f,
+                "- from {first} on there are entries of a deposed leader, which may overwrite later writes"
             )?;
         }
         if stored.protocol == LogProtocol::MultiPaxos {
             f.write_str(
-                "- a survivor with a lower rank may have chosen entries that this node lacks\n",
+                "- a survivor with a lower rank may have chosen entries that this node lacks; \
+                 prefer it if its proven commits reach beyond this log\n\
+                 - if this node lacks the entry that opened a session, all writes of that session are lost\n",
             )?;
         }
         if !stored.voters.contains(&stored.node) {
@@ -206,8 +231,8 @@ impl fmt::Display for SurvivorReport {
         writeln!(f, "voters {voters:?}, learners {learners:?}")?;
         writeln!(
             f,
-            "snapshot up to {}, log up to {}",
-            self.snapshot, self.last
+            "snapshot up to {}, log up to {}, proven commits up to {}",
+            self.snapshot, self.last, self.stored.committed
         )?;
         let rank = (stamp.number, stamp.node, index.0);
         writeln!(

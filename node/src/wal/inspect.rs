@@ -45,6 +45,7 @@ pub struct Inspection {
     report: OpenReport,
     contents: Restored,
     reader: Reader,
+    staged_damage: Option<StorageError>,
     _lock: DirectoryLock,
 }
 
@@ -60,7 +61,8 @@ pub fn inspect(path: impl AsRef<Path>, config: WalConfig) -> Result<Inspection, 
     Inspection::open_on(Arc::new(ReadOnlyDirectory::new(path.as_ref())), config)
 }
 
-/// Does the checks of [`inspect`], and also checks every byte of the current snapshot.
+/// Does the checks of [`inspect`], and also checks every byte of the current snapshot and of a
+/// partly received one.
 ///
 /// # Errors
 ///
@@ -70,7 +72,7 @@ pub fn verify(path: impl AsRef<Path>, config: WalConfig) -> Result<Inspection, S
     inspection
         .snapshot()
         .try_for_each(|chunk| chunk.map(drop))?;
-    Ok(inspection)
+    inspection.staged_damage.clone().map_or(Ok(inspection), Err)
 }
 
 impl Inspection {
@@ -82,7 +84,7 @@ impl Inspection {
     pub fn open_on(directory: Arc<dyn Directory>, config: WalConfig) -> Result<Self, StorageError> {
         let dir = LogDirectory::new(directory);
         let lock = dir.lock(LOCK)?;
-        let (shared, report) = read_unrepaired(&dir, &config)?;
+        let (shared, report, staged_damage) = read_unrepaired(&dir, &config)?;
         if report.created {
             return Err(StorageError::Io {
                 operation: "inspect",
@@ -94,6 +96,7 @@ impl Inspection {
             report,
             contents: shared.restored(),
             reader: Reader::new(Arc::new(Mutex::new(shared)), dir, 0),
+            staged_damage,
             _lock: lock,
         })
     }

@@ -171,21 +171,35 @@ fn survey(
     })
 }
 
-/// Reads and checks the log in `dir` as a start does, and writes nothing.
+/// Reads and checks the log in `dir` as a start does, and writes nothing. Damage of a partly
+/// received snapshot is returned separately, because it affects no other contents.
 pub(super) fn read_unrepaired(
     dir: &LogDirectory,
     config: &WalConfig,
-) -> Result<(Shared, OpenReport), StorageError> {
+) -> Result<(Shared, OpenReport, Option<StorageError>), StorageError> {
     let survey = survey(dir, &list_complete(dir)?, config)?;
     let (mut catalog, report) = (survey.found.catalog, survey.report);
     for (stored, span) in &survey.found.unproven {
         catalog.apply(stored, *span);
     }
     check_complete(dir, &survey.chain, &catalog)?;
-    check_snapshots(dir, &survey.inventory, &catalog, report.repaired.as_ref())?;
-    let (snapshot, _staged) = open_snapshots(dir, survey.owner, &catalog)?;
+    let open = |catalog: &Catalog| {
+        check_snapshots(dir, &survey.inventory, catalog, report.repaired.as_ref())?;
+        open_snapshots(dir, survey.owner, catalog)
+    };
+    let (snapshot, staged_damage) = match open(&catalog) {
+        Ok((snapshot, _)) => (snapshot, None),
+        Err(damage) => {
+            catalog.staged = [None; 2];
+            (open(&catalog)?.0, Some(damage))
+        }
+    };
     let segments = OpenSegments::new(dir.clone(), survey.inventory.segments);
-    Ok((Shared::new(catalog, segments, snapshot), report))
+    Ok((
+        Shared::new(catalog, segments, snapshot),
+        report,
+        staged_damage,
+    ))
 }
 
 /// Opens the log in `dir`, which has the files `names`.

@@ -5,7 +5,10 @@ use std::fs;
 use std::path::Path;
 
 use futures::StreamExt as _;
-use synod_core::replicated_log::{Entries, Entry, EntryKind, LogRecord, Stamp};
+use synod_core::machine::{LogProtocol, StorageId};
+use synod_core::replicated_log::{
+    Entries, Entry, EntryKind, LogRecord, SnapshotId, SnapshotSource, Stamp,
+};
 use synod_core::session::{SessionCommand, SessionResponse};
 use synod_core::{Change, Encode as _, LogIndex, NodeId, ReadLevel, Storage as _};
 use synod_node::backup::{self, BackupError, BackupKind, RestoreOptions, Survivor};
@@ -236,15 +239,15 @@ async fn a_recovery_skips_gaps_and_applies_a_proposal_of_fast_rounds_once() {
         named(b'a', 1),
         named(b'a', 3),
     ];
-    append(&directory, [1, 2, 5, 6].into_iter().zip(entries)).await;
+    append(&directory, [1, 2, 5, 9000].into_iter().zip(entries)).await;
 
     let other = Survivor::open::<Raft>(&directory, wal());
     assert!(matches!(other, Err(BackupError::Protocol(_))), "{other:?}");
     let open = || Survivor::open::<MultiPaxos>(&directory, wal()).unwrap();
     let (report, ledger) = (open().report().clone(), Ledger::durable());
     assert_eq!(
-        (report.missing, report.stored.rank.1.plus(4)),
-        (2, report.last)
+        (report.missing, report.stored.rank.1.plus(8998)),
+        (8996, report.last)
     );
     assert_eq!(report.stored.learners, [NodeId(5)]);
     assert_eq!(
@@ -256,6 +259,57 @@ async fn a_recovery_skips_gaps_and_applies_a_proposal_of_fast_rounds_once() {
         open().into_backup(ledger),
         Err(BackupError::StateMachineNotEmpty(_))
     ));
+}
+
+#[tokio::test]
+async fn a_survivor_names_outdated_votes_and_needs_no_partly_received_snapshot() {
+    let mut site = Site::<MultiPaxos>::found(&[1]).await;
+    site.write('a').await;
+    site.kill(&[1]).await;
+    let directory = site.path("old1");
+    let (log, _) = Wal::open(&directory, wal()).unwrap();
+    let index = log.restore().await.unwrap().last().next();
+    let id = SnapshotId {
+        origin: StorageId(5),
+        index,
+    };
+    let records = [
+        LogRecord::Put(Entries::new(
+            index,
+            Stamp::of(2),
+            [Entry::command("old".into())],
+        )),
+        LogRecord::Stage {
+            lane: SnapshotSource::Received,
+            id,
+            offset: 0,
+            chunk: "part".into(),
+        },
+    ];
+    log.write(records.into_iter().collect()).await.unwrap();
+    drop(log);
+    let mut paths = directory
+        .read_dir()
+        .unwrap()
+        .map(|file| file.unwrap().path());
+    fs::remove_file(
+        paths
+            .find(|path| path.extension() == Some("dat".as_ref()))
+            .unwrap(),
+    )
+    .unwrap();
+    synod_node::wal::verify(&directory, wal()).unwrap_err();
+
+    let survivor = Survivor::open::<MultiPaxos>(&directory, wal()).unwrap();
+    assert_eq!(survivor.report().stored.outdated_from, Some(index));
+    let ledger = Ledger::default();
+    let backup = survivor
+        .through(index.previous())
+        .into_backup(ledger.clone());
+    assert_eq!(
+        (backup.unwrap().index().next(), ledger.commands()),
+        (index, 2)
+    );
 }
 
 #[tokio::test]
@@ -281,7 +335,7 @@ async fn an_empty_and_a_large_state_are_restored_for_another_protocol() {
         )
         .unwrap();
         let log = synod_node::wal::verify(new, wal()).unwrap();
-        assert_eq!(log.protocol(), Some(synod_core::machine::LogProtocol::Zab));
+        assert_eq!(log.protocol(), Some(LogProtocol::Zab));
         assert!(Vec::from_iter(log.snapshot().map(Result::unwrap)).concat() == state);
     }
 }

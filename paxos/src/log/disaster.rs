@@ -7,16 +7,11 @@ use synod_core::replication::{Genesis, Recoverable, RestoreError, StoredNode};
 
 use super::proposal::ProposalId;
 use super::record::HardState;
-use super::{Config, Membership, MultiPaxos, fast};
+use super::{Config, Membership, MultiPaxos};
 use crate::Ballot;
 
 impl Recoverable for MultiPaxos {
     type Config = Config;
-
-    /// A value that loses its slot in a fast round is offered in a later one.
-    fn repeat_window() -> u64 {
-        fast::window_end(LogIndex::START).0
-    }
 
     fn genesis(config: &Config, index: LogIndex, origin: &[u8]) -> Genesis {
         let proposer = config.founding.voters().first().copied();
@@ -45,6 +40,12 @@ impl Recoverable for MultiPaxos {
             let leadership = |stamp| Ballot::from(stamp).as_classic().stamp();
             let mut end = node.committed;
             node.rank = (leadership(restored.compacted.1), end);
+            let mut latest = node.rank.0;
+            node.outdated_from = restored.runs.iter().find_map(|run| {
+                latest = latest.max(leadership(run.stamp));
+                let is_outdated = leadership(run.stamp) < latest && run.last > node.committed;
+                is_outdated.then(|| run.first.max(node.committed.next()))
+            });
             for run in &restored.runs {
                 if run.first > end.next() {
                     break;

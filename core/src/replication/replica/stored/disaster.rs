@@ -17,12 +17,6 @@ pub trait Recoverable: ReplicatedLog {
     /// The configuration of a node.
     type Config;
 
-    /// Returns the number of indexes at the end of a log among which one [`Named`](EntryKind::Named) entry may be stored
-    /// several times. Only its last copy can be committed.
-    fn repeat_window() -> u64 {
-        0
-    }
-
     /// Returns the first state of a node of a new cluster, whose log begins with a snapshot at `index` (at least 1).
     /// `origin` identifies the contents of the snapshot and the occasion.
     fn genesis(config: &Self::Config, index: LogIndex, origin: &[u8]) -> Genesis;
@@ -134,6 +128,9 @@ pub struct StoredNode {
     pub committed: LogIndex,
     /// The term and the index by which logs of one cluster are compared. The greatest is the most up to date.
     pub rank: (Stamp, LogIndex),
+    /// The first uncommitted entry of an earlier leadership than an entry before it. Only Multi-Paxos keeps such entries.
+    /// They may be chosen, or be the failed proposals of a deposed leader.
+    pub outdated_from: Option<LogIndex>,
 }
 
 impl StoredNode {
@@ -173,6 +170,7 @@ impl StoredNode {
             learners: members.learners().to_vec(),
             committed: snapshot.map_or(LogIndex::START, SnapshotMeta::index),
             rank: (stamp, restored.last()),
+            outdated_from: None,
         };
         refine(&mut node, record.protocol);
         Ok(Some(node))
