@@ -1,7 +1,10 @@
 //! The parser of the command line.
 
+mod addresses;
+mod clients;
+mod offline;
+
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -10,8 +13,12 @@ use encoding_rs::Encoding;
 use lexopt::prelude::*;
 use synod_core::{NodeId, ReadLevel};
 
-use crate::protocol::ProtocolName;
+use crate::protocol::{ProtocolName, Tuning};
 use crate::security::TlsArgs;
+use addresses::{add_addresses, address, node_id};
+
+pub(crate) use addresses::one_address;
+pub(crate) use offline::{DumpArgs, OfflineAction, RestoreArgs};
 
 /// The addresses of nodes.
 pub type Addresses = BTreeMap<NodeId, String>;
@@ -22,10 +29,14 @@ pub(crate) enum Action {
     Help(&'static str),
     Version,
     Demo(DemoArgs),
-    Serve(ServeArgs),
+    Serve(Box<ServeArgs>),
     Put(Addresses, Bytes, Bytes),
     Get(Addresses, Bytes, ReadLevel),
-    Status(Addresses),
+    GetWithin(Addresses, Bytes, Duration),
+    Status(Addresses, StatusArgs),
+    Top(Addresses, Duration),
+    Backup(Addresses, PathBuf, ReadLevel),
+    Offline(OfflineAction),
     Members(Addresses, MembersAction, Duration),
     Transfer(Addresses, NodeId, Duration),
 }
@@ -58,6 +69,15 @@ pub(crate) struct ServeArgs {
     pub(crate) exit_with_stdin: bool,
     pub(crate) tls: TlsArgs,
     pub(crate) max_connection_age: Option<Duration>,
+    pub(crate) snapshot_every: Option<u64>,
+    pub(crate) tuning: Tuning,
+}
+
+/// The settings of `status`.
+#[derive(Clone, Copy, Default, Debug)]
+pub(crate) struct StatusArgs {
+    pub(crate) verbose: bool,
+    pub(crate) check: bool,
 }
 
 /// An action on the membership.
@@ -89,14 +109,20 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
     match command.as_str() {
         "demo" => demo(parser),
         "serve" => serve(parser),
-        "put" => put(parser),
-        "get" => get(parser),
-        "status" => status(parser),
-        "members" => members(parser),
-        "transfer" => transfer(parser),
+        "put" => clients::put(parser),
+        "get" => clients::get(parser),
+        "status" => clients::status(parser),
+        "members" => clients::members(parser),
+        "transfer" => clients::transfer(parser),
+        "top" => clients::top(parser),
+        "backup" => clients::backup(parser),
+        "restore" => offline::restore(parser),
+        "recover" => offline::recover(parser),
+        "log" => offline::log(parser),
         "help" => Ok(Action::Help(crate::help::MAIN)),
         other => Err(format!(
-            "there is no command `{other}`; there are: demo, serve, put, get, status, members, transfer"
+            "there is no command `{other}`; there are: demo, serve, put, get, status, members, transfer, \
+             top, backup, restore, recover, log"
         )),
     }
 }
@@ -120,6 +146,19 @@ fn number(parser: &mut lexopt::Parser, name: &str, from: u64, to: u64) -> Result
             "{name} ({value}) must be a number from {from} to {to}"
         )),
     }
+}
+
+fn millis(parser: &mut lexopt::Parser, name: &str) -> Result<Duration, String> {
+    number(parser, name, 0, 86_400_000).map(Duration::from_millis)
+}
+
+/// Returns the value of an option as a path. An empty one usually comes from an unset variable.
+fn path(parser: &mut lexopt::Parser, name: &str) -> Result<PathBuf, String> {
+    let value = parser.value().map_err(|error| error.to_string())?;
+    if value.is_empty() {
+        return Err(format!("{name} must not be empty"));
+    }
+    Ok(value.into())
 }
 
 fn next<'a>(parser: &'a mut lexopt::Parser) -> Result<Option<lexopt::Arg<'a>>, String> {
@@ -160,6 +199,7 @@ fn demo(mut parser: lexopt::Parser) -> Result<Action, String> {
 
 fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
     let (mut id, mut data, mut client_addr) = (None, None, None);
+    let (mut lease, mut max_drift) = (None, None);
     let mut peers = Addresses::new();
     let mut args = ServeArgs {
         protocol: ProtocolName::default(),
@@ -172,6 +212,8 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
         exit_with_stdin: false,
         tls: TlsArgs::default(),
         max_connection_age: None,
+        snapshot_every: None,
+        tuning: Tuning::default(),
     };
     while let Some(arg) = next(&mut parser)? {
         match arg {
@@ -189,6 +231,22 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
             Long("max-connection-age") => {
                 let seconds = number(&mut parser, "--max-connection-age", 1, u32::MAX.into())?;
                 args.max_connection_age = Some(Duration::from_secs(seconds));
+            }
+            Long("lease-ms") => lease = Some(millis(&mut parser, "--lease-ms")?),
+            Long("max-drift-ms") => max_drift = Some(millis(&mut parser, "--max-drift-ms")?),
+            Long("priority") => {
+                let priority = number(&mut parser, "--priority", 0, u32::MAX.into())?;
+                args.tuning.priority = priority.try_into().expect("the range is that of u32");
+            }
+            Long("witness") => args.tuning.is_witness = true,
+            Long("serve-snapshots") => args.tuning.serves_snapshots = true,
+            Long("snapshot-bandwidth") => {
+                let bytes = number(&mut parser, "--snapshot-bandwidth", 1, u64::MAX)?;
+                args.tuning.snapshot_bandwidth = Some(bytes);
+            }
+            Long("snapshot-every") => {
+                args.snapshot_every =
+                    Some(number(&mut parser, "--snapshot-every", 1, u32::MAX.into())?);
             }
             Long(name) if name.starts_with("tls-") => {
                 let name = name["tls-".len()..].to_owned();
@@ -218,258 +276,20 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
         ));
     }
     args.peers = peers;
-    Ok(Action::Serve(args))
+    if lease.is_some() != max_drift.is_some() {
+        return Err(missing("serve", "--lease-ms and --max-drift-ms together"));
+    }
+    args.tuning.lease = lease.zip(max_drift);
+    args.tuning.check(args.protocol)?;
+    Ok(Action::Serve(Box::new(args)))
 }
 
 fn missing(command: &str, what: &str) -> String {
     format!("{command} needs {what}; see `synod-kv {command} --help`")
 }
 
-/// The environment variable with the addresses of the cluster, for commands without `--cluster`.
-const CLUSTER: &str = "SYNOD_KV_CLUSTER";
-
-/// The options of a client, and the other arguments.
-struct ClientArgs {
-    cluster: Addresses,
-    words: Vec<Bytes>,
-    level: ReadLevel,
-    timeout: Option<Duration>,
-}
-
-/// Parses the arguments of a client command; `None` for `--help`.
-fn client(mut parser: lexopt::Parser, command: &str) -> Result<Option<ClientArgs>, String> {
-    let mut args = ClientArgs {
-        cluster: Addresses::new(),
-        words: Vec::new(),
-        level: ReadLevel::Linearizable,
-        timeout: None,
-    };
-    while let Some(arg) = next(&mut parser)? {
-        match arg {
-            Short('h') | Long("help") => return Ok(None),
-            Long("cluster") => {
-                add_addresses(&mut args.cluster, "--cluster", &text(&mut parser)?)?;
-            }
-            Long("stale") if command == "get" => args.level = ReadLevel::Stale,
-            Long("timeout") if matches!(command, "members" | "transfer") => {
-                let seconds = number(&mut parser, "--timeout", 1, 86_400)?;
-                args.timeout = Some(Duration::from_secs(seconds));
-            }
-            Value(word) => {
-                use std::os::unix::ffi::OsStringExt as _;
-                args.words.push(word.into_vec().into());
-            }
-            other => return Err(unexpected(other)),
-        }
-    }
-    if args.cluster.is_empty()
-        && let Some(cluster) = std::env::var_os(CLUSTER)
-    {
-        add_addresses(&mut args.cluster, CLUSTER, &cluster.to_string_lossy())?;
-    }
-    if args.cluster.is_empty() {
-        return Err(missing(command, "--cluster ID=HOST:PORT,..."));
-    }
-    Ok(Some(args))
-}
-
-fn put(parser: lexopt::Parser) -> Result<Action, String> {
-    let Some(args) = client(parser, "put")? else {
-        return Ok(Action::Help(crate::help::CLIENT));
-    };
-    match <[Bytes; 2]>::try_from(args.words) {
-        Ok([key, value]) => Ok(Action::Put(args.cluster, key, value)),
-        Err(words) => Err(format!(
-            "put needs KEY and VALUE, not {} words",
-            words.len()
-        )),
-    }
-}
-
-fn get(parser: lexopt::Parser) -> Result<Action, String> {
-    let Some(args) = client(parser, "get")? else {
-        return Ok(Action::Help(crate::help::CLIENT));
-    };
-    match <[Bytes; 1]>::try_from(args.words) {
-        Ok([key]) => Ok(Action::Get(args.cluster, key, args.level)),
-        Err(words) => Err(format!("get needs KEY, not {} words", words.len())),
-    }
-}
-
-fn status(parser: lexopt::Parser) -> Result<Action, String> {
-    let Some(args) = client(parser, "status")? else {
-        return Ok(Action::Help(crate::help::CLIENT));
-    };
-    if let Some(word) = args.words.first() {
-        return Err(format!("status takes no {}", word.escape_ascii()));
-    }
-    Ok(Action::Status(args.cluster))
-}
-
-fn members(parser: lexopt::Parser) -> Result<Action, String> {
-    let Some(args) = client(parser, "members")? else {
-        return Ok(Action::Help(crate::help::MEMBERS));
-    };
-    let words: Vec<String> = args
-        .words
-        .iter()
-        .map(|w| w.escape_ascii().to_string())
-        .collect();
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let action = match words[..] {
-        [] | ["list"] => MembersAction::List,
-        ["add-learner", node] => {
-            let (node, address) = one_address("add-learner", node)?;
-            MembersAction::AddLearner(node, address)
-        }
-        ["remove-learner", node] => MembersAction::RemoveLearner(node_id(node)?),
-        ["replace", old, new] => {
-            let (old, (new, address)) = (node_id(old)?, one_address("the new node", new)?);
-            if old == new {
-                return Err(format!("the new node needs another id than {}", old.0));
-            }
-            MembersAction::Replace(old, new, address)
-        }
-        ["promote", node] => MembersAction::Promote(node_id(node)?),
-        ["demote", node] => MembersAction::Demote(node_id(node)?),
-        _ => {
-            return Err(format!(
-                "members takes: list, add-learner ID=HOST:PORT, remove-learner ID, \
-                 replace OLD NEW=HOST:PORT, promote ID or demote ID; not `{}`",
-                words.join(" ")
-            ));
-        }
-    };
-    let within = args.timeout.unwrap_or(Duration::from_secs(60));
-    Ok(Action::Members(args.cluster, action, within))
-}
-
-fn transfer(parser: lexopt::Parser) -> Result<Action, String> {
-    let Some(args) = client(parser, "transfer")? else {
-        return Ok(Action::Help(crate::help::MEMBERS));
-    };
-    let [to] = &args.words[..] else {
-        return Err(missing("transfer", "the ID of one voter"));
-    };
-    let to = node_id(&to.escape_ascii().to_string())?;
-    let within = args.timeout.unwrap_or(Duration::from_secs(5));
-    Ok(Action::Transfer(args.cluster, to, within))
-}
-
 fn encoding(text: &str) -> Result<&'static Encoding, String> {
     Encoding::for_label(text.as_bytes()).ok_or_else(|| {
         format!("--encoding ({text}) must be a name like windows-1252, iso-8859-2, utf-16le, shift_jis or utf-8")
     })
-}
-
-fn node_id(text: &str) -> Result<NodeId, String> {
-    match text.parse() {
-        Ok(id) if id > 0 => Ok(NodeId(id)),
-        _ => Err(format!("node id ({text}) must be a number from 1")),
-    }
-}
-
-/// Checks the form of an address. Names are resolved for each connection, because their addresses
-/// may change.
-fn address(text: &str) -> Result<String, String> {
-    let wrong = |why: &str| Err(format!("address ({text}) must be HOST:PORT{why}"));
-    let Some((host, port)) = text.rsplit_once(':') else {
-        return wrong("");
-    };
-    match port.parse::<u16>() {
-        Ok(0) => return wrong(", and port 0 is none that others could connect to"),
-        Ok(_) => {}
-        Err(_) => return wrong(", with a port from 1 to 65535"),
-    }
-    let in_brackets = host
-        .strip_prefix('[')
-        .and_then(|rest| rest.strip_suffix(']'));
-    if let Some(inner) = in_brackets {
-        // The operating system checks a scope, as in `fe80::1%2`.
-        let (address, _scope) = inner.split_once('%').unwrap_or((inner, ""));
-        return match address.parse::<Ipv6Addr>() {
-            Ok(_) => Ok(text.into()),
-            Err(_) => wrong(", with an IPv6 address between the brackets"),
-        };
-    }
-    if host.contains(|c: char| c.is_whitespace() || c.is_control() || "/=;@[]".contains(c)) {
-        return wrong(" and nothing else, with a comma between two nodes");
-    }
-    if host.contains(':') {
-        return wrong(", with an IPv6 address in brackets: [::1]:7001");
-    }
-    let parts = host.split('.');
-    let is_ipv4 = parts.clone().all(|part| part.parse::<u32>().is_ok()) && parts.count() == 4;
-    if host.is_empty() || is_ipv4 && host.parse::<Ipv4Addr>().is_err() {
-        return wrong(", with a name or an IP address as HOST");
-    }
-    Ok(text.into())
-}
-
-/// Parses `ID=HOST:PORT`.
-pub(crate) fn one_address(option: &str, text: &str) -> Result<(NodeId, String), String> {
-    let Some((id, host)) = text.split_once('=') else {
-        return Err(format!("{option} ({text}) must be ID=HOST:PORT"));
-    };
-    Ok((node_id(id.trim())?, address(host.trim())?))
-}
-
-/// Parses `1=host:port,2=host:port,...` into an empty list. A second list is an error, because it
-/// could replace or extend the first one.
-fn add_addresses(all: &mut Addresses, option: &str, text: &str) -> Result<(), String> {
-    if !all.is_empty() {
-        return Err(format!(
-            "{option} is given twice; write all nodes in one list: {option} 1=HOST:PORT,2=HOST:PORT"
-        ));
-    }
-    // Lists may end with a comma.
-    let list = text.trim_end_matches(|c: char| c == ',' || c.is_whitespace());
-    for part in list.split(',') {
-        let (id, address) = one_address(option, part.trim())?;
-        if let Some((twin, _)) = all.iter().find(|(_, other)| **other == address) {
-            return Err(format!(
-                "{option} has {address} twice, for node {} and node {}",
-                twin.0, id.0
-            ));
-        }
-        if let Some(other) = all.insert(id, address.clone()) {
-            return Err(format!(
-                "{option} has node {} twice, at {other} and at {address}",
-                id.0
-            ));
-        }
-    }
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn addresses(text: &str) -> Result<Addresses, String> {
-        let mut all = Addresses::new();
-        add_addresses(&mut all, "--peers", text).map(|()| all)
-    }
-
-    #[test]
-    fn a_list_of_nodes_may_have_blanks_and_a_comma_at_its_end() {
-        let expected = addresses("1=a:1,2=b:2").unwrap();
-        assert_eq!(expected.len(), 2);
-        for text in [
-            "1=a:1, 2=b:2",
-            " 1 = a:1 ,2=b:2 ",
-            "1=a:1,2=b:2,",
-            "1=a:1,\n2=b:2,\n",
-        ] {
-            assert_eq!(addresses(text).as_ref(), Ok(&expected), "{text:?}");
-        }
-    }
-
-    #[test]
-    fn a_name_need_not_resolve_yet() {
-        for host in ["db-1.invalid", "db_1", "10.0.0.1", "[::1]", "[fe80::1%2]"] {
-            let text = format!("{host}:7001");
-            assert_eq!(address(&text).as_ref(), Ok(&text));
-        }
-    }
 }

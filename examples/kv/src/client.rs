@@ -239,10 +239,15 @@ impl Admin {
     ) -> std::io::Result<Response> {
         let answered = async {
             write(&mut self.0.to, request).await?;
-            let response = self.0.responses.next().await?;
-            response.ok_or_else(|| std::io::ErrorKind::UnexpectedEof.into())
+            self.next(within).await
         };
         time::timeout(within, answered).await?
+    }
+
+    /// Waits for the next response, for at most `within`.
+    pub(crate) async fn next(&mut self, within: Duration) -> std::io::Result<Response> {
+        let response = time::timeout(within, self.0.responses.next()).await??;
+        response.ok_or_else(|| std::io::ErrorKind::UnexpectedEof.into())
     }
 
     /// Returns the status of the node.

@@ -1,16 +1,18 @@
-//! The commands for a running cluster.
+//! The commands `put` and `get`.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_core::ReadLevel;
 use synod_core::client::ClientError;
+use synod_core::{Decode as _, Encode as _, ReadLevel};
 
 use crate::args::Addresses;
 use crate::client::KvClient;
-use crate::leader::{leading_view, unlisted_leader, views};
+use crate::leader::{ask_any, leading_view, unlisted_leader};
 use crate::output::{print_bytes, print_line};
+use crate::store::Query;
+use crate::wire::Request;
 
 /// The time-out of a command.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -53,38 +55,30 @@ pub(crate) async fn get(cluster: Addresses, key: Bytes, level: ReadLevel) -> Res
     let mut client = KvClient::new(Arc::new(cluster.clone()))?;
     let found = client.get(key.clone(), level, TIMEOUT).await;
     match found {
-        Ok(Some(value)) => {
-            print_bytes(&value);
-            Ok(())
-        }
+        Ok(value) => print_value(&key, value),
         Err(error) => Err(explain(&error, &cluster).await),
-        Ok(None) => Err(format!("there is no key `{}`", key.escape_ascii())),
     }
 }
 
-/// Prints the status of each node.
-pub(crate) async fn status(cluster: &Addresses) -> Result<(), String> {
-    let views = views(cluster).await;
-    print_line("node  role       term  leader  committed  applied  snapshot");
-    for (node, view) in &views {
-        match view {
-            Ok(view) => print_line(&format!(
-                "{:<4}  {:<9}  {:<4}  {:<6}  {:<9}  {:<7}  {}",
-                view.node.0,
-                view.role,
-                view.era,
-                view.leader
-                    .map_or_else(|| "-".into(), |leader| leader.0.to_string()),
-                view.committed.0,
-                view.applied.0,
-                view.snapshot.0,
-            )),
-            Err(why) => print_line(&format!("{:<4}  {why}", node.0)),
-        }
-    }
-    let up = views.iter().filter(|(_, view)| view.is_ok()).count();
-    if up == 0 {
-        return Err("no node answers".into());
-    }
+/// Prints the value of a key from any node whose state is at most `max_staleness` old.
+pub(crate) async fn get_within(
+    cluster: &Addresses,
+    key: Bytes,
+    max_staleness: Duration,
+) -> Result<(), String> {
+    let request = Request::ReadWithin {
+        query: Query::Get(key.clone()).to_bytes(),
+        max_staleness_ms: max_staleness.as_millis().try_into().unwrap_or(u64::MAX),
+    };
+    let nodes = Vec::from_iter(cluster.keys().copied());
+    let (_, answer) = ask_any(cluster, &nodes, &request, TIMEOUT).await?;
+    print_value(
+        &key,
+        Option::decode_all(answer).map_err(|error| error.to_string())?,
+    )
+}
+
+fn print_value(key: &Bytes, value: Option<Bytes>) -> Result<(), String> {
+    print_bytes(&value.ok_or_else(|| format!("there is no key `{}`", key.escape_ascii()))?);
     Ok(())
 }

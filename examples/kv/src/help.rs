@@ -8,8 +8,13 @@ synod-kv: a key-value service that survives the loss of its leader
   synod-kv put      set a key
   synod-kv get      read a key
   synod-kv status   what each node is doing
+  synod-kv top      a live dashboard of the cluster
   synod-kv members  who belongs to the cluster; add, remove and replace nodes
   synod-kv transfer make another voter the leader
+  synod-kv backup   save the state of a running cluster in a file, or verify such a file
+  synod-kv restore  make a new cluster from a backup
+  synod-kv recover  make a backup from a survivor, after the loss of a majority
+  synod-kv log      dump or verify the log of a stopped node
 
 `synod-kv COMMAND --help` tells more.
 ";
@@ -46,8 +51,23 @@ synod-kv serve: run one node
   --join                     join a cluster that runs: see `members --help`
   --exit-with-stdin          stop when standard input ends, as when a parent process dies
   --protocol NAME            raft, multi-paxos, fast-paxos or zab: the same on all nodes (raft)
+  --snapshot-every N         take a snapshot after N entries (1048576), or after 256 MiB
 
-On SIGTERM or Ctrl-C a leader hands over to another voter before it stops (not with zab).
+With raft and the two kinds of paxos:
+
+  --priority N               the leader hands over to a voter of higher priority (0)
+  --lease-ms N               the leader answers `get --lease` by itself; the same on all nodes,
+                             and with raft at most 300
+  --max-drift-ms N           how far clocks may drift apart within one lease; beyond that, as on a
+                             suspended machine, such a read may be stale
+
+With raft:
+
+  --witness                  vote and store the log, but keep no map and answer no reads
+  --snapshot-bandwidth N     bytes per second for all snapshot transfers while this node leads
+  --serve-snapshots          as a follower, send snapshots on the leader's behalf
+
+On SIGTERM or Ctrl-C a leader hands over to another voter before it stops.
 
 A node serves as many clients as half of the open files that the process may have (`ulimit -n`).
 Beyond that, the connection that has been idle for the longest time is closed for a new one.
@@ -68,11 +88,12 @@ never is: use it on loopback or a private network.
 
 pub(crate) const CLIENT: &str = "\
 synod-kv put KEY VALUE --cluster ...
-synod-kv get KEY [--stale] --cluster ...
-synod-kv status --cluster ...
+synod-kv get KEY [--stale | --lease | --max-staleness-ms N] --cluster ...
 
   --cluster ID=HOST:PORT,...  the client addresses of the nodes; or set SYNOD_KV_CLUSTER
   --stale                     ask any one node, which may lag behind
+  --lease                     let the leader answer by its lease: see `serve --help`
+  --max-staleness-ms N        ask any one node that has every write older than N ms
 
 A put is applied once, however often it is tried again. A get is linearizable: it sees every write
 that was acknowledged before it began.
@@ -85,7 +106,7 @@ synod-kv members remove-learner ID          remove such a node
 synod-kv members replace OLD NEW=HOST:PORT  replace a voter, which may be down or lead
 synod-kv members promote ID                 make a learner a voter, once it has caught up
 synod-kv members demote ID                  make a voter a learner
-synod-kv transfer ID                        make this voter the leader (not with zab)
+synod-kv transfer ID                        make this voter the leader
 
   --cluster ID=HOST:PORT,...  the client addresses of all nodes, a new one too; or set
                               SYNOD_KV_CLUSTER
@@ -94,4 +115,59 @@ synod-kv transfer ID                        make this voter the leader (not with
 Start a new node first: with a new id, an empty directory, --join, and all members in --peers.
 HOST:PORT is its address in --peers. After a time-out or an interruption, repeat the command to
 continue.
+";
+
+pub(crate) const STATUS: &str = "\
+synod-kv status [--verbose] [--check]   a row for each node, and warnings on standard error
+synod-kv top [--interval SECS]          a live dashboard; q quits
+
+  --cluster ID=HOST:PORT,...  the client addresses of the nodes; or set SYNOD_KV_CLUSTER
+  -v, --verbose               also members, links, peers, snapshots, latencies and counters
+  --check                     exit with 1 if there is a warning
+  --interval SECS             the time between two polls (1)
+
+The lag is the number of committed entries that a node has not applied. Latencies cover the time
+since the node's start in status, and the last interval in top. A wider terminal shows more
+columns. Without a terminal, top prints one interval as text.
+";
+
+pub(crate) const BACKUP: &str = "\
+synod-kv backup save FILE     save the state of a running cluster in a new local file
+synod-kv backup verify FILE   check every byte of a backup
+
+  --cluster ID=HOST:PORT,...  the client addresses of the nodes; or set SYNOD_KV_CLUSTER
+  --stale                     needs no majority, and may lack acknowledged writes
+
+synod-kv restore FILE         make the directory of one voter of a new cluster
+
+  --name NAME                 any text: the same on all voters, and new for each new cluster
+  --data DIR                  an empty or absent directory
+  --id N, --peers ID=HOST:PORT,..., --protocol NAME (raft)
+                              as for `serve`; they may differ from those of the old cluster
+
+Stop the old cluster, restore every voter from a copy of the same file, then start the voters.
+";
+
+pub(crate) const RECOVER: &str = "\
+synod-kv recover: the last resort when a majority of the voters is lost forever
+
+  1. Stop all remaining nodes.
+  2. synod-kv recover --data DIR
+     on each one prints its rank and the risks, writes nothing, and exits with 1.
+  3. synod-kv recover FILE --data DIR --accept-data-loss
+     on the node with the greatest rank writes its whole log as a backup. DIR is not changed.
+  4. synod-kv restore FILE ... makes the voters of a new cluster.
+
+Acknowledged writes that never reached that node are lost, and writes that were never committed may
+take effect. While a majority runs, use `members replace`, which loses nothing.
+";
+
+pub(crate) const LOG: &str = "\
+synod-kv log verify --data DIR   check every record and snapshot; exit with 1 on damage
+synod-kv log dump --data DIR     print a line for each entry; the last ones may be uncommitted
+
+  --from INDEX, --to INDEX       dump only these entries
+  --full                         do not cut keys and values at 64 bytes
+
+The node must be stopped. Neither command changes the directory.
 ";

@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
+use bytes::Bytes;
 use synod_core::NodeId;
 use tokio::time::{Instant, sleep};
 
@@ -95,11 +96,7 @@ pub(crate) async fn complete(
             Ok(Response::Changed(_)) => return Ok(()),
             Ok(Response::Unfinished(why)) => why,
             Ok(other) => return Err(reason(&other)),
-            Err(error) if error.kind() == ErrorKind::UnexpectedEof => format!(
-                "node {} has closed the connection: does its version have this command?",
-                leader.0
-            ),
-            Err(error) => format!("node {} does not answer: {error}", leader.0),
+            Err(error) => unanswered(leader, &error),
         };
         if Instant::now() >= until {
             return Err(format!("timed out: {why}; repeat the command to continue"));
@@ -112,10 +109,51 @@ pub(crate) async fn complete(
     }
 }
 
+/// Asks `nodes` in order until one answers with data, each for at most `within`. Repeats that for
+/// long enough to outlast an election. Returns the connection and the data.
+pub(crate) async fn ask_any(
+    cluster: &Addresses,
+    nodes: &[NodeId],
+    request: &Request,
+    within: Duration,
+) -> Result<(Admin, Bytes), String> {
+    let until = Instant::now() + ATTEMPT + STATUS;
+    loop {
+        let mut reasons = Vec::new();
+        for node in nodes {
+            let asked = async {
+                let mut admin = Admin::connect(*node, &cluster[node]).await?;
+                // Skips a hung node without waiting for `within`.
+                admin.view(STATUS).await?;
+                Ok((admin.ask(request, within).await?, admin))
+            };
+            reasons.push(match asked.await {
+                Ok((Response::Data(data), admin)) => return Ok((admin, data)),
+                Ok((other, _)) => format!("node {}: {}", node.0, reason(&other)),
+                Err(error) => unanswered(*node, &error),
+            });
+        }
+        if Instant::now() >= until {
+            return Err(reasons.join("; "));
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+fn unanswered(node: NodeId, error: &std::io::Error) -> String {
+    if error.kind() == ErrorKind::UnexpectedEof {
+        return format!(
+            "node {} has closed the connection: does its version have this command?",
+            node.0
+        );
+    }
+    format!("node {} does not answer: {error}", node.0)
+}
+
 /// Describes a response that is not a success.
 pub(crate) fn reason(response: &Response) -> String {
     match response {
-        Response::Refused(_, why) => why.clone(),
+        Response::Refused(_, why) => crate::text::printable(why),
         Response::Unknown => "it may or may not have happened; see `members list`".into(),
         other => format!("it answers {other:?}"),
     }

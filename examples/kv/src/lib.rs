@@ -10,7 +10,9 @@
 //! | `protocol` | the choice of the replicated log |
 //! | `serve`, `service`, `connections`, `security`, `address_book` | a node |
 //! | `wire`, `client` | the protocol between clients and nodes, and the client |
-//! | `commands`, `members`, `leader`, `args`, `help`, `output` | the command line |
+//! | `commands`, `members`, `leader`, `args`, `help`, `output`, `text`, `signals` | the command line |
+//! | `report`, `health`, `status`, `top` | monitoring |
+//! | `backup`, `offline`, `dump` | backups, recovery and the inspection of logs |
 //! | `demo` | the demonstration |
 #![allow(
     clippy::alloc_instead_of_core,
@@ -21,22 +23,31 @@
 
 mod address_book;
 mod args;
+mod backup;
 mod client;
 mod codec;
 mod commands;
 mod connections;
 mod demo;
+mod dump;
+mod health;
 mod help;
 mod leader;
 mod members;
+mod offline;
 mod output;
 #[cfg(feature = "planted")]
 mod planted;
 mod protocol;
+mod report;
 mod security;
 mod serve;
 mod service;
+mod signals;
+mod status;
 mod store;
+mod text;
+mod top;
 mod wire;
 
 use std::process::ExitCode;
@@ -92,10 +103,18 @@ fn act(action: Action) -> Result<(), String> {
             Action::Help(text) => print_line(text.trim_end()),
             Action::Version => print_line(concat!("synod-kv ", env!("CARGO_PKG_VERSION"))),
             Action::Demo(args) => return demo::run(args).await,
-            Action::Serve(args) => return serve::run(args).await,
+            Action::Serve(args) => return serve::run(*args).await,
             Action::Put(cluster, key, value) => return commands::put(cluster, key, value).await,
             Action::Get(cluster, key, level) => return commands::get(cluster, key, level).await,
-            Action::Status(cluster) => return commands::status(&cluster).await,
+            Action::GetWithin(cluster, key, bound) => {
+                return commands::get_within(&cluster, key, bound).await;
+            }
+            Action::Status(cluster, args) => return status::run(&cluster, args).await,
+            Action::Top(cluster, interval) => return top::run(&cluster, interval).await,
+            Action::Backup(cluster, file, level) => {
+                return backup::save(&cluster, file, level).await;
+            }
+            Action::Offline(action) => return offline::run(action),
             Action::Members(cluster, action, within) => {
                 return members::run(&cluster, action, within).await;
             }

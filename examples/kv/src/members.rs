@@ -135,11 +135,10 @@ fn check_voter(view: &View, node: NodeId) -> Result<(), String> {
     if view.voters.contains(&node) {
         return Ok(());
     }
-    let voters: Vec<String> = view.voters.iter().map(|id| id.0.to_string()).collect();
     Err(format!(
         "node {} is not a voter; the voters are {}",
         node.0,
-        voters.join(", ")
+        crate::text::ids(&view.voters)
     ))
 }
 

@@ -1,9 +1,10 @@
 //! The choice of the protocol. All other code of the service works with any replicated log.
 
 use std::str::FromStr;
+use std::time::Duration;
 
 use synod_core::replicated_log::Restored;
-use synod_core::replication::IdentityEvent;
+use synod_core::replication::{IdentityEvent, Recoverable};
 use synod_core::{Decode, Encode, Instant, NodeId, ReplicatedLog};
 use synod_paxos::log::MultiPaxos;
 use synod_raft::Raft;
@@ -68,14 +69,82 @@ pub(crate) struct NodeSettings {
     pub(crate) seed: u64,
     /// Whether to use fast rounds, if the protocol has them.
     pub(crate) fast: bool,
+    pub(crate) tuning: Tuning,
 }
+
+/// The settings that only some protocols have.
+#[derive(Clone, Copy, Default, Debug)]
+pub(crate) struct Tuning {
+    /// The duration of a lease, and the most drift of clocks within it.
+    pub(crate) lease: Option<(Duration, Duration)>,
+    pub(crate) priority: u32,
+    pub(crate) is_witness: bool,
+    /// The limit in bytes per second.
+    pub(crate) snapshot_bandwidth: Option<u64>,
+    pub(crate) serves_snapshots: bool,
+}
+
+impl Tuning {
+    /// Refuses an option that `protocol` would ignore.
+    pub(crate) fn check(&self, protocol: ProtocolName) -> Result<(), String> {
+        let (raft, with_paxos) = (&["raft"][..], &["raft", "multi-paxos", "fast-paxos"][..]);
+        let name = protocol.as_str();
+        for (option, is_set, protocols) in [
+            ("--lease-ms", self.lease.is_some(), with_paxos),
+            ("--priority", self.priority > 0, with_paxos),
+            ("--witness", self.is_witness, raft),
+            (
+                "--snapshot-bandwidth",
+                self.snapshot_bandwidth.is_some(),
+                raft,
+            ),
+            ("--serve-snapshots", self.serves_snapshots, raft),
+        ] {
+            if is_set && !protocols.contains(&name) {
+                return Err(format!(
+                    "{option} needs --protocol {}, not {name}",
+                    protocols.join(" or ")
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Evaluates an expression in which the given identifier is the [`Protocol`] of a [`ProtocolName`].
+macro_rules! with_protocol {
+    ($name:expr, $type:ident => $body:expr) => {
+        match $name {
+            ProtocolName::Raft => {
+                type $type = synod_raft::Raft;
+                $body
+            }
+            ProtocolName::MultiPaxos | ProtocolName::FastPaxos => {
+                type $type = synod_paxos::log::MultiPaxos;
+                $body
+            }
+            ProtocolName::Zab => {
+                type $type = synod_zab::Zab;
+                $body
+            }
+        }
+    };
+}
+pub(crate) use with_protocol;
 
 /// A replicated log that the service can run on.
 pub(crate) trait Protocol:
-    ReplicatedLog<Detail: Send + Sync, Message: Encode + Decode + Send> + Sized + Send + 'static
+    ReplicatedLog<Detail: Send + Sync, Message: Encode + Decode + Send>
+    + Recoverable
+    + Sized
+    + Send
+    + 'static
 {
+    /// Makes the configuration of the machine.
+    fn configure(settings: &NodeSettings) -> Result<Self::Config, String>;
+
     /// Makes the machine from the restored state.
-    fn open(settings: &NodeSettings, restored: Restored, now: Instant) -> Result<Self, String>;
+    fn open(config: Self::Config, restored: Restored, now: Instant) -> Result<Self, String>;
 
     /// Returns the event about the identity of a node, if this is one.
     fn identity_event(detail: &Self::Detail) -> Option<IdentityEvent>;
@@ -101,16 +170,25 @@ macro_rules! identity_event {
 }
 
 impl Protocol for Raft {
-    fn open(settings: &NodeSettings, restored: Restored, now: Instant) -> Result<Self, String> {
-        let config = synod_raft::Config::builder(settings.id)
+    fn configure(settings: &NodeSettings) -> Result<Self::Config, String> {
+        let mut config = synod_raft::Config::builder(settings.id)
             .voters(settings.voters.iter().copied())
             .seed(settings.seed)
             // Clients find the leader themselves. If a follower forwarded a command to a leader
             // that fails, its outcome would be unknown for longer than necessary.
-            .forward_proposals(false);
+            .forward_proposals(false).priority(settings.tuning.priority).witness(settings.tuning.is_witness).serve_snapshots(settings.tuning.serves_snapshots);
+        if let Some((duration, max_drift)) = settings.tuning.lease {
+            config = config.leader_lease(duration, max_drift);
+        }
+        if let Some(bytes_per_second) = settings.tuning.snapshot_bandwidth {
+            config = config.snapshot_bandwidth(bytes_per_second);
+        }
         #[cfg(feature = "planted")]
         let config = crate::planted::raft(config)?;
-        let config = config.build().map_err(|error| error.to_string())?;
+        config.build().map_err(|error| error.to_string())
+    }
+
+    fn open(config: Self::Config, restored: Restored, now: Instant) -> Result<Self, String> {
         Self::new(config, restored, now).map_err(|error| error.to_string())
     }
 
@@ -118,12 +196,15 @@ impl Protocol for Raft {
 }
 
 impl Protocol for MultiPaxos {
-    fn open(settings: &NodeSettings, restored: Restored, now: Instant) -> Result<Self, String> {
-        let config = synod_paxos::log::Config::builder(settings.id)
+    fn configure(settings: &NodeSettings) -> Result<Self::Config, String> {
+        let mut config = synod_paxos::log::Config::builder(settings.id)
             .voters(settings.voters.iter().copied())
             .seed(settings.seed)
             // As above.
-            .forward_proposals(false);
+            .forward_proposals(false).priority(settings.tuning.priority);
+        if let Some((duration, max_drift)) = settings.tuning.lease {
+            config = config.leader_lease(duration, max_drift);
+        }
         let config = if settings.fast {
             config.fast_rounds()
         } else {
@@ -131,7 +212,10 @@ impl Protocol for MultiPaxos {
         };
         #[cfg(feature = "planted")]
         let config = crate::planted::multi_paxos(config)?;
-        let config = config.build().map_err(|error| error.to_string())?;
+        config.build().map_err(|error| error.to_string())
+    }
+
+    fn open(config: Self::Config, restored: Restored, now: Instant) -> Result<Self, String> {
         Self::new(config, restored, now).map_err(|error| error.to_string())
     }
 
@@ -139,7 +223,7 @@ impl Protocol for MultiPaxos {
 }
 
 impl Protocol for Zab {
-    fn open(settings: &NodeSettings, restored: Restored, now: Instant) -> Result<Self, String> {
+    fn configure(settings: &NodeSettings) -> Result<Self::Config, String> {
         let config = synod_zab::Config::builder(settings.id)
             .voters(settings.voters.iter().copied())
             .seed(settings.seed)
@@ -147,7 +231,10 @@ impl Protocol for Zab {
             .forward_proposals(false);
         #[cfg(feature = "planted")]
         let config = crate::planted::zab(config)?;
-        let config = config.build().map_err(|error| error.to_string())?;
+        config.build().map_err(|error| error.to_string())
+    }
+
+    fn open(config: Self::Config, restored: Restored, now: Instant) -> Result<Self, String> {
         Self::new(config, restored, now).map_err(|error| error.to_string())
     }
 

@@ -8,23 +8,20 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use synod_core::io::StorageError;
-use synod_core::{Clock as _, ClusterId, NodeId, SessionLimits, Sessions, Status, Storage as _};
+use synod_core::{Clock as _, ClusterId, NodeId, Status, Storage as _};
 use synod_node::clock::TokioClock;
 use synod_node::stream::{
     InsecurePlaintext, StreamConfig, StreamTransport, TokioTcp, TransportEvent,
 };
 use synod_node::wal::{Wal, WalConfig};
 use synod_node::{Config, Environment, EventOrGap, Handle, Node, NodeEvent};
-use synod_paxos::log::MultiPaxos;
-use synod_raft::Raft;
-use synod_zab::Zab;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 use crate::address_book::AddressBook;
 use crate::args::{Addresses, ServeArgs};
 use crate::output::log_line;
-use crate::protocol::{NodeSettings, Protocol, ProtocolName};
+use crate::protocol::{NodeSettings, Protocol, ProtocolName, with_protocol};
 use crate::service::{Service, accept};
 use crate::store::Store;
 
@@ -35,15 +32,12 @@ pub(crate) fn fresh_seed() -> u64 {
 
 /// Runs a node until a signal or an error ends it.
 pub(crate) async fn run(args: ServeArgs) -> Result<(), String> {
-    match args.protocol {
-        ProtocolName::Raft => run_on::<Raft>(args).await,
-        ProtocolName::MultiPaxos | ProtocolName::FastPaxos => run_on::<MultiPaxos>(args).await,
-        ProtocolName::Zab => run_on::<Zab>(args).await,
-    }
+    with_protocol!(args.protocol, P => run_on::<P>(args).await)
 }
 
 async fn run_on<P: Protocol>(args: ServeArgs) -> Result<(), String> {
     let id = args.id;
+    let config = P::configure(&settings(&args))?;
     let is_new = is_empty(&args.data);
     let wal = open_log(&args)?;
     #[cfg(feature = "planted")]
@@ -52,7 +46,7 @@ async fn run_on<P: Protocol>(args: ServeArgs) -> Result<(), String> {
     // This is done before other nodes can reach this one, because a node that cannot use its
     // directory must not found a cluster.
     let restored = wal.restore().await.map_err(|error| error.to_string())?;
-    let log = P::open(&settings(&args), restored, clock.now()).map_err(|why| {
+    let log = P::open(config, restored, clock.now()).map_err(|why| {
         format!(
             "node {} cannot start on {}: {why}",
             id.0,
@@ -73,13 +67,18 @@ async fn run_on<P: Protocol>(args: ServeArgs) -> Result<(), String> {
         transport: transport.clone(),
         clock,
     };
-    let store = Sessions::new(Store::default(), SessionLimits::default());
-    let (node, handle) = Node::new(log, store, environment, Config::default());
+    let mut config = Config::builder();
+    if let Some(entries) = args.snapshot_every {
+        config = config.snapshot_every_entries(entries);
+    }
+    let config = config.build().map_err(|error| error.to_string())?;
+    let (node, handle) = Node::new(log, Store::with_sessions(), environment, config);
     let (leader, known_leader) = watch::channel(None);
     tokio::spawn(report::<P>(handle.clone(), leader));
     let service = Arc::new(Service {
         handle: handle.clone(),
         leader: known_leader,
+        protocol: args.protocol,
         book: Arc::new(book),
         introduce: Box::new(move |node, address| {
             let entered = transport.set_peer(node, address);
@@ -205,6 +204,7 @@ fn settings(args: &ServeArgs) -> NodeSettings {
         id: args.id,
         voters: if args.join { Vec::new() } else { voters },
         seed: fresh_seed(),
+        tuning: args.tuning,
         fast: args.protocol == ProtocolName::FastPaxos,
     }
 }

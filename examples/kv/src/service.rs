@@ -7,6 +7,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use synod_core::{Change, NodeId, Refusal, Status};
 use synod_node::{Handle, MembershipError, ProposeError, TransferError};
+use tokio::net::tcp::OwnedWriteHalf;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -14,6 +15,8 @@ use tokio::time::{sleep, timeout};
 use crate::address_book::AddressBook;
 use crate::args::{Addresses, one_address};
 use crate::connections::{Activity, Connections, detect_dead_client, limit};
+use crate::protocol::ProtocolName;
+use crate::report::Details;
 use crate::wire::{ATTEMPT, FrameReader, Request, Response, write};
 
 /// The most requests under way on a connection, beyond which it is not read.
@@ -25,6 +28,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The state that all connections share.
 pub(crate) struct Service {
     pub(crate) handle: Handle,
+    pub(crate) protocol: ProtocolName,
     pub(crate) leader: watch::Receiver<Option<NodeId>>,
     pub(crate) book: Arc<AddressBook>,
     /// Gives the address of a node to the transport.
@@ -69,19 +73,34 @@ async fn serve(stream: TcpStream, service: Arc<Service>, activity: Arc<Activity>
         tokio::select! {
             request = requests.next::<Request>(), if under_way.len() < UNDER_WAY => {
                 let Ok(Some(request)) = request else { return };
+                if let Request::Backup(level) = request && under_way.is_empty() {
+                    activity.set_busy(true);
+                    let mut responses = crate::backup::responses(&service.handle, level).await;
+                    while let Some(response) = responses.recv().await
+                        && send(&mut to, &response).await
+                    {}
+                    return;
+                }
                 let service = Arc::clone(&service);
                 under_way.push(async move { service.answer(request).await });
                 activity.set_busy(true);
             }
             Some(response) = under_way.next() => {
-                let written = timeout(WRITE_TIMEOUT, write(&mut to, &response)).await;
-                if !matches!(written, Ok(Ok(()))) {
+                if !send(&mut to, &response).await {
                     return;
                 }
                 activity.set_busy(!under_way.is_empty());
             }
         }
     }
+}
+
+/// Returns whether the client has accepted the response in time.
+async fn send(to: &mut OwnedWriteHalf, response: &Response) -> bool {
+    matches!(
+        timeout(WRITE_TIMEOUT, write(to, response)).await,
+        Ok(Ok(()))
+    )
 }
 
 impl Service {
@@ -92,8 +111,29 @@ impl Service {
                 Ok(status) => Response::Status(status.into()),
                 Err(stopped) => Response::Refused(None, stopped.to_string()),
             },
-            Request::Introduce(node, address) => done(self.add_address(node, &address).await),
-            Request::Forget(node) => done(self.store(move |all| drop(all.remove(&node))).await),
+            Request::Details => match self.handle.report().await {
+                Ok(report) => Response::Details(Box::new(Details::new(report, self.protocol))),
+                Err(stopped) => Response::Refused(None, stopped.to_string()),
+            },
+            Request::Backup(_) => {
+                Response::Refused(None, "a backup needs a connection of its own".into())
+            }
+            Request::ReadWithin {
+                query,
+                max_staleness_ms,
+            } => {
+                let bound = Duration::from_millis(max_staleness_ms);
+                match self.handle.read_within(query, bound).await {
+                    Ok(read) => Response::Data(read.response),
+                    Err(error) => Response::Refused(None, error.to_string()),
+                }
+            }
+            Request::Introduce(node, address) => {
+                Response::done(self.add_address(node, &address).await)
+            }
+            Request::Forget(node) => {
+                Response::done(self.store(move |all| drop(all.remove(&node))).await)
+            }
             Request::AddLearner(node) => self.change(Change::AddLearner(node)).await,
             Request::RemoveLearner(node) => self.change(Change::RemoveLearner(node)).await,
             Request::Replace { old, new } => {
@@ -104,7 +144,7 @@ impl Service {
             Request::Transfer(to) => self.transfer(to).await,
             Request::StepDown => {
                 let led = self.handle.step_down(ATTEMPT).await;
-                done(led.map(drop).map_err(|error| error.to_string()))
+                Response::done(led.map(drop).map_err(|error| error.to_string()))
             }
         }
     }
@@ -155,13 +195,6 @@ impl Service {
             }
             Err(other) => Response::Refused(*self.leader.borrow(), other.to_string()),
         }
-    }
-}
-
-fn done(outcome: Result<(), String>) -> Response {
-    match outcome {
-        Ok(()) => Response::Changed(None),
-        Err(why) => Response::Refused(None, why),
     }
 }
 

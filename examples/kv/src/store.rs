@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use synod_core::{Chunks, Decode, DecodeError, Encode, LogIndex, StateMachine, StateMachineError};
+use synod_core::{
+    Chunks, Decode, DecodeError, Encode, LogIndex, SessionLimits, Sessions, StateMachine,
+    StateMachineError,
+};
 
 /// A change of the map.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -88,6 +91,11 @@ impl StateMachine for Store {
 }
 
 impl Store {
+    /// Returns the state machine of a new node.
+    pub(crate) fn with_sessions() -> Sessions<Self> {
+        Sessions::new(Self::default(), SessionLimits::default())
+    }
+
     fn change(&mut self, key: Bytes, change: Change) -> Answer {
         match change {
             Change::Put(value) => drop(self.map.insert(key, value)),

@@ -7,8 +7,10 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_core::client::{ClientRequest, ClientResponse};
 use synod_core::frame::{frame_len, read_frame, write_frame};
-use synod_core::{Decode, DecodeError, Encode, GroupId, LogIndex, NodeId, Status};
+use synod_core::{Decode, DecodeError, Encode, GroupId, LogIndex, NodeId, ReadLevel, Status};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+use crate::report::Details;
 
 /// The longest request or response, in bytes.
 pub(crate) const LIMIT: usize = 4 << 20;
@@ -44,6 +46,12 @@ pub(crate) enum Request {
     Forget(NodeId),
     /// Makes another voter the leader.
     StepDown,
+    /// A query for the details of the node's status.
+    Details,
+    /// Asks for a backup. The node sends it as [`Response::Data`], and then [`Response::Changed`].
+    Backup(ReadLevel),
+    /// A query of the store with bounded staleness.
+    ReadWithin { query: Bytes, max_staleness_ms: u64 },
 }
 
 /// The response of a node.
@@ -60,6 +68,19 @@ pub(crate) enum Response {
     /// A change of the voters or of the leader is not complete, for this reason. The same request
     /// to the leader continues it.
     Unfinished(String),
+    Details(Box<Details>),
+    /// The answer to a query, or a chunk of a backup.
+    Data(Bytes),
+}
+
+impl Response {
+    /// Returns the response to a request that has no result.
+    pub(crate) fn done(outcome: Result<(), String>) -> Self {
+        match outcome {
+            Ok(()) => Self::Changed(None),
+            Err(why) => Self::Refused(None, why),
+        }
+    }
 }
 
 /// The status of a node.
@@ -67,7 +88,8 @@ pub(crate) enum Response {
 pub struct View {
     /// The node.
     pub node: NodeId,
-    pub(crate) role: String,
+    /// Its role, in lower case.
+    pub role: String,
     pub(crate) era: u64,
     /// The leader, if the node knows one.
     pub leader: Option<NodeId>,
@@ -75,7 +97,8 @@ pub struct View {
     pub committed: LogIndex,
     /// The last entry in its store.
     pub applied: LogIndex,
-    pub(crate) durable: LogIndex,
+    /// The last entry on its disk.
+    pub durable: LogIndex,
     /// The last entry in its snapshot.
     pub snapshot: LogIndex,
     pub(crate) voters: Vec<NodeId>,
@@ -173,6 +196,19 @@ impl Encode for Request {
                 node.encode(out);
             }
             Self::StepDown => out.put_u8(10),
+            Self::Details => out.put_u8(11),
+            Self::Backup(level) => {
+                out.put_u8(12);
+                level.encode(out);
+            }
+            Self::ReadWithin {
+                query,
+                max_staleness_ms,
+            } => {
+                out.put_u8(13);
+                query.encode(out);
+                max_staleness_ms.encode(out);
+            }
         }
     }
 }
@@ -194,6 +230,12 @@ impl Decode for Request {
             8 => Self::Transfer(Decode::decode(input)?),
             9 => Self::Forget(Decode::decode(input)?),
             10 => Self::StepDown,
+            11 => Self::Details,
+            12 => Self::Backup(Decode::decode(input)?),
+            13 => Self::ReadWithin {
+                query: Decode::decode(input)?,
+                max_staleness_ms: Decode::decode(input)?,
+            },
             tag => {
                 return Err(DecodeError::Tag {
                     what: "request",
@@ -229,6 +271,14 @@ impl Encode for Response {
                 out.put_u8(5);
                 why.encode(out);
             }
+            Self::Details(details) => {
+                out.put_u8(6);
+                details.encode(out);
+            }
+            Self::Data(bytes) => {
+                out.put_u8(7);
+                bytes.encode(out);
+            }
         }
     }
 }
@@ -242,6 +292,9 @@ impl Decode for Response {
             3 => Self::Refused(Decode::decode(input)?, Decode::decode(input)?),
             4 => Self::Unknown,
             5 => Self::Unfinished(Decode::decode(input)?),
+            // Skips the fields of later versions.
+            6 => Self::Details(Box::new(Decode::decode(&mut std::mem::take(input))?)),
+            7 => Self::Data(Decode::decode(input)?),
             tag => {
                 return Err(DecodeError::Tag {
                     what: "response",

@@ -9,5 +9,6 @@
 mod command_line;
 mod demo;
 mod members;
+mod monitoring;
 mod service;
 mod support;

@@ -13,7 +13,7 @@
 //! | `cluster`, `load`, `writer` | the processes and the clients |
 //! | `syncs` | the check of acknowledgements after a failed sync |
 //! | `planted_bugs` | trials that must detect a planted bug |
-//! | `limits`, `names`, `replace`, `slow`, `storages`, `tls`, `upgrade` | trials with a schedule of their own |
+//! | `disaster`, `limits`, `names`, `replace`, `slow`, `storages`, `tls`, `upgrade`, `witness` | trials with a schedule of their own |
 //! | `operator` | the steps that such trials share |
 //! | `commands`, `measure` | commands that are not tests |
 #![allow(
@@ -25,6 +25,7 @@
 
 mod cluster;
 mod commands;
+mod disaster;
 mod faults;
 mod limits;
 mod load;
@@ -43,6 +44,7 @@ mod syncs;
 mod tls;
 mod trial;
 mod upgrade;
+mod witness;
 mod writer;
 
 use std::hash::{BuildHasher as _, RandomState};
@@ -325,6 +327,11 @@ fn trials(settings: Settings) -> Vec<Trial> {
         }),
     ];
     let own = [
+        Trial::test(witness::NAME, move || {
+            Ok(operator::run(witness::NAME, async |dir| {
+                witness::run(settings, dir).await
+            })?)
+        }),
         Trial::test(names::NAME, move || names::run(settings)),
         Trial::test(slow::NAME, move || slow::run(settings)),
     ];
@@ -334,6 +341,7 @@ fn trials(settings: Settings) -> Vec<Trial> {
         .chain(own)
         .chain(replace::trials(settings))
         .chain(upgrade::replay::trials(settings))
+        .chain(disaster::trials(settings))
         .chain(storages::trials(settings))
         .chain(planted_bugs)
         .chain(tls::trials())

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use libtest_mimic::Trial;
 use synod_core::NodeId;
-use synod_kv::{KvClient, Shared, watch};
+use synod_kv::{Addresses, KvClient, Shared, View, watch};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
@@ -26,14 +26,26 @@ pub(crate) fn trials(
     steps: impl AsyncFn(Settings, &Path) -> Result<(), String> + Copy + Send + 'static,
 ) -> [Trial; 3] {
     MACHINES.map(|protocol| {
-        let settings = Settings {
-            protocol,
-            ..settings
-        };
-        let test = format!("{name}_on_{}", protocol.replace('-', "_"));
-        Trial::test(test, move || {
-            Ok(run(name, async |dir| steps(settings, dir).await)?)
-        })
+        trial(
+            name,
+            Settings {
+                protocol,
+                ..settings
+            },
+            steps,
+        )
+    })
+}
+
+/// Makes a trial of `steps` for the protocol in `settings`.
+pub(crate) fn trial(
+    name: &'static str,
+    settings: Settings,
+    steps: impl AsyncFn(Settings, &Path) -> Result<(), String> + Send + 'static,
+) -> Trial {
+    let test = format!("{name}_on_{}", settings.protocol.replace('-', "_"));
+    Trial::test(test, move || {
+        Ok(run(name, async |dir| steps(settings, dir).await)?)
     })
 }
 
@@ -56,6 +68,14 @@ pub(crate) fn run(
     runtime.shutdown_background();
     let outcome = outcome.ok_or("interrupted")?;
     outcome.map_err(|why| format!("{why}\nkept: {}", dir.keep().display()))
+}
+
+/// Formats addresses for the command line.
+pub(crate) fn list(nodes: &Addresses) -> String {
+    let entries = nodes
+        .iter()
+        .map(|(node, address)| format!("{}={address}", node.0));
+    Vec::from_iter(entries).join(",")
 }
 
 /// A cluster on the loopback interface, with the status of its nodes.
@@ -93,9 +113,19 @@ impl Operator {
 
     /// Waits until `node` answers clients.
     pub(crate) async fn serves(&mut self, node: NodeId) -> Result<(), String> {
+        self.shows(node, "starts", |_| true).await
+    }
+
+    /// Waits until the status of `node` meets a condition.
+    pub(crate) async fn shows(
+        &mut self,
+        node: NodeId,
+        what: &str,
+        is_met: fn(&View) -> bool,
+    ) -> Result<(), String> {
         let only = self.shared.only(node);
-        let answers = async || synod_kv::views(&only).await.pop()?.1.map(drop).ok();
-        self.until(&format!("{node} starts"), answers).await
+        let probe = async || synod_kv::views(&only).await.pop()?.1.ok().filter(is_met);
+        self.until(&format!("{node} {what}"), probe).await.map(drop)
     }
 
     pub(crate) async fn leader(&mut self) -> Result<NodeId, String> {
@@ -180,13 +210,11 @@ impl Operator {
 
     /// Runs a command of the program in the directory of the trial, and returns its output.
     pub(crate) async fn command(&self, words: &str) -> Result<String, String> {
-        let nodes = self.shared.cluster.iter();
-        let list = Vec::from_iter(nodes.map(|(node, address)| format!("{}={address}", node.0)));
         let mut command = Command::new(&self.cluster.layout.program);
         command
             .args(words.split(' '))
             .current_dir(&self.cluster.layout.dir);
-        command.env("SYNOD_KV_CLUSTER", list.join(","));
+        command.env("SYNOD_KV_CLUSTER", list(&self.shared.cluster));
         let output = spawn_blocking(move || command.output()).await.unwrap();
         let output = output.map_err(|error| error.to_string())?;
         let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -194,6 +222,22 @@ impl Operator {
             return Ok(said);
         }
         Err(format!("{words}: {said}"))
+    }
+
+    /// Runs a command that must succeed and print `text`.
+    pub(crate) async fn says(&self, words: &str, text: &str) -> Result<(), String> {
+        match self.command(words).await? {
+            said if said.contains(text) => Ok(()),
+            said => Err(format!("{words}: no `{text}` in {said}")),
+        }
+    }
+
+    /// Runs a command that must fail and print `text`.
+    pub(crate) async fn refuses(&self, words: &str, text: &str) -> Result<(), String> {
+        match self.command(words).await {
+            Err(said) if said.contains(text) => Ok(()),
+            other => Err(format!("{words} must fail with `{text}`: {other:?}")),
+        }
     }
 
     /// Ends the load, and checks its history against the state of the nodes.

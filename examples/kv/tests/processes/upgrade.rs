@@ -30,7 +30,12 @@ pub(crate) async fn live(settings: Settings, dir: &Path, released: &Path) -> Res
         operator.cluster.start(node, &[])?;
         let killed = operator.settled().await?;
         operator.wait_for_writes().await?;
-        operator.command("status").await?;
+        let version = if outdated.is_empty() {
+            "counters"
+        } else {
+            "an earlier one"
+        };
+        operator.says("status --verbose", version).await?;
 
         operator.cluster.kill(killed)?;
         operator.wait_for_writes().await?;

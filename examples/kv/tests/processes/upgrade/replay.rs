@@ -36,6 +36,10 @@ async fn directories(settings: Settings, dir: &Path) -> Result<(), String> {
     let recording = Recording::load(settings.protocol);
     let mut operator = Operator::new(settings, &dir.join(BEFORE), 3)?;
     recording.unpack(BEFORE, &operator.cluster.layout.dir);
+    operator
+        .says("log verify --data node-1", settings.protocol)
+        .await?;
+    operator.says("log dump --data node-1", VALUE).await?;
     operator.start_all().await?;
     operator.put("upgraded", "yes").await?;
     for node in operator.cluster.layout.nodes() {

@@ -1,0 +1,141 @@
+//! The arguments of the commands that need no running cluster.
+
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+
+use lexopt::prelude::*;
+use synod_core::LogIndex;
+
+use super::addresses::{add_addresses, node_id};
+use super::{Action, Addresses, missing, next, number, path, text, unexpected};
+use crate::help;
+use crate::protocol::{NodeSettings, ProtocolName, Tuning};
+
+/// A command for a file or a directory.
+#[derive(Debug)]
+pub(crate) enum OfflineAction {
+    VerifyBackup(PathBuf),
+    Restore(RestoreArgs),
+    /// `recover` without the consent to its risks.
+    Assess(PathBuf),
+    Recover {
+        data: PathBuf,
+        file: PathBuf,
+    },
+    VerifyLog(PathBuf),
+    DumpLog(DumpArgs),
+}
+
+/// The settings of `restore`.
+#[derive(Debug)]
+pub(crate) struct RestoreArgs {
+    pub(crate) file: PathBuf,
+    pub(crate) data: PathBuf,
+    pub(crate) name: String,
+    pub(crate) protocol: ProtocolName,
+    pub(crate) node: NodeSettings,
+}
+
+/// The settings of `log dump`.
+#[derive(Debug)]
+pub(crate) struct DumpArgs {
+    pub(crate) data: PathBuf,
+    pub(crate) range: RangeInclusive<LogIndex>,
+    /// The length at which keys and values are cut.
+    pub(crate) limit_bytes: Option<usize>,
+}
+
+pub(super) fn verify_backup(mut parser: lexopt::Parser) -> Result<Action, String> {
+    let mut file = None;
+    while let Some(arg) = next(&mut parser)? {
+        match arg {
+            Short('h') | Long("help") => return Ok(Action::Help(help::BACKUP)),
+            Value(word) if file.is_none() => file = Some(word.into()),
+            other => return Err(unexpected(other)),
+        }
+    }
+    let file = file.ok_or_else(|| missing("backup verify", "FILE"))?;
+    Ok(Action::Offline(OfflineAction::VerifyBackup(file)))
+}
+
+pub(super) fn restore(mut parser: lexopt::Parser) -> Result<Action, String> {
+    let (mut file, mut data, mut name, mut id) = (None, None, None, None);
+    let (mut protocol, mut peers) = (ProtocolName::default(), Addresses::new());
+    while let Some(arg) = next(&mut parser)? {
+        match arg {
+            Short('h') | Long("help") => return Ok(Action::Help(help::BACKUP)),
+            Value(word) if file.is_none() => file = Some(word.into()),
+            Long("name") => name = Some(text(&mut parser)?).filter(|name| !name.is_empty()),
+            Long("data") => data = Some(path(&mut parser, "--data")?),
+            Long("id") => id = Some(node_id(&text(&mut parser)?)?),
+            Long("protocol") => protocol = text(&mut parser)?.parse()?,
+            Long("peers") => add_addresses(&mut peers, "--peers", &text(&mut parser)?)?,
+            other => return Err(unexpected(other)),
+        }
+    }
+    let needs = |what| missing("restore", what);
+    let voters = Some(Vec::from_iter(peers.into_keys())).filter(|voters| !voters.is_empty());
+    Ok(Action::Offline(OfflineAction::Restore(RestoreArgs {
+        file: file.ok_or_else(|| needs("FILE"))?,
+        data: data.ok_or_else(|| needs("--data DIR"))?,
+        name: name.ok_or_else(|| needs("--name NAME, a new one that is the same on all voters"))?,
+        protocol,
+        node: NodeSettings {
+            id: id.ok_or_else(|| needs("--id N"))?,
+            voters: voters.ok_or_else(|| needs("--peers ID=HOST:PORT,..."))?,
+            seed: crate::serve::fresh_seed(),
+            fast: protocol == ProtocolName::FastPaxos,
+            tuning: Tuning::default(),
+        },
+    })))
+}
+
+pub(super) fn recover(mut parser: lexopt::Parser) -> Result<Action, String> {
+    let (mut file, mut data, mut is_accepted) = (None, None, false);
+    while let Some(arg) = next(&mut parser)? {
+        match arg {
+            Short('h') | Long("help") => return Ok(Action::Help(help::RECOVER)),
+            Long("accept-data-loss") => is_accepted = true,
+            Long("data") => data = Some(path(&mut parser, "--data")?),
+            Value(word) if file.is_none() => file = Some(word.into()),
+            other => return Err(unexpected(other)),
+        }
+    }
+    let data = data.ok_or_else(|| missing("recover", "--data DIR"))?;
+    if !is_accepted {
+        return Ok(Action::Offline(OfflineAction::Assess(data)));
+    }
+    let file = file.ok_or_else(|| missing("recover", "the FILE to write"))?;
+    Ok(Action::Offline(OfflineAction::Recover { data, file }))
+}
+
+pub(super) fn log(mut parser: lexopt::Parser) -> Result<Action, String> {
+    let is_dump = match next(&mut parser)? {
+        Some(Short('h') | Long("help")) => return Ok(Action::Help(help::LOG)),
+        Some(Value(word)) if word == "dump" || word == "verify" => word == "dump",
+        _ => return Err(missing("log", "`dump` or `verify` as its first word")),
+    };
+    let (mut data, mut from, mut to, mut limit_bytes) = (None, 1, u64::MAX, Some(64));
+    while let Some(arg) = next(&mut parser)? {
+        match arg {
+            Short('h') | Long("help") => return Ok(Action::Help(help::LOG)),
+            Long("data") => data = Some(path(&mut parser, "--data")?),
+            Value(word) if data.is_none() && !word.is_empty() => data = Some(word.into()),
+            Long("from") if is_dump => from = number(&mut parser, "--from", 1, to)?,
+            Long("to") if is_dump => to = number(&mut parser, "--to", from, u64::MAX)?,
+            Long("full") if is_dump => limit_bytes = None,
+            other => return Err(unexpected(other)),
+        }
+    }
+    let data = data.ok_or_else(|| missing("log", "--data DIR"))?;
+    let range = LogIndex(from)..=LogIndex(to);
+    Ok(Action::Offline(if is_dump {
+        OfflineAction::DumpLog(DumpArgs {
+            data,
+            range,
+            limit_bytes,
+        })
+    } else {
+        OfflineAction::VerifyLog(data)
+    }))
+}

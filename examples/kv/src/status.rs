@@ -1,0 +1,173 @@
+//! The command `status`.
+
+use crate::args::{Addresses, StatusArgs};
+use crate::health;
+use crate::output::{log_line, print_line};
+use crate::report::{self, Details, Report, Reports};
+use crate::text::{age, ids, latency, or_dash, printable};
+
+/// The columns of the table. Scripts read them by position, so new ones are appended.
+const COLUMNS: [&str; 11] = [
+    "node",
+    "role     ",
+    "term",
+    "leader",
+    "committed",
+    "applied",
+    "snapshot",
+    "durable",
+    "lag",
+    "sync-p99",
+    "uptime",
+];
+
+/// Prints a row for each node, and warnings on standard error.
+pub(crate) async fn run(cluster: &Addresses, args: StatusArgs) -> Result<(), String> {
+    let reports = report::collect(cluster).await;
+    let mut lines = table(&reports);
+    if args.verbose {
+        lines.extend(reports.values().flatten().flat_map(section));
+    }
+    for line in lines {
+        print_line(&printable(line.trim_end()));
+    }
+    if reports.values().all(Result::is_err) {
+        return Err("no node answers".into());
+    }
+    let warnings = health::warnings(&reports);
+    for warning in &warnings {
+        log_line(&format!("warning: {}", printable(warning)));
+    }
+    if args.check && !warnings.is_empty() {
+        return Err("the cluster is not healthy".into());
+    }
+    Ok(())
+}
+
+fn table(reports: &Reports) -> Vec<String> {
+    let mut rows = vec![COLUMNS.map(String::from).to_vec()];
+    rows.extend(reports.iter().map(|(node, report)| match report {
+        Ok(Report { view, details }) => vec![
+            node.0.to_string(),
+            view.role.clone(),
+            view.era.to_string(),
+            or_dash(view.leader.map(|leader| leader.0)),
+            view.committed.0.to_string(),
+            view.applied.0.to_string(),
+            view.snapshot.0.to_string(),
+            view.durable.0.to_string(),
+            health::lag(reports, view).to_string(),
+            or_dash(details.as_ref().and_then(|details| details.sync.quantile(0.99)).map(latency)),
+            or_dash(details.as_ref().map(|details| age(details.uptime_ms))),
+        ],
+        Err(why) => vec![node.0.to_string(), why.clone()],
+    }));
+    let pad = |(column, cell): (usize, &String)| {
+        // The last cell of a row may be of any length.
+        let cells = rows
+            .iter()
+            .filter_map(|row| row[..row.len() - 1].get(column));
+        let width = cells.map(String::len).max().unwrap_or(0).min(20);
+        format!("{cell:width$}  ")
+    };
+    rows.iter()
+        .map(|row| row.iter().enumerate().map(pad).collect())
+        .collect()
+}
+
+fn section(Report { view, details }: &Report) -> Vec<String> {
+    let mut facts = vec![
+        ("voters", ids(&view.voters)),
+        ("learners", ids(&view.learners)),
+    ];
+    match details {
+        Some(details) => facts.extend(describe(details)),
+        None => facts.push(("version", "an earlier one, which reports no details".into())),
+    }
+    let facts = facts
+        .into_iter()
+        .map(|(name, value)| format!("  {name:10}{value}"));
+    [String::new(), format!("node {}", view.node.0)]
+        .into_iter()
+        .chain(facts)
+        .collect()
+}
+
+fn describe(details: &Details) -> Vec<(&'static str, String)> {
+    let Details {
+        version,
+        protocol,
+        last,
+        compacted,
+        log_bytes,
+        uncommitted_bytes,
+        snapshot_activity,
+        ..
+    } = details;
+    let size = details
+        .snapshot_bytes
+        .map(|bytes| format!("; the last one has {bytes} bytes"));
+    let mut facts = vec![
+        ("version", format!("{version}, {protocol}")),
+        ("cluster", or_dash(details.cluster.as_ref())),
+        (
+            "leader",
+            or_dash(
+                details
+                    .leader_age_ms
+                    .map(|ms| format!("unchanged for {}", age(ms))),
+            ),
+        ),
+        ("links", ids(&details.links)),
+        (
+            "log",
+            format!(
+                "up to {}, compacted up to {}; {log_bytes} bytes in memory, {uncommitted_bytes} uncommitted",
+                last.0, compacted.0
+            ),
+        ),
+        (
+            "snapshot",
+            format!("{snapshot_activity}{}", size.unwrap_or_default()),
+        ),
+        (
+            "requests",
+            format!("{} under way", details.outstanding_requests),
+        ),
+    ];
+    for (name, times) in [
+        ("commit", &details.commit),
+        ("sync", &details.sync),
+        ("apply", &details.apply),
+        ("read", &details.read),
+    ] {
+        let [p50, p99, max] =
+            [0.5, 0.99, 1.0].map(|share| or_dash(times.quantile(share).map(latency)));
+        facts.push((
+            name,
+            format!("p50 {p50}, p99 {p99}, max {max}, count {}", times.count()),
+        ));
+    }
+    for peer in &details.peers {
+        let heard = peer
+            .silent_ms
+            .map_or_else(|| "not heard".into(), |ms| format!("heard {ms}ms ago"));
+        facts.push((
+            "peer",
+            format!(
+                "{}: {}, matched {}, {} bytes in flight, {heard}",
+                peer.node.0, peer.state, peer.matched.0, peer.in_flight_bytes
+            ),
+        ));
+    }
+    for counters in details.counters.chunks(4) {
+        facts.push((
+            "counters",
+            counters
+                .iter()
+                .map(|(name, count)| format!("{name}={count} "))
+                .collect(),
+        ));
+    }
+    facts
+}

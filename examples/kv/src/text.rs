@@ -1,0 +1,45 @@
+//! Values as text for an operator.
+
+use std::time::Duration;
+
+use synod_core::NodeId;
+
+/// Formats a value that may be unknown.
+pub(crate) fn or_dash(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".into(), |value| value.to_string())
+}
+
+pub(crate) fn ids(nodes: &[NodeId]) -> String {
+    let ids: Vec<String> = nodes.iter().map(|node| node.0.to_string()).collect();
+    or_dash((!ids.is_empty()).then(|| ids.join(", ")))
+}
+
+pub(crate) fn latency(time: Duration) -> String {
+    match time.as_micros() {
+        ..10_000 => format!("{:.2}ms", time.as_secs_f64() * 1e3),
+        10_000..1_000_000 => format!("{}ms", time.as_millis()),
+        _ => format!("{:.1}s", time.as_secs_f64()),
+    }
+}
+
+pub(crate) fn age(ms: u64) -> String {
+    match ms / 1000 {
+        s @ ..60 => format!("{s}s"),
+        s @ 60..3600 => format!("{}m{:02}s", s / 60, s % 60),
+        s @ 3600..86_400 => format!("{}h{:02}m", s / 3600, s / 60 % 60),
+        s => format!("{}d{:02}h", s / 86_400, s / 3600 % 24),
+    }
+}
+
+/// Escapes control characters, so that text from a node or a file cannot steer the terminal.
+pub(crate) fn printable(text: &str) -> String {
+    let mut out = String::new();
+    for c in text.chars() {
+        if c.is_control() {
+            out.extend(c.escape_default());
+        } else {
+            out.push(c);
+        }
+    }
+    out
+}

@@ -1,0 +1,99 @@
+//! The command `top`: a dashboard of the cluster.
+
+mod columns;
+mod dashboard;
+mod draw;
+#[cfg(test)]
+mod tests;
+
+use std::io::{self, IsTerminal as _};
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::{Stream, StreamExt as _, stream};
+use ratatui::Terminal;
+use ratatui::backend::TermionBackend;
+use ratatui::style::{Color, Style};
+use ratatui::termion::event::Key;
+use ratatui::termion::input::TermRead as _;
+use ratatui::termion::raw::IntoRawMode as _;
+use ratatui::termion::screen::IntoAlternateScreen as _;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, MissedTickBehavior};
+
+use crate::args::Addresses;
+use crate::output::print_line;
+use crate::report::{self, Reports};
+use dashboard::Dashboard;
+
+/// Shows the dashboard until the user quits. Without a terminal, prints it once.
+pub(crate) async fn run(cluster: &Addresses, interval: Duration) -> Result<(), String> {
+    let mut polls = pin!(polls(cluster, interval));
+    let is_dumb = std::env::var_os("TERM").is_some_and(|name| name == "dumb");
+    if io::stdin().is_terminal() && io::stdout().is_terminal() && !is_dumb {
+        return show(polls)
+            .await
+            .map_err(|error| format!("cannot use the terminal: {error}"));
+    }
+    let mut dashboard = Dashboard::default();
+    // A rate needs two polls.
+    for (at, reports) in polls.by_ref().take(2).collect::<Vec<_>>().await {
+        dashboard.update(at, reports);
+    }
+    print_line(&draw::plain(&dashboard));
+    if dashboard.reports.values().all(Result::is_err) {
+        return Err("no node answers".into());
+    }
+    Ok(())
+}
+
+/// Returns the reports of each interval, with the time since the first poll.
+fn polls(cluster: &Addresses, interval: Duration) -> impl Stream<Item = (Duration, Reports)> {
+    let (began, mut ticks) = (Instant::now(), tokio::time::interval(interval));
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    stream::unfold(ticks, move |mut ticks| async move {
+        ticks.tick().await;
+        Some(((began.elapsed(), report::collect(cluster).await), ticks))
+    })
+}
+
+async fn show(mut polls: impl Stream<Item = (Duration, Reports)> + Unpin) -> io::Result<()> {
+    let mut ended = pin!(crate::signals::ended()?);
+    let mut resized = signal(SignalKind::window_change())?;
+    // Dropping these wrappers restores the terminal, also after an error or a panic.
+    let screen = io::stdout().into_raw_mode()?.into_alternate_screen()?;
+    let mut terminal = Terminal::new(TermionBackend::new(screen))?;
+    let mut quit = quit_key();
+    let is_monochrome = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+    let mut dashboard = Dashboard::default();
+    loop {
+        terminal.draw(|frame| {
+            let area = frame.area();
+            frame.render_widget(&dashboard, area);
+            if is_monochrome {
+                frame
+                    .buffer_mut()
+                    .set_style(area, Style::new().fg(Color::Reset));
+            }
+        })?;
+        tokio::select! {
+            Some((at, reports)) = polls.next() => dashboard.update(at, reports),
+            _ = resized.recv() => {}
+            _ = &mut quit => return Ok(()),
+            () = &mut ended => return Ok(()),
+        }
+    }
+}
+
+/// Waits for a key that quits, on a thread of its own because the read cannot be cancelled.
+fn quit_key() -> oneshot::Receiver<()> {
+    let (pressed, quit) = oneshot::channel();
+    std::thread::spawn(move || {
+        let mut keys = io::stdin().keys().map_while(Result::ok);
+        let _or_closed =
+            keys.find(|key| matches!(key, Key::Char('q' | 'Q') | Key::Esc | Key::Ctrl('c' | 'd')));
+        let _unless_ended = pressed.send(());
+    });
+    quit
+}

@@ -1,0 +1,166 @@
+use std::time::Duration;
+
+use ratatui::Terminal;
+use ratatui::backend::TestBackend;
+use synod_core::{LogIndex, NodeId};
+
+use super::dashboard::Dashboard;
+use super::draw::plain;
+use crate::report::{Details, Report, Reports};
+use crate::wire::View;
+
+/// Returns the reports of three nodes that commit 500 entries per second. Node 3 lags by 7.
+fn reports(second: u64) -> Reports {
+    let nodes = [1, 2, 3].map(NodeId);
+    let committed = LogIndex(500 * second);
+    let report = |node: NodeId| Report {
+        view: View {
+            node,
+            role: if node.0 == 1 { "leader" } else { "follower" }.into(),
+            era: 4,
+            leader: Some(NodeId(1)),
+            committed,
+            applied: LogIndex(committed.0 - node.0 / 3 * 7),
+            durable: committed,
+            snapshot: LogIndex(0),
+            voters: nodes.into(),
+            learners: Vec::new(),
+        },
+        details: Some(Details {
+            uptime_ms: 1000 * second,
+            links: nodes.into(),
+            counters: vec![("commits".into(), committed.0)],
+            ..Details::default()
+        }),
+    };
+    nodes.map(|node| (node, Ok(report(node)))).into()
+}
+
+fn node(reports: &mut Reports, id: u64) -> &mut Report {
+    reports.get_mut(&NodeId(id)).unwrap().as_mut().unwrap()
+}
+
+fn details(reports: &mut Reports, id: u64) -> &mut Details {
+    node(reports, id).details.as_mut().unwrap()
+}
+
+/// Returns the dashboard after two polls that are 2 s apart.
+fn after(earlier: Reports, later: Reports) -> Dashboard {
+    let mut dashboard = Dashboard::default();
+    dashboard.update(Duration::ZERO, earlier);
+    dashboard.update(Duration::from_secs(2), later);
+    dashboard
+}
+
+/// Returns the words on the screen.
+fn screen(dashboard: &Dashboard, width: u16, height: u16) -> String {
+    let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
+    let frame = terminal
+        .draw(|frame| frame.render_widget(dashboard, frame.area()))
+        .unwrap();
+    let text: String = frame
+        .buffer
+        .content
+        .iter()
+        .map(|cell| cell.symbol())
+        .collect();
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
+#[track_caller]
+fn check(screen: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(screen.contains(part), "no `{part}` in {screen}");
+    }
+}
+
+#[test]
+fn rates_and_latencies_are_those_of_the_last_interval() {
+    let (mut earlier, mut later) = (reports(10), reports(12));
+    for reports in [&mut earlier, &mut later] {
+        details(reports, 1).commit.record(Duration::from_secs(9));
+    }
+    details(&mut later, 1)
+        .commit
+        .record(Duration::from_micros(2100));
+    // A node of an earlier version.
+    node(&mut earlier, 3).details = None;
+    node(&mut later, 3).details = None;
+    check(
+        &screen(&after(earlier, later), 80, 24),
+        &[
+            "healthy node 1 leads term 4",
+            "1 leader 4 6000 0 500 2.",
+            "3 follower 4 6000 7 500 - -",
+            "entries/s 500",
+        ],
+    );
+}
+
+#[test]
+fn failures_restarts_and_elections_are_shown() {
+    let mut later = reports(12);
+    later.insert(NodeId(1), Err("no answer".into()));
+    check(
+        &screen(&after(reports(10), later.clone()), 80, 24),
+        &[
+            "synod-kv no leader",
+            "1 no answer",
+            "2 of 3 voters answer",
+            "node 1 has stopped answering",
+        ],
+    );
+    let view = &mut node(&mut later, 2).view;
+    (view.leader, view.era) = (Some(NodeId(2)), 5);
+    details(&mut later, 3).uptime_ms = 1;
+    check(
+        &screen(&after(reports(10), later), 80, 24),
+        &[
+            "degraded",
+            "0s ago node 2 leads term 5",
+            "node 3 has restarted",
+            "3 follower 4 6000 7 -",
+        ],
+    );
+}
+
+#[test]
+fn the_troubles_of_nodes_are_named_in_printable_text() {
+    let mut later = reports(100);
+    node(&mut later, 1).view.learners.push(NodeId(4));
+    node(&mut later, 2).view.applied = LogIndex(0);
+    details(&mut later, 1).cluster = Some("one".into());
+    *details(&mut later, 3) = Details {
+        cluster: Some("another".into()),
+        write_age_ms: Some(61_000),
+        snapshot_error: Some("\x1b[2J".into()),
+        ..Details::default()
+    };
+    check(
+        &plain(&after(reports(10), later)),
+        &[
+            "different clusters",
+            "node 4 is a member and not in --cluster",
+            "node 2 lags by 50000 entries",
+            "node 3 has waited for its disk for 1m01s",
+            "node 3 cannot take a snapshot: \\u{1b}[2J",
+            "node 3 has no link to 1, 2",
+        ],
+    );
+}
+
+#[test]
+fn a_small_terminal_keeps_the_nodes_and_cuts_no_number() {
+    let dashboard = after(reports(2_000_000_000), reports(2_000_000_002));
+    assert!(screen(&dashboard, 36, 5).ends_with("3 follower 4 7"));
+    check(
+        &screen(&dashboard, 42, 5),
+        &["3 follower 4 1000000001000 7"],
+    );
+    for width in [0, 1, 39, 40, 200] {
+        for height in 0..18 {
+            screen(&dashboard, width, height);
+            screen(&Dashboard::default(), width, height);
+        }
+    }
+}
