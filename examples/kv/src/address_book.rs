@@ -29,7 +29,7 @@ impl AddressBook {
             Err(error) => Err(error.to_string()),
         };
         let addresses = addresses.map_err(|why| {
-            let path = path.display();
+            let (path, why) = (path.display(), crate::text::printable(&why));
             format!("cannot read {path}: {why}; delete it and name all members in --peers")
         })?;
         let book = Self {
@@ -68,10 +68,32 @@ impl AddressBook {
     }
 }
 
+/// Parses the file, which an operator may have edited.
 fn parse(text: &str) -> Result<Addresses, String> {
-    let mut lines = text.lines();
+    let lines = text.trim_start_matches('\u{feff}').split(['\n', '\r']);
+    let mut lines = lines.map(str::trim).filter(|line| !line.is_empty());
     if lines.next() != Some(HEADER) {
         return Err(format!("the first line must be `{HEADER}`"));
     }
-    lines.map(|line| one_address("a line", line)).collect()
+    let mut addresses = Addresses::new();
+    for line in lines {
+        let (node, address) = one_address("a line", line)?;
+        if addresses.insert(node, address).is_some() {
+            return Err(format!("node {} has two lines", node.0));
+        }
+    }
+    Ok(addresses)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_edited_file_may_have_blanks_but_no_node_twice() {
+        let edited = parse("\u{feff}synod-kv addresses 1 \r\n  \r\n4 = a:1\r5=b:2\n\n").unwrap();
+        assert_eq!(Vec::from_iter(edited.values()), ["a:1", "b:2"]);
+        let twice = parse("synod-kv addresses 1\n4=a:1\n4=b:2\n");
+        assert_eq!(twice, Err("node 4 has two lines".into()));
+    }
 }
