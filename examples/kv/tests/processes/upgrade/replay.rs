@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use libtest_mimic::Trial;
-use synod_core::{Decode, Encode, frame};
+use synod_core::{Decode, Encode, LogIndex, frame};
 use synod_node::stream::Greeting;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
@@ -24,6 +24,9 @@ const ATTEMPTS: u32 = 5;
 
 /// The time-out for an answer of the follower.
 const ANSWER: Duration = Duration::from_secs(5);
+
+/// A hello or vote, or an acknowledgement with its index. A greater index implies the lower ones.
+type Promise = (String, Option<LogIndex>);
 
 pub(crate) fn trials(settings: Settings) -> impl Iterator<Item = Trial> {
     let directories = operator::trials("released_directories_are_upgraded", settings, directories);
@@ -101,15 +104,16 @@ async fn play(recording: &Recording, protocol: &str, link: &mut TcpStream) -> Re
                 .await
                 .map_err(|error| error.to_string())?;
         } else if let Some(expected) = recorded {
+            let implies = |(what, index): &Promise| *what == expected.0 && *index >= expected.1;
             let answered = timeout(ANSWER, async {
-                while !made.contains(&expected) {
+                while !made.iter().any(implies) {
                     made.extend(promise(protocol, read_packet(link).await.ok()?));
                 }
                 Some(())
             });
             if answered.await != Ok(Some(())) {
                 return Err(format!(
-                    "the follower has not sent `{expected}`, only {made:?}"
+                    "the follower has not sent {expected:?}, only {made:?}"
                 ));
             }
         }
@@ -118,15 +122,16 @@ async fn play(recording: &Recording, protocol: &str, link: &mut TcpStream) -> Re
 }
 
 /// Describes a hello, vote or acknowledgement, without the fields that depend on timing.
-fn promise(protocol: &str, mut packet: Bytes) -> Option<String> {
+fn promise(protocol: &str, mut packet: Bytes) -> Option<Promise> {
     if is_greeting(&packet) {
         let Greeting::Hello(hello) = Greeting::decode_all(packet).unwrap() else {
             return None;
         };
-        return Some(format!(
+        let what = format!(
             "hello of {} in {}, from version {}",
             hello.from, hello.cluster, hello.oldest
-        ));
+        );
+        return Some((what, None));
     }
     let (_, mut body) = frame::read_frame(&mut packet, usize::MAX).unwrap();
     let is_keepalive = u8::decode(&mut body) == Ok(1);
@@ -145,31 +150,31 @@ fn decode<M: Decode + Encode + std::fmt::Debug>(body: &Bytes) -> M {
     message
 }
 
-fn raft_promise(message: synod_raft::Message) -> Option<String> {
+fn raft_promise(message: synod_raft::Message) -> Option<Promise> {
     use synod_raft::Body;
     match message.body {
-        Body::Voted { granted: true, .. } => Some(format!("{message:?}")),
-        Body::Appended { matched, .. } => Some(format!("{matched} in {}", message.term)),
+        Body::Voted { granted: true, .. } => Some((format!("{message:?}"), None)),
+        Body::Appended { matched, .. } => Some((message.term.to_string(), Some(matched))),
         _ => None,
     }
 }
 
-fn paxos_promise(message: synod_paxos::log::Message) -> Option<String> {
+fn paxos_promise(message: synod_paxos::log::Message) -> Option<Promise> {
     use synod_paxos::log::Body;
     match message.body {
-        Body::Promise(_) | Body::Fetch { .. } => Some(format!("{message:?}")),
-        Body::Accepted { held, .. } => Some(format!("{held:?} in {}", message.ballot)),
+        Body::Promise(_) | Body::Fetch { .. } => Some((format!("{message:?}"), None)),
+        Body::Accepted { held, .. } => Some((message.ballot.to_string(), Some(held.through()))),
         _ => None,
     }
 }
 
-fn zab_promise(message: synod_zab::Message) -> Option<String> {
+fn zab_promise(message: synod_zab::Message) -> Option<Promise> {
     use synod_zab::Body;
     match message.body {
         Body::Join { .. } | Body::AckEpoch(_) | Body::AckLeader { .. } => {
-            Some(format!("{message:?}"))
+            Some((format!("{message:?}"), None))
         }
-        Body::Ack { session, last, .. } => Some(format!("{last} in {session:?}")),
+        Body::Ack { session, last, .. } => Some((format!("{session:?}"), Some(last))),
         _ => None,
     }
 }
