@@ -12,7 +12,7 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::time;
 
 use crate::args::Addresses;
-use crate::serve::fresh_seed;
+use crate::seed::fresh_seed;
 use crate::store::{Answer, Change, Query, Summary};
 use crate::wire::{FrameReader, Request, Response, View, write};
 

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::args::DemoArgs;
-use crate::serve::fresh_seed;
+use crate::seed::fresh_seed;
 use cluster::Cluster;
 use load::{PATIENCE, Shared};
 use report::Figures;

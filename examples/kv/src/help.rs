@@ -142,10 +142,13 @@ synod-kv restore FILE         make the directory of one voter of a new cluster
 
   --name NAME                 any text: the same on all voters, and new for each new cluster
   --data DIR                  an empty or absent directory
+  --index-gap N               the indexes to skip, so that no session id is issued twice
+                              (1000000000000); double it for each further restore of one cluster
   --id N, --peers ID=HOST:PORT,..., --protocol NAME (raft)
                               as for `serve`; they may differ from those of the old cluster
 
 Stop the old cluster, restore every voter from a copy of the same file, then start the voters.
+Never restore a voter again once the new cluster has run: use `members replace`.
 ";
 
 pub(crate) const RECOVER: &str = "\

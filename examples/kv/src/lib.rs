@@ -9,9 +9,9 @@
 //! | `store`, `codec` | the application and the encoding of its commands |
 //! | `protocol` | the choice of the replicated log |
 //! | `serve`, `service`, `connections`, `security`, `address_book` | a node |
-//! | `wire`, `client` | the protocol between clients and nodes, and the client |
+//! | `wire`, `client`, `seed` | the protocol between clients and nodes, and the client |
 //! | `commands`, `members`, `leader`, `args`, `help`, `output`, `text`, `signals` | the command line |
-//! | `report`, `health`, `status`, `top` | monitoring |
+//! | `details`, `report`, `health`, `status`, `top` | monitoring |
 //! | `backup`, `offline`, `dump` | backups, recovery and the inspection of logs |
 //! | `demo` | the demonstration |
 #![allow(
@@ -29,6 +29,7 @@ mod codec;
 mod commands;
 mod connections;
 mod demo;
+mod details;
 mod dump;
 mod health;
 mod help;
@@ -41,6 +42,7 @@ mod planted;
 mod protocol;
 mod report;
 mod security;
+mod seed;
 mod serve;
 mod service;
 mod signals;

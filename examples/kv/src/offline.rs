@@ -40,7 +40,10 @@ fn verify_backup(path: &Path) -> Result<(), String> {
 }
 
 fn restore<P: Protocol>(args: &RestoreArgs) -> Result<(), String> {
-    let (config, options) = (P::configure(&args.node)?, RestoreOptions::new(&args.name));
+    let (config, mut options) = (P::configure(&args.node)?, RestoreOptions::new(&args.name));
+    if let Some(entries) = args.index_gap {
+        options = options.index_gap(entries);
+    }
     let report = backup::restore::<P>(&args.file, &args.data, &config, &options);
     print_line(&report.map_err(|error| error.to_string())?.to_string());
     print_line(&format!(

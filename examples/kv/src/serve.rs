@@ -1,7 +1,6 @@
 //! A node: its write-ahead log, transport, replicated log, store and listener for clients.
 
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
@@ -22,13 +21,9 @@ use crate::address_book::AddressBook;
 use crate::args::{Addresses, ServeArgs};
 use crate::output::log_line;
 use crate::protocol::{NodeSettings, Protocol, ProtocolName, with_protocol};
+use crate::seed::fresh_seed;
 use crate::service::{Service, accept};
 use crate::store::Store;
-
-/// Returns a random seed for jitter and the ids of sessions.
-pub(crate) fn fresh_seed() -> u64 {
-    RandomState::new().hash_one(std::process::id())
-}
 
 /// Runs a node until a signal or an error ends it.
 pub(crate) async fn run(args: ServeArgs) -> Result<(), String> {

@@ -15,8 +15,8 @@ use tokio::time::{sleep, timeout};
 use crate::address_book::AddressBook;
 use crate::args::{Addresses, one_address};
 use crate::connections::{Activity, Connections, detect_dead_client, limit};
+use crate::details::Details;
 use crate::protocol::ProtocolName;
-use crate::report::Details;
 use crate::wire::{ATTEMPT, FrameReader, Request, Response, write};
 
 /// The most requests under way on a connection, beyond which it is not read.

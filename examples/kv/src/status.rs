@@ -1,9 +1,10 @@
 //! The command `status`.
 
 use crate::args::{Addresses, StatusArgs};
+use crate::details::Details;
 use crate::health;
 use crate::output::{log_line, print_line};
-use crate::report::{self, Details, Report, Reports};
+use crate::report::{self, Report, Reports};
 use crate::text::{age, ids, latency, or_dash, printable};
 
 /// The columns of the table. Scripts read them by position, so new ones are appended.

@@ -10,7 +10,7 @@ use synod_core::frame::{frame_len, read_frame, write_frame};
 use synod_core::{Decode, DecodeError, Encode, GroupId, LogIndex, NodeId, ReadLevel, Status};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use crate::report::Details;
+use crate::details::Details;
 
 /// The longest request or response, in bytes.
 pub(crate) const LIMIT: usize = 4 << 20;

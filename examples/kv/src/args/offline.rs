@@ -32,6 +32,7 @@ pub(crate) struct RestoreArgs {
     pub(crate) file: PathBuf,
     pub(crate) data: PathBuf,
     pub(crate) name: String,
+    pub(crate) index_gap: Option<u64>,
     pub(crate) protocol: ProtocolName,
     pub(crate) node: NodeSettings,
 }
@@ -60,6 +61,7 @@ pub(super) fn verify_backup(mut parser: lexopt::Parser) -> Result<Action, String
 
 pub(super) fn restore(mut parser: lexopt::Parser) -> Result<Action, String> {
     let (mut file, mut data, mut name, mut id) = (None, None, None, None);
+    let mut index_gap = None;
     let (mut protocol, mut peers) = (ProtocolName::default(), Addresses::new());
     while let Some(arg) = next(&mut parser)? {
         match arg {
@@ -67,6 +69,7 @@ pub(super) fn restore(mut parser: lexopt::Parser) -> Result<Action, String> {
             Value(word) if file.is_none() => file = Some(word.into()),
             Long("name") => name = Some(text(&mut parser)?).filter(|name| !name.is_empty()),
             Long("data") => data = Some(path(&mut parser, "--data")?),
+            Long("index-gap") => index_gap = Some(number(&mut parser, "--index-gap", 1, 1 << 60)?),
             Long("id") => id = Some(node_id(&text(&mut parser)?)?),
             Long("protocol") => protocol = text(&mut parser)?.parse()?,
             Long("peers") => add_addresses(&mut peers, "--peers", &text(&mut parser)?)?,
@@ -79,11 +82,12 @@ pub(super) fn restore(mut parser: lexopt::Parser) -> Result<Action, String> {
         file: file.ok_or_else(|| needs("FILE"))?,
         data: data.ok_or_else(|| needs("--data DIR"))?,
         name: name.ok_or_else(|| needs("--name NAME, a new one that is the same on all voters"))?,
+        index_gap,
         protocol,
         node: NodeSettings {
             id: id.ok_or_else(|| needs("--id N"))?,
             voters: voters.ok_or_else(|| needs("--peers ID=HOST:PORT,..."))?,
-            seed: crate::serve::fresh_seed(),
+            seed: crate::seed::fresh_seed(),
             fast: protocol == ProtocolName::FastPaxos,
             tuning: Tuning::default(),
         },

@@ -16,7 +16,7 @@ use tempfile::TempDir;
 use crate::args::{Addresses, DemoArgs};
 use crate::output::log_line;
 use crate::protocol::ProtocolName;
-use crate::serve::fresh_seed;
+use crate::seed::fresh_seed;
 
 /// The nodes, their addresses and their directory.
 pub(crate) struct Cluster {

@@ -6,7 +6,8 @@ use synod_core::{LogIndex, NodeId};
 
 use super::dashboard::Dashboard;
 use super::draw::plain;
-use crate::report::{Details, Report, Reports};
+use crate::details::Details;
+use crate::report::{Report, Reports};
 use crate::wire::View;
 
 /// Returns the reports of three nodes that commit 500 entries per second. Node 3 lags by 7.
