@@ -1,6 +1,7 @@
 //! The security layer, which identifies the peer before the handshake of the transport.
 
 use alloc::boxed::Box;
+use alloc::sync::Arc;
 use core::fmt;
 use core::time::Duration;
 use std::io;
@@ -35,6 +36,21 @@ pub trait Security: Send + Sync {
     /// connection would not prove anything new. Default: `None`.
     fn max_connection_age(&self) -> Option<Duration> {
         None
+    }
+}
+
+#[async_trait]
+impl Security for Arc<dyn Security> {
+    async fn connect(&self, peer: NodeId, stream: BoxStream) -> io::Result<Secured> {
+        (**self).connect(peer, stream).await
+    }
+
+    async fn accept(&self, stream: BoxStream) -> io::Result<Secured> {
+        (**self).accept(stream).await
+    }
+
+    fn max_connection_age(&self) -> Option<Duration> {
+        (**self).max_connection_age()
     }
 }
 

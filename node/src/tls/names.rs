@@ -31,6 +31,8 @@ enum Scheme {
     /// The DNS name of [`node_name`].
     #[default]
     Dns,
+    /// A DNS name with this label for the cluster.
+    Named(String),
     /// A SPIFFE ID with placeholders.
     Spiffe(String),
 }
@@ -39,6 +41,12 @@ const NODE: &str = "{node}";
 const CLUSTER: &str = "{cluster}";
 
 impl NodeNames {
+    /// DNS names with the name of the cluster instead of its id: `n3.orders.synod`.
+    #[must_use]
+    pub fn of_cluster(name: &str) -> Self {
+        Self(Scheme::Named(name.to_ascii_lowercase()))
+    }
+
     /// SPIFFE IDs, as SPIRE and service meshes issue them: a URI in the subject alternative names.
     /// In `template`, `{node}` stands for the node id, and `{cluster}` for the cluster id. Without
     /// `{cluster}`, the trust domain and path must belong to this cluster alone.
@@ -83,6 +91,7 @@ impl NodeNames {
     pub fn of(&self, node: NodeId, cluster: ClusterId) -> String {
         match &self.0 {
             Scheme::Dns => node_name(node, cluster),
+            Scheme::Named(name) => format!("n{}.{name}.synod", node.0),
             Scheme::Spiffe(template) => template.replacen(NODE, &node.0.to_string(), 1).replacen(
                 CLUSTER,
                 &cluster.0.to_string(),
@@ -95,6 +104,7 @@ impl NodeNames {
     pub(super) fn of_any(&self, cluster: ClusterId) -> String {
         match &self.0 {
             Scheme::Dns => format!("n{NODE}.c{}.synod", cluster.0),
+            Scheme::Named(name) => format!("n{NODE}.{name}.synod"),
             Scheme::Spiffe(template) => template.replacen(CLUSTER, &cluster.0.to_string(), 1),
         }
     }
@@ -104,7 +114,7 @@ impl NodeNames {
     pub(super) fn names(&self, facts: &Facts, node: NodeId, cluster: ClusterId) -> bool {
         let name = self.of(node, cluster);
         match &self.0 {
-            Scheme::Dns => {
+            Scheme::Dns | Scheme::Named(_) => {
                 let suffix = name.split_once('.').map_or("", |(_, rest)| rest);
                 let wildcard = format!("*.{suffix}");
                 facts.dns_names.contains(&name) && !facts.dns_names.contains(&wildcard)
@@ -117,7 +127,7 @@ impl NodeNames {
     /// Returns whether a certificate belongs to any node of the cluster.
     pub(super) fn names_any(&self, facts: &Facts, cluster: ClusterId) -> bool {
         let names = match &self.0 {
-            Scheme::Dns => &facts.dns_names,
+            Scheme::Dns | Scheme::Named(_) => &facts.dns_names,
             Scheme::Spiffe(_) => &facts.uris,
         };
         let template = self.of_any(cluster);

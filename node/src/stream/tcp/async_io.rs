@@ -28,6 +28,27 @@ impl AsyncIoTcp {
         Ok(Self { listener })
     }
 
+    /// Listens on a socket that the caller has prepared.
+    ///
+    /// # Errors
+    ///
+    /// The error of the operating system.
+    pub fn from_std(listener: std::net::TcpListener) -> io::Result<Self> {
+        let listener = TcpListener::try_from(listener)?;
+        Ok(Self { listener })
+    }
+
+    /// Opens a stream to `address`, for a program that does not listen.
+    ///
+    /// # Errors
+    ///
+    /// The address cannot be resolved or reached.
+    pub async fn dial(address: &str) -> io::Result<BoxStream> {
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        Ok(Box::new(stream))
+    }
+
     /// Returns the address on which the network listens.
     ///
     /// # Errors
@@ -46,9 +67,7 @@ impl Network for AsyncIoTcp {
     }
 
     async fn connect(&self, _: NodeId, address: &str) -> io::Result<BoxStream> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
-        Ok(Box::new(stream))
+        Self::dial(address).await
     }
 
     async fn accept(&self) -> io::Result<Incoming> {

@@ -32,6 +32,28 @@ impl TokioTcp {
         Ok(Self { listener })
     }
 
+    /// Listens on a socket that the caller has prepared.
+    ///
+    /// # Errors
+    ///
+    /// The error of the operating system.
+    pub fn from_std(listener: std::net::TcpListener) -> io::Result<Self> {
+        listener.set_nonblocking(true)?;
+        let listener = TcpListener::from_std(listener)?;
+        Ok(Self { listener })
+    }
+
+    /// Opens a stream to `address`, for a program that does not listen.
+    ///
+    /// # Errors
+    ///
+    /// The address cannot be resolved or reached.
+    pub async fn dial(address: &str) -> io::Result<BoxStream> {
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        Ok(Box::new(Adapter(stream)))
+    }
+
     /// Returns the address on which the network listens.
     ///
     /// # Errors
@@ -50,9 +72,7 @@ impl Network for TokioTcp {
     }
 
     async fn connect(&self, _: NodeId, address: &str) -> io::Result<BoxStream> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
-        Ok(Box::new(Adapter(stream)))
+        Self::dial(address).await
     }
 
     async fn accept(&self) -> io::Result<Incoming> {
