@@ -32,7 +32,21 @@ const LAYERS: &[Layer] = &[
     // These run any machine, and so know none.
     layer("synod-node", &["synod-core"], false),
     layer("synod-sim", &["synod-core"], false),
+    layer(
+        TOP,
+        &[
+            "synod-core",
+            "synod-node",
+            "synod-paxos",
+            "synod-raft",
+            "synod-zab",
+        ],
+        false,
+    ),
 ];
+
+/// The crate that assembles the others into a server.
+const TOP: &str = "synod";
 
 const fn layer(name: &'static str, may_use: &'static [&'static str], no_std: bool) -> Layer {
     Layer {
@@ -52,6 +66,16 @@ const FOREIGN: &[&str] = &[
     "getrandom",
     "thiserror",
     "xxhash-rust",
+];
+
+/// Further crates for [`TOP`]: the encoding of typed values, sockets, the limit on open files, and logging.
+const FOREIGN_AT_TOP: &[&str] = &[
+    "rmp-serde",
+    "rustix",
+    "serde",
+    "serde_ignored",
+    "socket2",
+    "tracing",
 ];
 
 fn layer_of(package: &Package) -> Option<&'static Layer> {
@@ -126,7 +150,9 @@ pub(crate) fn foreign(tree: &Tree) -> Vec<String> {
             continue;
         }
         for (used, value) in used_by(&package) {
-            let known = used.starts_with("synod-") || FOREIGN.contains(&used.as_str());
+            let known = used.starts_with("synod-")
+                || FOREIGN.contains(&used.as_str())
+                || package.name() == TOP && FOREIGN_AT_TOP.contains(&used.as_str());
             if !known && !is_optional(&value) {
                 complaints.push(format!(
                     "{} needs {used}, which is not in the list of foreign crates \

@@ -1,0 +1,133 @@
+//! Lists of nodes with their addresses, as people write them.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::{Ipv4Addr, Ipv6Addr};
+use std::ops::Deref;
+use std::str::FromStr;
+
+use synod_core::NodeId;
+
+/// The most nodes in a list.
+const MAX_NODES: usize = 1024;
+
+/// The addresses of nodes: `1=a:7000, 2=b:7000`. Commas, semicolons and line ends separate the items. Names are resolved
+/// for each connection, so they need not exist yet.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Addresses(BTreeMap<NodeId, String>);
+
+/// A list of addresses that breaks a rule.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{item:?} {rule}")]
+pub struct AddressError {
+    item: String,
+    rule: String,
+}
+
+impl AddressError {
+    fn new(item: &str, rule: impl Into<String>) -> Self {
+        let (item, rule) = (item.chars().take(300).collect(), rule.into());
+        Self { item, rule }
+    }
+}
+
+impl FromStr for Addresses {
+    type Err = AddressError;
+
+    fn from_str(list: &str) -> Result<Self, AddressError> {
+        let mut all = BTreeMap::new();
+        let items = list
+            .trim_start_matches('\u{feff}')
+            .split([',', ';', '\n', '\r']);
+        for item in items.map(str::trim).filter(|item| !item.is_empty()) {
+            let (node, address) = parse_item(item)?;
+            let twin = all
+                .iter()
+                .find(|(_, other): &(&NodeId, &String)| other.eq_ignore_ascii_case(&address));
+            let rule = match (all.get(&node), twin) {
+                (Some(other), _) => format!("names node {} twice; it is also at {other}", node.0),
+                (None, Some((twin, _))) => format!("has the address of node {}", twin.0),
+                (None, None) if all.len() == MAX_NODES => {
+                    format!("is beyond the limit of {MAX_NODES} nodes")
+                }
+                (None, None) => {
+                    all.insert(node, address);
+                    continue;
+                }
+            };
+            return Err(AddressError::new(item, rule));
+        }
+        if all.is_empty() {
+            return Err(AddressError::new(
+                list,
+                "names no node; write 1=HOST:PORT, 2=HOST:PORT",
+            ));
+        }
+        Ok(Self(all))
+    }
+}
+
+/// Parses `ID=HOST:PORT`.
+pub(crate) fn parse_item(item: &str) -> Result<(NodeId, String), AddressError> {
+    let error = |rule| AddressError::new(item, rule);
+    let (id, address) = item
+        .split_once('=')
+        .ok_or_else(|| error("must be ID=HOST:PORT"))?;
+    let id = id
+        .trim()
+        .parse()
+        .map_err(|_| error("must begin with the number of a node"))?;
+    let address = address.trim();
+    if address.contains('=') {
+        return Err(error("has several nodes; separate them by commas"));
+    }
+    let has_port = |(_, port): &(&str, &str)| port.parse::<u16>().is_ok_and(|port| port > 0);
+    let (host, _) = address
+        .rsplit_once(':')
+        .filter(has_port)
+        .ok_or_else(|| error("must end with a port from 1 to 65535"))?;
+    if !is_host(host) {
+        return Err(error(
+            "must have a host name or an IP address, without a scheme; write IPv6 as [::1]:7000",
+        ));
+    }
+    Ok((NodeId(id), address.into()))
+}
+
+fn is_host(host: &str) -> bool {
+    let is_name = |name: &str| {
+        (1..=253).contains(&name.len())
+            && name
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+    };
+    if let Some(inner) = host
+        .strip_prefix('[')
+        .and_then(|rest| rest.strip_suffix(']'))
+    {
+        let (address, scope) = inner.split_once('%').unwrap_or((inner, "0"));
+        return address.parse::<Ipv6Addr>().is_ok() && is_name(scope);
+    }
+    let is_dotted_quad = host
+        .split('.')
+        .map(|part| part.parse::<u32>().is_ok())
+        .eq([true; 4]);
+    is_name(host) && (!is_dotted_quad || host.parse::<Ipv4Addr>().is_ok())
+}
+
+impl Deref for Addresses {
+    type Target = BTreeMap<NodeId, String>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl fmt::Display for Addresses {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let items = self
+            .iter()
+            .map(|(node, address)| format!("{}={address}", node.0));
+        f.write_str(&Vec::from_iter(items).join(", "))
+    }
+}

@@ -1,0 +1,161 @@
+//! The settings of a client in another process.
+
+use std::fmt;
+use std::sync::Arc;
+
+use futures::future::select_ok;
+use synod_node::stream::{InsecurePlaintext, Security};
+
+use super::dialler::Dialler;
+use super::remote::Remote;
+use super::{Client, RawClient, Route};
+use crate::cluster::Cluster;
+use crate::endpoint::Reachability;
+use crate::error::StartError;
+use crate::replicated::Replicated;
+use crate::runtime::Runtime;
+
+/// A builder of a client that connects over TCP.
+#[derive(Clone)]
+#[must_use]
+pub struct ClientBuilder {
+    cluster: Option<Cluster>,
+    servers: String,
+    security: Arc<dyn Security>,
+    #[cfg(feature = "tls")]
+    tls: Option<crate::tls::TlsFiles>,
+}
+
+impl<S: Replicated> Client<S> {
+    /// Connects to a cluster without TLS. `servers` lists the [addresses for clients](crate::ServerBuilder::clients):
+    /// `1=a:7001, 2=b:7001, 3=c:7001`. [`ClientBuilder`] has further settings.
+    ///
+    /// # Errors
+    ///
+    /// As for [`ClientBuilder::connect`].
+    pub async fn connect(
+        cluster: impl Into<Cluster>,
+        servers: impl fmt::Display,
+    ) -> Result<Self, StartError> {
+        ClientBuilder::new(cluster, servers).connect().await
+    }
+}
+
+impl ClientBuilder {
+    /// Starts with the name of a cluster and the [`Addresses`](crate::Addresses) at which its servers accept clients.
+    /// A part of the servers is enough, because followers forward requests.
+    pub fn new(cluster: impl Into<Cluster>, servers: impl fmt::Display) -> Self {
+        Self {
+            cluster: Some(cluster.into()),
+            ..Self::any_cluster(servers)
+        }
+    }
+
+    /// Starts without a name. The client does not notice an address that belongs to another cluster.
+    pub fn any_cluster(servers: impl fmt::Display) -> Self {
+        Self {
+            cluster: None,
+            servers: servers.to_string(),
+            security: Arc::new(InsecurePlaintext),
+            #[cfg(feature = "tls")]
+            tls: None,
+        }
+    }
+
+    /// Enables mutual TLS with three PEM files. The certificate of a client has the name of node 0, which no server with
+    /// TLS may be: `n0.orders.synod` in the cluster `orders`.
+    #[cfg(feature = "tls")]
+    pub fn tls<P: Into<std::path::PathBuf>>(
+        mut self,
+        certificate: P,
+        key: P,
+        authorities: P,
+    ) -> Self {
+        self.tls = Some(crate::tls::TlsFiles(
+            [certificate, key, authorities].map(P::into),
+        ));
+        self
+    }
+
+    /// Sets a security layer of your own, for example a `Tls` that you reload.
+    pub fn security(mut self, security: impl Security + 'static) -> Self {
+        self.security = Arc::new(security);
+        self
+    }
+
+    /// Returns a client after one server has answered.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError`] for a bad setting, or with the failure of each server.
+    pub async fn connect<S: Replicated>(self) -> Result<Client<S>, StartError> {
+        let dialler = self.into_dialler()?;
+        let attempts = Vec::from_iter(
+            dialler
+                .servers
+                .keys()
+                .map(|node| Box::pin(dialler.connect(*node))),
+        );
+        if select_ok(attempts).await.is_err() {
+            return Err(StartError::Unreachable(format!(
+                "no server answers: {}",
+                dialler.reachability.hint()
+            )));
+        }
+        Ok(RawClient::new(Route::Remote(Remote::new(dialler))).into())
+    }
+
+    /// Returns a client that connects with its first request, for a program that may start before the cluster.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError`] for a bad setting.
+    pub fn build<S: Replicated>(self) -> Result<Client<S>, StartError> {
+        self.build_raw().map(Client::from)
+    }
+
+    /// Returns a client for bytes that connects with its first request.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError`] for a bad setting.
+    pub fn build_raw(self) -> Result<RawClient, StartError> {
+        Ok(RawClient::new(Route::Remote(Remote::new(
+            self.into_dialler()?,
+        ))))
+    }
+
+    fn into_dialler(self) -> Result<Dialler, StartError> {
+        self.cluster.iter().try_for_each(Cluster::check)?;
+        Ok(Dialler {
+            servers: self
+                .servers
+                .parse()
+                .map_err(|error| StartError::setting("servers", error))?,
+            security: self.open_security()?,
+            cluster: self.cluster,
+            runtime: Runtime::current()?,
+            reachability: Reachability::default(),
+        })
+    }
+
+    fn open_security(&self) -> Result<Arc<dyn Security>, StartError> {
+        #[cfg(feature = "tls")]
+        if let Some(files) = &self.tls {
+            let cluster = self
+                .cluster
+                .as_ref()
+                .ok_or_else(|| StartError::setting("tls", "needs the name of the cluster"))?;
+            return Ok(Arc::new(files.open(cluster, crate::tls::CLIENT)?));
+        }
+        Ok(Arc::clone(&self.security))
+    }
+}
+
+impl fmt::Debug for ClientBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClientBuilder")
+            .field("servers", &self.servers)
+            .finish_non_exhaustive()
+    }
+}

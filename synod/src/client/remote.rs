@@ -1,0 +1,114 @@
+//! One connection to each server, shared by all requests of a client.
+
+use std::collections::{BTreeMap, HashMap};
+use std::future::poll_fn;
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::task::Poll;
+
+use futures::StreamExt as _;
+use futures::channel::{mpsc, oneshot};
+use synod_core::NodeId;
+use synod_core::client::{ClientResponse, RequestId};
+use synod_node::client::AskError;
+
+use super::dialler::Dialler;
+use crate::runtime::{Runtime, lock};
+use crate::wire::{Call, Framed, Request, Response, Watchdog};
+
+type Reply = oneshot::Sender<Result<ClientResponse, AskError>>;
+
+/// The calls that wait for a connection. The sessions limit their number, and the watchdog their age.
+type Queue = mpsc::UnboundedReceiver<(Call, Reply)>;
+
+/// The connections of a client. Each is opened on demand, and closed when this value is dropped.
+pub(crate) struct Remote {
+    pub(super) dialler: Arc<Dialler>,
+    queues: Mutex<BTreeMap<NodeId, mpsc::UnboundedSender<(Call, Reply)>>>,
+}
+
+impl Remote {
+    pub(super) fn new(dialler: Dialler) -> Self {
+        Self {
+            dialler: Arc::new(dialler),
+            queues: Mutex::default(),
+        }
+    }
+
+    pub(super) async fn call(&self, to: NodeId, call: Call) -> Result<ClientResponse, AskError> {
+        let (reply, response) = oneshot::channel();
+        self.enqueue(to, (call, reply))?;
+        response.await.unwrap_or(Err(AskError::Broken))
+    }
+
+    fn enqueue(&self, to: NodeId, call: (Call, Reply)) -> Result<(), AskError> {
+        let mut queues = lock(&self.queues);
+        queues.retain(|_, queue| !queue.is_closed());
+        let queue = queues.entry(to).or_insert_with(|| {
+            let (sender, queue) = mpsc::unbounded();
+            self.dialler
+                .runtime
+                .spawn(run(Arc::clone(&self.dialler), to, queue));
+            sender
+        });
+        queue
+            .unbounded_send(call)
+            .map_err(|_| AskError::Undelivered)
+    }
+}
+
+/// Runs one connection, and then fails the calls that it has not sent.
+async fn run(dialler: Arc<Dialler>, to: NodeId, mut queue: Queue) {
+    if let Ok(framed) = dialler.connect(to).await
+        && let Err(error) = exchange(framed, &mut queue, &dialler.runtime).await
+    {
+        dialler
+            .reachability
+            .failed(to, &dialler.servers[&to], error);
+    }
+    queue.close();
+    while let Some((_, reply)) = queue.next().await {
+        reply.send(Err(AskError::Undelivered)).ok();
+    }
+}
+
+/// Sends calls and delivers responses, until the client is dropped or the connection fails.
+async fn exchange(mut framed: Framed, queue: &mut Queue, runtime: &Runtime) -> io::Result<()> {
+    // Sessions share the connection, so each call gets a number of the connection.
+    let mut sent: HashMap<RequestId, (RequestId, Reply)> = HashMap::new();
+    let mut last = RequestId(0);
+    let mut watchdog = Watchdog::new(runtime);
+    poll_fn(|cx| {
+        while let Poll::Ready(response) = framed.poll_next(cx)? {
+            let Response::Call(response) = response else {
+                return Poll::Ready(Err(io::Error::other(format!("it answers {response:?}"))));
+            };
+            if let Some((id, reply)) = sent.remove(&response.id) {
+                // The caller may have given up this attempt.
+                reply.send(Ok(ClientResponse { id, ..response })).ok();
+            }
+        }
+        while framed.has_room()
+            && let Poll::Ready(next) = queue.poll_next_unpin(cx)
+        {
+            let Some((mut call, reply)) = next else {
+                return Poll::Ready(Ok(()));
+            };
+            if !reply.is_canceled() {
+                last.0 += 1;
+                sent.insert(last, (std::mem::replace(call.id_mut(), last), reply));
+                framed.push(&Request::Call(call));
+            }
+        }
+        let was_full = !framed.has_room();
+        let is_blocked = framed.poll_flush(cx)?.is_pending();
+        // A write proves that the server reads only if the socket's buffer was full.
+        let progress = framed.received() + if is_blocked { framed.sent() } else { 0 };
+        watchdog.check(cx, (!sent.is_empty()).then_some(progress))?;
+        if was_full && framed.has_room() {
+            cx.waker().wake_by_ref();
+        }
+        Poll::Pending
+    })
+    .await
+}

@@ -1,0 +1,70 @@
+//! The sessions of a client. One session has a limited window of commands, so a busy client opens several.
+
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use synod_core::{ClientConfig, SessionLimits};
+use synod_node::client::{ClientHandle, connect};
+
+use super::Route;
+use crate::runtime::fresh_seed;
+
+/// The most sessions of a client.
+const SESSIONS: usize = 16;
+
+/// The sessions, each started when those before it are full.
+#[derive(Default)]
+pub(super) struct Sessions([Session; SESSIONS]);
+
+#[derive(Default)]
+struct Session {
+    handle: OnceLock<ClientHandle>,
+    under_way: AtomicU32,
+}
+
+/// The use of a session by one request.
+pub(super) struct InUse<'a> {
+    pub(super) handle: &'a ClientHandle,
+    under_way: &'a AtomicU32,
+}
+
+impl Sessions {
+    /// Returns the first session with room in its window, or else the one with the shortest queue.
+    pub(super) fn choose(&self, route: &Arc<Route>) -> InUse<'_> {
+        let window = SessionLimits::default().window;
+        let queued =
+            |session: &&Session| session.under_way.load(Relaxed).saturating_sub(window - 1);
+        let Session { handle, under_way } = self.0.iter().min_by_key(queued).unwrap_or(&self.0[0]);
+        under_way.fetch_add(1, Relaxed);
+        InUse {
+            handle: handle.get_or_init(|| start(route, window)),
+            under_way,
+        }
+    }
+
+    pub(super) async fn close(&self) {
+        let started = self.0.iter().filter_map(|session| session.handle.get());
+        futures::future::join_all(started.map(ClientHandle::close)).await;
+    }
+}
+
+fn start(route: &Arc<Route>, window: u32) -> ClientHandle {
+    let config = ClientConfig {
+        in_flight: window,
+        backoff_min: Duration::from_millis(5),
+        backoff_max: Duration::from_millis(100),
+        ..ClientConfig::new(route.nodes(), fresh_seed())
+    };
+    let machine =
+        synod_core::Client::new(config).expect("a route has distinct nodes, and at least one");
+    let (driver, handle) = connect(machine, Arc::clone(route), route.runtime().clone());
+    route.runtime().spawn(driver.run());
+    handle
+}
+
+impl Drop for InUse<'_> {
+    fn drop(&mut self) {
+        self.under_way.fetch_sub(1, Relaxed);
+    }
+}

@@ -1,0 +1,152 @@
+//! The client of a [`Replicated`] state.
+
+use std::borrow::Borrow;
+use std::fmt;
+use std::marker::PhantomData;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{Stream, StreamExt as _, stream};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use synod_core::{ReadLevel, SessionToken};
+
+use super::RawClient;
+use crate::encoding;
+use crate::error::RequestError;
+use crate::replicated::Replicated;
+
+/// A client of a replicated service. It finds the leader and retries until its time-out, 10 s by default.
+///
+/// Clones are cheap and share connections and sessions. Requests that are under way together have no defined order.
+/// Dropping the future of a command does not cancel the command.
+pub struct Client<S> {
+    raw: RawClient,
+    state: PhantomData<fn() -> S>,
+}
+
+impl<S: Replicated> Client<S> {
+    /// Returns a clone with another time-out for its requests.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        self.raw.with_timeout(timeout).into()
+    }
+
+    /// Submits a command. After `Ok` it is durable on a quorum and was applied exactly once, also if leaders failed.
+    ///
+    /// # Errors
+    ///
+    /// [`RequestError`]. Check [`may_have_effect`](RequestError::may_have_effect) before you submit the command again.
+    pub async fn submit(&self, command: S::Command) -> Result<S::Response, RequestError> {
+        let command = encode(&command)?;
+        decode(self.raw.submit(command).await)
+    }
+
+    /// Answers a query from a state with all commands that were acknowledged before this call, to any client.
+    ///
+    /// # Errors
+    ///
+    /// [`RequestError`]; a query can always be repeated.
+    pub async fn query<Q: Serialize + ?Sized>(&self, query: &Q) -> Result<S::Answer, RequestError>
+    where
+        S::Query: Borrow<Q>,
+    {
+        self.query_at(query, ReadLevel::Linearizable).await
+    }
+
+    /// Answers a query at another level. [`ReadLevel::Session`] also includes all that this client has seen.
+    ///
+    /// # Errors
+    ///
+    /// As for [`query`](Self::query).
+    pub async fn query_at<Q: Serialize + ?Sized>(
+        &self,
+        query: &Q,
+        level: ReadLevel,
+    ) -> Result<S::Answer, RequestError>
+    where
+        S::Query: Borrow<Q>,
+    {
+        decode(self.raw.query_at(encode(query)?, level).await)
+    }
+
+    /// Answers a query on any replica, mostly without the leader. The answer may miss the commands of other clients from
+    /// the last `max_staleness`.
+    ///
+    /// # Errors
+    ///
+    /// As for [`query`](Self::query).
+    pub async fn query_within<Q: Serialize + ?Sized>(
+        &self,
+        query: &Q,
+        max_staleness: Duration,
+    ) -> Result<S::Answer, RequestError>
+    where
+        S::Query: Borrow<Q>,
+    {
+        decode(self.raw.query_within(encode(query)?, max_staleness).await)
+    }
+
+    /// Returns the answer to a query, and then each answer that differs from the one before.
+    ///
+    /// The stream follows failovers and never returns to an earlier state. It skips answers that change again before
+    /// the caller asks for the next, so a slow caller costs no memory. While commands are applied, the server evaluates
+    /// the query up to 100 times a second.
+    ///
+    /// After [`RequestError::Unavailable`] the stream continues with the current answer. It ends only after
+    /// [`RequestError::Refused`].
+    pub fn watch<Q: Serialize + ?Sized>(
+        &self,
+        query: &Q,
+    ) -> impl Stream<Item = Result<S::Answer, RequestError>> + Send + Unpin + use<S, Q>
+    where
+        S::Query: Borrow<Q>,
+    {
+        let answers = match encode(query) {
+            Ok(query) => self.raw.watch(query),
+            Err(error) => stream::iter([Err(error)]).boxed(),
+        };
+        answers.map(decode)
+    }
+
+    /// Returns a token for all that this client has seen. With it, another client sees the same at [`ReadLevel::Session`].
+    #[must_use]
+    pub fn token(&self) -> SessionToken {
+        self.raw.token()
+    }
+
+    /// Ends the sessions and waits for that, unless clones of this client remain. Dropping the last clone ends them in
+    /// the background. The sessions of a process that exits earlier expire.
+    pub async fn close(self) {
+        self.raw.close().await;
+    }
+}
+
+fn encode(request: &(impl Serialize + ?Sized)) -> Result<Bytes, RequestError> {
+    encoding::encode(request).map_err(|error| RequestError::Refused(error.to_string()))
+}
+
+fn decode<T: DeserializeOwned>(result: Result<Bytes, RequestError>) -> Result<T, RequestError> {
+    encoding::decode_result(&result?).map_err(|error| RequestError::ResultLost(error.to_string()))
+}
+
+impl<S> From<RawClient> for Client<S> {
+    fn from(raw: RawClient) -> Self {
+        Self {
+            raw,
+            state: PhantomData,
+        }
+    }
+}
+
+impl<S> Clone for Client<S> {
+    fn clone(&self) -> Self {
+        self.raw.clone().into()
+    }
+}
+
+impl<S> fmt::Debug for Client<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.raw.fmt(f)
+    }
+}

@@ -1,0 +1,121 @@
+//! The encoding of typed values: a format byte, then `MessagePack` with the names of fields and variants.
+//!
+//! Commands stay in the log and states stay in snapshots, so each release of an application must read what earlier ones
+//! have written. Test that with [`decode`] on bytes from [`encode`] that you keep.
+//!
+//! | change | later releases read earlier data | earlier releases read later data |
+//! |---|---|---|
+//! | reorder fields or variants; rename a type | yes | yes |
+//! | add a variant | yes | until the variant is used |
+//! | add a field with `#[serde(default, skip_serializing_if = "...")]` | yes | until the field is set |
+//! | widen an integer; change `T` to `Option<T>` | yes | until a new value is used |
+//! | rename a field or variant | with `#[serde(rename = "old")]` | the same |
+//! | remove a field or variant of a command or state | no | |
+//!
+//! A server refuses a command with an unknown field or variant. If it meets one in the log or in a snapshot, it stops:
+//! to skip it would give the replicas different states. So upgrade all nodes first, and use the addition afterwards.
+//! Clients ignore unknown fields of responses and answers.
+//!
+//! Serde hides unknown fields inside of `flatten`, `untagged` and `tag` types; use `deny_unknown_fields` there where
+//! possible. `Some(())` and `Some(None)` are read as `None`.
+
+use bytes::Bytes;
+use rmp_serde::Deserializer;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// The first byte of a value.
+const FORMAT: u8 = 1;
+
+/// The first byte of an error text that replaces a response or an answer.
+const FAILURE: u8 = 0;
+
+/// The deepest nesting of sequences, maps and structs. Deeper ones could overflow the stack.
+const MAX_DEPTH: usize = 128;
+
+/// A value that cannot be encoded, or bytes that are not a value of the expected type.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct EncodingError(String);
+
+/// Encodes a value.
+///
+/// # Errors
+///
+/// The error of the value's `Serialize`.
+pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, EncodingError> {
+    let mut out = Vec::with_capacity(64);
+    out.push(FORMAT);
+    match rmp_serde::encode::write_named(&mut out, value) {
+        Ok(()) => Ok(out.into()),
+        Err(error) => Err(EncodingError(format!(
+            "cannot encode {}: {error}",
+            std::any::type_name::<T>()
+        ))),
+    }
+}
+
+/// Decodes a command, a query or a state as a server does.
+///
+/// # Errors
+///
+/// The bytes are not a `T`, have an unknown field, or have sequences, maps and structs more than 128 levels deep.
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
+    let mut unknown = None;
+    let value = decode_with(bytes, |path| {
+        unknown.get_or_insert_with(|| path.to_string());
+    })?;
+    match unknown {
+        None => Ok(value),
+        Some(path) => Err(undecodable::<T>(&format!("unknown field `{path}`"))),
+    }
+}
+
+/// Decodes a response or an answer, and ignores unknown fields.
+pub(crate) fn decode_result<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
+    match bytes {
+        [FAILURE, why @ ..] => Err(EncodingError(printable(&String::from_utf8_lossy(why)))),
+        _ => decode_with(bytes, |_| {}),
+    }
+}
+
+/// Returns the bytes that report an error to [`decode_result`].
+pub(crate) fn failure(error: EncodingError) -> Bytes {
+    [&[FAILURE], error.0.as_bytes()].concat().into()
+}
+
+fn decode_with<T: DeserializeOwned>(
+    bytes: &[u8],
+    on_unknown: impl FnMut(serde_ignored::Path<'_>),
+) -> Result<T, EncodingError> {
+    let [FORMAT, value @ ..] = bytes else {
+        return Err(undecodable::<T>(&format!(
+            "the format is {:?}, not {FORMAT}",
+            bytes.first()
+        )));
+    };
+    let mut deserializer = Deserializer::from_read_ref(value);
+    deserializer.set_max_depth(MAX_DEPTH);
+    serde_ignored::deserialize(&mut deserializer, on_unknown)
+        .map_err(|error| undecodable::<T>(&error.to_string()))
+}
+
+fn undecodable<T>(why: &str) -> EncodingError {
+    EncodingError(format!(
+        "cannot decode {}: {}",
+        std::any::type_name::<T>(),
+        printable(why)
+    ))
+}
+
+/// Shortens a text that quotes the input, and replaces its control characters.
+fn printable(text: &str) -> String {
+    let replace = |c: char| {
+        if c.is_control() {
+            char::REPLACEMENT_CHARACTER
+        } else {
+            c
+        }
+    };
+    text.chars().take(1000).map(replace).collect()
+}

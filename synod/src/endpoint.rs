@@ -1,0 +1,10 @@
+//! The server's end of the client protocol, for clients in this process and in others.
+
+mod connections;
+mod listener;
+mod reachability;
+mod service;
+
+pub(crate) use listener::accept;
+pub(crate) use reachability::Reachability;
+pub(crate) use service::{CommandCheck, Endpoint};

@@ -1,0 +1,100 @@
+//! Accepts connections of clients, and moves requests and responses.
+
+use std::future::poll_fn;
+use std::io;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use synod_node::stream::{BoxStream, Network, Security};
+
+use super::Endpoint;
+use super::connections::{Activity, Connections, limit};
+use crate::wire::{Framed, Response, Watchdog};
+
+/// The most requests under way on a connection, beyond which it is not read.
+const UNDER_WAY: usize = 4096;
+
+/// The most requests that a connection takes before other tasks run.
+const BATCH: usize = 256;
+
+/// The time-out for the handshake of the security layer.
+const HANDSHAKE: Duration = Duration::from_secs(5);
+
+/// Serves clients. Dropping the future closes all connections.
+pub(crate) async fn accept(
+    network: Box<dyn Network>,
+    security: Arc<dyn Security>,
+    endpoint: Arc<Endpoint>,
+) {
+    let runtime = &endpoint.runtime;
+    let mut connections = Connections::new(limit());
+    loop {
+        let Ok(incoming) = network.accept().await else {
+            // The error may pass, such as a lack of file descriptors.
+            runtime.sleep(Duration::from_millis(50)).await;
+            continue;
+        };
+        if connections.make_room().await {
+            let (security, endpoint) = (Arc::clone(&security), Arc::clone(&endpoint));
+            runtime.spawn(connections.add(|activity| async move {
+                if let Err(error) = serve(incoming.stream, &security, &endpoint, &activity).await {
+                    tracing::debug!(target: "synod", "client at {}: {error}", incoming.remote);
+                }
+            }));
+        } else {
+            let why = "this node serves as many clients as it may, and all of them are busy";
+            // The buffer of a new connection has room for this answer. A client with TLS sees a failed handshake.
+            let mut framed = Framed::new(incoming.stream);
+            runtime
+                .timeout(HANDSHAKE, framed.send(&Response::Refused(None, why.into())))
+                .await;
+        }
+    }
+}
+
+/// Serves a connection until it ends or a request is malformed.
+async fn serve(
+    stream: BoxStream,
+    security: &dyn Security,
+    endpoint: &Endpoint,
+    activity: &Activity,
+) -> io::Result<()> {
+    let secured = endpoint
+        .runtime
+        .timeout(HANDSHAKE, security.accept(stream))
+        .await;
+    let mut framed = Framed::new(secured.ok_or(io::ErrorKind::TimedOut)??.stream);
+    let mut under_way = FuturesUnordered::new();
+    let mut watchdog = Watchdog::new(&endpoint.runtime);
+    poll_fn(|cx| {
+        let mut room = if framed.has_room() {
+            BATCH.min(UNDER_WAY - under_way.len())
+        } else {
+            0
+        };
+        while room > 0
+            && let Poll::Ready(request) = framed.poll_next(cx)?
+        {
+            under_way.push(endpoint.answer(request));
+            room -= 1;
+        }
+        while framed.has_room()
+            && let Poll::Ready(Some(response)) = under_way.poll_next_unpin(cx)
+        {
+            framed.push(&response);
+        }
+        let has_more = !framed.has_room() || room == 0 && under_way.len() < UNDER_WAY;
+        let is_blocked = framed.poll_flush(cx)?.is_pending();
+        // A client that reads no responses would keep their memory.
+        watchdog.check(cx, is_blocked.then(|| framed.sent()))?;
+        activity.set_busy(is_blocked || !under_way.is_empty());
+        if has_more && framed.has_room() {
+            cx.waker().wake_by_ref();
+        }
+        Poll::Pending
+    })
+    .await
+}

@@ -1,0 +1,146 @@
+//! Answers the requests of clients.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_core::client::{ClientAnswer, ClientCall, ClientResponse};
+use synod_core::session::SessionResponse;
+use synod_core::{Clock as _, Encode as _, LogIndex, Status};
+use synod_node::{Handle, NodeError, ReadResponse};
+
+use super::Reachability;
+use crate::cluster::Cluster;
+use crate::encoding::EncodingError;
+use crate::runtime::Runtime;
+use crate::wire::{Call, LONG_POLL, MAX_PAYLOAD, RecentQuery, Request, Response, digest};
+
+/// The shortest time between two evaluations of a watched query whose answer stays the same.
+const WATCH_PAUSE: Duration = Duration::from_millis(10);
+
+/// A function that refuses commands that the state machine could not decode.
+pub(crate) type CommandCheck = fn(&[u8]) -> Result<(), EncodingError>;
+
+/// The state that all clients of a server share.
+pub(crate) struct Endpoint {
+    pub(crate) cluster: Cluster,
+    pub(crate) node: Handle,
+    pub(crate) runtime: Runtime,
+    pub(crate) check: CommandCheck,
+    pub(crate) peers: Arc<Reachability>,
+    /// The outcome of the node, once it has ended.
+    pub(crate) outcome: OnceLock<Result<(), NodeError>>,
+}
+
+impl Endpoint {
+    /// Answers a request from the network.
+    pub(super) async fn answer(&self, request: Request) -> Response {
+        match request {
+            Request::Call(call) => Response::Call(fit_frame(self.call(call).await)),
+            Request::Hello(cluster, node)
+                if (cluster, node) == (self.cluster.id, self.node.node()) =>
+            {
+                Response::Done(None)
+            }
+            Request::Hello(..) => {
+                let why = format!(
+                    "this is node {} of the cluster {}",
+                    self.node.node().0,
+                    self.cluster
+                );
+                Response::Refused(None, why)
+            }
+        }
+    }
+
+    pub(crate) async fn call(&self, call: Call) -> ClientResponse {
+        let (id, attempt, answer) = match call {
+            Call::Session(request) => {
+                // A committed command that cannot be decoded would stop every node.
+                if let ClientCall::Command { command, .. } = &request.call
+                    && let Err(error) = (self.check)(command)
+                {
+                    (
+                        request.id,
+                        request.attempt,
+                        ClientAnswer::Refused(error.to_string()),
+                    )
+                } else {
+                    return self.node.serve(request).await;
+                }
+            }
+            // Boxed, so that the future of every command stays small.
+            Call::Recent(query) => (query.id, 1, Box::pin(self.read_recent(query)).await),
+        };
+        ClientResponse {
+            id,
+            attempt,
+            leader: self.node.leader(),
+            answer,
+        }
+    }
+
+    /// Returns the probable reason why this node does not answer.
+    pub(crate) fn hint(&self) -> String {
+        match self.outcome.get() {
+            Some(Ok(())) => "the server was shut down or dropped".into(),
+            Some(Err(error)) => format!("the server has stopped: {error}"),
+            None => self.peers.hint(),
+        }
+    }
+
+    /// Returns the first answer that is new to the client, `Busy` if there is none, or `NotLeader` if the client should
+    /// ask another node.
+    async fn read_recent(&self, asked: RecentQuery) -> ClientAnswer {
+        let until = self.runtime.now() + LONG_POLL;
+        let mut max_staleness = asked.max_staleness;
+        loop {
+            let Ok(ReadResponse { response, index }) = self
+                .node
+                .read_within(asked.query.clone(), max_staleness)
+                .await
+            else {
+                return ClientAnswer::NotLeader;
+            };
+            if index < asked.seen && !max_staleness.is_zero() {
+                // A linearizable read sees all that the client has seen on other nodes.
+                max_staleness = Duration::ZERO;
+                continue;
+            }
+            if asked.unless.is_none_or(|known| known != digest(&response)) {
+                return ClientAnswer::Read { index, response };
+            }
+            self.runtime.sleep(WATCH_PAUSE).await;
+            if !self
+                .applies_after(index, until.since(self.runtime.now()))
+                .await
+            {
+                return ClientAnswer::Busy;
+            }
+        }
+    }
+
+    async fn applies_after(&self, index: LogIndex, within: Duration) -> bool {
+        let has_applied = |status: &Status| status.applied > index;
+        !within.is_zero() && self.node.wait_for_status(has_applied, within).await.is_ok()
+    }
+}
+
+/// Replaces a result that is too long for a frame. It would end the connection at each retry.
+fn fit_frame(mut to_send: ClientResponse) -> ClientResponse {
+    let is_too_long = |result: &Bytes| result.len() > MAX_PAYLOAD;
+    if let ClientAnswer::Applied { response, .. } = &mut to_send.answer
+        && is_too_long(response)
+    {
+        *response = SessionResponse::Stale.to_bytes();
+    } else if let ClientAnswer::Read { response, .. } = &to_send.answer
+        && is_too_long(response)
+    {
+        let why = format!(
+            "the answer has {} bytes, the limit is {MAX_PAYLOAD}",
+            response.len()
+        );
+        to_send.answer = ClientAnswer::Refused(why);
+    }
+    to_send
+}

@@ -1,0 +1,117 @@
+//! The errors of a start and of a request. `Debug` prints the message, because `main` prints its error that way.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fmt, io};
+
+/// The reason why a server or a client has not started.
+#[derive(thiserror::Error)]
+#[non_exhaustive]
+pub enum StartError {
+    /// A setting is missing or breaks a rule.
+    #[error("{name}: {why}")]
+    Setting {
+        /// The method of the builder.
+        name: &'static str,
+        /// The value and the rule.
+        why: String,
+    },
+    /// The directory has no data, and the node was told neither to found nor to join a cluster.
+    #[error(
+        "the data directory {0:?} has no data: check the path and the mount; set found(true) for the first start of a new \
+         cluster, or join(true) for a new node of a running one"
+    )]
+    NoData(PathBuf),
+    /// The directory is in use, is damaged, or belongs to another cluster, node or protocol.
+    #[error("cannot use the data directory {path:?}: {why}")]
+    Directory {
+        /// The directory.
+        path: PathBuf,
+        /// The reason.
+        why: String,
+    },
+    /// An address cannot be bound.
+    #[error(
+        "cannot listen at {address}: {error}; it must be a free port on an address of this machine"
+    )]
+    Listen {
+        /// The address.
+        address: String,
+        /// The error of the operating system.
+        error: io::Error,
+    },
+    /// Nodes that are needed do not answer. The text has the address and the last failure of each.
+    #[error("{0}")]
+    Unreachable(String),
+    /// The caller is not in a runtime that this crate was built for.
+    #[error("no runtime: call this inside of a tokio runtime, or enable the feature `smol`")]
+    NoRuntime,
+}
+
+impl StartError {
+    pub(crate) fn setting(name: &'static str, why: impl fmt::Display) -> Self {
+        Self::Setting {
+            name,
+            why: why.to_string(),
+        }
+    }
+
+    pub(crate) fn directory(path: &Path, why: impl fmt::Display) -> Self {
+        Self::Directory {
+            path: path.into(),
+            why: why.to_string(),
+        }
+    }
+}
+
+/// The reason why a request has no result.
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RequestError {
+    /// No quorum has answered in time. The request had no effect.
+    #[error("no answer within {within:?}, and the request had no effect: {hint}")]
+    Unavailable {
+        /// The time-out.
+        within: Duration,
+        /// The nodes that could not be reached, and why.
+        hint: String,
+    },
+    /// The command was sent and has no answer. It may have been applied or may still be, at most once.
+    #[error("the command may or may not have been applied: {hint}")]
+    Unknown {
+        /// The nodes that could not be reached, and why.
+        hint: String,
+    },
+    /// The request was carried out, but its result is too long, no longer kept, or not of the expected type.
+    #[error("the request was carried out, but its result is lost: {0}")]
+    ResultLost(String),
+    /// The request had no effect, and a retry would not help.
+    #[error("refused: {0}")]
+    Refused(String),
+    /// This client has too many requests under way. The request had no effect.
+    #[error("the client is overloaded: {0}")]
+    Overloaded(String),
+}
+
+impl RequestError {
+    /// Returns whether the command may have changed the state. If not, it is safe to submit it again.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Unknown { .. } | Self::ResultLost(_) => true,
+            Self::Unavailable { .. } | Self::Refused(_) | Self::Overloaded(_) => false,
+        }
+    }
+}
+
+impl fmt::Debug for StartError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl fmt::Debug for RequestError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}

@@ -1,0 +1,36 @@
+#![doc = include_str!("../README.md")]
+#![allow(
+    clippy::std_instead_of_alloc,
+    clippy::std_instead_of_core,
+    reason = "this crate opens sockets and files"
+)]
+
+#[cfg(not(any(feature = "tokio", feature = "smol")))]
+compile_error!("synod needs a runtime: enable its feature `tokio` or `smol`");
+
+mod addresses;
+mod client;
+mod cluster;
+pub mod encoding;
+mod endpoint;
+mod error;
+mod replicated;
+mod runtime;
+mod server;
+#[cfg(feature = "tls")]
+mod tls;
+mod wire;
+
+pub use addresses::{AddressError, Addresses};
+pub use client::{Client, ClientBuilder, RawClient};
+pub use cluster::Cluster;
+pub use error::{RequestError, StartError};
+pub use replicated::{Replicated, Typed};
+pub use server::{Event, Protocol, Server, ServerBuilder};
+pub use synod_core::{NodeId, ReadLevel, Role, SessionToken};
+pub use synod_node::NodeError;
+// The lower layers, in the versions that this crate uses.
+pub use {
+    bytes, synod_core as core, synod_node as node, synod_paxos as paxos, synod_raft as raft,
+    synod_zab as zab,
+};

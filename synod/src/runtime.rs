@@ -1,0 +1,175 @@
+//! Tasks, time and sockets on tokio or smol. No other module names a runtime.
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::io;
+use std::net::{SocketAddr, TcpListener, ToSocketAddrs as _};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures::channel::oneshot;
+use futures::future::{Either, select};
+use socket2::{SockRef, TcpKeepalive};
+use synod_core::{Clock, Instant};
+use synod_node::stream::{BoxStream, Network};
+
+use crate::error::StartError;
+
+/// The runtime of the caller that has started a server or client.
+#[derive(Clone)]
+pub(crate) struct Runtime {
+    executor: Executor,
+    clock: Arc<dyn Clock>,
+}
+
+#[derive(Clone)]
+enum Executor {
+    #[cfg(feature = "tokio")]
+    Tokio(tokio::runtime::Handle),
+    #[cfg(feature = "smol")]
+    Smol,
+}
+
+impl Runtime {
+    pub(crate) fn current() -> Result<Self, StartError> {
+        #[cfg(feature = "tokio")]
+        if let Ok(handle) = tokio::runtime::Handle::try_current() {
+            let clock = Arc::new(synod_node::clock::TokioClock::new());
+            return Ok(Self {
+                executor: Executor::Tokio(handle),
+                clock,
+            });
+        }
+        #[cfg(feature = "smol")]
+        return Ok(Self {
+            executor: Executor::Smol,
+            clock: Arc::new(synod_node::clock::AsyncIoClock::new()),
+        });
+        #[cfg(not(feature = "smol"))]
+        Err(StartError::NoRuntime)
+    }
+
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        match &self.executor {
+            #[cfg(feature = "tokio")]
+            Executor::Tokio(handle) => drop(handle.spawn(task)),
+            #[cfg(feature = "smol")]
+            Executor::Smol => smol::spawn(task).detach(),
+        }
+    }
+
+    /// Runs blocking work on another thread.
+    pub(crate) async fn unblock<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let (done, result) = oneshot::channel();
+        let work = move || drop(done.send(catch_unwind(AssertUnwindSafe(work))));
+        match &self.executor {
+            #[cfg(feature = "tokio")]
+            Executor::Tokio(handle) => drop(handle.spawn_blocking(work)),
+            #[cfg(feature = "smol")]
+            Executor::Smol => smol::unblock(work).detach(),
+        }
+        match result.await {
+            Ok(result) => result.unwrap_or_else(|panic| resume_unwind(panic)),
+            // The runtime is shutting down, and drops the caller's task next.
+            Err(oneshot::Canceled) => std::future::pending().await,
+        }
+    }
+
+    pub(crate) async fn sleep(&self, duration: Duration) {
+        self.sleep_until(self.now() + duration).await;
+    }
+
+    /// Returns `None` if `future` takes longer than `within`.
+    pub(crate) async fn timeout<T>(
+        &self,
+        within: Duration,
+        future: impl Future<Output = T>,
+    ) -> Option<T> {
+        match select(pin!(future), pin!(self.sleep(within))).await {
+            Either::Left((output, _)) => Some(output),
+            Either::Right(_) => None,
+        }
+    }
+
+    /// Listens at `address`, and returns the address that is bound.
+    pub(crate) async fn listen(
+        &self,
+        address: &str,
+    ) -> Result<(Box<dyn Network>, SocketAddr), StartError> {
+        let listening = async {
+            let address = address.to_owned();
+            let listener = self
+                .unblock(move || TcpListener::bind(address.trim()))
+                .await?;
+            let bound = listener.local_addr()?;
+            // Accepted connections inherit the probes, which detect a machine that has failed.
+            let probes = TcpKeepalive::new()
+                .with_time(Duration::from_secs(60))
+                .with_interval(Duration::from_secs(10));
+            SockRef::from(&listener).set_tcp_keepalive(&probes)?;
+            // All clients connect at once after a failover.
+            SockRef::from(&listener).listen(1024)?;
+            let network: Box<dyn Network> = match self.executor {
+                #[cfg(feature = "tokio")]
+                Executor::Tokio(_) => Box::new(synod_node::stream::TokioTcp::from_std(listener)?),
+                #[cfg(feature = "smol")]
+                Executor::Smol => Box::new(synod_node::stream::AsyncIoTcp::from_std(listener)?),
+            };
+            Ok((network, bound))
+        };
+        listening.await.map_err(|error| StartError::Listen {
+            address: address.into(),
+            error,
+        })
+    }
+
+    /// Connects to the first address of a name that answers. The addresses share the time equally.
+    pub(crate) async fn connect(&self, name: &str, within: Duration) -> io::Result<BoxStream> {
+        let name = name.to_owned();
+        let addresses = self.unblock(move || name.to_socket_addrs()).await?;
+        let share = within / u32::try_from(addresses.len().max(1)).unwrap_or(u32::MAX);
+        let mut failure = io::ErrorKind::NotFound.into();
+        for address in addresses {
+            match self.timeout(share, self.dial(&address.to_string())).await {
+                Some(Ok(stream)) => return Ok(stream),
+                Some(Err(error)) => failure = error,
+                None => failure = io::ErrorKind::TimedOut.into(),
+            }
+        }
+        Err(failure)
+    }
+
+    async fn dial(&self, address: &str) -> io::Result<BoxStream> {
+        match self.executor {
+            #[cfg(feature = "tokio")]
+            Executor::Tokio(_) => synod_node::stream::TokioTcp::dial(address).await,
+            #[cfg(feature = "smol")]
+            Executor::Smol => synod_node::stream::AsyncIoTcp::dial(address).await,
+        }
+    }
+}
+
+#[async_trait::async_trait]
+impl Clock for Runtime {
+    fn now(&self) -> Instant {
+        self.clock.now()
+    }
+
+    async fn sleep_until(&self, at: Instant) {
+        self.clock.sleep_until(at).await;
+    }
+}
+
+/// Returns a random seed for jitter.
+pub(crate) fn fresh_seed() -> u64 {
+    RandomState::new().hash_one("seed")
+}
+
+/// Locks a mutex. No value of this crate is inconsistent after a panic.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,236 @@
+//! The settings of a server.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_core::{LogStorage, NodeId};
+use synod_node::stream::{Security, StreamConfigBuilder};
+use synod_node::wal::{Wal, WalConfig};
+use synod_paxos::log::ConfigBuilder as PaxosBuilder;
+use synod_raft::ConfigBuilder as RaftBuilder;
+use synod_zab::ConfigBuilder as ZabBuilder;
+
+use super::event::{self, Event, Observer};
+use super::protocol::{Builders, Protocol};
+use crate::cluster::Cluster;
+
+type Adjustments<T> = Vec<Box<dyn FnOnce(T) -> T + Send>>;
+
+/// A builder of a [`Server`](crate::Server). [`peers`](Self::peers) and [`data`](Self::data) are required;
+/// [`start`](Self::start) checks all settings.
+#[must_use]
+pub struct ServerBuilder {
+    pub(super) settings: Settings,
+    pub(super) adjust_protocols: Adjustments<Builders>,
+    pub(super) adjust_transport: Adjustments<StreamConfigBuilder>,
+    pub(super) wrap_storage: Box<dyn FnOnce(Wal) -> Box<dyn LogStorage> + Send>,
+}
+
+/// The settings that are plain values.
+pub(super) struct Settings {
+    pub(super) cluster: Cluster,
+    pub(super) id: NodeId,
+    pub(super) peers: String,
+    pub(super) data: PathBuf,
+    pub(super) found: bool,
+    pub(super) join: bool,
+    pub(super) protocol: Protocol,
+    pub(super) listen: Option<String>,
+    pub(super) clients: Option<String>,
+    pub(super) founder_timeout: Duration,
+    pub(super) observer: Observer,
+    pub(super) node: synod_node::ConfigBuilder,
+    pub(super) wal: WalConfig,
+    /// The layers for peers and for clients.
+    pub(super) security: Option<[Arc<dyn Security>; 2]>,
+    #[cfg(feature = "tls")]
+    pub(super) tls: Option<crate::tls::TlsFiles>,
+}
+
+impl ServerBuilder {
+    pub(super) fn new(cluster: Cluster, id: NodeId) -> Self {
+        let settings = Settings {
+            node: synod_node::Config::builder().name(cluster.name.as_deref().unwrap_or("synod")),
+            cluster,
+            id,
+            peers: String::new(),
+            data: PathBuf::new(),
+            found: false,
+            join: false,
+            protocol: Protocol::default(),
+            listen: None,
+            clients: None,
+            founder_timeout: Duration::from_secs(60),
+            observer: event::to_tracing(id),
+            wal: WalConfig::default(),
+            security: None,
+            #[cfg(feature = "tls")]
+            tls: None,
+        };
+        Self {
+            settings,
+            adjust_protocols: Vec::new(),
+            adjust_transport: Vec::new(),
+            wrap_storage: Box::new(|wal| Box::new(wal)),
+        }
+    }
+
+    /// Sets the [`Addresses`](crate::Addresses) at which the nodes reach each other, including this node:
+    /// `1=a:7000, 2=b:7000, 3=c:7000`. In a new cluster they are the voters. An address may change at a restart.
+    pub fn peers(mut self, peers: impl fmt::Display) -> Self {
+        self.settings.peers = peers.to_string();
+        self
+    }
+
+    /// Sets the directory for the log and the snapshots of this node.
+    pub fn data(mut self, directory: impl Into<PathBuf>) -> Self {
+        self.settings.data = directory.into();
+        self
+    }
+
+    /// Sets whether an empty directory founds a new cluster together with the peers. A directory with data is always
+    /// continued. Default: `false`, so that a wrong path or a missing mount is an error.
+    pub fn found(mut self, is_first_start: bool) -> Self {
+        self.settings.found = is_first_start;
+        self
+    }
+
+    /// Sets whether this node learns the members from a running cluster, which must add it. Its directory may be empty.
+    /// Default: `false`.
+    pub fn join(mut self, joins: bool) -> Self {
+        self.settings.join = joins;
+        self
+    }
+
+    /// Sets the protocol. Default: Raft.
+    pub fn protocol(mut self, protocol: Protocol) -> Self {
+        self.settings.protocol = protocol;
+        self
+    }
+
+    /// Accepts clients from other processes at this address. Every client that can connect may also change the members.
+    /// Default: only clients in this process.
+    pub fn clients(mut self, address: impl Into<String>) -> Self {
+        self.settings.clients = Some(address.into());
+        self
+    }
+
+    /// Sets the address at which this node listens for peers, such as `0.0.0.0:7000` in a container. Default: its own
+    /// address among the peers.
+    pub fn listen(mut self, address: impl Into<String>) -> Self {
+        self.settings.listen = Some(address.into());
+        self
+    }
+
+    /// Enables mutual TLS for peers and clients with three PEM files. The certificate of node 1 in the cluster `orders`
+    /// has the DNS name `n1.orders.synod`. Without TLS, any program that reaches a port can read and change all data.
+    #[cfg(feature = "tls")]
+    pub fn tls<P: Into<PathBuf>>(mut self, certificate: P, key: P, authorities: P) -> Self {
+        self.settings.tls = Some(crate::tls::TlsFiles(
+            [certificate, key, authorities].map(P::into),
+        ));
+        self
+    }
+
+    /// Sets security layers of your own for peers and for clients, for example with SPIFFE names or revocation lists.
+    pub fn security(
+        mut self,
+        peers: impl Security + 'static,
+        clients: impl Security + 'static,
+    ) -> Self {
+        self.settings.security = Some([Arc::new(peers), Arc::new(clients)]);
+        self
+    }
+
+    /// Sets how long a node of a new cluster waits in [`start`](Self::start) for the peer with the lowest id. Default: 60 s.
+    pub fn founder_timeout(mut self, timeout: Duration) -> Self {
+        self.settings.founder_timeout = timeout;
+        self
+    }
+
+    /// Sets the receiver of events, which must not block. Default: `tracing`, with the target `synod`.
+    pub fn on_event(mut self, observer: impl Fn(&Event) + Send + Sync + 'static) -> Self {
+        self.settings.observer = Arc::new(observer);
+        self
+    }
+
+    // The lower layers.
+
+    /// Adjusts the settings that apply if the protocol is Raft: time-outs, leases, priorities.
+    pub fn raft(
+        mut self,
+        adjust: impl FnOnce(RaftBuilder) -> RaftBuilder + Send + 'static,
+    ) -> Self {
+        self.adjust_protocols.push(Box::new(|all| Builders {
+            raft: adjust(all.raft),
+            ..all
+        }));
+        self
+    }
+
+    /// Adjusts the settings that apply if the protocol is Multi-Paxos or Fast Paxos.
+    pub fn paxos(
+        mut self,
+        adjust: impl FnOnce(PaxosBuilder) -> PaxosBuilder + Send + 'static,
+    ) -> Self {
+        self.adjust_protocols.push(Box::new(|all| Builders {
+            paxos: adjust(all.paxos),
+            ..all
+        }));
+        self
+    }
+
+    /// Adjusts the settings that apply if the protocol is ZAB.
+    pub fn zab(mut self, adjust: impl FnOnce(ZabBuilder) -> ZabBuilder + Send + 'static) -> Self {
+        self.adjust_protocols.push(Box::new(|all| Builders {
+            zab: adjust(all.zab),
+            ..all
+        }));
+        self
+    }
+
+    /// Adjusts the driver: when it takes snapshots, and how many requests it accepts.
+    pub fn node(
+        mut self,
+        adjust: impl FnOnce(synod_node::ConfigBuilder) -> synod_node::ConfigBuilder,
+    ) -> Self {
+        self.settings.node = adjust(self.settings.node);
+        self
+    }
+
+    /// Adjusts the connections between nodes. Their events go to [`on_event`](Self::on_event).
+    pub fn transport(
+        mut self,
+        adjust: impl FnOnce(StreamConfigBuilder) -> StreamConfigBuilder + Send + 'static,
+    ) -> Self {
+        self.adjust_transport.push(Box::new(adjust));
+        self
+    }
+
+    /// Sets the settings of the write-ahead log.
+    pub fn wal(mut self, config: WalConfig) -> Self {
+        self.settings.wal = config;
+        self
+    }
+
+    /// Puts a layer around the write-ahead log, for example to inject faults.
+    pub fn wrap_storage(
+        mut self,
+        wrap: impl FnOnce(Wal) -> Box<dyn LogStorage> + Send + 'static,
+    ) -> Self {
+        self.wrap_storage = Box::new(wrap);
+        self
+    }
+}
+
+impl fmt::Debug for ServerBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Settings { cluster, id, .. } = &self.settings;
+        f.debug_struct("ServerBuilder")
+            .field("cluster", cluster)
+            .field("id", id)
+            .finish_non_exhaustive()
+    }
+}

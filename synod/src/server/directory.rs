@@ -1,0 +1,70 @@
+//! The data directory: the write-ahead log, and the name of the cluster beside it. All functions block.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::Path;
+
+use synod_node::wal::{OpenReport, Wal, WalConfig};
+
+use crate::cluster::Cluster;
+use crate::error::StartError;
+
+/// The file with the name of the cluster. The log has the node and the protocol.
+const NAME: &str = "cluster";
+
+/// Opens the log, unless the directory belongs to another cluster. Creates it only if `may_be_new`.
+pub(super) fn open(
+    path: &Path,
+    cluster: &Cluster,
+    may_be_new: bool,
+    config: WalConfig,
+) -> Result<(Wal, OpenReport), StartError> {
+    let is_empty = match fs::read_dir(path) {
+        Ok(mut entries) => entries.next().is_none(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => true,
+        Err(error) => return Err(StartError::directory(path, error)),
+    };
+    if is_empty && !may_be_new {
+        return Err(StartError::NoData(path.into()));
+    }
+    match fs::read_to_string(path.join(NAME)) {
+        Ok(text) => {
+            let stored = text.trim_start_matches('\u{feff}').trim();
+            if Some(stored) != cluster.name.as_deref() {
+                let why = format!(
+                    "it belongs to the cluster {stored:?}, not {cluster}; correct the path or the name"
+                );
+                return Err(StartError::directory(path, why));
+            }
+        }
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        Err(error) => {
+            return Err(StartError::directory(
+                path,
+                format!("cannot read its file `{NAME}`: {error}"),
+            ));
+        }
+    }
+    Wal::open(path, config).map_err(|error| StartError::directory(path, error))
+}
+
+/// Records the name of the cluster, unless the directory has one.
+pub(super) fn record_name(path: &Path, cluster: &Cluster) -> Result<(), StartError> {
+    match &cluster.name {
+        Some(name) if !path.join(NAME).exists() => replace_file(path, NAME, &format!("{name}\n"))
+            .map_err(|error| StartError::directory(path, error)),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Writes a file durably. A crash leaves the old content or the new one.
+fn replace_file(directory: &Path, name: &str, content: &str) -> io::Result<()> {
+    let staged = directory.join(name).with_extension("new");
+    let mut file = File::create(&staged)?;
+    file.write_all(content.as_bytes())?;
+    file.sync_all()?;
+    fs::rename(staged, directory.join(name))?;
+    #[cfg(unix)]
+    File::open(directory)?.sync_all()?;
+    Ok(())
+}

@@ -1,0 +1,68 @@
+//! The events of a server, for its log.
+
+use std::fmt;
+use std::sync::Arc;
+
+use synod_core::NodeId;
+use synod_core::replicated_log::RoleChange;
+use synod_core::replication::IdentityEvent;
+use synod_node::NodeError;
+use synod_node::stream::TransportEvent;
+
+/// An event that an operator should be able to find in a log.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Event {
+    /// The role of this node or its leader has changed.
+    Role(RoleChange),
+    /// A connection to a peer was opened, has ended or has failed.
+    Transport(TransportEvent),
+    /// The storage or the cluster of a node is not the expected one.
+    Identity(IdentityEvent),
+    /// This new node waits for the first of its peers, which founds the cluster.
+    WaitsForFounder(NodeId, String),
+    /// This node has no address of a member.
+    MissingAddress(NodeId),
+    /// Another condition that needs attention, such as a repaired log or a failed snapshot.
+    Warning(String),
+    /// This node has stopped because of an error.
+    Failed(NodeError),
+}
+
+/// The receiver of a server's events.
+pub(super) type Observer = Arc<dyn Fn(&Event) + Send + Sync>;
+
+/// Returns the default observer.
+pub(super) fn to_tracing(NodeId(node): NodeId) -> Observer {
+    Arc::new(move |event| match event {
+        Event::Role(_) | Event::Transport(_) | Event::WaitsForFounder(..) => {
+            tracing::info!(target: "synod", node, "{event}")
+        }
+        Event::Identity(_) | Event::MissingAddress(_) | Event::Warning(_) => {
+            tracing::warn!(target: "synod", node, "{event}")
+        }
+        Event::Failed(_) => tracing::error!(target: "synod", node, "{event}"),
+    })
+}
+
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Role(RoleChange { role, era, why, .. }) => {
+                write!(f, "{role} in term {era}: {why}")
+            }
+            Self::Transport(event) => event.fmt(f),
+            Self::Identity(event) => event.fmt(f),
+            Self::WaitsForFounder(NodeId(id), address) => write!(
+                f,
+                "is new and waits for node {id} at {address}, which founds the cluster"
+            ),
+            Self::MissingAddress(NodeId(id)) => write!(
+                f,
+                "has no address of node {id}: if that is still a member, add it to the peers"
+            ),
+            Self::Warning(text) => f.write_str(text),
+            Self::Failed(error) => write!(f, "has ended: {error}"),
+        }
+    }
+}

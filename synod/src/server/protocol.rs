@@ -1,0 +1,129 @@
+//! The choice of the protocol. All other code works with any replicated log.
+
+use std::fmt;
+use std::str::FromStr;
+
+use synod_core::NodeId;
+use synod_core::replication::IdentityEvent;
+use synod_node::NodeEvent;
+use synod_paxos::log as paxos;
+
+use crate::error::StartError;
+use crate::runtime::fresh_seed;
+
+/// A consensus protocol. All nodes of a cluster use the same one, from its first start on.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+pub enum Protocol {
+    /// Raft.
+    #[default]
+    Raft,
+    /// Multi-Paxos, which also elects a leader when links fail between some nodes only.
+    MultiPaxos,
+    /// Multi-Paxos with fast rounds, for five or more distant nodes with few concurrent commands.
+    FastPaxos,
+    /// ZAB, the protocol of `ZooKeeper`.
+    Zab,
+}
+
+impl Protocol {
+    const ALL: [Self; 4] = [Self::Raft, Self::MultiPaxos, Self::FastPaxos, Self::Zab];
+
+    /// Returns the name that [`FromStr`] reads.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Raft => "raft",
+            Self::MultiPaxos => "multi-paxos",
+            Self::FastPaxos => "fast-paxos",
+            Self::Zab => "zab",
+        }
+    }
+}
+
+impl FromStr for Protocol {
+    type Err = StartError;
+
+    fn from_str(name: &str) -> Result<Self, StartError> {
+        let found = Self::ALL
+            .into_iter()
+            .find(|protocol| protocol.as_str().eq_ignore_ascii_case(name.trim()));
+        let names = Self::ALL.map(Self::as_str).join(", ");
+        found.ok_or_else(|| {
+            StartError::setting("protocol", format!("{name:?} must be one of: {names}"))
+        })
+    }
+}
+
+impl fmt::Display for Protocol {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// The settings of all protocols, of which a server uses one.
+pub(super) struct Builders {
+    pub(super) raft: synod_raft::ConfigBuilder,
+    pub(super) paxos: paxos::ConfigBuilder,
+    pub(super) zab: synod_zab::ConfigBuilder,
+}
+
+/// The checked settings of the chosen protocol.
+pub(super) enum ProtocolConfig {
+    Raft(synod_raft::Config),
+    Paxos(paxos::Config),
+    Zab(synod_zab::Config),
+}
+
+impl Builders {
+    /// Returns the defaults. `voters` is empty for a node that joins a running cluster.
+    pub(super) fn new(id: NodeId, voters: &[NodeId]) -> Self {
+        let (seed, voters) = (fresh_seed(), || voters.iter().copied());
+        Self {
+            raft: synod_raft::Config::builder(id).voters(voters()).seed(seed),
+            paxos: paxos::Config::builder(id).voters(voters()).seed(seed),
+            zab: synod_zab::Config::builder(id).voters(voters()).seed(seed),
+        }
+    }
+
+    pub(super) fn build(self, protocol: Protocol) -> Result<ProtocolConfig, StartError> {
+        let paxos = |builder: paxos::ConfigBuilder| {
+            builder
+                .build()
+                .map(ProtocolConfig::Paxos)
+                .map_err(|error| StartError::setting("paxos", error))
+        };
+        match protocol {
+            Protocol::Raft => self
+                .raft
+                .build()
+                .map(ProtocolConfig::Raft)
+                .map_err(|error| StartError::setting("raft", error)),
+            Protocol::MultiPaxos => paxos(self.paxos),
+            Protocol::FastPaxos => paxos(self.paxos.fast_rounds()),
+            Protocol::Zab => self
+                .zab
+                .build()
+                .map(ProtocolConfig::Zab)
+                .map_err(|error| StartError::setting("zab", error)),
+        }
+    }
+}
+
+/// Returns the event about the identity of a node, if this is one of any protocol.
+pub(super) fn identity_event(event: &NodeEvent) -> Option<IdentityEvent> {
+    use paxos::PaxosEvent as Paxos;
+    use synod_raft::RaftEvent as Raft;
+    use synod_zab::ZabEvent as Zab;
+    match (event.detail(), event.detail(), event.detail()) {
+        (Some(Raft::Identity(event)), ..)
+        | (_, Some(Paxos::Identity(event)), _)
+        | (.., Some(Zab::Identity(event))) => Some(event.clone()),
+        (Some(&Raft::Amnesia { peer, known, seen }), ..)
+        | (_, Some(&Paxos::Amnesia { peer, known, seen }), _)
+        | (.., Some(&Zab::Amnesia { peer, known, seen })) => {
+            Some(IdentityEvent::OtherStorage { peer, known, seen })
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,163 @@
+//! The handle to a running server.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::channel::oneshot;
+use futures::future::Shared;
+use synod_core::{NodeId, Status};
+use synod_node::{Handle, NodeError};
+
+use super::ServerBuilder;
+use crate::client::{Client, RawClient};
+use crate::cluster::Cluster;
+use crate::endpoint::Endpoint;
+use crate::error::StartError;
+use crate::replicated::Replicated;
+
+/// A running node of a replicated service with the state `S`. Dropping it starts a graceful shutdown.
+#[must_use = "dropping a server shuts it down"]
+pub struct Server<S = ()> {
+    pub(super) running: Running,
+    pub(super) state: PhantomData<fn() -> S>,
+}
+
+/// The parts of a server that do not depend on its state.
+pub(super) struct Running {
+    pub(super) endpoint: Arc<Endpoint>,
+    pub(super) client: RawClient,
+    pub(super) client_address: Option<SocketAddr>,
+    /// Resolves when the ports and the directory are free.
+    pub(super) ended: Shared<oneshot::Receiver<()>>,
+    #[cfg(feature = "tls")]
+    pub(super) tls: Option<(crate::tls::TlsFiles, synod_node::tls::Tls)>,
+}
+
+impl Server {
+    /// Returns a builder for the node `id` of a cluster. Both are stored in the data directory, and compared at each start.
+    pub fn builder(cluster: impl Into<Cluster>, id: u64) -> ServerBuilder {
+        ServerBuilder::new(cluster.into(), NodeId(id))
+    }
+}
+
+impl<S> Server<S> {
+    /// Returns the client in this process. It works on followers, too, which forward its requests.
+    #[must_use]
+    pub fn client(&self) -> Client<S>
+    where
+        S: Replicated,
+    {
+        self.raw_client().into()
+    }
+
+    /// Returns the client in this process, for bytes.
+    #[must_use]
+    pub fn raw_client(&self) -> RawClient {
+        self.running.client.clone()
+    }
+
+    /// Returns the lower layer: status, metrics, events, snapshots, backups and the stream of committed entries.
+    #[must_use]
+    pub fn node(&self) -> &Handle {
+        &self.running.endpoint.node
+    }
+
+    /// Returns the address at which this server accepts clients, with the real port if the setting was 0.
+    #[must_use]
+    pub const fn client_address(&self) -> Option<SocketAddr> {
+        self.running.client_address
+    }
+
+    /// Waits until this node knows a leader and has applied the entries that it then knew to be committed.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError::Unreachable`] after `within`, with the failure of each peer. The server keeps trying.
+    pub async fn ready(&self, within: Duration) -> Result<(), StartError> {
+        let mut target = None;
+        let is_ready = |status: &Status| {
+            status.leader.is_some() && status.applied >= *target.get_or_insert(status.committed)
+        };
+        if self.node().wait_for_status(is_ready, within).await.is_ok() {
+            return Ok(());
+        }
+        let why = match (target, self.running.endpoint.outcome.get()) {
+            (Some(index), None) => format!("it has not applied entry {index} yet"),
+            _ => self.running.endpoint.hint(),
+        };
+        Err(StartError::Unreachable(format!(
+            "node {} is not ready after {within:?}: {why}",
+            self.node().node().0
+        )))
+    }
+
+    /// Reads the files of [`tls`](ServerBuilder::tls) again, for all new connections.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError::Setting`] if the files are unusable. The earlier certificates stay in use.
+    #[cfg(feature = "tls")]
+    pub fn reload_tls(&self) -> Result<(), StartError> {
+        let Some((files, tls)) = &self.running.tls else {
+            return Err(StartError::setting(
+                "tls",
+                "this server was started without it",
+            ));
+        };
+        files
+            .read()
+            .and_then(|material| tls.reload(material))
+            .map_err(|error| StartError::setting("tls", error))
+    }
+
+    /// Waits until the server has stopped, and its ports and its directory are free. Await this in `main`, so that the
+    /// process ends when the node fails.
+    ///
+    /// # Errors
+    ///
+    /// [`NodeError`], such as a full disk. All acknowledged commands are durable.
+    pub async fn stopped(&self) -> Result<(), NodeError> {
+        self.running.ended.clone().await.ok();
+        let ended_early = || {
+            Err(NodeError::Panicked(
+                "the server's task ended with a panic or with its runtime".into(),
+            ))
+        };
+        self.running
+            .endpoint
+            .outcome
+            .get()
+            .cloned()
+            .unwrap_or_else(ended_early)
+    }
+
+    /// Stops the server gracefully: it completes the requests under way, and a leader hands over.
+    ///
+    /// # Errors
+    ///
+    /// As for [`stopped`](Self::stopped).
+    pub async fn shutdown(&self) -> Result<(), NodeError> {
+        self.node().shutdown().await;
+        self.stopped().await
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let node = self.endpoint.node.clone();
+        self.endpoint
+            .runtime
+            .spawn(async move { node.shutdown().await });
+    }
+}
+
+impl<S> fmt::Debug for Server<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Server")
+            .field("node", &self.node().node())
+            .finish_non_exhaustive()
+    }
+}

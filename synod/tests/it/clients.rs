@@ -1,0 +1,173 @@
+//! Commands, queries and watches.
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::future::try_join_all;
+use serde::{Deserialize, Serialize};
+use synod::{Client, ClientBuilder, Protocol, ReadLevel, Replicated, RequestError, SessionToken};
+
+use crate::support::{Counters, PATIENCE, Site, assert_says};
+
+#[tokio::test]
+async fn each_command_is_applied_once_while_every_node_restarts() {
+    for protocol in [
+        Protocol::Raft,
+        Protocol::MultiPaxos,
+        Protocol::FastPaxos,
+        Protocol::Zab,
+    ] {
+        let site = Site::new(3);
+        let configure = |builder: synod::ServerBuilder| {
+            builder
+                .protocol(protocol)
+                .node(|node| node.snapshot_every_entries(300))
+        };
+        let mut servers = site.found(configure).await;
+        let client = site.client::<Counters>().await;
+        let mut watch = client.watch("a");
+        assert_eq!(watch.next().await, Some(Ok(0)));
+        let mut counts = Vec::new();
+        for (id, server) in (1..).zip(&mut servers) {
+            counts.push(server.client().submit("a".into()).await.unwrap());
+            let load = try_join_all((0..400).map(|_| client.submit("a".into())));
+            let (answered, stopped) = tokio::join!(load, server.shutdown());
+            stopped.unwrap();
+            counts.extend(answered.unwrap());
+            assert_eq!(watch.next().await, Some(Ok(401 * id)), "{protocol}");
+            *server = configure(site.node(id))
+                .start(Counters::default())
+                .await
+                .unwrap();
+            server.ready(PATIENCE).await.unwrap();
+        }
+        counts.sort_unstable();
+        assert_eq!(counts, Vec::from_iter(1..=1203), "{protocol}");
+        assert_eq!(servers[2].client().query("a").await, Ok(1203));
+        assert_eq!(
+            client
+                .query_at("a", ReadLevel::Session(SessionToken::default()))
+                .await,
+            Ok(1203)
+        );
+        assert_eq!(client.query_within("a", PATIENCE).await, Ok(1203));
+    }
+}
+
+#[tokio::test]
+async fn a_watch_skips_other_changes_and_outlasts_an_outage() {
+    let site = Site::new(1);
+    let server = site.found(|builder| builder).await.remove(0);
+    let writer = server.client();
+    let mut watch = site
+        .client::<Counters>()
+        .await
+        .with_timeout(Duration::from_secs(2))
+        .watch("a");
+    server.ready(PATIENCE).await.unwrap();
+    assert_eq!(watch.next().await, Some(Ok(0)));
+    let (seen, ()) = tokio::join!(watch.next(), async {
+        for name in ["b"; 50].into_iter().chain(["a"]) {
+            writer.submit(name.into()).await.unwrap();
+        }
+    });
+    assert_eq!(seen, Some(Ok(1)));
+    server.shutdown().await.unwrap();
+    assert_says(watch.next().await.unwrap(), "node 1 at 127.0.0.1");
+    assert_says(
+        writer
+            .with_timeout(Duration::from_millis(50))
+            .query("a")
+            .await,
+        "was shut down",
+    );
+    let server = site.node(1).start(Counters::default()).await.unwrap();
+    server.ready(PATIENCE).await.unwrap();
+    assert_eq!(watch.next().await, Some(Ok(1)));
+}
+
+/// A state whose results have the requested length.
+#[derive(Serialize, Deserialize)]
+struct Padding;
+
+impl Replicated for Padding {
+    type Command = usize;
+    type Response = String;
+    type Query = usize;
+    type Answer = String;
+
+    fn apply(&mut self, len: usize) -> String {
+        self.query(&len)
+    }
+
+    fn query(&self, len: &usize) -> String {
+        "x".repeat(*len)
+    }
+}
+
+#[tokio::test]
+async fn requests_of_another_type_or_beyond_the_limits_stop_nothing() {
+    let site = Site::new(1);
+    let _server = site.node(1).found(true).start(Padding).await.unwrap();
+    let other = site.client::<Counters>().await;
+    assert_says(
+        other.submit("a".into()).await,
+        "refused: cannot decode usize",
+    );
+    assert_says(other.query("a").await, "cannot decode usize");
+    assert_says(other.submit("a".repeat(5 << 20)).await, "the limit is");
+
+    let client = site.client::<Padding>().await;
+    assert!(matches!(
+        client.submit(5 << 20).await,
+        Err(RequestError::ResultLost(_))
+    ));
+    assert_says(client.query(&(5 << 20)).await, "refused: the answer has");
+    assert_eq!(client.watch(&(5 << 20)).count().await, 1);
+    let long = try_join_all((0..20).map(|_| client.query(&(1 << 20))))
+        .await
+        .unwrap();
+    assert!(long.iter().all(|answer| answer.len() == 1 << 20));
+}
+
+#[tokio::test]
+async fn a_wrong_address_is_named_with_its_fault() {
+    let site = Site::new(1);
+    assert_says(
+        Client::<Counters>::connect("orders", &site.servers).await,
+        "node 1 at 127.0.0.1",
+    );
+    let early = ClientBuilder::new("orders", &site.servers)
+        .build::<Counters>()
+        .unwrap();
+    let unsent = early
+        .with_timeout(Duration::from_millis(50))
+        .submit("a".into())
+        .await;
+    assert!(!unsent.unwrap_err().may_have_effect());
+    let _servers = site.found(|builder| builder).await;
+    assert_eq!(early.submit("a".into()).await, Ok(1));
+    assert_says(
+        Client::<Counters>::connect("billing", &site.servers).await,
+        "this is node 1 of the cluster \"orders\"",
+    );
+    assert_says(
+        Client::<Counters>::connect("orders", &site.peers).await,
+        "is this the address for clients",
+    );
+}
+
+#[test]
+fn servers_and_clients_run_without_tokio() {
+    smol::block_on(async {
+        let site = Site::new(2);
+        let servers = site.found(|builder| builder).await;
+        assert_eq!(
+            site.client::<Counters>().await.submit("a".into()).await,
+            Ok(1)
+        );
+        try_join_all(servers.iter().map(synod::Server::shutdown))
+            .await
+            .unwrap();
+    });
+}

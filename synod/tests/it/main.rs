@@ -1,0 +1,13 @@
+//! Servers and clients in one process, on real directories and loopback TCP.
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(
+    clippy::std_instead_of_alloc,
+    clippy::std_instead_of_core,
+    reason = "tests have std"
+)]
+
+mod clients;
+mod evolution;
+mod start;
+mod support;
+mod tls;

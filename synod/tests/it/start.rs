@@ -1,0 +1,140 @@
+//! Bad settings, wrong directories and missing peers.
+
+use std::time::Duration;
+
+use synod::{Addresses, Protocol, Server};
+
+use crate::support::{Counters, Site, assert_says};
+
+#[tokio::test]
+async fn a_bad_setting_is_named_and_creates_nothing() {
+    let site = Site::new(1);
+    let node = || site.node(1).found(true);
+    for (builder, text) in [
+        (
+            Server::builder("My Orders", 1),
+            "cluster: \"My Orders\" must have",
+        ),
+        (Server::builder("orders", 1), "peers: \"\" names no node"),
+        (node().peers("2=a:1"), "lacks this node; add 1=HOST:PORT"),
+        (node().data(""), "data: is not set"),
+        (node().join(true), "join: excludes found(true)"),
+        (
+            node().raft(|raft| raft.heartbeat_interval(Duration::from_secs(9))),
+            "heartbeat_interval (9s)",
+        ),
+        (site.node(1), "has no data"),
+    ] {
+        assert_says(builder.start(Counters::default()).await, text);
+        assert!(!site.data(1).exists());
+    }
+}
+
+#[tokio::test]
+async fn a_wrong_directory_is_refused_and_stays_intact() {
+    let site = Site::new(1);
+    let server = site.found(|builder| builder).await.remove(0);
+    server.client().submit("a".into()).await.unwrap();
+    assert_says(site.node(1).start(Counters::default()).await, "in use");
+    assert_says(
+        site.node(1)
+            .data(site.data(2))
+            .found(true)
+            .start(Counters::default())
+            .await,
+        "cannot listen at 127.0.0.1",
+    );
+    server.shutdown().await.unwrap();
+    for (builder, text) in [
+        (
+            Server::builder("billing", 1).peers(&site.peers),
+            "belongs to the cluster \"orders\", not \"billing\"",
+        ),
+        (Server::builder("orders", 2).peers("2=127.0.0.1:1"), "n1"),
+        (site.node(1).protocol(Protocol::Zab), "written by raft"),
+        (site.node(1).peers(Site::new(3).peers), "voters"),
+    ] {
+        assert_says(
+            builder
+                .data(site.data(1))
+                .found(true)
+                .start(Counters::default())
+                .await,
+            text,
+        );
+    }
+    // The failed start has left an empty log there.
+    assert_says(
+        site.node(1)
+            .data(site.data(2))
+            .start(Counters::default())
+            .await,
+        "has no data",
+    );
+    let moved = site
+        .node(1)
+        .peers(Site::new(1).peers)
+        .start(Counters::default())
+        .await
+        .unwrap();
+    assert_eq!(moved.client().query("a").await, Ok(1));
+}
+
+#[tokio::test]
+async fn missing_peers_are_named_with_their_addresses() {
+    let (site, short) = (Site::new(2), Duration::from_millis(50));
+    let at = |id| format!("node {id} at {}", site.peers[&synod::NodeId(id)]);
+    assert_says(
+        site.node(2)
+            .found(true)
+            .founder_timeout(short)
+            .start(Counters::default())
+            .await,
+        &at(1),
+    );
+    let first = site
+        .node(1)
+        .found(true)
+        .start(Counters::default())
+        .await
+        .unwrap();
+    assert_says(first.ready(short).await, &at(2));
+    assert_says(
+        first.client().with_timeout(short).submit("a".into()).await,
+        &at(2),
+    );
+    let second = site
+        .node(2)
+        .found(true)
+        .start(Counters::default())
+        .await
+        .unwrap();
+    assert_eq!(second.client().submit("a".into()).await, Ok(1));
+}
+
+#[test]
+fn a_list_is_read_as_people_write_it() {
+    for list in [
+        "1=a:1,2=[::1]:2",
+        "\u{feff} 2 = [::1]:2 ;\r\n1=a:1,\n",
+        "1=a:1\r2=[::1]:2\u{a0}",
+    ] {
+        assert_eq!(
+            list.parse::<Addresses>().unwrap().to_string(),
+            "1=a:1, 2=[::1]:2"
+        );
+    }
+    for (list, text) in [
+        ("a:1", "must be ID=HOST:PORT"),
+        ("x=a:1", "number of a node"),
+        ("1=a:0", "port from 1"),
+        ("1=a:1 2=b:2", "by commas"),
+        ("1=http://a:1", "without a scheme"),
+        ("1=::1:7", "[::1]"),
+        ("1=10.0.0.256:7", "IP address"),
+        ("1=a:1,1=b:1", "node 1 twice"),
+        ("1=a:1,2=A:1", "address of node 1"),
+    ] {
+        assert_says(list.parse::<Addresses>(), text);
+    }
+}
