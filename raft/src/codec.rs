@@ -8,6 +8,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use synod_core::{Decode, DecodeError, Encode};
 
 use crate::message::{Append, Body, Message, SnapshotChunk};
+use crate::tagged::put;
 
 impl Encode for Message {
     fn encode(&self, out: &mut BytesMut) {
@@ -66,16 +67,6 @@ mod tag {
     pub(super) const READ_AT: u8 = 11;
     pub(super) const STRANGER: u8 = 12;
 }
-
-/// Writes a tag and the fields after it.
-macro_rules! put {
-    ($out:expr, $tag:expr $(, $field:expr)*) => {{
-        $out.put_u8($tag);
-        $($field.encode($out);)*
-    }};
-}
-
-pub(crate) use put;
 
 impl Encode for Body {
     fn since_protocol(&self) -> u16 {

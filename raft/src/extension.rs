@@ -8,11 +8,11 @@ use synod_core::machine::Ticket;
 use synod_core::replicated_log::{SnapshotId, SnapshotMeta};
 use synod_core::{Decode, DecodeError, Encode, Instant, NodeId};
 
-use crate::codec::put;
-use crate::{Body, Term};
+use crate::Term;
+use crate::tagged::put;
 
-/// A message of protocol version 2. It travels in a [`Body::Propose`] with a reserved ticket, which a node of version 1
-/// drops. A cluster with the default settings sends none.
+/// A message of protocol version 2. It travels in a [`Propose`](crate::Body::Propose) with a reserved ticket, which a
+/// node of version 1 drops. A cluster with the default settings sends none.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
 pub enum Extension {
@@ -92,7 +92,7 @@ impl Extension {
     pub(crate) const TICKET: Ticket = Ticket(u64::MAX - 1);
 
     /// Returns the encoded fields. The content of a chunk is a second command, so that it is not copied.
-    fn into_commands(self) -> Vec<Bytes> {
+    pub(crate) fn into_commands(self) -> Vec<Bytes> {
         let nanos = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
         let (mut fields, mut content) = (BytesMut::new(), None);
         let out = &mut fields;
@@ -173,32 +173,5 @@ impl Extension {
                 return Err(DecodeError::Tag { what, tag });
             }
         })
-    }
-
-    /// Whether a correct peer could have sent this message in `term`.
-    pub(crate) fn is_plausible(&self, term: Term) -> bool {
-        match self {
-            Self::Release { term: released, .. } => *released <= term,
-            Self::Chunk { meta, offset, .. } => {
-                meta.stamp.node == 0
-                    && meta.stamp.number <= term.0
-                    && meta.index().0.max(meta.size).max(*offset) <= crate::message::LIMIT
-            }
-            // These numbers are only compared, or added with saturation.
-            Self::Lease { .. }
-            | Self::Granted { .. }
-            | Self::Profile(_)
-            | Self::SendChunk { .. } => true,
-        }
-    }
-}
-
-impl From<Extension> for Body {
-    fn from(extension: Extension) -> Self {
-        Self::Propose {
-            life: 0,
-            first: Extension::TICKET,
-            commands: extension.into_commands(),
-        }
     }
 }

@@ -27,6 +27,7 @@ mod relay;
 mod replicated;
 mod restore;
 mod snapshot;
+mod tagged;
 mod types;
 mod witness;
 

@@ -13,7 +13,7 @@ pub use synod_core::replication::{ForwardOutcome, ForwardRefusal, Round};
 use crate::{Extension, Position, Term};
 
 /// A number greater than any cluster reaches, and far from an overflow.
-pub(crate) const LIMIT: u64 = 1 << 62;
+const LIMIT: u64 = 1 << 62;
 
 /// A message, with the storage and the term of its sender.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -250,6 +250,35 @@ impl Body {
             return None;
         };
         Extension::from_commands(commands).ok()
+    }
+}
+
+impl From<Extension> for Body {
+    fn from(extension: Extension) -> Self {
+        Self::Propose {
+            life: 0,
+            first: Extension::TICKET,
+            commands: extension.into_commands(),
+        }
+    }
+}
+
+impl Extension {
+    /// Whether a correct peer could have sent this message in `term`.
+    pub(crate) fn is_plausible(&self, term: Term) -> bool {
+        match self {
+            Self::Release { term: released, .. } => *released <= term,
+            Self::Chunk { meta, offset, .. } => {
+                meta.stamp.node == 0
+                    && meta.stamp.number <= term.0
+                    && meta.index().0.max(meta.size).max(*offset) <= LIMIT
+            }
+            // These numbers are only compared, or added with saturation.
+            Self::Lease { .. }
+            | Self::Granted { .. }
+            | Self::Profile(_)
+            | Self::SendChunk { .. } => true,
+        }
     }
 }
 
