@@ -15,8 +15,8 @@ mod record;
 
 pub use bounded_reads::BoundedReads;
 pub use contract::{
-    Change, Committed, FailStop, LogCommand, LogEvent, PeerStatus, ReadLevel, Refusal, Rejected,
-    ReplicatedLog, Role, RoleChange, SessionToken, Status,
+    Change, Committed, FailStop, LogCommand, LogConfig, LogEvent, PeerStatus, ReadLevel, Refusal,
+    Rejected, ReplicatedLog, Role, RoleChange, SessionToken, Status,
 };
 pub use entry::{Entries, Entry, EntryKind, Stamp};
 pub use limits::{LimitError, LogLimits};

@@ -25,7 +25,15 @@ pub use handle::{
     ProposeError, ProposeResponse, ReadError, ReadResponse, SnapshotError, Stopped, TransferError,
     WaitError,
 };
-pub use service::{Config, ConfigBuilder, ConfigError, Node};
+pub use service::{Config, ConfigBuilder, ConfigError, Node, OpenError};
+// The types in this crate's signatures. Less common ones are in `synod_core`.
+pub use bytes::Bytes;
+pub use synod_core::io::StorageError;
+pub use synod_core::{
+    self, Change, Chunks, Clock, ClusterId, LogIndex, LogStorage, NodeId, ReadLevel, Rejected,
+    Role, SessionLimits, SessionToken, Sessions, StateMachine, StateMachineError, Status, Storage,
+    Transport,
+};
 
 /// Names under which these were released earlier.
 #[doc(hidden)]

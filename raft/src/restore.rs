@@ -73,3 +73,12 @@ impl Raft {
         }
     }
 }
+
+impl synod_core::replicated_log::LogConfig for Config {
+    type Log = Raft;
+    type Error = RestoreError;
+
+    fn start(self, restored: Restored, now: Instant) -> Result<Raft, RestoreError> {
+        Raft::new(self, restored, now)
+    }
+}

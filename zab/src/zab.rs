@@ -403,3 +403,12 @@ impl Machine for Zab {
         Wake::earlier(Some(Wake { at, why }), self.node.replica.deadline(leads))
     }
 }
+
+impl synod_core::replicated_log::LogConfig for Config {
+    type Log = Zab;
+    type Error = RestoreError;
+
+    fn start(self, restored: Restored, now: Instant) -> Result<Zab, RestoreError> {
+        Zab::new(self, restored, now)
+    }
+}

@@ -6,7 +6,9 @@ use core::fmt;
 use bytes::Bytes;
 
 use crate::machine::{Instant, LogIndex, Machine, NodeId, StorageId, Ticket};
-use crate::replicated_log::{Entries, EntryKind, LogLoad, LogLoaded, LogRecord, SnapshotMeta};
+use crate::replicated_log::{
+    Entries, EntryKind, LogLoad, LogLoaded, LogRecord, Restored, SnapshotMeta,
+};
 
 /// A replicated log. All implementations work with the same driver, service and simulator.
 pub trait ReplicatedLog:
@@ -85,6 +87,21 @@ pub trait ReplicatedLog:
         let lacks = |peer: &PeerStatus| peer.linked && peer.matched < status.compacted;
         status.peers.iter().any(lacks)
     }
+}
+
+/// The settings of a protocol, from which a driver starts a node of that protocol.
+pub trait LogConfig {
+    /// The node.
+    type Log: ReplicatedLog;
+    /// The reason why a storage cannot belong to the node.
+    type Error: core::error::Error + Send + Sync + 'static;
+
+    /// Creates the node from the content of its storage.
+    ///
+    /// # Errors
+    ///
+    /// As for the constructor of the node.
+    fn start(self, restored: Restored, now: Instant) -> Result<Self::Log, Self::Error>;
 }
 
 /// The methods of [`ReplicatedLog`] as data.

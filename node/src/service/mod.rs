@@ -28,7 +28,7 @@ use core::fmt;
 use std::sync::Mutex;
 
 use synod_core::io::StorageError;
-use synod_core::replicated_log::Restored;
+use synod_core::replicated_log::{LogConfig, Restored};
 use synod_core::{Clock, LogStorage, NodeId, ReplicatedLog, StateMachine, Transport};
 
 use crate::apply::Worker;
@@ -42,8 +42,8 @@ use state::Service;
 
 /// A node of a replicated service: a replicated log and a state machine in their environment.
 ///
-/// [`open`](Self::open) makes one from the state in the storage. [`run`](Self::run) is the future
-/// that does all the work.
+/// [`from_config`](Self::from_config) makes one from the state in the storage. [`run`](Self::run)
+/// is the future that does all the work.
 #[must_use = "a node does nothing until it is run"]
 pub struct Node<L, S, T, C> {
     id: NodeId,
@@ -63,6 +63,24 @@ where
     T: Transport<L::Message>,
     C: Clock + 'static,
 {
+    /// Restores the state in the storage and makes a node of the protocol that `protocol` configures.
+    ///
+    /// # Errors
+    ///
+    /// [`OpenError`]; the storage is unchanged.
+    pub async fn from_config<P: LogConfig<Log = L>>(
+        environment: Environment<S, T, C>,
+        state_machine: impl StateMachine + Send + 'static,
+        config: Config,
+        protocol: P,
+    ) -> Result<(Self, Handle), OpenError<P::Error>> {
+        let restored = environment.storage.restore().await?;
+        let log = protocol
+            .start(restored, environment.clock.now())
+            .map_err(OpenError::Protocol)?;
+        Ok(Self::new(log, state_machine, environment, config))
+    }
+
     /// Restores the state in the storage and makes a node. `log` makes the protocol's machine from
     /// the restored state.
     ///
@@ -146,6 +164,18 @@ where
         );
         running.await
     }
+}
+
+/// The reason why a node cannot start from its storage.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum OpenError<E> {
+    /// The storage cannot be read.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// The protocol refuses the stored state.
+    #[error(transparent)]
+    Protocol(E),
 }
 
 impl<L, S, T, C> fmt::Debug for Node<L, S, T, C> {

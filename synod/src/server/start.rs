@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::channel::oneshot;
 use futures::future::{BoxFuture, OptionFuture, RemoteHandle, abortable};
 use futures::{FutureExt as _, StreamExt as _};
-use synod_core::replicated_log::Restored;
+use synod_core::replicated_log::{LogConfig, Restored};
 use synod_core::{
     Clock as _, Decode, Encode, LogStorage, NodeId, ReplicatedLog, SessionLimits, Sessions,
     StateMachine,
@@ -16,9 +16,6 @@ use synod_node::stream::{
     InsecurePlaintext, Security, StreamConfig, StreamConfigBuilder, StreamTransport, TransportEvent,
 };
 use synod_node::{Environment, EventOrGap, Events, Node, NodeEvent};
-use synod_paxos::log::MultiPaxos;
-use synod_raft::Raft;
-use synod_zab::Zab;
 
 use super::builder::{ServerBuilder, Settings};
 use super::directory;
@@ -121,7 +118,11 @@ impl ServerBuilder {
                 state,
                 check,
             };
-            start.open(protocol, restored).await
+            match protocol {
+                ProtocolConfig::Raft(config) => start.run(config, restored).await,
+                ProtocolConfig::Paxos(config) => start.run(config, restored).await,
+                ProtocolConfig::Zab(config) => start.run(config, restored).await,
+            }
         })
     }
 }
@@ -189,33 +190,14 @@ struct Start {
 }
 
 impl Start {
-    async fn open(
-        self,
-        protocol: ProtocolConfig,
-        restored: Restored,
-    ) -> Result<Running, StartError> {
-        let (now, path) = (self.runtime.now(), self.settings.data.clone());
-        let refused = |error: &dyn std::fmt::Display| StartError::directory(&path, error);
-        match protocol {
-            ProtocolConfig::Raft(config) => {
-                self.run(Raft::new(config, restored, now).map_err(|e| refused(&e))?)
-                    .await
-            }
-            ProtocolConfig::Paxos(config) => {
-                self.run(MultiPaxos::new(config, restored, now).map_err(|e| refused(&e))?)
-                    .await
-            }
-            ProtocolConfig::Zab(config) => {
-                self.run(Zab::new(config, restored, now).map_err(|e| refused(&e))?)
-                    .await
-            }
-        }
-    }
-
-    async fn run<L>(self, log: L) -> Result<Running, StartError>
+    async fn run<P: LogConfig>(self, protocol: P, restored: Restored) -> Result<Running, StartError>
     where
-        L: ReplicatedLog<Detail: Send + Sync, Message: Encode + Decode + Send> + Send + 'static,
+        P::Log:
+            ReplicatedLog<Detail: Send + Sync, Message: Encode + Decode + Send> + Send + 'static,
     {
+        let log = protocol
+            .start(restored, self.runtime.now())
+            .map_err(|error| StartError::directory(&self.settings.data, error))?;
         let (runtime, settings, peers) = (self.runtime, self.settings, self.peers);
         let config = settings
             .node
@@ -253,7 +235,12 @@ impl Start {
         );
         let (clients, client_address) = clients.await.transpose()?.unzip();
         let (network, _) = runtime
-            .listen(settings.listen.as_ref().unwrap_or(&peers[&settings.id]))
+            .listen(
+                settings
+                    .listen
+                    .as_ref()
+                    .unwrap_or_else(|| &peers[&settings.id]),
+            )
             .await?;
         let (transport, connections) =
             StreamTransport::new(stream, Arc::new(runtime.clone()), network, peer_security);
