@@ -31,6 +31,6 @@ pub use synod_core::{NodeId, ReadLevel, Role, SessionToken};
 pub use synod_node::NodeError;
 // The lower layers, in the versions that this crate uses.
 pub use {
-    bytes, synod_core as core, synod_node as node, synod_paxos as paxos, synod_raft as raft,
-    synod_zab as zab,
+    bytes, futures, synod_core as core, synod_node as node, synod_paxos as paxos,
+    synod_raft as raft, synod_zab as zab,
 };

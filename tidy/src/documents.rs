@@ -120,3 +120,23 @@ fn is_path(name: &str) -> bool {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "/_-.".contains(c);
     name.ends_with(".rs") && name.contains('/') && !name.contains("..") && name.chars().all(plain)
 }
+
+/// Each block of Rust in these pages stands in a file that is compiled, apart from its layout.
+pub(crate) fn quotations(tree: &Tree) -> Vec<String> {
+    let bare = |text: &str| text.replace(|c: char| c.is_whitespace() || c == ',', "");
+    let mut complaints = Vec::new();
+    for (page, source) in [
+        ("docs/guide.md", "synod/examples/guide.rs"),
+        ("README.md", "synod/README.md"),
+    ] {
+        let compiled = bare(tree.text(source).unwrap_or_default());
+        let blocks = tree.text(page).unwrap_or_default().split("```");
+        for code in blocks.filter_map(|block| block.strip_prefix("rust\n")) {
+            if !compiled.contains(&bare(code)) {
+                let first = code.lines().next().unwrap_or_default();
+                complaints.push(format!("{page}: the block at `{first}` is not in {source}"));
+            }
+        }
+    }
+    complaints
+}

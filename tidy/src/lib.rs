@@ -64,6 +64,7 @@ pub const RULES: &[Rule] = &[
         "the README begins with the two commands",
         documents::commands,
     ),
+    rule("code in the guide is compiled", documents::quotations),
     rule("links lead somewhere", documents::links),
     rule("files that are named are there", documents::named_files),
 ];

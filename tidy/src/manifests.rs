@@ -75,7 +75,7 @@ pub(crate) fn dev_dependencies(tree: &Tree) -> Vec<String> {
     complaints
 }
 
-/// Nothing, or the standard library.
+/// Nothing, or the standard library. The crate at the top needs a runtime, and chooses tokio.
 pub(crate) fn default_features(tree: &Tree) -> Vec<String> {
     let mut complaints = Vec::new();
     for package in tree.published() {
@@ -84,7 +84,7 @@ pub(crate) fn default_features(tree: &Tree) -> Vec<String> {
             .get("features")
             .and_then(|features| features.get("default")?.as_array());
         for feature in features.into_iter().flatten().filter_map(Value::as_str) {
-            if feature != "std" {
+            if feature != "std" && (package.name(), feature) != ("synod", "tokio") {
                 complaints.push(format!(
                     "{}/Cargo.toml: the feature {feature} is on by default",
                     package.dir

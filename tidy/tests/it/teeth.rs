@@ -9,6 +9,14 @@ type Case = (&'static str, fn(&mut Tree), &'static str);
 
 const CASES: &[Case] = &[
     (
+        "code in the guide is compiled",
+        |tree| {
+            tree.put("synod/examples/guide.rs", "fn main() { start(1); }");
+            tree.put("docs/guide.md", "```rust\nstart(2);\n```");
+        },
+        "the block at `start(2);`",
+    ),
+    (
         "no two modules need each other",
         |tree| {
             tree.put("raft/src/one.rs", "use crate::{Bytes, two::Two};\n");

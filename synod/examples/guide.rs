@@ -1,0 +1,174 @@
+//! The code of `docs/guide.md`, with all nodes in one process. `tidy` checks that the guide quotes this file.
+#![allow(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    clippy::std_instead_of_alloc,
+    clippy::std_instead_of_core,
+    reason = "an application"
+)]
+
+mod support;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use synod::{Client, ClientBuilder, Protocol, Replicated, Server};
+
+use support::{Outcome, Site};
+
+#[derive(Default, Serialize, Deserialize)]
+struct Stock(BTreeMap<String, u64>);
+
+#[derive(Serialize, Deserialize)]
+enum Command {
+    Add { item: String, count: u64 },
+    Take { item: String, count: u64 },
+}
+
+impl Replicated for Stock {
+    type Command = Command;
+    type Response = Result<u64, String>;
+    type Query = String;
+    type Answer = u64;
+
+    fn apply(&mut self, command: Command) -> Self::Response {
+        let (left, item) = match command {
+            Command::Add { item, count } => (self.query(&item).checked_add(count), item),
+            Command::Take { item, count } => (self.query(&item).checked_sub(count), item),
+        };
+        let left = left.ok_or("the count is out of range")?;
+        self.0.insert(item, left);
+        Ok(left)
+    }
+
+    fn query(&self, item: &String) -> u64 {
+        self.0.get(item).copied().unwrap_or(0)
+    }
+}
+
+#[tokio::main]
+async fn main() -> Outcome {
+    let site = Site::new(1)?;
+    one_node(&site).await?;
+    with_tls(&site).await?;
+    upgraded_types()?;
+
+    let site = Site::new(3)?;
+    let mut servers = Vec::new();
+    for id in 1..=3 {
+        let (builder, is_first_start) = (settings(&site, id), true);
+        let builder = builder.node(|node| node.snapshot_every_entries(100_000));
+        let server = builder
+            .found(is_first_start)
+            .start(Stock::default())
+            .await?;
+        servers.push(server);
+    }
+    clients(&site.servers()).await?;
+    operate(&site, &servers[0]).await?;
+    for server in servers {
+        let stop_signal = async {};
+        tokio::select! {
+            failure = server.stopped() => failure?,
+            _ = stop_signal => server.shutdown().await?,
+        }
+    }
+    Ok(())
+}
+
+async fn one_node(site: &Site) -> Outcome {
+    let (address, directory) = (site.peer_address(1), site.path(1));
+    let server = Server::builder("orders", 1)
+        .peers(format!("1={address}"))
+        .data(directory)
+        .found(true)
+        .start(Stock::default())
+        .await?;
+    let (item, count) = ("bolts".into(), 10);
+    server
+        .client()
+        .submit(Command::Add { item, count })
+        .await??;
+    assert_eq!(server.client().query("bolts").await?, 10);
+    server.shutdown().await?;
+    Ok(())
+}
+
+fn settings(site: &Site, id: u64) -> synod::ServerBuilder {
+    let (peers, client_address, directory) = (site.peers(), site.client_address(id), site.path(id));
+    let builder = Server::builder("orders", id)
+    .peers(peers) // "1=a:7000, 2=b:7000, 3=c:7000"
+    .clients(client_address) // "a:7001"
+    .data(directory)
+    .protocol(Protocol::Raft)
+    .on_event(move |event| eprintln!("node {id}: {event}"));
+    builder.founder_timeout(Duration::from_secs(30))
+}
+
+async fn clients(servers: &str) -> Outcome {
+    // "1=a:7001, 2=b:7001, 3=c:7001"
+    let client = Client::<Stock>::connect("orders", servers).await?;
+    let (item, count) = ("bolts".into(), 3);
+    match client.submit(Command::Add { item, count }).await {
+        Ok(Ok(left)) => println!("{left} in stock"),
+        Ok(Err(why)) => println!("the state machine says: {why}"),
+        Err(error) if error.may_have_effect() => println!("check before a retry: {error}"),
+        Err(error) => println!("safe to retry: {error}"),
+    }
+    use synod::futures::StreamExt as _;
+    let mut counts = client.watch("bolts");
+    while let Some(count) = counts.next().await {
+        if count? >= 3 {
+            break;
+        }
+    }
+    Ok(())
+}
+
+async fn with_tls(site: &Site) -> Outcome {
+    site.issue_certificates()?;
+    let (builder, servers, file) = (settings(site, 1), site.servers(), |name| site.path(name));
+    let builder = builder.tls(file("n1.pem"), file("n1.key"), file("ca.pem"));
+    let server = builder.start(Stock::default()).await?;
+    let client = ClientBuilder::new("orders", servers)
+        .tls(file("n0.pem"), file("n0.key"), file("ca.pem"))
+        .connect::<Stock>()
+        .await?;
+    // After you have replaced the files:
+    server.reload_tls()?;
+    assert_eq!(client.query("bolts").await?, 10);
+    Ok(server.shutdown().await?)
+}
+
+fn upgraded_types() -> Outcome {
+    #[derive(Serialize, Deserialize)]
+    enum NextCommand {
+        Add {
+            item: String,
+            count: u64,
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            supplier: Option<String>,
+        },
+        Take {
+            item: String,
+            count: u64,
+        },
+        Clear,
+    }
+
+    let (item, count) = ("bolts".into(), 1);
+    let stored = synod::encoding::encode(&Command::Add { item, count })?;
+    let read: NextCommand = synod::encoding::decode(&stored)?;
+    assert!(matches!(read, NextCommand::Add { supplier: None, .. }));
+    Ok(())
+}
+
+async fn operate(site: &Site, server: &Server<Stock>) -> Outcome {
+    let backup_file = site.path("orders.backup");
+    server.ready(Duration::from_secs(30)).await?;
+    let report = server.node().report().await?;
+    println!("{} at {}", report.status.role, report.status.applied);
+    server.node().backup_to(backup_file).await?;
+    Ok(())
+}

@@ -1,0 +1,75 @@
+//! Free ports, a temporary directory and certificates. A deployment has these in its configuration.
+
+use std::fmt::Display;
+use std::fs;
+use std::net::TcpListener;
+use std::path::PathBuf;
+
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+
+pub(crate) type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
+
+/// The machines of a cluster with the ids from 1 to `nodes`, and two spare ones.
+pub(crate) struct Site {
+    pub(crate) nodes: u64,
+    root: tempfile::TempDir,
+    ports: Vec<u16>,
+}
+
+impl Site {
+    pub(crate) fn new(nodes: u64) -> Outcome<Self> {
+        // These ports are below those of outgoing connections, which would otherwise take one now and then.
+        let free = (17_000..20_000).filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
+        let ports = free.take(2 * (nodes as usize + 2)).collect();
+        Ok(Self {
+            nodes,
+            root: tempfile::tempdir()?,
+            ports,
+        })
+    }
+
+    pub(crate) fn path(&self, name: impl Display) -> PathBuf {
+        self.root.path().join(name.to_string())
+    }
+
+    pub(crate) fn peer_address(&self, id: u64) -> String {
+        format!("127.0.0.1:{}", self.ports[2 * id as usize - 2])
+    }
+
+    pub(crate) fn client_address(&self, id: u64) -> String {
+        format!("127.0.0.1:{}", self.ports[2 * id as usize - 1])
+    }
+
+    pub(crate) fn peers(&self) -> String {
+        self.list(Self::peer_address)
+    }
+
+    pub(crate) fn servers(&self) -> String {
+        self.list(Self::client_address)
+    }
+
+    fn list(&self, address: fn(&Self, u64) -> String) -> String {
+        (1..=self.nodes)
+            .map(|id| format!("{id}={},", address(self, id)))
+            .collect()
+    }
+
+    /// Writes the files that `docs/tls.md` makes with `openssl`.
+    pub(crate) fn issue_certificates(&self) -> Outcome {
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.distinguished_name.push(DnType::CommonName, "orders");
+        let authority = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
+        fs::write(self.path("ca.pem"), authority.pem())?;
+        for id in 0..=self.nodes {
+            let key = KeyPair::generate()?;
+            let params = CertificateParams::new([format!("n{id}.orders.synod")])?;
+            fs::write(
+                self.path(format!("n{id}.pem")),
+                params.signed_by(&key, &authority)?.pem(),
+            )?;
+            fs::write(self.path(format!("n{id}.key")), key.serialize_pem())?;
+        }
+        Ok(())
+    }
+}
