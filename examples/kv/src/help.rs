@@ -159,6 +159,7 @@ synod-kv recover: the last resort when a majority of the voters is lost forever
      on each one prints its rank and the risks, writes nothing, and exits with 1.
   3. synod-kv recover FILE --data DIR --accept-data-loss
      on the node with the greatest rank writes its whole log as a backup. DIR is not changed.
+     --through INDEX leaves out later entries, unless they are known to be committed.
   4. synod-kv restore FILE ... makes the voters of a new cluster.
 
 Acknowledged writes that never reached that node are lost, and writes that were never committed may

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::path::Path;
 
+use synod_core::LogIndex;
 use synod_core::io::StorageError;
 use synod_core::replication::Recoverable as _;
 use synod_node::backup::{self, RestoreOptions, Survivor};
@@ -22,7 +23,11 @@ pub(crate) fn run(action: OfflineAction) -> Result<(), String> {
             survivor(&data)?;
             Err("nothing was written; to take these risks, run `synod-kv recover FILE --data DIR --accept-data-loss`".into())
         }
-        OfflineAction::Recover { data, file } => recover(&data, &file),
+        OfflineAction::Recover {
+            data,
+            file,
+            through,
+        } => recover(&data, &file, through),
         OfflineAction::VerifyLog(data) => verify_log(&data),
         OfflineAction::DumpLog(args) => {
             let log = inspect(&args.data)?;
@@ -62,8 +67,12 @@ fn survivor(data: &Path) -> Result<Survivor, String> {
     Ok(survivor)
 }
 
-fn recover(data: &Path, file: &Path) -> Result<(), String> {
-    let state = survivor(data)?.into_backup(Store::with_sessions());
+fn recover(data: &Path, file: &Path, through: Option<LogIndex>) -> Result<(), String> {
+    let mut survivor = survivor(data)?;
+    if let Some(last) = through {
+        survivor = survivor.through(last);
+    }
+    let state = survivor.into_backup(Store::with_sessions());
     let info = state
         .and_then(|state| backup::save(state, file))
         .map_err(|error| error.to_string())?;

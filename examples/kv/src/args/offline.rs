@@ -21,6 +21,8 @@ pub(crate) enum OfflineAction {
     Recover {
         data: PathBuf,
         file: PathBuf,
+        /// The last entry to recover, if not the whole log.
+        through: Option<LogIndex>,
     },
     VerifyLog(PathBuf),
     DumpLog(DumpArgs),
@@ -96,10 +98,14 @@ pub(super) fn restore(mut parser: lexopt::Parser) -> Result<Action, String> {
 
 pub(super) fn recover(mut parser: lexopt::Parser) -> Result<Action, String> {
     let (mut file, mut data, mut is_accepted) = (None, None, false);
+    let mut through = None;
     while let Some(arg) = next(&mut parser)? {
         match arg {
             Short('h') | Long("help") => return Ok(Action::Help(help::RECOVER)),
             Long("accept-data-loss") => is_accepted = true,
+            Long("through") => {
+                through = Some(LogIndex(number(&mut parser, "--through", 1, u64::MAX)?))
+            }
             Long("data") => data = Some(path(&mut parser, "--data")?),
             Value(word) if file.is_none() => file = Some(word.into()),
             other => return Err(unexpected(other)),
@@ -110,7 +116,11 @@ pub(super) fn recover(mut parser: lexopt::Parser) -> Result<Action, String> {
         return Ok(Action::Offline(OfflineAction::Assess(data)));
     }
     let file = file.ok_or_else(|| missing("recover", "the FILE to write"))?;
-    Ok(Action::Offline(OfflineAction::Recover { data, file }))
+    Ok(Action::Offline(OfflineAction::Recover {
+        data,
+        file,
+        through,
+    }))
 }
 
 pub(super) fn log(mut parser: lexopt::Parser) -> Result<Action, String> {
