@@ -19,6 +19,10 @@ use crate::wire::{FrameReader, Request, Response, View, write};
 /// The time-out for a new connection.
 const CONNECT: Duration = Duration::from_millis(500);
 
+/// How long a client skips a node after a time-out. Otherwise it would return to a hung leader
+/// during the election, and wait there for twice as long.
+const SKIP: Duration = Duration::from_millis(500);
+
 /// A connection to one node.
 #[derive(Debug)]
 struct Link {
@@ -64,6 +68,10 @@ pub struct KvClient {
     start: time::Instant,
     /// The only connection. Requests on earlier ones have been given up.
     link: Option<Link>,
+    /// Whether the last request on `link` is unanswered.
+    is_waiting: bool,
+    /// The node and the time of the last time-out.
+    timed_out: Option<(NodeId, time::Instant)>,
 }
 
 impl KvClient {
@@ -84,6 +92,8 @@ impl KvClient {
             cluster,
             start: time::Instant::now(),
             link: None,
+            is_waiting: false,
+            timed_out: None,
         })
     }
 
@@ -180,6 +190,13 @@ impl KvClient {
     }
 
     async fn send(&mut self, to: NodeId, request: ClientRequest) {
+        let is_skipped = self
+            .timed_out
+            .is_some_and(|(node, at)| node == to && at.elapsed() < SKIP);
+        if is_skipped && self.cluster.len() > 1 {
+            return self.machine.undelivered(self.now(), to, &request);
+        }
+        self.is_waiting = true;
         if self.link.as_ref().is_none_or(|link| link.node != to) {
             self.link = Link::to(to, &self.cluster[&to]).await.ok();
         }
@@ -206,11 +223,17 @@ impl KvClient {
         tokio::select! {
             response = link.responses.next::<Response>() => match response {
                 Ok(Some(Response::Client(response))) => {
+                    self.is_waiting = false;
                     self.machine.answer(self.now(), from, response);
                 }
                 _ => self.disconnect(),
             },
-            () = time::sleep_until(until) => self.machine.tick(self.now()),
+            () = time::sleep_until(until) => {
+                if std::mem::take(&mut self.is_waiting) {
+                    self.timed_out = Some((from, time::Instant::now()));
+                }
+                self.machine.tick(self.now());
+            }
         }
     }
 
@@ -256,5 +279,28 @@ impl Admin {
             Response::Status(view) => Ok(view),
             other => Err(std::io::Error::other(format!("{other:?}"))),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_hung_node_is_not_asked_again_at_once() {
+        let hung = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let closing = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let nodes = [(1, hung.local_addr()), (2, closing.local_addr())];
+        let nodes = nodes.map(|(id, address)| (NodeId(id), address.unwrap().to_string()));
+        tokio::spawn(async move { while closing.accept().await.is_ok() {} });
+        let mut client = KvClient::new(Arc::new(nodes.into())).unwrap();
+        // The deadline is after the first time-out, and before the node may be asked again.
+        let within = Duration::from_millis(1400);
+        client
+            .put("k".into(), "v".into(), within)
+            .await
+            .unwrap_err();
+        hung.set_nonblocking(true).unwrap();
+        assert_eq!(hung.incoming().map_while(Result::ok).count(), 1);
     }
 }
