@@ -8,6 +8,7 @@ mod wire;
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
+use core::time::Duration;
 
 use bytes::Bytes;
 
@@ -57,6 +58,9 @@ pub struct Client {
     leader: Option<NodeId>,
     /// The next node to ask while no leader is known.
     cursor: usize,
+    /// How long a node is skipped after a time-out, and the node that is skipped until a time.
+    skip: Duration,
+    skipped: Option<(NodeId, Instant)>,
     session: Option<Session>,
     /// The number from which the nonces of sessions are derived.
     identity: u64,
@@ -163,6 +167,8 @@ impl Client {
             config,
             leader: None,
             cursor: 0,
+            skip: Duration::ZERO,
+            skipped: None,
             session: None,
             opened: 0,
             opening: None,
@@ -183,6 +189,15 @@ impl Client {
     #[must_use]
     pub fn with_entropy(mut self, random: u64) -> Self {
         self.identity = mix(self.identity, random);
+        self
+    }
+
+    /// Skips a node for `duration` after an attempt there has timed out. During an election, the
+    /// other nodes still name a hung leader, and the client would wait there a second time, for
+    /// twice as long. Default: no node is skipped.
+    #[must_use]
+    pub const fn skip_silent_nodes(mut self, duration: Duration) -> Self {
+        self.skip = duration;
         self
     }
 
@@ -273,6 +288,7 @@ impl Client {
                     if let Some(pending) = self.active.get_mut(&id) {
                         pending.timeouts += 1;
                     }
+                    self.skipped = Some((to, now + self.skip));
                     self.avoid(to);
                     self.retry_in_doubt(now, id);
                 }

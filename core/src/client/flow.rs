@@ -78,7 +78,14 @@ impl Client {
 
     /// Sends the next attempt of a request.
     pub(super) fn send(&mut self, now: Instant, id: RequestId) {
-        let to = self.target(id);
+        let mut to = self.target(id);
+        if self
+            .skipped
+            .is_some_and(|(node, until)| node == to && now < until)
+        {
+            self.avoid(to);
+            to = self.next_node();
+        }
         let Some(pending) = self.active.get_mut(&id) else {
             return;
         };

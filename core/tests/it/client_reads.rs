@@ -115,3 +115,21 @@ fn calls_and_refusals_are_converted() {
     let text = "the command has 9 bytes, the limit is 8".into();
     assert_eq!(long, ClientAnswer::Refused(text));
 }
+
+#[test]
+fn a_hung_leader_is_skipped_while_others_still_name_it() {
+    let mut client = with_session().skip_silent_nodes(std::time::Duration::from_millis(500));
+    client
+        .read(at(3), "get".into(), ReadLevel::Linearizable, at(9000))
+        .unwrap();
+    let (hung, _) = sent(&mut client);
+    client.tick(at(1003));
+    for now in [1502, 1503] {
+        let (to, request) = sent(&mut client);
+        assert_ne!(to, hung);
+        let mut hint = reply(&request, ClientAnswer::NotLeader);
+        hint.leader = Some(hung);
+        client.answer(at(now), to, hint);
+    }
+    assert_eq!(sent(&mut client).0, hung);
+}
