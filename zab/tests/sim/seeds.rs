@@ -92,3 +92,18 @@ fn no_transfer_breaks_zab() {
         .run(&Simulation::new(cluster, Kv))
         .assert_reached(&["zab: transfers completed", "zab: transfers aborted"]);
 }
+
+#[test]
+fn lost_disks_are_replaced_while_the_voters_change() {
+    let cluster = Cluster {
+        focus: Some(Plan::lose_disks_while_voters_change),
+        ..Cluster::default()
+    };
+    Campaign::from_env(BASE, 60)
+        .replay_with("SYNOD_SEED={seed} cargo test -p synod-zab --test sim lost_disks")
+        .run(&Simulation::new(cluster, Kv))
+        .assert_reached(&[
+            "disks lost during a change of the voters",
+            "lost voters replaced",
+        ]);
+}
