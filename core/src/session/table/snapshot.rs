@@ -1,0 +1,94 @@
+//! The session table as part of a snapshot.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use bytes::{Bytes, BytesMut};
+
+use super::{Session, SessionTable};
+use crate::codec::{Decode, DecodeError, Encode, decode_count, encode_len};
+use crate::machine::LogIndex;
+use crate::session::{ClientId, SessionLimits};
+
+/// Sessions are encoded in the order of their last use.
+impl Encode for SessionTable {
+    fn encode(&self, out: &mut BytesMut) {
+        self.limits.encode(out);
+        self.clock.encode(out);
+        encode_len(self.by_use.len(), out);
+        for client in self.by_use.values() {
+            client.encode(out);
+            self.sessions[client].encode(out);
+        }
+    }
+}
+
+impl Decode for SessionTable {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        let mut table = Self::new(SessionLimits::decode(input)?);
+        table.clock = u64::decode(input)?;
+        let invalid = |why| {
+            Err(DecodeError::Invalid {
+                what: "session table",
+                why,
+            })
+        };
+        let mut used_before = (LogIndex::START, 0);
+        for _ in 0..decode_count(input, "session table")? {
+            let client = ClientId::decode(input)?;
+            let session = Session::decode(input)?;
+            if session.used <= used_before.0 || session.used_at < used_before.1 {
+                return invalid("is not in the order of use");
+            }
+            used_before = (session.used, session.used_at);
+            if client.0 > session.used || session.used_at > table.clock {
+                return invalid("has a session from the future");
+            }
+            if table.sessions.contains_key(&client) || table.by_nonce.contains_key(&session.nonce) {
+                return invalid("has a session twice");
+            }
+            table.insert(client, session);
+        }
+        Ok(table)
+    }
+}
+
+impl Encode for Session {
+    fn encode(&self, out: &mut BytesMut) {
+        self.nonce.encode(out);
+        self.used.encode(out);
+        self.used_at.encode(out);
+        self.below.encode(out);
+        encode_len(self.done.len(), out);
+        for (seq, response) in &self.done {
+            seq.encode(out);
+            response.encode(out);
+        }
+    }
+}
+
+impl Decode for Session {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        let mut session = Self {
+            nonce: Decode::decode(input)?,
+            used: Decode::decode(input)?,
+            used_at: Decode::decode(input)?,
+            below: Decode::decode(input)?,
+            done: BTreeMap::new(),
+        };
+        for _ in 0..decode_count(input, "session")? {
+            let (seq, response) = <(u64, Option<Bytes>)>::decode(input)?;
+            let last = session.done.last_key_value().map(|(last, _)| *last);
+            if seq < session.below || last.is_some_and(|last| last >= seq) {
+                return Err(DecodeError::Invalid {
+                    what: "session",
+                    why: "is not in the order of its numbers",
+                });
+            }
+            // Copy the response, because a slice would keep the whole snapshot in memory.
+            let response = response.map(|response| Bytes::copy_from_slice(&response));
+            session.done.insert(seq, response);
+        }
+        Ok(session)
+    }
+}
