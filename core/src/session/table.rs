@@ -4,6 +4,7 @@ mod snapshot;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::hash::{Hash, Hasher};
 
 use bytes::Bytes;
 
@@ -50,15 +51,20 @@ pub(crate) const fn protected_session_nonce(random: u64) -> u64 {
 /// let again = table.admit(LogIndex(3), put);
 /// assert_eq!(again, Admission::Answer(SessionResponse::Done("ok".into())));
 /// ```
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, Eq, Debug)]
 pub struct SessionTable {
     limits: SessionLimits,
     /// The latest time of any command, in ms.
     clock: u64,
     sessions: BTreeMap<ClientId, Session>,
     /// The sessions by the index of their last use, the least recently used first. Since the clock
-    /// never goes back, they also expire in this order.
+    /// never goes back, they also expire in this order. Complete only after [`Self::sort`].
     by_use: BTreeMap<LogIndex, ClientId>,
+    /// The sessions that are missing in `by_use`. Commands are frequent and evictions are rare, so
+    /// a session leaves `by_use` when it is used, and returns when the order is needed.
+    unsorted: Vec<ClientId>,
+    /// A lower bound of the time of the last use of all sessions, in ms.
+    all_used_since: u64,
     by_nonce: BTreeMap<u64, ClientId>,
     cached_bytes: u64,
 }
@@ -103,6 +109,8 @@ impl SessionTable {
             clock: 0,
             sessions: BTreeMap::new(),
             by_use: BTreeMap::new(),
+            unsorted: Vec::new(),
+            all_used_since: 0,
             by_nonce: BTreeMap::new(),
             cached_bytes: 0,
         }
@@ -229,17 +237,16 @@ impl SessionTable {
         seq: u64,
         below: u64,
     ) -> Option<SessionResponse> {
-        self.mark_used(index, client);
         let window = u64::from(self.limits.window);
+        self.mark_used(index, client);
         let Some(session) = self.sessions.get_mut(&client) else {
             return Some(SessionResponse::Expired);
         };
-        if below > session.below {
-            let kept = session.done.split_off(&below);
-            let dropped = core::mem::replace(&mut session.done, kept);
-            session.below = below;
-            let costs = dropped.values().map(|response| cost(response.as_ref()));
-            self.cached_bytes -= costs.sum::<u64>();
+        session.below = session.below.max(below);
+        while let Some(oldest) = session.done.first_entry()
+            && *oldest.key() < below
+        {
+            self.cached_bytes -= cost(oldest.remove().as_ref());
         }
         match session.done.get(&seq) {
             Some(Some(response)) => Some(SessionResponse::Done(response.clone())),
@@ -260,16 +267,21 @@ impl SessionTable {
     }
 
     fn expire(&mut self) {
-        while let Some((_, &client)) = self.by_use.first_key_value()
-            && let Some(session) = self.sessions.get(&client)
-            && self.clock - session.used_at > self.limits.ttl_ms
-        {
-            self.evict(client);
+        while self.clock - self.all_used_since > self.limits.ttl_ms {
+            self.sort();
+            let Some((_, &client)) = self.by_use.first_key_value() else {
+                return;
+            };
+            self.all_used_since = self.sessions[&client].used_at;
+            if self.clock - self.all_used_since > self.limits.ttl_ms {
+                self.evict(client);
+            }
         }
     }
 
     /// Evicts the least recently used sessions until there are at most `most`.
     fn evict_down_to(&mut self, most: u32) {
+        self.sort();
         while self.sessions.len() > most as usize
             && let Some((_, &client)) = self.by_use.first_key_value()
         {
@@ -302,7 +314,8 @@ impl SessionTable {
     }
 
     /// Returns the least recently used session that is not protected.
-    fn least_recently_used(&self) -> Option<ClientId> {
+    fn least_recently_used(&mut self) -> Option<ClientId> {
+        self.sort();
         let is_protected = |client| self.sessions.get(client).is_some_and(Session::is_protected);
         self.by_use
             .values()
@@ -333,19 +346,33 @@ impl SessionTable {
 
     fn mark_used(&mut self, index: LogIndex, client: ClientId) {
         if let Some(session) = self.sessions.get_mut(&client) {
-            self.by_use.remove(&session.used);
-            self.by_use.insert(index, client);
+            if self.by_use.remove(&session.used).is_some() {
+                self.unsorted.push(client);
+            }
             session.used = index;
             session.used_at = self.clock;
         }
     }
 
+    /// Completes the order of use.
+    fn sort(&mut self) {
+        for client in self.unsorted.drain(..) {
+            self.by_use.insert(self.sessions[&client].used, client);
+        }
+    }
+
     fn evict(&mut self, client: ClientId) {
+        self.sort();
         if let Some(session) = self.sessions.remove(&client) {
             self.by_use.remove(&session.used);
             self.by_nonce.remove(&session.nonce);
             self.cached_bytes -= session.cost();
         }
+    }
+
+    /// Returns the replicated state. The other fields are derived from it.
+    const fn state(&self) -> (SessionLimits, u64, &BTreeMap<ClientId, Session>) {
+        (self.limits, self.clock, &self.sessions)
     }
 
     /// Drops all sessions, as a broken snapshot would.
@@ -364,6 +391,18 @@ impl SessionTable {
         self.sessions
             .values_mut()
             .for_each(|session| session.done.clear());
+    }
+}
+
+impl PartialEq for SessionTable {
+    fn eq(&self, other: &Self) -> bool {
+        self.state() == other.state()
+    }
+}
+
+impl Hash for SessionTable {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.state().hash(hasher);
     }
 }
 

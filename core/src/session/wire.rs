@@ -160,6 +160,16 @@ impl Encode for SessionCommand {
             }
         }
     }
+
+    fn to_bytes(&self) -> Bytes {
+        // The version, the tag, the numbers, the length and the command.
+        let len = match self {
+            Self::Plain(command) => 2 + 4 + command.len(),
+            Self::Command { command, .. } => 2 + 4 * 8 + 4 + command.len(),
+            Self::Open { .. } | Self::Close { .. } | Self::Limits(_) => 0,
+        };
+        encode_with_capacity(self, len)
+    }
 }
 
 impl Decode for SessionCommand {
@@ -217,6 +227,21 @@ impl Encode for SessionResponse {
             Self::Malformed => out.put_u8(8),
         }
     }
+
+    fn to_bytes(&self) -> Bytes {
+        let (Self::Plain(response) | Self::Done(response)) = self else {
+            return encode_with_capacity(self, 0);
+        };
+        encode_with_capacity(self, 2 + 4 + response.len())
+    }
+}
+
+/// Encodes a value of `len` bytes with one allocation. A buffer that starts empty grows four times
+/// for a command, and the log would keep its spare capacity.
+fn encode_with_capacity(value: &impl Encode, len: usize) -> Bytes {
+    let mut out = BytesMut::with_capacity(len);
+    value.encode(&mut out);
+    out.freeze()
 }
 
 impl Decode for SessionResponse {

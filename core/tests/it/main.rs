@@ -26,4 +26,5 @@ mod replay;
 mod serde;
 mod session;
 mod session_limits;
+mod session_order;
 mod strategies;

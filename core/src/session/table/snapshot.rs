@@ -15,10 +15,12 @@ impl Encode for SessionTable {
     fn encode(&self, out: &mut BytesMut) {
         self.limits.encode(out);
         self.clock.encode(out);
-        encode_len(self.by_use.len(), out);
-        for client in self.by_use.values() {
+        let mut sessions = Vec::from_iter(&self.sessions);
+        sessions.sort_unstable_by_key(|(_, session)| session.used);
+        encode_len(sessions.len(), out);
+        for (client, session) in sessions {
             client.encode(out);
-            self.sessions[client].encode(out);
+            session.encode(out);
         }
     }
 }
