@@ -1,12 +1,13 @@
 //! The application: a replicated map from keys to values.
 
-use std::collections::BTreeMap;
+mod map;
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes, BytesMut};
 use synod_core::{
-    Chunks, Decode, DecodeError, Encode, LogIndex, SessionLimits, Sessions, StateMachine,
-    StateMachineError,
+    Chunks, Decode, Encode, LogIndex, SessionLimits, Sessions, StateMachine, StateMachineError,
 };
+
+use map::Map;
 
 /// A change of the map.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -47,7 +48,7 @@ pub(crate) enum Query {
 /// The map.
 #[derive(Default)]
 pub(crate) struct Store {
-    map: BTreeMap<Bytes, Bytes>,
+    map: Map,
     commands: u64,
 }
 
@@ -57,35 +58,41 @@ impl StateMachine for Store {
         let Ok((key, change)) = <(Bytes, Change)>::decode_all(command.clone()) else {
             return Answer::Malformed.to_bytes();
         };
-        self.change(key, change).to_bytes()
+        self.change(&key, change).to_bytes()
     }
 
     fn query(&self, query: &Bytes) -> Bytes {
         match Query::decode_all(query.clone()) {
-            Ok(Query::Get(key)) => self.map.get(&key).cloned().to_bytes(),
+            Ok(Query::Get(key)) => self.map.get(&key).map(Bytes::copy_from_slice).to_bytes(),
             Ok(Query::Summary) => self.summary().to_bytes(),
             Err(_) => Bytes::new(),
         }
     }
 
-    /// Freezes the map. This copies the map but not its values, which are shared.
+    /// Returns the number of commands, then all keys and values in the order of the keys.
     fn snapshot(&self) -> Result<Chunks, StateMachineError> {
-        let pairs = self.map.clone().into_iter();
-        let pieces = pairs.map(|pair| Ok(pair.to_bytes()));
-        let header = Ok(self.commands.to_bytes());
-        Ok(Chunks::new(std::iter::once(header).chain(pieces)))
+        let header = std::iter::once(self.commands.to_bytes());
+        Ok(Chunks::new(header.chain(self.map.freeze()).map(Ok)))
     }
 
+    /// Frees the old map first and reads one chunk at a time, so the data is in memory only once.
     fn restore(&mut self, snapshot: Chunks) -> Result<(), StateMachineError> {
-        let mut rest = snapshot.collect_bytes()?;
-        let damaged = |error: DecodeError| StateMachineError::new(error.to_string());
-        let commands = u64::decode(&mut rest).map_err(damaged)?;
-        let mut map = BTreeMap::new();
-        while !rest.is_empty() {
-            let (key, value) = Decode::decode(&mut rest).map_err(damaged)?;
-            map.insert(key, value);
+        self.map = Map::default();
+        let (mut commands, mut rest) = (None, BytesMut::new());
+        for chunk in snapshot {
+            rest.extend_from_slice(&chunk?);
+            commands = commands.or_else(|| rest.try_get_u64_le().ok());
+            if commands.is_some() {
+                let used = self.map.extend_encoded(&rest)?;
+                rest.advance(used);
+            }
         }
-        *self = Self { map, commands };
+        self.commands = commands.filter(|_| rest.is_empty()).ok_or_else(|| {
+            StateMachineError::new(format!(
+                "the snapshot ends with an incomplete item of {} bytes",
+                rest.len()
+            ))
+        })?;
         Ok(())
     }
 }
@@ -96,20 +103,20 @@ impl Store {
         Sessions::new(Self::default(), SessionLimits::default())
     }
 
-    fn change(&mut self, key: Bytes, change: Change) -> Answer {
+    fn change(&mut self, key: &[u8], change: Change) -> Answer {
         match change {
-            Change::Put(value) => drop(self.map.insert(key, value)),
-            Change::Delete => return Answer::Was(self.map.remove(&key).is_some()),
+            Change::Put(value) => self.map.insert(key, &value),
+            Change::Delete => return Answer::Was(self.map.remove(key)),
             Change::Cas(expected, value) => {
-                let fits = self.map.get(&key) == expected.as_ref();
+                let fits = self.map.get(key) == expected.as_deref();
                 if fits {
-                    self.map.insert(key, value);
+                    self.map.insert(key, &value);
                 }
                 return Answer::Was(fits);
             }
             Change::Append(tail) => {
-                let value = self.map.entry(key).or_default();
-                *value = [&value[..], &tail[..]].concat().into();
+                let value = [self.map.get(key).unwrap_or_default(), &tail].concat();
+                self.map.insert(key, &value);
                 return Answer::Length(value.len() as u64);
             }
         }
@@ -122,8 +129,36 @@ impl Store {
         let fnv = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
         Summary {
             commands: self.commands,
-            keys: self.map.len() as u64,
+            keys: self.map.iter().count() as u64,
             digest: bytes.fold(0xcbf2_9ce4_8422_2325, fnv),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn restored(snapshot: &[u8], chunk_len: usize) -> Result<Bytes, StateMachineError> {
+        let chunks = Vec::from_iter(snapshot.chunks(chunk_len).map(Bytes::copy_from_slice));
+        let mut store = Store::default();
+        store.change(b"old", Change::Put("state".into()));
+        store.restore(Chunks::new(chunks.into_iter().map(Ok)))?;
+        store.snapshot()?.collect_bytes()
+    }
+
+    #[test]
+    fn a_snapshot_is_restored_from_any_chunks_unless_it_is_damaged() {
+        let header = &b"\x07\0\0\0\0\0\0\0"[..];
+        let (a, b) = (b"\x01\0\0\0a\0\0\0\0", b"\x01\0\0\0b\x02\0\0\0xy");
+        let whole = [header, a, b].concat();
+        for len in 1..=whole.len() {
+            assert_eq!(restored(&whole, len), Ok(whole.clone().into()));
+            assert_eq!(
+                restored(&whole[..len], 3).is_ok(),
+                [8, 17, 28].contains(&len)
+            );
+            assert!(restored(&[header, b, a].concat(), len).is_err());
         }
     }
 }
