@@ -70,6 +70,8 @@ pub struct Client {
     requests: u64,
     /// Requests that were sent at least once.
     active: BTreeMap<RequestId, Pending>,
+    /// The number of reads in `active`.
+    active_reads: u32,
     /// Commands that wait for a session, or for a free sequence number in it.
     commands: BTreeMap<RequestId, Pending>,
     /// Reads that wait to be sent.
@@ -174,6 +176,7 @@ impl Client {
             opening: None,
             requests: 0,
             active: BTreeMap::new(),
+            active_reads: 0,
             commands: BTreeMap::new(),
             reads: BTreeMap::new(),
             deadlines: BTreeSet::new(),
@@ -252,7 +255,11 @@ impl Client {
     /// Records that the connection to a node is broken or cannot be opened. Requests that were sent
     /// to it may have arrived, but will get no answer.
     pub fn unreachable(&mut self, now: Instant, node: NodeId) {
-        let unanswered = self.sent(|to, _| to == node);
+        let sent = self
+            .active
+            .values()
+            .filter(|pending| pending.is_sent_to(node));
+        let unanswered: alloc::vec::Vec<_> = sent.map(|pending| pending.id).collect();
         self.avoid(node);
         for id in unanswered {
             self.retry_in_doubt(now, id);
@@ -262,12 +269,13 @@ impl Client {
 
     /// Records that this request was never sent to the node.
     pub fn undelivered(&mut self, now: Instant, to: NodeId, request: &ClientRequest) {
-        let never_left = self.sent(|node, pending| {
-            node == to && pending.id == request.id && pending.attempts == request.attempt
-        });
+        let is_current = self
+            .active
+            .get(&request.id)
+            .is_some_and(|pending| pending.attempts == request.attempt && pending.is_sent_to(to));
         self.avoid(to);
-        for id in never_left {
-            self.retry(now, id);
+        if is_current {
+            self.retry(now, request.id);
         }
         self.send_pending(now);
     }
@@ -391,15 +399,6 @@ impl Client {
         };
         queue.insert(id, pending);
         id
-    }
-
-    /// Returns the requests whose current attempt is in flight and matches `fits`.
-    fn sent(&self, fits: impl Fn(NodeId, &Pending) -> bool) -> alloc::vec::Vec<RequestId> {
-        let sent = self.active.values().filter(|pending| match pending.phase {
-            Phase::Sent { to, .. } => fits(to, pending),
-            Phase::Queued | Phase::Paused { .. } => false,
-        });
-        sent.map(|pending| pending.id).collect()
     }
 
     /// Stops asking a node that did not help: it is not taken for the leader, and another node is

@@ -26,12 +26,10 @@ impl Client {
         while let Some(id) = self.next_command() {
             self.send(now, id);
         }
-        let in_flight = self.active.values().filter(|pending| pending.is_read());
-        let room = (self.config.in_flight as usize).saturating_sub(in_flight.count());
-        for _ in 0..room {
-            let Some((id, read)) = self.reads.pop_first() else {
-                break;
-            };
+        while self.active_reads < self.config.in_flight
+            && let Some((id, read)) = self.reads.pop_first()
+        {
+            self.active_reads += 1;
             self.active.insert(id, read);
             self.send(now, id);
         }
@@ -215,8 +213,10 @@ impl Client {
 
     /// Removes a request. Returns whether it was still without a result.
     fn resolve(&mut self, id: RequestId) -> bool {
+        let active = self.active.remove(&id);
+        self.active_reads -= u32::from(active.as_ref().is_some_and(Pending::is_read));
         let queued = || self.commands.remove(&id).or_else(|| self.reads.remove(&id));
-        let Some(pending) = self.active.remove(&id).or_else(queued) else {
+        let Some(pending) = active.or_else(queued) else {
             return false;
         };
         self.deadlines.remove(&(pending.deadline, id));
@@ -242,10 +242,7 @@ impl Client {
         let Some(pending) = self.active.get(&id) else {
             return;
         };
-        let is_current = match pending.phase {
-            Phase::Sent { to, .. } => to == from && attempt == pending.attempts,
-            Phase::Queued | Phase::Paused { .. } => false,
-        };
+        let is_current = pending.is_sent_to(from) && attempt == pending.attempts;
         match answer {
             // The command is done, whichever attempt reached the service.
             ClientAnswer::Applied { index, response } => {

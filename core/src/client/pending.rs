@@ -79,6 +79,11 @@ impl Pending {
         }
     }
 
+    /// Returns whether the current attempt waits for an answer of `node`.
+    pub(super) fn is_sent_to(&self, node: NodeId) -> bool {
+        matches!(self.phase, Phase::Sent { to, .. } if to == node)
+    }
+
     /// Returns whether the request is a read.
     pub(super) const fn is_read(&self) -> bool {
         matches!(self.job, Job::Read { .. })
