@@ -118,7 +118,7 @@ fn calls_and_refusals_are_converted() {
 
 #[test]
 fn a_hung_leader_is_skipped_while_others_still_name_it() {
-    let mut client = with_session().skip_silent_nodes(std::time::Duration::from_millis(500));
+    let mut client = with_session().skip_silent_nodes(Duration::from_millis(500));
     client
         .read(at(3), "get".into(), ReadLevel::Linearizable, at(9000))
         .unwrap();
