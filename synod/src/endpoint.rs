@@ -1,10 +1,13 @@
 //! The server's end of the client protocol, for clients in this process and in others.
 
+mod backup;
 mod connections;
 mod listener;
+mod operations;
 mod reachability;
 mod service;
 
 pub(crate) use listener::accept;
+pub(crate) use operations::Operations;
 pub(crate) use reachability::Reachability;
 pub(crate) use service::{CommandCheck, Endpoint};

@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fmt, io};
 
+use synod_node::backup::BackupError;
+
 /// The reason why a server or a client has not started.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
@@ -30,6 +32,17 @@ pub enum StartError {
         /// The reason.
         why: String,
     },
+    /// The file with the addresses of added members is unusable.
+    #[error("cannot read {path:?}: {why}; delete it, and name all members in the peers")]
+    StoredAddresses {
+        /// The file.
+        path: PathBuf,
+        /// The reason.
+        why: String,
+    },
+    /// A backup is unusable, or the directory for it is not empty.
+    #[error(transparent)]
+    Restore(BackupError),
     /// An address cannot be bound.
     #[error(
         "cannot listen at {address}: {error}; it must be a free port on an address of this machine"

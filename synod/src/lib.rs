@@ -8,15 +8,18 @@
 #[cfg(not(any(feature = "tokio", feature = "smol")))]
 compile_error!("synod needs a runtime: enable its feature `tokio` or `smol`");
 
+mod address_book;
 mod addresses;
 mod client;
 mod cluster;
 pub mod encoding;
 mod endpoint;
 mod error;
+mod files;
 mod replicated;
 mod runtime;
 mod server;
+mod status;
 #[cfg(feature = "tls")]
 mod tls;
 mod wire;
@@ -27,8 +30,10 @@ pub use cluster::Cluster;
 pub use error::{RequestError, StartError};
 pub use replicated::{Replicated, Typed};
 pub use server::{Event, Protocol, Server, ServerBuilder};
+pub use status::{NodeDetails, NodeStatus, PeerDetails};
 pub use synod_core::{NodeId, ReadLevel, Role, SessionToken};
 pub use synod_node::NodeError;
+pub use synod_node::backup::RestoreOptions;
 // The lower layers, in the versions that this crate uses.
 pub use {
     bytes, futures, synod_core as core, synod_node as node, synod_paxos as paxos,

@@ -95,6 +95,17 @@ impl Runtime {
         }
     }
 
+    /// Fails with `TimedOut` if `future` takes longer than `within`.
+    pub(crate) async fn timeout_io<T>(
+        &self,
+        within: Duration,
+        future: impl Future<Output = io::Result<T>>,
+    ) -> io::Result<T> {
+        self.timeout(within, future)
+            .await
+            .ok_or(io::ErrorKind::TimedOut)?
+    }
+
     /// Listens at `address`, and returns the address that is bound.
     pub(crate) async fn listen(
         &self,

@@ -4,6 +4,7 @@ mod builder;
 mod directory;
 mod event;
 mod protocol;
+mod restore;
 mod running;
 mod start;
 

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_core::client::{ClientRequest, ClientResponse, RequestId};
-use synod_core::{ClusterId, Decode, DecodeError, Encode, LogIndex, NodeId};
+use synod_core::{ClusterId, Decode, DecodeError, Encode, LogIndex, NodeId, ReadLevel};
+
+use crate::status::{NodeDetails, NodeStatus};
 
 pub(crate) use framed::{Framed, MAX_PAYLOAD};
 pub(crate) use watchdog::Watchdog;
@@ -15,12 +17,42 @@ pub(crate) use watchdog::Watchdog;
 /// How long a server waits for a change before it answers a watch with `Busy`.
 pub(crate) const LONG_POLL: Duration = Duration::from_secs(2);
 
+/// How long a server works on an [`Operation`] before it answers that it is unfinished.
+pub(crate) const ATTEMPT: Duration = Duration::from_secs(2);
+
+/// The time-out for each chunk of a backup.
+pub(crate) const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// A request of a client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Request {
     Call(Call),
     /// Asks whether the server is this node of this cluster.
     Hello(ClusterId, NodeId),
+    Admin(Operation),
+}
+
+/// An idempotent request of an operator. Its response has no number, so a connection has one of them under way at most.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Operation {
+    Status,
+    /// Stores the address of a peer.
+    Introduce(NodeId, String),
+    AddLearner(NodeId),
+    RemoveLearner(NodeId),
+    /// Replaces the first node, a voter, by the second.
+    Replace(NodeId, NodeId),
+    Promote(NodeId),
+    Demote(NodeId),
+    /// Makes this voter the leader.
+    Transfer(NodeId),
+    /// Deletes the stored address of a former member.
+    Forget(NodeId),
+    /// Makes another voter the leader.
+    StepDown,
+    Details,
+    /// Asks for a backup. The server sends each [`Response::Chunk`] and [`Response::Done`], and closes the connection.
+    Backup(ReadLevel),
 }
 
 /// A request for the state machine, which a [`ClientResponse`] answers.
@@ -50,8 +82,15 @@ pub(crate) enum Response {
     Call(ClientResponse),
     /// The request is complete; with its index if it is in the log.
     Done(Option<LogIndex>),
-    /// The request was refused. The given node may be the leader.
+    /// The request was refused. The given node may be the leader; a server names itself if a retry would not help.
     Refused(Option<NodeId>, String),
+    Status(Box<NodeStatus>),
+    /// A change of the learners may or may not take effect.
+    Unknown,
+    /// A change of the voters or of the leader is not complete, for this reason. The same request continues it.
+    Unfinished(String),
+    Details(Box<NodeDetails>),
+    Chunk(Bytes),
 }
 
 impl Call {
@@ -81,6 +120,18 @@ impl Encode for Request {
     fn encode(&self, out: &mut BytesMut) {
         match self {
             Self::Call(Call::Session(request)) => put!(out, 0, request),
+            Self::Admin(Operation::Status) => put!(out, 1),
+            Self::Admin(Operation::Introduce(node, address)) => put!(out, 2, node, address),
+            Self::Admin(Operation::AddLearner(node)) => put!(out, 3, node),
+            Self::Admin(Operation::RemoveLearner(node)) => put!(out, 4, node),
+            Self::Admin(Operation::Replace(old, new)) => put!(out, 5, old, new),
+            Self::Admin(Operation::Promote(node)) => put!(out, 6, node),
+            Self::Admin(Operation::Demote(node)) => put!(out, 7, node),
+            Self::Admin(Operation::Transfer(node)) => put!(out, 8, node),
+            Self::Admin(Operation::Forget(node)) => put!(out, 9, node),
+            Self::Admin(Operation::StepDown) => put!(out, 10),
+            Self::Admin(Operation::Details) => put!(out, 11),
+            Self::Admin(Operation::Backup(level)) => put!(out, 12, level),
             Self::Hello(cluster, node) => put!(out, 32, cluster, node),
             Self::Call(Call::Recent(it)) => {
                 let nanos = u64::try_from(it.max_staleness.as_nanos()).unwrap_or(u64::MAX);
@@ -94,6 +145,24 @@ impl Decode for Request {
     fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
         Ok(match u8::decode(input)? {
             0 => Self::Call(Call::Session(Decode::decode(input)?)),
+            1 => Self::Admin(Operation::Status),
+            2 => Self::Admin(Operation::Introduce(
+                Decode::decode(input)?,
+                Decode::decode(input)?,
+            )),
+            3 => Self::Admin(Operation::AddLearner(Decode::decode(input)?)),
+            4 => Self::Admin(Operation::RemoveLearner(Decode::decode(input)?)),
+            5 => Self::Admin(Operation::Replace(
+                Decode::decode(input)?,
+                Decode::decode(input)?,
+            )),
+            6 => Self::Admin(Operation::Promote(Decode::decode(input)?)),
+            7 => Self::Admin(Operation::Demote(Decode::decode(input)?)),
+            8 => Self::Admin(Operation::Transfer(Decode::decode(input)?)),
+            9 => Self::Admin(Operation::Forget(Decode::decode(input)?)),
+            10 => Self::Admin(Operation::StepDown),
+            11 => Self::Admin(Operation::Details),
+            12 => Self::Admin(Operation::Backup(Decode::decode(input)?)),
             32 => Self::Hello(Decode::decode(input)?, Decode::decode(input)?),
             33 => Self::Call(Call::Recent(RecentQuery {
                 id: RequestId(Decode::decode(input)?),
@@ -116,8 +185,13 @@ impl Encode for Response {
     fn encode(&self, out: &mut BytesMut) {
         match self {
             Self::Call(response) => put!(out, 0, response),
+            Self::Status(status) => put!(out, 1, status),
             Self::Done(index) => put!(out, 2, index),
             Self::Refused(leader, why) => put!(out, 3, leader, why),
+            Self::Unknown => put!(out, 4),
+            Self::Unfinished(why) => put!(out, 5, why),
+            Self::Details(details) => put!(out, 6, details),
+            Self::Chunk(chunk) => put!(out, 7, chunk),
         }
     }
 }
@@ -126,8 +200,14 @@ impl Decode for Response {
     fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
         Ok(match u8::decode(input)? {
             0 => Self::Call(Decode::decode(input)?),
+            1 => Self::Status(Box::new(Decode::decode(input)?)),
             2 => Self::Done(Decode::decode(input)?),
             3 => Self::Refused(Decode::decode(input)?, Decode::decode(input)?),
+            4 => Self::Unknown,
+            5 => Self::Unfinished(Decode::decode(input)?),
+            // Skips the fields of later versions.
+            6 => Self::Details(Box::new(Decode::decode(&mut std::mem::take(input))?)),
+            7 => Self::Chunk(Decode::decode(input)?),
             tag => {
                 return Err(DecodeError::Tag {
                     what: "response",

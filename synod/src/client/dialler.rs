@@ -34,9 +34,8 @@ impl Dialler {
         let address = self.servers.get(&node).ok_or(io::ErrorKind::NotFound)?;
         let greeted = self
             .runtime
-            .timeout(HANDSHAKE, self.greet(node, address))
+            .timeout_io(HANDSHAKE, self.greet(node, address))
             .await;
-        let greeted = greeted.unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into()));
         match &greeted {
             Ok(_) => self.reachability.reached(node),
             Err(error) => self.reachability.failed(node, address, error),

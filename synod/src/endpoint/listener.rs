@@ -12,7 +12,7 @@ use synod_node::stream::{BoxStream, Network, Security};
 
 use super::Endpoint;
 use super::connections::{Activity, Connections, limit};
-use crate::wire::{Framed, Response, Watchdog};
+use crate::wire::{Framed, Operation, Request, Response, Watchdog};
 
 /// The most requests under way on a connection, beyond which it is not read.
 const UNDER_WAY: usize = 4096;
@@ -55,7 +55,7 @@ pub(crate) async fn accept(
     }
 }
 
-/// Serves a connection until it ends or a request is malformed.
+/// Serves a connection until it ends, a request is malformed or a backup is sent.
 async fn serve(
     stream: BoxStream,
     security: &dyn Security,
@@ -69,7 +69,7 @@ async fn serve(
     let mut framed = Framed::new(secured.ok_or(io::ErrorKind::TimedOut)??.stream);
     let mut under_way = FuturesUnordered::new();
     let mut watchdog = Watchdog::new(&endpoint.runtime);
-    poll_fn(|cx| {
+    let backup = poll_fn(|cx| {
         let mut room = if framed.has_room() {
             BATCH.min(UNDER_WAY - under_way.len())
         } else {
@@ -78,6 +78,11 @@ async fn serve(
         while room > 0
             && let Poll::Ready(request) = framed.poll_next(cx)?
         {
+            if let Request::Admin(Operation::Backup(level)) = request
+                && under_way.is_empty()
+            {
+                return Poll::Ready(io::Result::Ok(level));
+            }
             under_way.push(endpoint.answer(request));
             room -= 1;
         }
@@ -95,6 +100,8 @@ async fn serve(
             cx.waker().wake_by_ref();
         }
         Poll::Pending
-    })
-    .await
+    });
+    let level = backup.await?;
+    activity.set_busy(true);
+    Box::pin(super::backup::send(framed, endpoint, level)).await
 }

@@ -9,7 +9,7 @@ use synod_core::session::SessionResponse;
 use synod_core::{Clock as _, Encode as _, LogIndex, Status};
 use synod_node::{Handle, NodeError, ReadResponse};
 
-use super::Reachability;
+use super::{Operations, Reachability};
 use crate::cluster::Cluster;
 use crate::encoding::EncodingError;
 use crate::runtime::Runtime;
@@ -26,6 +26,7 @@ pub(crate) struct Endpoint {
     pub(crate) cluster: Cluster,
     pub(crate) node: Handle,
     pub(crate) runtime: Runtime,
+    pub(crate) operations: Operations,
     pub(crate) check: CommandCheck,
     pub(crate) peers: Arc<Reachability>,
     /// The outcome of the node, once it has ended.
@@ -37,6 +38,8 @@ impl Endpoint {
     pub(super) async fn answer(&self, request: Request) -> Response {
         match request {
             Request::Call(call) => Response::Call(fit_frame(self.call(call).await)),
+            // Boxed, so that the future of every command stays small.
+            Request::Admin(operation) => Box::pin(self.operations.answer(operation)).await,
             Request::Hello(cluster, node)
                 if (cluster, node) == (self.cluster.id, self.node.node()) =>
             {

@@ -14,7 +14,9 @@ use synod_zab::ConfigBuilder as ZabBuilder;
 
 use super::event::{self, Event, Observer};
 use super::protocol::{Builders, Protocol};
+use crate::addresses::Addresses;
 use crate::cluster::Cluster;
+use crate::error::StartError;
 
 type Adjustments<T> = Vec<Box<dyn FnOnce(T) -> T + Send>>;
 
@@ -77,8 +79,11 @@ impl ServerBuilder {
         }
     }
 
-    /// Sets the [`Addresses`](crate::Addresses) at which the nodes reach each other, including this node:
+    /// Sets the [`Addresses`] at which the nodes reach each other, including this node:
     /// `1=a:7000, 2=b:7000, 3=c:7000`. In a new cluster they are the voters. An address may change at a restart.
+    ///
+    /// The list of the first start stays valid after members were added or removed, because a node stores the addresses
+    /// of added members. This list overrides them.
     pub fn peers(mut self, peers: impl fmt::Display) -> Self {
         self.settings.peers = peers.to_string();
         self
@@ -223,6 +228,56 @@ impl ServerBuilder {
         self.wrap_storage = Box::new(wrap);
         self
     }
+}
+
+pub(super) fn adjusted<T>(value: T, adjustments: Adjustments<T>) -> T {
+    adjustments
+        .into_iter()
+        .fold(value, |value, adjust| adjust(value))
+}
+
+/// Checks the settings of this crate, and returns the peers.
+pub(super) fn check_settings(settings: &Settings) -> Result<Addresses, StartError> {
+    settings.cluster.check()?;
+    let peers: Addresses = settings
+        .peers
+        .parse()
+        .map_err(|error| StartError::setting("peers", error))?;
+    let id = settings.id.0;
+    if !peers.contains_key(&settings.id) {
+        return Err(StartError::setting(
+            "peers",
+            format!("\"{peers}\" lacks this node; add {id}=HOST:PORT"),
+        ));
+    }
+    if settings.data.as_os_str().is_empty() {
+        return Err(StartError::setting(
+            "data",
+            "is not set; give each node a directory of its own",
+        ));
+    }
+    if settings.found && settings.join {
+        return Err(StartError::setting(
+            "join",
+            "excludes found(true), which is for a new cluster",
+        ));
+    }
+    #[cfg(feature = "tls")]
+    if settings.tls.is_some() {
+        if peers.contains_key(&crate::tls::CLIENT) {
+            return Err(StartError::setting(
+                "peers",
+                "with TLS, node 0 is the name of clients; number the nodes from 1",
+            ));
+        }
+        if settings.security.is_some() {
+            return Err(StartError::setting(
+                "tls",
+                "excludes security(); set one of them",
+            ));
+        }
+    }
+    Ok(peers)
 }
 
 impl fmt::Debug for ServerBuilder {

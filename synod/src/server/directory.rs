@@ -1,13 +1,14 @@
 //! The data directory: the write-ahead log, and the name of the cluster beside it. All functions block.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::path::Path;
 
 use synod_node::wal::{OpenReport, Wal, WalConfig};
 
 use crate::cluster::Cluster;
 use crate::error::StartError;
+use crate::files::replace_file;
 
 /// The file with the name of the cluster. The log has the node and the protocol.
 const NAME: &str = "cluster";
@@ -55,16 +56,4 @@ pub(super) fn record_name(path: &Path, cluster: &Cluster) -> Result<(), StartErr
             .map_err(|error| StartError::directory(path, error)),
         Some(_) | None => Ok(()),
     }
-}
-
-/// Writes a file durably. A crash leaves the old content or the new one.
-fn replace_file(directory: &Path, name: &str, content: &str) -> io::Result<()> {
-    let staged = directory.join(name).with_extension("new");
-    let mut file = File::create(&staged)?;
-    file.write_all(content.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(staged, directory.join(name))?;
-    #[cfg(unix)]
-    File::open(directory)?.sync_all()?;
-    Ok(())
 }

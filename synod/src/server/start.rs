@@ -17,15 +17,16 @@ use synod_node::stream::{
 };
 use synod_node::{Environment, EventOrGap, Events, Node, NodeEvent};
 
-use super::builder::{ServerBuilder, Settings};
+use super::builder::{ServerBuilder, Settings, adjusted, check_settings};
 use super::directory;
 use super::event::{Event, Observer};
 use super::protocol::{Builders, ProtocolConfig, identity_event};
 use super::running::{Running, Server};
+use crate::address_book::{AddressBook, Entries};
 use crate::addresses::Addresses;
 use crate::client::{RawClient, Route};
 use crate::encoding::{decode, encode};
-use crate::endpoint::{self, CommandCheck, Endpoint, Reachability};
+use crate::endpoint::{self, CommandCheck, Endpoint, Operations, Reachability};
 use crate::error::StartError;
 use crate::replicated::{Replicated, Typed};
 use crate::runtime::Runtime;
@@ -127,56 +128,6 @@ impl ServerBuilder {
     }
 }
 
-fn adjusted<T>(value: T, adjustments: Vec<Box<dyn FnOnce(T) -> T + Send>>) -> T {
-    adjustments
-        .into_iter()
-        .fold(value, |value, adjust| adjust(value))
-}
-
-/// Checks the settings of this crate, and returns the peers.
-fn check_settings(settings: &Settings) -> Result<Addresses, StartError> {
-    settings.cluster.check()?;
-    let peers: Addresses = settings
-        .peers
-        .parse()
-        .map_err(|error| StartError::setting("peers", error))?;
-    let id = settings.id.0;
-    if !peers.contains_key(&settings.id) {
-        return Err(StartError::setting(
-            "peers",
-            format!("\"{peers}\" lacks this node; add {id}=HOST:PORT"),
-        ));
-    }
-    if settings.data.as_os_str().is_empty() {
-        return Err(StartError::setting(
-            "data",
-            "is not set; give each node a directory of its own",
-        ));
-    }
-    if settings.found && settings.join {
-        return Err(StartError::setting(
-            "join",
-            "excludes found(true), which is for a new cluster",
-        ));
-    }
-    #[cfg(feature = "tls")]
-    if settings.tls.is_some() {
-        if peers.contains_key(&crate::tls::CLIENT) {
-            return Err(StartError::setting(
-                "peers",
-                "with TLS, node 0 is the name of clients; number the nodes from 1",
-            ));
-        }
-        if settings.security.is_some() {
-            return Err(StartError::setting(
-                "tls",
-                "excludes security(); set one of them",
-            ));
-        }
-    }
-    Ok(peers)
-}
-
 /// A server whose directory is open.
 struct Start {
     runtime: Runtime,
@@ -216,17 +167,21 @@ impl Start {
         let [peer_security, client_security] =
             security.unwrap_or_else(|| for_both(InsecurePlaintext));
 
+        let path = settings.data.clone();
+        let book = runtime.unblock(move || AddressBook::open(&path)).await?;
+        let mut addresses = book.entries();
+        addresses.extend(Entries::clone(&peers));
         let status = log.status();
         for member in status
             .voters
             .iter()
             .chain(&status.learners)
-            .filter(|member| !peers.contains_key(member))
+            .filter(|member| !addresses.contains_key(member))
         {
             (settings.observer)(&Event::MissingAddress(*member));
         }
         let reachability = Arc::default();
-        let stream = stream_config(self.transport, &settings, &peers, &reachability)?;
+        let stream = stream_config(self.transport, &settings, &addresses, &reachability)?;
         let clients = OptionFuture::from(
             settings
                 .clients
@@ -266,7 +221,16 @@ impl Start {
         let state = Sessions::new(self.state, SessionLimits::default());
         let (node, handle) = Node::new(log, state, environment, config);
         runtime.spawn(report(handle.events(), Arc::clone(&settings.observer)));
+        let links = transport.clone();
+        let operations = Operations {
+            node: handle.clone(),
+            runtime: runtime.clone(),
+            protocol: settings.protocol.as_str(),
+            book: Arc::new(book),
+            set_peer: Box::new(move |peer, address| links.set_peer(peer, address)),
+        };
         let endpoint = Arc::new(Endpoint {
+            operations,
             cluster: settings.cluster,
             node: handle,
             runtime: runtime.clone(),
@@ -318,7 +282,7 @@ fn spawn(runtime: &Runtime, future: impl Future<Output = ()> + Send + 'static) -
 fn stream_config(
     mut builder: StreamConfigBuilder,
     settings: &Settings,
-    peers: &Addresses,
+    peers: &Entries,
     reachability: &Arc<Reachability>,
 ) -> Result<StreamConfig, StartError> {
     for (peer, address) in peers.iter().filter(|(peer, _)| **peer != settings.id) {

@@ -1,0 +1,54 @@
+//! Streams a backup to an operator.
+
+use std::io::{self, Read as _};
+
+use bytes::Bytes;
+use synod_core::ReadLevel;
+use synod_node::backup::Backup;
+
+use super::Endpoint;
+use crate::wire::{CHUNK_TIMEOUT, Framed, Response};
+
+/// The most bytes of a backup in one response.
+const CHUNK: u64 = 256 << 10;
+
+/// Sends the chunks of a backup, and then the outcome.
+pub(super) async fn send(
+    mut framed: Framed,
+    endpoint: &Endpoint,
+    level: ReadLevel,
+) -> io::Result<()> {
+    let runtime = &endpoint.runtime;
+    let refused = |why| Response::Refused(None, why);
+    let last = match runtime
+        .timeout(CHUNK_TIMEOUT, endpoint.node.backup(level))
+        .await
+    {
+        None => refused("the node has not frozen its state in time".into()),
+        Some(Err(error)) => refused(error.to_string()),
+        Some(Ok(mut backup)) => loop {
+            match runtime.unblock(move || next_chunk(backup)).await {
+                Ok(Some((chunk, rest))) => {
+                    if let Err(error) = runtime
+                        .timeout_io(CHUNK_TIMEOUT, framed.send(&Response::Chunk(chunk)))
+                        .await
+                    {
+                        // Freeing a large state on this thread would delay heartbeats.
+                        runtime.unblock(move || drop(rest)).await;
+                        return Err(error);
+                    }
+                    backup = rest;
+                }
+                Ok(None) => break Response::Done(None),
+                Err(error) => break refused(error.to_string()),
+            }
+        },
+    };
+    runtime.timeout_io(CHUNK_TIMEOUT, framed.send(&last)).await
+}
+
+fn next_chunk(mut backup: Backup) -> io::Result<Option<(Bytes, Backup)>> {
+    let mut chunk = Vec::new();
+    let read = backup.by_ref().take(CHUNK).read_to_end(&mut chunk)?;
+    Ok((read > 0).then(|| (chunk.into(), backup)))
+}

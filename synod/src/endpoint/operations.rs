@@ -1,0 +1,130 @@
+//! Answers the requests of operators.
+
+use std::sync::Arc;
+
+use synod_core::{Change, NodeId, Refusal, Role, Status};
+use synod_node::{Handle, MembershipError, ProposeError, stream};
+
+use crate::address_book::{AddressBook, Entries};
+use crate::addresses::parse_item;
+use crate::runtime::Runtime;
+use crate::status::NodeDetails;
+use crate::wire::{ATTEMPT, Operation, Response};
+
+/// A response, or the reason for a final refusal.
+type Outcome = Result<Response, Box<dyn std::error::Error + Send + Sync>>;
+
+/// The parts of a server that an operator reads and changes.
+pub(crate) struct Operations {
+    pub(crate) node: Handle,
+    pub(crate) runtime: Runtime,
+    pub(crate) protocol: &'static str,
+    pub(crate) book: Arc<AddressBook>,
+    /// Gives the address of a node to the transport.
+    pub(crate) set_peer: Box<dyn Fn(NodeId, String) -> Result<(), stream::Refusal> + Send + Sync>,
+}
+
+impl Operations {
+    pub(super) async fn answer(&self, operation: Operation) -> Response {
+        let outcome = self.perform(operation).await;
+        outcome.unwrap_or_else(|why| Response::Refused(Some(self.node.node()), why.to_string()))
+    }
+
+    async fn perform(&self, operation: Operation) -> Outcome {
+        let node = &self.node;
+        match operation {
+            Operation::Status => Ok(Response::Status(Box::new(node.status().await?.into()))),
+            Operation::Details => {
+                let details = NodeDetails::new(node.report().await?, self.protocol);
+                Ok(Response::Details(Box::new(details)))
+            }
+            Operation::Introduce(id, address) => {
+                // A malformed line in the file would prevent the next start.
+                let (id, address) = parse_item(&format!("{}={address}", id.0))?;
+                (self.set_peer)(id, address.clone()).map_err(|why| why.to_string())?;
+                self.store(move |all| drop(all.insert(id, address))).await
+            }
+            Operation::Forget(id) => self.store(move |all| drop(all.remove(&id))).await,
+            Operation::AddLearner(id) => {
+                self.change_learners(Change::AddLearner(id), |now| now.learners.contains(&id))
+                    .await
+            }
+            Operation::RemoveLearner(id) => {
+                let is_done =
+                    |now: &Status| !now.learners.contains(&id) && !now.voters.contains(&id);
+                self.change_learners(Change::RemoveLearner(id), is_done)
+                    .await
+            }
+            Operation::Replace(old, new) => progress(node.replace_voter(old, new, ATTEMPT).await),
+            Operation::Promote(id) => progress(node.promote(id, ATTEMPT).await),
+            Operation::Demote(id) => progress(node.demote(id, ATTEMPT).await),
+            Operation::Transfer(to) => Ok(self.transfer(to).await),
+            Operation::StepDown => {
+                node.step_down(ATTEMPT).await?;
+                Ok(Response::Done(None))
+            }
+            Operation::Backup(_) => Err("a backup needs a connection of its own".into()),
+        }
+    }
+
+    /// Changes the stored addresses on another thread, or a slow sync would delay heartbeats.
+    async fn store(&self, change: impl FnOnce(&mut Entries) + Send + 'static) -> Outcome {
+        let book = Arc::clone(&self.book);
+        let stored = self.runtime.unblock(move || book.update(change)).await;
+        stored.map_err(|error| format!("cannot store the address: {error}"))?;
+        Ok(Response::Done(None))
+    }
+
+    /// Proposes a change unless it is done. Never answers `Unfinished`, which clients of the first release do not know.
+    async fn change_learners(
+        &self,
+        change: Change,
+        is_done: impl Fn(&Status) -> bool + Sync,
+    ) -> Outcome {
+        if let Ok(first) = self.node.status().await
+            && first.role == Role::Leader
+            && is_done(&first)
+        {
+            // The status may show a membership that is only proposed.
+            let is_committed =
+                |now: &Status| now.era == first.era && now.committed >= first.last && is_done(now);
+            let committed = self.node.wait_for_status(is_committed, ATTEMPT).await;
+            return Ok(committed.map_or(Response::Unknown, |_| Response::Done(None)));
+        }
+        let refusal = match self.node.reconfigure(change).await {
+            Ok(index) => return Ok(Response::Done(Some(index))),
+            Err(ProposeError::Rejected(rejected)) => rejected.refusal,
+            Err(ProposeError::Refused(refusal)) => refusal,
+            Err(_) => return Ok(Response::Unknown),
+        };
+        if matches!(refusal, Refusal::BadChange { .. } | Refusal::Unsupported(_)) {
+            return Err(refusal.into());
+        }
+        let leader = self
+            .node
+            .leader()
+            .filter(|leader| *leader != self.node.node());
+        Ok(Response::Refused(leader, refusal.to_string()))
+    }
+
+    async fn transfer(&self, to: NodeId) -> Response {
+        if self.node.leader() != Some(to)
+            && let Err(error) = self.node.transfer(to).await
+        {
+            return Response::Unfinished(error.to_string());
+        }
+        let leads = |status: &Status| status.leader == Some(to);
+        match self.node.wait_for_status(leads, ATTEMPT).await {
+            Ok(_) => Response::Done(None),
+            Err(_) => Response::Unfinished(format!("node {} has not taken over", to.0)),
+        }
+    }
+}
+
+fn progress(outcome: Result<(), MembershipError>) -> Outcome {
+    match outcome {
+        Ok(()) => Ok(Response::Done(None)),
+        Err(error) if error.is_transient() => Ok(Response::Unfinished(error.to_string())),
+        Err(error) => Err(error.into()),
+    }
+}

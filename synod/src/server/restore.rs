@@ -1,0 +1,71 @@
+//! The directory of a new cluster's voter, made from a backup.
+
+use std::path::PathBuf;
+
+use synod_node::backup::{RestoreOptions, RestoreReport, restore};
+use synod_paxos::log::MultiPaxos;
+use synod_raft::Raft;
+use synod_zab::Zab;
+
+use super::builder::{ServerBuilder, Settings, adjusted, check_settings};
+use super::directory;
+use super::protocol::{Builders, ProtocolConfig};
+use crate::error::StartError;
+use crate::runtime::Runtime;
+
+impl ServerBuilder {
+    /// Fills the empty data directory from a backup, for a new cluster whose voters are the peers. Start the server
+    /// afterwards with the same settings.
+    ///
+    /// Call this once for every voter, with copies of one file and the same options. Never call it for a node of a
+    /// cluster that has run: replace that node. The new cluster may have other ids and another protocol than the old one.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError::Restore`] for a damaged file or a directory with data, which stays unchanged;
+    /// [`StartError::Setting`] as for a start.
+    pub async fn restore(
+        self,
+        file: impl Into<PathBuf>,
+        options: RestoreOptions,
+    ) -> Result<RestoreReport, StartError> {
+        let file = file.into();
+        Runtime::current()?
+            .unblock(move || self.fill_directory(file, options))
+            .await
+    }
+
+    fn fill_directory(
+        self,
+        file: PathBuf,
+        options: RestoreOptions,
+    ) -> Result<RestoreReport, StartError> {
+        let voters = Vec::from_iter(check_settings(&self.settings)?.keys().copied());
+        let Settings {
+            cluster,
+            id,
+            data,
+            join,
+            protocol,
+            wal,
+            ..
+        } = self.settings;
+        if join {
+            return Err(StartError::setting(
+                "join",
+                "excludes a restore; a joining node gets the state from the leader",
+            ));
+        }
+        let options = options.wal(wal);
+        let report = match adjusted(Builders::new(id, &voters), self.adjust_protocols)
+            .build(protocol)?
+        {
+            ProtocolConfig::Raft(config) => restore::<Raft>(file, &data, &config, &options),
+            ProtocolConfig::Paxos(config) => restore::<MultiPaxos>(file, &data, &config, &options),
+            ProtocolConfig::Zab(config) => restore::<Zab>(file, &data, &config, &options),
+        };
+        let report = report.map_err(StartError::Restore)?;
+        directory::record_name(&data, &cluster)?;
+        Ok(report)
+    }
+}
