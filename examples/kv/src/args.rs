@@ -11,13 +11,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use encoding_rs::Encoding;
 use lexopt::prelude::*;
+use synod::Protocol;
 use synod_core::{NodeId, ReadLevel};
 
-use crate::protocol::{ProtocolName, Tuning};
 use crate::security::TlsArgs;
+use crate::tuning::Tuning;
 use addresses::{add_addresses, address, node_id};
 
-pub(crate) use addresses::one_address;
 pub(crate) use offline::{DumpArgs, OfflineAction, RestoreArgs};
 
 /// The addresses of nodes.
@@ -44,7 +44,7 @@ pub(crate) enum Action {
 /// The settings of the demonstration.
 #[derive(Debug)]
 pub(crate) struct DemoArgs {
-    pub(crate) protocol: ProtocolName,
+    pub(crate) protocol: Protocol,
     pub(crate) nodes: u64,
     pub(crate) seconds: u64,
     pub(crate) clients: u64,
@@ -59,7 +59,7 @@ pub(crate) struct DemoArgs {
 /// The settings of a node.
 #[derive(Debug)]
 pub(crate) struct ServeArgs {
-    pub(crate) protocol: ProtocolName,
+    pub(crate) protocol: Protocol,
     pub(crate) id: NodeId,
     pub(crate) peers: Addresses,
     pub(crate) data: PathBuf,
@@ -167,7 +167,7 @@ fn next<'a>(parser: &'a mut lexopt::Parser) -> Result<Option<lexopt::Arg<'a>>, S
 
 fn demo(mut parser: lexopt::Parser) -> Result<Action, String> {
     let mut args = DemoArgs {
-        protocol: ProtocolName::default(),
+        protocol: Protocol::default(),
         nodes: 0,
         seconds: 12,
         clients: 16,
@@ -181,7 +181,7 @@ fn demo(mut parser: lexopt::Parser) -> Result<Action, String> {
     while let Some(arg) = next(&mut parser)? {
         match arg {
             Short('h') | Long("help") => return Ok(Action::Help(crate::help::DEMO)),
-            Long("protocol") => args.protocol = text(&mut parser)?.parse()?,
+            Long("protocol") => args.protocol = protocol_named(&text(&mut parser)?)?,
             Long("nodes") => nodes = Some(number(&mut parser, "--nodes", 3, 9)?),
             Long("seconds") => args.seconds = number(&mut parser, "--seconds", 3, 30)?,
             Long("clients") => args.clients = number(&mut parser, "--clients", 1, 256)?,
@@ -193,7 +193,9 @@ fn demo(mut parser: lexopt::Parser) -> Result<Action, String> {
             other => return Err(unexpected(other)),
         }
     }
-    args.nodes = nodes.unwrap_or_else(|| args.protocol.nodes());
+    // A fast quorum is four of five nodes. Of three nodes it would be all.
+    let is_fast = args.protocol == Protocol::FastPaxos;
+    args.nodes = nodes.unwrap_or(if is_fast { 5 } else { 3 });
     Ok(Action::Demo(args))
 }
 
@@ -202,7 +204,7 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
     let (mut lease, mut max_drift) = (None, None);
     let mut peers = Addresses::new();
     let mut args = ServeArgs {
-        protocol: ProtocolName::default(),
+        protocol: Protocol::default(),
         id: NodeId(0),
         peers: Addresses::new(),
         data: PathBuf::new(),
@@ -218,7 +220,7 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
     while let Some(arg) = next(&mut parser)? {
         match arg {
             Short('h') | Long("help") => return Ok(Action::Help(crate::help::SERVE)),
-            Long("protocol") => args.protocol = text(&mut parser)?.parse()?,
+            Long("protocol") => args.protocol = protocol_named(&text(&mut parser)?)?,
             Long("id") => id = Some(node_id(&text(&mut parser)?)?),
             Long("peers") => add_addresses(&mut peers, "--peers", &text(&mut parser)?)?,
             Long("data") => data = Some(PathBuf::from(text(&mut parser)?)),
@@ -286,6 +288,12 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
 
 fn missing(command: &str, what: &str) -> String {
     format!("{command} needs {what}; see `synod-kv {command} --help`")
+}
+
+fn protocol_named(name: &str) -> Result<Protocol, String> {
+    name.parse().map_err(|_| {
+        format!("--protocol ({name}) must be one of: raft, multi-paxos, fast-paxos, zab")
+    })
 }
 
 fn encoding(text: &str) -> Result<&'static Encoding, String> {

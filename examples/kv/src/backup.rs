@@ -7,11 +7,9 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use synod_core::ReadLevel;
-use synod_node::Handle;
-use synod_node::backup::{self, Backup};
+use synod_node::backup;
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
 
 use crate::args::Addresses;
 use crate::client::Admin;
@@ -19,41 +17,11 @@ use crate::leader::{ask_any, reason, views};
 use crate::output::print_line;
 use crate::wire::{Request, Response};
 
-/// The most bytes of a backup in one response.
-const CHUNK: u64 = 256 << 10;
-
 /// The number of chunks that wait between the network and a blocking thread.
 const QUEUE: usize = 4;
 
 /// The time-out for each chunk.
 const TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Returns the responses of a node to [`Request::Backup`]. Dropping them releases the frozen state.
-pub(crate) async fn responses(handle: &Handle, level: ReadLevel) -> mpsc::Receiver<Response> {
-    let (queue, responses) = mpsc::channel(QUEUE);
-    let backup = match timeout(TIMEOUT, handle.backup(level)).await {
-        Ok(backup) => backup.map_err(|error| error.to_string()),
-        Err(_) => Err("the node has not frozen its state in time".into()),
-    };
-    spawn_blocking(move || {
-        let sent =
-            backup.and_then(|backup| send(backup, &queue).map_err(|error| error.to_string()));
-        let _unless_closed = queue.blocking_send(Response::done(sent));
-    });
-    responses
-}
-
-fn send(mut backup: Backup, queue: &mpsc::Sender<Response>) -> io::Result<()> {
-    loop {
-        let mut chunk = Vec::new();
-        if backup.by_ref().take(CHUNK).read_to_end(&mut chunk)? == 0 {
-            return Ok(());
-        }
-        queue
-            .blocking_send(Response::Data(chunk.into()))
-            .map_err(io::Error::other)?;
-    }
-}
 
 /// Saves a backup of the most advanced node that can take one.
 pub(crate) async fn save(

@@ -4,15 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod::ClientBuilder;
 use synod_core::client::ClientError;
 use synod_core::{Decode as _, Encode as _, ReadLevel};
 
 use crate::args::Addresses;
 use crate::client::KvClient;
-use crate::leader::{ask_any, leading_view, unlisted_leader};
+use crate::leader::{leading_view, unlisted_leader};
 use crate::output::{print_bytes, print_line};
 use crate::store::Query;
-use crate::wire::Request;
+use crate::text::address_list;
 
 /// The time-out of a command.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -66,12 +67,14 @@ pub(crate) async fn get_within(
     key: Bytes,
     max_staleness: Duration,
 ) -> Result<(), String> {
-    let request = Request::ReadWithin {
-        query: Query::Get(key.clone()).to_bytes(),
-        max_staleness_ms: max_staleness.as_millis().try_into().unwrap_or(u64::MAX),
-    };
-    let nodes = Vec::from_iter(cluster.keys().copied());
-    let (_, answer) = ask_any(cluster, &nodes, &request, TIMEOUT).await?;
+    let client = ClientBuilder::any_cluster(address_list(cluster))
+        .build_raw()
+        .map_err(crate::errors::start)?
+        .with_timeout(TIMEOUT);
+    let answer = client
+        .query_within(Query::Get(key.clone()).to_bytes(), max_staleness)
+        .await
+        .map_err(|error| error.to_string())?;
     print_value(
         &key,
         Option::decode_all(answer).map_err(|error| error.to_string())?,

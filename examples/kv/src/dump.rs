@@ -5,15 +5,15 @@ use std::io::{self, BufWriter, ErrorKind, Write as _};
 use bytes::Bytes;
 use synod_core::Decode as _;
 use synod_core::replicated_log::{Entry, EntryKind};
+use synod_core::replication::Recoverable;
 use synod_core::session::SessionCommand;
 use synod_node::wal::Inspection;
 
 use crate::args::DumpArgs;
-use crate::protocol::Protocol;
 use crate::store::Change;
 
 /// Prints the entries, and ends early if the pipe is closed.
-pub(crate) fn print<P: Protocol>(log: &Inspection, args: &DumpArgs) -> Result<(), String> {
+pub(crate) fn print<P: Recoverable>(log: &Inspection, args: &DumpArgs) -> Result<(), String> {
     match write::<P>(log, args) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
             Err(format!("the dump is incomplete: {error}"))
@@ -22,7 +22,7 @@ pub(crate) fn print<P: Protocol>(log: &Inspection, args: &DumpArgs) -> Result<()
     }
 }
 
-fn write<P: Protocol>(log: &Inspection, args: &DumpArgs) -> io::Result<()> {
+fn write<P: Recoverable>(log: &Inspection, args: &DumpArgs) -> io::Result<()> {
     let mut out = BufWriter::new(io::stdout().lock());
     let (compacted, _) = log.contents().compacted;
     if compacted >= *args.range.start() {
@@ -44,7 +44,7 @@ fn write<P: Protocol>(log: &Inspection, args: &DumpArgs) -> io::Result<()> {
     out.flush()
 }
 
-fn describe<P: Protocol>(entry: &Entry, limit: Option<usize>) -> String {
+fn describe<P: Recoverable>(entry: &Entry, limit: Option<usize>) -> String {
     let Some(command) = P::command(entry) else {
         return if entry.kind == EntryKind::Config {
             "configuration"

@@ -21,16 +21,14 @@
     reason = "a program has std"
 )]
 
-mod address_book;
 mod args;
 mod backup;
 mod client;
 mod codec;
 mod commands;
-mod connections;
 mod demo;
-mod details;
 mod dump;
+mod errors;
 mod health;
 mod help;
 mod leader;
@@ -39,17 +37,16 @@ mod offline;
 mod output;
 #[cfg(feature = "planted")]
 mod planted;
-mod protocol;
 mod report;
 mod security;
 mod seed;
 mod serve;
-mod service;
 mod signals;
 mod status;
 mod store;
 mod text;
 mod top;
+mod tuning;
 mod wire;
 
 use std::process::ExitCode;
@@ -116,7 +113,7 @@ fn act(action: Action) -> Result<(), String> {
             Action::Backup(cluster, file, level) => {
                 return backup::save(&cluster, file, level).await;
             }
-            Action::Offline(action) => return offline::run(action),
+            Action::Offline(action) => return offline::run(action).await,
             Action::Members(cluster, action, within) => {
                 return members::run(&cluster, action, within).await;
             }

@@ -3,22 +3,43 @@
 use std::fs::File;
 use std::path::Path;
 
-use synod_core::LogIndex;
+use synod::{Protocol, Server};
 use synod_core::io::StorageError;
 use synod_core::replication::Recoverable as _;
+use synod_core::{ClusterId, LogIndex};
 use synod_node::backup::{self, RestoreOptions, Survivor};
 use synod_node::wal::{self, Inspection, WalConfig};
 
 use crate::args::{OfflineAction, RestoreArgs};
 use crate::output::print_line;
-use crate::protocol::{Protocol, ProtocolName, with_protocol};
 use crate::store::Store;
-use crate::text::{age, ids, or_dash};
+use crate::text::{address_list, age, ids, or_dash};
 
-pub(crate) fn run(action: OfflineAction) -> Result<(), String> {
+/// Evaluates an expression in which the given identifier is the machine of a [`Protocol`].
+macro_rules! with_protocol {
+    ($name:expr, $type:ident => $body:expr) => {
+        match $name {
+            Protocol::Raft => {
+                type $type = synod_raft::Raft;
+                $body
+            }
+            Protocol::MultiPaxos | Protocol::FastPaxos => {
+                type $type = synod_paxos::log::MultiPaxos;
+                $body
+            }
+            Protocol::Zab => {
+                type $type = synod_zab::Zab;
+                $body
+            }
+            other => unreachable!("`protocol` does not return {other}"),
+        }
+    };
+}
+
+pub(crate) async fn run(action: OfflineAction) -> Result<(), String> {
     match action {
         OfflineAction::VerifyBackup(file) => verify_backup(&file),
-        OfflineAction::Restore(args) => with_protocol!(args.protocol, P => restore::<P>(&args)),
+        OfflineAction::Restore(args) => restore(&args).await,
         OfflineAction::Assess(data) => {
             survivor(&data)?;
             Err("nothing was written; to take these risks, run `synod-kv recover FILE --data DIR --accept-data-loss`".into())
@@ -44,13 +65,18 @@ fn verify_backup(path: &Path) -> Result<(), String> {
     Ok(())
 }
 
-fn restore<P: Protocol>(args: &RestoreArgs) -> Result<(), String> {
-    let (config, mut options) = (P::configure(&args.node)?, RestoreOptions::new(&args.name));
+async fn restore(args: &RestoreArgs) -> Result<(), String> {
+    let mut options = RestoreOptions::new(&args.name);
     if let Some(entries) = args.index_gap {
         options = options.index_gap(entries);
     }
-    let report = backup::restore::<P>(&args.file, &args.data, &config, &options);
-    print_line(&report.map_err(|error| error.to_string())?.to_string());
+    // A directory does not store `--cluster-id`.
+    let server = Server::builder(ClusterId(0), args.id.0)
+        .peers(address_list(&args.peers))
+        .data(&args.data)
+        .protocol(args.protocol);
+    let report = server.restore(&args.file, options).await;
+    print_line(&report.map_err(crate::errors::start)?.to_string());
     print_line(&format!(
         "then run `serve --protocol {}` with the same --id, --peers and --data",
         args.protocol.as_str()
@@ -136,17 +162,13 @@ fn inspect(data: &Path) -> Result<Inspection, String> {
 }
 
 /// Returns the only protocol that can read the log. Logs of the first release do not name theirs.
-fn protocol(log: &Inspection) -> Result<ProtocolName, String> {
-    let mut readers = vec![
-        ProtocolName::Raft,
-        ProtocolName::MultiPaxos,
-        ProtocolName::Zab,
-    ];
+fn protocol(log: &Inspection) -> Result<Protocol, String> {
+    let mut readers = vec![Protocol::Raft, Protocol::MultiPaxos, Protocol::Zab];
     readers.retain(
         |name| with_protocol!(name, P => matches!(P::examine(log.contents()), Ok(Some(_)))),
     );
     match (log.protocol(), &readers[..]) {
-        (Some(named), _) => named.to_string().parse(),
+        (Some(named), _) => named.to_string().parse().map_err(crate::errors::start),
         (None, [only]) => Ok(*only),
         (None, _) => {
             Err("the log does not name its protocol: start its node once with this version".into())

@@ -1,10 +1,11 @@
 //! Planted bugs, which the tests must detect. An environment variable names a bug of `synod_raft`,
 //! `synod_paxos` or `synod_zab`, or [`IGNORE_FAILED_WRITES`]. Only with the feature `planted`.
 
+use synod::{Protocol, ServerBuilder};
+use synod_core::Storage;
 use synod_core::io::StorageError;
 use synod_core::machine::Batch;
 use synod_core::replicated_log::{LogLoad, LogLoaded, LogRecord, Restored};
-use synod_core::{LogStorage, Storage};
 use synod_node::wal::Wal;
 
 /// The environment variable with the name of the bug.
@@ -13,60 +14,28 @@ const VARIABLE: &str = "SYNOD_KV_PLANTED";
 /// The bug that failed writes count as durable.
 const IGNORE_FAILED_WRITES: &str = "IgnoreFailedWrites";
 
-fn named() -> Option<String> {
-    std::env::var(VARIABLE).ok()
-}
-
-/// Returns the named bug, which must be one of `all`.
-fn find<B: Copy + std::fmt::Debug>(all: &[B]) -> Result<Option<B>, String> {
-    match named() {
-        None => Ok(None),
-        Some(name) if name == IGNORE_FAILED_WRITES => Ok(None),
-        Some(name) => {
-            let bug = all.iter().find(|bug| format!("{bug:?}") == name);
-            let bug = bug.ok_or_else(|| format!("{VARIABLE} ({name}) is no bug"))?;
-            Ok(Some(*bug))
-        }
+/// Plants the named bug, if there is one.
+pub(crate) fn plant(server: ServerBuilder, protocol: Protocol) -> Result<ServerBuilder, String> {
+    use synod_paxos::log::planted::Bug as PaxosBug;
+    let Ok(name) = std::env::var(VARIABLE) else {
+        return Ok(server);
+    };
+    if name == IGNORE_FAILED_WRITES {
+        return Ok(server.wrap_storage(|wal| Box::new(Ignoring(wal))));
     }
+    let planted = match protocol {
+        Protocol::Raft => find(synod_raft::planted::Bug::ALL, &name)
+            .map(|bug| server.raft(move |raft| raft.danger_plant(bug))),
+        Protocol::Zab => find(synod_zab::planted::Bug::ALL, &name)
+            .map(|bug| server.zab(move |zab| zab.danger_plant(bug))),
+        _ => find(PaxosBug::ALL.into_iter().chain(PaxosBug::FAST), &name)
+            .map(|bug| server.paxos(move |paxos| paxos.danger_plant(bug))),
+    };
+    planted.ok_or_else(|| format!("{VARIABLE} ({name}) is no bug"))
 }
 
-/// Plants the named bug in Raft.
-pub(crate) fn raft(config: synod_raft::ConfigBuilder) -> Result<synod_raft::ConfigBuilder, String> {
-    let bug = find(&synod_raft::planted::Bug::ALL)?;
-    Ok(match bug {
-        Some(bug) => config.danger_plant(bug),
-        None => config,
-    })
-}
-
-/// Plants the named bug in Multi-Paxos.
-pub(crate) fn multi_paxos(
-    config: synod_paxos::log::ConfigBuilder,
-) -> Result<synod_paxos::log::ConfigBuilder, String> {
-    use synod_paxos::log::planted::Bug;
-    let all: Vec<Bug> = Bug::ALL.into_iter().chain(Bug::FAST).collect();
-    let bug = find(&all)?;
-    Ok(match bug {
-        Some(bug) => config.danger_plant(bug),
-        None => config,
-    })
-}
-
-/// Plants the named bug in ZAB.
-pub(crate) fn zab(config: synod_zab::ConfigBuilder) -> Result<synod_zab::ConfigBuilder, String> {
-    let bug = find(&synod_zab::planted::Bug::ALL)?;
-    Ok(match bug {
-        Some(bug) => config.danger_plant(bug),
-        None => config,
-    })
-}
-
-/// Plants the named bug in the storage, if it is [`IGNORE_FAILED_WRITES`].
-pub(crate) fn storage(wal: Wal) -> Box<dyn LogStorage> {
-    match named() {
-        Some(name) if name == IGNORE_FAILED_WRITES => Box::new(Ignoring(wal)),
-        Some(_) | None => Box::new(wal),
-    }
+fn find<B: std::fmt::Debug>(all: impl IntoIterator<Item = B>, name: &str) -> Option<B> {
+    all.into_iter().find(|bug| format!("{bug:?}") == name)
 }
 
 struct Ignoring(Wal);

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
+use synod::NodeDetails;
 use synod_core::NodeId;
 
 use crate::args::Addresses;
 use crate::client::Admin;
-use crate::details::Details;
 use crate::wire::{Request, Response, View};
 
 /// The time-out for a report. It is shorter than the shortest interval of `top`.
@@ -22,7 +22,7 @@ pub(crate) type Reports = BTreeMap<NodeId, Result<Report, String>>;
 pub(crate) struct Report {
     pub(crate) view: View,
     /// `None` for a node of an earlier version.
-    pub(crate) details: Option<Details>,
+    pub(crate) details: Option<NodeDetails>,
 }
 
 /// Asks all nodes at the same time.

@@ -1,7 +1,8 @@
 //! The command `status`.
 
+use synod::NodeDetails;
+
 use crate::args::{Addresses, StatusArgs};
-use crate::details::Details;
 use crate::health;
 use crate::output::{log_line, print_line};
 use crate::report::{self, Report, Reports};
@@ -94,8 +95,8 @@ fn section(Report { view, details }: &Report) -> Vec<String> {
         .collect()
 }
 
-fn describe(details: &Details) -> Vec<(&'static str, String)> {
-    let Details {
+fn describe(details: &NodeDetails) -> Vec<(&'static str, String)> {
+    let NodeDetails {
         version,
         protocol,
         last,

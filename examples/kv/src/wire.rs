@@ -5,12 +5,11 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use synod::NodeDetails;
 use synod_core::client::{ClientRequest, ClientResponse};
 use synod_core::frame::{frame_len, read_frame, write_frame};
 use synod_core::{Decode, DecodeError, Encode, GroupId, LogIndex, NodeId, ReadLevel, Status};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-
-use crate::details::Details;
 
 /// The longest request or response, in bytes.
 pub(crate) const LIMIT: usize = 4 << 20;
@@ -68,19 +67,9 @@ pub(crate) enum Response {
     /// A change of the voters or of the leader is not complete, for this reason. The same request
     /// to the leader continues it.
     Unfinished(String),
-    Details(Box<Details>),
+    Details(Box<NodeDetails>),
     /// The answer to a query, or a chunk of a backup.
     Data(Bytes),
-}
-
-impl Response {
-    /// Returns the response to a request that has no result.
-    pub(crate) fn done(outcome: Result<(), String>) -> Self {
-        match outcome {
-            Ok(()) => Self::Changed(None),
-            Err(why) => Self::Refused(None, why),
-        }
-    }
 }
 
 /// The status of a node.

@@ -4,12 +4,12 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use lexopt::prelude::*;
+use synod::{NodeId, Protocol};
 use synod_core::LogIndex;
 
 use super::addresses::{add_addresses, node_id};
-use super::{Action, Addresses, missing, next, number, path, text, unexpected};
+use super::{Action, Addresses, missing, next, number, path, protocol_named, text, unexpected};
 use crate::help;
-use crate::protocol::{NodeSettings, ProtocolName, Tuning};
 
 /// A command for a file or a directory.
 #[derive(Debug)]
@@ -35,8 +35,9 @@ pub(crate) struct RestoreArgs {
     pub(crate) data: PathBuf,
     pub(crate) name: String,
     pub(crate) index_gap: Option<u64>,
-    pub(crate) protocol: ProtocolName,
-    pub(crate) node: NodeSettings,
+    pub(crate) protocol: Protocol,
+    pub(crate) id: NodeId,
+    pub(crate) peers: Addresses,
 }
 
 /// The settings of `log dump`.
@@ -64,7 +65,7 @@ pub(super) fn verify_backup(mut parser: lexopt::Parser) -> Result<Action, String
 pub(super) fn restore(mut parser: lexopt::Parser) -> Result<Action, String> {
     let (mut file, mut data, mut name, mut id) = (None, None, None, None);
     let mut index_gap = None;
-    let (mut protocol, mut peers) = (ProtocolName::default(), Addresses::new());
+    let (mut protocol, mut peers) = (Protocol::default(), Addresses::new());
     while let Some(arg) = next(&mut parser)? {
         match arg {
             Short('h') | Long("help") => return Ok(Action::Help(help::BACKUP)),
@@ -73,26 +74,21 @@ pub(super) fn restore(mut parser: lexopt::Parser) -> Result<Action, String> {
             Long("data") => data = Some(path(&mut parser, "--data")?),
             Long("index-gap") => index_gap = Some(number(&mut parser, "--index-gap", 1, 1 << 60)?),
             Long("id") => id = Some(node_id(&text(&mut parser)?)?),
-            Long("protocol") => protocol = text(&mut parser)?.parse()?,
+            Long("protocol") => protocol = protocol_named(&text(&mut parser)?)?,
             Long("peers") => add_addresses(&mut peers, "--peers", &text(&mut parser)?)?,
             other => return Err(unexpected(other)),
         }
     }
     let needs = |what| missing("restore", what);
-    let voters = Some(Vec::from_iter(peers.into_keys())).filter(|voters| !voters.is_empty());
+    let peers = Some(peers).filter(|peers| !peers.is_empty());
     Ok(Action::Offline(OfflineAction::Restore(RestoreArgs {
         file: file.ok_or_else(|| needs("FILE"))?,
         data: data.ok_or_else(|| needs("--data DIR"))?,
         name: name.ok_or_else(|| needs("--name NAME, a new one that is the same on all voters"))?,
         index_gap,
         protocol,
-        node: NodeSettings {
-            id: id.ok_or_else(|| needs("--id N"))?,
-            voters: voters.ok_or_else(|| needs("--peers ID=HOST:PORT,..."))?,
-            seed: crate::seed::fresh_seed(),
-            fast: protocol == ProtocolName::FastPaxos,
-            tuning: Tuning::default(),
-        },
+        id: id.ok_or_else(|| needs("--id N"))?,
+        peers: peers.ok_or_else(|| needs("--peers ID=HOST:PORT,..."))?,
     })))
 }
 

@@ -10,12 +10,12 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::LazyLock;
 
+use synod::Protocol;
 use synod_core::NodeId;
 use tempfile::TempDir;
 
 use crate::args::{Addresses, DemoArgs};
 use crate::output::log_line;
-use crate::protocol::ProtocolName;
 use crate::seed::fresh_seed;
 
 /// The nodes, their addresses and their directory.
@@ -26,7 +26,7 @@ pub(crate) struct Cluster {
     peers: Addresses,
     clients: Arc<Addresses>,
     id: u64,
-    protocol: ProtocolName,
+    protocol: Protocol,
 }
 
 enum Dir {

@@ -2,13 +2,22 @@ use std::time::Duration;
 
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
+use synod::NodeDetails;
 use synod_core::{LogIndex, NodeId};
 
 use super::dashboard::Dashboard;
 use super::draw::plain;
-use crate::details::Details;
 use crate::report::{Report, Reports};
 use crate::wire::View;
+
+/// Makes a value of a non-exhaustive struct, with the defaults in all other fields.
+macro_rules! with {
+    ($type:ident { $($field:ident: $value:expr),* $(,)? }) => {{
+        let mut it = $type::default();
+        $(it.$field = $value;)*
+        it
+    }};
+}
 
 /// Returns the reports of three nodes that commit 500 entries per second. Node 3 lags by 7.
 fn reports(second: u64) -> Reports {
@@ -27,12 +36,11 @@ fn reports(second: u64) -> Reports {
             voters: nodes.into(),
             learners: Vec::new(),
         },
-        details: Some(Details {
+        details: Some(with!(NodeDetails {
             uptime_ms: 1000 * second,
             links: nodes.into(),
             counters: vec![("commits".into(), committed.0)],
-            ..Details::default()
-        }),
+        })),
     };
     nodes.map(|node| (node, Ok(report(node)))).into()
 }
@@ -41,7 +49,7 @@ fn node(reports: &mut Reports, id: u64) -> &mut Report {
     reports.get_mut(&NodeId(id)).unwrap().as_mut().unwrap()
 }
 
-fn details(reports: &mut Reports, id: u64) -> &mut Details {
+fn details(reports: &mut Reports, id: u64) -> &mut NodeDetails {
     node(reports, id).details.as_mut().unwrap()
 }
 
@@ -131,12 +139,11 @@ fn the_troubles_of_nodes_are_named_in_printable_text() {
     node(&mut later, 1).view.learners.push(NodeId(4));
     node(&mut later, 2).view.applied = LogIndex(0);
     details(&mut later, 1).cluster = Some("one".into());
-    *details(&mut later, 3) = Details {
+    *details(&mut later, 3) = with!(NodeDetails {
         cluster: Some("another".into()),
         write_age_ms: Some(61_000),
         snapshot_error: Some("\x1b[2J".into()),
-        ..Details::default()
-    };
+    });
     check(
         &plain(&after(reports(10), later)),
         &[
