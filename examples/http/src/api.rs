@@ -1,0 +1,185 @@
+//! The JSON API and the probes.
+
+use std::time::Duration;
+
+use axum::extract::rejection::{JsonRejection, QueryRejection};
+use axum::extract::{DefaultBodyLimit, Query, State};
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use axum::{Json, Router};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use synod::node::Handle;
+use synod::{Client, RequestError, Server};
+
+use crate::stock::{Change, Count, List, Stock};
+
+/// How long a request waits for a quorum. An election takes a part of it.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The same for the readiness probe, below the second that load balancers commonly wait.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(800);
+
+const MAX_BODY_BYTES: usize = 4096;
+const MAX_NAME_BYTES: usize = 256;
+const PAGE_ITEMS: usize = 100;
+
+pub(crate) fn routes(server: &Server<Stock>) -> Router {
+    Router::new()
+        .route("/stock", get(list).post(change))
+        .route("/count", get(count))
+        .route("/ready", get(ready))
+        .route("/health", get(health).with_state(server.node().clone()))
+        .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
+        .with_state(server.client().with_timeout(TIMEOUT))
+}
+
+async fn change(
+    State(client): State<Client<Stock>>,
+    body: Result<Json<Change>, JsonRejection>,
+) -> Result<Json<Count>, Failure> {
+    let Json(change) = body?;
+    let bytes = change.item.len();
+    if !(1..=MAX_NAME_BYTES).contains(&bytes) {
+        let why = format!("the name has {bytes} bytes: it must have 1 to {MAX_NAME_BYTES}");
+        return Err(Failure::new(StatusCode::UNPROCESSABLE_ENTITY, why));
+    }
+    match client.submit(change).await? {
+        Ok(count) => Ok(Json(count)),
+        Err(conflict) => Err(Failure::new(StatusCode::CONFLICT, conflict)),
+    }
+}
+
+/// A name is a parameter and not a part of the path, where clients would resolve the name `..`.
+#[derive(Deserialize)]
+struct CountParameters {
+    item: String,
+}
+
+async fn count(
+    State(client): State<Client<Stock>>,
+    parameters: Result<Query<CountParameters>, QueryRejection>,
+) -> Result<Json<Count>, Failure> {
+    let Query(CountParameters { item }) = parameters?;
+    let (from, limit) = (item.clone(), 1);
+    let first = client.query(&List { from, limit }).await?.pop();
+    let found = first.filter(|first| first.item == item);
+    Ok(Json(found.unwrap_or(Count { item, count: 0 })))
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct ListParameters {
+    from: String,
+}
+
+async fn list(
+    State(client): State<Client<Stock>>,
+    parameters: Result<Query<ListParameters>, QueryRejection>,
+) -> Result<Json<Value>, Failure> {
+    let Query(ListParameters { from }) = parameters?;
+    let limit = PAGE_ITEMS + 1;
+    let mut items = client.query(&List { from, limit }).await?;
+    let next = items.get(PAGE_ITEMS).map(|next| next.item.clone());
+    items.truncate(PAGE_ITEMS);
+    Ok(Json(json!({ "items": items, "next": next })))
+}
+
+/// Succeeds also without a quorum, because a restart of this node would not restore one.
+async fn health(State(node): State<Handle>) -> Result<Json<Value>, Failure> {
+    match node.status().await {
+        Ok(_) => Ok(Json(json!({ "healthy": true }))),
+        Err(stopped) => Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, stopped)),
+    }
+}
+
+/// Asks a quorum, because a node that is cut off still names a leader until its time-out.
+async fn ready(State(client): State<Client<Stock>>) -> Result<Json<Value>, Failure> {
+    let client = client.with_timeout(PROBE_TIMEOUT);
+    client.query(&List::default()).await?;
+    Ok(Json(json!({ "ready": true })))
+}
+
+/// The response to a request that has failed.
+struct Failure {
+    status: StatusCode,
+    error: String,
+    may_have_effect: bool,
+}
+
+impl Failure {
+    fn new(status: StatusCode, why: impl ToString) -> Self {
+        Self {
+            status,
+            error: why.to_string(),
+            may_have_effect: false,
+        }
+    }
+}
+
+impl From<RequestError> for Failure {
+    fn from(error: RequestError) -> Self {
+        let status = match error {
+            RequestError::Refused(_) => StatusCode::UNPROCESSABLE_ENTITY,
+            RequestError::Overloaded(_) => StatusCode::TOO_MANY_REQUESTS,
+            RequestError::Unavailable { .. } => StatusCode::SERVICE_UNAVAILABLE,
+            // Not 503, which invites a retry that could apply the change twice.
+            RequestError::Unknown { .. } => StatusCode::GATEWAY_TIMEOUT,
+            // `ResultLost`, and the variants of later releases.
+            _ => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        Self {
+            may_have_effect: error.may_have_effect(),
+            ..Self::new(status, error)
+        }
+    }
+}
+
+impl From<JsonRejection> for Failure {
+    fn from(rejection: JsonRejection) -> Self {
+        Self::new(rejection.status(), rejection.body_text())
+    }
+}
+
+impl From<QueryRejection> for Failure {
+    fn from(rejection: QueryRejection) -> Self {
+        Self::new(rejection.status(), rejection.body_text())
+    }
+}
+
+impl IntoResponse for Failure {
+    fn into_response(self) -> Response {
+        let is_temporary = matches!(
+            self.status,
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
+        );
+        let retry = is_temporary.then_some([(header::RETRY_AFTER, "1")]);
+        let body = json!({ "error": self.error, "may_have_effect": self.may_have_effect });
+        (self.status, retry, Json(body)).into_response()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_temporary_failures_without_an_effect_invite_a_retry() {
+        use RequestError::{Overloaded, Refused, ResultLost, Unavailable, Unknown};
+        let (within, hint) = (TIMEOUT, String::new());
+        for (error, status, may_have_effect, invites_retry) in [
+            (Refused(hint.clone()), 422, false, false),
+            (Overloaded(hint.clone()), 429, false, true),
+            (ResultLost(hint.clone()), 500, true, false),
+            (Unknown { hint: hint.clone() }, 504, true, false),
+            (Unavailable { within, hint }, 503, false, true),
+        ] {
+            let failure = Failure::from(error);
+            assert_eq!(failure.may_have_effect, may_have_effect);
+            let (head, _) = failure.into_response().into_parts();
+            assert_eq!(head.status, status);
+            assert_eq!(head.headers.contains_key("retry-after"), invites_retry);
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Three nodes as processes on this machine, for the command `demo` and for the tests.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::net::{SocketAddr, TcpListener};
+use std::path::PathBuf;
+use std::process::{Child, Command};
+use std::time::Duration;
+
+use tempfile::TempDir;
+use tokio::time::sleep;
+
+use crate::Error;
+use crate::serve::stop_signal;
+
+const RESTART_AFTER: Duration = Duration::from_secs(10);
+
+/// Runs three nodes until SIGINT or SIGTERM, and restarts each node that ends.
+///
+/// # Errors
+///
+/// A process cannot be started.
+pub async fn demo() -> Result<(), Error> {
+    let stop = stop_signal()?;
+    let mut cluster = LocalCluster::start(std::env::current_exe()?, 8101)?;
+    tokio::select! {
+        failure = supervise(&mut cluster) => Ok(failure?),
+        () = stop => Ok(()),
+    }
+}
+
+async fn supervise(cluster: &mut LocalCluster) -> io::Result<()> {
+    let (mut out, log) = (io::stdout(), cluster.log());
+    writeln!(out, "Open the page of one node and kill another.")?;
+    writeln!(out, "Ctrl-C ends all nodes and deletes their data.")?;
+    writeln!(out, "The log is {}", log.display())?;
+    loop {
+        for id in LocalCluster::IDS {
+            let (address, pid) = (cluster.address(id), cluster.process(id).id());
+            writeln!(out, "  node {id}   http://{address}/   kill -9 {pid}")?;
+        }
+        while cluster.ended().is_empty() {
+            sleep(Duration::from_millis(200)).await;
+        }
+        writeln!(out, "A node has ended. It restarts in {RESTART_AFTER:?}.")?;
+        sleep(RESTART_AFTER).await;
+        cluster.restart_ended()?;
+    }
+}
+
+/// Three processes with a temporary directory. Dropping it kills them and deletes their data.
+#[derive(Debug)]
+pub struct LocalCluster {
+    program: PathBuf,
+    /// The three addresses for HTTP, and then the three for peers.
+    addresses: Vec<SocketAddr>,
+    processes: BTreeMap<usize, Child>,
+    directory: TempDir,
+}
+
+impl LocalCluster {
+    /// The ids of the nodes. Methods panic for any other id.
+    pub const IDS: [usize; 3] = [1, 2, 3];
+
+    /// Starts the nodes on the first free ports from `lowest_port` on.
+    ///
+    /// # Errors
+    ///
+    /// The ports, the directory or the processes are not available.
+    pub fn start(program: PathBuf, lowest_port: u16) -> io::Result<Self> {
+        let free = (lowest_port..=u16::MAX)
+            .flat_map(|port| TcpListener::bind(("127.0.0.1", port))?.local_addr());
+        let addresses = Vec::from_iter(free.take(6));
+        if addresses.len() < 6 {
+            return Err(io::Error::other("127.0.0.1 has fewer than 6 free ports"));
+        }
+        let mut cluster = Self {
+            program,
+            addresses,
+            processes: BTreeMap::new(),
+            directory: TempDir::with_prefix("synod-http-")?,
+        };
+        for id in Self::IDS {
+            let process = cluster.command(id)?.arg("--found").spawn()?;
+            cluster.processes.insert(id, process);
+        }
+        Ok(cluster)
+    }
+
+    /// Returns the address at which a node serves HTTP.
+    #[must_use]
+    pub fn address(&self, id: usize) -> SocketAddr {
+        self.addresses[..3][id - 1]
+    }
+
+    /// Returns the latest process of a node.
+    pub fn process(&mut self, id: usize) -> &mut Child {
+        self.processes.get_mut(&id).expect("the id is one of `IDS`")
+    }
+
+    /// Starts the nodes that have ended again, with their data.
+    ///
+    /// # Errors
+    ///
+    /// A process cannot be started.
+    pub fn restart_ended(&mut self) -> io::Result<()> {
+        for id in self.ended() {
+            *self.process(id) = self.command(id)?.spawn()?;
+        }
+        Ok(())
+    }
+
+    fn log(&self) -> PathBuf {
+        self.directory.path().join("nodes.log")
+    }
+
+    fn ended(&mut self) -> Vec<usize> {
+        let has_ended = |id: &usize| matches!(self.process(*id).try_wait(), Ok(Some(_)));
+        Self::IDS.into_iter().filter(has_ended).collect()
+    }
+
+    fn command(&self, id: usize) -> io::Result<Command> {
+        let list = |at: &[SocketAddr]| format!("1={},2={},3={}", at[0], at[1], at[2]);
+        let (http, peers) = self.addresses.split_at(3);
+        let mut command = Command::new(&self.program);
+        command
+            .args(["--id", &id.to_string()])
+            .args(["--http", &list(http), "--peers", &list(peers)])
+            .arg("--data")
+            .arg(self.directory.path().join(id.to_string()))
+            .stderr(File::options().create(true).append(true).open(self.log())?);
+        Ok(command)
+    }
+}
+
+impl Drop for LocalCluster {
+    fn drop(&mut self) {
+        for process in self.processes.values_mut() {
+            process.kill().and_then(|()| process.wait()).ok();
+        }
+        // A failed test needs the log, which is deleted next.
+        if std::thread::panicking()
+            && let Ok(log) = fs::read(self.log())
+        {
+            io::stderr().write_all(&log).ok();
+        }
+    }
+}

@@ -1,0 +1,19 @@
+#![doc = include_str!("../README.md")]
+#![allow(
+    clippy::std_instead_of_alloc,
+    clippy::std_instead_of_core,
+    reason = "a program has std"
+)]
+
+mod api;
+mod demo;
+mod monitor;
+mod page;
+mod serve;
+mod stock;
+
+pub use demo::{LocalCluster, demo};
+pub use serve::{Settings, serve};
+
+/// An error that ends the program.
+pub type Error = Box<dyn std::error::Error>;
