@@ -22,7 +22,7 @@
 use bytes::Bytes;
 use rmp_serde::Deserializer;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{Deserialize as _, DeserializeOwned, IgnoredAny};
 
 /// The first byte of a value.
 const FORMAT: u8 = 1;
@@ -30,7 +30,7 @@ const FORMAT: u8 = 1;
 /// The first byte of an error text that replaces a response or an answer.
 const FAILURE: u8 = 0;
 
-/// The deepest nesting of sequences, maps and structs. Deeper ones could overflow the stack.
+/// The deepest nesting of a value. Deeper ones could overflow the stack.
 const MAX_DEPTH: usize = 128;
 
 /// A value that cannot be encoded, or bytes that are not a value of the expected type.
@@ -59,7 +59,7 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, EncodingError> 
 ///
 /// # Errors
 ///
-/// The bytes are not a `T`, have an unknown field, or have sequences, maps and structs more than 128 levels deep.
+/// The bytes are not a `T`, have an unknown field, or are nested more than 128 levels deep.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
     let mut unknown = None;
     let value = decode_with(bytes, |path| {
@@ -80,8 +80,8 @@ pub(crate) fn decode_result<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Enco
 }
 
 /// Returns the bytes that report an error to [`decode_result`].
-pub(crate) fn failure(error: EncodingError) -> Bytes {
-    [&[FAILURE], error.0.as_bytes()].concat().into()
+pub(crate) fn failure(error: impl ToString) -> Bytes {
+    [&[FAILURE], error.to_string().as_bytes()].concat().into()
 }
 
 fn decode_with<T: DeserializeOwned>(
@@ -94,9 +94,17 @@ fn decode_with<T: DeserializeOwned>(
             bytes.first()
         )));
     };
-    let mut deserializer = Deserializer::from_read_ref(value);
-    deserializer.set_max_depth(MAX_DEPTH);
-    serde_ignored::deserialize(&mut deserializer, on_unknown)
+    let open = || {
+        let mut deserializer = Deserializer::from_read_ref(value);
+        deserializer.set_max_depth(MAX_DEPTH);
+        deserializer
+    };
+    // The limit counts the variants of enums only in a pass without types. Each takes at least two bytes.
+    if value.len() > 2 * MAX_DEPTH {
+        IgnoredAny::deserialize(&mut open())
+            .map_err(|error| undecodable::<T>(&error.to_string()))?;
+    }
+    serde_ignored::deserialize(&mut open(), on_unknown)
         .map_err(|error| undecodable::<T>(&error.to_string()))
 }
 

@@ -95,8 +95,8 @@ pub enum RequestError {
         /// The nodes that could not be reached, and why.
         hint: String,
     },
-    /// The request was carried out, but its result is too long, no longer kept, or not of the expected type.
-    #[error("the request was carried out, but its result is lost: {0}")]
+    /// The command was carried out, but its result is too long, no longer kept, or not of the expected type.
+    #[error("the command was carried out, but its result is lost: {0}")]
     ResultLost(String),
     /// The request had no effect, and a retry would not help.
     #[error("refused: {0}")]

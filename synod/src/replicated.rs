@@ -1,5 +1,7 @@
 //! The typed state machine of an application.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -29,7 +31,7 @@ pub trait Replicated: Serialize + DeserializeOwned + Send + 'static {
     /// after each restart until the code is fixed.
     fn apply(&mut self, command: Self::Command) -> Self::Response;
 
-    /// Answers a query.
+    /// Answers a query. A panic fails only this query.
     fn query(&self, query: &Self::Query) -> Self::Answer;
 }
 
@@ -50,8 +52,13 @@ impl<S: Replicated> StateMachine for Typed<S> {
     }
 
     fn query(&self, query: &Bytes) -> Bytes {
-        let answer = decode(query).and_then(|query| encode(&self.0.query(&query)));
-        answer.unwrap_or_else(failure)
+        let answer = || {
+            decode(query)
+                .and_then(|query| encode(&self.0.query(&query)))
+                .unwrap_or_else(failure)
+        };
+        // A query changes nothing. If its panic stopped this node, the client's retries would stop the others.
+        catch_unwind(AssertUnwindSafe(answer)).unwrap_or_else(|_| failure("the query has panicked"))
     }
 
     fn snapshot(&self) -> Result<Chunks, StateMachineError> {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use synod_core::{Clock as _, LogIndex, ReadLevel, SessionToken};
 use synod_node::client::{ClientCallError, ClientReply};
 
 use super::Route;
-use super::sessions::Sessions;
+use super::sessions::{Counted, Sessions};
 use crate::error::RequestError;
 use crate::runtime::fresh_seed;
 use crate::wire::{Call, LONG_POLL, MAX_PAYLOAD, RecentQuery, digest};
@@ -25,6 +25,9 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// A watch leaves a replica that has not heard from a leader for this long.
 const WATCH_STALENESS: Duration = Duration::from_secs(1);
+
+/// The most watches and queries with bounded staleness under way. More would fill the connection, and delay commands.
+const MAX_RECENT: u32 = 2048;
 
 /// A client of a [`StateMachine`](synod_core::StateMachine) over bytes. [`Client`](crate::Client) describes the methods
 /// and their errors.
@@ -41,6 +44,8 @@ struct Shared {
     seen: AtomicU64,
     /// The replica for queries with bounded staleness, modulo the number of nodes.
     replica: AtomicUsize,
+    /// The number of those queries that are under way.
+    recent: AtomicU32,
 }
 
 impl RawClient {
@@ -49,6 +54,7 @@ impl RawClient {
             route: Arc::new(route),
             sessions: Sessions::default(),
             seen: AtomicU64::new(0),
+            recent: AtomicU32::new(0),
             replica: AtomicUsize::new(fresh_seed() as usize),
         };
         Self {
@@ -103,7 +109,10 @@ impl RawClient {
             let (client, query, known) = state?;
             let staleness = known.map_or(Duration::ZERO, |_| WATCH_STALENESS);
             let answer = client.ask_replicas(query.clone(), staleness, known).await;
-            let continues = !matches!(answer, Err(RequestError::Refused(_)));
+            let continues = !matches!(
+                answer,
+                Err(RequestError::Refused(_) | RequestError::Overloaded(_))
+            );
             let known = answer.as_deref().ok().map(digest);
             Some((answer, continues.then_some((client, query, known))))
         };
@@ -133,7 +142,18 @@ impl RawClient {
         unless: Option<u64>,
     ) -> Result<Bytes, RequestError> {
         check_length(&query)?;
-        let Shared { route, replica, .. } = &*self.shared;
+        let Shared {
+            route,
+            replica,
+            recent,
+            ..
+        } = &*self.shared;
+        if recent.load(Relaxed) >= MAX_RECENT {
+            let why =
+                format!("{MAX_RECENT} watches and queries with bounded staleness are under way");
+            return Err(RequestError::Overloaded(why));
+        }
+        let _under_way = Counted::new(recent);
         let (runtime, nodes) = (route.runtime(), route.nodes());
         let asked = RecentQuery {
             id: RequestId(0),

@@ -26,7 +26,7 @@ struct Session {
 /// The use of a session by one request.
 pub(super) struct InUse<'a> {
     pub(super) handle: &'a ClientHandle,
-    under_way: &'a AtomicU32,
+    _under_way: Counted<'a>,
 }
 
 impl Sessions {
@@ -36,10 +36,9 @@ impl Sessions {
         let queued =
             |session: &&Session| session.under_way.load(Relaxed).saturating_sub(window - 1);
         let Session { handle, under_way } = self.0.iter().min_by_key(queued).unwrap_or(&self.0[0]);
-        under_way.fetch_add(1, Relaxed);
         InUse {
             handle: handle.get_or_init(|| start(route, window)),
-            under_way,
+            _under_way: Counted::new(under_way),
         }
     }
 
@@ -64,8 +63,18 @@ fn start(route: &Arc<Route>, window: u32) -> ClientHandle {
     handle
 }
 
-impl Drop for InUse<'_> {
+/// A request that is counted until it is dropped.
+pub(super) struct Counted<'a>(&'a AtomicU32);
+
+impl<'a> Counted<'a> {
+    pub(super) fn new(count: &'a AtomicU32) -> Self {
+        count.fetch_add(1, Relaxed);
+        Self(count)
+    }
+}
+
+impl Drop for Counted<'_> {
     fn drop(&mut self) {
-        self.under_way.fetch_sub(1, Relaxed);
+        self.0.fetch_sub(1, Relaxed);
     }
 }

@@ -39,7 +39,9 @@ impl<S: Replicated> Client<S> {
     /// [`RequestError`]. Check [`may_have_effect`](RequestError::may_have_effect) before you submit the command again.
     pub async fn submit(&self, command: S::Command) -> Result<S::Response, RequestError> {
         let command = encode(&command)?;
-        decode(self.raw.submit(command).await)
+        let response = self.raw.submit(command).await?;
+        encoding::decode_result(&response)
+            .map_err(|error| RequestError::ResultLost(error.to_string()))
     }
 
     /// Answers a query from a state with all commands that were acknowledged before this call, to any client.
@@ -93,8 +95,9 @@ impl<S: Replicated> Client<S> {
     /// the caller asks for the next, so a slow caller costs no memory. While commands are applied, the server evaluates
     /// the query up to 100 times a second.
     ///
-    /// After [`RequestError::Unavailable`] the stream continues with the current answer. It ends only after
-    /// [`RequestError::Refused`].
+    /// After [`RequestError::Unavailable`] the stream continues with the current answer. A query that
+    /// fails in the state machine yields its error, and then its next answer. Only a query or answer that cannot be
+    /// sent ends the stream.
     pub fn watch<Q: Serialize + ?Sized>(
         &self,
         query: &Q,
@@ -127,7 +130,7 @@ fn encode(request: &(impl Serialize + ?Sized)) -> Result<Bytes, RequestError> {
 }
 
 fn decode<T: DeserializeOwned>(result: Result<Bytes, RequestError>) -> Result<T, RequestError> {
-    encoding::decode_result(&result?).map_err(|error| RequestError::ResultLost(error.to_string()))
+    encoding::decode_result(&result?).map_err(|error| RequestError::Refused(error.to_string()))
 }
 
 impl<S> From<RawClient> for Client<S> {

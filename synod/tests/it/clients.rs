@@ -114,7 +114,7 @@ async fn requests_of_another_type_or_beyond_the_limits_stop_nothing() {
         other.submit("a".into()).await,
         "refused: cannot decode usize",
     );
-    assert_says(other.query("a").await, "cannot decode usize");
+    assert_says(other.query("a").await, "refused: cannot decode usize");
     assert_says(other.submit("a".repeat(5 << 20)).await, "the limit is");
 
     let client = site.client::<Padding>().await;
@@ -123,6 +123,10 @@ async fn requests_of_another_type_or_beyond_the_limits_stop_nothing() {
         Err(RequestError::ResultLost(_))
     ));
     assert_says(client.query(&(5 << 20)).await, "refused: the answer has");
+    assert_says(
+        client.query(&usize::MAX).await,
+        "refused: the query has panicked",
+    );
     assert_eq!(client.watch(&(5 << 20)).count().await, 1);
     let long = try_join_all((0..20).map(|_| client.query(&(1 << 20))))
         .await
@@ -170,4 +174,18 @@ fn servers_and_clients_run_without_tokio() {
             .await
             .unwrap();
     });
+}
+
+#[tokio::test]
+async fn watches_are_limited() {
+    let client = ClientBuilder::new("orders", Site::new(1).servers)
+        .build::<Counters>()
+        .unwrap();
+    let mut watches = Vec::from_iter((0..2048).map(|_| client.watch("a")));
+    for watch in &mut watches {
+        assert!(futures::poll!(watch.next()).is_pending());
+    }
+    assert_says(client.watch("a").next().await.unwrap(), "2048 watches");
+    watches.pop();
+    assert!(futures::poll!(client.watch("a").next()).is_pending());
 }

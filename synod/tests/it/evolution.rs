@@ -128,3 +128,16 @@ async fn an_unreadable_snapshot_does_not_replace_the_log() {
     server.client().submit(()).await.unwrap();
     assert_says(server.node().snapshot().await, "missing field `text`");
 }
+
+#[test]
+fn a_deep_enum_does_not_overflow_the_stack() {
+    #[derive(Deserialize, PartialEq, Debug)]
+    enum Chain {
+        L,
+        N(Box<Self>),
+    }
+    let nested =
+        |depth| decode::<Chain>(&[&b"\x01"[..], &b"\x81\xa1N".repeat(depth), b"\xa1L"].concat());
+    assert!(nested(120).is_ok());
+    assert_says(nested(100_000), "depth limit");
+}
