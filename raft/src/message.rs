@@ -102,6 +102,8 @@ impl Message {
 /// The content of a message.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+// With a tag of one byte, moves of a message would be unaligned.
+#[repr(u64)]
 pub enum Body {
     /// Requests a vote in the message's term (Raft §5.2, `RequestVote`). A pre-vote asks whether the voter would vote
     /// for the sender in the next term, and no node changes its term (dissertation §9.6).

@@ -49,6 +49,8 @@ pub struct Message {
 /// leader's log.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+// With a tag of one byte, moves of a message would be unaligned.
+#[repr(u64)]
 pub enum Body {
     /// The sender's vote, or its leader (a notification of `FastLeaderElection`). A leader that tells a learner that
     /// it follows another node nominates that node as its successor.

@@ -342,14 +342,14 @@ impl<M: Machine<Message: Send>, A: App<M>> OutputSink<M> for Sink<'_, '_, '_, M,
             && self.app.has_room(self.cx)
     }
 
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, envelope: Envelope<M::Message>) {
         self.taken += 1;
         self.traffic.sent += 1;
         self.outgoing.push(envelope);
     }
 
-    #[inline]
+    #[inline(always)]
     fn persist(&mut self, _: &mut M, write: WriteId, records: Batch<M::Record>) {
         self.taken += 1;
         self.writes.push_back((write, records));
@@ -360,7 +360,7 @@ impl<M: Machine<Message: Send>, A: App<M>> OutputSink<M> for Sink<'_, '_, '_, M,
         self.loads.push(LoadOrigin::Machine(id), load);
     }
 
-    #[inline]
+    #[inline(always)]
     fn event(&mut self, machine: &mut M, event: M::Event) {
         self.taken += 1;
         self.result = self.app.on_event(machine, self.now, event);

@@ -133,6 +133,7 @@ impl Slots {
     }
 
     /// Adds an open entry of the leader after all others; returns its slot.
+    #[inline(always)]
     pub(crate) fn open(&mut self, entry: Entry) -> LogIndex {
         self.open_weight += entry.weight();
         self.open.push(entry);

@@ -105,6 +105,7 @@ impl Proposals {
     }
 
     /// Appends an entry to the log.
+    #[inline(always)]
     pub(super) fn append(&mut self, node: &mut Node, entry: Entry) -> LogIndex {
         self.uncommitted += entry.weight();
         node.replica.log.open(self.stamp, entry)

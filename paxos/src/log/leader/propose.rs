@@ -19,6 +19,7 @@ use crate::log::proposal::ProposalId;
 
 impl Leader {
     /// Proposes an entry in the next slot.
+    #[inline(always)]
     pub(crate) fn propose(
         &mut self,
         node: &mut Node,
