@@ -70,6 +70,8 @@ impl<L: ReplicatedLog<Message: Encode>> Synod<L> {
                 cluster.nodes[at].link(cluster.now, *peer, Link::Up(LinkId(1)));
             }
         }
+        // ZAB elects as soon as the links are up. With the jump in time first, five nodes would elect another one.
+        while cluster.turn() {}
         // The first node times out first: nobody else is told the time.
         cluster.now = Instant::from_millis(10_000);
         cluster.nodes[LEADER].tick(cluster.now);
