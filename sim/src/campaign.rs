@@ -280,6 +280,7 @@ impl Summary {
     ///
     /// If a check fails.
     #[track_caller]
+    #[allow(clippy::print_stdout, reason = "the output of a test")]
     pub fn assert_reached(&self, events: &[&'static str]) {
         println!("{self}");
         assert!(self.failure.is_none(), "a seed has failed, see above");

@@ -4,7 +4,6 @@
 
 mod draw;
 mod fault;
-mod focus;
 
 use core::fmt;
 use core::time::Duration;
