@@ -9,6 +9,7 @@ mod sessions;
 mod typed;
 
 pub use builder::ClientBuilder;
+pub(crate) use dialler::Dialler;
 pub use raw::RawClient;
 pub(crate) use route::Route;
 pub use typed::Client;

@@ -10,6 +10,7 @@ compile_error!("synod needs a runtime: enable its feature `tokio` or `smol`");
 
 mod address_book;
 mod addresses;
+mod admin;
 mod client;
 mod cluster;
 pub mod encoding;
@@ -25,6 +26,7 @@ mod tls;
 mod wire;
 
 pub use addresses::{AddressError, Addresses};
+pub use admin::{Admin, AdminError, Uninformed};
 pub use client::{Client, ClientBuilder, RawClient};
 pub use cluster::Cluster;
 pub use error::{RequestError, StartError};

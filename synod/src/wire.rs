@@ -1,6 +1,8 @@
 //! The protocol between clients and servers. Each frame has one request or response. Responses come in any order.
 
 mod framed;
+#[cfg(test)]
+mod tests;
 mod watchdog;
 
 use std::time::Duration;

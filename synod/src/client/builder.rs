@@ -125,7 +125,7 @@ impl ClientBuilder {
         ))))
     }
 
-    fn into_dialler(self) -> Result<Dialler, StartError> {
+    pub(crate) fn into_dialler(self) -> Result<Dialler, StartError> {
         self.cluster.iter().try_for_each(Cluster::check)?;
         Ok(Dialler {
             servers: self

@@ -50,6 +50,10 @@ impl Framed {
     /// Sends one message, and waits for one.
     pub(crate) async fn exchange<T: Decode>(&mut self, message: &impl Encode) -> io::Result<T> {
         self.send(message).await?;
+        self.receive().await
+    }
+
+    pub(crate) async fn receive<T: Decode>(&mut self) -> io::Result<T> {
         poll_fn(|cx| self.poll_next(cx)).await
     }
 

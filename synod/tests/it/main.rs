@@ -6,6 +6,7 @@
     reason = "tests have std"
 )]
 
+mod admin;
 mod clients;
 mod evolution;
 mod start;

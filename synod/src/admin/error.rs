@@ -1,0 +1,119 @@
+//! The errors of an operator's calls.
+
+use std::{fmt, io};
+
+use synod_core::NodeId;
+use synod_node::backup::BackupError;
+
+use crate::addresses::AddressError;
+use crate::wire::Response;
+
+/// The reason why a call of an [`Admin`](crate::Admin) has failed. Completed steps stay in effect, and every call can be
+/// repeated.
+#[derive(thiserror::Error)]
+#[non_exhaustive]
+pub enum AdminError {
+    /// The address of a node is malformed.
+    #[error(transparent)]
+    Address(#[from] AddressError),
+    /// The call needs a voter.
+    #[error("node {} is not a voter; the voters are {}", node.0, ids(voters))]
+    NotAVoter {
+        /// The node of the call.
+        node: NodeId,
+        /// The voters.
+        voters: Vec<NodeId>,
+    },
+    /// The call needs a member.
+    #[error("node {} is not a member; add it first", .0.0)]
+    NotAMember(NodeId),
+    /// The call needs a node that does not vote.
+    #[error("node {} belongs to the cluster already, and votes", .0.0)]
+    AlreadyAVoter(NodeId),
+    /// The list of servers lacks this node.
+    #[error("node {} is not among the servers: add its address for clients", .0.0)]
+    Unlisted(NodeId),
+    /// The list of servers lacks the leader.
+    #[error("node {} leads and is not among the servers: add its address for clients and repeat the call", .0.0)]
+    UnlistedLeader(NodeId),
+    /// An address in the list of servers belongs to another node.
+    #[error("{address} is node {}: correct the list of servers", found.0)]
+    WrongNode {
+        /// The address.
+        address: String,
+        /// The node that has answered.
+        found: NodeId,
+    },
+    /// A server does not answer. A server of an earlier release closes the connection at a request that it does not know.
+    #[error("no answer from {address}: {error}")]
+    Unreachable {
+        /// The address for clients.
+        address: String,
+        /// The failure.
+        error: io::Error,
+    },
+    /// Each server has failed, with these errors.
+    #[error("no node answers: {}", list(.0))]
+    AllFailed(Vec<Self>),
+    /// Servers answer, and none of them leads.
+    #[error("no leader answers: is a majority of the voters running, and among the servers?")]
+    NoLeader,
+    /// A server has refused the request.
+    #[error("node {} refuses: {why}", node.0)]
+    Refused {
+        /// The server.
+        node: NodeId,
+        /// Its reason.
+        why: String,
+    },
+    /// A change was not complete at the time-out, for this reason. A proposed step may still take effect.
+    #[error("timed out: {0}; repeat the call to continue")]
+    TimedOut(String),
+    /// The file for a backup exists or cannot be written.
+    #[error(transparent)]
+    Backup(BackupError),
+}
+
+impl AdminError {
+    /// Describes a response that is not a success.
+    pub(super) fn refused(node: NodeId, response: Response) -> Self {
+        Self::Refused {
+            node,
+            why: reason(response),
+        }
+    }
+}
+
+/// Returns the reason in a response. Control characters are escaped, because it may be printed to a terminal.
+pub(super) fn reason(response: Response) -> String {
+    let escape = |c: char| {
+        if c.is_control() {
+            c.escape_default().to_string()
+        } else {
+            c.into()
+        }
+    };
+    match response {
+        Response::Refused(_, why) | Response::Unfinished(why) => why.chars().map(escape).collect(),
+        Response::Unknown => "the change is not known to be committed".into(),
+        Response::Call(_)
+        | Response::Done(_)
+        | Response::Status(_)
+        | Response::Details(_)
+        | Response::Chunk(_) => "its response does not fit the request".into(),
+    }
+}
+
+fn ids(nodes: &[NodeId]) -> String {
+    Vec::from_iter(nodes.iter().map(|node| node.0.to_string())).join(", ")
+}
+
+fn list(errors: &[AdminError]) -> String {
+    Vec::from_iter(errors.iter().map(AdminError::to_string)).join("; ")
+}
+
+impl fmt::Debug for AdminError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}

@@ -1,0 +1,92 @@
+//! Finds the leader, and repeats an operation there until it is complete.
+
+use std::time::Duration;
+
+use synod_core::{Clock as _, Instant};
+
+use super::error::{AdminError, reason};
+use super::nodes::{ANSWER, Nodes, PAUSE};
+use crate::status::NodeStatus;
+use crate::wire::{ATTEMPT, Operation, Response};
+
+/// The first time-out for the status of all servers. It is short, because one hung server uses all of it.
+pub(super) const SURVEY: Duration = Duration::from_secs(1);
+
+/// How long a call waits for a leader.
+const ELECTION: Duration = Duration::from_secs(10);
+
+/// The successive leaders during one call.
+pub(super) struct Leader<'a> {
+    pub(super) nodes: &'a Nodes,
+    pub(super) on_wait: &'a (dyn Fn(&str) + Send + Sync),
+    /// No attempt is repeated after this time.
+    pub(super) until: Instant,
+}
+
+impl Leader<'_> {
+    /// Waits until a server leads, and returns its status.
+    pub(super) async fn find(&self) -> Result<NodeStatus, AdminError> {
+        let runtime = &self.nodes.dialler.runtime;
+        let (until, mut within) = (self.until.min(runtime.now() + ELECTION), SURVEY);
+        loop {
+            let error = match best_informed(self.nodes, within).await {
+                Ok(status) if status.is_leader() => return Ok(status),
+                Ok(status) => status
+                    .leader
+                    .filter(|leader| !self.nodes.is_listed(*leader))
+                    .map_or(AdminError::NoLeader, AdminError::UnlistedLeader),
+                Err(error) => error,
+            };
+            if runtime.now() >= until {
+                return Err(error);
+            }
+            within = ANSWER.min(within + SURVEY / 2);
+            runtime.sleep(PAUSE).await;
+        }
+    }
+
+    /// Sends an operation to each successive leader until it is complete or refused.
+    pub(super) async fn complete(&self, operation: Operation) -> Result<(), AdminError> {
+        let runtime = &self.nodes.dialler.runtime;
+        let mut reported = String::new();
+        loop {
+            let (leader, began) = (self.find().await?.node, runtime.now());
+            let why = match self.nodes.ask(leader, operation.clone(), ANSWER).await {
+                Ok(Response::Done(_)) => return Ok(()),
+                Ok(refusal @ Response::Refused(Some(named), _)) if named == leader => {
+                    return Err(AdminError::refused(leader, refusal));
+                }
+                Ok(other) => reason(other),
+                Err(error) if is_closed(&error) => format!(
+                    "node {} has closed the connection: does its version have this request?",
+                    leader.0
+                ),
+                Err(error) => error.to_string(),
+            };
+            if runtime.now() >= self.until {
+                return Err(AdminError::TimedOut(why));
+            }
+            if runtime.now().since(began) >= ATTEMPT && why != reported {
+                (self.on_wait)(&why);
+                reported = why;
+            }
+            runtime.sleep(PAUSE).await;
+        }
+    }
+}
+
+/// Returns the status of the leader in the newest term, or else that of the best informed server.
+pub(super) async fn best_informed(
+    nodes: &Nodes,
+    within: Duration,
+) -> Result<NodeStatus, AdminError> {
+    let mut errors = Vec::new();
+    let statuses = nodes.statuses(within).await.into_values();
+    let answers = statuses.filter_map(|status| status.map_err(|error| errors.push(error)).ok());
+    let best = answers.max_by_key(|it| (it.leader.is_some(), it.era, it.is_leader(), it.committed));
+    best.ok_or(AdminError::AllFailed(errors))
+}
+
+fn is_closed(error: &AdminError) -> bool {
+    matches!(error, AdminError::Unreachable { error, .. } if error.kind() == std::io::ErrorKind::UnexpectedEof)
+}

@@ -1,0 +1,137 @@
+//! Golden bytes. The tags 0 to 4 of both directions are those of the first release of `synod-kv`.
+
+use synod_core::client::{ClientAnswer, ClientCall};
+use synod_node::handle::Histogram;
+
+use super::*;
+use crate::status::PeerDetails;
+
+fn hex(value: &impl Encode) -> String {
+    String::from_iter(value.to_bytes().iter().map(|byte| format!("{byte:02x}")))
+}
+
+#[track_caller]
+fn pin<T: Encode + Decode + PartialEq + std::fmt::Debug>(value: T, golden: &str) {
+    assert_eq!(hex(&value), golden.replace(' ', ""), "{value:?}");
+    let bytes = value.to_bytes();
+    assert!((0..bytes.len()).all(|end| T::decode_all(bytes.slice(..end)).is_err()));
+    assert_eq!(T::decode_all(bytes), Ok(value));
+}
+
+#[test]
+fn requests_keep_their_bytes() {
+    let (n4, id) = (NodeId(4), RequestId(1));
+    for (operation, golden) in [
+        (Operation::Status, "01"),
+        (
+            Operation::Introduce(n4, "d:1".into()),
+            "02 0400000000000000 03000000 643a31",
+        ),
+        (Operation::AddLearner(n4), "03 0400000000000000"),
+        (Operation::RemoveLearner(n4), "04 0400000000000000"),
+        (
+            Operation::Replace(NodeId(3), n4),
+            "05 0300000000000000 0400000000000000",
+        ),
+        (Operation::Promote(n4), "06 0400000000000000"),
+        (Operation::Demote(n4), "07 0400000000000000"),
+        (Operation::Transfer(n4), "08 0400000000000000"),
+        (Operation::Forget(n4), "09 0400000000000000"),
+        (Operation::StepDown, "0a"),
+        (Operation::Details, "0b"),
+        (Operation::Backup(ReadLevel::Linearizable), "0c 00"),
+    ] {
+        pin(Request::Admin(operation), golden);
+    }
+    pin(
+        Request::Hello(ClusterId(1), n4),
+        "20 0100000000000000 0400000000000000",
+    );
+    let recent = RecentQuery {
+        id,
+        query: "q".into(),
+        max_staleness: Duration::from_nanos(2),
+        seen: LogIndex(3),
+        unless: None,
+    };
+    pin(
+        Request::Call(Call::Recent(recent)),
+        "21 0100000000000000 01000000 71 0200000000000000 0300000000000000 00",
+    );
+    let call = ClientCall::Read {
+        query: "q".into(),
+        level: ReadLevel::Stale,
+    };
+    let request = ClientRequest {
+        id,
+        attempt: 1,
+        call,
+    };
+    let golden = format!("00 {}", hex(&request));
+    pin(Request::Call(Call::Session(request)), &golden);
+}
+
+#[test]
+fn responses_keep_their_bytes() {
+    let leader = Some(NodeId(3));
+    let response = ClientResponse {
+        id: RequestId(1),
+        attempt: 1,
+        leader,
+        answer: ClientAnswer::Busy,
+    };
+    let golden = format!("00 {}", hex(&response));
+    pin(Response::Call(response), &golden);
+    let status = NodeStatus {
+        node: NodeId(1),
+        role: "r".into(),
+        era: 2,
+        leader,
+        committed: LogIndex(4),
+        applied: LogIndex(5),
+        durable: LogIndex(6),
+        snapshot: LogIndex(7),
+        voters: vec![NodeId(8)],
+        learners: Vec::new(),
+    };
+    let golden = "01 0100000000000000 01000000 72 0200000000000000 01 0300000000000000 0400000000000000 \
+                  0500000000000000 0600000000000000 0700000000000000 01000000 0800000000000000 00000000";
+    pin(Response::Status(status.into()), golden);
+    pin(Response::Done(Some(LogIndex(1))), "02 01 0100000000000000");
+    pin(
+        Response::Refused(leader, "w".into()),
+        "03 01 0300000000000000 01000000 77",
+    );
+    pin(Response::Unknown, "04");
+    pin(Response::Unfinished("w".into()), "05 01000000 77");
+    pin(Response::Chunk("c".into()), "07 01000000 63");
+}
+
+#[test]
+fn details_keep_their_bytes_and_may_gain_fields() {
+    let peer = PeerDetails {
+        node: NodeId(7),
+        matched: LogIndex(8),
+        ..PeerDetails::default()
+    };
+    let details = Response::Details(Box::new(NodeDetails {
+        version: "v".into(),
+        uptime_ms: 1,
+        last: LogIndex(2),
+        compacted: LogIndex(3),
+        log_bytes: 4,
+        uncommitted_bytes: 5,
+        outstanding_requests: 6,
+        peers: vec![peer],
+        ..NodeDetails::default()
+    }));
+    let later = (details.clone(), 9_u64).to_bytes();
+    assert_eq!(Response::decode_all(later).as_ref(), Ok(&details));
+    let fields = "06 01000000 76 00000000 00 0100000000000000 00 00 0200000000000000 0300000000000000 \
+                  0400000000000000 0500000000000000 0600000000000000 00000000 01000000 \
+                  0700000000000000 0800000000000000 0000000000000000 00000000 00 00000000 00 00 00000000";
+    pin(
+        details,
+        &format!("{fields}{}", hex(&Histogram::default()).repeat(4)),
+    );
+}
