@@ -4,26 +4,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod::ClientBuilder;
+use synod::{AdminError, ReadLevel};
 use synod_core::client::ClientError;
-use synod_core::{Decode as _, Encode as _, ReadLevel};
 
 use crate::args::Addresses;
-use crate::client::KvClient;
-use crate::leader::{leading_view, unlisted_leader};
+use crate::client::{KvClient, admin};
+use crate::errors;
 use crate::output::{print_bytes, print_line};
-use crate::store::Query;
-use crate::text::address_list;
 
 /// The time-out of a command.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 async fn explain(error: &ClientError, cluster: &Addresses) -> String {
     if matches!(error, ClientError::TimedOut)
-        && let Some(view) = leading_view(cluster).await
-        && let Some(advice) = unlisted_leader(cluster, &view)
+        && let Ok(admin) = admin(cluster, Duration::ZERO)
+        && let Err(advice @ AdminError::UnlistedLeader(_)) = admin.leader().await
     {
-        return format!("{advice}. It did not happen");
+        return format!("{}. It did not happen", errors::admin(advice));
     }
     let nodes: Vec<&str> = cluster.values().map(String::as_str).collect();
     let nodes = nodes.join(", ");
@@ -67,18 +64,11 @@ pub(crate) async fn get_within(
     key: Bytes,
     max_staleness: Duration,
 ) -> Result<(), String> {
-    let client = ClientBuilder::any_cluster(address_list(cluster))
-        .build_raw()
-        .map_err(crate::errors::start)?
-        .with_timeout(TIMEOUT);
-    let answer = client
-        .query_within(Query::Get(key.clone()).to_bytes(), max_staleness)
-        .await
-        .map_err(|error| error.to_string())?;
-    print_value(
-        &key,
-        Option::decode_all(answer).map_err(|error| error.to_string())?,
-    )
+    let mut client = KvClient::new(Arc::new(cluster.clone()))?;
+    match client.get_within(key.clone(), max_staleness, TIMEOUT).await {
+        Ok(value) => print_value(&key, value),
+        Err(error) => Err(explain(&error, cluster).await),
+    }
 }
 
 fn print_value(key: &Bytes, value: Option<Bytes>) -> Result<(), String> {

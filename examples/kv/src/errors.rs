@@ -1,6 +1,8 @@
 //! The errors of `synod`, with the options of this program in their advice.
 
-use synod::StartError;
+use std::io::ErrorKind;
+
+use synod::{AdminError, NodeId, StartError};
 
 pub(crate) fn start(error: StartError) -> String {
     match error {
@@ -17,4 +19,32 @@ pub(crate) fn start(error: StartError) -> String {
         }
         other => other.to_string(),
     }
+}
+
+pub(crate) fn admin(error: AdminError) -> String {
+    match error {
+        AdminError::NotAMember(NodeId(id)) => {
+            format!("node {id} is not a member; `members add-learner` makes it a learner")
+        }
+        AdminError::Unlisted(_) => "it is not in --cluster".into(),
+        AdminError::UnlistedLeader(NodeId(id)) => format!(
+            "node {id} leads and is not in --cluster: add its client address and repeat the command"
+        ),
+        AdminError::WrongNode { address, found } => {
+            format!("{address} is node {}: correct --cluster", found.0)
+        }
+        AdminError::Unreachable { address, error } if error.kind() == ErrorKind::TimedOut => {
+            format!("no answer from {address}: it hangs or is unreachable")
+        }
+        AdminError::AllFailed(errors) => format!("no node answers: {}", list(errors)),
+        AdminError::NoLeader => {
+            "no leader answers: is a majority of the voters running, and in --cluster?".into()
+        }
+        AdminError::TimedOut(why) => format!("timed out: {why}; repeat the command to continue"),
+        other => other.to_string(),
+    }
+}
+
+pub(crate) fn list(errors: Vec<AdminError>) -> String {
+    Vec::from_iter(errors.into_iter().map(admin)).join("; ")
 }

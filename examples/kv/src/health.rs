@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use synod::NodeStatus;
+
 use crate::report::{Report, Reports};
 use crate::text::{age, ids};
-use crate::wire::View;
 
 /// The lag in entries that causes a warning. Beyond it, a follower may need a snapshot.
 const LAG: u64 = 10_000;
@@ -22,7 +23,7 @@ pub(crate) fn leader(reports: &Reports) -> Option<&Report> {
 }
 
 /// Returns the number of committed entries that a node has not applied.
-pub(crate) fn lag(reports: &Reports, view: &View) -> u64 {
+pub(crate) fn lag(reports: &Reports, view: &NodeStatus) -> u64 {
     let committed = reports
         .values()
         .flatten()

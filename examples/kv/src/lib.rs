@@ -7,13 +7,12 @@
 //! | files | have |
 //! |---|---|
 //! | `store`, `codec` | the application and the encoding of its commands |
-//! | `protocol` | the choice of the replicated log |
-//! | `serve`, `service`, `connections`, `security`, `address_book` | a node |
-//! | `wire`, `client`, `seed` | the protocol between clients and nodes, and the client |
-//! | `commands`, `members`, `leader`, `args`, `help`, `output`, `text`, `signals` | the command line |
-//! | `details`, `report`, `health`, `status`, `top` | monitoring |
+//! | `serve`, `tuning`, `security` | a node, which is a `synod::Server` |
+//! | `client` | the client, on `synod::RawClient` |
+//! | `commands`, `members`, `args`, `help`, `errors`, `output`, `text`, `signals` | the command line |
+//! | `report`, `health`, `status`, `top` | monitoring |
 //! | `backup`, `offline`, `dump` | backups, recovery and the inspection of logs |
-//! | `demo` | the demonstration |
+//! | `demo`, `seed` | the demonstration |
 #![allow(
     clippy::alloc_instead_of_core,
     clippy::std_instead_of_core,
@@ -31,7 +30,6 @@ mod dump;
 mod errors;
 mod health;
 mod help;
-mod leader;
 mod members;
 mod offline;
 mod output;
@@ -47,9 +45,9 @@ mod store;
 mod text;
 mod top;
 mod tuning;
-mod wire;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use args::Action;
 use output::{flush, log_line, print_line};
@@ -62,8 +60,8 @@ pub use demo::record::{Recorder, Tally};
 pub use demo::verify::{Counted, agreement, check_history, count, read_all};
 pub use demo::views::Views;
 pub use demo::watch::watch;
-pub use leader::views;
-pub use wire::View;
+pub use report::views;
+pub use synod::NodeStatus as View;
 
 /// The exit code of a command that failed.
 const FAILED: u8 = 1;
@@ -97,6 +95,12 @@ fn act(action: Action) -> Result<(), String> {
         .enable_all()
         .build()
         .map_err(|error| format!("no runtime: {error}"))?;
+    // An interrupted backup removes its partial file on another thread. Other threads only look up names.
+    let grace = if matches!(action, Action::Backup(..)) {
+        10
+    } else {
+        0
+    };
     let done = runtime.block_on(async {
         match action {
             Action::Help(text) => print_line(text.trim_end()),
@@ -123,7 +127,6 @@ fn act(action: Action) -> Result<(), String> {
         }
         Ok(())
     });
-    // Does not wait for the lookup of a name.
-    runtime.shutdown_background();
+    runtime.shutdown_timeout(Duration::from_secs(grace));
     done
 }

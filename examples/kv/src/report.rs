@@ -1,18 +1,16 @@
 //! The report of a node for `status` and `top`.
 
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::time::Duration;
 
-use synod::NodeDetails;
-use synod_core::NodeId;
+use synod::{Admin, AdminError, NodeDetails, NodeId, NodeStatus};
 
 use crate::args::Addresses;
-use crate::client::Admin;
-use crate::wire::{Request, Response, View};
+use crate::{client, errors};
 
 /// The time-out for a report. It is shorter than the shortest interval of `top`.
-const TIMEOUT: Duration = Duration::from_millis(950);
+pub(crate) const TIMEOUT: Duration = Duration::from_millis(950);
 
 /// The report of each node, or the reason why it is missing.
 pub(crate) type Reports = BTreeMap<NodeId, Result<Report, String>>;
@@ -20,40 +18,37 @@ pub(crate) type Reports = BTreeMap<NodeId, Result<Report, String>>;
 /// The state of a node.
 #[derive(Clone, Debug)]
 pub(crate) struct Report {
-    pub(crate) view: View,
+    pub(crate) view: NodeStatus,
     /// `None` for a node of an earlier version.
     pub(crate) details: Option<NodeDetails>,
 }
 
 /// Asks all nodes at the same time.
 pub(crate) async fn collect(cluster: &Addresses) -> Reports {
-    let asked = cluster.iter().map(|(node, address)| async move {
-        let report = tokio::time::timeout(TIMEOUT, ask(*node, address)).await;
-        let report = match report.unwrap_or_else(|late| Err(late.into())) {
-            Ok(report) if report.view.node == *node => Ok(report),
-            Ok(other) => Err(format!(
-                "{address} is node {}: correct --cluster",
-                other.view.node.0
-            )),
-            Err(error) if error.kind() == ErrorKind::TimedOut => Err(format!(
-                "no answer from {address}: it hangs or is unreachable"
-            )),
-            Err(error) => Err(format!("no answer from {address}: {error}")),
-        };
-        (*node, report)
+    let admin = &client::admin(cluster, TIMEOUT);
+    let asked = cluster.keys().map(|node| async move {
+        let report = async { ask(admin.as_ref()?, *node).await.map_err(errors::admin) };
+        (*node, report.await)
     });
     futures::future::join_all(asked).await.into_iter().collect()
 }
 
-async fn ask(node: NodeId, address: &str) -> io::Result<Report> {
-    let mut admin = Admin::connect(node, address).await?;
-    let view = admin.view(TIMEOUT).await?;
-    let details = match admin.ask(&Request::Details, TIMEOUT).await {
-        Ok(Response::Details(details)) => Some(*details),
-        Ok(other) => return Err(io::Error::other(crate::leader::reason(&other))),
+/// Returns the status of each node, or the reason why it is missing.
+pub async fn views(cluster: &Addresses) -> Vec<(NodeId, Result<NodeStatus, String>)> {
+    let reports = collect(cluster).await.into_iter();
+    reports
+        .map(|(node, report)| (node, report.map(|report| report.view)))
+        .collect()
+}
+
+async fn ask(admin: &Admin, NodeId(id): NodeId) -> Result<Report, AdminError> {
+    let view = admin.status(id).await?;
+    let details = match admin.details(id).await {
         // An earlier version closes the connection at an unknown request.
-        Err(error) if error.kind() == ErrorKind::UnexpectedEof => None,
-        Err(error) => return Err(error),
+        Err(AdminError::Unreachable { error, .. }) if error.kind() == ErrorKind::UnexpectedEof => {
+            None
+        }
+        details => Some(details?),
     };
     Ok(Report { view, details })
 }

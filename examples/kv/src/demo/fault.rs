@@ -3,12 +3,12 @@
 use std::sync::PoisonError;
 use std::time::Duration;
 
+use synod::NodeStatus;
 use synod_core::NodeId;
 
 use super::cluster::Cluster;
 use super::load::Shared;
 use super::screen::Screen;
-use crate::wire::View;
 
 /// The progress of the faults. Times are those of the recorder.
 enum Stage {
@@ -136,7 +136,7 @@ impl Fault {
     /// Restarts a follower with an empty disk, so that it has lost its promises.
     fn wipe(
         &mut self,
-        leader: &View,
+        leader: &NodeStatus,
         shared: &Shared,
         cluster: &mut Cluster,
         screen: &mut Screen,
@@ -165,7 +165,13 @@ impl Fault {
         Ok(())
     }
 
-    fn kill(&mut self, leader: &View, shared: &Shared, cluster: &mut Cluster, screen: &mut Screen) {
+    fn kill(
+        &mut self,
+        leader: &NodeStatus,
+        shared: &Shared,
+        cluster: &mut Cluster,
+        screen: &mut Screen,
+    ) {
         let (node, era) = (leader.node, leader.era);
         let killed = shared.recorder.elapsed();
         cluster.kill(node);

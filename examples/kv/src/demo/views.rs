@@ -3,24 +3,23 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
+use synod::NodeStatus;
 use synod_core::NodeId;
-
-use crate::wire::View;
 
 /// The latest status of each node that answers.
 #[derive(Default, Debug)]
-pub struct Views(Mutex<BTreeMap<NodeId, View>>);
+pub struct Views(Mutex<BTreeMap<NodeId, NodeStatus>>);
 
 impl Views {
     /// Returns the status of all nodes that answer.
-    pub(crate) fn all(&self) -> BTreeMap<NodeId, View> {
+    pub(crate) fn all(&self) -> BTreeMap<NodeId, NodeStatus> {
         self.0
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
     }
 
-    pub(super) fn set(&self, node: NodeId, view: Option<View>) {
+    pub(super) fn set(&self, node: NodeId, view: Option<NodeStatus>) {
         let mut views = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match view {
             Some(view) => drop(views.insert(node, view)),
@@ -35,7 +34,7 @@ impl Views {
     }
 
     /// Returns the status of the leader in the newest term.
-    pub(crate) fn leader(&self) -> Option<View> {
+    pub(crate) fn leader(&self) -> Option<NodeStatus> {
         let leaders = self
             .all()
             .into_values()

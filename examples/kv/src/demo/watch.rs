@@ -6,7 +6,7 @@ use std::time::Duration;
 use synod_core::NodeId;
 
 use super::load::Shared;
-use crate::client::Admin;
+use crate::client::admin;
 
 /// The interval between two polls.
 const INTERVAL: Duration = Duration::from_millis(25);
@@ -16,15 +16,11 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Polls `node` until the future is dropped.
 pub async fn watch(shared: Arc<Shared>, node: NodeId) {
-    let address = shared.cluster[&node].clone();
+    let Ok(admin) = admin(&shared.only(node), TIMEOUT) else {
+        return;
+    };
     loop {
-        if let Ok(mut admin) = Admin::connect(node, &address).await {
-            while let Ok(view) = admin.view(TIMEOUT).await {
-                shared.views.set(node, Some(view));
-                tokio::time::sleep(INTERVAL).await;
-            }
-        }
-        shared.views.set(node, None);
+        shared.views.set(node, admin.status(node.0).await.ok());
         tokio::time::sleep(INTERVAL).await;
     }
 }

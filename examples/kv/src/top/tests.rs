@@ -2,13 +2,12 @@ use std::time::Duration;
 
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
-use synod::NodeDetails;
+use synod::{NodeDetails, NodeStatus};
 use synod_core::{LogIndex, NodeId};
 
 use super::dashboard::Dashboard;
 use super::draw::plain;
 use crate::report::{Report, Reports};
-use crate::wire::View;
 
 /// Makes a value of a non-exhaustive struct, with the defaults in all other fields.
 macro_rules! with {
@@ -22,24 +21,24 @@ macro_rules! with {
 /// Returns the reports of three nodes that commit 500 entries per second. Node 3 lags by 7.
 fn reports(second: u64) -> Reports {
     let nodes = [1, 2, 3].map(NodeId);
-    let committed = LogIndex(500 * second);
-    let report = |node: NodeId| Report {
-        view: View {
-            node,
-            role: if node.0 == 1 { "leader" } else { "follower" }.into(),
+    let last = LogIndex(500 * second);
+    let report = |id: NodeId| Report {
+        view: with!(NodeStatus {
+            node: id,
+            role: if id.0 == 1 { "leader" } else { "follower" }.into(),
             era: 4,
             leader: Some(NodeId(1)),
-            committed,
-            applied: LogIndex(committed.0 - node.0 / 3 * 7),
-            durable: committed,
+            committed: last,
+            applied: LogIndex(last.0 - id.0 / 3 * 7),
+            durable: last,
             snapshot: LogIndex(0),
             voters: nodes.into(),
             learners: Vec::new(),
-        },
+        }),
         details: Some(with!(NodeDetails {
             uptime_ms: 1000 * second,
             links: nodes.into(),
-            counters: vec![("commits".into(), committed.0)],
+            counters: vec![("commits".into(), last.0)],
         })),
     };
     nodes.map(|node| (node, Ok(report(node)))).into()
