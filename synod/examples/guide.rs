@@ -54,7 +54,7 @@ async fn main() -> Outcome {
     with_tls(&site).await?;
     upgraded_types()?;
 
-    let site = Site::new(3)?;
+    let mut site = Site::new(3)?;
     let mut servers = Vec::new();
     for id in 1..=3 {
         let (builder, is_first_start) = (settings(&site, id), true);
@@ -67,6 +67,9 @@ async fn main() -> Outcome {
     }
     clients(&site.servers()).await?;
     operate(&site, &servers[0]).await?;
+    site.nodes = 4;
+    servers.push(replace_a_node(&site).await?);
+    restore(&site).await?;
     for server in servers {
         let stop_signal = async {};
         tokio::select! {
@@ -124,6 +127,33 @@ async fn clients(servers: &str) -> Outcome {
         }
     }
     Ok(())
+}
+
+async fn replace_a_node(site: &Site) -> Outcome<Server<Stock>> {
+    let (builder, peers) = (settings(site, 4), site.peers());
+    let builder = builder.peers(peers); // "1=a:7000, 2=b:7000, 3=c:7000, 4=d:7000"
+    let server = builder.join(true).start(Stock::default()).await?;
+    let (servers, address) = (site.servers(), site.peer_address(4));
+    // "1=a:7001, 2=b:7001, 3=c:7001, 4=d:7001"
+    let admin = ClientBuilder::new("orders", servers).build_admin()?;
+    let uninformed = admin.replace(3, 4, &address).await?; // "d:7000"
+    for (member, why) in uninformed {
+        println!("{member} lacks the new address: {why}");
+    }
+    println!("the voters are {:?}", admin.members().await?.voters);
+    Ok(server)
+}
+
+async fn restore(old: &Site) -> Outcome {
+    let site = Site::new(1)?;
+    let admin = ClientBuilder::new("orders", old.servers()).build_admin()?;
+    let (builder, backup_file) = (settings(&site, 1), site.path("orders.backup"));
+    admin.backup(&backup_file).await?;
+    let options = synod::RestoreOptions::new("after-the-fire");
+    println!("{}", builder.restore(&backup_file, options).await?);
+    let server = settings(&site, 1).start(Stock::default()).await?;
+    assert_eq!(server.client().query("bolts").await?, 3);
+    Ok(server.shutdown().await?)
 }
 
 async fn with_tls(site: &Site) -> Outcome {
