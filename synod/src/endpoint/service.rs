@@ -147,3 +147,24 @@ fn fit_frame(mut to_send: ClientResponse) -> ClientResponse {
     }
     to_send
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn future_size<T, A, F>(_: fn(&'static T, A) -> F) -> usize {
+        size_of::<F>()
+    }
+
+    #[test]
+    fn operations_do_not_enlarge_the_future_of_a_command() {
+        // The future keeps the request as an argument, as a variable and as a binding.
+        let limit = future_size(Endpoint::call) + 3 * size_of::<Request>();
+        let sizes = [
+            future_size(Endpoint::answer),
+            limit,
+            future_size(Operations::answer),
+        ];
+        assert!(sizes.is_sorted(), "{sizes:?}");
+    }
+}
