@@ -120,6 +120,10 @@ impl Zab {
     /// and then its history.
     fn become_leading(&mut self, joins: Vec<Join>, predecessor: Option<(NodeId, Session)>) {
         self.node.replica.pipeline.mark_work();
+        let (joins, others): (Vec<_>, Vec<_>) = joins
+            .into_iter()
+            .partition(|join| self.node.is_member(join.node));
+        self.refuse_joins(others);
         let mut leader = Leader::new(&self.node, joins);
         leader.predecessor = predecessor;
         let stays = leader.discover(&mut self.node);
@@ -139,15 +143,19 @@ impl Zab {
 
     /// Follows `leader`. `elected` is the round of the election if the leader may not know the result yet.
     fn become_following(&mut self, leader: NodeId, elected: Option<u64>, joins: Vec<Join>) {
-        for Join { node, session, .. } in joins {
-            // Safe before any write: the node only continues its election.
-            self.node.send_now(node, Body::Leave { session });
-        }
+        self.refuse_joins(joins);
         self.sessions += 1;
         // Of two nodes, one opens odd sessions with the other, and the other even ones. Each may have followed the
         // other, and a late `Leave` for a session of the one must not end a session of the other.
         let session = Session(2 * self.sessions + u64::from(self.node.replica.id() < leader));
         self.role = Role::Following(Follower::join(&mut self.node, leader, elected, session));
+    }
+
+    fn refuse_joins(&mut self, joins: Vec<Join>) {
+        for Join { node, session, .. } in joins {
+            // Safe before any write: the node only continues its election.
+            self.node.send_now(node, Body::Leave { session });
+        }
     }
 
     /// Looks for another leader if the role has failed.

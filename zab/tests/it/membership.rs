@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use synod_core::machine::Ticket;
 use synod_core::{Change, Refusal, ReplicatedLog, Role};
 use synod_quorum::{Quorum, RaftQuorums};
-use synod_zab::ElectionKind;
+use synod_zab::{Body, ElectionKind, Epoch, Session};
 
 use crate::cluster::{Cluster, ms, n};
 
@@ -185,4 +185,21 @@ fn a_node_that_missed_a_change_of_all_voters_finds_the_new_ones() {
         assert_eq!(cluster.commands(1), "a b");
         assert_eq!(cluster.zab(1).status().role, Role::Learner);
     }
+}
+
+/// With a new disk, the node would replay the configurations in which its id was a voter, and could lead by them.
+#[test]
+fn a_non_member_that_asks_during_the_election_is_not_synchronised() {
+    let mut cluster = grown();
+    (1..=4).for_each(|id| cluster.crash(id));
+    cluster.start(n(3));
+    cluster.join(n(3), n(9));
+    let (session, accepted) = (Session(1), Epoch::START);
+    cluster.say(9, 3, Body::Join { session, accepted });
+    cluster.start(n(2));
+    assert_eq!(cluster.elect(), 3);
+    let sent = cluster.said(3, 0);
+    assert!(sent.contains(&(n(9), Body::Leave { session })));
+    let is_epoch = |body: &Body| matches!(body, Body::NewEpoch { .. });
+    assert!(!sent.iter().any(|(to, body)| *to == n(9) && is_epoch(body)));
 }
