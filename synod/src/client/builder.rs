@@ -9,6 +9,7 @@ use synod_node::stream::{InsecurePlaintext, Security};
 use super::dialler::Dialler;
 use super::remote::Remote;
 use super::{Client, RawClient, Route};
+use crate::addresses::Addresses;
 use crate::cluster::Cluster;
 use crate::endpoint::Reachability;
 use crate::error::StartError;
@@ -42,7 +43,7 @@ impl<S: Replicated> Client<S> {
 }
 
 impl ClientBuilder {
-    /// Starts with the name of a cluster and the [`Addresses`](crate::Addresses) at which its servers accept clients.
+    /// Starts with the name of a cluster and the [`Addresses`] at which its servers accept clients.
     /// A part of the servers is enough, because followers forward requests.
     pub fn new(cluster: impl Into<Cluster>, servers: impl fmt::Display) -> Self {
         Self {
@@ -127,15 +128,16 @@ impl ClientBuilder {
 
     pub(crate) fn into_dialler(self) -> Result<Dialler, StartError> {
         self.cluster.iter().try_for_each(Cluster::check)?;
+        let servers: Addresses = self
+            .servers
+            .parse()
+            .map_err(|error| StartError::setting("servers", error))?;
         Ok(Dialler {
-            servers: self
-                .servers
-                .parse()
-                .map_err(|error| StartError::setting("servers", error))?,
             security: self.open_security()?,
             cluster: self.cluster,
             runtime: Runtime::current()?,
-            reachability: Reachability::default(),
+            reachability: Reachability::new(&servers),
+            servers,
         })
     }
 

@@ -38,7 +38,7 @@ impl Dialler {
             .await;
         match &greeted {
             Ok(_) => self.reachability.reached(node),
-            Err(error) => self.reachability.failed(node, address, error),
+            Err(error) => self.reachability.failed(node, error),
         }
         greeted
     }

@@ -75,6 +75,7 @@ impl RawClient {
     /// Submits a command, which is applied at most once.
     pub async fn submit(&self, command: Bytes) -> Result<Bytes, RequestError> {
         check_length(&command)?;
+        self.shared.route.check_running()?;
         let session = self.shared.sessions.choose(&self.shared.route);
         self.finish(session.handle.submit(command, self.timeout).await)
     }
@@ -89,6 +90,7 @@ impl RawClient {
         if let ReadLevel::Session(token) = &mut level {
             *token = self.token().max(*token);
         }
+        self.shared.route.check_running()?;
         let session = self.shared.sessions.choose(&self.shared.route);
         self.finish(session.handle.read(query, level, self.timeout).await)
     }
@@ -165,6 +167,7 @@ impl RawClient {
         let wait = unless.map_or(Duration::ZERO, |_| LONG_POLL);
         let (mut until, mut attempt) = (runtime.now() + wait + self.timeout, ATTEMPT);
         while runtime.now() < until {
+            route.check_running()?;
             let at = replica.load(Relaxed) % nodes.len();
             let call = route.call(nodes[at], Call::Recent(asked.clone()));
             let within = attempt.saturating_add(wait).min(until.since(runtime.now()));

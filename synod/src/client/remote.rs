@@ -62,9 +62,7 @@ async fn run(dialler: Arc<Dialler>, to: NodeId, mut queue: Queue) {
     if let Ok(framed) = dialler.connect(to).await
         && let Err(error) = exchange(framed, &mut queue, &dialler.runtime).await
     {
-        dialler
-            .reachability
-            .failed(to, &dialler.servers[&to], error);
+        dialler.reachability.failed(to, error);
     }
     queue.close();
     while let Some((_, reply)) = queue.next().await {

@@ -8,6 +8,7 @@ use synod_node::client::{AskError, ClientTransport};
 
 use super::remote::Remote;
 use crate::endpoint::Endpoint;
+use crate::error::RequestError;
 use crate::runtime::Runtime;
 use crate::wire::Call;
 
@@ -23,6 +24,16 @@ impl Route {
         match self {
             Self::Local(endpoint) => Ok(endpoint.call(call).await),
             Self::Remote(remote) => remote.call(to, call).await,
+        }
+    }
+
+    /// Refuses a new request if the only server has ended. A command that was sent earlier may have had an effect.
+    pub(super) fn check_running(&self) -> Result<(), RequestError> {
+        match self {
+            Self::Local(endpoint) if endpoint.outcome.get().is_some() => {
+                Err(RequestError::Refused(endpoint.hint()))
+            }
+            Self::Local(_) | Self::Remote(_) => Ok(()),
         }
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use synod_core::{Change, NodeId, Refusal, Role, Status};
 use synod_node::{Handle, MembershipError, ProposeError, stream};
 
+use super::Reachability;
 use crate::address_book::{AddressBook, Entries};
 use crate::addresses::parse_item;
 use crate::runtime::Runtime;
@@ -20,6 +21,7 @@ pub(crate) struct Operations {
     pub(crate) runtime: Runtime,
     pub(crate) protocol: &'static str,
     pub(crate) book: Arc<AddressBook>,
+    pub(crate) peers: Arc<Reachability>,
     /// Gives the address of a node to the transport.
     pub(crate) set_peer: Box<dyn Fn(NodeId, String) -> Result<(), stream::Refusal> + Send + Sync>,
 }
@@ -42,9 +44,13 @@ impl Operations {
                 // A malformed line in the file would prevent the next start.
                 let (id, address) = parse_item(&format!("{}={address}", id.0))?;
                 (self.set_peer)(id, address.clone()).map_err(|why| why.to_string())?;
+                self.peers.set_address(id, address.clone());
                 self.store(move |all| drop(all.insert(id, address))).await
             }
-            Operation::Forget(id) => self.store(move |all| drop(all.remove(&id))).await,
+            Operation::Forget(id) => {
+                self.peers.forget(id);
+                self.store(move |all| drop(all.remove(&id))).await
+            }
             Operation::AddLearner(id) => {
                 self.change_learners(Change::AddLearner(id), |now| now.learners.contains(&id))
                     .await

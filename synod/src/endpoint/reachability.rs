@@ -8,22 +8,45 @@ use synod_core::NodeId;
 
 use crate::runtime::lock;
 
-/// The nodes that cannot be reached, with their addresses and the reasons.
-#[derive(Default)]
-pub(crate) struct Reachability(Mutex<BTreeMap<NodeId, String>>);
+/// The address of each known node, and the reason if it cannot be reached.
+pub(crate) struct Reachability(Mutex<BTreeMap<NodeId, (String, Option<String>)>>);
 
 impl Reachability {
-    pub(crate) fn failed(&self, node: NodeId, address: &str, why: impl Display) {
-        lock(&self.0).insert(node, format!("node {} at {address}: {why}", node.0));
+    pub(crate) fn new(addresses: &BTreeMap<NodeId, String>) -> Self {
+        let nodes = addresses
+            .iter()
+            .map(|(node, address)| (*node, (address.clone(), None)));
+        Self(Mutex::new(nodes.collect()))
+    }
+
+    pub(crate) fn set_address(&self, node: NodeId, address: String) {
+        lock(&self.0).entry(node).or_default().0 = address;
+    }
+
+    pub(crate) fn forget(&self, node: NodeId) {
+        lock(&self.0).remove(&node);
+    }
+
+    /// Records a failure. Unknown nodes are ignored, because any connection may claim any id.
+    pub(crate) fn failed(&self, node: NodeId, why: impl Display) {
+        lock(&self.0)
+            .entry(node)
+            .and_modify(|(_, failure)| *failure = Some(why.to_string()));
     }
 
     pub(crate) fn reached(&self, node: NodeId) {
-        lock(&self.0).remove(&node);
+        lock(&self.0)
+            .entry(node)
+            .and_modify(|(_, failure)| *failure = None);
     }
 
     /// Returns advice for a request without an answer.
     pub(crate) fn hint(&self) -> String {
         let advice = "check the addresses, and that a majority of the voters runs".to_owned();
-        Vec::from_iter(lock(&self.0).values().cloned().chain([advice])).join("; ")
+        let nodes = lock(&self.0);
+        let failures = nodes.iter().filter_map(|(node, (address, why))| {
+            Some(format!("node {} at {address}: {}", node.0, why.as_ref()?))
+        });
+        Vec::from_iter(failures.chain([advice])).join("; ")
     }
 }

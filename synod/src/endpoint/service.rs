@@ -1,6 +1,6 @@
 //! Answers the requests of clients.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,7 +9,7 @@ use synod_core::session::SessionResponse;
 use synod_core::{Clock as _, Encode as _, LogIndex, Status};
 use synod_node::{Handle, NodeError, ReadResponse};
 
-use super::{Operations, Reachability};
+use super::Operations;
 use crate::cluster::Cluster;
 use crate::encoding::EncodingError;
 use crate::runtime::Runtime;
@@ -28,7 +28,6 @@ pub(crate) struct Endpoint {
     pub(crate) runtime: Runtime,
     pub(crate) operations: Operations,
     pub(crate) check: CommandCheck,
-    pub(crate) peers: Arc<Reachability>,
     /// The outcome of the node, once it has ended.
     pub(crate) outcome: OnceLock<Result<(), NodeError>>,
 }
@@ -88,7 +87,7 @@ impl Endpoint {
         match self.outcome.get() {
             Some(Ok(())) => "the server was shut down or dropped".into(),
             Some(Err(error)) => format!("the server has stopped: {error}"),
-            None => self.peers.hint(),
+            None => self.operations.peers.hint(),
         }
     }
 

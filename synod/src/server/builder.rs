@@ -1,6 +1,7 @@
 //! The settings of a server.
 
 use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -155,9 +156,11 @@ impl ServerBuilder {
         self
     }
 
-    /// Sets the receiver of events, which must not block. Default: `tracing`, with the target `synod`.
+    /// Sets the receiver of events, which must not block. Its panic, as of `eprintln!` on a closed pipe, loses only that
+    /// event. Default: `tracing`, with the target `synod`.
     pub fn on_event(mut self, observer: impl Fn(&Event) + Send + Sync + 'static) -> Self {
-        self.settings.observer = Arc::new(observer);
+        self.settings.observer =
+            Arc::new(move |event| drop(catch_unwind(AssertUnwindSafe(|| observer(event)))));
         self
     }
 

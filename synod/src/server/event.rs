@@ -3,9 +3,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-use synod_core::NodeId;
 use synod_core::replicated_log::RoleChange;
 use synod_core::replication::IdentityEvent;
+use synod_core::{NodeId, Role};
 use synod_node::NodeError;
 use synod_node::stream::TransportEvent;
 
@@ -48,8 +48,16 @@ pub(super) fn to_tracing(NodeId(node): NodeId) -> Observer {
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Role(RoleChange { role, era, why, .. }) => {
-                write!(f, "{role} in term {era}: {why}")
+            Self::Role(RoleChange {
+                role,
+                era,
+                why,
+                leader,
+                ..
+            }) => {
+                write!(f, "{role} in term {era}: {why}")?;
+                let other = leader.filter(|_| *role != Role::Leader);
+                other.map_or(Ok(()), |NodeId(id)| write!(f, " (the leader is node {id})"))
             }
             Self::Transport(event) => event.fmt(f),
             Self::Identity(event) => event.fmt(f),

@@ -9,8 +9,7 @@ use futures::future::{BoxFuture, OptionFuture, RemoteHandle, abortable};
 use futures::{FutureExt as _, StreamExt as _};
 use synod_core::replicated_log::{LogConfig, Restored};
 use synod_core::{
-    Clock as _, Decode, Encode, LogStorage, NodeId, ReplicatedLog, SessionLimits, Sessions,
-    StateMachine,
+    Clock as _, Decode, Encode, LogStorage, ReplicatedLog, SessionLimits, Sessions, StateMachine,
 };
 use synod_node::stream::{
     InsecurePlaintext, Security, StreamConfig, StreamConfigBuilder, StreamTransport, TransportEvent,
@@ -180,7 +179,7 @@ impl Start {
         {
             (settings.observer)(&Event::MissingAddress(*member));
         }
-        let reachability = Arc::default();
+        let reachability = Arc::new(Reachability::new(&addresses));
         let stream = stream_config(self.transport, &settings, &addresses, &reachability)?;
         let clients = OptionFuture::from(
             settings
@@ -227,6 +226,7 @@ impl Start {
             runtime: runtime.clone(),
             protocol: settings.protocol.as_str(),
             book: Arc::new(book),
+            peers: reachability,
             set_peer: Box::new(move |peer, address| links.set_peer(peer, address)),
         };
         let endpoint = Arc::new(Endpoint {
@@ -235,7 +235,6 @@ impl Start {
             node: handle,
             runtime: runtime.clone(),
             check: self.check,
-            peers: reachability,
             outcome: OnceLock::new(),
         });
         let accept = clients
@@ -287,34 +286,24 @@ fn stream_config(
 ) -> Result<StreamConfig, StartError> {
     for (peer, address) in peers.iter().filter(|(peer, _)| **peer != settings.id) {
         builder = builder.peer(*peer, address);
-        reachability.failed(*peer, address, "no answer yet");
+        reachability.failed(*peer, "no answer yet");
     }
-    let (observer, reachability, peers) = (
-        Arc::clone(&settings.observer),
-        Arc::clone(reachability),
-        peers.clone(),
-    );
+    let (observer, reachability) = (Arc::clone(&settings.observer), Arc::clone(reachability));
     let builder = builder.on_event(move |event| {
-        // Only listed peers are recorded, because any connection may claim any id.
-        let failed = |peer: &NodeId, why: &dyn std::fmt::Display| {
-            if let Some(address) = peers.get(peer) {
-                reachability.failed(*peer, address, why);
-            }
-        };
         match &event {
             TransportEvent::Up { peer, .. } => reachability.reached(*peer),
-            TransportEvent::Down { peer, why, .. } => failed(peer, why),
+            TransportEvent::Down { peer, why, .. } => reachability.failed(*peer, why),
             TransportEvent::Failed {
                 peer: Some(peer),
                 why,
                 ..
-            } => failed(peer, why),
+            } => reachability.failed(*peer, why),
             TransportEvent::Refused { peer, why, .. }
             | TransportEvent::RefusedBy {
                 peer: Some(peer),
                 why,
                 ..
-            } => failed(peer, why),
+            } => reachability.failed(*peer, why),
             _ => {}
         }
         observer(&Event::Transport(event.clone()));

@@ -193,3 +193,19 @@ async fn a_backup_of_several_chunks_is_restored_on_every_protocol() {
     };
     futures::future::join_all(PROTOCOLS.map(restore_on)).await;
 }
+
+#[tokio::test]
+async fn hints_name_added_members_and_omit_removed_ones() {
+    let site = Site::new(3);
+    let (first, admin) = (start(&site, Protocol::Raft, 1).await, admin(&site));
+    let second = start(&site, Protocol::Raft, 2).await;
+    admin.add_learner(3, address(&site, 3)).await.unwrap();
+    admin.add_voter(2, address(&site, 2)).await.unwrap();
+    admin.remove(3).await.unwrap();
+    second.shutdown().await.unwrap();
+    let client = first.client().with_timeout(Duration::from_millis(100));
+    let hint = async || client.query("n").await.unwrap_err().to_string();
+    let is_named = async { while !hint().await.contains("node 2 at") {} };
+    tokio::time::timeout(PATIENCE, is_named).await.unwrap();
+    assert!(!hint().await.contains("node 3 at"));
+}

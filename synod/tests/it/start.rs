@@ -138,3 +138,18 @@ fn a_list_is_read_as_people_write_it() {
         assert_says(list.parse::<Addresses>(), text);
     }
 }
+
+#[tokio::test]
+async fn a_server_survives_its_observer_and_refuses_requests_after_its_end() {
+    let site = Site::new(2);
+    let servers = site
+        .found(|builder| builder.on_event(|_| std::panic::resume_unwind(Box::new(()))))
+        .await;
+    let client = servers[0].client().with_timeout(crate::support::PATIENCE);
+    assert_eq!(client.submit("n".into()).await, Ok(1));
+    servers[0].shutdown().await.unwrap();
+    assert_says(
+        client.submit("n".into()).await,
+        "refused: the server was shut down",
+    );
+}
