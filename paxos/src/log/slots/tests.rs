@@ -84,7 +84,7 @@ fn what_is_open_is_sealed_into_one_run() {
     assert_eq!(slots.open(one()), LogIndex(6));
     assert_eq!((slots.sealed(), slots.last()), (LogIndex(4), LogIndex(6)));
     let ballot = Ballot::START.next_classic(NodeId(1));
-    let sealed = slots.seal(ballot).expect("something is open");
+    let sealed = slots.seal(ballot).cloned().expect("something is open");
     assert_eq!((sealed.first(), sealed.last()), (LogIndex(5), LogIndex(6)));
     assert!(slots.seal(ballot).is_none());
     assert_eq!(slots.bytes(), sealed.weight());
