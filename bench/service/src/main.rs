@@ -1,0 +1,164 @@
+//! synod-kv beside etcd, ZooKeeper and Redis, each as real processes. See the README.
+
+mod client;
+mod cluster;
+mod load;
+mod options;
+mod usage;
+
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use tokio::signal::unix::{SignalKind, signal};
+
+use cluster::Cluster;
+use load::{Load, PAIR_BYTES};
+use options::{Options, System};
+use usage::Usage;
+
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+const MIB: f64 = (1 << 20) as f64;
+
+fn main() -> ExitCode {
+    // This program is also the server, so it never measures an outdated build of synod-kv.
+    if std::env::args_os()
+        .nth(1)
+        .is_some_and(|first| first == "serve")
+    {
+        return synod_kv::main();
+    }
+    match run() {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("error: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn run() -> Result<()> {
+    let options = Options::parse()?;
+    let (mut interrupt, mut terminate) = (
+        signal(SignalKind::interrupt())?,
+        signal(SignalKind::terminate())?,
+    );
+    // A signal drops the clusters, which ends their processes and removes their data.
+    tokio::select! {
+        result = compare(&options), if !options.measures_memory => result,
+        result = memory(&options), if options.measures_memory => result,
+        _ = interrupt.recv() => Err("interrupted".into()),
+        _ = terminate.recv() => Err("terminated".into()),
+    }
+}
+
+/// The figures of one pass. CPU times are in µs for one write.
+struct Pass {
+    rate: f64,
+    p99_ms: f64,
+    servers_cpu: f64,
+    client_cpu: f64,
+    resident: f64,
+}
+
+/// Prints the median pass of each system. The systems alternate, so a change in the speed of the
+/// machine affects all of them.
+async fn compare(options: &Options) -> Result<()> {
+    let mut running = Vec::new();
+    for &system in &options.systems {
+        let cluster = Cluster::start(system, options)?;
+        let load = Load::new(cluster.connect().await?, options.keys).await?;
+        load.write_for(system.warm_up(), options.keys.min(256))
+            .await?;
+        running.push((cluster, load));
+    }
+    println!(
+        "| in flight | system | writes/s | range | first system ÷ this | p99, ms | servers, µs | client, µs | MiB |"
+    );
+    println!("|--:|---|--:|--:|--:|--:|--:|--:|--:|");
+    for &in_flight in &options.in_flight {
+        let mut passes = Vec::from_iter(running.iter().map(|_| Vec::new()));
+        for _ in 0..options.passes {
+            for ((cluster, load), passes) in running.iter().zip(&mut passes) {
+                let pass = measure(cluster, load, options.duration, in_flight).await;
+                passes.push(pass.map_err(|error| cluster.explain(&error))?);
+            }
+        }
+        let mut first = None;
+        for (system, mut passes) in options.systems.iter().zip(passes) {
+            passes.sort_by(|one, other| one.rate.total_cmp(&other.rate));
+            let (low, high) = (passes[0].rate, passes[passes.len() - 1].rate);
+            let Pass {
+                rate,
+                p99_ms,
+                servers_cpu,
+                client_cpu,
+                resident,
+            } = passes[passes.len() / 2];
+            let (name, ratio) = (system.name(), *first.get_or_insert(rate) / rate);
+            println!(
+                "| {in_flight} | {name} | {rate:.0} | {low:.0} to {high:.0} | {ratio:.2} | {p99_ms:.1} \
+                 | {servers_cpu:.1} | {client_cpu:.1} | {:.0} |",
+                resident / MIB
+            );
+        }
+    }
+    Ok(())
+}
+
+async fn measure(
+    cluster: &Cluster,
+    load: &Load,
+    duration: Duration,
+    in_flight: usize,
+) -> Result<Pass> {
+    let usage = || Result::Ok((Usage::of(cluster.pids())?, Usage::of([std::process::id()])?));
+    let ((servers_before, client_before), start) = (usage()?, Instant::now());
+    let mut latencies = load.write_for(duration, in_flight).await?;
+    let (elapsed, (servers, client)) = (start.elapsed(), usage()?);
+    load.verify().await?;
+    latencies.sort_unstable();
+    let p99 = latencies
+        .get(latencies.len() * 99 / 100)
+        .ok_or("no write was started")?;
+    let writes = latencies.len() as f64;
+    Ok(Pass {
+        rate: writes / elapsed.as_secs_f64(),
+        p99_ms: p99.as_secs_f64() * 1e3,
+        servers_cpu: (servers.cpu_micros - servers_before.cpu_micros) / writes,
+        client_cpu: (client.cpu_micros - client_before.cpu_micros) / writes,
+        resident: servers.resident_bytes,
+    })
+}
+
+/// Prints the memory of the nodes of synod-kv while the data stays and the log grows.
+async fn memory(options: &Options) -> Result<()> {
+    let mut cluster = Cluster::start(System::Synod, options)?;
+    let load = Load::new(cluster.connect().await?, options.keys).await?;
+    let raw = (options.keys * PAIR_BYTES) as f64;
+    println!("| after | MiB of each node | largest ÷ data | peak ÷ data |\n|---|--:|--:|--:|");
+    let print = |after: &str, cluster: &Cluster| {
+        let resident = |pid| Ok(format!("{:.0}", Usage::of([pid])?.resident_bytes / MIB));
+        let each = cluster
+            .pids()
+            .map(resident)
+            .collect::<Result<Vec<_>>>()?
+            .join(", ");
+        let all = Usage::of(cluster.pids())?;
+        println!(
+            "| {after} | {each} | {:.2} | {:.2} |",
+            all.resident_bytes / raw,
+            all.peak_bytes / raw
+        );
+        Ok(())
+    };
+    for pass in 1..=options.passes {
+        load.write_each_key().await?;
+        print(&format!("{} writes", pass * options.keys), &cluster)?;
+    }
+    cluster.restart()?;
+    cluster.connect().await?;
+    load.verify().await?;
+    print("a kill and restart of all nodes", &cluster)
+}
