@@ -5,11 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_core::machine::{StorageId, Ticket};
 use synod_core::replicated_log::{SnapshotId, SnapshotMeta, Stamp};
-use synod_core::{Encode, Instant, LogIndex};
-use synod_raft::{Body, Extension, Profile, Term};
+use synod_core::{Encode, Instant, LogIndex, ReplicatedLog};
+use synod_raft::{Body, Extension, Message, Profile, Term};
 
 use crate::cluster::n;
-use crate::solo::{Solo, append, at};
+use crate::solo::{Solo, acks, append, at};
 
 const ID: SnapshotId = SnapshotId {
     origin: StorageId(10),
@@ -126,4 +126,60 @@ fn an_impossible_chunk_is_not_stored() {
     assert!(!is_stored(chunk(|meta| meta.stamp.node = 1)));
     assert!(!is_stored(chunk(|meta| meta.id.index = LogIndex(u64::MAX))));
     assert!(!is_stored(chunk(|meta| meta.size = 1)));
+}
+
+#[test]
+fn a_message_has_the_version_of_its_body() {
+    let message = Message {
+        generation: StorageId(1),
+        term: Term(1),
+        body: chunk(|_| {}).into(),
+    };
+    assert_eq!(message.since_protocol(), 2);
+}
+
+#[test]
+fn a_follower_loads_only_chunks_that_it_has_and_one_at_a_time() {
+    let mut solo = Solo::with(1, 3, |builder| builder.serve_snapshots(true));
+    solo.say(2, 1, append(at(0, 0), 1, 1, 1));
+    solo.settle();
+    let meta = SnapshotMeta {
+        size: 9,
+        ..solo.raft.describe(LogIndex(1)).unwrap()
+    };
+    let own = meta.id;
+    solo.raft.compact(solo.now, meta);
+    // The sender of the request, the receiver, the snapshot, the offset, and the number of loads afterwards.
+    for (from, to, id, offset, loads) in [
+        (3, 4, own, 0, 0),
+        (2, 3, ID, 0, 0),
+        (2, 3, own, 10, 0),
+        (2, 77, own, 0, 0),
+        (2, 3, own, 9, 1),
+        (2, 3, own, 0, 1),
+        (2, 4, own, 0, 2),
+    ] {
+        let (to, max_bytes) = (n(to), 4);
+        solo.say(
+            from,
+            1,
+            Extension::SendChunk {
+                to,
+                id,
+                offset,
+                max_bytes,
+            }
+            .into(),
+        );
+        assert_eq!(solo.loads.len(), loads, "{from} {to} {id} {offset}");
+    }
+}
+
+#[test]
+fn a_witness_acknowledges_no_snapshot_that_it_has_only_begun() {
+    let mut solo = Solo::with(1, 3, |builder| builder.witness(true));
+    solo.say(2, 1, append(at(0, 0), 1, 1, 0));
+    solo.say(3, 1, chunk(|_| {}).into());
+    solo.settle();
+    assert_eq!(acks(&solo.take()), [1]);
 }

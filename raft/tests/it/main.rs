@@ -18,6 +18,7 @@ mod elections;
 mod exchanges;
 mod extensions;
 mod golden;
+mod guards;
 mod hung_disk;
 mod identity;
 mod invalid_messages;

@@ -1,0 +1,137 @@
+//! Conditions that only rare inputs reach.
+
+use synod_core::machine::LinkId;
+use synod_core::replicated_log::LogEvent;
+use synod_core::{LogIndex, Machine, ReadLevel, Refusal, ReplicatedLog, Role};
+use synod_quorum::{Quorum, RaftQuorums};
+use synod_raft::Body;
+
+use crate::cluster::{ms, n};
+use crate::solo::{Solo, append, at, vote, voted};
+use crate::voters::led;
+
+fn quorums(voters: u64, election: usize, replication: usize) -> RaftQuorums {
+    let count = |need| Quorum::count(need, (1..=voters).map(n)).unwrap();
+    RaftQuorums::new(&count(election), &count(replication)).unwrap()
+}
+
+/// Returns a follower of node 2 in term 2.
+fn following() -> Solo {
+    let mut solo = Solo::new(1, 3);
+    solo.say(2, 2, append(at(0, 0), 2, 1, 1));
+    solo.settle();
+    solo.take();
+    solo
+}
+
+#[test]
+fn a_pre_vote_waits_for_the_answers_of_a_replication_quorum() {
+    let mut solo = Solo::with(1, 3, |builder| builder.quorums(quorums(3, 2, 3)));
+    solo.wake();
+    solo.say(2, 0, voted(true, 1, true));
+    assert_eq!(solo.term(), 0);
+    solo.say(3, 0, voted(true, 1, false));
+    assert_eq!(solo.term(), 1);
+}
+
+#[test]
+fn a_pre_vote_for_the_current_term_is_refused() {
+    let mut solo = following();
+    solo.now = solo.now + ms(300);
+    solo.say(3, 1, vote(true, at(9, 1)));
+    assert_eq!(solo.take_to(3), [voted(true, 2, false)]);
+    // The same with a log that would be good enough.
+    solo.say(2, 3, vote(false, at(1, 2)));
+    solo.settle();
+    solo.say(3, 2, vote(true, at(1, 2)));
+    assert_eq!(solo.take_to(3), [voted(true, 3, false)]);
+}
+
+#[test]
+fn an_early_tick_does_not_restart_an_election() {
+    let mut solo = Solo::new(1, 3);
+    solo.campaign(&[2]);
+    solo.take();
+    solo.wait(ms(1));
+    assert_eq!(solo.take(), []);
+}
+
+#[test]
+fn a_long_message_shows_that_its_sender_is_alive_and_no_other_node() {
+    let role_while_receiving = |mut solo: Solo, from| {
+        for _ in 0..10 {
+            solo.raft.receiving(solo.now, n(from), LinkId(1));
+            solo.wait(ms(100));
+        }
+        solo.role()
+    };
+    assert_eq!(
+        role_while_receiving(Solo::leading(|builder| builder), 2),
+        Role::Leader
+    );
+    assert_eq!(role_while_receiving(following(), 2), Role::Follower);
+    assert_eq!(role_while_receiving(following(), 3), Role::Candidate);
+}
+
+#[test]
+fn the_read_index_of_an_earlier_start_answers_no_read() {
+    let mut solo = following();
+    solo.raft.read(solo.now, ReadLevel::Linearizable).unwrap();
+    solo.settle();
+    let [Body::Read { life, ticket }] = solo.take_to(2)[..] else {
+        panic!("the read is forwarded");
+    };
+    for (life, is_answered) in [(life ^ 1, false), (life, true)] {
+        solo.say(
+            2,
+            2,
+            Body::ReadAt {
+                life,
+                ticket,
+                index: Ok(LogIndex(1)),
+            },
+        );
+        assert_eq!(
+            matches!(solo.events.last(), Some(LogEvent::Read { .. })),
+            is_answered
+        );
+    }
+}
+
+#[test]
+fn a_stopped_node_says_so() {
+    let mut solo = Solo::leading(|builder| builder.witness(true));
+    solo.say(2, 1, append(at(0, 0), 1, 0, 0));
+    assert_eq!(
+        solo.raft.transfer(solo.now, n(3)).unwrap_err().refusal,
+        Refusal::Stopped
+    );
+    assert_eq!(
+        solo.raft.propose(solo.now, "a".into()).unwrap_err().refusal,
+        Refusal::Stopped
+    );
+}
+
+#[test]
+fn the_limit_of_the_transport_limits_commands() {
+    let mut solo = Solo::leading(|builder| builder);
+    solo.raft.limit_messages(100);
+    assert_eq!(solo.propose(&"x".repeat(100)), None);
+}
+
+#[test]
+fn new_quorums_must_be_able_to_elect_and_to_commit() {
+    let mut cluster = led(3, 0);
+    cluster.crash(n(3));
+    let now = cluster.now;
+    for new in [quorums(3, 3, 1), quorums(3, 2, 3)] {
+        assert!(cluster.raft(1).reconfigure_quorums(now, new).is_err());
+    }
+}
+
+#[test]
+fn the_founding_voters_agree_on_a_cluster_key() {
+    let mut cluster = led(3, 0);
+    let key = cluster.raft(1).cluster();
+    assert!(key.is_some() && cluster.raft(3).cluster() == key);
+}
