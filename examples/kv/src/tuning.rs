@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use synod::{Protocol, ServerBuilder};
+use synod_core::replicated_log::LogLimits;
 
 /// The settings that only some protocols have.
 #[derive(Clone, Copy, Default, Debug)]
@@ -45,6 +46,12 @@ impl Tuning {
     /// Applies the options. Followers forward no commands: clients find the leader themselves, and the outcome of a
     /// command that is forwarded to a failing leader would be unknown for longer than necessary.
     pub(crate) fn apply(self, server: ServerBuilder) -> ServerBuilder {
+        // A quarter of the default, so that the memory of a node follows its data. A follower that
+        // lags further gets entries from the disk.
+        let limits = || LogLimits {
+            log_bytes: 16 << 20,
+            ..LogLimits::default()
+        };
         server
             .raft(move |mut raft| {
                 if let Some((duration, max_drift)) = self.lease {
@@ -53,7 +60,8 @@ impl Tuning {
                 if let Some(bytes_per_second) = self.snapshot_bandwidth {
                     raft = raft.snapshot_bandwidth(bytes_per_second);
                 }
-                raft.forward_proposals(false)
+                raft.limits(limits())
+                    .forward_proposals(false)
                     .priority(self.priority)
                     .witness(self.is_witness)
                     .serve_snapshots(self.serves_snapshots)
@@ -62,8 +70,11 @@ impl Tuning {
                 if let Some((duration, max_drift)) = self.lease {
                     paxos = paxos.leader_lease(duration, max_drift);
                 }
-                paxos.forward_proposals(false).priority(self.priority)
+                paxos
+                    .limits(limits())
+                    .forward_proposals(false)
+                    .priority(self.priority)
             })
-            .zab(|zab| zab.forward_proposals(false))
+            .zab(move |zab| zab.limits(limits()).forward_proposals(false))
     }
 }
