@@ -104,6 +104,9 @@ pub enum RequestError {
     /// This client has too many requests under way. The request had no effect.
     #[error("the client is overloaded: {0}")]
     Overloaded(String),
+    /// The server of this client in the same process has ended. The request had no effect.
+    #[error("{0}")]
+    Stopped(String),
 }
 
 impl RequestError {
@@ -112,7 +115,10 @@ impl RequestError {
     pub const fn may_have_effect(&self) -> bool {
         match self {
             Self::Unknown { .. } | Self::ResultLost(_) => true,
-            Self::Unavailable { .. } | Self::Refused(_) | Self::Overloaded(_) => false,
+            Self::Unavailable { .. }
+            | Self::Refused(_)
+            | Self::Overloaded(_)
+            | Self::Stopped(_) => false,
         }
     }
 }

@@ -123,7 +123,9 @@ impl From<RequestError> for Failure {
         let status = match error {
             RequestError::Refused(_) => StatusCode::UNPROCESSABLE_ENTITY,
             RequestError::Overloaded(_) => StatusCode::TOO_MANY_REQUESTS,
-            RequestError::Unavailable { .. } => StatusCode::SERVICE_UNAVAILABLE,
+            RequestError::Unavailable { .. } | RequestError::Stopped(_) => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
             // Not 503, which invites a retry that could apply the change twice.
             RequestError::Unknown { .. } => StatusCode::GATEWAY_TIMEOUT,
             // `ResultLost`, and the variants of later releases.

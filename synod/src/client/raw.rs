@@ -113,7 +113,9 @@ impl RawClient {
             let answer = client.ask_replicas(query.clone(), staleness, known).await;
             let continues = !matches!(
                 answer,
-                Err(RequestError::Refused(_) | RequestError::Overloaded(_))
+                Err(RequestError::Refused(_)
+                    | RequestError::Overloaded(_)
+                    | RequestError::Stopped(_))
             );
             let known = answer.as_deref().ok().map(digest);
             Some((answer, continues.then_some((client, query, known))))

@@ -31,7 +31,7 @@ impl Route {
     pub(super) fn check_running(&self) -> Result<(), RequestError> {
         match self {
             Self::Local(endpoint) if endpoint.outcome.get().is_some() => {
-                Err(RequestError::Refused(endpoint.hint()))
+                Err(RequestError::Stopped(endpoint.hint()))
             }
             Self::Local(_) | Self::Remote(_) => Ok(()),
         }

@@ -148,8 +148,5 @@ async fn a_server_survives_its_observer_and_refuses_requests_after_its_end() {
     let client = servers[0].client().with_timeout(crate::support::PATIENCE);
     assert_eq!(client.submit("n".into()).await, Ok(1));
     servers[0].shutdown().await.unwrap();
-    assert_says(
-        client.submit("n".into()).await,
-        "refused: the server was shut down",
-    );
+    assert_says(client.submit("n".into()).await, "the server was shut down");
 }
