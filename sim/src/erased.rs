@@ -269,7 +269,6 @@ trait Hidden: Sync {
     fn needs_order(&self) -> bool;
     fn budget(&self, voters: usize) -> Budget;
     fn notices_older_copies(&self) -> bool;
-    fn restarts_lost_nodes(&self, plan: &Plan) -> bool;
     fn adjust_plan(&self, plan: &mut Plan);
     fn bounds(&self, plan: &Plan) -> Bounds;
     fn device(&self, id: NodeId, seed: u64) -> Option<Box<dyn Device>>;
@@ -302,10 +301,6 @@ impl<S: LogUnderTest> Hidden for S {
 
     fn notices_older_copies(&self) -> bool {
         SystemUnderTest::notices_older_copies(self)
-    }
-
-    fn restarts_lost_nodes(&self, plan: &Plan) -> bool {
-        SystemUnderTest::restarts_lost_nodes(self, plan)
     }
 
     fn adjust_plan(&self, plan: &mut Plan) {
@@ -374,10 +369,6 @@ impl<'a> SystemUnderTest for AnySubject<'a> {
 
     fn notices_older_copies(&self) -> bool {
         self.subject.notices_older_copies()
-    }
-
-    fn restarts_lost_nodes(&self, plan: &Plan) -> bool {
-        self.subject.restarts_lost_nodes(plan)
     }
 
     fn adjust_plan(&self, plan: &mut Plan) {

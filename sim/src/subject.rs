@@ -92,13 +92,6 @@ pub trait SystemUnderTest: Sync {
         false
     }
 
-    /// Returns whether a node that has lost its disk restarts under its old id. A protocol that
-    /// cannot detect such a node in this plan returns `false`, and the node stays down.
-    fn restarts_lost_nodes(&self, plan: &Plan) -> bool {
-        let _ = plan;
-        true
-    }
-
     /// Changes the plan that a seed has drawn, to direct a campaign at faults that seldom meet by
     /// chance. The result must depend on the plan alone. See [`Plan::focus_on`] and
     /// [`Plan::lose_disks_while_voters_change`].

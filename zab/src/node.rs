@@ -254,6 +254,7 @@ impl LeaderLogNode for Node {
             learners: membership.learners().to_vec(),
         };
         self.replica.report_event(detail);
+        self.assign_storages();
         self.forget_removed();
     }
 

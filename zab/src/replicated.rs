@@ -48,7 +48,7 @@ impl Zab {
         next: Result<Membership, Refusal>,
     ) -> Result<Ticket, Rejected> {
         let ticket = self.change_as_leader(now, |leader, node| {
-            let next = next?;
+            let next = node.name_storages(next?);
             check_joint_size(node.membership(), &next)?;
             if let Some(node) = leader.learners.missing_voter(node, &next) {
                 // Otherwise no entry could be committed until a quorum has caught up. ZooKeeper has the same rule.

@@ -61,6 +61,7 @@ impl Zab {
         if !node.replica.is_founded {
             node.write_state();
         }
+        node.assign_storages();
         let role = Role::Looking(Looking::new(&node, 0, 0));
         let mut zab = Self {
             node,

@@ -41,9 +41,15 @@ impl Membership {
         let mut joint = self.clone();
         joint.learners.retain(|node| new.position(*node).is_none());
         joint.join(new)?;
-        let named = |&node| Some((node, self.storage_of(node).or_else(|| storage_of(node))?));
-        joint.storages = joint.voters().iter().filter_map(named).collect();
-        Ok(joint)
+        Ok(joint.with_storages(|node| self.storage_of(node).or_else(|| storage_of(node))))
+    }
+
+    /// Names the storages of the voters, as far as `storage_of` knows them.
+    #[must_use]
+    pub fn with_storages(mut self, storage_of: impl Fn(NodeId) -> Option<StorageId>) -> Self {
+        let named = |&node| Some((node, storage_of(node)?));
+        self.storages = self.voters().iter().filter_map(named).collect();
+        self
     }
 
     /// Returns the configuration of the new voters alone, if this one is joint. The other voters become learners.

@@ -19,10 +19,8 @@ type Todo<S> = Output<Message<S>, Record<S>, Event<S>, Load<S>>;
 impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
     pub(super) fn start(&mut self, i: usize) {
         let stage = &mut self.stage;
-        let stays_down =
-            stage.stored(i).lost > 0 && !stage.subject().restarts_lost_nodes(stage.plan());
         let node = &mut stage.nodes[i];
-        if node.up.is_some() || node.retired || stays_down {
+        if node.up.is_some() || node.retired {
             return;
         }
         let seed = node.rng.next_u64();

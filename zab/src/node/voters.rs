@@ -48,6 +48,27 @@ impl Node {
         (old != self.membership().phases()).then_some(since)
     }
 
+    /// Names the storages in a configuration with other voters. Otherwise a voter that joins after the loss of a disk would
+    /// accept an empty one under the same id.
+    pub(crate) fn name_storages(&self, next: Membership) -> Membership {
+        let (identity, current) = (&self.replica.identity, self.membership());
+        // A node of the first release cannot read such a configuration.
+        let mut linked = self
+            .linked()
+            .into_iter()
+            .filter(|peer| next.contains(*peer));
+        let is_readable = !current.storages().is_empty()
+            || identity.cluster().is_some() && linked.all(|peer| identity.is_introduced(peer));
+        if next.phases() == current.phases() && current.storages().is_empty() || !is_readable {
+            return next;
+        }
+        let own = (self.replica.id(), self.replica.storage());
+        next.with_storages(|voter| {
+            let mut known = identity.known().iter().chain([&own]);
+            known.find_map(|(node, storage)| (*node == voter).then_some(*storage))
+        })
+    }
+
     /// Finds the quorums that decide now. Until a configuration is committed, a decision needs a quorum of the previous
     /// one as well, because nodes without the new one decide by the previous one alone (ZooKeeper: the last seen quorum
     /// verifier).

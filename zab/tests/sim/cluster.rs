@@ -64,11 +64,6 @@ impl SystemUnderTest for Cluster {
         }
     }
 
-    /// Configurations name no storages, so a voter that joins after a loss would accept the empty disk.
-    fn restarts_lost_nodes(&self, plan: &Plan) -> bool {
-        !plan.voters_change
-    }
-
     fn adjust_plan(&self, plan: &mut Plan) {
         if let Some(focus) = self.focus {
             focus(plan);
