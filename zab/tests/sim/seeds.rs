@@ -100,6 +100,8 @@ fn lost_disks_are_replaced_while_the_voters_change() {
         ..Cluster::default()
     };
     Campaign::from_env(BASE, 60)
+        // A later voter accepted an empty disk while configurations named no storages.
+        .keep([16_666_704_233_723_767_720])
         .replay_with("SYNOD_SEED={seed} cargo test -p synod-zab --test sim lost_disks")
         .run(&Simulation::new(cluster, Kv))
         .assert_reached(&[
