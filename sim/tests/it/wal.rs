@@ -12,7 +12,9 @@ use synod_core::replicated_log::{LogLimits, LogLoad, LogLoaded, LogRecord, Memor
 use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_node::wal::{Engine, WalConfig};
 use synod_raft::{Config, Raft};
-use synod_sim::{Budget, Campaign, Device, Kv, LogUnderTest, Simulation, Start, SystemUnderTest};
+use synod_sim::{
+    Budget, Campaign, Device, Kv, LogUnderTest, Plan, Simulation, Start, SystemUnderTest,
+};
 
 #[derive(Debug)]
 struct Wal {
@@ -118,6 +120,12 @@ impl SystemUnderTest for OnWal {
             lost_disks: (voters - 1) / 2,
             ..Budget::default()
         }
+    }
+
+    /// Each start adds a segment and reads all earlier ones, so a seed with thousands of restarts takes many minutes.
+    fn adjust_plan(&self, plan: &mut Plan) {
+        let downtime = &mut plan.faults.downtime;
+        downtime.high = downtime.high.max(400_000_000);
     }
 
     fn device(&self, _: NodeId, seed: u64) -> Option<Box<dyn Device>> {
