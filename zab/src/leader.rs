@@ -382,8 +382,10 @@ impl Leader {
         let Some(transfer) = self.transfer.take_if(has_failed) else {
             return;
         };
-        // The quorum may depend on the successor, which needs time to join again.
-        self.since = node.replica.now;
+        if transfer.is_nominated {
+            // The quorum may depend on the successor, which has left and needs time to join again.
+            self.since = node.replica.now;
+        }
         if let Some(successor) = transfer.abort(node, &self.learners) {
             self.remove_learner(node, successor);
         }

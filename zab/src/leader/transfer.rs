@@ -27,7 +27,7 @@ pub(crate) struct Transfer {
     session: Session,
     /// The time at which the leader gives up.
     pub(super) until: Instant,
-    is_nominated: bool,
+    pub(super) is_nominated: bool,
 }
 
 impl Transfer {

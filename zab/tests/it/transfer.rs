@@ -250,3 +250,17 @@ fn a_follower_without_a_link_to_the_successor_learns_of_the_last_commit() {
     cluster.settle();
     assert_eq!(cluster.commands(2), "a");
 }
+
+#[test]
+fn repeated_transfers_keep_no_leader_without_a_quorum() {
+    for mut cluster in clusters(5) {
+        (2..=4).for_each(|id| cluster.crash(id));
+        cluster.propose(5, "a").unwrap();
+        transfer(&mut cluster, 5, 1).unwrap();
+        for _ in 0..20 {
+            cluster.run(ms(100));
+            transfer(&mut cluster, 5, 1).ok();
+        }
+        assert_eq!(cluster.leader(), None);
+    }
+}
