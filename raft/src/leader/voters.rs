@@ -15,12 +15,7 @@ use crate::progress::Peer;
 /// Returns the joint configuration that leads to `new`, if the cluster stays available with it.
 pub(super) fn joint(node: &Node, peers: &[Peer], new: RaftQuorums) -> Result<Membership, Refusal> {
     let (replica, current) = (node.replica(), node.membership());
-    let storage_of = |id| {
-        let own = (replica.id(), replica.storage());
-        let mut known = replica.identity.known().iter().copied().chain([own]);
-        known.find_map(|(node, storage)| (node == id).then_some(storage))
-    };
-    let joint = current.enter_joint(new.clone(), storage_of)?;
+    let joint = current.enter_joint(new.clone(), |id| replica.identity.storage_of(id))?;
     // A node of the first release stops at a joint configuration. The version of a silent peer is as unknown as that of
     // an unlinked one, and it must not prevent its own replacement.
     let answers = |peer: &&Peer| {

@@ -62,11 +62,7 @@ impl Node {
         if next.phases() == current.phases() && current.storages().is_empty() || !is_readable {
             return next;
         }
-        let own = (self.replica.id(), self.replica.storage());
-        next.with_storages(|voter| {
-            let mut known = identity.known().iter().chain([&own]);
-            known.find_map(|(node, storage)| (*node == voter).then_some(*storage))
-        })
+        next.with_storages(|voter| identity.storage_of(voter))
     }
 
     /// Finds the quorums that decide now. Until a configuration is committed, a decision needs a quorum of the previous

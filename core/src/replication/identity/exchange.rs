@@ -296,6 +296,17 @@ pub trait Identified: IdentityRules {
 }
 
 impl Identity {
+    /// Returns the storage that this node knows for `node`, which may be this node.
+    #[must_use]
+    pub fn storage_of(&self, node: NodeId) -> Option<StorageId> {
+        let mut known = self
+            .known()
+            .iter()
+            .copied()
+            .chain([(self.node, self.storage())]);
+        known.find_map(|(id, storage)| (id == node).then_some(storage))
+    }
+
     /// Records the storage with which a peer votes, as named by a configuration. Returns whether
     /// this is new; the caller must then make it durable.
     pub fn assign(&mut self, peer: NodeId, storage: StorageId) -> bool {
