@@ -17,7 +17,7 @@ use crate::{Membership, Round};
 use changes::Changes;
 use lease::Lease;
 use read::Reads;
-use snapshots::Snapshots;
+use snapshots::SnapshotBudget;
 
 mod changes;
 mod lease;
@@ -42,7 +42,7 @@ pub(crate) struct Leader {
     pub(crate) reads: Reads,
     pub(crate) changes: Changes,
     lease: Lease,
-    snapshots: Snapshots,
+    snapshots: SnapshotBudget,
     heartbeat_at: Instant,
     /// Whether a heartbeat is due to each peer that was sent nothing lately.
     heartbeat_due: bool,
@@ -73,7 +73,7 @@ impl Leader {
             reads: Reads::new(opened),
             changes: Changes::default(),
             lease: Lease::default(),
-            snapshots: Snapshots::new(node),
+            snapshots: SnapshotBudget::new(node),
             heartbeat_at: node.replica.now + node.config.timing.heartbeat,
             heartbeat_due: true,
             commit_at: None,
@@ -444,7 +444,7 @@ impl Leader {
             self.heartbeat_at = node.replica.now + node.config.timing.heartbeat;
             self.heartbeat_due = true;
             self.replication_due = true;
-            self.snapshots = Snapshots::new(node);
+            self.snapshots = SnapshotBudget::new(node);
             for peer in &mut self.peers {
                 if !node.config.timing.election_min.is_zero() {
                     peer.await_entry(node.replica.pipeline.commit(), node.replica.now);

@@ -16,11 +16,11 @@ const MAX_TIMEOUTS: u8 = 2;
 
 /// The snapshot bytes that the leader may still request, for all peers, until its next heartbeat.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(super) struct Snapshots {
+pub(super) struct SnapshotBudget {
     allowance: Option<usize>,
 }
 
-impl Snapshots {
+impl SnapshotBudget {
     /// Returns the allowance of one heartbeat interval.
     pub(super) fn new(node: &Node) -> Self {
         Self {
