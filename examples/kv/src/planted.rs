@@ -31,7 +31,7 @@ pub(crate) fn plant(server: ServerBuilder, protocol: Protocol) -> Result<ServerB
         _ => find(PaxosBug::ALL.into_iter().chain(PaxosBug::FAST), &name)
             .map(|bug| server.paxos(move |paxos| paxos.danger_plant(bug))),
     };
-    planted.ok_or_else(|| format!("{VARIABLE} ({name}) is no bug"))
+    planted.ok_or_else(|| format!("{VARIABLE} ({name}) is not the name of a bug"))
 }
 
 fn find<B: std::fmt::Debug>(all: impl IntoIterator<Item = B>, name: &str) -> Option<B> {

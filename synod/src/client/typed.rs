@@ -96,8 +96,8 @@ impl<S: Replicated> Client<S> {
     /// the query up to 100 times a second.
     ///
     /// After [`RequestError::Unavailable`] the stream continues with the current answer. A query that
-    /// fails in the state machine yields its error, and then its next answer. Only a query or answer that cannot be
-    /// sent ends the stream.
+    /// fails in the state machine yields its error, and then its next answer. The stream ends if a query or answer
+    /// cannot be sent, the client has too many watches, or its server in the same process has ended.
     pub fn watch<Q: Serialize + ?Sized>(
         &self,
         query: &Q,
