@@ -9,7 +9,7 @@ use core::fmt;
 use core::time::Duration;
 
 use bytes::Bytes;
-use synod_core::machine::{ClusterKey, Envelope, Input, Link, LoadId, Output, Rng, WriteId};
+use synod_core::machine::{Envelope, Input, Link, LoadId, Output, Rng, WriteId};
 use synod_core::replicated_log::{
     LogCommand, LogEvent, LogLoad, LogLoaded, LogRecord, MemoryLog, SnapshotMeta,
 };
@@ -64,7 +64,6 @@ trait Node<'a> {
     fn input(&mut self, now: Instant, input: LogInput) -> Option<Reply>;
     fn poll(&mut self) -> Option<LogOutput<'a>>;
     fn deadline(&self) -> Option<Wake>;
-    fn cluster(&self) -> Option<ClusterKey>;
     fn describe(&self, applied: LogIndex) -> Option<SnapshotMeta>;
     fn status(&self) -> Status;
     fn check(&self);
@@ -119,10 +118,6 @@ impl<'a, S: LogUnderTest> Node<'a> for TypedNode<'a, S> {
 
     fn deadline(&self) -> Option<Wake> {
         self.log.deadline()
-    }
-
-    fn cluster(&self) -> Option<ClusterKey> {
-        self.log.cluster()
     }
 
     fn describe(&self, applied: LogIndex) -> Option<SnapshotMeta> {
@@ -198,10 +193,6 @@ impl<'a> Machine for AnyLog<'a> {
 
     fn deadline(&self) -> Option<Wake> {
         self.0.deadline()
-    }
-
-    fn cluster(&self) -> Option<ClusterKey> {
-        self.0.cluster()
     }
 }
 

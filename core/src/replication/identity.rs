@@ -18,13 +18,11 @@ mod introduction;
 mod source;
 mod starts;
 mod state;
+mod stored;
 
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-
-use crate::codec::{Decode, DecodeError, Encode};
 use crate::machine::{ClusterKey, Instant, NodeId, StorageId, mix};
 use crate::replicated_log::Stamp;
 use crate::replication::{PeerStorages, StorageCheck};
@@ -34,6 +32,7 @@ pub use introduction::{IdentityEvent, Introduction, KnownStorage};
 pub use source::{IdentitySource, draw_storage};
 use source::{draw, name_storage};
 pub use starts::{StorageStart, StorageStarts};
+pub use stored::StoredIdentity;
 
 /// How long a node runs before it records another start. If a running node's storage is replaced by
 /// an older copy, peers may miss the loss of about as much work.
@@ -48,17 +47,6 @@ pub enum StorageRule {
     Replace,
     /// The node is not a member, and its storage is not recorded.
     Ignore,
-}
-
-/// The durable part of an identity, apart from the storage ids.
-#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
-pub struct StoredIdentity {
-    /// The starts on this storage.
-    pub starts: StorageStarts,
-    /// The key of the cluster.
-    pub cluster: Option<ClusterRecord>,
-    /// The latest start of each peer, ascending by node.
-    pub peers: Vec<(NodeId, StorageStart)>,
 }
 
 /// The content of a peer's introduction on the current link.
@@ -234,15 +222,9 @@ impl Identity {
             follows,
             known: known.map(|position| KnownStorage {
                 storage: self.storages.known()[position].1,
-                start: self.start_of(peer),
+                start: self.stored.start_of(peer),
             }),
         })
-    }
-
-    fn start_of(&self, peer: NodeId) -> StorageStart {
-        let peers = &self.stored.peers;
-        let found = peers.binary_search_by_key(&peer, |(node, _)| *node);
-        found.map_or_else(|_| StorageStart::default(), |position| peers[position].1)
     }
 
     /// Returns the learner that the last message has shown to have another storage or an older copy.
@@ -272,6 +254,7 @@ impl Identity {
             other.doubts && (other.node == one.node || key.is_some() && other.final_key() == key)
         };
         one.refused
+            || self.stored.contradicts(one.node, one.storage)
             || one.founds_another_cluster(self.cluster())
             || votes && self.cluster().is_none() && self.introduced.iter().any(doubts)
     }
@@ -286,12 +269,15 @@ impl Identity {
     ) -> Option<StorageCheck> {
         let known = self.storages.known().iter().find(|(node, _)| *node == peer);
         let is_replaced = known.is_some_and(|(_, known)| *known != storage);
+        if self.stored.contradicts(peer, storage) {
+            return None;
+        }
         if let Some(one) = self.introduced(peer) {
             if self.ignores(one, votes) {
                 return None;
             }
             // The peer may belong to the right cluster, or an address may be wrong. Its messages
-            // count, and its storage is recorded once this node belongs to the same cluster.
+            // count, and its storage stays a `Sighting` until this node has a key.
             if known.is_none() && one.final_key().is_some() && self.cluster().is_none() {
                 return Some(StorageCheck::Known);
             }
@@ -316,6 +302,13 @@ impl Identity {
         let Some(ours) = self.cluster() else {
             return;
         };
+        for one in core::mem::take(&mut self.stored.sightings) {
+            if one.key == ours
+                && self.storages.meet(one.node, one.storage, true) == StorageCheck::First
+            {
+                self.stored.note_start(one.node, one.start);
+            }
+        }
         for mut one in core::mem::take(&mut self.introduced) {
             one.refused |= one.final_key().is_some_and(|theirs| theirs != ours);
             if !one.refused
@@ -326,19 +319,11 @@ impl Identity {
                     // The next message of this peer is answered with the known storage.
                     StorageCheck::Stranger { .. } => {}
                     StorageCheck::First | StorageCheck::Known => {
-                        self.note_start(one.node, one.start)
+                        self.stored.note_start(one.node, one.start)
                     }
                 }
             }
             self.introduced.push(one);
-        }
-    }
-
-    fn note_start(&mut self, peer: NodeId, latest: StorageStart) {
-        let peers = &mut self.stored.peers;
-        match peers.binary_search_by_key(&peer, |(node, _)| *node) {
-            Ok(position) => peers[position].1 = latest,
-            Err(position) => peers.insert(position, (peer, latest)),
         }
     }
 
@@ -381,7 +366,14 @@ impl Identity {
             return Met::Refused(IdentityEvent::OtherCluster { peer, ours, theirs });
         }
         let knew = self.known().iter().any(|(node, _)| *node == peer);
-        let before = (knew, self.start_of(peer));
+        let mut sighted = false;
+        if !knew && self.cluster().is_none() && how.0 == StorageRule::Keep {
+            match self.stored.sight(peer, said) {
+                Ok(changed) => sighted = changed,
+                Err(event) => return Met::Refused(event),
+            }
+        }
+        let before = (knew, self.stored.start_of(peer));
         let (first, rule) = match self.recognise(peer, said.storage, how) {
             Some(StorageCheck::Stranger { known, .. }) => {
                 let seen = said.storage;
@@ -394,11 +386,11 @@ impl Identity {
         };
         if rule == StorageRule::Ignore {
             return Met::Accepted {
-                changed: false,
+                changed: sighted,
                 replaced: false,
             };
         }
-        let (known, latest) = (self.start_of(peer), said.starts.latest());
+        let (known, latest) = (self.stored.start_of(peer), said.starts.latest());
         let is_older = !said.starts.contain(known);
         if rule == StorageRule::Keep && is_older {
             let (known, seen) = (known.number, latest.number);
@@ -409,7 +401,7 @@ impl Identity {
             self.replaced = Some(peer);
         }
         if known != latest {
-            self.note_start(peer, latest);
+            self.stored.note_start(peer, latest);
         }
         Met::Accepted {
             changed: first || before.1 != latest,
@@ -422,6 +414,7 @@ impl Identity {
     /// the new storage after a restart.
     pub fn forget(&mut self, is_member: impl Fn(NodeId) -> bool) -> bool {
         self.stored.peers.retain(|(node, _)| is_member(*node));
+        self.stored.sightings.retain(|one| is_member(one.node));
         let ours = self.cluster();
         for one in &mut self.introduced {
             // A removed node that had an older copy of its storage may come back with any storage.
@@ -464,29 +457,4 @@ enum Met {
     },
     /// The peer has another identity than before.
     Refused(IdentityEvent),
-}
-
-impl Encode for StoredIdentity {
-    fn encode(&self, out: &mut BytesMut) {
-        self.starts.encode(out);
-        self.cluster.encode(out);
-        self.peers.encode(out);
-    }
-}
-
-impl Decode for StoredIdentity {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let stored = Self {
-            starts: Decode::decode(input)?,
-            cluster: Decode::decode(input)?,
-            peers: Vec::decode(input)?,
-        };
-        if !stored.peers.windows(2).all(|pair| pair[0].0 < pair[1].0) {
-            return Err(DecodeError::Invalid {
-                what: "identity",
-                why: "names peers out of order",
-            });
-        }
-        Ok(stored)
-    }
 }

@@ -3,7 +3,7 @@
 
 use synod_core::{Instant, NodeId, Refusal};
 
-use super::voters::{check_version, has_caught_up};
+use super::voters::has_caught_up;
 use crate::Body;
 use crate::node::Node;
 use crate::progress::Peer;
@@ -33,7 +33,7 @@ impl Transfer {
         {
             return refuse("is a witness");
         }
-        check_version(node, to)?;
+        node.replica.identity.check_version(to)?;
         Ok(Self {
             to,
             until: node.replica.now + node.config.timing.election_min,

@@ -22,7 +22,7 @@ pub(super) fn joint(node: &Node, peers: &[Peer], new: RaftQuorums) -> Result<Mem
         peer.linked && replica.now.since(peer.heard) <= node.config.timing.election_max
     };
     for peer in peers.iter().filter(answers) {
-        check_version(node, peer.id)?;
+        node.replica.identity.check_version(peer.id)?;
     }
     let is_ready = |id: NodeId| {
         id == replica.id() || joint.storage_of(id).is_some() && has_caught_up(node, peers, id)
@@ -52,13 +52,4 @@ pub(super) fn has_caught_up(node: &Node, peers: &[Peer], id: NodeId) -> bool {
     peers
         .iter()
         .any(|peer| peer.id == id && peer.has_caught_up(commit, now, timeout))
-}
-
-/// Checks that a linked peer knows joint configurations and transfers.
-pub(super) fn check_version(node: &Node, id: NodeId) -> Result<(), Refusal> {
-    if node.replica.identity.is_introduced(id) {
-        return Ok(());
-    }
-    let rule = "has not introduced itself: if it runs an earlier version, upgrade it first";
-    Err(Refusal::BadChange { node: id, rule })
 }

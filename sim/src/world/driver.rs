@@ -179,12 +179,7 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
         let now = stage.local(to);
         if let Some(machine) = stage.machine_mut(to) {
             machine.step(now, envelope);
-            // A node that has missed the key of its cluster records no peer that has one: the peer
-            // could belong to another cluster.
-            let has_key = |node| stage.machine(node).and_then(Machine::cluster).is_some();
-            if has_key(to) || !(0..stage.size()).any(has_key) {
-                stage.disks.meets(to, from);
-            }
+            stage.disks.meets(to, from);
             self.stirred(to);
         }
     }

@@ -86,6 +86,11 @@ impl<L: Log> Cluster<L> {
     /// Starts the voters 1 to `size`. If `size` is 0, the cluster has three voters and none of them
     /// starts.
     pub(crate) fn new(size: u64, seed: u64) -> Self {
+        Self::partly_started(size, size, seed)
+    }
+
+    /// Creates a cluster of which only the first `running` nodes have ever started.
+    pub(crate) fn partly_started(running: u64, size: u64, seed: u64) -> Self {
         let mut cluster = Self {
             now: Instant::from_millis(1),
             hung: None,
@@ -95,7 +100,7 @@ impl<L: Log> Cluster<L> {
             servers: BTreeMap::new(),
             network: VecDeque::new(),
         };
-        for id in 1..=size {
+        for id in 1..=running {
             cluster.start(id, MemoryLog::new());
         }
         cluster

@@ -28,6 +28,8 @@ macro_rules! stories {
 
 stories! {
     followers_know_each_other_s_disks
+    late_founders_refuse_an_empty_disk
+    late_founders_refuse_an_older_copy
     a_lost_disk_stops_its_node
     an_older_copy_of_a_disk_stops_its_node
     two_copies_of_a_disk_are_told_apart
@@ -76,6 +78,43 @@ fn followers_know_each_other_s_disks<L: Log>() {
     assert!(cluster.committed(c) >= written);
     let why = cluster.stopped(b).expect("two of three know another disk");
     assert!(why.contains("under a new id"), "{why}");
+}
+
+/// Nodes 4 and 5 have missed the founding, and meet only node 1, while there is no leader. Then node 1 returns with the
+/// disk that `replace` makes of an older copy. With its vote, the three would be a quorum without the write.
+fn late_founders_refuse<L: Log>(replace: fn(MemoryLog) -> MemoryLog) {
+    let mut cluster = Cluster::<L>::partly_started(3, 5, 1);
+    cluster.elect();
+    cluster.run(500);
+    cluster.crash(1);
+    let copy = cluster.image(1);
+    cluster.restart(1);
+    cluster.run(3_000);
+    let leader = cluster.elect();
+    let written = cluster.write(leader);
+    (1..=3).for_each(|id| cluster.crash(id));
+    cluster.restart(1);
+    for late in [4, 5] {
+        cluster.start(late, MemoryLog::new());
+        cluster.crash(late);
+    }
+    cluster.crash(1);
+    cluster.start(1, replace(copy));
+    (4..=5).for_each(|id| cluster.restart(id));
+    cluster.run(8_000);
+    assert_eq!(cluster.leader(), None, "the write would be lost");
+    (2..=3).for_each(|id| cluster.restart(id));
+    cluster.run(8_000);
+    assert!(cluster.committed(5) >= written);
+    assert!(cluster.stopped(1).is_some());
+}
+
+fn late_founders_refuse_an_empty_disk<L: Log>() {
+    late_founders_refuse::<L>(|_| MemoryLog::new());
+}
+
+fn late_founders_refuse_an_older_copy<L: Log>() {
+    late_founders_refuse::<L>(|copy| copy);
 }
 
 fn a_lost_disk_stops_its_node<L: Log>() {
@@ -197,11 +236,7 @@ fn one_peer_stops_no_healthy_node<L: Log>() {
     new.adopt(b, old.take(b));
     new.run(2_000);
     assert_eq!(new.stopped(others[0]), None);
-    // The correct node replaces it.
-    new.crash(b);
-    new.start(b, MemoryLog::new());
-    let leader = new.elect();
-    new.write(leader);
+    correct_the_address(new, b, others[0]);
 }
 
 /// An address in the list of a new cluster leads to a node of an old one. The two other nodes found
@@ -251,15 +286,22 @@ fn linked_to_old<L: Log>(mut old: Cluster<L>, foreign: u64, fresh: u64) -> Clust
     new
 }
 
-/// Replaces the node `foreign` by the correct one, which `fresh` must accept.
+/// Replaces the node `foreign` by the correct one, which `fresh` must accept once the third node runs. Until then, the
+/// correct node looks like `foreign` with a lost disk.
 fn correct_the_address<L: Log>(mut new: Cluster<L>, foreign: u64, fresh: u64) {
     new.run(2_000);
     new.crash(foreign);
     new.hung = None;
     new.start(foreign, MemoryLog::new());
     assert!(!new.told(fresh, "Amnesia"), "the correct node is refused");
+    let third = 6 - foreign - fresh;
+    new.start(third, MemoryLog::new());
+    new.run(5_000);
+    new.crash(third);
+    new.run(5_000);
     let leader = new.elect();
-    new.write(leader);
+    let written = new.write(leader);
+    assert!(new.committed(foreign).min(new.committed(fresh)) >= written);
 }
 
 /// The leader of an old cluster gets a link to a voter of a new one during a write.

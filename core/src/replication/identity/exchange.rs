@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::{Identity, IdentityEvent, Introduction, KnownStorage, Met, StorageRule, StorageStart};
 use crate::machine::{Instant, NodeId, StorageId};
-use crate::replicated_log::Stamp;
+use crate::replicated_log::{Refusal, Stamp};
 use crate::replication::StorageCheck;
 
 /// The name of the rule that a node breaks if it has lost its storage or uses an older copy.
@@ -88,7 +88,8 @@ pub trait Identified: IdentityRules {
         let is_gone =
             |node: &NodeId| *node != me && self.storage_rule(*node) == StorageRule::Ignore;
         let known = self.identity().known().iter().map(|(node, _)| *node);
-        let gone: Vec<NodeId> = known.filter(is_gone).collect();
+        let sighted = self.identity().stored.sightings.iter().map(|one| one.node);
+        let gone: Vec<NodeId> = known.chain(sighted).filter(is_gone).collect();
         if gone.is_empty() {
             return;
         }
@@ -316,7 +317,7 @@ impl Identity {
             self.forget(|node| node != peer);
             self.storages.meet(peer, storage, true);
             match self.introduced(peer).filter(|one| one.storage == storage) {
-                Some(one) => self.note_start(peer, one.start),
+                Some(one) => self.stored.note_start(peer, one.start),
                 None => self.relink(peer),
             }
         }
@@ -328,6 +329,19 @@ impl Identity {
     #[must_use]
     pub fn is_introduced(&self, peer: NodeId) -> bool {
         self.is_silent() || self.introduced(peer).is_some()
+    }
+
+    /// Checks that a peer which answers can read the messages and configurations of this version.
+    ///
+    /// # Errors
+    ///
+    /// [`Refusal::BadChange`] if the peer has not introduced itself.
+    pub fn check_version(&self, peer: NodeId) -> Result<(), Refusal> {
+        if self.is_introduced(peer) {
+            return Ok(());
+        }
+        let rule = "has not introduced itself: if it runs an earlier version, upgrade it first";
+        Err(Refusal::BadChange { node: peer, rule })
     }
 
     /// Returns whether the messages of `peer` count under every [`StorageRule`]: the case of a running cluster.

@@ -97,6 +97,14 @@ pub enum IdentityEvent {
         /// The latest start in the copy.
         seen: u64,
     },
+    /// Before this node had a cluster key, it met the peer with a key and another storage. The peer has lost its disk, or
+    /// its address was wrong. Its messages are ignored until a key shows which.
+    Unconfirmed {
+        /// The peer.
+        peer: NodeId,
+        /// The cluster of the earlier storage.
+        key: ClusterKey,
+    },
     /// A peer knows another storage for this node. A single peer may be wrong. The node stops if no
     /// leader can be elected without such peers.
     Doubted {
@@ -128,6 +136,11 @@ impl fmt::Display for IdentityEvent {
                 f,
                 "{peer} has a copy of its storage that does not remember its start {known} (the latest there \
                  is {seen}): the copy is older, or two processes use one each; {peer} is ignored"
+            ),
+            Self::Unconfirmed { peer, key } => write!(
+                f,
+                "{peer} had another storage, of cluster {key}: it has lost its disk, or its address was wrong; {peer} is \
+                 ignored until this node knows its own cluster, so start the other voters"
             ),
             Self::Doubted { by, known, ours } => write!(
                 f,
