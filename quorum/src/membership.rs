@@ -257,10 +257,10 @@ impl Decode for Membership {
         }
         let storages = membership.storages();
         if !storages.is_sorted_by(|a, b| a.0 < b.0)
-            || storages.iter().any(|(node, _)| !membership.is_voter(*node))
+            || storages.iter().any(|(node, _)| !membership.contains(*node))
         {
             return Err(invalid(
-                "names storages of others than voters or out of order",
+                "names storages of others than members or out of order",
             ));
         }
         let learners = membership.learners.as_slice();

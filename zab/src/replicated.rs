@@ -48,8 +48,10 @@ impl Zab {
         next: Result<Membership, Refusal>,
     ) -> Result<Ticket, Rejected> {
         let ticket = self.change_as_leader(now, |leader, node| {
-            let next = node.name_storages(next?);
+            let next = next?;
             check_joint_size(node.membership(), &next)?;
+            let followers = leader.learners.iter().map(|learner| learner.id);
+            let next = node.name_storages(next, followers)?;
             if let Some(node) = leader.learners.missing_voter(node, &next) {
                 // Otherwise no entry could be committed until a quorum has caught up. ZooKeeper has the same rule.
                 let rule = "has not caught up with the leader, and no quorum of the new voters has";

@@ -41,14 +41,31 @@ impl Membership {
         let mut joint = self.clone();
         joint.learners.retain(|node| new.position(*node).is_none());
         joint.join(new)?;
-        Ok(joint.with_storages(|node| self.storage_of(node).or_else(|| storage_of(node))))
+        Ok(joint.with_storages(self, |node| {
+            self.storage_of(node).or_else(|| storage_of(node))
+        }))
     }
 
-    /// Names the storages of the voters, as far as `storage_of` knows them.
+    /// Names the storages of the voters, as far as `storage_of` knows them. That includes the members which have voted in
+    /// `previous`: they decide until this configuration is committed.
     #[must_use]
-    pub fn with_storages(mut self, storage_of: impl Fn(NodeId) -> Option<StorageId>) -> Self {
+    pub fn with_storages(
+        mut self,
+        previous: &Self,
+        storage_of: impl Fn(NodeId) -> Option<StorageId>,
+    ) -> Self {
         let named = |&node| Some((node, storage_of(node)?));
-        self.storages = self.voters().iter().filter_map(named).collect();
+        let outgoing = self
+            .learners
+            .iter()
+            .filter(|node| previous.is_voter(**node));
+        self.storages = self
+            .voters()
+            .iter()
+            .chain(outgoing)
+            .filter_map(named)
+            .collect();
+        self.storages.sort_unstable_by_key(|(node, _)| *node);
         self
     }
 

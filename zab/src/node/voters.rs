@@ -2,7 +2,7 @@
 
 use synod_core::replicated_log::LogPosition;
 use synod_core::replication::{Identified as _, ReplicaNode as _};
-use synod_core::{LogIndex, NodeId};
+use synod_core::{LogIndex, NodeId, Refusal};
 use synod_quorum::RaftQuorums;
 
 use super::Node;
@@ -49,20 +49,27 @@ impl Node {
     }
 
     /// Names the storages in a configuration with other voters. Otherwise a voter that joins after the loss of a disk would
-    /// accept an empty one under the same id.
-    pub(crate) fn name_storages(&self, next: Membership) -> Membership {
+    /// accept an empty one under the same id. `followers` are the peers that have joined this leader.
+    pub(crate) fn name_storages(
+        &self,
+        next: Membership,
+        mut followers: impl Iterator<Item = NodeId>,
+    ) -> Result<Membership, Refusal> {
         let (identity, current) = (&self.replica.identity, self.membership());
-        // A node of the first release cannot read such a configuration.
-        let mut linked = self
-            .linked()
-            .into_iter()
-            .filter(|peer| next.contains(*peer));
-        let is_readable = !current.storages().is_empty()
-            || identity.cluster().is_some() && linked.all(|peer| identity.is_introduced(peer));
-        if next.phases() == current.phases() && current.storages().is_empty() || !is_readable {
-            return next;
+        if current.storages().is_empty() {
+            if next.phases() == current.phases() {
+                return Ok(next);
+            }
+            // A node of the first release cannot read such a configuration.
+            followers.try_for_each(|peer| identity.check_version(peer))?;
         }
-        next.with_storages(|voter| identity.storage_of(voter))
+        let next = next.with_storages(current, |voter| identity.storage_of(voter));
+        let is_unknown = |id: &&NodeId| !current.is_voter(**id) && next.storage_of(**id).is_none();
+        if let Some(&node) = next.voters().iter().find(is_unknown) {
+            let rule = "has not caught up with the leader, which has never met it: start it before it votes";
+            return Err(Refusal::BadChange { node, rule });
+        }
+        Ok(next)
     }
 
     /// Finds the quorums that decide now. Until a configuration is committed, a decision needs a quorum of the previous

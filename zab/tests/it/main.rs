@@ -21,6 +21,7 @@ mod invalid_messages;
 mod leader;
 mod limits;
 mod membership;
+mod named_storages;
 mod normal_operation;
 mod observers;
 mod planted;
