@@ -97,6 +97,7 @@ impl Default for WalConfig {
 /// | a load of a snapshot | its `max_bytes`, and 256 KiB at either end |
 /// | the restored entries | [`tail_bytes`](Self::tail_bytes), and one record and 64 KiB |
 /// | reading at a start | 1 MiB and one record; after a crash also twice the last batch |
+/// | continuing a small segment at a start | 1 MiB of its records, in a buffer of up to 2 MiB, and a copy of the index |
 /// | the index | one item (about 100 bytes) for 64 KiB of live entries and for each change of stamp; 16 bytes for each piece of a snapshot (256 KiB, or a smaller staged chunk) |
 /// | open files | 12 for any number of segments, and a reserve of 16 for all logs of the process (see [`OsDirectory`](super::OsDirectory)) |
 ///

@@ -65,8 +65,13 @@
 //! checkpoint shows whether an entry is missing.
 //!
 //! A segment gets its name when its header is durable, and the next one begins only when all of its
-//! records are durable. Each start begins a new segment. Segments are opened when they are read, so
-//! the limit on open files does not limit their number.
+//! records are durable. Segments are opened when they are read, so the limit on open files does not
+//! limit their number.
+//!
+//! A start never appends to a file that it finds. If the records of the newest segment have less
+//! than 1 MiB and less than half of [`WalConfig::segment_bytes`], the start replaces the segment
+//! with a copy and continues that. Otherwise, or if the disk has no room for the copy, it begins a
+//! new segment. So the number of files grows with the records and not with the starts.
 //!
 //! A start deletes obsolete files before it writes anything, so it succeeds on a full disk if that
 //! makes enough room.
@@ -104,6 +109,7 @@
 
 mod catalog;
 mod config;
+mod continuation;
 mod damage;
 mod descriptors;
 mod directory;

@@ -1,7 +1,7 @@
 //! The segments of the log, of which only a few are open for reading.
 //!
-//! A log may have more segments than the process may have open files, because each start begins one
-//! and only a snapshot makes them obsolete. So a segment is opened when it is read.
+//! A log may have more segments than the process may have open files, because only a snapshot makes
+//! them obsolete. So a segment is opened when it is read.
 
 use alloc::collections::{BTreeSet, VecDeque};
 

@@ -1,9 +1,9 @@
 //! Opening a log: the start finds and reads the segments, repairs a torn end, and begins a new
 //! segment.
 //!
-//! Each start begins a segment of its own. The number of its first record tells later starts to
-//! ignore any record of the previous segment from that number on, so a torn end needs no other
-//! repair.
+//! Each start writes a file of its own: a [`Continuation`] of the newest segment if that is small,
+//! or else the next segment. The number of its first record tells later starts to ignore any record
+//! of the previous segment from that number on, so a torn end needs no other repair.
 //!
 //! Records without a proof that they are durable, at most the last batch, are written again to the
 //! new segment. After a failed sync the operating system may have bytes in its cache that are read
@@ -23,8 +23,10 @@ use std::sync::Mutex;
 use bytes::BytesMut;
 use synod_core::io::StorageError;
 
+use super::PlantedBug;
 use super::catalog::{Catalog, Span};
 use super::config::WalConfig;
+use super::continuation::Continuation;
 use super::directory::{Directory, DirectoryLock};
 use super::engine::{Engine, Staging, salt};
 use super::format::{
@@ -218,6 +220,7 @@ pub(super) fn recover(
         owner,
     } = survey(&dir, names, &config)?;
     let obsolete = inventory.take_obsolete(&found.catalog);
+    let continuation = Continuation::prepare(&dir, &config, &found)?;
     let FirstSegment {
         header,
         bytes,
@@ -226,6 +229,11 @@ pub(super) fn recover(
     check_complete(&dir, &chain, &found.catalog)?;
     check_snapshots(&dir, &inventory, &found.catalog, report.repaired.as_ref())?;
     let (snapshot, staged) = open_snapshots(&dir, owner, &found.catalog)?;
+    if !report.created && !config.planted(PlantedBug::SkipDirSync) {
+        // The last process may have ended between naming a segment and syncing the directory. All
+        // changes below rely on that name (`a_start_does_not_rely_on_a_name_that_is_not_durable`).
+        dir.sync()?;
+    }
     let staged_file = staged.as_ref().map(|(file, _)| file);
     for file in snapshot.as_deref().into_iter().chain(staged_file) {
         file.cut_rest()?;
@@ -248,17 +256,21 @@ pub(super) fn recover(
     // The watermark is created before the segment, so that the sync of the segment's name also
     // makes its name durable.
     let mut watermark = Watermark::resume(&dir, owner.group, owner.log, mark)?;
-    let tail = Tail::begin(&dir, &config, &header, &bytes)?;
-    if let Some((file, end)) = &found.last {
+    let continued = continuation.map_or(Ok(None), |copy| copy.install(&dir, &config))?;
+    let (tail, catalog) = match continued {
+        Some(continued) => continued,
+        None => (Tail::begin(&dir, &config, &header, &bytes)?, found.catalog),
+    };
+    if let Some((segment, end)) = &found.last {
         // This only frees space. If the new segment has replaced this file, it has no effect.
-        file.set_len(*end)?;
+        segment.file.set_len(*end)?;
     }
     watermark.advance(header.kept)?;
 
     let mut segments = OpenSegments::new(dir.clone(), inventory.segments);
     segments.add(tail.seq, tail.file.clone());
-    let rules = Rules::of(&found.catalog);
-    let shared = Shared::new(found.catalog, segments, snapshot);
+    let rules = Rules::of(&catalog);
+    let shared = Shared::new(catalog, segments, snapshot);
     let mut engine = Engine {
         dir,
         config,
@@ -300,6 +312,7 @@ struct FirstSegment {
 /// A snapshot that was being taken before the start is discarded. The segment records that, because
 /// every later start must discard it at the same position.
 fn begin_segment(dir: &LogDirectory, config: &WalConfig, found: &mut Replay) -> FirstSegment {
+    let kept = found.last_record();
     let unproven = mem::take(&mut found.unproven);
     if unproven.is_empty() {
         found.catalog.forget_taken();
@@ -308,7 +321,7 @@ fn begin_segment(dir: &LogDirectory, config: &WalConfig, found: &mut Replay) -> 
         log: found.log,
         seq: found.seq,
         first: found.first,
-        kept: Number(found.first.0 + unproven.len() as u64 - 1),
+        kept,
         salt: salt(dir),
         checkpoint: found.catalog.checkpoint(),
     };

@@ -13,7 +13,7 @@ use super::catalog::{Catalog, Span};
 use super::config::WalConfig;
 use super::damage::{BadRecord, Ending};
 use super::format::{Number, RecordHead, Seq, Stored, advise};
-use super::log_files::{LogDirectory, LogFile};
+use super::log_files::LogDirectory;
 use super::report::{OpenReport, Repair};
 use super::scan::{Found, Scan};
 use super::segment::{Segment, read_record, unreadable};
@@ -33,7 +33,7 @@ pub(super) struct Replay {
     /// before the restart, or a part of it. They are written again to the next segment.
     pub(super) unproven: Vec<(Stored, Span)>,
     /// The last segment, and the end of its proven records in bytes.
-    pub(super) last: Option<(LogFile, u64)>,
+    pub(super) last: Option<(Segment, u64)>,
 }
 
 impl Replay {
@@ -47,6 +47,11 @@ impl Replay {
             unproven: Vec::new(),
             last: None,
         }
+    }
+
+    /// Returns the number of the last whole record, proven or not.
+    pub(super) const fn last_record(&self) -> Number {
+        Number(self.first.0 + self.unproven.len() as u64 - 1)
     }
 }
 
@@ -94,7 +99,7 @@ pub(super) fn replay(
         seq,
         first,
         unproven,
-        last: Some((segment.file, end)),
+        last: Some((segment, end)),
     })
 }
 

@@ -128,9 +128,29 @@ impl Tail {
         header: &SegmentHeader,
         bytes: &[u8],
     ) -> Result<Self, StorageError> {
+        let file = Self::write_temporary(dir, bytes)?;
+        Self::publish(dir, config, header, &file, bytes.len() as u64)
+    }
+
+    /// Makes `bytes` durable under the temporary name.
+    pub(super) fn write_temporary(
+        dir: &LogDirectory,
+        bytes: &[u8],
+    ) -> Result<LogFile, StorageError> {
         let file = dir.create(NEW_SEGMENT)?;
         file.write(bytes, 0)?;
         file.sync()?;
+        Ok(file)
+    }
+
+    /// Gives the temporary file of `len` bytes its final name.
+    pub(super) fn publish(
+        dir: &LogDirectory,
+        config: &WalConfig,
+        header: &SegmentHeader,
+        file: &LogFile,
+        len: u64,
+    ) -> Result<Self, StorageError> {
         let name = FileName::Segment(header.seq).to_string();
         dir.rename(NEW_SEGMENT, &name)?;
         if !config.planted(PlantedBug::SkipDirSync) {
@@ -142,8 +162,8 @@ impl Tail {
             seq: header.seq,
             salt: header.salt,
             empty: header.kept < header.first,
-            end: bytes.len() as u64,
-            filled: bytes.len() as u64,
+            end: len,
+            filled: len,
             ahead: AHEAD.min(config.segment_bytes()),
         })
     }

@@ -55,6 +55,7 @@ mod wal_files;
 mod wal_inspect;
 mod wal_loads;
 mod wal_planted_bugs;
+mod wal_restarts;
 mod wal_rot;
 mod wal_segments;
 mod wal_support;

@@ -17,7 +17,7 @@ use synod_node::wal::{Engine, PlantedBug};
 use synod_sim::test_shard;
 
 use crate::wal_rot::{Outcome, look, names};
-use crate::wal_support::{Dump, Progress, Workload, open, prefix};
+use crate::wal_support::{Dump, Progress, SEGMENT, Workload, open, open_new_segment, prefix};
 
 /// The most groups into which the unsynced data of each file and the unsynced names are divided,
 /// after the crash of the workload and after those of the first and second start. With `2`, the old
@@ -389,10 +389,10 @@ fn everything() -> Workload {
     ])
 }
 
-/// The smallest workload that changes each kind of file.
-fn little() -> Workload {
+/// The smallest workload that changes each kind of file. Its first entry has `len` bytes.
+fn little(len: usize) -> Workload {
     Workload::of(vec![
-        vec![state("vote 1"), put(1, 1, &[10])],
+        vec![state("vote 1"), put(1, 1, &[len])],
         vec![
             stage(SnapshotSource::Received, 1, 0, "abc"),
             activate(1, 3, LogDisposition::Keep),
@@ -409,9 +409,13 @@ fn no_crash_within_bounds_loses_anything_acknowledged() {
 }
 
 fn no_crashes_of_three_lives_in_a_row_lose_anything_acknowledged() {
-    let visited = explore(&little(), &[3, 1, 1], None).unwrap();
+    let visited = explore(&little(10), &[3, 1, 1], None).unwrap();
     println!("{visited:?}");
     assert!(visited.crashes >= 20 && visited.starts >= 100 && visited.torn >= 700);
+    assert!(visited.later[0] >= 800 && visited.later[1] >= 2_500);
+    // This segment is too long to be continued, so a start begins a new one.
+    let visited = explore(&little(SEGMENT as usize / 2), &[3, 1, 1], None).unwrap();
+    println!("{visited:?}");
     assert!(visited.later[0] >= 1_000 && visited.later[1] >= 5_000);
 }
 
@@ -451,9 +455,8 @@ fn flip_every_bit(plant: Option<PlantedBug>, noted: bool) -> Result<[usize; 3], 
     };
     run(&mut engine, first).map_err(|error| error.to_string())?;
     drop(engine);
-    // Each start begins a segment.
     let files = files.kill();
-    let (mut engine, _) = open(&files, plant).map_err(|error| error.to_string())?;
+    let (mut engine, _) = open_new_segment(&files, plant).map_err(|error| error.to_string())?;
     run(&mut engine, second).map_err(|error| error.to_string())?;
     drop(engine);
     let files = files.kill();
@@ -527,7 +530,7 @@ fn caught(plant: PlantedBug, workload: &Workload, bounds: Bounds) {
 /// The searches would have noticed. Each commit tests a third of the bugs, and `SYNOD_SHARD=all` tests every one.
 #[test]
 fn exploration_catches_the_planted_bugs() {
-    let (little, everything) = (&little(), &everything());
+    let (little, everything) = (&little(10), &everything());
     let bugs: [(PlantedBug, &Workload, Bounds); 10] = [
         (PlantedBug::SkipSync, little, &[3]),
         (PlantedBug::AckBeforeSync, little, &[3]),

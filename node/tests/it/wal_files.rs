@@ -193,7 +193,7 @@ fn a_log_of_many_short_lives_has_few_files_open() {
     let mut files = SimFiles::new(1);
     for life in 1..=LIVES {
         let (mut engine, _) = open(&files, None).unwrap();
-        write(&mut engine, put(life, 10));
+        write(&mut engine, put(life, SEGMENT as usize / 2));
         drop(engine);
         files = files.kill();
     }

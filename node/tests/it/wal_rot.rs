@@ -12,7 +12,7 @@ use synod_node::wal::{PlantedBug, Reader};
 use synod_sim::test_shard;
 
 use crate::wal_crash::Story;
-use crate::wal_support::{Dump, Progress, Workload, open, prefix};
+use crate::wal_support::{Dump, Progress, Workload, open, open_new_segment, prefix};
 
 /// The result of opening a log and reading all of it.
 pub(crate) enum Outcome {
@@ -266,10 +266,10 @@ fn a_file_of_another_log_is_refused() {
         engine.write(Batch::from(LogRecord::Put(entries))).unwrap();
     }
     let (one, other) = (one.kill(), other.kill());
-    drop(open(&one, None).unwrap());
+    drop(open_new_segment(&one, None).unwrap());
     let one = one.kill();
     let stray = "log-0000000000000002.wal";
-    drop(open(&other, None).unwrap());
+    drop(open_new_segment(&other, None).unwrap());
     one.put(stray, &other.contents(stray));
     let error = open(&one, None).map(|_| ()).unwrap_err();
     assert!(error.to_string().contains("another log"), "{error}");

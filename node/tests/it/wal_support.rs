@@ -11,7 +11,7 @@ use synod_core::replicated_log::{
     Entries, Entry, EntryKind, LogDisposition, LogLoad, LogLoaded, LogRecord, MemoryLog, Restored,
     SnapshotId, SnapshotMeta, SnapshotSource, Stamp,
 };
-use synod_node::wal::sim_files::SimFiles;
+use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_node::wal::{Engine, OpenReport, PlantedBug, Reader, WalConfig};
 
 /// Small segments, so that a short workload fills several.
@@ -31,6 +31,21 @@ pub(crate) fn open(
     plant: Option<PlantedBug>,
 ) -> Result<(Engine, OpenReport), StorageError> {
     Engine::open(Arc::new(files.clone()), config(plant))
+}
+
+/// Opens a log with a small last segment and makes it begin a new one: the disk is full for the copy.
+pub(crate) fn open_new_segment(
+    files: &SimFiles,
+    plant: Option<PlantedBug>,
+) -> Result<(Engine, OpenReport), StorageError> {
+    let trial = files.fork();
+    open(&trial, plant)?;
+    let trace = trial.trace();
+    let copy = trace
+        .iter()
+        .rposition(|op| op.kind == "write" && op.name == "log-new.tmp");
+    files.fault_at(copy.unwrap() as u64, Fault::Full);
+    open(files, plant)
 }
 
 /// Batches that a machine might write, with the expected log after each record.

@@ -1,0 +1,163 @@
+//! Tests of repeated starts: a start continues a small segment, so the files grow with the records
+//! and not with the starts.
+
+use synod_core::LogIndex;
+use synod_core::machine::{Rng, StorageId};
+use synod_core::replicated_log::{Entries, Entry, LogRecord, SnapshotId, SnapshotSource, Stamp};
+use synod_node::wal::sim_files::{Fault, SimFiles};
+
+use crate::wal_support::{Dump, Progress, SEGMENT, Workload, open, prefix};
+
+fn put(index: u64, len: usize) -> LogRecord {
+    let entry = Entry::command(vec![7; len].into());
+    LogRecord::Put(Entries::new(LogIndex(index), Stamp::of(1), [entry]))
+}
+
+/// Returns the number of segments, including an incomplete one, and their bytes.
+fn segments(files: &SimFiles) -> (u64, u64) {
+    let mut all = files.files();
+    all.retain(|(name, _)| name.starts_with("log-"));
+    (all.len() as u64, all.iter().map(|(_, len)| len).sum())
+}
+
+/// Writes one record after each start, and checks the size and the contents of the log.
+fn crash_loop(records: impl Iterator<Item = LogRecord>) {
+    // The live entry prevents the deletion of all later segments.
+    let records = core::iter::once(put(1, 10)).chain(records);
+    let workload = Workload::of(records.map(|record| vec![record]).collect());
+    let (mut files, mut rng) = (SimFiles::new(1), Rng::new(1));
+    for batch in &workload.batches {
+        let (mut engine, _) = open(&files, None).unwrap();
+        engine.write(batch.clone()).unwrap();
+        files = match rng.chance(500_000) {
+            true => files.kill(),
+            false => files.power_loss(&mut rng),
+        };
+    }
+    let (engine, report) = open(&files, None).unwrap();
+    assert_eq!(&Dump::of_log(&engine.reader()).unwrap(), workload.last());
+    let (count, bytes) = segments(&files);
+    assert!(count <= 2 + report.bytes / (SEGMENT / 2), "{report:?}");
+    // A loss of power may undo the removal of the zeros at the end of a segment.
+    assert!(
+        bytes <= 2 * report.bytes + SEGMENT,
+        "{bytes} bytes: {report:?}"
+    );
+}
+
+#[test]
+fn hundreds_of_starts_use_files_in_proportion_to_their_records() {
+    crash_loop((1..300).map(|start| match start % 10 {
+        0 => put(1 + start / 10, 10),
+        _ => LogRecord::State(format!("term {start}").into()),
+    }));
+}
+
+#[test]
+fn crashes_during_snapshots_use_files_in_proportion_to_their_records() {
+    crash_loop((1..100).map(|_| LogRecord::Stage {
+        lane: SnapshotSource::Taken,
+        id: SnapshotId {
+            origin: StorageId(1),
+            index: LogIndex(1),
+        },
+        offset: 0,
+        chunk: "contents".into(),
+    }));
+}
+
+/// A log of two records whose process has ended because the sync of the second one failed.
+struct Stopped {
+    workload: Workload,
+    files: SimFiles,
+}
+
+impl Stopped {
+    fn new(first: LogRecord, second: LogRecord) -> Self {
+        let files = SimFiles::new(1);
+        let (mut engine, _) = open(&files, None).unwrap();
+        engine.write(first.clone().into()).unwrap();
+        files.keep_moments();
+        engine.write(second.clone().into()).unwrap();
+        let mut moments = files.take_moments().into_iter();
+        let sync = moments.find(|moment| moment.next.kind == "sync").unwrap();
+        let name = &sync.next.name;
+        let mut outcomes = sync.files.failed_syncs(name, 1).into_iter();
+        let cached = outcomes.find(|files| files.stored(name) != files.contents(name));
+        Self {
+            workload: Workload::of(vec![vec![first], vec![second]]),
+            files: cached.unwrap(),
+        }
+    }
+
+    /// Leaves room for a segment with the second record, but not for a copy of the first.
+    fn fill_disk(&self) {
+        let used: u64 = self.files.files().iter().map(|(_, len)| len).sum();
+        self.files.set_capacity(used + 500);
+    }
+
+    /// Checks that `acknowledged` records survive every crash of the process or the machine.
+    fn check_crashes(&self, files: &SimFiles, acknowledged: usize, story: &str) {
+        let allowed = Progress {
+            acknowledged,
+            attempted: 2,
+            error: None,
+        };
+        for files in core::iter::once(files.fork().kill()).chain(files.power_losses(5)) {
+            // Without the watermark, a start needs room to write the first record again.
+            files.set_capacity(u64::MAX);
+            let (engine, _) = open(&files, None).expect(story);
+            let dump = Dump::of_log(&engine.reader()).expect(story);
+            prefix(&self.workload, &allowed, &dump).expect(story);
+        }
+    }
+
+    /// Injects each fault at each operation of a start, and then crashes the next start before
+    /// each of its changes.
+    fn check_faults(&self) {
+        let whole = self.files.fork();
+        drop(open(&whole, None).unwrap());
+        for operation in self.files.operations()..whole.operations() {
+            for fault in [Fault::Crash, Fault::Fail, Fault::Full] {
+                let story = format!("{fault:?} at {:?}", whole.trace()[operation as usize]);
+                let files = self.files.fork();
+                files.fault_at(operation, fault);
+                // Records that a start has returned count as acknowledged.
+                let acknowledged = 1 + usize::from(open(&files, None).is_ok());
+                self.check_crashes(&files, acknowledged, &story);
+                let files = files.kill();
+                files.keep_moments();
+                drop(open(&files, None).expect(&story));
+                for moment in files.take_moments() {
+                    let story = format!("{story}, then a crash before {:?}", moment.next);
+                    self.check_crashes(&moment.files, acknowledged, &story);
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn no_fault_of_a_start_that_continues_a_segment_loses_a_record() {
+    let log = Stopped::new(put(1, 600), put(2, 10));
+    log.check_faults();
+    drop(open(&log.files, None).unwrap());
+    assert_eq!(segments(&log.files).0, 1);
+}
+
+#[test]
+fn a_start_without_room_for_the_copy_begins_a_new_segment() {
+    let log = Stopped::new(put(1, 600), put(2, 10));
+    log.fill_disk();
+    log.check_faults();
+    drop(open(&log.files, None).unwrap());
+    assert_eq!(segments(&log.files).0, 2);
+}
+
+/// The first start names a segment and ends before it syncs the directory. If the second start
+/// deleted the obsolete segment at once, a loss of power could leave neither of them.
+#[test]
+fn a_start_does_not_rely_on_a_name_that_is_not_durable() {
+    let state = LogRecord::State(vec![7; SEGMENT as usize / 2].into());
+    Stopped::new(state, put(1, 10)).check_faults();
+}
