@@ -122,7 +122,7 @@ impl SystemUnderTest for OnWal {
         }
     }
 
-    /// Each start adds a segment and reads all earlier ones, so a seed with thousands of restarts takes many minutes.
+    /// Each start adds a record and reads all earlier ones, so a seed with thousands of restarts takes minutes.
     fn adjust_plan(&self, plan: &mut Plan) {
         let downtime = &mut plan.faults.downtime;
         downtime.high = downtime.high.max(400_000_000);
