@@ -313,7 +313,15 @@ impl Identity {
     pub fn assign(&mut self, peer: NodeId, storage: StorageId) -> bool {
         let known = self.storages.known().iter().find(|(node, _)| *node == peer);
         let news = peer != self.node && known.is_none_or(|(_, known)| *known != storage);
-        if news {
+        if news
+            && known.is_none()
+            && let Some(&sighting) = self.stored.sighting(peer, storage)
+        {
+            // An older copy has the same storage id, and stays refused.
+            self.stored.sightings.retain(|one| one.node != peer);
+            self.storages.meet(peer, storage, true);
+            self.stored.note_start(peer, sighting.start);
+        } else if news {
             self.forget(|node| node != peer);
             self.storages.meet(peer, storage, true);
             match self.introduced(peer).filter(|one| one.storage == storage) {

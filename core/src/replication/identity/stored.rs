@@ -8,6 +8,9 @@ use super::{ClusterRecord, IdentityEvent, Introduction, StorageStart, StorageSta
 use crate::codec::{Decode, DecodeError, Encode};
 use crate::machine::{ClusterKey, NodeId, StorageId};
 
+/// The most clusters under one id that a node records. The first ones stay.
+const MAX_SIGHTINGS: usize = 8;
+
 /// The durable part of an identity, apart from the storage ids.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct StoredIdentity {
@@ -17,7 +20,7 @@ pub struct StoredIdentity {
     pub cluster: Option<ClusterRecord>,
     /// The latest start of each peer, ascending by node.
     pub peers: Vec<(NodeId, StorageStart)>,
-    /// The peers that had a cluster key before this node had one, ascending by node.
+    /// The peers that had a cluster key before this node had one, oldest first.
     pub(crate) sightings: Vec<Sighting>,
 }
 
@@ -48,15 +51,20 @@ impl StoredIdentity {
         }
     }
 
-    /// Returns whether `peer` was sighted with another storage.
-    pub(super) fn contradicts(&self, peer: NodeId, storage: StorageId) -> bool {
+    /// Returns the sighting of `peer` with this storage.
+    pub(super) fn sighting(&self, peer: NodeId, storage: StorageId) -> Option<&Sighting> {
         self.sightings
             .iter()
-            .any(|one| one.node == peer && one.storage != storage)
+            .find(|one| (one.node, one.storage) == (peer, storage))
+    }
+
+    /// Returns whether `peer` was sighted, and never with this storage.
+    pub(super) fn contradicts(&self, peer: NodeId, storage: StorageId) -> bool {
+        self.sightings.iter().any(|one| one.node == peer) && self.sighting(peer, storage).is_none()
     }
 
     /// Compares an introduction with the sighting of the peer, and records it if it has a final key. Returns whether there
-    /// is new data to make durable. Another final key replaces the sighting: the address has led to another cluster.
+    /// is new data to make durable.
     pub(super) fn sight(
         &mut self,
         peer: NodeId,
@@ -67,8 +75,10 @@ impl StoredIdentity {
             .filter(|record| record.is_final)
             .map(|record| record.key);
         let (storage, start) = (said.storage, said.starts.latest());
-        let earlier = self.sightings.iter().copied().find(|one| one.node == peer);
-        if let Some(earlier) = earlier.filter(|earlier| key.is_none_or(|key| key == earlier.key)) {
+        let of_peer = || self.sightings.iter().filter(|one| one.node == peer);
+        let comparable = of_peer().filter(|one| key.is_none_or(|key| key == one.key));
+        let earlier = comparable.max_by_key(|one| one.storage == storage).copied();
+        if let Some(earlier) = earlier {
             if earlier.storage != storage {
                 let key = earlier.key;
                 return Err(IdentityEvent::Unconfirmed { peer, key });
@@ -87,9 +97,14 @@ impl StoredIdentity {
             storage,
             start,
         };
-        match self.sightings.binary_search_by_key(&peer, |one| one.node) {
-            Ok(position) => self.sightings[position] = sighting,
-            Err(position) => self.sightings.insert(position, sighting),
+        let replaced = earlier.or_else(|| of_peer().nth(MAX_SIGHTINGS - 1).copied());
+        match self
+            .sightings
+            .iter_mut()
+            .find(|one| Some(**one) == replaced)
+        {
+            Some(one) => *one = sighting,
+            None => self.sightings.push(sighting),
         }
         Ok(earlier != Some(sighting))
     }
@@ -116,9 +131,7 @@ impl Decode for StoredIdentity {
         while !input.is_empty() {
             stored.sightings.push(Decode::decode(input)?);
         }
-        if !stored.peers.is_sorted_by(|a, b| a.0 < b.0)
-            || !stored.sightings.is_sorted_by(|a, b| a.node < b.node)
-        {
+        if !stored.peers.is_sorted_by(|a, b| a.0 < b.0) {
             return Err(DecodeError::Invalid {
                 what: "identity",
                 why: "names peers out of order",
@@ -143,5 +156,51 @@ impl Decode for Sighting {
             storage: Decode::decode(input)?,
             start: Decode::decode(input)?,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replicated_log::Stamp;
+    use crate::replication::{Identity, IdentitySource, StorageRule};
+
+    const PEER: NodeId = NodeId(1);
+
+    fn record(key: u64) -> Option<ClusterRecord> {
+        Some(ClusterRecord {
+            key: ClusterKey(key),
+            proposed: Stamp::default(),
+            is_final: true,
+        })
+    }
+
+    /// Returns a node without a key that has met a peer of each of these clusters, and the first of these peers.
+    fn after_meeting(keys: core::ops::Range<u64>) -> (Identity, Identity) {
+        let peer = |key| Identity::draw(PEER, IdentitySource::Seed, key);
+        let mut node = Identity::draw(NodeId(3), IdentitySource::Seed, 0);
+        for key in keys.clone() {
+            let mut said = peer(key).introduction(NodeId(3), None).unwrap();
+            said.cluster = record(key);
+            node.meet(PEER, &said, (StorageRule::Keep, true));
+            node.relink(PEER);
+        }
+        (node, peer(keys.start))
+    }
+
+    #[test]
+    fn other_clusters_do_not_displace_a_sighting() {
+        let (mut node, peer) = after_meeting(1..20);
+        assert_eq!(node.stored.sightings.len(), MAX_SIGHTINGS);
+        node.stored.cluster = record(1);
+        node.enter_cluster(&[]);
+        assert_eq!(node.known(), [(PEER, peer.storage())]);
+    }
+
+    #[test]
+    fn a_configuration_keeps_the_start_of_a_sighting() {
+        let (mut node, peer) = after_meeting(1..2);
+        assert!(node.assign(PEER, peer.storage()));
+        assert_eq!(node.stored.start_of(PEER), peer.stored.starts.latest());
     }
 }
