@@ -101,7 +101,7 @@ impl Raft {
         }
         node.replica.leader = leader;
         node.failed_hand_overs
-            .take_if(|(to, _)| Some(*to) == leader);
+            .take_if(|(to, _)| Some(*to) == leader || node.config.witness && leader.is_some());
         node.agree_on_cluster();
         let attempt = match &self.role {
             Role::Candidate(candidate) => candidate.attempt + 1,

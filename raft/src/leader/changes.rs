@@ -5,7 +5,7 @@ use synod_core::replicated_log::LogEvent;
 use synod_core::{Change, LogIndex, NodeId, Refusal};
 use synod_quorum::RaftQuorums;
 
-use super::priority::Preferred;
+use super::priority::{Preferred, can_elect};
 use super::transfer::{Transfer, best_successor};
 use super::{Leader, voters};
 use crate::RaftEvent;
@@ -84,6 +84,11 @@ impl Leader {
         let successor = self.changes.transfer.as_ref().map(|transfer| transfer.to);
         if to != successor.unwrap_or(node.config.id) {
             self.check_idle(node)?;
+            Transfer::to(node, &self.peers, to)?;
+            if !can_elect(node, &self.peers) {
+                let rule = "cannot be elected: too few voters answer and store entries";
+                return Err(Refusal::BadChange { node: to, rule });
+            }
             self.begin_transfer(node, to)?;
         }
         Ok(())
@@ -133,7 +138,9 @@ impl Leader {
         let Some(transfer) = &mut self.changes.transfer else {
             return !is_removed;
         };
-        if self.heartbeat_due && node.config.lease.is_some() {
+        // A successor that starts its election as the leader resumes would depose it, and lose with a shorter log.
+        let has_time = node.replica.now + node.config.timing.heartbeat <= transfer.until;
+        if self.heartbeat_due && has_time && node.config.lease.is_some() {
             // A successor ignores the request while it is bound: after its start, or if the release was lost.
             self.lease.release(node, &mut self.peers);
             transfer.is_requested = false;

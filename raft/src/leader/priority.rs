@@ -55,7 +55,7 @@ impl Preferred {
 
 /// Whether an election could succeed. A successor skips the pre-vote, and election quorums may be larger than the
 /// replication quorum that keeps this leader.
-fn can_elect(node: &Node, peers: &[Peer]) -> bool {
+pub(super) fn can_elect(node: &Node, peers: &[Peer]) -> bool {
     let ready = peers.iter().filter(|peer| keeps_up(node, peer));
     node.can_elect(&Vec::from_iter(
         ready.map(|peer| peer.id).chain([node.config.id]),

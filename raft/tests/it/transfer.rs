@@ -83,3 +83,17 @@ fn a_request_of_an_earlier_term_starts_no_election() {
     cluster.deliver(request);
     assert_eq!(cluster.raft(2).status().role, Role::Follower);
 }
+
+#[test]
+fn a_transfer_is_refused_without_an_election_quorum() {
+    let mut cluster = crate::voters::led_with(5, 0, |builder| {
+        let of_five = |count| synod_quorum::Quorum::count(count, (1..=5).map(n)).unwrap();
+        builder.quorums(synod_quorum::RaftQuorums::new(&of_five(4), &of_five(2)).unwrap())
+    });
+    cluster.crash(n(4));
+    cluster.crash(n(5));
+    cluster.run(ms(1_000));
+    let now = cluster.now;
+    let rejected = cluster.raft(1).transfer(now, n(2)).unwrap_err();
+    assert!(rejected.to_string().contains("cannot be elected"));
+}
