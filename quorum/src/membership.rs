@@ -33,6 +33,8 @@ pub struct Membership {
     learners: Vec<NodeId>,
     /// The old and the new voters of a joint configuration. `phases` then needs a quorum of each.
     joint: Option<Box<(RaftQuorums, RaftQuorums)>>,
+    /// Whether the joint configuration lasts until the application ends it.
+    is_held: bool,
     /// The storages with which voters vote, ascending by node.
     storages: Vec<(NodeId, StorageId)>,
 }
@@ -44,6 +46,7 @@ impl Membership {
         Self {
             phases: None,
             joint: None,
+            is_held: false,
             storages: Vec::new(),
             learners: Vec::new(),
         }
@@ -170,7 +173,9 @@ impl Membership {
     }
 
     const fn version(&self) -> u8 {
-        if self.joint.is_none() && self.storages.is_empty() {
+        if self.is_held {
+            3
+        } else if self.joint.is_none() && self.storages.is_empty() {
             1
         } else {
             2
@@ -202,6 +207,7 @@ impl Members for Membership {
 
 /// Version 1: the encoded quorums, if there are any, then the learners. Version 2 is for configurations that
 /// are joint or name storages: the old quorums, the learners, the new quorums if there are any, and the storages.
+/// Version 3 has the same fields, and marks a held joint configuration.
 impl Encode for Membership {
     fn encode(&self, out: &mut BytesMut) {
         let bytes = |phases: &RaftQuorums| Bytes::from(phases.encode());
@@ -212,7 +218,7 @@ impl Encode for Membership {
         self.version().encode(out);
         old.map(bytes).encode(out);
         self.learners.encode(out);
-        if self.version() == 2 {
+        if self.version() >= 2 {
             new.map(bytes).encode(out);
             self.storages.encode(out);
         }
@@ -222,11 +228,11 @@ impl Encode for Membership {
 impl Decode for Membership {
     fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
         let found = u8::decode(input)?;
-        if !(1..=2).contains(&found) {
+        if !(1..=3).contains(&found) {
             return Err(DecodeError::Version {
                 what: "membership",
                 found,
-                supported: 2,
+                supported: 3,
             });
         }
         let invalid = |why| DecodeError::Invalid {
@@ -244,11 +250,12 @@ impl Decode for Membership {
             learners: Decode::decode(input)?,
             ..Self::unknown()
         };
-        if found == 2 {
+        if found >= 2 {
             if let Some(new) = quorums(input)? {
                 membership
                     .join(new)
                     .map_err(|_| invalid("holds no joint quorum system"))?;
+                membership.is_held = found == 3;
             }
             membership.storages = Decode::decode(input)?;
         }

@@ -157,6 +157,7 @@ impl From<Refusal> for ClientAnswer {
             Refusal::TooLarge { .. }
             | Refusal::Unsupported(_)
             | Refusal::NotASessionCommand
+            | Refusal::MembersChanged
             | Refusal::BadChange { .. } => Self::Refused(refusal.to_string()),
         }
     }

@@ -257,6 +257,13 @@ pub enum Change {
     RemoveLearner(NodeId),
     /// Replaces the voters.
     Voters(Vec<NodeId>),
+    /// Begins to replace the voters, and stays in the joint configuration, in which each decision needs a quorum of the
+    /// old voters and one of the new. Only Raft supports this and the next two.
+    EnterJoint(Vec<NodeId>),
+    /// Ends a joint configuration with the new voters. The others become learners.
+    LeaveJoint,
+    /// Ends a joint configuration with the old voters. The others become learners.
+    RevertJoint,
 }
 
 /// An immediate refusal: the request has had no effect and will have none.
@@ -334,6 +341,9 @@ pub enum Refusal {
     /// The node has stopped.
     #[error("this node has stopped")]
     Stopped,
+    /// The members differ from those that a conditional change expects.
+    #[error("the members have changed since the status that this change expects")]
+    MembersChanged,
 }
 
 /// The role of a node in its protocol.

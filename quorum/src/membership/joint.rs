@@ -69,15 +69,37 @@ impl Membership {
         self
     }
 
+    /// Marks a joint configuration as held: it lasts until the application ends it.
+    #[must_use]
+    pub const fn hold(mut self) -> Self {
+        self.is_held = self.is_joint();
+        self
+    }
+
+    /// Returns whether this is a [held](Self::hold) joint configuration.
+    #[must_use]
+    pub const fn is_held(&self) -> bool {
+        self.is_held
+    }
+
     /// Returns the configuration of the new voters alone, if this one is joint. The other voters become learners.
     #[must_use]
     pub fn leave_joint(&self) -> Option<Self> {
-        let (_, new) = self.joint.as_deref()?;
-        let mut next = self.with(new.clone());
+        self.joint.as_deref().map(|(_, new)| self.with_half(new))
+    }
+
+    /// Returns the configuration of the old voters alone, if this one is joint. The other voters become learners.
+    #[must_use]
+    pub fn revert_joint(&self) -> Option<Self> {
+        self.joint.as_deref().map(|(old, _)| self.with_half(old))
+    }
+
+    fn with_half(&self, half: &RaftQuorums) -> Self {
+        let mut next = self.with(half.clone());
         next.storages.clone_from(&self.storages);
         next.storages
-            .retain(|(node, _)| new.position(*node).is_some());
-        Some(next)
+            .retain(|(node, _)| half.position(*node).is_some());
+        next
     }
 
     /// Returns whether old and new voters decide together.
@@ -131,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn version_2_has_these_bytes() {
+    fn versions_2_and_3_have_these_bytes() {
         let quorums = |id| {
             let bytes = majority(id).encode();
             [&[1, bytes.len() as u8, 0, 0, 0], &bytes[..]].concat()
@@ -144,6 +166,7 @@ mod tests {
         .concat();
         let bytes = [&[2][..], &quorums(1), &[0; 4], &quorums(2), &storages].concat();
         assert_eq!(joint().to_bytes(), bytes);
+        assert_eq!(joint().hold().to_bytes(), [&[3], &bytes[1..]].concat());
         assert_eq!(Membership::decode_all(bytes.into()), Ok(joint()));
     }
 
@@ -151,7 +174,8 @@ mod tests {
     fn changed_bytes_are_refused_or_canonical() {
         for membership in [joint(), joint().leave_joint().unwrap()] {
             let whole = Vec::from(membership.to_bytes());
-            for (at, byte) in (0..whole.len()).flat_map(|at| [0, 1, 2, 255].map(|byte| (at, byte)))
+            for (at, byte) in
+                (0..whole.len()).flat_map(|at| [0, 1, 2, 3, 255].map(|byte| (at, byte)))
             {
                 let mut bytes = whole.clone();
                 bytes[at] = byte;

@@ -50,17 +50,22 @@ impl Leader {
     ) -> Result<Ticket, Refusal> {
         self.check_idle(node)?;
         let current = node.membership();
-        let next = current.after(change)?;
-        if let (Change::Voters(_), Some(new)) = (change, next.phases()) {
-            let majority = RaftQuorums::majority(current.voters().iter().copied());
-            if current.phases() != majority.ok().as_ref() {
-                // Weights and groups would be lost silently.
-                return Err(Refusal::Unsupported(
-                    "a list of voters for quorums that are not majorities",
-                ));
+        let not_joint =
+            Refusal::Unsupported("the end of a joint configuration without `Change::EnterJoint`");
+        let next = match change {
+            Change::Voters(new) => {
+                let new = voters::majority(node, new)?;
+                return self.change_quorums(node, new);
             }
-            return self.change_quorums(node, new.clone());
-        }
+            Change::EnterJoint(new) => {
+                voters::joint(node, &self.peers, voters::majority(node, new)?)?.hold()
+            }
+            // The two ends may have no voter in common. A leader has committed an entry of its term with both quorums, so
+            // an end that an earlier leader has proposed can elect no leader (`an_unfinished_leave_loses_to_a_revert`).
+            Change::LeaveJoint => current.leave_joint().ok_or(not_joint)?,
+            Change::RevertJoint => current.revert_joint().ok_or(not_joint)?,
+            _ => current.after(change)?,
+        };
         let index = self.append_configuration(node, next);
         Ok(node.replica.track_proposal(index, node.term.stamp()))
     }
@@ -109,7 +114,7 @@ impl Leader {
     /// Takes the next step of a change. Returns whether this node still leads.
     pub(crate) fn advance_changes(&mut self, node: &mut Node) -> bool {
         let is_committed = node.replica.pipeline.commit() >= self.last_change(node);
-        if node.membership().is_joint() {
+        if voters::is_transitional(node) {
             // Every leader does this, also for the change of an earlier one.
             if (is_committed || planted!(node, ChangeBug::Overlapping))
                 && let Some(next) = node.membership().leave_joint()
@@ -158,7 +163,7 @@ impl Leader {
     /// Refuses a change while another one is under way.
     fn check_idle(&self, node: &Node) -> Result<(), Refusal> {
         let last = self.last_change(node);
-        if node.replica.pipeline.commit() < last || node.membership().is_joint() {
+        if node.replica.pipeline.commit() < last || voters::is_transitional(node) {
             return Err(Refusal::ChangeUnderWay(last));
         }
         if self.changes.transfer.is_some() || !node.is_voter() {

@@ -5,16 +5,45 @@
 //! ```
 
 use synod_core::replication::ReplicaNode as _;
-use synod_core::{NodeId, Refusal};
+use synod_core::{Change, NodeId, Refusal};
 use synod_quorum::RaftQuorums;
 
 use crate::Membership;
 use crate::node::Node;
 use crate::progress::Peer;
 
+/// Whether the configuration is joint, and the leader leaves it by itself.
+#[inline]
+pub(super) fn is_transitional(node: &Node) -> bool {
+    node.membership().is_joint() && !node.membership().is_held()
+}
+
+fn check_not_joint(node: &Node) -> Result<(), Refusal> {
+    if node.membership().is_joint() {
+        return Err(Refusal::ChangeUnderWay(node.replica.configs.since()));
+    }
+    Ok(())
+}
+
+/// Returns the majorities of `voters`, if they can replace the current quorums.
+pub(super) fn majority(node: &Node, voters: &[NodeId]) -> Result<RaftQuorums, Refusal> {
+    check_not_joint(node)?;
+    let current = node.membership();
+    let next = current.after(&Change::Voters(voters.to_vec()))?;
+    let majority = RaftQuorums::majority(current.voters().iter().copied());
+    // Weights and groups would be lost silently.
+    let new = next
+        .phases()
+        .filter(|_| current.phases() == majority.ok().as_ref());
+    new.cloned().ok_or(Refusal::Unsupported(
+        "a list of voters for quorums that are not majorities",
+    ))
+}
+
 /// Returns the joint configuration that leads to `new`, if the cluster stays available with it.
 pub(super) fn joint(node: &Node, peers: &[Peer], new: RaftQuorums) -> Result<Membership, Refusal> {
     let (replica, current) = (node.replica(), node.membership());
+    check_not_joint(node)?;
     let joint = current.enter_joint(new.clone(), |id| replica.identity.storage_of(id))?;
     // A node of the first release stops at a joint configuration. The version of a silent peer is as unknown as that of
     // an unlinked one, and it must not prevent its own replacement.

@@ -19,6 +19,7 @@ mod exchanges;
 mod extensions;
 mod golden;
 mod guards;
+mod held_joint;
 mod hung_disk;
 mod identity;
 mod invalid_messages;

@@ -56,7 +56,7 @@ pub(crate) fn is_committed(cluster: &Cluster, at: NodeId, ticket: Ticket) -> boo
 
 /// Commits a command, and returns the voters of the leader.
 #[track_caller]
-fn working_voters(cluster: &mut Cluster) -> Vec<NodeId> {
+pub(crate) fn working_voters(cluster: &mut Cluster) -> Vec<NodeId> {
     cluster.run(ms(3_000));
     let leader = cluster.leader().expect("a node leads");
     let ticket = cluster.propose(leader, "z").unwrap();
