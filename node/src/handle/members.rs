@@ -3,11 +3,10 @@
 //! Each step follows from the committed membership alone. So a repeated call continues a change, on
 //! any leader.
 
-use alloc::vec::Vec;
 use core::time::Duration;
 
 use futures::FutureExt as _;
-use synod_core::{Change, Instant, NodeId, Refusal, Rejected, Role, Status};
+use synod_core::{Change, Instant, LogIndex, NodeId, Refusal, Rejected, Role, Status};
 
 use super::request::Request;
 use super::successor::other_leader;
@@ -17,6 +16,22 @@ use super::{Handle, MembershipError, ProposeError, Stopped, TransferError, WaitE
 const RETRY: Duration = Duration::from_millis(20);
 
 impl Handle {
+    /// Changes the membership if the leader still has the voters and learners of `seen`, a status of any node. Two
+    /// operators that derive changes from the same status then cannot overwrite each other.
+    ///
+    /// # Errors
+    ///
+    /// [`ProposeError::Refused`] with [`Refusal::MembersChanged`], or an error of [`reconfigure`](Self::reconfigure).
+    pub async fn reconfigure_if(
+        &self,
+        seen: &Status,
+        change: Change,
+    ) -> Result<LogIndex, ProposeError> {
+        let seen = Box::new(seen.clone());
+        self.request_change(|promise| Request::ReconfigureFrom(seen, change, promise))
+            .await
+    }
+
     /// Replaces the voter `old`, which may be down, by `new`: adds `new` as a learner, waits until
     /// it has caught up, exchanges the two in one change of the voters, and removes `old` from the
     /// cluster. Returns when all of this is committed; `old` can be stopped then.
@@ -167,7 +182,7 @@ impl<'a> Reconfiguration<'a> {
             if let Change::Voters(voters) = &change {
                 self.wait_for_voters(&status, voters).await?;
             }
-            self.propose(status.voters, change).await?;
+            self.propose(&status, change).await?;
         }
     }
 
@@ -214,17 +229,12 @@ impl<'a> Reconfiguration<'a> {
         }
     }
 
-    /// Proposes a change unless the voters differ from `voters`. Returns `Ok` also after a failure
+    /// Proposes a change unless the members differ from `seen`. Returns `Ok` also after a failure
     /// that may pass; the next status shows whether the change has happened.
-    async fn propose(
-        &mut self,
-        voters: Vec<NodeId>,
-        change: Change,
-    ) -> Result<(), MembershipError> {
+    async fn propose(&mut self, seen: &Status, change: Change) -> Result<(), MembershipError> {
         let within = self.within;
         self.obstacle = MembershipError::TimedOut { within };
-        let request = |promise| Request::ReconfigureFrom(voters, change, promise);
-        let refusal = match self.handle.request_change(request).await {
+        let refusal = match self.handle.reconfigure_if(seen, change).await {
             Ok(_) => return Ok(()),
             Err(ProposeError::Stopped) => return Err(MembershipError::Stopped),
             Err(ProposeError::Rejected(rejected)) => Some(rejected.refusal),

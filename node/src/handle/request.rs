@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use synod_core::replicated_log::{Entries, SnapshotMeta};
-use synod_core::{Change, Chunks, LogIndex, NodeId, ReadLevel, Rejected, SessionToken};
+use synod_core::{Change, Chunks, LogIndex, NodeId, ReadLevel, Rejected, SessionToken, Status};
 
 use super::{ProposeError, ReadError, SnapshotError};
 use crate::backup::BackupError;
@@ -67,9 +67,9 @@ pub(crate) enum Request {
     Read(Bytes, ReadLevel, Promise<ReadResult>),
     ReadWithin(Bytes, Duration, Promise<ReadResult>),
     Reconfigure(Change, Promise<ProposeResult>),
-    /// A change that was derived from these voters. It is displaced if the voters differ by now,
+    /// A change that was derived from this status. It is refused if the members differ by now,
     /// or it would undo a concurrent change.
-    ReconfigureFrom(Vec<NodeId>, Change, Promise<ProposeResult>),
+    ReconfigureFrom(Box<Status>, Change, Promise<ProposeResult>),
     Transfer(NodeId, Promise<Result<(), Rejected>>),
     /// The best target of a transfer.
     Successor(Promise<Option<NodeId>>),

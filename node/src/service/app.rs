@@ -248,11 +248,18 @@ impl<L: ReplicatedLog> Service<L> {
             Request::Reconfigure(change, promise) => {
                 requests.add_proposal(log.reconfigure(now, change), promise, wakers);
             }
-            Request::ReconfigureFrom(voters, change, promise) => {
-                if log.status().voters == voters {
+            Request::ReconfigureFrom(seen, change, promise) => {
+                let status = log.status();
+                // Another node may not know the latest members. The log refers to the leader there.
+                if status.role != synod_core::Role::Leader
+                    || (status.voters, status.learners) == (seen.voters, seen.learners)
+                {
                     requests.add_proposal(log.reconfigure(now, change), promise, wakers);
                 } else {
-                    promise.resolve(Err(ProposeError::Displaced), wakers);
+                    promise.resolve(
+                        Err(ProposeError::Refused(synod_core::Refusal::MembersChanged)),
+                        wakers,
+                    );
                 }
             }
             Request::Transfer(to, promise) => promise.resolve(log.transfer(now, to), wakers),

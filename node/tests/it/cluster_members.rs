@@ -241,3 +241,16 @@ async fn a_leader_stops_even_if_its_successor_hangs() {
     leader.shutdown().await;
     assert!((500..550).contains(&began.elapsed().as_millis()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn of_two_conditional_changes_from_one_status_the_second_is_refused() {
+    let (cluster, leader, [a, b]) = Cluster::three().await;
+    let seen = cluster.nodes[&a].status().await.unwrap();
+    let keep = |other| leader.reconfigure_if(&seen, Change::Voters(vec![leader.node(), other]));
+    keep(a).await.unwrap();
+    assert_eq!(
+        keep(b).await,
+        Err(synod_node::ProposeError::Refused(Refusal::MembersChanged))
+    );
+    cluster.assert_members(&[leader.node(), a], &[b]).await;
+}
