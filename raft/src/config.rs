@@ -12,6 +12,8 @@ use synod_quorum::RaftQuorums;
 use crate::lease::LeaseTerms;
 use crate::{ConfigError, Membership};
 
+mod options;
+
 /// The settings of a node. The builder has checked them.
 ///
 /// ```
@@ -40,6 +42,7 @@ pub struct Config {
     pub(crate) priority: u32,
     pub(crate) witness: bool,
     pub(crate) serve_snapshots: bool,
+    pub(crate) apply_before_write: bool,
     /// The limit in bytes per second.
     snapshot_bandwidth: Option<u64>,
     #[cfg(feature = "planted")]
@@ -87,6 +90,7 @@ impl Config {
                 priority: 0,
                 witness: false,
                 serve_snapshots: false,
+                apply_before_write: false,
                 snapshot_bandwidth: None,
                 #[cfg(feature = "planted")]
                 planted_lease: None,
@@ -234,60 +238,6 @@ impl ConfigBuilder {
     #[must_use]
     pub const fn forward_proposals(mut self, forward: bool) -> Self {
         self.config.forward = forward;
-        self
-    }
-
-    /// Enables reads at [`ReadLevel::Lease`](synod_core::ReadLevel::Lease), which the leader answers without a message.
-    /// On a follower, or while the leader has no lease, such a read is linearizable. Default: no leases.
-    ///
-    /// The reads are linearizable as long as no two clocks drift apart by more than `max_drift` within `duration`. A clock
-    /// that stops while others run breaks that: a suspended virtual machine, a laptop that sleeps.
-    ///
-    /// Set the same values on all voters. A failed leader is replaced after `duration` at the earliest, and a node takes
-    /// part in no election for `duration` after its start. When you shorten or remove the lease, keep each node down for
-    /// the old `duration`.
-    #[must_use]
-    pub const fn leader_lease(mut self, duration: Duration, max_drift: Duration) -> Self {
-        self.config.lease = Some(LeaseTerms {
-            duration,
-            max_drift,
-        });
-        self
-    }
-
-    /// Sets the priority of this node as a leader. A leader hands over to the voter of the highest priority above its own,
-    /// once that voter has kept up for twice the longest election time-out. Priorities never prevent an election.
-    /// Default: 0.
-    #[must_use]
-    pub const fn priority(mut self, priority: u32) -> Self {
-        self.config.priority = priority;
-        self
-    }
-
-    /// Sets whether this node is a witness: it votes and stores the log, but delivers nothing to a state machine, and
-    /// rejects proposals and reads. It leads only until another voter has its entries. Default: `false`.
-    ///
-    /// A witness saves the memory and the processor time of the state machine, but no disk space: it stores a copy of
-    /// the leader's snapshot. The setting may therefore change at any restart.
-    #[must_use]
-    pub const fn witness(mut self, is_witness: bool) -> Self {
-        self.config.witness = is_witness;
-        self
-    }
-
-    /// Limits all snapshot transfers in the cluster together while this node leads. A transfer must end before the sender
-    /// replaces its snapshot, or it starts again. Default: no limit.
-    #[must_use]
-    pub const fn snapshot_bandwidth(mut self, bytes_per_second: u64) -> Self {
-        self.config.snapshot_bandwidth = Some(bytes_per_second);
-        self
-    }
-
-    /// Sets whether this node, as a follower, sends its snapshot to other nodes on the leader's behalf. That spares the
-    /// leader's disk and network. If the transfer fails, the leader sends its own snapshot. Default: `false`.
-    #[must_use]
-    pub const fn serve_snapshots(mut self, serves: bool) -> Self {
-        self.config.serve_snapshots = serves;
         self
     }
 

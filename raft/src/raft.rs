@@ -309,7 +309,7 @@ impl Raft {
                 } else if self.node.is_hanging()
                     && self.node.replica.pipeline.commit() > self.node.replica.log.durable()
                 {
-                    // This node delivers only entries that its own disk holds. Another leader would also deliver those
+                    // This node holds unwritten entries in memory, and by default does not deliver those
                     // that the followers have committed without this disk.
                     self.become_follower(self.node.term, None, "its disk hangs");
                 }

@@ -78,7 +78,18 @@ impl ReplicatedLog for Raft {
 
     fn describe(&self, applied: LogIndex) -> Option<SnapshotMeta> {
         self.check_state_machine().ok()?;
-        self.node.replica.describe(applied)
+        // A snapshot must not become durable before the entry at which it ends.
+        let is_durable = self.durable_through(applied) == applied;
+        self.node.replica.describe(applied).filter(|_| is_durable)
+    }
+
+    fn durable_through(&self, delivered: LogIndex) -> LogIndex {
+        let replica = &self.node.replica;
+        if replica.pipeline.delivers_early {
+            delivered.min(replica.log.durable())
+        } else {
+            delivered
+        }
     }
 
     fn compact(&mut self, now: Instant, snapshot: SnapshotMeta) {

@@ -29,6 +29,7 @@ impl Raft {
         let log = restored.read_log(stored.founding.clone())?;
         let mut replica = stored.start(log, &restored, now)?;
         replica.pipeline.restores_snapshots = !config.witness;
+        replica.pipeline.delivers_early = config.apply_before_write && !config.witness;
         let mut node = Node {
             config,
             replica,

@@ -65,6 +65,7 @@ trait Node<'a> {
     fn poll(&mut self) -> Option<LogOutput<'a>>;
     fn deadline(&self) -> Option<Wake>;
     fn describe(&self, applied: LogIndex) -> Option<SnapshotMeta>;
+    fn durable_through(&self, delivered: LogIndex) -> LogIndex;
     fn status(&self) -> Status;
     fn check(&self);
     fn mark(&self) -> Option<&'static str>;
@@ -122,6 +123,10 @@ impl<'a, S: LogUnderTest> Node<'a> for TypedNode<'a, S> {
 
     fn describe(&self, applied: LogIndex) -> Option<SnapshotMeta> {
         self.log.describe(applied)
+    }
+
+    fn durable_through(&self, delivered: LogIndex) -> LogIndex {
+        self.log.durable_through(delivered)
     }
 
     fn status(&self) -> Status {
@@ -229,6 +234,10 @@ impl<'a> ReplicatedLog for AnyLog<'a> {
 
     fn describe(&self, applied: LogIndex) -> Option<SnapshotMeta> {
         self.0.describe(applied)
+    }
+
+    fn durable_through(&self, delivered: LogIndex) -> LogIndex {
+        self.0.durable_through(delivered)
     }
 
     fn compact(&mut self, now: Instant, snapshot: SnapshotMeta) {

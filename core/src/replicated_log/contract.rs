@@ -63,6 +63,12 @@ pub trait ReplicatedLog:
     /// already. The caller sets the size.
     fn describe(&self, applied: LogIndex) -> Option<SnapshotMeta>;
 
+    /// Returns the last of the entries up to `delivered` that is durable on this node. Only these can be loaded from the
+    /// storage, or end a snapshot. That is `delivered`, unless the log is configured to deliver before it has written.
+    fn durable_through(&self, delivered: LogIndex) -> LogIndex {
+        delivered
+    }
+
     /// Records that this snapshot is durable and current in the storage, so that the log may drop
     /// entries that the snapshot covers.
     fn compact(&mut self, now: Instant, snapshot: SnapshotMeta);

@@ -42,6 +42,8 @@ pub struct ApplyPipeline {
     pub proposals: PendingProposals,
     /// Whether an installed snapshot is delivered. A witness only stores it.
     pub restores_snapshots: bool,
+    /// Whether committed entries are delivered before they are durable on this node.
+    pub delivers_early: bool,
     pub(super) recovery: Recovery,
     pub(super) queue: ApplyQueue,
     /// When this node last led or heard from its leader.
@@ -75,6 +77,7 @@ impl ApplyPipeline {
             snapshot: None,
             proposals: PendingProposals::new(),
             restores_snapshots: true,
+            delivers_early: false,
             recovery: Recovery::KeepsTerms,
             queue: ApplyQueue::new(base),
             last_contact: Instant::START,
@@ -244,7 +247,7 @@ impl ApplyPipeline {
         self.has_work
     }
 
-    /// Delivers entries that are committed and durable on this node, as far as the window allows,
+    /// Delivers entries that are committed and, by default, durable here, as far as the window allows,
     /// and then answers the reads that waited for them. `unwrap` returns `None` for a run that
     /// the application receives as it is in the log.
     #[inline(never)]
@@ -257,7 +260,12 @@ impl ApplyPipeline {
         if let Some(snapshot) = self.queue.starts_from(self.snapshot.as_ref()) {
             outbox.event_now(LogEvent::Restore(snapshot));
         }
-        let through = self.commit.min(log.durable());
+        let stored = self.commit.min(log.durable());
+        let through = if self.delivers_early {
+            self.commit
+        } else {
+            stored
+        };
         let limit = self.settings.unapplied_bytes;
         while let Some(want) = self.queue.next(through, limit) {
             match log.chunk_at(want.first) {
@@ -269,7 +277,7 @@ impl ApplyPipeline {
                 None => {
                     let load = LogLoad::Entries {
                         after: want.first.previous(),
-                        through,
+                        through: stored,
                         max_bytes: self.settings.load_bytes,
                     };
                     self.queue.load(outbox.load(load));

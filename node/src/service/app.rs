@@ -71,6 +71,7 @@ where
         while let Some((request, _)) = self.taken.pop_front() {
             self.accept(log, now, request);
         }
+        self.durable = log.durable_through(self.delivered);
         busy |= self.poll_state_machine(cx, log, now)?;
         busy |= self.poll_snapshots(cx, log, now);
         if let Some(applier) = self.state_machine.running()
@@ -156,7 +157,7 @@ where
         }
         let fetch = self
             .fetches
-            .next_load(self.delivered, self.config.fetch_bytes);
+            .next_load(self.durable, self.config.fetch_bytes);
         fetch.map(|(key, load)| (key * 2, load))
     }
 

@@ -27,7 +27,7 @@ pub(super) struct Fetches {
 }
 
 impl Fetches {
-    /// Adds a fetch. `committed` is the last entry that is committed and durable on this node.
+    /// Adds a fetch. `committed` is the last entry that was delivered.
     pub(super) fn push(
         &mut self,
         after: LogIndex,
@@ -82,14 +82,16 @@ impl Fetches {
         self.queued.extend::<Vec<Fetch>>(reached);
     }
 
-    /// Returns the next load, with a key for its answer.
+    /// Returns the next load, with a key for its answer. The storage may still have replaced entries after `durable`.
     pub(super) fn next_load(
         &mut self,
-        committed: LogIndex,
+        durable: LogIndex,
         max_bytes: usize,
     ) -> Option<(u64, LogLoad)> {
         let fetch = loop {
-            let fetch = self.queued.pop_front()?;
+            let fetch = self
+                .queued
+                .pop_front_if(|fetch| fetch.after < durable || fetch.promise.is_abandoned())?;
             if !fetch.promise.is_abandoned() {
                 break fetch;
             }
@@ -97,7 +99,7 @@ impl Fetches {
         self.keys += 1;
         let load = LogLoad::Entries {
             after: fetch.after,
-            through: committed,
+            through: durable,
             max_bytes,
         };
         self.reading.insert(self.keys, fetch);

@@ -98,9 +98,16 @@ impl<L: ReplicatedLog> Service<L> {
         let busy = !done.is_empty();
         let before = self.applied;
         for one in done.drain(..) {
-            self.on_done(log, one, now)?;
+            self.on_done(one, now)?;
         }
         self.done = done;
+        if let Some((at, chunks)) = self
+            .frozen
+            .take_if(|(at, _)| log.durable_through(*at) == *at)
+            && let Some(ended) = self.snapshots.frozen(chunks, log.describe(at))
+        {
+            self.on_snapshot_ended(&ended);
+        }
         if self.applied > before {
             log.applied(now, self.applied);
             self.monitor.on_applied(self.applied, now);
@@ -108,7 +115,7 @@ impl<L: ReplicatedLog> Service<L> {
         Ok(busy)
     }
 
-    fn on_done(&mut self, log: &L, done: Done, now: Instant) -> Result<(), NodeError> {
+    fn on_done(&mut self, done: Done, now: Instant) -> Result<(), NodeError> {
         match done {
             Done::Applied(entries) => {
                 if let Some(clock) = entries.session_clock {
@@ -130,11 +137,7 @@ impl<L: ReplicatedLog> Service<L> {
             Done::Answered(promise, answer) => {
                 self.requests.on_answered(promise, answer, &mut self.wakers);
             }
-            Done::Frozen(at, chunks) => {
-                if let Some(ended) = self.snapshots.frozen(chunks, log.describe(at)) {
-                    self.on_snapshot_ended(&ended);
-                }
-            }
+            Done::Frozen(at, chunks) => self.frozen = Some((at, chunks)),
             Done::Backup(promise, frozen) => {
                 self.metrics.backups += u64::from(frozen.is_ok());
                 promise.resolve(frozen, &mut self.wakers);

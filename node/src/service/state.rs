@@ -62,6 +62,13 @@ pub(super) struct Service<L> {
     pub(super) snapshots: Snapshots,
     pub(super) restores: Restores,
     pub(super) fetches: Fetches,
+    /// The last delivered entry that is durable on this node.
+    pub(super) durable: LogIndex,
+    /// A frozen state and its index, until that entry is durable.
+    pub(super) frozen: Option<(
+        LogIndex,
+        Result<synod_core::Chunks, synod_core::StateMachineError>,
+    )>,
     pub(super) shutdown: Shutdown,
     /// Whether all requests were answered because the node has ended.
     ended: bool,
@@ -90,6 +97,8 @@ impl<L> Service<L> {
             snapshots,
             restores: Restores::default(),
             fetches: Fetches::default(),
+            durable: LogIndex::START,
+            frozen: None,
             shutdown: Shutdown::No,
             ended: false,
             metrics: Metrics::default(),

@@ -1,4 +1,4 @@
-//! Draws the features that are off by default: leases, priorities, witnesses, and paced and delegated snapshots.
+//! Draws the features that are off by default.
 
 use core::time::Duration;
 
@@ -14,6 +14,7 @@ pub(crate) struct Options {
     has_witnesses: bool,
     delegates_snapshots: bool,
     bytes_per_second: Option<u64>,
+    applies_early: bool,
 }
 
 impl Options {
@@ -26,6 +27,7 @@ impl Options {
             has_witnesses: rng.chance(400_000),
             delegates_snapshots: rng.chance(600_000),
             bytes_per_second: rng.chance(500_000).then(|| 4_000 << rng.below(5)),
+            applies_early: rng.chance(500_000) && !plan.machine.durable,
         }
     }
 
@@ -55,7 +57,9 @@ impl Options {
         if let Some(limit) = self.bytes_per_second {
             builder = builder.snapshot_bandwidth(limit);
         }
-        builder.serve_snapshots(self.delegates_snapshots && rng.chance(800_000))
+        builder
+            .serve_snapshots(self.delegates_snapshots && rng.chance(800_000))
+            .apply_before_write(self.applies_early)
     }
 }
 

@@ -138,6 +138,7 @@ fn no_option_breaks_raft() {
         .assert_reached(&[
             "bounded reads answered",
             "lost voters replaced",
+            "entries delivered before their write",
             "raft: snapshots delegated",
             "raft: witnesses that follow",
         ]);
