@@ -42,6 +42,7 @@ pub struct Config {
     pub(crate) priority: u32,
     pub(crate) witness: bool,
     pub(crate) serve_snapshots: bool,
+    pub(crate) quiesce_after: Option<Duration>,
     pub(crate) apply_before_write: bool,
     /// The limit in bytes per second.
     snapshot_bandwidth: Option<u64>,
@@ -90,6 +91,7 @@ impl Config {
                 priority: 0,
                 witness: false,
                 serve_snapshots: false,
+                quiesce_after: None,
                 apply_before_write: false,
                 snapshot_bandwidth: None,
                 #[cfg(feature = "planted")]
@@ -311,6 +313,7 @@ impl ConfigBuilder {
         let mut config = self.build()?;
         config.pre_vote = false;
         config.snapshot_bandwidth = None;
+        config.quiesce_after = None;
         config.identities = IdentitySource::Silent;
         config.timing.heartbeat = Duration::ZERO;
         config.timing.election_min = Duration::ZERO;
@@ -361,6 +364,11 @@ impl Config {
                 bytes_per_second,
                 heartbeat,
             });
+        }
+        if let Some(idle) = self.quiesce_after
+            && idle < max
+        {
+            return Err(ConfigError::QuiescesTooEarly { idle, max });
         }
         if self.witness && self.priority > 0 {
             return Err(ConfigError::WitnessWithPriority {

@@ -78,4 +78,12 @@ pub enum ConfigError {
         /// The priority.
         priority: u32,
     },
+    /// The leader must have time to notice lagging and silent peers before it stops its timers.
+    #[error("quiesce_after ({idle:?}) must be at least the longest election_timeout ({max:?})")]
+    QuiescesTooEarly {
+        /// The idle time.
+        idle: Duration,
+        /// The longest election time-out.
+        max: Duration,
+    },
 }

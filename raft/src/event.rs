@@ -82,6 +82,8 @@ pub enum RaftEvent {
         /// The snapshot.
         id: SnapshotId,
     },
+    /// This leader was idle, and has stopped its heartbeats until the next request or change of a link.
+    Quiesced,
 }
 
 impl From<IdentityEvent> for RaftEvent {

@@ -1,4 +1,4 @@
-//! The messages of leases, priorities, witnesses and delegated snapshots, and their encoding.
+//! The messages of the optional features, and their encoding.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -6,10 +6,10 @@ use core::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{SnapshotId, SnapshotMeta};
-use synod_core::{Decode, DecodeError, Encode, Instant, NodeId};
+use synod_core::{Decode, DecodeError, Encode, Instant, LogIndex, NodeId};
 
-use crate::Term;
 use crate::tagged::put;
+use crate::{Round, Term};
 
 /// A message of protocol version 2. It travels in a [`Propose`](crate::Body::Propose) with a reserved ticket, which a
 /// node of version 1 drops. A cluster with the default settings sends none.
@@ -59,6 +59,17 @@ pub enum Extension {
         /// The content.
         chunk: Bytes,
     },
+    /// An idle leader asks a follower to stop its election timer until a later round.
+    Quiesce {
+        /// The leader's round.
+        round: Round,
+        /// The end of the leader's log, which is committed.
+        last: LogIndex,
+    },
+    /// The follower has stopped its timer in this round.
+    Quiesced(Round),
+    /// The follower has restarted its timer, and needs heartbeats.
+    Wake,
 }
 
 /// The settings and snapshots of a follower. The default describes a follower that sends no profile.
@@ -85,6 +96,9 @@ mod tag {
     pub(super) const PROFILE: u8 = 4;
     pub(super) const SEND_CHUNK: u8 = 5;
     pub(super) const CHUNK: u8 = 6;
+    pub(super) const QUIESCE: u8 = 7;
+    pub(super) const QUIESCED: u8 = 8;
+    pub(super) const WAKE: u8 = 9;
 }
 
 impl Extension {
@@ -129,6 +143,9 @@ impl Extension {
                 put!(out, tag::CHUNK, meta, offset);
                 content = Some(chunk);
             }
+            Self::Quiesce { round, last } => put!(out, tag::QUIESCE, round, last),
+            Self::Quiesced(round) => put!(out, tag::QUIESCED, round),
+            Self::Wake => out.put_u8(tag::WAKE),
         }
         [fields.freeze()].into_iter().chain(content).collect()
     }
@@ -168,6 +185,12 @@ impl Extension {
                 offset: Decode::decode(input)?,
                 chunk: command(1),
             },
+            tag::QUIESCE => Self::Quiesce {
+                round: Decode::decode(input)?,
+                last: Decode::decode(input)?,
+            },
+            tag::QUIESCED => Self::Quiesced(Decode::decode(input)?),
+            tag::WAKE => Self::Wake,
             tag => {
                 let what = "raft extension";
                 return Err(DecodeError::Tag { what, tag });

@@ -6,13 +6,15 @@ use core::time::Duration;
 use bytes::Bytes;
 use synod_core::replicated_log::{Entries, LogPosition, SnapshotId, SnapshotMeta};
 use synod_core::replication::{Identified as _, LeaderLogNode as _};
-use synod_core::{Instant, LogIndex, NodeId};
+use synod_core::{Instant, LogIndex};
 
 use crate::message::{Append, SnapshotChunk};
 use crate::node::{Node, Note};
 use crate::planted::planted;
 use crate::snapshot::{self, Staged};
-use crate::{Body, Extension, Position, Round, Term, relay, witness};
+use crate::{Body, Position, Round, Term, witness};
+
+mod options;
 
 /// The time after which an idle follower repeats its introduction to the leader.
 const INTRODUCTION_INTERVAL: Duration = Duration::from_secs(5);
@@ -44,6 +46,8 @@ pub(crate) struct Follower {
     profile_at: Option<Instant>,
     /// When this node repeats its introduction.
     introduce_at: Instant,
+    /// Whether the election timer is stopped, at the request of an idle leader.
+    is_quiescent: bool,
 }
 
 impl Follower {
@@ -60,6 +64,7 @@ impl Follower {
             scheduled_ack: None,
             answer_wanted: false,
             is_term_durable: false,
+            is_quiescent: false,
             introduce_at: node.replica.now + INTRODUCTION_INTERVAL,
             profile_at: node.config.has_profile().then_some(Instant::START),
         }
@@ -74,7 +79,7 @@ impl Follower {
             }
             None => Instant::START,
         };
-        node.may_campaign().then(|| self.deadline.max(unbound))
+        (node.may_campaign() && !self.is_quiescent).then(|| self.deadline.max(unbound))
     }
 
     /// Restarts the election time-out.
@@ -94,6 +99,7 @@ impl Follower {
         self.heard = Some(node.replica.now);
         node.replica.pipeline.leader_contact(node.replica.now);
         self.restart_timeout(node);
+        self.is_quiescent &= round <= self.round;
         self.round = self.round.max(round);
     }
 
@@ -325,60 +331,6 @@ impl Follower {
                     self.scheduled_ack = None;
                 }
             }
-        }
-    }
-
-    /// Grants a lease to the leader, no longer than this node would wait after a restart.
-    pub(crate) fn on_lease(
-        &self,
-        node: &mut Node,
-        leader: NodeId,
-        requested: Instant,
-        duration: Duration,
-    ) {
-        let Some(terms) = node.config.lease.filter(|_| self.is_term_durable) else {
-            return;
-        };
-        let duration = duration.min(terms.duration);
-        if node
-            .grants
-            .grant((node.term, requested), node.replica.now + duration)
-        {
-            // Safe before any write: after a restart this node waits as if it had just granted a lease.
-            node.send_now(
-                leader,
-                Extension::Granted {
-                    requested,
-                    duration,
-                }
-                .into(),
-            );
-        }
-    }
-
-    /// Sends a chunk of this node's snapshot on the leader's behalf.
-    pub(crate) fn on_send_chunk(
-        &self,
-        node: &mut Node,
-        to: NodeId,
-        chunk: (SnapshotId, u64),
-        max_bytes: u32,
-    ) {
-        if node.config.serve_snapshots && self.is_term_durable {
-            relay::send_chunk(node, to, chunk, max_bytes as usize);
-        }
-    }
-
-    /// Sends this node's profile to the leader, and schedules a repetition in case that it is lost.
-    #[cold]
-    pub(crate) fn send_profile(&mut self, node: &mut Node) {
-        if let Some(leader) = node.replica.leader
-            && self.profile_at.is_some()
-            && self.is_term_durable
-        {
-            self.profile_at = Some(node.replica.now + node.config.timing.election_min);
-            // Safe before any write: a profile promises nothing.
-            node.send_now(leader, Extension::Profile(node.profile()).into());
         }
     }
 

@@ -16,12 +16,14 @@ use crate::progress::{Mode, Peer};
 use crate::{Membership, Round};
 use changes::Changes;
 use lease::Lease;
+use quiescence::Quiescence;
 use read::Reads;
 use snapshots::SnapshotBudget;
 
 mod changes;
 mod lease;
 mod priority;
+pub(crate) mod quiescence;
 mod read;
 mod replicate;
 mod snapshots;
@@ -41,6 +43,7 @@ pub(crate) struct Leader {
     forwarded: BTreeMap<NodeId, (u64, Ticket)>,
     pub(crate) reads: Reads,
     pub(crate) changes: Changes,
+    pub(crate) quiescence: Quiescence,
     lease: Lease,
     snapshots: SnapshotBudget,
     heartbeat_at: Instant,
@@ -72,6 +75,7 @@ impl Leader {
             forwarded: BTreeMap::new(),
             reads: Reads::new(opened),
             changes: Changes::default(),
+            quiescence: Quiescence::Busy,
             lease: Lease::default(),
             snapshots: SnapshotBudget::new(node),
             heartbeat_at: node.replica.now + node.config.timing.heartbeat,

@@ -279,7 +279,10 @@ impl Extension {
             Self::Lease { .. }
             | Self::Granted { .. }
             | Self::Profile(_)
-            | Self::SendChunk { .. } => true,
+            | Self::SendChunk { .. }
+            | Self::Quiesce { .. }
+            | Self::Quiesced(_)
+            | Self::Wake => true,
         }
     }
 }

@@ -55,6 +55,8 @@ pub(crate) struct Peer {
     pub(crate) copy_wanted: bool,
     /// The size of the chunk that is on its way to this witness.
     pub(crate) copy_bytes: usize,
+    /// Whether the peer has stopped its election timer. It counts as answering while its link lasts.
+    pub(crate) is_quiescent: bool,
     /// A committed entry that the peer lacked at a heartbeat, and the time of that heartbeat.
     awaited: Option<(LogIndex, Instant)>,
 }
@@ -134,6 +136,7 @@ impl Peer {
             profile: Profile::default(),
             copy_wanted: false,
             copy_bytes: 0,
+            is_quiescent: false,
             awaited: None,
         }
     }
@@ -269,7 +272,7 @@ impl Peer {
         self.linked
             && self.mode == Mode::Replicate
             && self.next.plus(MAX_UNSENT) > commit
-            && now.since(self.heard) <= timeout
+            && (self.is_quiescent || now.since(self.heard) <= timeout)
     }
 
     /// Starts to measure how long the peer takes to store `commit`, unless it still lacks an earlier entry.
@@ -357,6 +360,9 @@ impl Peer {
     pub(crate) const fn mode_name(&self) -> &'static str {
         match self.mode {
             Mode::Probe { .. } => "probe",
+            Mode::Replicate if self.is_quiescent => {
+                synod_core::replicated_log::PeerStatus::QUIESCENT
+            }
             Mode::Replicate => "replicate",
             Mode::Snapshot { .. } => "snapshot",
         }

@@ -10,7 +10,7 @@ use synod_quorum::{RaftQuorums, Verdict};
 
 use crate::election::Candidate;
 use crate::follower::Follower;
-use crate::leader::Leader;
+use crate::leader::{Leader, quiescence};
 use crate::node::{Node, Note, Replica};
 use crate::planted::planted;
 use crate::{Body, Term, relay, snapshot, witness};
@@ -67,12 +67,22 @@ impl Raft {
         request: impl FnOnce(&mut Leader, &mut Node) -> Result<T, Refusal>,
     ) -> Result<T, Rejected> {
         self.see(now);
+        self.wake();
         let answer = match &mut self.role {
             Role::Follower(_) | Role::Candidate(_) => Err(Refusal::NotLeader),
             Role::Leader(_) if self.node.replica.stopped => Err(Refusal::Stopped),
             Role::Leader(leader) => request(leader, &mut self.node),
         };
         answer.map_err(|refusal| self.node.replica.reject(None, refusal))
+    }
+
+    /// Restarts the timers of a quiescent node.
+    pub(crate) fn wake(&mut self) {
+        match &mut self.role {
+            Role::Leader(leader) => quiescence::wake(leader, &self.node),
+            Role::Follower(follower) => follower.wake(&mut self.node),
+            Role::Candidate(_) => {}
+        }
     }
 
     // Transitions between roles, one function each.
@@ -302,6 +312,7 @@ impl Raft {
         }
         let now = self.node.replica.now;
         match &mut self.role {
+            Role::Leader(leader) if leader.quiescence.is_reached() => {}
             Role::Leader(leader) => {
                 leader.tick(&self.node);
                 if !leader.has_quorum(&self.node) {

@@ -29,9 +29,12 @@ impl ReplicatedLog for Raft {
                 Ok(index) => Ok(node.replica.track_proposal(index, node.term.stamp())),
                 Err((refusal, entry)) => Err(node.replica.reject(Some(entry.payload), refusal)),
             },
-            Role::Follower(_) | Role::Candidate(_) => {
+            Role::Follower(follower) => {
+                // Also if the command is rejected: its client may have found the leader dead.
+                follower.wake(node);
                 node.replica.forward(command, node.config.forward)
             }
+            Role::Candidate(_) => node.replica.forward(command, node.config.forward),
         }
     }
 
@@ -55,7 +58,10 @@ impl ReplicatedLog for Raft {
                 leader.reads.add(node, ticket);
                 Ok(ticket)
             }
-            Role::Follower(_) => node.replica.forward_read(),
+            Role::Follower(follower) => {
+                follower.wake(node);
+                node.replica.forward_read()
+            }
             Role::Candidate(_) => Err(node.replica.reject(None, Refusal::NoLeader)),
         }
     }
@@ -94,6 +100,8 @@ impl ReplicatedLog for Raft {
 
     fn compact(&mut self, now: Instant, snapshot: SnapshotMeta) {
         self.see(now);
+        // A witness copies the new snapshot.
+        self.wake();
         snapshot::compact(&mut self.node, snapshot);
         if let Role::Follower(follower) = &mut self.role {
             follower.send_profile(&mut self.node);

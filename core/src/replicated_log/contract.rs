@@ -467,3 +467,8 @@ pub struct PeerStatus {
     /// When it last answered.
     pub heard: Option<Instant>,
 }
+
+impl PeerStatus {
+    /// The `state` of a peer that has the whole log, and has agreed to exchange no heartbeats while its link lasts.
+    pub const QUIESCENT: &'static str = "quiescent";
+}

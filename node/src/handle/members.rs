@@ -6,6 +6,7 @@
 use core::time::Duration;
 
 use futures::FutureExt as _;
+use synod_core::replicated_log::PeerStatus;
 use synod_core::{Change, Instant, LogIndex, NodeId, Refusal, Rejected, Role, Status};
 
 use super::request::Request;
@@ -215,7 +216,10 @@ impl<'a> Reconfiguration<'a> {
             let now = self.committed_membership().await?;
             let is_ready = |node: NodeId| {
                 let peer = now.peers.iter().find(|peer| peer.node == node);
-                let peer = peer.filter(|peer| peer.linked && peer.heard > Some(self.began));
+                let peer = peer.filter(|peer| {
+                    peer.linked
+                        && (peer.heard > Some(self.began) || peer.state == PeerStatus::QUIESCENT)
+                });
                 node == now.node || peer.is_some_and(|peer| peer.matched >= status.committed)
             };
             let missing = || voters.iter().copied().filter(|node| !is_ready(*node));

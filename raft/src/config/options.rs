@@ -70,4 +70,16 @@ impl ConfigBuilder {
         self.config.apply_before_write = applies;
         self
     }
+
+    /// Stops heartbeats and election timers after a time without proposals and linearizable reads, so that an idle group
+    /// costs no message and no wake-up. A request or a change of a link resumes them without delay. Set it on all members.
+    /// Default: never.
+    ///
+    /// The transport must report the links of failed nodes. A leader that hangs while its links stay up is replaced one
+    /// election time-out or two after the next request to another voter.
+    #[must_use]
+    pub const fn quiesce_after(mut self, idle: Duration) -> Self {
+        self.config.quiesce_after = Some(idle);
+        self
+    }
 }

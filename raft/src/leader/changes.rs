@@ -22,6 +22,11 @@ pub(crate) struct Changes {
 }
 
 impl Changes {
+    /// Whether a transfer is under way or planned.
+    pub(super) const fn is_handing_over(&self) -> bool {
+        self.transfer.is_some() || self.preferred.is_waiting()
+    }
+
     /// Attaches the ticket to the configuration of the new voters, once that is committed. Earlier, the entry could be
     /// displaced although the next leader completes the change.
     pub(super) fn on_commit(&mut self, node: &mut Node) {

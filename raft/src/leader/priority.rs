@@ -19,6 +19,10 @@ const MAX_DOUBLINGS: u32 = 6;
 pub(super) struct Preferred(Option<(NodeId, Instant)>);
 
 impl Preferred {
+    pub(super) const fn is_waiting(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// Returns the voter to hand over to now. The leader calls this with each heartbeat.
     pub(super) fn poll(&mut self, node: &mut Node, peers: &[Peer]) -> Option<NodeId> {
         let (own, now) = (rank(&node.profile()), node.replica.now);

@@ -10,7 +10,7 @@ use synod_core::replicated_log::{Entries, LogLoad};
 use synod_core::replication::LeaderLogNode as _;
 use synod_core::{Instant, LogIndex, NodeId};
 
-use super::{Leader, snapshots};
+use super::{Leader, quiescence, snapshots};
 use crate::message::{Append, Body, SnapshotChunk};
 use crate::node::Node;
 use crate::planted::planted;
@@ -28,6 +28,9 @@ impl Leader {
 
     #[inline(never)]
     fn replicate(&mut self, node: &mut Node) {
+        if node.config.quiesce_after.is_some() {
+            quiescence::wake_if_busy(self, node);
+        }
         self.replication_due = false;
         if node.write_open(node.term.stamp()) && planted!(node, CountUnwritten) {
             self.advance_commit(node);
@@ -45,6 +48,7 @@ impl Leader {
         }
         if self.heartbeat_due {
             self.lease.renew(node, &self.peers);
+            quiescence::on_heartbeat(self, node);
         }
         if self.peers.iter().any(Peer::can_be_forgotten) {
             self.peers.retain(|peer| !peer.can_be_forgotten());

@@ -9,6 +9,7 @@ use synod_core::replication::{Identified as _, Introduction};
 
 use super::{Raft, Role};
 use crate::follower::Follower;
+use crate::leader::quiescence;
 use crate::message::{ForwardOutcome, ForwardRefusal};
 use crate::node::Node;
 use crate::{Body, Extension, Message, Round, Term, election};
@@ -35,6 +36,7 @@ impl Raft {
                 Ok(_) | Err(_) => self.node.replica.drop_message(),
             },
             Body::Vote { pre: true, last } => {
+                self.wake();
                 let led = self.is_led();
                 election::on_pre_vote(&mut self.node, from, term, last, led);
             }
@@ -152,6 +154,13 @@ impl Raft {
             ) => {
                 leader.on_granted(node, from, requested, duration);
             }
+            (Extension::Quiesce { round, last }, Role::Follower(follower)) if is_leader => {
+                follower.on_quiesce(node, from, round, last)
+            }
+            (Extension::Quiesced(round), Role::Leader(leader)) => {
+                quiescence::on_quiesced(leader, from, round)
+            }
+            (Extension::Wake, Role::Leader(leader)) => quiescence::wake(leader, node),
             (Extension::Profile(profile), Role::Leader(leader)) => leader.on_profile(from, profile),
             (
                 Extension::SendChunk {
@@ -179,7 +188,10 @@ impl Raft {
                 | Extension::Granted { .. }
                 | Extension::Profile(_)
                 | Extension::SendChunk { .. }
-                | Extension::Chunk { .. },
+                | Extension::Chunk { .. }
+                | Extension::Quiesce { .. }
+                | Extension::Quiesced(_)
+                | Extension::Wake,
                 _,
             ) => node.replica.drop_message(),
         }

@@ -94,7 +94,8 @@ impl Machine for Raft {
         let node = &mut self.node;
         node.replica.relink(peer, link);
         node.identity_relinked(peer, matches!(link, Link::Up(_)));
-        if node.replica.leader == Some(peer) {
+        self.wake();
+        if self.node.replica.leader == Some(peer) {
             self.node.replica.abandon_forwards();
         }
         let node = &mut self.node;
@@ -144,6 +145,7 @@ impl Machine for Raft {
             return None;
         }
         let own = match &self.role {
+            Role::Leader(leader) if leader.quiescence.is_reached() => None,
             Role::Leader(leader) => Some(Wake {
                 at: leader.deadline(),
                 why: "heartbeat or commit",

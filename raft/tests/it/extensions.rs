@@ -6,7 +6,7 @@ use bytes::Bytes;
 use synod_core::machine::{StorageId, Ticket};
 use synod_core::replicated_log::{SnapshotId, SnapshotMeta, Stamp};
 use synod_core::{Encode, Instant, LogIndex, ReplicatedLog};
-use synod_raft::{Body, Extension, Message, Profile, Term};
+use synod_raft::{Body, Extension, Message, Profile, Round, Term};
 
 use crate::cluster::n;
 use crate::solo::{Solo, acks, append, at};
@@ -37,6 +37,15 @@ fn the_bytes_are_pinned() {
     let mut profile = Profile::default();
     (profile.priority, profile.is_witness, profile.snapshot) = (3, true, Some(ID));
     for (extension, golden) in [
+        (
+            Extension::Quiesce {
+                round: Round(2),
+                last: LogIndex(3),
+            },
+            "07 0200000000000000 0300000000000000",
+        ),
+        (Extension::Quiesced(Round(2)), "08 0200000000000000"),
+        (Extension::Wake, "09"),
         (
             Extension::Lease {
                 requested,

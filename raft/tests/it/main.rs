@@ -31,6 +31,7 @@ mod out_of_range;
 mod outputs;
 mod pitfalls;
 mod priorities;
+mod quiescence;
 mod reads;
 mod regressions;
 mod released_api;

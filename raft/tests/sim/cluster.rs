@@ -24,6 +24,8 @@ pub(crate) struct Cluster {
     pub(crate) lease_bug: Option<synod_raft::planted::LeaseBug>,
     /// Whether each seed draws [`Options`].
     pub(crate) has_options: bool,
+    /// Whether idle nodes stop their timers.
+    pub(crate) quiesces: bool,
     /// A change to the plan of every seed.
     pub(crate) focus: Option<fn(&mut Plan)>,
 }
@@ -48,6 +50,9 @@ impl SystemUnderTest for Cluster {
         let settings = Settings::draw(start.plan);
         if let Some(options) = self.options(start.plan) {
             builder = options.give(builder, &start, Duration::from_millis(settings.shortest));
+        }
+        if self.quiesces {
+            builder = builder.quiesce_after(Duration::from_millis(settings.longest));
         }
         if let Some(bug) = self.lease_bug {
             builder = builder.danger_plant_lease(bug);
@@ -131,6 +136,7 @@ impl SystemUnderTest for Cluster {
             RaftEvent::SnapshotOffered { .. } => Some("raft: snapshots offered"),
             RaftEvent::SnapshotInstalled { .. } => Some("raft: snapshots installed"),
             RaftEvent::SnapshotDelegated { .. } => Some("raft: snapshots delegated"),
+            RaftEvent::Quiesced => Some("raft: quiescent leaders"),
             RaftEvent::Truncated { .. } => Some("raft: logs truncated"),
             RaftEvent::TransferTimedOut { .. } => Some("raft: transfers timed out"),
             RaftEvent::Compacted { .. } => Some("raft: logs compacted"),

@@ -143,3 +143,21 @@ fn no_option_breaks_raft() {
             "raft: witnesses that follow",
         ]);
 }
+
+#[test]
+fn quiescent_clusters_survive_faults() {
+    let focus = |plan: &mut Plan| {
+        plan.work.clients = 2;
+        plan.think = synod_sim::DurationRange::millis(300, 4_000);
+    };
+    let cluster = Cluster {
+        has_options: true,
+        quiesces: true,
+        focus: Some(focus),
+        ..Cluster::default()
+    };
+    Campaign::from_env(BASE, 120)
+        .replay_with("SYNOD_SEED={seed} cargo test -p synod-raft --test sim quiescent")
+        .run(&Simulation::new(cluster, Kv))
+        .assert_reached(&["raft: quiescent leaders"]);
+}

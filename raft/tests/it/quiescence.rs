@@ -1,0 +1,132 @@
+//! Idle groups without heartbeats.
+
+use synod_core::machine::Link;
+use synod_core::{Change, Machine, ReadLevel, ReplicatedLog, Role};
+use synod_raft::Config;
+
+use crate::cluster::{Cluster, ms, n};
+use crate::voters::{is_committed, led, led_with};
+
+/// Returns three voters and a learner that have been silent for much longer than any time-out.
+fn quiescent() -> Cluster {
+    let mut cluster = led_with(3, 1, |builder| builder.quiesce_after(ms(1_000)));
+    assert!(falls_silent(&mut cluster));
+    cluster
+}
+
+fn falls_silent(cluster: &mut Cluster) -> bool {
+    cluster.run(ms(5_000));
+    let messages = cluster.messages;
+    cluster.run(ms(5_000));
+    let mut running = cluster.servers.values().filter(|server| server.up);
+    cluster.messages == messages && running.all(|server| server.raft.deadline().is_none())
+}
+
+fn unlink(cluster: &mut Cluster, at: u64, peer: u64) {
+    let now = cluster.now;
+    cluster.raft(at).link(now, n(peer), Link::Down);
+}
+
+#[test]
+fn requests_are_answered_without_delay_or_election() {
+    let mut cluster = quiescent();
+    let term = cluster.raft(1).status().era;
+    for id in (1..=4).map(n) {
+        let ticket = cluster.propose(id, "b").unwrap();
+        cluster.run(ms(10));
+        assert!(is_committed(&cluster, id, ticket));
+        assert!((1..=3).all(|id| cluster.raft(id).deadline().is_some()));
+        assert!(falls_silent(&mut cluster));
+        let ticket = cluster.read(id, ReadLevel::Linearizable).unwrap();
+        cluster.settle();
+        assert!(cluster.outcome(id, ticket)[0].starts_with("read"));
+        assert!(falls_silent(&mut cluster));
+    }
+    let now = cluster.now;
+    cluster.raft(1).tick(now);
+    assert_eq!(
+        (cluster.leader(), cluster.raft(1).status().era),
+        (Some(n(1)), term)
+    );
+}
+
+#[test]
+fn voters_and_leader_change_without_a_retry() {
+    let mut cluster = quiescent();
+    let (now, voters) = (cluster.now, Change::Voters([1, 2, 4].map(n).to_vec()));
+    cluster.raft(1).reconfigure(now, voters).unwrap();
+    assert!(falls_silent(&mut cluster));
+    let (now, successor) = (cluster.now, cluster.raft(1).successor().unwrap());
+    cluster.raft(1).transfer(now, successor).unwrap();
+    cluster.settle();
+    assert_eq!(cluster.leader(), Some(successor));
+}
+
+#[test]
+fn a_leader_whose_links_end_is_replaced_and_catches_up_later() {
+    let mut cluster = quiescent();
+    cluster.crash(n(1));
+    (2..=4).for_each(|id| unlink(&mut cluster, id, 1));
+    cluster.run(ms(200));
+    let leader = cluster.leader().expect("as soon as with heartbeats");
+    cluster.propose(leader, "b").unwrap();
+    assert!(falls_silent(&mut cluster));
+    cluster.restart(n(1));
+    assert!(falls_silent(&mut cluster));
+    assert_eq!(cluster.commands(1), ["a", "b"]);
+}
+
+#[test]
+fn a_silent_leader_is_replaced_after_a_request_and_answers_no_read() {
+    let mut cluster = quiescent();
+    cluster.isolate(n(1));
+    cluster.propose(n(2), "lost").unwrap();
+    cluster.run(ms(1_500));
+    assert!(cluster.raft(3).status().leader.is_some_and(|id| id != n(1)));
+    let ticket = cluster.read(n(1), ReadLevel::Linearizable).unwrap();
+    cluster.run(ms(1_000));
+    assert!(cluster.outcome(n(1), ticket)[0].starts_with("refused"));
+    assert_ne!(cluster.raft(1).status().role, Role::Leader);
+}
+
+#[test]
+fn one_broken_link_deposes_no_leader() {
+    let mut cluster = quiescent();
+    let term = cluster.raft(3).status().era;
+    unlink(&mut cluster, 1, 2);
+    unlink(&mut cluster, 2, 1);
+    cluster.run(ms(20_000));
+    assert_eq!(cluster.raft(3).status().era, term);
+}
+
+#[test]
+fn heartbeats_continue_for_a_node_without_the_option() {
+    let mut cluster = led(3, 0);
+    for id in [1, 2] {
+        cluster.restart_with(n(id), move |builder| {
+            builder.quiesce_after(ms(1_000)).priority(id as u32)
+        });
+    }
+    assert!(!falls_silent(&mut cluster));
+    let term = cluster.raft(3).status().era;
+    cluster.run(ms(10_000));
+    assert_eq!(
+        (cluster.leader(), cluster.raft(3).status().era),
+        (Some(n(2)), term)
+    );
+}
+
+#[test]
+fn a_hand_over_by_priority_comes_first() {
+    let mut cluster = quiescent();
+    cluster.restart_with(n(3), |builder| builder.priority(1));
+    assert!(falls_silent(&mut cluster));
+    assert_eq!(cluster.leader(), Some(n(3)));
+}
+
+#[test]
+fn the_idle_time_is_at_least_an_election_timeout() {
+    let build = |idle| Config::builder(n(1)).quiesce_after(ms(idle)).build();
+    assert!(build(600).is_ok());
+    assert!(build(599).unwrap_err().to_string().contains("(599ms)"));
+}
