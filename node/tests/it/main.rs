@@ -28,6 +28,7 @@ mod driver_whole;
 mod monitoring;
 mod one_process;
 mod raft_cluster;
+mod raft_options;
 mod released_api;
 mod stream_clusters;
 mod stream_conform;

@@ -148,3 +148,16 @@ fn a_voter_gets_its_snapshot_before_a_witness_gets_a_copy() {
     cluster.run(ms(700));
     assert_eq!(stored(&mut cluster, 3), LEADERS);
 }
+
+#[test]
+fn a_diverged_state_is_replaced_by_a_restart_as_a_witness() {
+    let mut cluster = led_with(3, 0, slow);
+    commit_and_compact(&mut cluster, "b", &[(3, "diverged")]);
+    cluster.restart_with(n(3), witness);
+    commit_and_compact(&mut cluster, "c", &[(1, LEADERS)]);
+    cluster.run(ms(2_000));
+    cluster.restart(n(3));
+    cluster.settle();
+    assert_eq!(stored(&mut cluster, 3), LEADERS);
+    assert!(has_delivered(&mut cluster));
+}
