@@ -57,6 +57,8 @@ pub(crate) struct Peer {
     pub(crate) copy_bytes: usize,
     /// Whether the peer has stopped its election timer. It counts as answering while its link lasts.
     pub(crate) is_quiescent: bool,
+    /// The round of the last quiescence. Until the peer answers a later one, `heard` is only presumed.
+    pub(crate) quiesced_in: Option<Round>,
     /// A committed entry that the peer lacked at a heartbeat, and the time of that heartbeat.
     awaited: Option<(LogIndex, Instant)>,
 }
@@ -137,6 +139,7 @@ impl Peer {
             copy_wanted: false,
             copy_bytes: 0,
             is_quiescent: false,
+            quiesced_in: None,
             awaited: None,
         }
     }

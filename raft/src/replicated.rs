@@ -19,10 +19,11 @@ impl ReplicatedLog for Raft {
 
     fn propose(&mut self, now: Instant, command: Bytes) -> Result<Ticket, Rejected> {
         self.see(now);
-        let node = &mut self.node;
-        if node.config.witness {
-            return Err(witness::reject(node, Some(command)));
+        if self.node.config.witness {
+            self.wake();
+            return Err(witness::reject(&self.node, Some(command)));
         }
+        let node = &mut self.node;
         let command = node.replica.admit(command)?;
         match &mut self.role {
             Role::Leader(leader) => match leader.propose(node, Entry::command(command)) {
@@ -40,7 +41,7 @@ impl ReplicatedLog for Raft {
 
     fn read(&mut self, now: Instant, level: ReadLevel) -> Result<Ticket, Rejected> {
         self.see(now);
-        self.check_state_machine()?;
+        self.check_state_machine().inspect_err(|_| self.wake())?;
         let node = &mut self.node;
         let level = match &self.role {
             _ if level != ReadLevel::Lease || node.config.lease.is_none() => level,
@@ -91,11 +92,21 @@ impl ReplicatedLog for Raft {
 
     fn durable_through(&self, delivered: LogIndex) -> LogIndex {
         let replica = &self.node.replica;
-        if replica.pipeline.delivers_early {
-            delivered.min(replica.log.durable())
-        } else {
+        if !replica.pipeline.delivers_early {
             delivered
+        } else if replica.pipeline.is_installing() {
+            // The log counts the snapshot as durable, while the disk may still have replaced entries.
+            LogIndex::START
+        } else {
+            delivered.min(replica.log.durable())
         }
+    }
+
+    fn joint_since(&self) -> Option<LogIndex> {
+        self.node
+            .membership()
+            .is_joint()
+            .then(|| self.node.replica.configs.since())
     }
 
     fn compact(&mut self, now: Instant, snapshot: SnapshotMeta) {

@@ -63,6 +63,11 @@ pub trait ReplicatedLog:
     /// already. The caller sets the size.
     fn describe(&self, applied: LogIndex) -> Option<SnapshotMeta>;
 
+    /// Returns the index of the current configuration if it is joint. A status lists its old and new voters together.
+    fn joint_since(&self) -> Option<LogIndex> {
+        None
+    }
+
     /// Returns the last of the entries up to `delivered` that is durable on this node. Only these can be loaded from the
     /// storage, or end a snapshot. That is `delivered`, unless the log is configured to deliver before it has written.
     fn durable_through(&self, delivered: LogIndex) -> LogIndex {

@@ -18,7 +18,8 @@ const RETRY: Duration = Duration::from_millis(20);
 
 impl Handle {
     /// Changes the membership if the leader still has the voters and learners of `seen`, a status of any node. Two
-    /// operators that derive changes from the same status then cannot overwrite each other.
+    /// operators that derive changes from the same status then cannot overwrite each other. A joint configuration must be
+    /// committed in `seen`.
     ///
     /// # Errors
     ///

@@ -254,6 +254,7 @@ impl<L: ReplicatedLog> Service<L> {
                 // Another node may not know the latest members. The log refers to the leader there.
                 if status.role != synod_core::Role::Leader
                     || (status.voters, status.learners) == (seen.voters, seen.learners)
+                        && log.joint_since() <= Some(seen.committed)
                 {
                     requests.add_proposal(log.reconfigure(now, change), promise, wakers);
                 } else {

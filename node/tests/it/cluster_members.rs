@@ -254,3 +254,22 @@ async fn of_two_conditional_changes_from_one_status_the_second_is_refused() {
     );
     cluster.assert_members(&[leader.node(), a], &[b]).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_conditional_change_distinguishes_joint_configurations_of_the_same_voters() {
+    let (_cluster, leader, [a, b]) = Cluster::three().await;
+    let enter = |other| leader.reconfigure(Change::EnterJoint(vec![leader.node(), other]));
+    enter(a).await.unwrap();
+    let seen = leader.status().await.unwrap();
+    leader
+        .reconfigure_if(&seen, Change::RevertJoint)
+        .await
+        .unwrap();
+    enter(b).await.unwrap();
+    assert!(
+        leader
+            .reconfigure_if(&seen, Change::LeaveJoint)
+            .await
+            .is_err()
+    );
+}

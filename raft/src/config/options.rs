@@ -76,7 +76,8 @@ impl ConfigBuilder {
     /// Default: never.
     ///
     /// The transport must report the links of failed nodes. A leader that hangs while its links stay up is replaced one
-    /// election time-out or two after the next request to another voter.
+    /// election time-out or two after the next request to another voter. A quiescent leader refuses a change of the
+    /// voters and wakes; repeat the change after a round trip.
     #[must_use]
     pub const fn quiesce_after(mut self, idle: Duration) -> Self {
         self.config.quiesce_after = Some(idle);

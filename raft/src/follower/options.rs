@@ -75,7 +75,9 @@ impl Follower {
         let replica = &node.replica;
         let is_idle = replica.pipeline.commit() == last
             && replica.log.last() == last
-            && replica.outbox.is_settled();
+            && replica.outbox.is_settled()
+// Without heartbeats, a proposal that waits for a slow state machine would be given up as unknown.
+&& !replica.pipeline.proposals.any_pending();
         if node.config.quiesce_after.is_some() && is_idle && round == self.round {
             self.is_quiescent = true;
             node.send(leader, Extension::Quiesced(round).into());

@@ -87,6 +87,7 @@ pub(crate) fn wake(leader: &mut Leader, node: &Node) {
         if core::mem::take(&mut peer.is_quiescent) && was.is_reached() {
             // The silence was agreed on, so each peer gets a whole time-out.
             peer.heard = node.replica.now;
+            peer.quiesced_in = Some(leader.reads.round);
         }
     }
     leader.reads.round_wanted = true;

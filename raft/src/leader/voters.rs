@@ -53,8 +53,15 @@ pub(super) fn joint(node: &Node, peers: &[Peer], new: RaftQuorums) -> Result<Mem
     for peer in peers.iter().filter(answers) {
         node.replica.identity.check_version(peer.id)?;
     }
+    // A quiescent peer may have failed since, and the joint configuration would then stop the cluster.
+    let is_awake = |id| {
+        peers
+            .iter()
+            .any(|peer| peer.id == id && Some(peer.round_acked) > peer.quiesced_in)
+    };
     let is_ready = |id: NodeId| {
-        id == replica.id() || joint.storage_of(id).is_some() && has_caught_up(node, peers, id)
+        id == replica.id()
+            || joint.storage_of(id).is_some() && is_awake(id) && has_caught_up(node, peers, id)
     };
     let voters = new.members().iter().copied();
     let ready = new

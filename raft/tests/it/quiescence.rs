@@ -51,9 +51,14 @@ fn requests_are_answered_without_delay_or_election() {
 }
 
 #[test]
-fn voters_and_leader_change_without_a_retry() {
+fn a_change_of_the_voters_needs_fresh_answers_and_a_transfer_does_not() {
     let mut cluster = quiescent();
     let (now, voters) = (cluster.now, Change::Voters([1, 2, 4].map(n).to_vec()));
+    cluster
+        .raft(1)
+        .reconfigure(now, voters.clone())
+        .unwrap_err();
+    cluster.settle();
     cluster.raft(1).reconfigure(now, voters).unwrap();
     assert!(falls_silent(&mut cluster));
     let (now, successor) = (cluster.now, cluster.raft(1).successor().unwrap());
@@ -129,4 +134,13 @@ fn the_idle_time_is_at_least_an_election_timeout() {
     let build = |idle| Config::builder(n(1)).quiesce_after(ms(idle)).build();
     assert!(build(600).is_ok());
     assert!(build(599).unwrap_err().to_string().contains("(599ms)"));
+}
+
+#[test]
+fn a_request_wakes_a_witness() {
+    let mut cluster = quiescent();
+    cluster.restart_with(n(3), |builder| builder.witness(true));
+    assert!(falls_silent(&mut cluster));
+    cluster.propose(n(3), "rejected").unwrap_err();
+    assert!(cluster.raft(3).deadline().is_some());
 }

@@ -207,3 +207,22 @@ fn a_peer_of_the_first_release_gets_the_snapshot_of_the_leader() {
     cluster.run(ms(500));
     assert_eq!(stored(&mut cluster, 4), LEADERS);
 }
+
+#[test]
+fn a_snapshot_that_is_being_written_makes_no_early_entry_durable() {
+    let mut cluster = led_with(3, 0, |builder| slow(builder).apply_before_write(true));
+    cluster.stuck.push(n(3));
+    cluster.propose(n(1), "early").unwrap();
+    cluster.run(ms(10));
+    assert_eq!(cluster.commands(3), ["a", "early"]);
+    let early = cluster.raft(3).status().committed;
+    assert_eq!(cluster.raft(3).durable_through(early), early.previous());
+    assert_eq!(cluster.raft(3).describe(early), None);
+    cluster.isolate(n(3));
+    commit_and_compact(&mut cluster, "b", &[(1, "s")]);
+    cluster.heal();
+    cluster.connect();
+    cluster.run(ms(200));
+    assert!(cluster.raft(3).status().compacted > early);
+    assert!(cluster.raft(3).durable_through(early) < early);
+}
