@@ -58,7 +58,7 @@ fn a_change_of_the_voters_needs_fresh_answers_and_a_transfer_does_not() {
         .raft(1)
         .reconfigure(now, voters.clone())
         .unwrap_err();
-    cluster.settle();
+    cluster.run(ms(10));
     cluster.raft(1).reconfigure(now, voters).unwrap();
     assert!(falls_silent(&mut cluster));
     let (now, successor) = (cluster.now, cluster.raft(1).successor().unwrap());
