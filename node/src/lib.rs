@@ -10,6 +10,7 @@ pub mod driver;
 mod error;
 pub mod handle;
 mod mailbox;
+pub mod multiplex;
 mod released;
 mod service;
 pub mod stream;
@@ -30,9 +31,9 @@ pub use service::{Config, ConfigBuilder, ConfigError, Node, OpenError};
 pub use bytes::Bytes;
 pub use synod_core::io::StorageError;
 pub use synod_core::{
-    self, Change, Chunks, Clock, ClusterId, LogIndex, LogStorage, NodeId, ReadLevel, Rejected,
-    Role, SessionLimits, SessionToken, Sessions, StateMachine, StateMachineError, Status, Storage,
-    Transport,
+    self, Change, Chunks, Clock, ClusterId, GroupId, LogIndex, LogStorage, NodeId, ReadLevel,
+    Rejected, Role, SessionLimits, SessionToken, Sessions, StateMachine, StateMachineError, Status,
+    Storage, Transport,
 };
 
 /// Names under which these were released earlier.

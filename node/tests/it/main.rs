@@ -26,6 +26,8 @@ mod driver_streams;
 mod driver_support;
 mod driver_whole;
 mod monitoring;
+mod multiplex_links;
+mod multiplex_tcp;
 mod one_process;
 mod raft_cluster;
 mod raft_options;
