@@ -6,10 +6,11 @@ use core::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{SnapshotId, SnapshotMeta};
+use synod_core::replication::Round;
 use synod_core::{Decode, DecodeError, Encode, Instant, LogIndex, NodeId};
 
+use crate::Term;
 use crate::tagged::put;
-use crate::{Round, Term};
 
 /// A message of protocol version 2. It travels in a [`Propose`](crate::Body::Propose) with a reserved ticket, which a
 /// node of version 1 drops. A cluster with the default settings sends none.
