@@ -16,8 +16,8 @@ use crate::message::{Body, Notification, PeerState, Vote};
 use crate::node::Node;
 use crate::{Session, ZabEvent};
 
-/// The most committed entries that are not sent yet to a successor.
-const MAX_UNSENT: u64 = 1_000;
+/// The most committed entries that are not durable yet at a successor.
+const MAX_LAG: u64 = 1_000;
 
 /// A transfer that is under way.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -42,7 +42,7 @@ impl Transfer {
         let has_caught_up = |learner: &&Learner| {
             learner.id == to
                 && learner.counts()
-                && learner.next.plus(MAX_UNSENT) > node.replica.pipeline.commit()
+                && learner.matched.plus(MAX_LAG) >= node.replica.pipeline.commit()
                 && now.since(learner.heard) <= timeout
         };
         let Some(successor) = learners.iter().find(has_caught_up) else {

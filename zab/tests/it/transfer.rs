@@ -264,3 +264,18 @@ fn repeated_transfers_keep_no_leader_without_a_quorum() {
         assert_eq!(cluster.leader(), None);
     }
 }
+
+#[test]
+fn a_successor_whose_disk_lags_is_refused_although_it_was_sent_every_entry() {
+    for (lag, is_accepted) in [(1_000, true), (1_001, false)] {
+        let [mut cluster, _] = clusters(3);
+        cluster.stuck = vec![n(1)];
+        let now = cluster.now;
+        for _ in 0..lag {
+            cluster.zab(3).propose(now, "a".into()).unwrap();
+        }
+        cluster.run(ms(50));
+        assert_eq!(cluster.zab(3).status().committed, i(lag));
+        assert_eq!(transfer(&mut cluster, 3, 1).is_ok(), is_accepted, "{lag}");
+    }
+}
