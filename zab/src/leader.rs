@@ -378,7 +378,7 @@ impl Leader {
     }
 
     fn abort_failed_transfer(&mut self, node: &mut Node) {
-        let has_failed = |transfer: &mut Transfer| !transfer.is_viable(node, &self.learners);
+        let has_failed = |transfer: &mut Transfer| !transfer.is_viable(&self.learners);
         let Some(transfer) = self.transfer.take_if(has_failed) else {
             return;
         };
@@ -436,6 +436,9 @@ impl Leader {
             self.announce_commit_at = None;
             self.commit_due = true;
             self.flush_due = true;
+        }
+        if let Some(transfer) = &mut self.transfer {
+            transfer.has_expired = now >= transfer.until;
         }
         if timing.sync_limit.is_zero() {
             return Ok(());

@@ -27,6 +27,9 @@ pub(crate) struct Transfer {
     session: Session,
     /// The time at which the leader gives up.
     pub(super) until: Instant,
+    /// Whether a tick has reached `until`. Other inputs do not end the transfer, because `until` is always reached in
+    /// an exploration, where time stands still.
+    pub(super) has_expired: bool,
     pub(super) is_nominated: bool,
 }
 
@@ -52,13 +55,14 @@ impl Transfer {
             to,
             session: successor.session,
             until: now + timeout,
+            has_expired: false,
             is_nominated: false,
         })
     }
 
     /// Whether the transfer is within its time, and the successor's session lasts.
-    pub(super) fn is_viable(&self, node: &Node, learners: &Learners) -> bool {
-        node.replica.now < self.until && self.successor(learners).is_some()
+    pub(super) fn is_viable(&self, learners: &Learners) -> bool {
+        !self.has_expired && self.successor(learners).is_some()
     }
 
     /// Nominates the successor, once the whole log is committed and the successor has it.

@@ -53,6 +53,7 @@ impl Home {
             open: Vec::new(),
             reading: None,
             round: 0,
+            is_nominated: false,
             view: View {
                 role: Role::Candidate,
                 standing: PeerState::Looking,

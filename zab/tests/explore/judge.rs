@@ -135,7 +135,7 @@ impl Past {
             Deed::Compact => &mut left.snapshots,
             Deed::Slow => &mut left.slows,
             Deed::Break(_) => &mut left.breaks,
-            Deed::Follow(_) | Deed::Finish => return,
+            Deed::Follow(_) | Deed::Transfer(_) | Deed::Finish => return,
         };
         *spent = spent.saturating_sub(1);
     }

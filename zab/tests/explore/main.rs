@@ -22,6 +22,7 @@ mod planted;
 #[path = "../../../paxos/tests/explore/search.rs"]
 mod search;
 mod setups;
+mod transfer;
 mod view;
 mod world;
 mod zab;

@@ -35,6 +35,8 @@ pub(crate) enum Deed {
     Propose(u8),
     /// The node is asked to change the voters to the next set.
     Change(u8),
+    /// The node is asked to transfer the leadership to the given node. Only scripts have this event.
+    Transfer(NodeId),
     /// The node receives a read.
     Read,
     /// The node takes a snapshot of all entries that it has applied, and compacts its log.
@@ -77,6 +79,8 @@ pub(crate) struct Member {
     pub(crate) reading: Option<Ghost<u64>>,
     /// The round of the node's election.
     pub(crate) round: u64,
+    /// Whether a leader has nominated this node since its last election.
+    pub(crate) is_nominated: bool,
     pub(crate) view: View,
 }
 
@@ -137,6 +141,7 @@ impl Told {
                     Word::Up => member.zab.link(NOW, envelope.from, Link::Up(LINK)),
                     Word::Says(message) => {
                         let Envelope { from, to, link, .. } = **envelope;
+                        member.is_nominated |= nominee(&message.body) == Some(to);
                         let message = message.clone();
                         let envelope = Envelope {
                             from,
@@ -193,6 +198,7 @@ impl Told {
                     member.open.push((Ghost(ticket.0), VOTERS));
                 }
             }
+            Deed::Transfer(to) => member.zab.transfer(NOW, to).unwrap(),
             Deed::Read => {
                 if let Ok(ticket) = member.zab.read(NOW, ReadLevel::Linearizable) {
                     member.reading = Some(Ghost(ticket.0));
@@ -308,9 +314,13 @@ impl Told {
         }
     }
 
-    /// Sends a message, unless it is a vote. Of an election, only the outcome is explored.
+    /// Sends a message, unless it belongs to an election, of which only the outcome is explored.
     fn send(&mut self, envelope: Envelope<Message>) {
         match &envelope.message.body {
+            body if nominee(body).is_some() => {}
+            // The node accepts its nomination.
+            Body::Vote(vote) if self.member.is_nominated && vote.standing == PeerState::Leading => {
+            }
             Body::Vote(_) | Body::Ask { .. } => return,
             Body::NewEpoch { epoch, .. } => self.sights.push(Sight::Said(epoch.0)),
             Body::AckEpoch(history) => self.sights.push(Sight::Said(history.epoch.0)),
@@ -350,7 +360,10 @@ impl Told {
                 self.member.applied = meta.index().0;
                 self.member.zab.applied(NOW, meta.index());
             }
-            LogEvent::Detail(ZabEvent::Election { round }) => self.member.round = round,
+            LogEvent::Detail(ZabEvent::Election { round }) => {
+                self.member.round = round;
+                self.member.is_nominated = false;
+            }
             LogEvent::Role(_) | LogEvent::Detail(_) => {}
         }
     }
@@ -394,4 +407,13 @@ impl Told {
         self.member.applied = entries.last().0;
         self.member.zab.applied(NOW, entries.last());
     }
+}
+
+/// Returns the successor, if the message is a nomination.
+fn nominee(body: &Body) -> Option<NodeId> {
+    let Body::Vote(heard) = body else {
+        return None;
+    };
+    let is_nomination = heard.round == 0 && heard.standing == PeerState::Following;
+    heard.vote.filter(|_| is_nomination).map(|vote| vote.leader)
 }

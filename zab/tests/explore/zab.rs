@@ -72,6 +72,7 @@ impl Model for Ensemble {
         match word {
             "stands" => Deed::Stand,
             "follows" => Deed::Follow(peer),
+            "transfers" => Deed::Transfer(peer),
             "quits" => Deed::Quit,
             "beats" => Deed::Beat,
             "changes" => Deed::Change(past.changed),
@@ -186,6 +187,7 @@ impl Model for Ensemble {
             Deed::Beat => "shows that it is alive".into(),
             Deed::Propose(command) => format!("is asked to propose {command}"),
             Deed::Change(_) => "is asked for other voters".into(),
+            Deed::Transfer(to) => format!("is asked to transfer the leadership to {to}"),
             Deed::Read => "is asked to read".into(),
             Deed::Compact => "takes a snapshot and drops what it covers".into(),
             Deed::Slow => "has a disk that is slow".into(),
