@@ -143,7 +143,7 @@ synod-kv restore FILE         make the directory of one voter of a new cluster
   --name NAME                 any text: the same on all voters, and new for each new cluster
   --data DIR                  an empty or absent directory
   --index-gap N               the indexes to skip, so that no session id is issued twice
-                              (1000000000000); double it for each further restore of one cluster
+                              (10^12 plus a hash of the backup, the name and the voters)
   --id N, --peers ID=HOST:PORT,..., --protocol NAME (raft)
                               as for `serve`; they may differ from those of the old cluster
 

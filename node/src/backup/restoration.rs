@@ -23,12 +23,19 @@ use crate::wal::{Import, ImportError, OsDirectory, WalConfig};
 /// The highest first index. The protocols accept indexes up to twice as high.
 const INDEX_MAX: u64 = 1 << 61;
 
+/// The least default gap. A cluster needs 11 days for it at a million entries a second.
+const GAP_MIN: u64 = 1_000_000_000_000;
+
+/// The number of default gaps. After 30 successive restores, indexes are still less than 2⁵³, and so
+/// exact as the floating-point numbers of metrics and JSON.
+const GAP_SPREAD: u64 = 1 << 48;
+
 /// The settings of [`restore`].
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct RestoreOptions {
     name: String,
-    index_gap: u64,
+    index_gap: Option<u64>,
     wal: WalConfig,
 }
 
@@ -38,19 +45,21 @@ impl RestoreOptions {
     pub fn new(name: impl Into<String>) -> Self {
         Self {
             name: name.into(),
-            index_gap: 1_000_000_000_000,
+            index_gap: None,
             wal: WalConfig::default(),
         }
     }
 
-    /// Sets the number of indexes that the new log skips; the same on all voters. Default 10¹².
+    /// Sets the number of indexes that the new log skips; the same on all voters.
+    /// Default: 10¹² plus a 48-bit hash of the backup, the name and the voters.
     ///
     /// The gap must exceed the number of entries that were committed after the backup. Session ids
     /// and tokens are indexes, so a client of the old cluster could otherwise share its session
-    /// with a new client, and get that client's responses. For the same reason, a second restore of
-    /// any backup of one cluster needs twice the gap, if the first has served clients.
+    /// with a new client, and get that client's responses. The hash likewise separates clusters that
+    /// are restored from backups of one cluster, but does not order them. If indexes must keep
+    /// growing, set a gap that leads beyond the last index of each earlier restore.
     pub const fn index_gap(mut self, entries: u64) -> Self {
-        self.index_gap = entries;
+        self.index_gap = Some(entries);
         self
     }
 
@@ -102,8 +111,11 @@ pub fn restore<L: Recoverable>(
     let backup = verify(&file)?;
     file.rewind().map_err(BackupError::io("rewind", path))?;
 
-    let index = first_index(backup.index, options.index_gap)?;
     let origin = [&backup.id.to_le_bytes(), options.name.as_bytes()].concat();
+    let gap = options
+        .index_gap
+        .unwrap_or_else(|| default_gap::<L>(config, &origin));
+    let index = first_index(backup.index, gap)?;
     let genesis = L::genesis(config, index, &origin);
     if !genesis.voters.contains(&genesis.node) {
         return Err(BackupError::NotAVoter(genesis.node));
@@ -135,6 +147,13 @@ pub fn restore<L: Recoverable>(
         cluster,
         index,
     })
+}
+
+/// Derives the gap from the inputs of the cluster key, which are equal on all voters. A restore cannot
+/// count earlier restores, and the voters share no clock.
+fn default_gap<L: Recoverable>(config: &L::Config, origin: &[u8]) -> u64 {
+    let ClusterKey(hash) = L::genesis(config, LogIndex(1), origin).cluster;
+    GAP_MIN + hash % GAP_SPREAD
 }
 
 fn first_index(index: LogIndex, gap: u64) -> Result<LogIndex, BackupError> {
@@ -190,7 +209,6 @@ impl fmt::Display for RestoreReport {
             f,
             "the new cluster has the voters {voters:?} and continues after {index}"
         )?;
-        f.write_str("if an earlier restore has served clients at such indexes, restore with a greater index gap\n")?;
         write!(
             f,
             "its key is {cluster}: restore every voter, and check that all show this key"

@@ -88,7 +88,7 @@ async fn a_restored_cluster_has_the_writes_and_sessions_of_the_backup_and_grows<
     let voters = &[7, 8];
     for id in [7, 8] {
         let report = site.restore("file", "new", id, voters).unwrap();
-        assert_eq!(report.index, report.backup.index.plus(1_000_000_000_000));
+        assert!(report.index >= report.backup.index.plus(1_000_000_000_000));
         site.start("new", id, voters).await;
     }
     site.write('b').await;
@@ -396,8 +396,30 @@ async fn mistakes_are_refused_and_change_nothing() {
         Err(BackupError::IndexTooHigh { .. })
     ));
     assert!(!site.path("new1").exists());
+    let exact = restore("exact", 5).unwrap();
+    assert_eq!(exact.index, exact.backup.index.plus(5));
     assert_ne!(
         restore("one", 0).unwrap().cluster,
         restore("two", 0).unwrap().cluster
     );
+}
+
+#[tokio::test]
+async fn a_session_of_one_restore_has_expired_in_the_next() {
+    let mut site = Site::<Raft>::found(&[1]).await;
+    site.write('a').await;
+    site.backup(1, "file").await;
+    site.backup(1, "other").await;
+    site.kill(&[1]).await;
+    let mut earlier = Vec::new();
+    for (file, id) in [("file", 7), ("file", 8), ("other", 8)] {
+        site.restore(file, file, id, &[id]).unwrap();
+        site.start(file, id, &[id]).await;
+        let command = site.write('b').await;
+        for command in &earlier {
+            assert_eq!(site.propose(command).await, SessionResponse::Expired);
+        }
+        earlier.push(command);
+        site.kill(&[id]).await;
+    }
 }
