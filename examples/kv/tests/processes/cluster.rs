@@ -213,6 +213,13 @@ impl Cluster {
         self.lives.get(&node).is_some_and(|life| !life.is_paused)
     }
 
+    /// Returns the number of bytes that a running node has read from files.
+    pub(crate) fn bytes_read(&self, node: NodeId) -> usize {
+        let io = fs::read_to_string(format!("/proc/{}/io", self.lives[&node].child.id())).unwrap();
+        let count = io.lines().find_map(|line| line.strip_prefix("rchar: "));
+        count.unwrap().parse().unwrap()
+    }
+
     pub(crate) fn is_down(&self, node: NodeId) -> bool {
         !self.lives.contains_key(&node)
     }

@@ -8,12 +8,12 @@
 //! | modules | have |
 //! |---|---|
 //! | `trial` | a trial from the start to its checks |
-//! | `plan`, `faults` | the schedule of faults, and their execution |
+//! | `plan`, `schedule`, `faults` | the schedule of faults, its pace, and their execution |
 //! | `proxy`, `network`, `machine` | the means for faults: proxies, packet filters, namespaces and file systems |
 //! | `cluster`, `load`, `writer` | the processes and the clients |
 //! | `syncs` | the check of acknowledgements after a failed sync |
 //! | `planted_bugs` | trials that must detect a planted bug |
-//! | `disaster`, `limits`, `names`, `replace`, `slow`, `storages`, `tls`, `upgrade`, `witness` | trials with a schedule of their own |
+//! | `disaster`, `limits`, `names`, `replace`, `slow`, `snapshots`, `storages`, `tls`, `upgrade`, `witness` | trials with a schedule of their own |
 //! | `operator` | the steps that such trials share |
 //! | `commands`, `measure` | commands that are not tests |
 #![allow(
@@ -38,7 +38,9 @@ mod plan;
 mod planted_bugs;
 mod proxy;
 mod replace;
+mod schedule;
 mod slow;
+mod snapshots;
 mod storages;
 mod syncs;
 mod tls;
@@ -326,7 +328,12 @@ fn trials(settings: Settings) -> Vec<Trial> {
             limits::stalled_logs(settings)
         }),
     ];
+    let raft = Settings {
+        protocol: "raft",
+        ..settings
+    };
     let own = [
+        operator::trial(snapshots::NAME, raft, snapshots::run),
         Trial::test(witness::NAME, move || {
             Ok(operator::run(witness::NAME, async |dir| {
                 witness::run(settings, dir).await

@@ -18,7 +18,7 @@ use crate::cluster::{self, Cluster, Layout};
 use crate::faults::Faults;
 use crate::plan::{self, Kind};
 use crate::proxy::Proxies;
-use crate::{load, machine};
+use crate::{load, machine, schedule};
 
 /// The interval between checks of the progress.
 pub(crate) const TICK: Duration = Duration::from_millis(5);
@@ -38,11 +38,11 @@ const REST: Duration = Duration::from_secs(120);
 
 /// The least number of acknowledged writes for a valid trial. An idle machine has hundreds per
 /// second.
-const WRITES: u64 = 200;
+pub(crate) const WRITES: u64 = 200;
 
 /// The most extensions of the load on a busy machine, where it continues until there are enough
 /// writes.
-const LONGER: u32 = 4;
+pub(crate) const LONGER: u32 = 4;
 
 /// The id of the first client after the faults.
 const FIRST: u64 = 999;
@@ -110,7 +110,7 @@ pub(crate) fn run(spec: &Spec, settings: Settings, env: &[(&str, &str)]) -> Resu
         .prefix(&prefix)
         .tempdir_in(env!("CARGO_TARGET_TMPDIR"))
         .map_err(|error| error.to_string())?;
-    let longest = REST + Duration::from_secs(settings.seconds) * LONGER;
+    let longest = REST + schedule::DELAY_MAX + Duration::from_secs(settings.seconds) * LONGER;
     let outcome = runtime.block_on(async {
         tokio::select! {
             done = timeout(longest, trial(spec, settings, dir.path(), env)) => {
@@ -210,28 +210,7 @@ async fn trial(
     let hoards = spec.place == Place::Disks;
     let mut tasks = load::start(&shared, mix(seed, 3), hoards);
     let began = shared.recorder.elapsed();
-    let mut coming = plan.iter();
-    let mut next = coming.next();
-    let outcome = loop {
-        let now = shared.recorder.elapsed() - began;
-        if let Err(why) = faults.end(now, &mut cluster, &shared) {
-            break Err(why);
-        }
-        if now >= seconds {
-            faults.conclude(&cluster);
-        }
-        let is_slow = || too_little(spec, &shared, &faults).is_some();
-        if now >= seconds * LONGER || now >= seconds && !is_slow() {
-            break faults.heal(&mut cluster, &shared);
-        }
-        if let Some(step) = next.filter(|step| step.from <= now) {
-            if let Err(why) = faults.begin(step, &mut cluster, &shared) {
-                break Err(why);
-            }
-            next = coming.next();
-        }
-        sleep(TICK).await;
-    };
+    let outcome = schedule::follow(&plan, spec, seconds, &mut faults, &mut cluster, &shared).await;
     let healed = shared.recorder.elapsed();
     let outcome = match outcome {
         Ok(()) => peace(&mut cluster, &shared, &mut tasks).await,
