@@ -351,6 +351,7 @@ impl Leader {
     /// The voter need not hold the whole log: phase 1 fetches missing entries.
     pub(crate) fn hand_over(&mut self, node: &mut Node, to: NodeId) {
         self.lease.give_up(node);
+        node.has_handed_over = true;
         node.send(to, Body::TakeOver);
     }
 

@@ -56,6 +56,8 @@ pub(crate) struct Node {
     /// Whether the promise is durable.
     pub(crate) promise_durable: bool,
     pub(crate) open_configs: OpenConfigs,
+    /// Whether this node has asked a voter to take over, and has followed no leader since.
+    pub(crate) has_handed_over: bool,
     /// Whether `held` has grown since the last [`Note::Held`].
     pub(crate) unnoted: bool,
     pub(crate) fast: FastRounds,
@@ -77,6 +79,7 @@ impl Node {
             stored_chosen: hard.chosen,
             held: SlotSet::up_to(hard.chosen),
             promise_durable: true,
+            has_handed_over: false,
             open_configs: OpenConfigs::default(),
             unnoted: false,
             fast: FastRounds::default(),

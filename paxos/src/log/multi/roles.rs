@@ -2,7 +2,7 @@
 
 use alloc::boxed::Box;
 
-use synod_core::replication::Identified as _;
+use synod_core::replication::{Identified as _, LocalLog as _};
 use synod_core::{NodeId, Role as Part};
 
 use super::{MultiPaxos, Role};
@@ -36,9 +36,17 @@ impl MultiPaxos {
             node.replica.abandon_forwards();
         }
         node.replica.leader = leader;
-        if leader.is_some() {
+        if let Some(leader) = leader {
             node.agree_on_cluster();
             delivery::limit_pending(node);
+            let through = node.replica.log.last();
+            if core::mem::take(&mut node.has_handed_over)
+                && node.replica.pipeline.proposals.any_pending()
+            {
+                // Phase 1 may have missed these proposals, and an idle leader would leave their slots undecided.
+                // Safe before any write: a request promises nothing.
+                node.send_now(leader, Body::Fill { through });
+            }
         }
         let before = match &self.role {
             Role::Follower(follower) => Some(follower),

@@ -268,3 +268,19 @@ fn leadership_goes_to_voters_and_from_the_leader() {
         Err("this node is not the leader (the leader is n1)".into())
     );
 }
+
+/// The successor completes phase 1 without the old leader, and has no command for the slot.
+#[test]
+fn a_proposal_that_misses_a_hand_over_is_displaced_without_a_time_out() {
+    let mut cluster = Cluster::new(3);
+    cluster.led_by(n(1));
+    cluster.lose_unless(|sent| {
+        sent.from != n(1) || !matches!(sent.message.body, Body::Accept(_) | Body::Promise(_))
+    });
+    let now = cluster.now;
+    cluster.log(n(1)).transfer(now, n(2)).unwrap();
+    let ticket = cluster.propose(n(1), "late").unwrap();
+    cluster.run(ms(20));
+    assert_eq!(cluster.leader(), Some(n(2)));
+    assert_eq!(cluster.outcome(n(1), ticket), "displaced");
+}
