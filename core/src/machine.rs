@@ -12,6 +12,7 @@ mod id;
 mod in_place;
 mod outbox;
 mod rng;
+mod short_queue;
 mod time;
 
 pub use batch::Batch;
@@ -24,5 +25,7 @@ pub use id::{
 };
 pub use in_place::push_with;
 pub use outbox::Outbox;
+pub(crate) use outbox::OutputKind;
 pub use rng::{Rng, mix};
+pub use short_queue::ShortQueue;
 pub use time::{Instant, Wake};

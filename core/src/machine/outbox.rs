@@ -1,10 +1,14 @@
 //! The outputs of a machine, held back until the writes that they depend on are durable.
 
+mod ready;
+
 use alloc::collections::VecDeque;
 use core::hash::{Hash, Hasher};
 use core::mem;
 
-use crate::machine::{Batch, Envelope, LoadId, NodeId, Output, WriteId, push_with};
+use crate::machine::{Batch, Envelope, LoadId, NodeId, Output, ShortQueue, WriteId};
+pub(crate) use ready::OutputKind;
+use ready::Ready;
 
 /// A queue of a machine's outputs that holds back those which depend on a write until it is
 /// durable.
@@ -35,18 +39,25 @@ use crate::machine::{Batch, Envelope, LoadId, NodeId, Output, WriteId, push_with
 /// ```
 #[derive(Clone, Debug)]
 pub struct Outbox<M, R, E, L, N> {
-    ready: VecDeque<Output<M, R, E, L>>,
+    pub(crate) ready: Ready<M, E, L>,
     gathering: Batch<R>,
     /// Outputs that wait, each with the last write that must be durable first. Notes are kept
     /// apart: they are small, come with every write, and need no order relative to the outputs.
-    held: VecDeque<(WriteId, Output<M, R, E, L>)>,
-    notes: VecDeque<(WriteId, N)>,
+    held: VecDeque<(WriteId, Held<M, E>)>,
+    notes: ShortQueue<(WriteId, N)>,
     /// The last write that [`poll`](Self::poll) returned.
     issued: WriteId,
     /// The last write known to be durable.
     durable: WriteId,
     depth: u64,
     loads: u64,
+}
+
+/// An output that waits for a write.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+enum Held<M, E> {
+    Message(Envelope<M>),
+    Event(E),
 }
 
 impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
@@ -61,10 +72,10 @@ impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
     pub fn new(depth: u64) -> Self {
         assert!(depth > 0, "an outbox needs room for one write in flight");
         Self {
-            ready: VecDeque::new(),
+            ready: Ready::new(),
             gathering: Batch::new(),
             held: VecDeque::new(),
-            notes: VecDeque::new(),
+            notes: ShortQueue::new(),
             issued: WriteId(0),
             durable: WriteId(0),
             depth,
@@ -85,40 +96,41 @@ impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
         self.latest()
     }
 
-    /// Builds an output in place that waits for no write.
-    #[inline(always)]
-    pub(crate) fn output_now(&mut self, make: impl FnOnce() -> Output<M, R, E, L>) {
-        push_with(&mut self.ready, make);
-    }
-
     /// Sends a message without waiting for any write. Each call needs a comment that says why this
     /// is safe. The message overtakes those that [`send_after`](Self::send_after) holds back for
     /// the same peer, so a protocol that depends on the order of a link must not mix the two where
     /// order matters.
     pub fn send_now(&mut self, envelope: Envelope<M>) {
-        self.ready.push_back(Output::Send(envelope));
+        self.ready.push_message(|| envelope);
     }
 
     /// Sends a message once everything written so far is durable.
     pub fn send_after(&mut self, envelope: Envelope<M>) {
-        self.after(Output::Send(envelope));
+        self.after(Held::Message(envelope));
     }
 
     /// Emits an event without waiting for any write.
     pub fn event_now(&mut self, event: E) {
-        self.ready.push_back(Output::Event(event));
+        self.ready.push_event(|| event);
     }
 
     /// Emits an event once everything written so far is durable.
     pub fn event_after(&mut self, event: E) {
-        self.after(Output::Event(event));
+        self.after(Held::Event(event));
     }
 
-    fn after(&mut self, output: Output<M, R, E, L>) {
+    fn after(&mut self, output: Held<M, E>) {
         if self.is_settled() {
-            self.ready.push_back(output);
+            self.make_ready(output);
         } else {
             self.held.push_back((self.latest(), output));
+        }
+    }
+
+    fn make_ready(&mut self, output: Held<M, E>) {
+        match output {
+            Held::Message(envelope) => self.send_now(envelope),
+            Held::Event(event) => self.event_now(event),
         }
     }
 
@@ -127,14 +139,14 @@ impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
     #[inline(always)]
     pub fn note_after(&mut self, note: N) {
         let after = self.latest();
-        push_with(&mut self.notes, || (after, note));
+        self.notes.push_back((after, note));
     }
 
     /// Requests data that is no longer in memory.
     pub fn load(&mut self, load: L) -> LoadId {
         self.loads += 1;
         let id = LoadId(self.loads);
-        self.ready.push_back(Output::Load(id, load));
+        self.ready.push_load(id, load);
         id
     }
 
@@ -163,7 +175,7 @@ impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
         let durable = self.durable;
         let due = |held: &mut (WriteId, _)| held.0 <= durable;
         while let Some((_, output)) = self.held.pop_front_if(due) {
-            self.ready.push_back(output);
+            self.make_ready(output);
         }
     }
 
@@ -179,11 +191,12 @@ impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
     /// Returns the next note whose write is durable. A machine calls this until it returns `None`,
     /// in [`Machine::persisted`](crate::machine::Machine::persisted) and after every
     /// [`note_after`](Self::note_after).
-    #[inline]
+    #[inline(always)]
     pub fn next_note(&mut self) -> Option<N> {
-        let durable = self.durable;
-        let note = self.notes.pop_front_if(|(after, _)| *after <= durable);
-        note.map(|(_, note)| note)
+        if !self.has_note() {
+            return None;
+        }
+        self.notes.pop_front().map(|(_, note)| note)
     }
 
     /// Returns all notes that wait. A machine that truncates its log lowers the indexes in them: a
@@ -194,10 +207,9 @@ impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
 
     /// Drops all messages to `peer`, whose link has a new incarnation or is down.
     pub fn purge(&mut self, peer: NodeId) {
-        let stays =
-            |output: &Output<M, R, E, L>| !matches!(output, Output::Send(e) if e.to == peer);
-        self.ready.retain(stays);
-        self.held.retain(|(_, output)| stays(output));
+        self.ready.purge(peer);
+        self.held
+            .retain(|(_, output)| !matches!(output, Held::Message(e) if e.to == peer));
     }
 
     /// Returns whether everything written so far is durable.
@@ -234,23 +246,12 @@ impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
     /// start.
     pub fn poll(&mut self) -> Option<Output<M, R, E, L>> {
         if self.has_ready() {
-            return self.ready.pop_front();
+            return self.ready.pop();
         }
         if self.gathering.is_empty() || !self.has_room() {
             return None;
         }
         Some(Output::Persist(self.issue(), self.take_records()))
-    }
-
-    /// Returns the next output that is ready, and leaves it in the outbox.
-    pub(crate) fn peek_ready(&self) -> Option<&Output<M, R, E, L>> {
-        self.ready.front()
-    }
-
-    /// Returns the next output that is ready.
-    #[inline(always)]
-    pub(crate) fn next_ready(&mut self) -> Option<Output<M, R, E, L>> {
-        self.ready.pop_front()
     }
 
     /// Starts the next write, and returns its id.
@@ -278,17 +279,7 @@ impl<M: PartialEq, R: PartialEq, E: PartialEq, L: PartialEq, N: PartialEq> Parti
 {
     fn eq(&self, other: &Self) -> bool {
         let base = |outbox: &Self, id: WriteId| id.0.saturating_sub(outbox.durable.0);
-        self.ready.len() == other.ready.len()
-            && self
-                .ready
-                .iter()
-                .zip(&other.ready)
-                .all(|(a, b)| match (a, b) {
-                    (Output::Load(a, load), Output::Load(b, its)) => {
-                        self.loads - a.0 == other.loads - b.0 && load == its
-                    }
-                    (a, b) => a == b,
-                })
+        self.ready == other.ready
             && self.gathering == other.gathering
             && base(self, self.issued) == base(other, other.issued)
             && self.depth == other.depth
@@ -302,7 +293,7 @@ impl<M: PartialEq, R: PartialEq, E: PartialEq, L: PartialEq, N: PartialEq> Parti
             && self
                 .notes
                 .iter()
-                .zip(&other.notes)
+                .zip(other.notes.iter())
                 .all(|(a, b)| base(self, a.0) == base(other, b.0) && a.1 == b.1)
     }
 }
@@ -311,13 +302,7 @@ impl<M: Eq, R: Eq, E: Eq, L: Eq, N: Eq> Eq for Outbox<M, R, E, L, N> {}
 
 impl<M: Hash, R: Hash, E: Hash, L: Hash, N: Hash> Hash for Outbox<M, R, E, L, N> {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.ready.len().hash(state);
-        for output in &self.ready {
-            match output {
-                Output::Load(id, load) => ((self.loads - id.0), load).hash(state),
-                output => output.hash(state),
-            }
-        }
+        self.ready.hash(state);
         self.gathering.hash(state);
         (self.issued.0 - self.durable.0).hash(state);
         self.held.len().hash(state);
@@ -326,7 +311,7 @@ impl<M: Hash, R: Hash, E: Hash, L: Hash, N: Hash> Hash for Outbox<M, R, E, L, N>
             held.hash(state);
         }
         self.notes.len().hash(state);
-        for (after, note) in &self.notes {
+        for (after, note) in self.notes.iter() {
             after.0.saturating_sub(self.durable.0).hash(state);
             note.hash(state);
         }

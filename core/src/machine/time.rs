@@ -57,10 +57,7 @@ impl Add<Duration> for Instant {
     /// Saturates at [`Instant::NEVER`].
     #[inline]
     fn add(self, by: Duration) -> Self {
-        Self(
-            self.0
-                .saturating_add(u64::try_from(by.as_nanos()).unwrap_or(u64::MAX)),
-        )
+        Self(self.0.saturating_add(nanos(by)))
     }
 }
 
@@ -69,11 +66,15 @@ impl Sub<Duration> for Instant {
 
     /// Saturates at [`Instant::START`].
     fn sub(self, by: Duration) -> Self {
-        Self(
-            self.0
-                .saturating_sub(u64::try_from(by.as_nanos()).unwrap_or(u64::MAX)),
-        )
+        Self(self.0.saturating_sub(nanos(by)))
     }
+}
+
+/// Returns the nanoseconds of `span`, at most `u64::MAX`.
+#[inline]
+fn nanos(span: Duration) -> u64 {
+    let whole = span.as_secs().saturating_mul(1_000_000_000);
+    whole.saturating_add(u64::from(span.subsec_nanos()))
 }
 
 impl fmt::Display for Instant {

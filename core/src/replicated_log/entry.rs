@@ -239,6 +239,7 @@ impl Entries {
     }
 
     /// Returns the entries with their indexes.
+    #[inline]
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (LogIndex, &Entry)> {
         let first = self.first;
         self.as_slice()

@@ -11,7 +11,7 @@ use core::time::Duration;
 use bytes::BytesMut;
 
 use crate::codec::Encode;
-use crate::machine::{Instant, LogIndex, Outbox, Output, StorageId, Ticket, TicketRange, Wake};
+use crate::machine::{Instant, LogIndex, Outbox, StorageId, Ticket, TicketRange, Wake};
 use crate::replicated_log::{
     Committed, Entries, LogEvent, LogLoad, LogRecord, Refusal, SnapshotId, SnapshotMeta,
 };
@@ -271,10 +271,12 @@ impl ApplyPipeline {
             match log.chunk_at(want.first) {
                 Some(run) if want.covers(run) => self.deliver_run(run, outbox, &mut unwrap),
                 Some(run) => {
+                    core::hint::cold_path();
                     let part = want.cut(run.after(want.first.previous()));
                     self.deliver_run(&part, outbox, &mut unwrap);
                 }
                 None => {
+                    core::hint::cold_path();
                     let load = LogLoad::Entries {
                         after: want.first.previous(),
                         through: stored,
@@ -309,9 +311,9 @@ impl ApplyPipeline {
         if self.proposals.any_pending() {
             return self.report_committed(entries.clone(), None, outbox);
         }
-        outbox.output_now(|| {
+        outbox.ready.push_event(|| {
             let entries = entries.clone();
-            Output::Event(LogEvent::Committed(Committed { entries, ticket }))
+            LogEvent::Committed(Committed { entries, ticket })
         });
     }
 

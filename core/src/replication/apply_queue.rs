@@ -1,9 +1,9 @@
 //! A bounded window between a replicated log and its state machine. For authors of replicated logs.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::machine::{Instant, LoadId, LogIndex, Ticket, TicketRange, Wake};
+use crate::machine::{Instant, LoadId, LogIndex, ShortQueue, Ticket, TicketRange, Wake};
 use crate::replicated_log::{Entries, SnapshotMeta};
 
 /// The entries that are delivered to a state machine and not applied yet, and the reads that wait
@@ -50,7 +50,7 @@ pub struct ApplyQueue {
     delivered: LogIndex,
     applied: LogIndex,
     /// The deliveries that are not applied yet: the last index and the weight of each.
-    unapplied: VecDeque<(LogIndex, usize)>,
+    unapplied: ShortQueue<(LogIndex, usize)>,
     unapplied_bytes: usize,
     /// The request for the next entries, which are not in memory.
     load: Option<LoadId>,
@@ -121,7 +121,7 @@ impl ApplyQueue {
         Self {
             delivered: base,
             applied: LogIndex::START,
-            unapplied: VecDeque::new(),
+            unapplied: ShortQueue::new(),
             unapplied_bytes: 0,
             load: None,
             paused: None,
@@ -186,7 +186,7 @@ impl ApplyQueue {
     /// durable on this node, and at most `limit` bytes may be delivered and not applied. Returns
     /// `None` if there are none, or if they must wait for free space, a load, a pause or a
     /// snapshot.
-    #[inline]
+    #[inline(always)]
     #[must_use]
     pub fn next(&self, through: LogIndex, limit: usize) -> Option<NextEntries> {
         let stopped = || self.load.is_some() || self.paused.is_some() || self.is_barred();
@@ -205,7 +205,7 @@ impl ApplyQueue {
     /// # Panics
     ///
     /// If they are not the next ones. The state machine would miss entries or apply some twice.
-    #[inline]
+    #[inline(always)]
     pub fn deliver(&mut self, part: &Entries) {
         assert_eq!(
             part.first(),
@@ -224,7 +224,7 @@ impl ApplyQueue {
     /// Those entries were committed and are not delivered again. The log then takes
     /// [`delivered`](Self::delivered) as committed. If the state machine is ahead of the end of the
     /// log, the two do not belong together, and the caller must report an error before this call.
-    #[inline]
+    #[inline(always)]
     pub fn applied_to(&mut self, through: LogIndex) -> bool {
         if through <= self.applied {
             return false;

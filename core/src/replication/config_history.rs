@@ -20,9 +20,10 @@ use crate::machine::LogIndex;
 /// ```
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct ConfigHistory<M> {
-    /// The configurations with their indexes, in ascending order. There is always one: the first is
-    /// in force at the base of the log.
-    configs: Vec<(LogIndex, M)>,
+    /// The configurations before the last one with their indexes, in ascending order.
+    earlier: Vec<(LogIndex, M)>,
+    /// The last configuration with its index. It is stored inline, because every input reads it.
+    last: (LogIndex, M),
 }
 
 impl<M> ConfigHistory<M> {
@@ -30,50 +31,60 @@ impl<M> ConfigHistory<M> {
     #[must_use]
     pub fn new(base: LogIndex, first: M) -> Self {
         Self {
-            configs: alloc::vec![(base, first)],
+            earlier: Vec::new(),
+            last: (base, first),
         }
     }
 
     /// Returns the last configuration.
     #[must_use]
     pub fn current(&self) -> &M {
-        &self.configs.last().expect("a history is never empty").1
+        &self.last.1
     }
 
     /// Returns the index of the last configuration.
     #[must_use]
     pub fn since(&self) -> LogIndex {
-        self.configs.last().expect("a history is never empty").0
+        self.last.0
     }
 
     /// Returns the configuration in force at `index`.
     #[must_use]
     pub fn at(&self, index: LogIndex) -> &M {
-        let after = self.configs.partition_point(|(since, _)| *since <= index);
-        &self.configs[after.saturating_sub(1)].1
+        if self.since() <= index {
+            return self.current();
+        }
+        let after = self.earlier.partition_point(|(since, _)| *since <= index);
+        let found = self.earlier.get(after.saturating_sub(1));
+        &found.unwrap_or(&self.last).1
     }
 
     /// Adds a configuration at `index`.
     pub fn push(&mut self, index: LogIndex, next: M) {
         debug_assert!(index > self.since(), "configurations come in order");
-        self.configs.push((index, next));
+        let before = core::mem::replace(&mut self.last, (index, next));
+        self.earlier.push(before);
     }
 
     /// Removes the configurations at `from` and later. Returns whether there were any.
     pub fn truncate(&mut self, from: LogIndex) -> bool {
-        let keep = self
-            .configs
-            .partition_point(|(since, _)| *since < from)
-            .max(1);
-        let changed = keep < self.configs.len();
-        self.configs.truncate(keep);
+        let mut changed = false;
+        while self.since() >= from
+            && let Some(before) = self.earlier.pop()
+        {
+            self.last = before;
+            changed = true;
+        }
         changed
     }
 
     /// Removes the configurations that were in force only before `through`.
     pub fn compact(&mut self, through: LogIndex) {
-        let in_force = self.configs.partition_point(|(since, _)| *since <= through);
-        self.configs.drain(..in_force.max(1) - 1);
+        if self.since() <= through {
+            return self.earlier.clear();
+        }
+        let in_force = self.earlier.partition_point(|(since, _)| *since <= through);
+        self.earlier.drain(..in_force.max(1) - 1);
     }
 }
 
@@ -95,7 +106,11 @@ mod tests {
         for (through, configs) in [(0, 4), (1, 4), (2, 3), (3, 3), (4, 2), (6, 1), (9, 1)] {
             let mut short = history();
             short.compact(LogIndex(through));
-            assert_eq!(short.configs.len(), configs, "compacted through i{through}");
+            assert_eq!(
+                short.earlier.len() + 1,
+                configs,
+                "compacted through i{through}"
+            );
             for index in through..=9 {
                 let index = LogIndex(index);
                 assert_eq!(short.at(index), history().at(index), "at {index}");

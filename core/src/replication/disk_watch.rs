@@ -40,6 +40,6 @@ impl DiskWatch {
     #[must_use]
     pub fn hangs(&self, now: Instant, limit: Duration) -> bool {
         let since = self.0.filter(|_| !limit.is_zero());
-        since.is_some_and(|since| now.since(since) > limit)
+        since.is_some_and(|since| now > since + limit)
     }
 }

@@ -12,7 +12,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::mem;
 
-use crate::machine::{LogIndex, push_with};
+use crate::machine::{LogIndex, ShortQueue, push_with};
 use crate::replicated_log::{Entries, Entry, EntryKind, LogPosition, Stamp};
 
 /// The log of a protocol in which one leader at a time appends, such as Raft and ZAB. Terms never
@@ -43,7 +43,7 @@ pub struct LeaderLog {
     /// The last compacted entry.
     base: LogPosition,
     /// The first position of each term, from the base on. Includes the open entries.
-    terms: VecDeque<LogPosition>,
+    terms: ShortQueue<LogPosition>,
     /// The entries in memory, as runs without a gap up to the open ones.
     runs: VecDeque<Entries>,
     /// Entries of this leader that are not sealed yet.
@@ -63,7 +63,7 @@ impl LeaderLog {
     pub fn new(base: LogPosition) -> Self {
         Self {
             base,
-            terms: VecDeque::new(),
+            terms: ShortQueue::new(),
             runs: VecDeque::new(),
             open: Vec::new(),
             open_weight: 0,
@@ -246,6 +246,7 @@ impl LeaderLog {
         self.seal_in_place(stamp).cloned()
     }
 
+    #[inline(always)]
     pub(crate) fn seal_in_place(&mut self, stamp: Stamp) -> Option<&Entries> {
         if self.open.is_empty() {
             return None;
@@ -336,15 +337,16 @@ impl LeaderLog {
         }
         while self
             .terms
-            .get(1)
+            .iter()
+            .nth(1)
             .is_some_and(|term| term.index <= through.next())
         {
             self.terms.pop_front();
         }
-        match self.terms.front_mut() {
-            Some(_) if self.last == through => self.terms.clear(),
-            Some(term) if term.index <= through => term.index = through.next(),
-            _ => {}
+        if self.last == through {
+            self.terms.clear();
+        } else if let Some(term) = self.terms.iter_mut().next() {
+            term.index = term.index.max(through.next());
         }
     }
 
@@ -377,6 +379,11 @@ impl LeaderLog {
         {
             return run.weight();
         }
+        self.weigh_parts(after, through)
+    }
+
+    #[inline(never)]
+    fn weigh_parts(&self, after: LogIndex, through: LogIndex) -> usize {
         let mut total = 0;
         for run in self.runs.iter().rev() {
             if run.last() <= after {

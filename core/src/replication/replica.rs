@@ -161,13 +161,11 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
     pub fn send_now_with(&mut self, to: NodeId, make: impl FnOnce() -> M) {
         let from = self.id;
         match self.link_to(to) {
-            Some(link) if self.is_founded => self.outbox.output_now(|| {
-                Output::Send(Envelope {
-                    from,
-                    to,
-                    link,
-                    message: make(),
-                })
+            Some(link) if self.is_founded => self.outbox.ready.push_message(|| Envelope {
+                from,
+                to,
+                link,
+                message: make(),
             }),
             Some(_) | None => self.send(to, make()),
         }
@@ -223,6 +221,7 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
     #[inline]
     pub fn write_ended(&mut self, write: WriteId) {
         while let Some(envelope) = self.introductions.pop() {
+            core::hint::cold_path();
             // Safe while later writes run: the introduction names the identity in the first write.
             self.outbox.send_now(envelope);
         }

@@ -7,25 +7,29 @@ use crate::replicated_log::Entries;
 impl LeaderLog {
     /// Returns sealed entries of one term from `from` on, at most `limit` bytes but at least one
     /// entry. Returns `None` if the first entry is on disk only.
-    #[inline]
+    #[inline(always)]
     #[must_use]
     pub fn read(&self, from: LogIndex, through: LogIndex, limit: usize) -> Option<Entries> {
-        if let Some(run) = self.runs.back()
+        let parts;
+        let entries = if let Some(run) = self.runs.back()
             && run.first() == from
             && from > self.base.index
             && run.last() <= through
             && run.weight() <= limit
         {
             // Most calls ask for exactly the run that was sealed last.
-            return Some(run.clone());
-        }
-        self.read_parts(from, through, limit)
+            run
+        } else {
+            parts = self.read_parts(from, through, limit)?;
+            &parts
+        };
+        // With one clone for both cases, the result is built where the caller needs it.
+        Some(entries.clone())
     }
 
     /// Reads entries that are a part of a run, or several runs.
     fn read_parts(&self, from: LogIndex, through: LogIndex, limit: usize) -> Option<Entries> {
-        let position = self.find(from)?;
-        let run = &self.runs[position];
+        let (position, run) = self.find(from)?;
         let mut part = run.within(from, limit);
         if part.last() > through {
             part = part.through(through);
@@ -61,23 +65,26 @@ impl LeaderLog {
         Entries::join(&parts)
     }
 
-    /// Returns the position in `runs` of the run with `index`.
-    #[inline]
-    fn find(&self, index: LogIndex) -> Option<usize> {
+    /// Returns the run with `index`, and its position in `runs`.
+    #[inline(always)]
+    fn find(&self, index: LogIndex) -> Option<(usize, &Entries)> {
         // A run may start before the base.
         if index <= self.base.index {
             return None;
         }
         // Most calls ask for the last runs.
-        let end = self.runs.len();
-        for position in (end.saturating_sub(3)..end).rev() {
-            if self.runs[position].contains(index) {
-                return Some(position);
+        for age in [1, 2, 3] {
+            let position = self.runs.len().checked_sub(age)?;
+            let run = &self.runs[position];
+            if run.contains(index) {
+                return Some((position, run));
             }
         }
         self.search(index)
+            .map(|position| (position, &self.runs[position]))
     }
 
+    #[inline(never)]
     fn search(&self, index: LogIndex) -> Option<usize> {
         let position = self.runs.partition_point(|run| run.last() < index);
         self.runs
@@ -95,6 +102,6 @@ impl LeaderLog {
     /// Returns the run that contains `index`.
     #[inline]
     pub(crate) fn chunk_at(&self, index: LogIndex) -> Option<&Entries> {
-        self.find(index).map(|position| &self.runs[position])
+        self.find(index).map(|(_, run)| run)
     }
 }

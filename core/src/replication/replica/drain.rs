@@ -1,7 +1,7 @@
 //! The way of a replica's outputs to its driver.
 
 use super::Replica;
-use crate::machine::{Output, OutputSink};
+use crate::machine::{OutputKind, OutputSink};
 use crate::replicated_log::ReplicatedLog;
 
 /// Implements [`Machine::drain`](crate::Machine::drain) for a machine that is built around a [`Replica`].
@@ -15,31 +15,26 @@ pub fn drain_replica<T: ReplicatedLog, C, N, L>(
 ) {
     while sink.has_room() {
         let replica = flushed(machine);
-        // Each kind of output leaves the outbox on a path of its own, so that it is not copied as an `Output` first.
-        match replica.outbox.peek_ready() {
-            Some(Output::Send(_)) => {
-                if let Some(Output::Send(envelope)) = replica.outbox.next_ready() {
-                    sink.send(envelope);
-                }
-            }
-            Some(Output::Event(_)) => {
-                if let Some(Output::Event(event)) = replica.outbox.next_ready() {
+        let ready = &mut replica.outbox.ready;
+        if !ready.is_empty() {
+            match ready.take_kind() {
+                OutputKind::Message => sink.send(ready.take_message()),
+                OutputKind::Event => {
+                    let event = ready.take_event();
                     sink.event(machine, event);
                 }
-            }
-            Some(Output::Load(..) | Output::Persist(..)) => {
-                if let Some(output) = replica.outbox.next_ready() {
-                    output.pass_to(machine, sink);
+                OutputKind::Load => {
+                    core::hint::cold_path();
+                    let (id, load) = ready.take_load();
+                    sink.load(machine, id, load);
                 }
             }
-            None => {
-                if !begins_write(replica) {
-                    return;
-                }
-                let write = replica.outbox.issue();
-                let records = replica.outbox.take_records();
-                sink.persist(machine, write, records);
-            }
+        } else if begins_write(replica) {
+            let write = replica.outbox.issue();
+            let records = replica.outbox.take_records();
+            sink.persist(machine, write, records);
+        } else {
+            return;
         }
     }
 }

@@ -52,6 +52,7 @@ impl Store {
     }
 }
 
+#[allow(clippy::large_enum_variant, reason = "a test has only a few parties")]
 pub(crate) enum Party {
     Client(RedLock),
     Store(Store),
