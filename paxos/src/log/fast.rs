@@ -258,10 +258,14 @@ impl FastRounds {
 
     /// Settles all slots up to `chosen`, which are chosen and in `slots`. Returns the tickets of this machine's
     /// proposals whose outcome cannot be known any more.
+    #[inline(always)]
     pub(crate) fn settle(&mut self, chosen: LogIndex, slots: &Slots, life: u64) -> Vec<Ticket> {
         self.decided.raise(chosen);
         if self.is_open() || !self.tally.is_empty() {
             self.forget_through(chosen);
+        }
+        if !self.offers.any() {
+            return Vec::new();
         }
         self.offers.settle(chosen, slots, life)
     }

@@ -61,6 +61,7 @@ impl Follower {
     }
 
     /// Accepts entries of the leader, whose ballot is promised (phase 2b).
+    #[inline(always)]
     pub(crate) fn on_accept(&mut self, node: &mut Node, from: NodeId, accept: Accept) {
         let Accept {
             ref entries,
@@ -243,11 +244,13 @@ impl Follower {
     }
 
     /// Acknowledges everything that is held and durable.
+    #[inline(always)]
     pub(crate) fn answer(&self, node: &mut Node) {
         let held = node.replica.log.durable.truncated();
         self.answer_with(node, held);
     }
 
+    #[inline(always)]
     fn answer_with(&self, node: &mut Node, held: SlotSet) {
         let Some(leader) = node.replica.leader else {
             return;

@@ -251,7 +251,24 @@ pub struct SnapshotChunk {
 impl Message {
     /// Returns whether a correct node could send this message: its numbers leave room to count on, and no vote has a
     /// later ballot than the promised one.
+    #[inline]
     pub(crate) fn is_plausible(&self) -> bool {
+        // A match of all messages is an indirect jump. For the two of normal operation, the compiler reduces it to a
+        // comparison here.
+        if matches!(self.body, Body::Accept(_) | Body::Accepted { .. }) {
+            self.passes_checks()
+        } else {
+            self.passes_checks_out_of_line()
+        }
+    }
+
+    #[inline(never)]
+    fn passes_checks_out_of_line(&self) -> bool {
+        self.passes_checks()
+    }
+
+    #[inline(always)]
+    fn passes_checks(&self) -> bool {
         /// Greater than any number in practice, and far below the greatest `u64`.
         const LIMIT: u64 = Ballot::LAST_ROUND;
         let ballots = match &self.body {
@@ -304,6 +321,7 @@ impl Message {
     }
 
     /// Returns the greatest slot or counter in the message.
+    #[inline(always)]
     fn greatest(&self) -> u64 {
         match &self.body {
             Body::Ask { round } | Body::Beat { round, .. } => round.0,

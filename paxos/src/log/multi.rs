@@ -98,31 +98,12 @@ impl MultiPaxos {
     fn drain_notes(&mut self) {
         let mut grown = false;
         while let Some(note) = self.node.replica.outbox.next_note() {
-            let node = &mut self.node;
-            match note {
-                Note::Held(slots) => {
-                    node.persisted(&slots);
-                    grown = true;
-                }
-                Note::Promised(ballot) if ballot == node.promised => {
-                    node.promise_durable = true;
-                    grown = true;
-                    if let Role::Candidate(candidate) = &mut self.role {
-                        candidate.own_promise(node);
-                        self.lead_if_done();
-                    }
-                }
-                Note::Installed(index) => node.replica.pipeline.installed(index),
-                Note::Refused { ballot, to } if ballot == node.promised => {
-                    // Safe while other writes run: the promise was written earlier.
-                    node.send_now(to, Body::Nack);
-                }
-                Note::Voted { ballot, votes } if ballot == node.promised => {
-                    let me = node.id();
-                    self.count_votes(me, &votes);
-                }
-                // These belong to a ballot that has ended.
-                Note::Promised(_) | Note::Refused { .. } | Note::Voted { .. } => {}
+            // Every write has this note, and a match of all notes is an indirect jump.
+            if let Note::Held(slots) = note {
+                self.node.persisted(&slots);
+                grown = true;
+            } else {
+                grown |= self.on_note(note);
             }
         }
         if !grown {
@@ -135,6 +116,40 @@ impl MultiPaxos {
             }
             Role::Follower(_) | Role::Candidate(_) => {}
         }
+    }
+
+    /// Takes the step of a note. Returns whether slots or the promise have become durable.
+    #[cold]
+    #[inline(never)]
+    fn on_note(&mut self, note: Note) -> bool {
+        let mut grown = false;
+        let node = &mut self.node;
+        match note {
+            Note::Held(slots) => {
+                node.persisted(&slots);
+                grown = true;
+            }
+            Note::Promised(ballot) if ballot == node.promised => {
+                node.promise_durable = true;
+                grown = true;
+                if let Role::Candidate(candidate) = &mut self.role {
+                    candidate.own_promise(node);
+                    self.lead_if_done();
+                }
+            }
+            Note::Installed(index) => node.replica.pipeline.installed(index),
+            Note::Refused { ballot, to } if ballot == node.promised => {
+                // Safe while other writes run: the promise was written earlier.
+                node.send_now(to, Body::Nack);
+            }
+            Note::Voted { ballot, votes } if ballot == node.promised => {
+                let me = node.id();
+                self.count_votes(me, &votes);
+            }
+            // These belong to a ballot that has ended.
+            Note::Promised(_) | Note::Refused { .. } | Note::Voted { .. } => {}
+        }
+        grown
     }
 
     fn on_loaded(&mut self, load: LoadId, answer: Option<LogLoaded>) {
@@ -169,7 +184,13 @@ impl MultiPaxos {
     fn flush(&mut self) {
         offers::flush(&mut self.node, &mut self.role);
         let (node, role) = (&mut self.node, &mut self.role);
-        self.deferred.take_if(|change| change.settle(node, role));
+        if self
+            .deferred
+            .as_ref()
+            .is_some_and(|change| change.settle(node, role))
+        {
+            self.deferred = None;
+        }
         // This node's own votes may decide slots now, which are held then.
         if self.node.replica.outbox.has_note() {
             self.drain_notes();
@@ -343,7 +364,7 @@ impl Machine for MultiPaxos {
             // The two messages of normal operation are handled here, which saves a copy.
             match envelope.message.body {
                 Body::Accept(accept) => self.on_accept(from, ballot, accept),
-                Body::Accepted { ref held, round } => self.on_accepted(from, ballot, held, round),
+                Body::Accepted { held, round } => self.on_accepted(from, ballot, &held, round),
                 _ => self.on_message(from, envelope.message),
             }
         }

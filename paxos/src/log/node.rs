@@ -122,6 +122,7 @@ impl Node {
     /// lost disk. If it took part in them, a node that was down could take it for the old voter, and have other
     /// values chosen in slots that are chosen already. Such a node has not founded the cluster with its present disk,
     /// so it is no founding voter, and later voters vote with the storage that they had when they were added.
+    #[inline(always)]
     pub(crate) fn has_other_storage(&self) -> bool {
         let membership = self.membership();
         let other = match membership.storage_of(self.id()) {
@@ -264,6 +265,7 @@ impl Node {
     }
 
     /// Writes votes of the promised ballot, or chosen entries.
+    #[inline(always)]
     pub(crate) fn put(&mut self, entries: Entries) {
         let (first, last) = (entries.first(), entries.last());
         self.open_configs.remove(first, last);
@@ -278,6 +280,7 @@ impl Node {
     }
 
     /// Writes the entries that a leader has added since the last call, as votes of its ballot.
+    #[inline(always)]
     pub(crate) fn seal(&mut self, ballot: Ballot) {
         let (first, last) = (self.replica.log.sealed().next(), self.replica.log.last());
         if first <= last {
@@ -299,12 +302,16 @@ impl Node {
     }
 
     /// Marks what is held as durable when everything written so far is: one note for all writes since the last.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn note_held(&mut self) {
         if core::mem::take(&mut self.unnoted) {
-            self.replica
-                .outbox
-                .note_after(Note::Held(self.held.clone()));
+            let outbox = &mut self.replica.outbox;
+            if self.held.beyond().is_empty() {
+                // Unlike a clone, this set is built in the outbox.
+                outbox.note_after(Note::Held(SlotSet::up_to(self.held.through())));
+            } else {
+                outbox.note_after(Note::Held(self.held.clone()));
+            }
         }
     }
 

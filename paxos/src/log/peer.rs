@@ -1,8 +1,8 @@
 //! The leader's view of one peer: its acknowledgements, and the messages under way to it.
 
-use alloc::collections::VecDeque;
 use core::time::Duration;
 
+use synod_core::machine::ShortQueue;
 use synod_core::replication::{LinkWindow, Round};
 use synod_core::{Instant, LogIndex, NodeId};
 
@@ -18,7 +18,7 @@ pub(crate) struct Peer {
     /// The next slot to send.
     pub(crate) next: LogIndex,
     /// The messages under way, in the order in which they were sent.
-    in_flight: VecDeque<Flight>,
+    in_flight: ShortQueue<Flight>,
     in_flight_bytes: usize,
     /// The number of bytes that may be under way, measured on the link.
     pub(crate) window: LinkWindow,
@@ -73,7 +73,7 @@ impl Peer {
             linked,
             acked: SlotSet::default(),
             next,
-            in_flight: VecDeque::new(),
+            in_flight: ShortQueue::new(),
             in_flight_bytes: 0,
             window: LinkWindow::new(heartbeat_delay),
             moved: now,
@@ -195,6 +195,7 @@ impl Peer {
             self.in_flight.pop_front();
         }
         if !acked.beyond().is_empty() {
+            core::hint::cold_path();
             self.in_flight.retain(|flight| {
                 let there = flight.has_come(acked);
                 gone += if there { flight.bytes } else { 0 };

@@ -39,7 +39,7 @@ impl Removal {
     }
 
     /// Follows a change of the learners, which may have removed or added this node.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn follow_changes(&mut self, node: &Node) {
         if self.since != node.replica.configs.since() {
             self.on_change(node);

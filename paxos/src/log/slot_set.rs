@@ -134,7 +134,7 @@ impl SlotSet {
     }
 
     /// Returns the set for a message: only the first runs, if there are too many.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn truncated(&self) -> Self {
         let mut short = self.clone();
         short.beyond.truncate(Self::MOST_STRETCHES);
@@ -152,7 +152,7 @@ impl SlotSet {
 }
 
 impl Clone for SlotSet {
-    #[inline]
+    #[inline(always)]
     fn clone(&self) -> Self {
         // Most sets have no gap, and even the clone of an empty vector is a call.
         let beyond = if self.beyond.is_empty() {

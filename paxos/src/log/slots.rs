@@ -141,6 +141,7 @@ impl Slots {
     }
 
     /// Joins the open entries to one chunk, if there are any.
+    #[inline(always)]
     pub(crate) fn seal(&mut self, ballot: Ballot) -> Option<&Entries> {
         if self.open.is_empty() {
             return None;
@@ -268,16 +269,18 @@ impl Slots {
         self.chunks.front().map(Entries::first)
     }
 
-    #[inline]
-    fn find(&self, index: LogIndex) -> Option<usize> {
+    #[inline(always)]
+    fn find(&self, index: LogIndex) -> Option<(usize, &Entries)> {
         // Most calls ask for one of the last chunks.
-        let end = self.chunks.len();
-        for position in (end.saturating_sub(3)..end).rev() {
-            if self.chunks[position].contains(index) {
-                return Some(position);
+        for age in [1, 2, 3] {
+            let position = self.chunks.len().checked_sub(age)?;
+            let chunk = &self.chunks[position];
+            if chunk.contains(index) {
+                return Some((position, chunk));
             }
         }
         self.search(index)
+            .map(|position| (position, &self.chunks[position]))
     }
 
     #[inline(never)]
@@ -289,28 +292,33 @@ impl Slots {
 
     /// Returns the entries in memory from `from` on, without the open ones: at most `limit` bytes of one ballot, but
     /// at least one entry. Returns `None` if the first one is not in memory.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn read(&self, from: LogIndex, through: LogIndex, limit: usize) -> Option<Entries> {
-        if let Some(chunk) = self.chunks.back()
+        let parts;
+        let entries = if let Some(chunk) = self.chunks.back()
             && chunk.first() == from
             && chunk.last() <= through
             && chunk.weight() <= limit
         {
             // Most calls ask for the whole last chunk.
-            return Some(chunk.clone());
-        }
-        self.read_parts(from, through, limit)
+            chunk
+        } else {
+            parts = self.read_parts(from, through, limit)?;
+            &parts
+        };
+        // With one clone for both cases, the result is built where the caller needs it.
+        Some(entries.clone())
     }
 
     /// Reads entries that are a part of a chunk, or several chunks.
     #[inline(never)]
     fn read_parts(&self, from: LogIndex, through: LogIndex, limit: usize) -> Option<Entries> {
-        let position = self.find(from)?;
-        let mut part = self.chunks[position].within(from, limit);
+        let (position, chunk) = self.find(from)?;
+        let mut part = chunk.within(from, limit);
         if part.last() > through {
             part = part.through(through);
         }
-        if part.last() < self.chunks[position].last() {
+        if part.last() < chunk.last() {
             return Some(part);
         }
         // Adds small chunks of the same ballot, so that a follower that lacks several of them receives one message.
@@ -334,6 +342,14 @@ impl Slots {
 
     /// Returns the weight of the entries in `first..=last` that are in memory, without the open ones.
     pub(crate) fn weight(&self, first: LogIndex, last: LogIndex) -> usize {
+        match self.chunks.back() {
+            Some(chunk) if (chunk.first(), chunk.last()) == (first, last) => chunk.weight(),
+            Some(_) | None => self.weigh_parts(first, last),
+        }
+    }
+
+    #[inline(never)]
+    fn weigh_parts(&self, first: LogIndex, last: LogIndex) -> usize {
         let mut total = 0;
         for chunk in self.chunks.iter().rev() {
             if chunk.last() < first {
@@ -404,9 +420,9 @@ impl LocalLog for Slots {
         self.bytes + self.open_weight
     }
 
-    #[inline]
+    #[inline(always)]
     fn chunk_at(&self, index: LogIndex) -> Option<&Entries> {
-        self.find(index).map(|position| &self.chunks[position])
+        self.find(index).map(|(_, chunk)| chunk)
     }
 
     fn compact(&mut self, through: LogIndex, stamp: Stamp) {

@@ -95,6 +95,7 @@ impl Window {
     }
 
     /// Forgets all requests: no entries are missing, or the answers are useless.
+    #[inline]
     pub(crate) fn clear(&mut self) {
         // Field by field, because a follower calls this for every message of its leader.
         let Self {
@@ -156,7 +157,15 @@ impl Window {
     }
 
     /// Takes over ranges that arrived early and fit now. The earlier entries may have arrived by other ways.
+    #[inline]
     pub(crate) fn absorb(&mut self, node: &mut Node) {
+        if !self.early.is_empty() {
+            self.learn_early(node);
+        }
+    }
+
+    #[cold]
+    fn learn_early(&mut self, node: &mut Node) {
         while let Some(next) = self.early.first_entry()
             && *next.key() <= node.chosen()
         {

@@ -175,6 +175,7 @@ impl Offers {
 
     /// Settles the offers up to `chosen`: each has won or lost its slot. Returns the tickets of those whose slot is
     /// not in memory any more, so that the outcome is unknown.
+    #[inline(never)]
     pub(super) fn settle(&mut self, chosen: LogIndex, slots: &Slots, life: u64) -> Vec<Ticket> {
         let mut unknown = Vec::new();
         while let Some(at) = self.first().filter(|at| *at <= chosen) {

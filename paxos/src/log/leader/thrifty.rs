@@ -23,9 +23,13 @@ impl Thrifty {
     /// Keeps a quorum whose members answer. If there is none, or the mode is off, all members receive entries at
     /// once.
     pub(super) fn choose_quorum(&mut self, node: &Node, peers: &Peers) {
-        if !node.config.thrifty {
-            return;
+        if node.config.thrifty {
+            self.renew_quorum(node, peers);
         }
+    }
+
+    #[inline(never)]
+    fn renew_quorum(&mut self, node: &Node, peers: &Peers) {
         let Some(phases) = node.membership().phases() else {
             return;
         };

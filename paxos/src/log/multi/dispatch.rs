@@ -28,14 +28,16 @@ impl MultiPaxos {
     #[inline(always)]
     pub(super) fn is_of_epoch(&mut self, from: NodeId, message: &Message) -> bool {
         let (here, there) = (self.node.epoch(), message.epoch);
-        let audience = Audience::of(&message.body);
         if there == here {
-            let counts = audience == Audience::Everyone || !self.node.has_other_storage();
+            let counts =
+                !self.node.has_other_storage() || Audience::of(&message.body) == Audience::Everyone;
             if !counts {
                 self.node.replica.drop_message();
             }
             return counts;
         }
+        core::hint::cold_path();
+        let audience = Audience::of(&message.body);
         if there > here {
             self.on_later_epoch(from, there);
             let breach =

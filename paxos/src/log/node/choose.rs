@@ -16,15 +16,19 @@ impl Node {
 
     /// Marks everything up to `index`, all of which is held, as chosen: as far as the stop-sign that ends this
     /// configuration, if there is one. Entries beyond a stop-sign were never chosen.
+    #[inline]
     pub(crate) fn choose(&mut self, index: LogIndex) {
         debug_assert!(
             index <= self.held.through(),
             "{index} is not held: {:?}",
             self.held
         );
-        if index <= self.chosen() {
-            return;
+        if index > self.chosen() {
+            self.choose_more(index);
         }
+    }
+
+    fn choose_more(&mut self, index: LogIndex) {
         let stop = self.open_configs.first_stop(self.epoch());
         let index = stop.map_or(index, |stop| index.min(stop));
         if index <= self.chosen() {
@@ -41,6 +45,7 @@ impl Node {
     }
 
     /// Settles the offers and open slots that are chosen now.
+    #[inline(always)]
     pub(crate) fn settle_fast(&mut self) {
         let unknown = self
             .fast
