@@ -288,6 +288,7 @@ impl Follower {
     // Broadcast.
 
     /// Appends the entries that the leader proposes, if there are any, and commits up to its commit index.
+    #[inline(always)]
     pub(crate) fn on_proposal(&mut self, node: &mut Node, mut proposal: Proposal) -> Stays {
         let Proposal {
             ref mut entries,

@@ -1,10 +1,9 @@
 //! A follower or an observer, as its leader sees it. (ZooKeeper: the `LearnerHandler`.)
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
 use core::time::Duration;
 
-use synod_core::machine::LoadId;
+use synod_core::machine::{LoadId, ShortQueue};
 use synod_core::replicated_log::SnapshotId;
 use synod_core::replication::{LinkWindow, Round};
 use synod_core::{Instant, LogIndex, NodeId};
@@ -40,7 +39,7 @@ pub(crate) struct Learner {
     /// The snapshot that the learner needs. Entries are sent after it.
     pub(crate) snapshot: Option<Transfer>,
     /// The proposals in flight: the last entry of each, and its size in bytes.
-    in_flight: VecDeque<(LogIndex, usize)>,
+    in_flight: ShortQueue<(LogIndex, usize)>,
     in_flight_bytes: usize,
     /// The congestion window of the link.
     pub(crate) window: LinkWindow,
@@ -107,7 +106,7 @@ impl Learner {
             next: LogIndex(1),
             matched: LogIndex::START,
             snapshot: None,
-            in_flight: VecDeque::new(),
+            in_flight: ShortQueue::new(),
             in_flight_bytes: 0,
             window: LinkWindow::new(heartbeat_delay),
             round_sent: Round(0),

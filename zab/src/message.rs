@@ -300,7 +300,24 @@ pub struct Proposal {
 
 impl Message {
     /// Whether all numbers are plausible. A node that adopted a number near the end of its range would overflow later.
+    #[inline]
     pub(crate) fn is_plausible(&self) -> bool {
+        // A match of all messages is an indirect jump. For the two of normal operation, the compiler reduces it to a
+        // comparison here.
+        if matches!(self.body, Body::Propose(_) | Body::Ack { .. }) {
+            self.passes_checks()
+        } else {
+            self.passes_checks_out_of_line()
+        }
+    }
+
+    #[inline(never)]
+    fn passes_checks_out_of_line(&self) -> bool {
+        self.passes_checks()
+    }
+
+    #[inline(always)]
+    fn passes_checks(&self) -> bool {
         /// The limit of indexes, rounds and offsets. No cluster reaches it, and the range of `u64` ends far beyond it.
         const LIMIT: u64 = 1 << 62;
         let index = |index: LogIndex| index.0 <= LIMIT;

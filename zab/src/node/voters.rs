@@ -42,6 +42,7 @@ impl Node {
     }
 
     /// Returns the index of the latest configuration if it is not known to be committed and has other voters.
+    #[inline(always)]
     pub(crate) fn voters_under_way(&self) -> Option<LogIndex> {
         let since = self.change_under_way()?;
         let old = self.replica.configs.at(since.previous()).phases();
@@ -119,6 +120,7 @@ impl Node {
 
     /// Records that the state machine has applied the log up to `through`. After a restart, that may be beyond the
     /// commit index that this node knows.
+    #[inline(always)]
     pub(crate) fn applied_to(&mut self, through: LogIndex) {
         let under_way = self.change_under_way();
         if self.replica.on_applied(through) {
@@ -139,6 +141,7 @@ impl Node {
         let Some(since) = under_way.filter(|since| *since <= commit) else {
             return false;
         };
+        core::hint::cold_path();
         // Stored: after a restart of all nodes, they would otherwise ask the old voters forever.
         self.settled = since;
         self.write_state();

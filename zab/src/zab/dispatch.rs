@@ -377,6 +377,7 @@ impl Zab {
     }
 
     /// Resets the number of failed elections once this node has an established leader or is one.
+    #[inline(always)]
     pub(super) fn reset_failures(&mut self) {
         let is_settled = match &self.role {
             Role::Looking(_) => false,
