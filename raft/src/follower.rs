@@ -125,7 +125,7 @@ impl Follower {
     }
 
     /// Handles entries of the leader (Raft figure 2, `AppendEntries`, receiver).
-    #[inline]
+    #[inline(always)]
     pub(crate) fn on_append(&mut self, node: &mut Node, append: Append) {
         self.answer_wanted |= append.entries.is_empty() || append.round > self.round;
         self.on_leader_contact(node, append.round);

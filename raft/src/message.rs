@@ -29,11 +29,29 @@ pub struct Message {
 
 impl Message {
     /// Whether a correct peer could have sent this message.
+    #[inline]
     pub(crate) fn is_plausible(&self) -> bool {
+        // A match of all messages is an indirect jump. For the two of normal operation, the compiler reduces it to a
+        // comparison here.
+        if matches!(self.body, Body::Append(_) | Body::Appended { .. }) {
+            self.passes_checks()
+        } else {
+            self.passes_checks_out_of_line()
+        }
+    }
+
+    #[inline(never)]
+    fn passes_checks_out_of_line(&self) -> bool {
+        self.passes_checks()
+    }
+
+    #[inline(always)]
+    fn passes_checks(&self) -> bool {
         self.is_in_range() && self.has_rising_terms()
     }
 
     /// Whether terms rise along the log, and none is later than the sender's (Raft §5.3).
+    #[inline(always)]
     fn has_rising_terms(&self) -> bool {
         let of_term = |stamp: Stamp| stamp.node == 0 && stamp.number <= self.term.0;
         match &self.body {
@@ -60,6 +78,7 @@ impl Message {
 
     /// Whether all numbers leave room to count on from them. No cluster reaches greater ones in its lifetime, and a
     /// node that accepted one would overflow later, in an election or at the end of the log.
+    #[inline(always)]
     fn is_in_range(&self) -> bool {
         let position = |at: &Position| at.term.0.max(at.index.0);
         let greatest = match &self.body {

@@ -1,9 +1,8 @@
 //! The leader's view of one peer: what the peer has, and what may be sent next.
 
-use alloc::collections::VecDeque;
 use core::time::Duration;
 
-use synod_core::machine::LoadId;
+use synod_core::machine::{LoadId, ShortQueue};
 use synod_core::replicated_log::SnapshotId;
 use synod_core::replication::LinkWindow;
 use synod_core::{Instant, LogIndex, NodeId};
@@ -26,7 +25,7 @@ pub(crate) struct Peer {
     pub(crate) next: LogIndex,
     pub(crate) mode: Mode,
     /// The appends in flight: the last entry and the size of each.
-    in_flight: VecDeque<(LogIndex, usize)>,
+    in_flight: ShortQueue<(LogIndex, usize)>,
     in_flight_bytes: usize,
     /// How many bytes may be in flight, by the measured speed of the link.
     pub(crate) window: LinkWindow,
@@ -122,7 +121,7 @@ impl Peer {
                 waiting: false,
                 repeated: false,
             },
-            in_flight: VecDeque::new(),
+            in_flight: ShortQueue::new(),
             in_flight_bytes: 0,
             window: LinkWindow::new(heartbeat_delay),
             round_sent: Round(0),
