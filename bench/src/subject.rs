@@ -83,11 +83,15 @@ impl<M> Network<M> {
     #[inline(always)]
     pub fn send(&mut self, to: usize, message: M) {
         self.sent += 1;
-        if let Some(scale) = self.scale {
+        let inbox = &mut self.inboxes[to];
+        inbox.push_back(message);
+        // Weighed in the inbox: a reference to the argument would cost a copy of every message, also without a scale.
+        if let Some(scale) = self.scale
+            && let Some(message) = inbox.back()
+        {
             self.buffer.clear();
-            self.bytes += scale(&message, &mut self.buffer) as u64;
+            self.bytes += scale(message, &mut self.buffer) as u64;
         }
-        self.inboxes[to].push_back(message);
     }
 
     /// The next message for `node`.

@@ -109,9 +109,10 @@ impl<P: Payload> Omni<P> {
     }
 
     fn handle_all(&mut self, at: usize) -> bool {
+        let node = &mut self.nodes[at];
         let mut any = false;
         while let Some(message) = self.network.receive(at) {
-            self.nodes[at].handle_incoming(message);
+            node.handle_incoming(message);
             any = true;
         }
         any

@@ -98,9 +98,10 @@ impl<L: ReplicatedLog<Message: Encode>> Synod<L> {
     }
 
     fn handle_all(&mut self, at: usize) -> bool {
+        let node = &mut self.nodes[at];
         let mut any = false;
         while let Some(envelope) = self.network.receive(at) {
-            self.nodes[at].step(self.now, envelope);
+            node.step(self.now, envelope);
             any = true;
         }
         any
