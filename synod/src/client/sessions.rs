@@ -57,7 +57,7 @@ fn start(route: &Arc<Route>, window: u32) -> ClientHandle {
     };
     let machine =
         synod_core::Client::new(config).expect("a route has distinct nodes, and at least one");
-    let machine = machine.skip_silent_nodes(Duration::from_millis(500));
+    let machine = machine.skip_silent_nodes(Duration::from_secs(1));
     let (driver, handle) = connect(machine, Arc::clone(route), route.runtime().clone());
     route.runtime().spawn(driver.run());
     handle
