@@ -100,6 +100,10 @@ impl Current {
             let facts = facts.map_err(|error| rejected(&error))?;
             expires = expires.min(facts.info.not_after);
         }
+        #[allow(
+            deprecated,
+            reason = "rustls deprecates ring for its lack of post-quantum algorithms; the alternative, AWS-LC, is a much larger C build"
+        )]
         let provider = Arc::new(ring::default_provider());
         let trust = Trust::new(
             provider.signature_verification_algorithms.all,
