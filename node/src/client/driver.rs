@@ -4,11 +4,12 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use core::fmt;
 use core::future::poll_fn;
-use core::task::{Context, Poll};
+use core::pin::Pin;
+use core::task::{Context, Poll, ready};
 use core::time::Duration;
 
 use futures::StreamExt;
-use futures::future::{AbortHandle, BoxFuture, FutureExt, abortable};
+use futures::future::{AbortHandle, Abortable, BoxFuture, FutureExt, abortable};
 use futures::stream::FuturesUnordered;
 use synod_core::client::{ClientFull, ClientOutput, ClientRequest, ClientResponse, RequestId};
 use synod_core::{Client, Clock, Instant, NodeId};
@@ -59,10 +60,18 @@ struct Requests {
 
 /// The requests that the transport works on.
 struct Attempts<'a> {
-    open: FuturesUnordered<BoxFuture<'a, (u64, AttemptResult)>>,
+    open: FuturesUnordered<Attempt<'a>>,
     /// The handles that abort them, the oldest first.
     handles: BTreeMap<u64, AbortHandle>,
     serial: u64,
+}
+
+/// One request to one node. A named future needs no box of its own.
+struct Attempt<'a> {
+    serial: u64,
+    /// The receiver and the request, until the attempt ends.
+    sent: Option<(NodeId, ClientRequest)>,
+    asking: Abortable<BoxFuture<'a, Result<ClientResponse, AskError>>>,
 }
 
 impl<T: ClientTransport, C: Clock> ClientDriver<T, C> {
@@ -265,11 +274,23 @@ impl<'a> Attempts<'a> {
         let serial = self.serial;
         let (asking, handle) = abortable(transport.ask(to, request.clone()));
         self.handles.insert(serial, handle);
-        let answered = asking.map(move |answer| {
-            let answered = answer.ok().map(|answer| (to, request, answer));
-            (serial, answered)
+        let sent = Some((to, request));
+        self.open.push(Attempt {
+            serial,
+            sent,
+            asking,
         });
-        self.open.push(answered.boxed());
+    }
+}
+
+impl Future for Attempt<'_> {
+    type Output = (u64, AttemptResult);
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let answer = ready!(self.asking.poll_unpin(cx)).ok();
+        let answered = self.sent.take().zip(answer);
+        let result = answered.map(|((to, request), answer)| (to, request, answer));
+        Poll::Ready((self.serial, result))
     }
 }
 
