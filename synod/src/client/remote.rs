@@ -1,13 +1,13 @@
 //! One connection to each server, shared by all requests of a client.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
 
-use futures::StreamExt as _;
 use futures::channel::{mpsc, oneshot};
+use futures::{FutureExt as _, StreamExt as _};
 use synod_core::NodeId;
 use synod_core::client::{ClientResponse, RequestId};
 use synod_node::client::AskError;
@@ -35,10 +35,15 @@ impl Remote {
         }
     }
 
-    pub(super) async fn call(&self, to: NodeId, call: Call) -> Result<ClientResponse, AskError> {
+    /// Queues a call at once, so that the future holds only the channel for the response.
+    pub(super) fn call(
+        &self,
+        to: NodeId,
+        call: Call,
+    ) -> impl Future<Output = Result<ClientResponse, AskError>> {
         let (reply, response) = oneshot::channel();
-        self.enqueue(to, (call, reply))?;
-        response.await.unwrap_or(Err(AskError::Broken))
+        let queued = self.enqueue(to, (call, reply));
+        response.map(move |response| queued.and(response.unwrap_or(Err(AskError::Broken))))
     }
 
     fn enqueue(&self, to: NodeId, call: (Call, Reply)) -> Result<(), AskError> {
@@ -73,7 +78,7 @@ async fn run(dialler: Arc<Dialler>, to: NodeId, mut queue: Queue) {
 /// Sends calls and delivers responses, until the client is dropped or the connection fails.
 async fn exchange(mut framed: Framed, queue: &mut Queue, runtime: &Runtime) -> io::Result<()> {
     // Sessions share the connection, so each call gets a number of the connection.
-    let mut sent: HashMap<RequestId, (RequestId, Reply)> = HashMap::new();
+    let mut sent: BTreeMap<RequestId, (RequestId, Reply)> = BTreeMap::new();
     let mut last = RequestId(0);
     let mut watchdog = Watchdog::new(runtime);
     poll_fn(|cx| {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::{BoxFuture, FutureExt as _};
 use synod_core::NodeId;
 use synod_core::client::{ClientRequest, ClientResponse};
 use synod_node::client::{AskError, ClientTransport};
@@ -12,6 +13,8 @@ use crate::error::RequestError;
 use crate::runtime::Runtime;
 use crate::wire::Call;
 
+type Asking<'a> = BoxFuture<'a, Result<ClientResponse, AskError>>;
+
 /// The servers that a client asks.
 pub(crate) enum Route {
     /// The server in this process, which forwards requests to the leader.
@@ -20,10 +23,11 @@ pub(crate) enum Route {
 }
 
 impl Route {
-    pub(super) async fn call(&self, to: NodeId, call: Call) -> Result<ClientResponse, AskError> {
+    /// Returns the future of a call. Each route has a box of its own size, because a local call is much larger.
+    pub(super) fn call(&self, to: NodeId, call: Call) -> Asking<'_> {
         match self {
-            Self::Local(endpoint) => Ok(endpoint.call(call).await),
-            Self::Remote(remote) => remote.call(to, call).await,
+            Self::Local(endpoint) => endpoint.call(call).map(Ok).boxed(),
+            Self::Remote(remote) => remote.call(to, call).boxed(),
         }
     }
 
@@ -60,9 +64,12 @@ impl Route {
     }
 }
 
-#[async_trait::async_trait]
 impl ClientTransport for Route {
-    async fn ask(&self, to: NodeId, request: ClientRequest) -> Result<ClientResponse, AskError> {
-        self.call(to, Call::Session(request)).await
+    // `async_trait` would box the future a second time.
+    fn ask<'a, 'f>(&'a self, to: NodeId, request: ClientRequest) -> Asking<'f>
+    where
+        'a: 'f,
+    {
+        self.call(to, Call::Session(request))
     }
 }
