@@ -19,10 +19,17 @@
 //! Serde hides unknown fields inside of `flatten`, `untagged` and `tag` types; use `deny_unknown_fields` there where
 //! possible. `Some(())` and `Some(None)` are read as `None`.
 
+mod watched;
+
+use std::cell::Cell;
+
 use bytes::Bytes;
 use rmp_serde::Deserializer;
+use rmp_serde::decode::ReadRefReader;
 use serde::Serialize;
 use serde::de::{Deserialize as _, DeserializeOwned, IgnoredAny};
+
+use watched::Watched;
 
 /// The first byte of a value.
 const FORMAT: u8 = 1;
@@ -61,21 +68,30 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, EncodingError> 
 ///
 /// The bytes are not a `T`, have an unknown field, or are nested more than 128 levels deep.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
-    let mut unknown = None;
-    let value = decode_with(bytes, |path| {
-        unknown.get_or_insert_with(|| path.to_string());
-    })?;
-    match unknown {
-        None => Ok(value),
-        Some(path) => Err(undecodable::<T>(&format!("unknown field `{path}`"))),
+    let has_skipped = Cell::new(false);
+    let value =
+        T::deserialize(Watched(&mut open::<T>(bytes)?, &has_skipped)).map_err(undecodable::<T>)?;
+    if !has_skipped.get() {
+        return Ok(value);
     }
+    drop(value);
+    let mut unknown = None;
+    let _: Result<T, _> = serde_ignored::deserialize(&mut open::<T>(bytes)?, |path| {
+        unknown.get_or_insert_with(|| format!("unknown field `{path}`"));
+    });
+    // `serde_ignored` does not look into keys.
+    Err(undecodable::<T>(
+        unknown
+            .as_deref()
+            .unwrap_or("unknown field in the key of a map"),
+    ))
 }
 
 /// Decodes a response or an answer, and ignores unknown fields.
 pub(crate) fn decode_result<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
     match bytes {
         [FAILURE, why @ ..] => Err(EncodingError(printable(&String::from_utf8_lossy(why)))),
-        _ => decode_with(bytes, |_| {}),
+        _ => T::deserialize(&mut open::<T>(bytes)?).map_err(undecodable::<T>),
     }
 }
 
@@ -84,35 +100,31 @@ pub(crate) fn failure(error: impl ToString) -> Bytes {
     [&[FAILURE], error.to_string().as_bytes()].concat().into()
 }
 
-fn decode_with<T: DeserializeOwned>(
-    bytes: &[u8],
-    on_unknown: impl FnMut(serde_ignored::Path<'_>),
-) -> Result<T, EncodingError> {
+/// Checks the format and the depth, and returns a deserializer. Errors name the type `T`.
+fn open<T>(bytes: &[u8]) -> Result<Deserializer<ReadRefReader<'_, [u8]>>, EncodingError> {
     let [FORMAT, value @ ..] = bytes else {
-        return Err(undecodable::<T>(&format!(
+        return Err(undecodable::<T>(format!(
             "the format is {:?}, not {FORMAT}",
             bytes.first()
         )));
     };
-    let open = || {
+    let start = || {
         let mut deserializer = Deserializer::from_read_ref(value);
         deserializer.set_max_depth(MAX_DEPTH);
         deserializer
     };
     // The limit counts the variants of enums only in a pass without types. Each takes at least two bytes.
     if value.len() > 2 * MAX_DEPTH {
-        IgnoredAny::deserialize(&mut open())
-            .map_err(|error| undecodable::<T>(&error.to_string()))?;
+        IgnoredAny::deserialize(&mut start()).map_err(undecodable::<T>)?;
     }
-    serde_ignored::deserialize(&mut open(), on_unknown)
-        .map_err(|error| undecodable::<T>(&error.to_string()))
+    Ok(start())
 }
 
-fn undecodable<T>(why: &str) -> EncodingError {
+fn undecodable<T>(why: impl ToString) -> EncodingError {
     EncodingError(format!(
         "cannot decode {}: {}",
         std::any::type_name::<T>(),
-        printable(why)
+        printable(&why.to_string())
     ))
 }
 

@@ -141,3 +141,41 @@ fn a_deep_enum_does_not_overflow_the_stack() {
     assert!(nested(120).is_ok());
     assert_says(nested(100_000), "depth limit");
 }
+
+#[test]
+fn an_unknown_field_is_found_in_every_position() {
+    #[derive(Serialize, Deserialize)]
+    enum Nest<T: Ord> {
+        Optional(Option<T>),
+        Newtype(Newtype<T>),
+        Tuple(u128, std::net::IpAddr, T),
+        Struct { list: Vec<T> },
+        Value(std::collections::BTreeMap<u8, T>),
+        Key(std::collections::BTreeMap<T, u8>),
+    }
+    #[derive(Serialize, Deserialize)]
+    struct Newtype<T>(T);
+    #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+    struct Later {
+        x: u8,
+        y: u8,
+    }
+    #[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+    struct Earlier {
+        x: u8,
+    }
+
+    let it = Later { x: 1, y: 2 };
+    for (value, text) in [
+        (Nest::Optional(Some(it)), ".y`"),
+        (Nest::Newtype(Newtype(it)), ".y`"),
+        (Nest::Tuple(u128::MAX, [127, 0, 0, 1].into(), it), "2.y`"),
+        (Nest::Struct { list: vec![it] }, "list.0.y`"),
+        (Nest::Value([(7, it)].into()), "7.y`"),
+        (Nest::Key([(it, 7)].into()), "unknown field in the key"),
+    ] {
+        let bytes = encode(&value).unwrap();
+        decode::<Nest<Later>>(&bytes).unwrap();
+        assert_says(decode::<Nest<Earlier>>(&bytes), text);
+    }
+}
