@@ -4,14 +4,23 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
 
-/// Writes a file durably. A crash leaves the old content or the new one.
+/// Writes a file durably. A crash or an error leaves the old content or the new one. The error names the file.
 pub(crate) fn replace_file(directory: &Path, name: &str, content: &str) -> io::Result<()> {
-    let staged = directory.join(name).with_extension("new");
-    let mut file = File::create(&staged)?;
-    file.write_all(content.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(staged, directory.join(name))?;
-    #[cfg(unix)]
-    File::open(directory)?.sync_all()?;
-    Ok(())
+    let path = directory.join(name);
+    let staged = path.with_extension("new");
+    let replace = || {
+        let mut file = File::create(&staged)?;
+        file.write_all(content.as_bytes())?;
+        file.sync_all()?;
+        fs::rename(&staged, &path)?;
+        #[cfg(unix)]
+        File::open(directory)?.sync_all()?;
+        Ok(())
+    };
+    replace().map_err(|error: io::Error| {
+        fs::remove_file(&staged).ok();
+        let why =
+            format!("cannot write {path:?}: {error}; check the free space and the permissions");
+        io::Error::new(error.kind(), why)
+    })
 }

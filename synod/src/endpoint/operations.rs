@@ -77,7 +77,7 @@ impl Operations {
     async fn store(&self, change: impl FnOnce(&mut Entries) + Send + 'static) -> Outcome {
         let book = Arc::clone(&self.book);
         let stored = self.runtime.unblock(move || book.update(change)).await;
-        stored.map_err(|error| format!("cannot store the address: {error}"))?;
+        stored.map_err(|error| format!("cannot store the address: {error}, then try again"))?;
         Ok(Response::Done(None))
     }
 

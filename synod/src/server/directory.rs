@@ -53,7 +53,7 @@ pub(super) fn open(
 pub(super) fn record_name(path: &Path, cluster: &Cluster) -> Result<(), StartError> {
     match &cluster.name {
         Some(name) if !path.join(NAME).exists() => replace_file(path, NAME, &format!("{name}\n"))
-            .map_err(|error| StartError::directory(path, error)),
+            .map_err(|error| StartError::directory(path, format!("{error}, then start the node"))),
         Some(_) | None => Ok(()),
     }
 }

@@ -208,9 +208,13 @@ impl Start {
             return Err(StartError::Unreachable(why));
         }
         let (path, cluster) = (settings.data.clone(), settings.cluster.clone());
-        runtime
-            .unblock(move || directory::record_name(&path, &cluster))
-            .await?;
+        let recorded = runtime.unblock(move || directory::record_name(&path, &cluster));
+        if let Err(error) = recorded.await {
+            // Frees the port for the next attempt.
+            transport.close();
+            connections.await;
+            return Err(error);
+        }
 
         let environment = Environment {
             storage: self.storage,

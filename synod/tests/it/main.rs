@@ -9,6 +9,7 @@
 mod admin;
 mod clients;
 mod evolution;
+mod full_disk;
 mod start;
 mod support;
 mod tls;
