@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use synod::ClientBuilder;
+use synod::{ClientBuilder, NodeId};
 
 use crate::support::{Counters, Site, assert_says};
 
@@ -65,4 +65,43 @@ async fn only_holders_of_current_certificates_connect() {
     fs::remove_file(&files[1][1]).unwrap();
     assert_says(servers[0].reload_tls(), "1.key");
     assert_eq!(connect().await.unwrap().submit("a".into()).await, Ok(2));
+}
+
+#[tokio::test]
+async fn an_admin_needs_a_certificate() {
+    administer().await;
+}
+
+#[test]
+fn an_admin_runs_without_tokio() {
+    smol::block_on(administer());
+}
+
+/// Replaces node 1 by node 2, and saves a backup.
+async fn administer() {
+    let site = Site::new(2);
+    let files = issue(site.root.path());
+    let node = |id: u8| {
+        let [certificate, key, authority] = &files[usize::from(id)];
+        site.node(id.into()).tls(certificate, key, authority)
+    };
+    let address = |id| &site.peers[&NodeId(id)];
+    let first = node(1).peers(format!("1={}", address(1))).found(true);
+    let first = first.start(Counters::default()).await.unwrap();
+    let second = node(2).join(true).start(Counters::default()).await.unwrap();
+    first.client().submit("a".into()).await.unwrap();
+
+    let plain = || ClientBuilder::new("orders", &site.servers);
+    assert_says(plain().build_admin().unwrap().status(1).await, "TLS");
+    let [certificate, key, authority] = &files[0];
+    let admin = plain()
+        .tls(certificate, key, authority)
+        .build_admin()
+        .unwrap();
+    admin.replace(1, 2, address(2)).await.unwrap();
+    first.shutdown().await.unwrap();
+    assert_eq!(admin.leader().await.unwrap().voters, [NodeId(2)]);
+    admin.backup(site.root.path().join("backup")).await.unwrap();
+    assert_eq!(second.client().query("a").await, Ok(1));
+    second.shutdown().await.unwrap();
 }
