@@ -15,6 +15,8 @@ const TARGETS: &[(&str, Target)] = &[
     ("decode_quorum", synod_fuzz::decode::quorum),
     ("decode_hashring", synod_fuzz::decode::hashring),
     ("decode_greeting", synod_fuzz::decode::greeting),
+    ("decode_service", synod_fuzz::service::wire),
+    ("decode_typed", synod_fuzz::service::typed),
     ("open_wal", synod_fuzz::wal::open_damaged),
     ("read_backup", synod_fuzz::backup::read),
     ("step_raft", synod_fuzz::raft::step_anything),

@@ -32,6 +32,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     write("decode_quorum", quorums()?)?;
     write("decode_hashring", hashring()?)?;
     write("decode_greeting", greetings())?;
+    write("decode_service", synod_fuzz::service::wire_seeds())?;
+    write("decode_typed", synod_fuzz::service::typed_seeds())?;
     write("open_wal", scripts(1, 12, 200))?;
     write("read_backup", [backup()?])?;
     write("step_raft", scripts(2, 24, 400))?;

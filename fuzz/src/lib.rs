@@ -5,5 +5,6 @@ pub mod backup;
 pub mod decode;
 pub mod paxos;
 pub mod raft;
+pub mod service;
 pub mod wal;
 pub mod zab;

@@ -17,6 +17,9 @@ pub mod encoding;
 mod endpoint;
 mod error;
 mod files;
+#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 mod replicated;
 mod runtime;
 mod server;

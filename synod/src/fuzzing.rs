@@ -1,0 +1,34 @@
+//! The private decoders, for the fuzz targets. This module is not part of the interface.
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::io::Cursor;
+use serde::de::DeserializeOwned;
+use synod_core::{Decode, Encode};
+
+use crate::encoding::{self, EncodingError};
+use crate::wire::{Framed, Request, Response};
+
+/// Reads a connection as a server does, up to the first error. Returns each request, encoded again.
+#[must_use]
+pub fn read_requests(stream: &[u8]) -> Vec<Bytes> {
+    read::<Request>(stream)
+}
+
+/// Reads a connection as a client does, up to the first error. Returns each response, encoded again.
+#[must_use]
+pub fn read_responses(stream: &[u8]) -> Vec<Bytes> {
+    read::<Response>(stream)
+}
+
+/// Decodes a response or an answer as a client does.
+pub fn decode_result<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
+    encoding::decode_result(bytes)
+}
+
+fn read<T: Encode + Decode>(stream: &[u8]) -> Vec<Bytes> {
+    let mut framed = Framed::new(Box::new(Cursor::new(stream.to_vec())));
+    std::iter::from_fn(|| framed.receive::<T>().now_or_never()?.ok())
+        .map(|message| message.to_bytes())
+        .collect()
+}
