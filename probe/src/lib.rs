@@ -67,6 +67,14 @@ pub fn hashring_crate(key: &[u8]) -> Option<u64> {
     Some(new.locate(KeyHash::of(key)).0)
 }
 
+/// `synod-lock`: a request on a new lock.
+#[must_use]
+pub fn lock_crate(request: bytes::Bytes) -> Option<bytes::Bytes> {
+    let request = Decode::decode_all(request).ok()?;
+    let mut table = synod_lock::server::LockTable::default();
+    Some(table.apply(Instant::START, 1, &request).outcome.to_bytes())
+}
+
 /// `synod-raft`: a cluster of one, driven by hand.
 #[must_use]
 pub fn raft_crate(command: Bytes, message: Bytes) -> Option<usize> {

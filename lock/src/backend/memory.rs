@@ -1,0 +1,79 @@
+//! Locks within one process.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::fmt;
+use std::sync::Mutex;
+
+use futures::stream::BoxStream;
+use synod_core::Clock;
+
+use super::server::{Backend, LockServer};
+use super::sync::lock;
+use super::wakeups::Wakeups;
+use crate::error::ServerError;
+use crate::fence::Linearizable;
+use crate::protocol::{ClientId, Outcome, Owner, Request};
+use crate::server::LockTable;
+
+/// A lock server in memory, for tests and for resources that end with the process: its tokens begin at 1. Clones share the locks.
+#[derive(Clone)]
+pub struct MemoryLocks {
+    /// The locks and the last version.
+    table: Arc<Mutex<(LockTable, u64)>>,
+    clock: Arc<dyn Clock>,
+    wakeups: Wakeups,
+}
+
+impl MemoryLocks {
+    /// Creates a server whose leases expire by `clock`.
+    pub fn new(clock: impl Clock + 'static) -> Self {
+        Self {
+            table: Arc::default(),
+            clock: Arc::new(clock),
+            wakeups: Wakeups::default(),
+        }
+    }
+}
+
+impl Backend for MemoryLocks {
+    type Strength = Linearizable;
+
+    fn into_servers(self, _: &Arc<dyn Clock>) -> Vec<Arc<dyn LockServer>> {
+        alloc::vec![Arc::new(self)]
+    }
+}
+
+#[async_trait::async_trait]
+impl LockServer for MemoryLocks {
+    async fn execute(&self, request: &Request) -> Result<Outcome, ServerError> {
+        let (table, version) = &mut *lock(&self.table);
+        *version += 1;
+        let now = self.clock.now();
+        let applied = table.apply(now, *version, request);
+        for owner in applied.wake.into_iter().chain(table.expire(now)) {
+            self.wakeups.wake(owner);
+        }
+        Ok(applied.outcome)
+    }
+
+    async fn names(&self, after: &str, limit: usize) -> Result<Vec<Arc<str>>, ServerError> {
+        Ok(lock(&self.table)
+            .0
+            .after(after)
+            .take(limit)
+            .map(|(name, _)| name.clone())
+            .collect())
+    }
+
+    fn wakeups(&self, client: ClientId) -> BoxStream<'static, Owner> {
+        self.wakeups.subscribe(client)
+    }
+}
+
+impl fmt::Debug for MemoryLocks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("MemoryLocks").finish_non_exhaustive()
+    }
+}

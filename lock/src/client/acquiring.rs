@@ -1,0 +1,116 @@
+//! One attempt to acquire a lock: a request to all servers at once, and the verdict on their answers.
+
+use alloc::format;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use synod_core::Instant;
+
+use super::context::{Context, Reply, acquire};
+use crate::error::{Error, Lost, ServerError};
+use crate::fence::Token;
+use crate::protocol::{Outcome, Owner, Waiting};
+use crate::request::LockRequest;
+
+#[derive(Clone, Debug)]
+pub(super) struct Attempt {
+    pub(super) round: u64,
+    pub(super) sent: Instant,
+    pub(super) deadline: Instant,
+    /// Whether a wake-up has arrived, which may be later than the state in the answers.
+    pub(super) is_woken: bool,
+    /// The earliest time that a server has suggested for the next attempt.
+    pub(super) retry_after: Duration,
+    answers: Vec<Option<Result<Token, Error>>>,
+}
+
+impl Attempt {
+    pub(super) fn begin(context: &mut Context, request: &LockRequest, owner: Owner) -> Self {
+        let waiting = match (request.waits(), context.has_one_server()) {
+            (false, _) => Waiting::No,
+            (true, true) => Waiting::InQueue,
+            (true, false) => Waiting::Unordered,
+        };
+        let unlinked = |node| Err(ServerError::Unreachable(format!("{node} has no link")).into());
+        Self {
+            round: context.send_round(&request.name, owner, |_| Some(acquire(request, waiting))),
+            sent: context.now,
+            deadline: context.now + context.timeout(request.ttl),
+            is_woken: false,
+            retry_after: Duration::MAX,
+            answers: context
+                .servers
+                .iter()
+                .map(|(node, link)| link.is_none().then(|| unlinked(node)))
+                .collect(),
+        }
+    }
+
+    pub(super) fn on_reply(&mut self, reply: Reply) {
+        if reply.call.round != self.round {
+            return;
+        }
+        self.answers[reply.server] = Some(match reply.result {
+            Ok(Outcome::Granted(token)) => Ok(token),
+            Ok(Outcome::Blocked { by, retry_after }) => {
+                self.retry_after = self.retry_after.min(retry_after);
+                Err(Error::Held { by })
+            }
+            // An earlier attempt was granted, and its answer was lost.
+            Ok(Outcome::Recalled) => Err(Lost::Recalled.into()),
+            Ok(Outcome::Broken(reason)) => Err(Lost::Broken(reason).into()),
+            Ok(other @ (Outcome::Ended | Outcome::NotHeld | Outcome::Leases(_))) => Err(
+                ServerError::Unknown(format!("the answer to an acquisition is {other:?}")).into(),
+            ),
+            Err(error) => Err(error.into()),
+        });
+    }
+
+    /// Returns the token of each server.
+    pub(super) fn tokens(&self) -> impl Iterator<Item = Option<Token>> {
+        self.answers
+            .iter()
+            .map(|answer| answer.as_ref()?.as_ref().ok().copied())
+    }
+
+    /// Returns the result, once it is decided. The token is the greatest of a majority.
+    pub(super) fn verdict(&self, context: &Context, ttl: Duration) -> Option<Result<Token, Error>> {
+        if self.tokens().flatten().count() >= context.majority() {
+            let round_trip = context.now.since(self.sent);
+            let token = self
+                .tokens()
+                .flatten()
+                .max()
+                .filter(|_| round_trip <= ttl / 2);
+            return Some(token.ok_or(Error::TtlTooShort { ttl, round_trip }));
+        }
+        let errors = || {
+            self.answers
+                .iter()
+                .flatten()
+                .filter_map(|answer| answer.as_ref().err())
+        };
+        let is_decided = context.is_blocked_by(errors().count());
+        if !is_decided && context.now < self.deadline {
+            return None;
+        }
+        // A minority of failed servers is not the cause, and a minority of unusable ones does not end the wait.
+        let is_failure = |error: &&Error| matches!(error, Error::Server(_));
+        let is_unusable = |error: &&Error| matches!(error, Error::Server(ServerError::Unusable(_)));
+        let silent = self
+            .answers
+            .iter()
+            .filter(|answer| answer.is_none() && !is_decided)
+            .count();
+        let cause = if context.is_blocked_by(errors().filter(is_unusable).count()) {
+            errors().find(is_unusable)
+        } else if context.is_blocked_by(errors().filter(is_failure).count() + silent) {
+            errors().find(|error| is_failure(error) && !is_unusable(error))
+        } else {
+            errors().find(|error| !is_failure(error))
+        };
+        Some(Err(cause
+            .cloned()
+            .unwrap_or_else(|| context.timed_out(ttl).into())))
+    }
+}

@@ -1,0 +1,295 @@
+//! One claim, and the transitions between its phases.
+
+use core::time::Duration;
+
+use synod_core::Instant;
+use synod_core::machine::Ticket;
+
+use super::acquiring::Attempt;
+use super::context::{Context, Reply};
+use super::holding::Holding;
+use super::message::Event;
+use super::releasing::{Releases, Releasing};
+use crate::error::{Error, Lost, ServerError};
+use crate::protocol::{ClaimId, Owner, Release, WAITER_TTL};
+use crate::request::LockRequest;
+
+/// One slow grant may be due to a pause or to a new connection.
+const MAX_SLOW_GRANTS: u32 = 3;
+
+#[derive(Clone, Debug)]
+pub(super) struct Claim {
+    pub(super) request: LockRequest,
+    pub(super) owner: Owner,
+    pub(super) phase: Phase,
+    /// The ticket of the acquisition, which also orders the waiters of this client.
+    pub(super) ticket: Ticket,
+    pub(super) loss_ticket: Option<Ticket>,
+    /// The error of the last attempt.
+    pub(super) obstacle: Option<Error>,
+    began: Instant,
+    /// The first of the attempts in a row at which the servers have failed.
+    pub(super) outage_since: Option<Instant>,
+    failures: u32,
+    slow_grants: u32,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Phase {
+    /// An earlier claim of this client waits for the same lock. No server knows this one.
+    Queued,
+    Asking(Attempt),
+    PausedUntil(Instant),
+    Holding(Holding),
+    Lost(Lost),
+    Ended,
+}
+
+impl Claim {
+    pub(super) fn new(
+        context: &mut Context,
+        id: ClaimId,
+        request: LockRequest,
+        ticket: Ticket,
+    ) -> Self {
+        Self {
+            began: context.now,
+            request,
+            owner: context.new_owner(id),
+            phase: Phase::Queued,
+            ticket,
+            loss_ticket: None,
+            obstacle: None,
+            outage_since: None,
+            failures: 0,
+            slow_grants: 0,
+        }
+    }
+
+    pub(super) const fn is_acquiring(&self) -> bool {
+        matches!(
+            self.phase,
+            Phase::Queued | Phase::Asking(_) | Phase::PausedUntil(_)
+        )
+    }
+
+    /// Whether the servers have failed for longer than a waiter retries.
+    fn is_in_outage(&self, context: &Context) -> bool {
+        self.outage_since.is_some_and(|since| {
+            context.now.since(since.max(self.began)) >= context.config.outage_timeout
+        })
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let own = match &self.phase {
+            Phase::Queued => None,
+            Phase::Asking(attempt) => Some(attempt.deadline),
+            Phase::PausedUntil(at) => Some(*at),
+            Phase::Holding(holding) => return Some(holding.renew_at.min(holding.valid_until)),
+            Phase::Lost(_) | Phase::Ended => return None,
+        };
+        own.into_iter().chain(self.limit()).min()
+    }
+
+    /// Returns the end of the wait. A single attempt has only the time-out of its requests.
+    fn limit(&self) -> Option<Instant> {
+        self.request
+            .wait
+            .filter(|wait| !wait.is_zero())
+            .map(|wait| self.began + wait)
+    }
+
+    pub(super) fn become_asking(&mut self, context: &mut Context) {
+        self.phase = Phase::Asking(Attempt::begin(context, &self.request, self.owner));
+    }
+
+    /// Becomes the first waiter of this client, with the experience of the previous one. Otherwise each waiter in turn would
+    /// retry for a whole outage.
+    pub(super) fn move_up(
+        &mut self,
+        context: &mut Context,
+        releases: &mut Releases,
+        obstacle: Option<Error>,
+        outage_since: Option<Instant>,
+    ) {
+        (self.obstacle, self.outage_since) = (obstacle, outage_since);
+        match self.obstacle.clone().filter(|_| self.is_in_outage(context)) {
+            Some(error) => self.fail(context, releases, error),
+            None => self.phase = Phase::PausedUntil(context.now),
+        }
+    }
+
+    pub(super) fn on_reply(
+        &mut self,
+        context: &mut Context,
+        releases: &mut Releases,
+        reply: Reply,
+    ) {
+        match &mut self.phase {
+            Phase::Asking(attempt) => attempt.on_reply(reply),
+            Phase::Holding(holding) => {
+                if let Err(lost) = holding.on_reply(context, &self.request, reply) {
+                    self.become_lost(context, releases, lost);
+                }
+            }
+            // The next attempt has the same owner, and finds a late grant.
+            Phase::Queued | Phase::PausedUntil(_) => {}
+            Phase::Lost(_) | Phase::Ended => releases.on_reply(context, reply, false),
+        }
+    }
+
+    pub(super) const fn on_wake(&mut self, now: Instant) {
+        match &mut self.phase {
+            Phase::Asking(attempt) => attempt.is_woken = true,
+            Phase::PausedUntil(at) => *at = now,
+            Phase::Holding(holding) => holding.renew_at = now,
+            Phase::Queued | Phase::Lost(_) | Phase::Ended => {}
+        }
+    }
+
+    /// Takes the steps that are due.
+    pub(super) fn advance(&mut self, context: &mut Context, releases: &mut Releases) {
+        if let Phase::Asking(attempt) = &self.phase {
+            match attempt.verdict(context, self.request.ttl) {
+                Some(Ok(token)) => {
+                    self.phase =
+                        Phase::Holding(Holding::new(context.now, &self.request, attempt, token));
+                    self.outage_since = None;
+                    context.emit(Event::Acquired(self.ticket, Ok(token)));
+                }
+                Some(Err(error)) => {
+                    self.on_failed_attempt(context, releases, &attempt.clone(), error)
+                }
+                None => {}
+            }
+        }
+        if self.is_acquiring() && self.limit().is_some_and(|at| context.now >= at) {
+            let wait = self.request.wait.unwrap_or_default();
+            let silence =
+                || ServerError::Unknown(alloc::format!("no answer within {wait:?}")).into();
+            let error = self.obstacle.clone().unwrap_or_else(silence);
+            return self.fail(context, releases, error);
+        }
+        if matches!(self.phase, Phase::PausedUntil(at) if context.now >= at) {
+            self.become_asking(context);
+        }
+        if let Phase::Holding(holding) = &mut self.phase
+            && let Err(lost) = holding.tick(context, &self.request, self.owner)
+        {
+            self.become_lost(context, releases, lost);
+        }
+    }
+
+    fn on_failed_attempt(
+        &mut self,
+        context: &mut Context,
+        releases: &mut Releases,
+        attempt: &Attempt,
+        error: Error,
+    ) {
+        self.obstacle = Some(error.clone());
+        self.outage_since =
+            matches!(error, Error::Server(_)).then(|| self.outage_since.unwrap_or(attempt.sent));
+        self.slow_grants += u32::from(matches!(error, Error::TtlTooShort { .. }));
+        let is_final = matches!(
+            error,
+            Error::Server(ServerError::Unusable(_)) | Error::Lost(Lost::Broken(_))
+        );
+        if is_final
+            || !self.request.waits()
+            || self.is_in_outage(context)
+            || self.slow_grants == MAX_SLOW_GRANTS
+        {
+            return self.fail(context, releases, error);
+        }
+        if !context.has_one_server() || error == Lost::Recalled.into() {
+            // Also on the servers that have not answered. The release may arrive late, so the claim needs a new owner.
+            let how = Release {
+                is_retry: !context.has_one_server(),
+                ..Release::default()
+            };
+            releases.begin(context, self.owner, self.releasing(context, how));
+            self.owner = context.new_owner(self.owner.claim);
+        }
+        // A waiter must ask three times within the life of its entry in the queue.
+        let poll = context
+            .config
+            .poll_interval
+            .min(self.request.ttl.min(WAITER_TTL) / 3);
+        let hint = attempt.retry_after.max(Duration::from_millis(1)).min(poll);
+        // On several servers, the blocking grants may be those of other failed attempts, whose release wakes no waiter.
+        let pause = if attempt.is_woken {
+            Duration::ZERO
+        } else if matches!(error, Error::Held { .. }) && context.has_one_server() {
+            self.failures = 0;
+            hint
+        } else {
+            self.failures += 1;
+            context.backoff(self.failures, poll).min(hint)
+        };
+        self.phase = Phase::PausedUntil(context.now + pause);
+    }
+
+    /// Ends an acquisition without a grant.
+    fn fail(&mut self, context: &mut Context, releases: &mut Releases, error: Error) {
+        let was_only_refused = context.has_one_server()
+            && !self.request.waits()
+            && matches!(error, Error::Held { .. });
+        if !was_only_refused && !matches!(self.phase, Phase::Queued) {
+            releases.begin(
+                context,
+                self.owner,
+                self.releasing(context, Release::default()),
+            );
+        }
+        context.emit(Event::Acquired(self.ticket, Err(error)));
+        self.become_ended(context);
+    }
+
+    /// Ends the claim at the request of the application.
+    pub(super) fn release(
+        &mut self,
+        context: &mut Context,
+        releases: &mut Releases,
+        ticket: Ticket,
+    ) {
+        if self.is_acquiring() {
+            self.fail(context, releases, Lost::Released.into());
+        }
+        self.become_lost(context, releases, Lost::Released);
+        self.become_ended(context);
+        match releases.all.get_mut(&self.owner) {
+            Some(releasing) => releasing.ticket = Some(ticket),
+            None => context.emit(Event::Released(ticket, Ok(()))),
+        }
+    }
+
+    /// Stops the renewals of a holder, and releases what the servers may still have.
+    fn become_lost(&mut self, context: &mut Context, releases: &mut Releases, lost: Lost) {
+        let Phase::Holding(holding) = &self.phase else {
+            return;
+        };
+        if let Some(ticket) = self.loss_ticket.take() {
+            context.emit(Event::Lost(ticket, lost.clone()));
+        }
+        let linger = (holding.since + self.request.min_hold).since(context.now);
+        let how = Release {
+            linger,
+            used: holding.token,
+            is_retry: false,
+        };
+        releases.begin(context, self.owner, self.releasing(context, how));
+        self.phase = Phase::Lost(lost);
+    }
+
+    fn become_ended(&mut self, context: &mut Context) {
+        if let Some(ticket) = self.loss_ticket.take() {
+            context.emit(Event::Lost(ticket, Lost::Released));
+        }
+        self.phase = Phase::Ended;
+    }
+
+    fn releasing(&self, context: &Context, how: Release) -> Releasing {
+        Releasing::new(context, &self.request.name, self.request.ttl, how)
+    }
+}

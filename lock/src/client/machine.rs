@@ -1,0 +1,322 @@
+//! The inputs of a client, and the queues of its own waiters.
+
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::format;
+use alloc::sync::Arc;
+use core::convert::Infallible;
+
+use synod_core::io::Ticketed;
+use synod_core::machine::{Envelope, Link, LoadId, Ticket, Wake, WriteId};
+use synod_core::{Instant, Machine, NodeId};
+
+use super::claims::{Claim, Phase};
+use super::config::Config;
+use super::context::{ClientOutput, Context, Reply};
+use super::message::{Command, Event, Message};
+use super::releasing::Releases;
+use super::timers::Timers;
+use crate::error::{Error, Lost};
+use crate::protocol::{ClaimId, ClientId};
+use crate::request::LockRequest;
+
+/// A client of one lock server, or of a majority of several. It stores nothing: after a crash, its leases expire.
+#[derive(Clone, Debug)]
+pub struct LockClient {
+    context: Context,
+    claims: BTreeMap<ClaimId, Claim>,
+    timers: Timers<ClaimId>,
+    queues: BTreeMap<Arc<str>, Queue>,
+    releases: Releases,
+}
+
+/// The claims that wait for one lock. Only the first asks the servers, so their load does not grow with the tasks.
+#[derive(Clone, Debug, Default)]
+struct Queue {
+    waiters: BTreeMap<Ticket, ClaimId>,
+    /// The error for waiters whose time ends before they have an answer of their own.
+    obstacle: Option<Error>,
+}
+
+impl LockClient {
+    /// Creates the client `node`. Draw `client` from the operating system at each start.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Invalid`] for a bad setting, or if `servers` is empty or has a duplicate.
+    pub fn new(
+        node: NodeId,
+        client: ClientId,
+        servers: &[NodeId],
+        config: Config,
+    ) -> Result<Self, Error> {
+        config.check()?;
+        if servers.is_empty() || BTreeSet::from_iter(servers).len() < servers.len() {
+            return Err(Error::Invalid(format!(
+                "the servers {servers:?} must be at least one, without duplicates"
+            )));
+        }
+        let servers = servers.iter().map(|server| (*server, None)).collect();
+        Ok(Self {
+            context: Context {
+                node,
+                client,
+                config,
+                servers,
+                now: Instant::START,
+                outputs: VecDeque::new(),
+                serial: 0,
+            },
+            claims: BTreeMap::new(),
+            timers: Timers::default(),
+            queues: BTreeMap::new(),
+            releases: Releases::default(),
+        })
+    }
+
+    /// Returns the time until which the holder may rely on its lock. The result does not depend on a timely tick.
+    ///
+    /// # Errors
+    ///
+    /// [`Lost`] if the claim does not hold its lock at `now`.
+    pub fn valid_until(&self, now: Instant, claim: ClaimId) -> Result<Instant, Lost> {
+        match self.claims.get(&claim).map(|claim| &claim.phase) {
+            Some(Phase::Holding(holding)) => holding.check(now).map(|()| holding.valid_until),
+            Some(Phase::Lost(lost)) => Err(lost.clone()),
+            Some(Phase::Queued | Phase::Asking(_) | Phase::PausedUntil(_) | Phase::Ended)
+            | None => Err(Lost::Released),
+        }
+    }
+
+    fn acquire(&mut self, id: ClaimId, request: LockRequest, ticket: Ticket) -> Result<(), Error> {
+        request.check(self.context.servers.len())?;
+        let limit = self.context.config.max_claims;
+        if self.claims.len() + self.releases.all.len() >= limit {
+            return Err(Error::Busy(limit));
+        }
+        if self.claims.contains_key(&id) {
+            return Err(Error::Invalid(format!("{id:?} is in use")));
+        }
+        let is_first = !request.waits() || {
+            let queue = self.queues.entry(request.name.clone()).or_default();
+            queue.waiters.insert(ticket, id);
+            queue.waiters.len() == 1
+        };
+        let mut claim = Claim::new(&mut self.context, id, request, ticket);
+        if is_first {
+            claim.become_asking(&mut self.context);
+        }
+        self.claims.insert(id, claim);
+        self.advance(id);
+        Ok(())
+    }
+
+    fn await_loss(&mut self, id: ClaimId, ticket: Ticket) -> Result<(), Error> {
+        let lost = match self.claims.get_mut(&id) {
+            None => Lost::Released,
+            Some(Claim {
+                phase: Phase::Lost(lost),
+                ..
+            }) => lost.clone(),
+            Some(Claim {
+                loss_ticket: Some(_),
+                ..
+            }) => {
+                return Err(Error::Invalid(format!(
+                    "the loss of {id:?} is already awaited"
+                )));
+            }
+            Some(claim) => {
+                claim.loss_ticket = Some(ticket);
+                return Ok(());
+            }
+        };
+        self.context.emit(Event::Lost(ticket, lost));
+        Ok(())
+    }
+
+    /// Takes the due steps of a claim, and of those that move up in its queue.
+    fn advance(&mut self, id: ClaimId) {
+        let mut next = Some(id);
+        while let Some(id) = next {
+            next = self.advance_one(id);
+        }
+    }
+
+    /// Returns the claim that has become the first of its queue.
+    fn advance_one(&mut self, id: ClaimId) -> Option<ClaimId> {
+        let (context, claim) = (&mut self.context, self.claims.get_mut(&id)?);
+        let name = claim.request.name.clone();
+        let queue = self
+            .queues
+            .get_mut(&name)
+            .filter(|queue| queue.waiters.contains_key(&claim.ticket));
+        if let (Phase::Queued, Some(queue)) = (&claim.phase, &queue) {
+            claim.obstacle.clone_from(&queue.obstacle);
+        }
+        claim.advance(context, &mut self.releases);
+        self.timers.set(id, claim.deadline());
+        let obstacle = match claim.phase {
+            Phase::Holding(_) => Some(Error::Held {
+                by: claim.request.label.clone(),
+            }),
+            Phase::Queued
+            | Phase::Asking(_)
+            | Phase::PausedUntil(_)
+            | Phase::Lost(_)
+            | Phase::Ended => claim.obstacle.clone(),
+        };
+        let (ticket, stays, outage_since) =
+            (claim.ticket, claim.is_acquiring(), claim.outage_since);
+        if matches!(claim.phase, Phase::Ended) {
+            self.claims.remove(&id);
+        }
+        let queue = queue?;
+        if queue.waiters.keys().next() == Some(&ticket) {
+            queue.obstacle = obstacle;
+        }
+        if stays {
+            return None;
+        }
+        queue.waiters.remove(&ticket);
+        let Some(&first) = queue.waiters.values().next() else {
+            self.queues.remove(&name);
+            return None;
+        };
+        let claim = self
+            .claims
+            .get_mut(&first)
+            .filter(|claim| matches!(claim.phase, Phase::Queued))?;
+        claim.move_up(
+            context,
+            &mut self.releases,
+            queue.obstacle.clone(),
+            outage_since,
+        );
+        Some(first)
+    }
+
+    fn on_reply(&mut self, reply: Reply) {
+        let (context, owner) = (&mut self.context, reply.call.request.owner);
+        match self.claims.get_mut(&owner.claim) {
+            Some(claim) if claim.owner == owner => {
+                claim.on_reply(context, &mut self.releases, reply);
+                self.advance(owner.claim);
+            }
+            claim => self.releases.on_reply(context, reply, claim.is_some()),
+        }
+    }
+
+    fn see(&mut self, now: Instant) {
+        self.context.now = self.context.now.max(now);
+    }
+}
+
+impl Machine for LockClient {
+    type Command = Command;
+    type Reply = Result<Ticket, Error>;
+    type Message = Message;
+    type Record = Infallible;
+    type Load = Infallible;
+    type Loaded = Infallible;
+    type Event = Event;
+
+    fn call(&mut self, now: Instant, command: Command) -> Self::Reply {
+        self.see(now);
+        let ticket = Ticket(self.context.next_serial());
+        match command {
+            Command::Acquire(id, request) => self.acquire(id, request, ticket)?,
+            Command::AwaitLoss(id) => self.await_loss(id, ticket)?,
+            Command::Release(id) => {
+                match self.claims.get_mut(&id) {
+                    Some(claim) => claim.release(&mut self.context, &mut self.releases, ticket),
+                    None => self.context.emit(Event::Released(ticket, Ok(()))),
+                }
+                self.advance(id);
+            }
+        }
+        Ok(ticket)
+    }
+
+    fn step(&mut self, now: Instant, envelope: Envelope<Message>) {
+        self.see(now);
+        let Context {
+            client,
+            servers,
+            now,
+            ..
+        } = &self.context;
+        let Some(server) = servers.iter().position(|(node, _)| *node == envelope.from) else {
+            return;
+        };
+        // Messages for an earlier start of this client concern other owners.
+        match envelope.message {
+            Message::Reply(call, result)
+                if call.request.owner.client == *client && call.sent <= *now =>
+            {
+                self.on_reply(Reply {
+                    server,
+                    call,
+                    result,
+                })
+            }
+            Message::Wake(owner) if owner.client == *client => {
+                if let Some(claim) = self.claims.get_mut(&owner.claim) {
+                    claim.on_wake(*now);
+                    self.advance(owner.claim);
+                }
+            }
+            Message::Call(_) | Message::Reply(..) | Message::Wake(_) => {}
+        }
+    }
+
+    fn link(&mut self, now: Instant, peer: NodeId, link: Link) {
+        self.see(now);
+        if let Some((_, current)) = self
+            .context
+            .servers
+            .iter_mut()
+            .find(|(node, _)| *node == peer)
+        {
+            *current = match link {
+                Link::Up(id) => Some(id),
+                Link::Down => None,
+            };
+        }
+    }
+
+    fn tick(&mut self, now: Instant) {
+        self.see(now);
+        while let Some(id) = self.timers.pop_due(now) {
+            self.advance(id);
+        }
+        self.releases.tick(&mut self.context);
+    }
+
+    fn persisted(&mut self, _: Instant, _: WriteId) {}
+
+    fn loaded(&mut self, _: Instant, _: LoadId, _: Option<Infallible>) {}
+
+    fn poll(&mut self) -> Option<ClientOutput> {
+        self.context.outputs.pop_front()
+    }
+
+    fn deadline(&self) -> Option<Wake> {
+        let wake = |at: Option<Instant>, why| at.map(|at| Wake { at, why });
+        Wake::earlier(
+            wake(self.timers.next(), "claim"),
+            wake(self.releases.timers.next(), "release"),
+        )
+    }
+}
+
+impl Ticketed for LockClient {
+    fn ticket(reply: &Self::Reply) -> Option<Ticket> {
+        reply.as_ref().ok().copied()
+    }
+
+    fn ends(event: &Event) -> Option<Ticket> {
+        let (Event::Acquired(ticket, _) | Event::Lost(ticket, _) | Event::Released(ticket, _)) =
+            event;
+        Some(*ticket)
+    }
+}

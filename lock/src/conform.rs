@@ -1,0 +1,394 @@
+//! Suites that check a [`LockStore`] or any [`Backend`]. They use fresh names that begin with `conform/`, and take about a
+//! second. They cannot check that writes survive a crash or a failover.
+
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::sync::Arc;
+use core::fmt::Debug;
+use core::time::Duration;
+
+use bytes::Bytes;
+use futures::future::try_join_all;
+use synod_core::Clock;
+use synod_core::machine::entropy;
+
+use crate::backend::{Backend, LockServer, LockStore};
+use crate::error::ServerError;
+use crate::fence::Token;
+use crate::protocol::{
+    ClientId, LeaseState, Operation, Outcome, Owner, Release, Request, Terms, Waiting,
+};
+use crate::request::Mode;
+
+const SHORT: Duration = Duration::from_millis(300);
+const LONG: Duration = Duration::from_secs(120);
+
+/// A rule that a store has broken.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{rule}, but the store returned {found}")]
+pub struct Violation {
+    /// The rule.
+    pub rule: &'static str,
+    /// The answer of the store.
+    pub found: String,
+}
+
+type Checked<T = ()> = Result<T, Violation>;
+
+/// Checks the reads and conditional writes of a store, and then runs [`backend`] on it.
+///
+/// # Errors
+///
+/// The first [`Violation`].
+pub async fn store(store: impl LockStore, clock: impl Clock + 'static) -> Checked {
+    let name = fresh_name();
+    let value = |writer: u8| Bytes::from_iter((0..=255).chain([writer]));
+    let first = store.read(&name).await?;
+    equal(
+        "an absent record is empty and has version 0",
+        (first.version, first.value.len()),
+        (0, 0),
+    )?;
+    for version in 0..3 {
+        equal(
+            "a write for a later version fails",
+            store.write(&name, version + 1, value(0)).await?,
+            false,
+        )?;
+        let written =
+            try_join_all((0..8).map(|writer| store.write(&name, version, value(writer)))).await?;
+        equal(
+            "one of concurrent writes succeeds",
+            written.iter().filter(|won| **won).count(),
+            1,
+        )?;
+        let winner = written.iter().take_while(|won| !**won).count() as u8;
+        let record = store.read(&name).await?;
+        equal(
+            "a read returns the last write",
+            (record.version, record.value),
+            (version + 1, value(winner)),
+        )?;
+        equal(
+            "a store tells the time always or never",
+            record.now.is_some(),
+            first.now.is_some(),
+        )?;
+    }
+    backend(store, clock).await
+}
+
+/// Checks the rules of a lock on each server of a backend. The order of waiters and wake-ups are optional, and not checked.
+///
+/// # Errors
+///
+/// The first [`Violation`].
+pub async fn backend(backend: impl Backend, clock: impl Clock + 'static) -> Checked {
+    let clock: Arc<dyn Clock> = Arc::new(clock);
+    for server in backend.into_servers(&clock) {
+        let fresh = || Probe {
+            server: &*server,
+            clock: &*clock,
+            name: fresh_name(),
+        };
+        fresh().ownership().await?;
+        fresh().names().await?;
+        fresh().modes().await?;
+        fresh().recall().await?;
+        fresh().breaking().await?;
+        fresh().expiry().await?;
+    }
+    Ok(())
+}
+
+/// One lock on one server. Owners are numbers.
+struct Probe<'a> {
+    server: &'a dyn LockServer,
+    clock: &'a dyn Clock,
+    name: String,
+}
+
+impl Probe<'_> {
+    async fn ownership(&self) -> Checked {
+        let token = self
+            .grant("a free lock is granted", 1, Mode::Exclusive)
+            .await?;
+        let rule = "a repeated acquisition has the same token";
+        equal(rule, self.grant(rule, 1, Mode::Exclusive).await?, token)?;
+        equal(
+            "only the owner releases",
+            self.release(2, Duration::ZERO).await?,
+            Outcome::NotHeld,
+        )?;
+        equal(
+            "only the owner renews",
+            self.renew(2, token, LONG).await?,
+            Outcome::NotHeld,
+        )?;
+        equal(
+            "a renewal needs the token",
+            self.renew(1, Token(token.0 + 1), LONG).await?,
+            Outcome::NotHeld,
+        )?;
+        equal(
+            "a renewal keeps the token",
+            self.renew(1, token, LONG).await?,
+            Outcome::Granted(token),
+        )?;
+        self.refuse("a lock has one holder", 2, Mode::Exclusive)
+            .await?;
+        equal(
+            "the owner releases",
+            self.release(1, Duration::ZERO).await?,
+            Outcome::Ended,
+        )?;
+        equal(
+            "a late renewal revives no lease",
+            self.renew(1, token, LONG).await?,
+            Outcome::NotHeld,
+        )?;
+        ensure(
+            "tokens grow",
+            self.grant("a released lock is free", 2, Mode::Exclusive)
+                .await?,
+            |next| *next > token,
+        )
+    }
+
+    async fn names(&self) -> Checked {
+        for suffix in ["a", "A", "a ", "á", "a\u{301}", "%", "*", "';--", "{a}:\\"] {
+            let name = format!("{}{suffix}", self.name);
+            let other = Self { name, ..*self };
+            equal(
+                "names are compared byte by byte",
+                other.execute(0, Operation::Inspect).await?,
+                Outcome::Leases([].into()),
+            )?;
+            other
+                .grant("any text is a name", 1, Mode::Exclusive)
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn modes(&self) -> Checked {
+        for (mode, first, other) in [
+            (Mode::Shared, 10, Mode::Permit(9)),
+            (Mode::Permit(2), 20, Mode::Shared),
+        ] {
+            self.grant("a free lock is granted", first, mode).await?;
+            self.grant("holders share a lock", first + 1, mode).await?;
+            self.refuse(
+                "the smallest limit of a semaphore applies",
+                3,
+                Mode::Permit(3),
+            )
+            .await?;
+            self.release(first, Duration::ZERO).await?;
+            self.refuse("any holder excludes a writer", 3, Mode::Exclusive)
+                .await?;
+            self.refuse("permits and shared holders exclude each other", 3, other)
+                .await?;
+            self.release(first + 1, Duration::ZERO).await?;
+        }
+        self.grant("the last release frees the lock", 3, Mode::Exclusive)
+            .await?;
+        self.refuse("a writer excludes readers", 4, Mode::Shared)
+            .await
+    }
+
+    async fn recall(&self) -> Checked {
+        let token = self
+            .grant("a free lock is granted", 1, Mode::ReadLease)
+            .await?;
+        let writer = self.acquire(2, Mode::Exclusive, Waiting::InQueue).await?;
+        ensure("a writer waits for a read lease", writer, is_blocked)?;
+        equal(
+            "a waiter recalls read leases",
+            self.renew(1, token, LONG).await?,
+            Outcome::Recalled,
+        )?;
+        self.refuse(
+            "a recalled lease lasts until its release",
+            2,
+            Mode::Exclusive,
+        )
+        .await?;
+        self.refuse("new readers do not starve a writer", 3, Mode::ReadLease)
+            .await?;
+        self.release(1, Duration::ZERO).await?;
+        self.grant("a writer follows the readers", 2, Mode::Exclusive)
+            .await
+            .map(drop)
+    }
+
+    async fn breaking(&self) -> Checked {
+        let token = self
+            .grant("a free lock is granted", 1, Mode::Exclusive)
+            .await?;
+        let reason = Arc::<str>::from("it \"hangs\"");
+        self.shows(LeaseState::Holding(token)).await?;
+        for (owner, expected) in [(2, Outcome::NotHeld), (1, Outcome::Ended)] {
+            equal(
+                "a break ends the lease that it names",
+                self.execute(owner, Operation::Break(reason.clone()))
+                    .await?,
+                expected,
+            )?;
+        }
+        equal(
+            "the holder learns the reason",
+            self.renew(1, token, LONG).await?,
+            Outcome::Broken(reason.clone()),
+        )?;
+        self.release(1, Duration::ZERO).await?;
+        self.shows(LeaseState::Broken(reason)).await?;
+        ensure(
+            "tokens grow",
+            self.grant("a broken lock is free", 2, Mode::Exclusive)
+                .await?,
+            |next| *next > token,
+        )
+    }
+
+    async fn expiry(&self) -> Checked {
+        let token = self
+            .grant("a free lock is granted", 1, Mode::Exclusive)
+            .await?;
+        let next = self.take_over(2, self.renew(1, token, SHORT)).await?;
+        ensure("tokens grow after an expiry", next, |next| *next > token)?;
+        equal(
+            "an expired lease is not renewed",
+            self.renew(1, token, LONG).await?,
+            Outcome::NotHeld,
+        )?;
+        let linger = async {
+            self.release(2, SHORT).await?;
+            self.release(2, Duration::ZERO).await
+        };
+        self.take_over(3, linger).await.map(drop)
+    }
+
+    /// Waits for the lock after `shorten` has set the lease of its holder to [`SHORT`].
+    async fn take_over(
+        &self,
+        owner: u8,
+        shorten: impl Future<Output = Checked<Outcome>>,
+    ) -> Checked<Token> {
+        let began = self.clock.now();
+        shorten.await?;
+        loop {
+            let outcome = self.acquire(owner, Mode::Exclusive, Waiting::No).await?;
+            let waited = self.clock.now().since(began);
+            if let Outcome::Granted(token) = outcome {
+                return ensure("a lease lasts for its time", outcome, |_| {
+                    waited >= SHORT - SHORT / 50
+                })
+                .map(|()| token);
+            }
+            ensure("a lease expires", outcome, |_| waited < LONG / 4)?;
+            self.clock.sleep_until(self.clock.now() + SHORT / 10).await;
+        }
+    }
+
+    async fn shows(&self, state: LeaseState) -> Checked {
+        ensure(
+            "an inspection shows the lease",
+            self.execute(0, Operation::Inspect).await?,
+            |outcome| matches!(outcome, Outcome::Leases(leases) if matches!(&leases[..], [one] if one.state == state && &*one.label == "owner 1" && one.owner.client.0 == 1)),
+        )
+    }
+
+    async fn grant(&self, rule: &'static str, owner: u8, mode: Mode) -> Checked<Token> {
+        match self.acquire(owner, mode, Waiting::No).await? {
+            Outcome::Granted(token) => Ok(token),
+            other => Err(Violation {
+                rule,
+                found: format!("{other:?}"),
+            }),
+        }
+    }
+
+    async fn refuse(&self, rule: &'static str, owner: u8, mode: Mode) -> Checked {
+        ensure(
+            rule,
+            self.acquire(owner, mode, Waiting::No).await?,
+            is_blocked,
+        )
+    }
+
+    async fn acquire(&self, owner: u8, mode: Mode, waiting: Waiting) -> Checked<Outcome> {
+        let label = format!("owner {owner}").into();
+        self.execute(
+            owner,
+            Operation::Acquire(Terms {
+                mode,
+                ttl: LONG,
+                label,
+                waiting,
+            }),
+        )
+        .await
+    }
+
+    async fn renew(&self, owner: u8, token: Token, ttl: Duration) -> Checked<Outcome> {
+        self.execute(owner, Operation::Renew { token, ttl }).await
+    }
+
+    async fn release(&self, owner: u8, linger: Duration) -> Checked<Outcome> {
+        self.execute(
+            owner,
+            Operation::Release(Release {
+                linger,
+                ..Release::default()
+            }),
+        )
+        .await
+    }
+
+    async fn execute(&self, owner: u8, operation: Operation) -> Checked<Outcome> {
+        let owner = Owner {
+            client: ClientId(owner.into()),
+            ..Owner::default()
+        };
+        Ok(self
+            .server
+            .execute(&Request {
+                name: self.name.as_str().into(),
+                owner,
+                operation,
+            })
+            .await?)
+    }
+}
+
+fn fresh_name() -> String {
+    format!(
+        "conform/{:016x}/",
+        entropy().expect("tests have an operating system")
+    )
+}
+
+const fn is_blocked(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Blocked { .. })
+}
+
+fn ensure<T: Debug>(rule: &'static str, found: T, holds: impl FnOnce(&T) -> bool) -> Checked {
+    holds(&found).then_some(()).ok_or_else(|| Violation {
+        rule,
+        found: format!("{found:?}"),
+    })
+}
+
+fn equal<T: Debug + PartialEq>(rule: &'static str, found: T, expected: T) -> Checked {
+    ensure(rule, found, |found| *found == expected)
+}
+
+impl From<ServerError> for Violation {
+    fn from(error: ServerError) -> Self {
+        Self {
+            rule: "a healthy store answers",
+            found: error.to_string(),
+        }
+    }
+}

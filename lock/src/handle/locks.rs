@@ -1,0 +1,194 @@
+//! The handle of an application.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::marker::PhantomData;
+use core::time::Duration;
+use std::sync::Mutex;
+
+use futures::channel::mpsc;
+use futures::task::AtomicWaker;
+use synod_core::machine::{Link, entropy};
+use synod_core::{Clock, Machine as _, NodeId};
+
+use super::acquire::Acquire;
+use super::held::HeldAll;
+use super::renewals::{CLIENT, LINK, Renewals};
+use super::shared::{Running, Session, Shared};
+use crate::backend::Backend;
+use crate::client::{Config, LockClient};
+use crate::error::Error;
+use crate::fence::{Fence, Linearizable, Strength};
+use crate::protocol::ClientId;
+use crate::request::{LockRequest, check_text};
+
+/// A client of a lock store. Open one for each process; clones are cheap.
+#[derive(Clone, Debug)]
+pub struct Locks<S = Linearizable> {
+    pub(super) session: Arc<Session>,
+    label: Arc<str>,
+    strength: PhantomData<S>,
+}
+
+/// Creates a client with the default settings, and the task that the caller must run for it.
+///
+/// # Panics
+///
+/// If the backend has no server, or the operating system no random numbers.
+pub fn open<B: Backend>(backend: B, clock: impl Clock + 'static) -> (Locks<B::Strength>, Renewals) {
+    open_with(backend, clock, Config::default()).expect("the default settings are valid")
+}
+
+/// Creates a client as [`open`] does, with these settings.
+///
+/// # Errors
+///
+/// [`Error::Invalid`] for a bad setting, and where `open` panics.
+pub fn open_with<B: Backend>(
+    backend: B,
+    clock: impl Clock + 'static,
+    config: Config,
+) -> Result<(Locks<B::Strength>, Renewals), Error> {
+    let random = || {
+        entropy().map(u128::from).ok_or_else(|| {
+            Error::Invalid("owners need random numbers of the operating system".into())
+        })
+    };
+    let client = ClientId(random()? << 64 | random()?);
+    let clock: Arc<dyn Clock> = Arc::new(clock);
+    let (servers, request_timeout) = (backend.into_servers(&clock), config.request_timeout);
+    let ids = Vec::from_iter((0..servers.len() as u64).map(NodeId));
+    let mut machine = LockClient::new(CLIENT, client, &ids, config)?;
+    for id in ids {
+        machine.link(clock.now(), id, Link::Up(LINK));
+    }
+    let running = Mutex::new(Some(Running {
+        machine,
+        callers: BTreeMap::new(),
+    }));
+    let shared = Arc::new(Shared {
+        client,
+        clock,
+        servers,
+        request_timeout,
+        running,
+        driver: AtomicWaker::new(),
+    });
+    let (sender, jobs) = mpsc::unbounded();
+    let session = Arc::new(Session {
+        shared: Arc::clone(&shared),
+        jobs: sender,
+        claims: 0.into(),
+    });
+    Ok((
+        Locks {
+            session,
+            label: process_label(),
+            strength: PhantomData,
+        },
+        Renewals { shared, jobs },
+    ))
+}
+
+impl<S: Strength> Locks<S> {
+    /// Requests a lock, and waits for it when awaited. A failed holder blocks others for `ttl`; a live one is renewed after each
+    /// third of it. [`LockRequest`] has the limits.
+    pub fn acquire(&self, name: &str, ttl: Duration) -> Acquire<S> {
+        Acquire {
+            session: Arc::clone(&self.session),
+            request: LockRequest::new(name, ttl, self.label.clone()),
+            strength: PhantomData,
+        }
+    }
+
+    /// Requests a lock, and fails with [`Error::Held`] instead of waiting.
+    pub fn try_acquire(&self, name: &str, ttl: Duration) -> Acquire<S> {
+        self.acquire(name, ttl).within(Duration::ZERO)
+    }
+
+    /// Acquires all locks or none, in the order of their names, so that two such calls cannot deadlock. Their time limits
+    /// begin with this call.
+    ///
+    /// # Errors
+    ///
+    /// The first error of a request, or [`Error::Invalid`] if a name occurs twice.
+    pub async fn acquire_all(
+        &self,
+        requests: impl IntoIterator<Item = Acquire<S>>,
+    ) -> Result<HeldAll<S>, Error> {
+        let mut by_name = BTreeMap::new();
+        for (position, acquire) in requests.into_iter().enumerate() {
+            acquire
+                .request
+                .check(acquire.session.shared.servers.len())?;
+            if let Some((_, twin)) =
+                by_name.insert(acquire.request.name.clone(), (position, acquire))
+            {
+                return Err(Error::Invalid(format!(
+                    "the lock {:?} must be requested only once",
+                    twin.request.name
+                )));
+            }
+        }
+        let clock = &self.session.shared.clock;
+        let (began, mut guards) = (clock.now(), BTreeMap::new());
+        for (position, mut acquire) in by_name.into_values() {
+            acquire.request.wait = acquire
+                .request
+                .wait
+                .map(|wait| wait.saturating_sub(clock.now().since(began)));
+            guards.insert(position, acquire.await?);
+        }
+        let all = HeldAll(guards.into_values().collect());
+        all.check()?;
+        Ok(all)
+    }
+
+    /// Runs `work` unless it is running or has begun within the last `window`, on any client. Returns `None` in that case.
+    ///
+    /// For a job that several machines start on a schedule, choose a window that is longer than their starts are apart and
+    /// shorter than the period. A run that fails or crashes is not repeated within the window.
+    ///
+    /// # Errors
+    ///
+    /// Those of an acquisition, or [`Error::Lost`] as from [`Held::run`](crate::Held::run).
+    pub async fn once<T>(
+        &self,
+        name: &str,
+        window: Duration,
+        work: impl AsyncFnOnce(Fence<S>) -> T,
+    ) -> Result<Option<T>, Error> {
+        // Clients that start together may each get a minority of several servers. They must retry, or none would run.
+        let shared = &self.session.shared;
+        let wait = if shared.servers.len() > 1 {
+            shared.request_timeout.min(window / 4)
+        } else {
+            Duration::ZERO
+        };
+        match self
+            .acquire(name, window)
+            .within(wait)
+            .hold_at_least(window)
+            .await
+        {
+            Ok(held) => Ok(Some(held.run(work).await?)),
+            Err(Error::Held { .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+fn process_label() -> Arc<str> {
+    let host = ["HOSTNAME", "COMPUTERNAME"]
+        .into_iter()
+        .find_map(|name| std::env::var(name).ok());
+    let host = host.or_else(|| std::fs::read_to_string("/etc/hostname").ok());
+    let process = format!("process {}", std::process::id());
+    let label = host.map(|host| format!("{process} on {}", host.trim()));
+    label
+        .filter(|label| check_text("label", label).is_ok())
+        .unwrap_or(process)
+        .into()
+}

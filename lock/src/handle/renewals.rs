@@ -1,0 +1,231 @@
+//! The driver, which carries the requests of a client to its servers.
+
+use alloc::collections::VecDeque;
+use alloc::format;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::future::poll_fn;
+use core::task::{Context, Poll};
+use std::{io, thread};
+
+use futures::channel::mpsc;
+use futures::future::{BoxFuture, FutureExt as _};
+use futures::stream::{
+    self, BoxStream, FusedStream as _, FuturesUnordered, SelectAll, StreamExt as _,
+};
+use synod_core::io::Ticketed as _;
+use synod_core::machine::{Envelope, LinkId, Output};
+use synod_core::{Instant, Machine as _, NodeId};
+
+use super::shared::{Job, Running, Shared};
+use crate::backend::sync::{lock, within};
+use crate::client::{Call, LockClient, Message};
+use crate::error::ServerError;
+use crate::protocol::Owner;
+
+/// The id of the client. The id of a server is its position in the list.
+pub(super) const CLIENT: NodeId = NodeId(u64::MAX);
+pub(super) const LINK: LinkId = LinkId(1);
+
+/// The most requests in flight to one server.
+const MAX_IN_FLIGHT: usize = 1024;
+
+/// A request stays in flight for this many request time-outs, so that a late grant is seen and released.
+const LATE_TIMEOUTS: u32 = 3;
+
+/// The task that does all I/O of a [`Locks`](crate::Locks). If it is dropped, all locks are lost.
+#[derive(Debug)]
+#[must_use = "no lock is granted until this runs"]
+pub struct Renewals {
+    pub(super) shared: Arc<Shared>,
+    pub(super) jobs: mpsc::UnboundedReceiver<Job>,
+}
+
+impl Renewals {
+    /// Runs until all handles and guards are dropped and their releases have ended. Await that before the process exits, or
+    /// locks whose guards were dropped stay taken for their time-to-live.
+    pub async fn run(mut self) {
+        let shared = Arc::clone(&self.shared);
+        let mut driver = Driver {
+            shared: &shared,
+            wakeups: stream::select_all(
+                shared
+                    .servers
+                    .iter()
+                    .map(|server| server.wakeups(shared.client)),
+            ),
+            lanes: shared.servers.iter().map(|_| Lane::default()).collect(),
+            requests: FuturesUnordered::new(),
+            inputs: Vec::new(),
+            alarm: None,
+        };
+        let mut jobs = FuturesUnordered::new();
+        poll_fn(|cx| {
+            while let Poll::Ready(Some(job)) = self.jobs.poll_next_unpin(cx) {
+                jobs.push(job);
+            }
+            while jobs.poll_next_unpin(cx) == Poll::Ready(Some(())) {}
+            if driver.turn(cx) && self.jobs.is_terminated() {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        })
+        .await;
+    }
+
+    /// Calls [`run`](Self::run) on a new thread, so that a busy executor delays no renewal. The store must open its connections
+    /// there: a connection of the busy executor stalls with it. A clock or a store of tokio needs the feature `tokio`.
+    ///
+    /// # Errors
+    ///
+    /// The error of the operating system if the thread or its runtime cannot be created.
+    pub fn on_own_thread(self) -> io::Result<thread::JoinHandle<()>> {
+        #[cfg(feature = "tokio")]
+        let run = {
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()?;
+            move || runtime.block_on(self.run())
+        };
+        #[cfg(not(feature = "tokio"))]
+        let run = move || futures::executor::block_on(self.run());
+        thread::Builder::new().name("synod-lock".into()).spawn(run)
+    }
+}
+
+impl Drop for Renewals {
+    fn drop(&mut self) {
+        // Dropping the callers wakes them, after the mutex is released.
+        let _running = lock(&self.shared.running).take();
+    }
+}
+
+struct Driver<'a> {
+    shared: &'a Shared,
+    wakeups: SelectAll<BoxStream<'static, Owner>>,
+    lanes: Vec<Lane>,
+    requests: FuturesUnordered<BoxFuture<'a, (usize, Message)>>,
+    inputs: Vec<(usize, Message)>,
+    alarm: Option<(Instant, BoxFuture<'a, ()>)>,
+}
+
+/// The requests to one server.
+#[derive(Default)]
+struct Lane {
+    in_flight: usize,
+    backlog: VecDeque<Call>,
+}
+
+impl Driver<'_> {
+    /// Passes inputs to the machine and carries out its outputs. Returns whether the client is idle.
+    fn turn(&mut self, cx: &mut Context<'_>) -> bool {
+        self.shared.driver.register(cx.waker());
+        self.poll_inputs(cx);
+        let deadline = self.run_machine();
+        for server in 0..self.lanes.len() {
+            self.send(server);
+        }
+        self.poll_inputs(cx);
+        if self.poll_alarm(cx, deadline) || !self.inputs.is_empty() {
+            cx.waker().wake_by_ref();
+        }
+        deadline.is_none() && self.requests.is_empty() && self.inputs.is_empty()
+    }
+
+    fn poll_inputs(&mut self, cx: &mut Context<'_>) {
+        while let Poll::Ready(Some((server, reply))) = self.requests.poll_next_unpin(cx) {
+            self.lanes[server].in_flight -= 1;
+            self.inputs.push((server, reply));
+        }
+        while let Poll::Ready(Some(owner)) = self.wakeups.poll_next_unpin(cx) {
+            self.inputs.push((0, Message::Wake(owner)));
+        }
+    }
+
+    /// Returns the deadline of the machine.
+    fn run_machine(&mut self) -> Option<Instant> {
+        let mut running = lock(&self.shared.running);
+        let (Running { machine, callers }, now) = (running.as_mut()?, self.shared.clock.now());
+        for (server, message) in self.inputs.drain(..) {
+            machine.step(
+                now,
+                Envelope {
+                    from: NodeId(server as u64),
+                    to: CLIENT,
+                    link: LINK,
+                    message,
+                },
+            );
+        }
+        machine.tick(now);
+        let mut ended = Vec::new();
+        while let Some(output) = machine.poll() {
+            match output {
+                Output::Send(Envelope {
+                    to,
+                    message: Message::Call(call),
+                    ..
+                }) => self.lanes[to.0 as usize].backlog.push_back(call),
+                Output::Event(event) => ended.extend(
+                    LockClient::ends(&event)
+                        .and_then(|ticket| callers.remove(&ticket))
+                        .zip(Some(event)),
+                ),
+                Output::Send(_) | Output::Persist(..) | Output::Load(..) => {
+                    unreachable!("a client only calls its servers")
+                }
+            }
+        }
+        let deadline = machine.deadline().map(|wake| wake.at);
+        // A waker may drop its task, and a guard in that task takes the mutex.
+        drop(running);
+        for (caller, event) in ended {
+            let _caller_may_be_gone = caller.send(event);
+        }
+        deadline
+    }
+
+    /// Starts requests while there is room, and fails those that have waited for too long.
+    fn send(&mut self, server: usize) {
+        let (shared, lane) = (self.shared, &mut self.lanes[server]);
+        while lane.in_flight < MAX_IN_FLIGHT
+            && let Some(call) = lane.backlog.pop_front()
+        {
+            lane.in_flight += 1;
+            self.requests.push(
+                async move {
+                    let limit = shared.request_timeout.saturating_mul(LATE_TIMEOUTS);
+                    let result = within(
+                        &*shared.clock,
+                        limit,
+                        shared.servers[server].execute(&call.request),
+                    )
+                    .await;
+                    (server, Message::Reply(call, result))
+                }
+                .boxed(),
+            );
+        }
+        let is_late =
+            |call: &mut Call| shared.clock.now().since(call.sent) >= shared.request_timeout;
+        while let Some(call) = lane.backlog.pop_front_if(is_late) {
+            let error = ServerError::Unreachable(format!(
+                "{MAX_IN_FLIGHT} earlier requests have no answer yet"
+            ));
+            self.inputs.push((server, Message::Reply(call, Err(error))));
+        }
+    }
+
+    /// Returns whether the alarm has fired. It only moves to earlier times, because an early tick costs less than a timer.
+    fn poll_alarm(&mut self, cx: &mut Context<'_>, deadline: Option<Instant>) -> bool {
+        if let Some(at) = deadline
+            && self.alarm.as_ref().is_none_or(|(set, _)| at < *set)
+        {
+            self.alarm = Some((at, self.shared.clock.sleep_until(at)));
+        }
+        self.alarm
+            .take_if(|(_, sleep)| sleep.poll_unpin(cx).is_ready())
+            .is_some()
+    }
+}

@@ -1,0 +1,29 @@
+#![cfg_attr(feature = "std", doc = include_str!("../README.md"))]
+#![cfg_attr(not(feature = "std"), doc = "The machines of distributed locks.")]
+#![no_std]
+
+extern crate alloc;
+#[cfg(any(test, feature = "std"))]
+extern crate std;
+
+#[cfg(feature = "std")]
+pub mod backend;
+pub mod client;
+#[cfg(feature = "std")]
+pub mod conform;
+mod error;
+mod fence;
+#[cfg(feature = "std")]
+mod handle;
+pub mod protocol;
+mod request;
+pub mod server;
+
+#[cfg(feature = "std")]
+pub use backend::{LockStore, MemoryLocks};
+pub use client::Config;
+pub use error::{Error, Lost, ServerError};
+pub use fence::{BestEffort, Fence, HighWater, Linearizable, Stale, Strength, Token};
+#[cfg(feature = "std")]
+pub use handle::{Acquire, Held, HeldAll, Locks, Renewals, open, open_with};
+pub use request::{LockRequest, Mode};

@@ -1,0 +1,8 @@
+//! The rules of a lock, as plain values. They run in a replicated log, in memory, or between a read and a conditional write.
+
+pub(crate) mod lease;
+mod state;
+mod table;
+
+pub use state::{Applied, LockState};
+pub use table::LockTable;

@@ -1,0 +1,85 @@
+//! The record of one holder or waiter.
+
+use alloc::sync::Arc;
+use core::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use synod_core::{Decode, DecodeError, Encode, Instant};
+
+use crate::protocol::codec::{duration, nanos, put, text};
+use crate::protocol::{LeaseInfo, LeaseState, Owner};
+use crate::request::Mode;
+
+/// The time of an operation on the server's clock, and the version that it writes.
+#[derive(Clone, Copy)]
+pub(super) struct Moment {
+    pub(super) now: Instant,
+    pub(super) version: u64,
+}
+
+/// A holder or a waiter. Times are those of the server.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(crate) struct Lease {
+    pub(super) owner: Owner,
+    pub(super) label: Arc<str>,
+    pub(super) mode: Mode,
+    pub(super) state: LeaseState,
+    pub(super) since: Instant,
+    pub(crate) expires: Instant,
+    /// The length of the last extension.
+    pub(crate) length: Duration,
+    /// The version that wrote the last extension.
+    pub(crate) version: u64,
+    /// Whether the owner was woken in this state.
+    pub(super) is_woken: bool,
+}
+
+impl Lease {
+    pub(super) fn extend(&mut self, at: Moment, length: Duration) {
+        (self.expires, self.length, self.version) = (at.now + length, length, at.version);
+    }
+
+    /// Whether this lease counts as a holder for other owners.
+    pub(super) const fn occupies(&self) -> bool {
+        matches!(self.state, LeaseState::Holding(_) | LeaseState::Lingering)
+    }
+
+    pub(super) const fn waits(&self) -> bool {
+        matches!(self.state, LeaseState::Waiting)
+    }
+
+    pub(super) fn info(&self, now: Instant) -> LeaseInfo {
+        LeaseInfo {
+            owner: self.owner,
+            label: self.label.clone(),
+            mode: self.mode,
+            state: self.state.clone(),
+            age: now.since(self.since),
+            remaining: self.expires.since(now),
+        }
+    }
+}
+
+impl Encode for Lease {
+    fn encode(&self, out: &mut BytesMut) {
+        put!(out, self.owner, self.label, self.mode, self.state);
+        put!(out, self.since.as_nanos(), self.expires.as_nanos());
+        put!(out, nanos(self.length), self.version, self.is_woken);
+    }
+}
+
+impl Decode for Lease {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        Ok(Self {
+            owner: Owner::decode(input)?,
+            label: text(input)?,
+            mode: Mode::decode(input)?,
+            state: LeaseState::decode(input)?,
+            since: Instant::START + duration(input)?,
+            expires: Instant::START + duration(input)?,
+            length: duration(input)?,
+            version: u64::decode(input)?,
+            is_woken: bool::decode(input)?,
+        })
+    }
+}

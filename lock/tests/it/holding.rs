@@ -1,0 +1,194 @@
+//! Renewals, losses and fences.
+
+use std::future::pending;
+
+use futures::FutureExt as _;
+use synod_core::mem::ManualClock;
+use synod_lock::{Error, HighWater, Lost, MemoryLocks, Mode, ServerError};
+use synod_node::clock::TokioClock;
+use tokio::time::{Instant, sleep};
+
+use crate::support::{Network, TTL, client, memory, ms};
+
+#[tokio::test(start_paused = true)]
+async fn l1_a_late_release_leaves_the_next_holder_alone() {
+    let network = Network::new(1);
+    let old = client(&network).acquire("a", ms(500)).await.unwrap();
+    network.path(0).outbound = ms(1_000);
+    drop(old);
+    let new = network.direct(0).acquire("a", TTL).await.unwrap();
+    sleep(TTL * 2).await;
+    new.release().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn l3_the_holder_stops_before_the_server_grants_again() {
+    for renewals in [0, 3] {
+        let network = Network::new(1);
+        network.path(0).inbound = ms(1_500);
+        let old = client(&network).acquire("a", TTL).await.unwrap();
+        assert_eq!(old.remaining(), Ok(TTL - ms(302) - ms(1_501)));
+        sleep(TTL / 3 * renewals).await;
+        network.path(0).is_down = true;
+        let began = Instant::now();
+        let _new = network.direct(0).acquire("a", TTL).await.unwrap();
+        assert!(old.remaining().is_err() && began.elapsed() <= TTL);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn l4_a_failed_renewal_is_a_loss_only_at_the_deadline() {
+    let network = Network::new(1);
+    let held = client(&network).acquire("a", TTL).await.unwrap();
+    network.path(0).is_down = true;
+    sleep(TTL - ms(3_000)).await;
+    network.path(0).is_down = false;
+    sleep(TTL * 3).await;
+    network.path(0).loses_replies = true;
+    let deadline = Instant::now() + held.remaining().unwrap();
+    let lost = held.run(async |_| pending::<()>().await).await.unwrap_err();
+    assert_eq!(
+        (lost, Instant::now()),
+        (
+            Lost::Expired(Some(ServerError::Unknown("reset".into()))),
+            deadline
+        )
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn l5_retries_and_clones_keep_their_token() {
+    let network = Network::new(1);
+    network.path(0).loses_replies = true;
+    let acquire = tokio::spawn(client(&network).acquire("a", TTL).into_future());
+    sleep(ms(100)).await;
+    network.path(0).loses_replies = false;
+    let held = acquire.await.unwrap().unwrap();
+    assert_eq!(held.clone().run(async |fence| fence.token().0).await, Ok(1));
+    sleep(TTL * 2).await;
+    held.release().await.unwrap();
+    assert!(
+        network
+            .direct(0)
+            .try_acquire("a", TTL)
+            .await
+            .unwrap()
+            .fence()
+            .token()
+            .0
+            > 1
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn l6_a_resource_refuses_the_holders_that_a_later_one_excludes() {
+    let (locks, mut fences) = (client(&memory()), Vec::new());
+    for mode in [Mode::Exclusive, Mode::Shared, Mode::Shared, Mode::Exclusive] {
+        fences.push(
+            locks
+                .acquire("a", TTL)
+                .mode(mode)
+                .await
+                .unwrap()
+                .fence()
+                .clone(),
+        );
+    }
+    let mut resource = HighWater::default();
+    let admitted = [0, 0, 2, 1, 0, 3, 2].map(|holder| resource.admit(&fences[holder]).is_ok());
+    assert_eq!(admitted, [true, true, true, true, false, true, false]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn l8_a_restarted_client_does_not_own_its_earlier_lease() {
+    let server = memory();
+    let _earlier = client(&server)
+        .acquire("a", TTL)
+        .label("same")
+        .await
+        .unwrap();
+    let later = client(&server).try_acquire("a", TTL).label("same").await;
+    assert_eq!(later.unwrap_err(), Error::Held { by: "same".into() });
+}
+
+#[tokio::test(start_paused = true)]
+async fn l9_a_writer_waits_for_the_approval_or_the_expiry_of_each_reader() {
+    for (is_cut_off, wait) in [(false, ms(0)..ms(10)), (true, TTL - ms(10)..TTL + ms(10))] {
+        let network = Network::new(1);
+        let near = network
+            .direct(0)
+            .acquire("a", TTL)
+            .mode(Mode::ReadLease)
+            .await
+            .unwrap();
+        let far = client(&network)
+            .acquire("a", TTL)
+            .mode(Mode::ReadLease)
+            .await
+            .unwrap();
+        network.path(0).is_down = is_cut_off;
+        let began = Instant::now();
+        let _writer = network.direct(0).acquire("a", TTL).await.unwrap();
+        assert_eq!(near.remaining(), Err(Lost::Recalled));
+        assert!(far.remaining().is_err() && wait.contains(&began.elapsed()));
+    }
+}
+
+#[test]
+fn work_does_not_continue_after_a_pause_even_if_no_timer_has_fired() {
+    let clock = ManualClock::new();
+    let (locks, renewals) = synod_lock::open(MemoryLocks::new(clock.clone()), clock.clone());
+    let both = futures::future::select(
+        locks.acquire("a", TTL).into_future(),
+        renewals.run().boxed(),
+    );
+    let futures::future::Either::Left((Ok(held), _stalled)) = futures::executor::block_on(both)
+    else {
+        panic!("the lock is free");
+    };
+    let mut steps = 0;
+    let outcome = futures::executor::block_on(held.run(async |_| {
+        loop {
+            steps += 1;
+            clock.advance(TTL * 2 / 3);
+            tokio::task::yield_now().await;
+        }
+    }));
+    assert_eq!((outcome, steps), (Err::<(), _>(Lost::Expired(None)), 2));
+}
+
+#[tokio::test]
+async fn a_blocked_executor_loses_no_lock() {
+    let (locks, renewals) = synod_lock::open(memory(), TokioClock::new());
+    let thread = renewals.on_own_thread().unwrap();
+    let held = locks.acquire("a", ms(2_000)).await.unwrap();
+    held.run(async |_| std::thread::sleep(ms(2_200)))
+        .await
+        .unwrap();
+    drop(locks);
+    thread.join().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_operator_sees_and_breaks_a_lock() {
+    let locks = client(&memory());
+    let held = locks.acquire("a", TTL).label("first").await.unwrap();
+    let next = tokio::spawn(locks.acquire("a", TTL).label("second").into_future());
+    sleep(TTL * 2).await;
+    assert_eq!(locks.names("", 10).await.unwrap(), ["a".into()]);
+    let status = locks.status("a").await.unwrap();
+    assert!(
+        status[0]
+            .to_string()
+            .starts_with("\"first\" holds token 1 (Exclusive, age 60.0s")
+    );
+    assert!(status[1].to_string().starts_with("\"second\" waits"));
+    let (owner, began) = (status[0].owner.to_string().parse().unwrap(), Instant::now());
+    assert_eq!(locks.break_lock("a", owner, "it hangs").await, Ok(true));
+    assert_eq!(held.lost().await, Lost::Broken("it hangs".into()));
+    let _next = next.await.unwrap().unwrap();
+    assert_eq!(
+        (locks.leader("a").await, began.elapsed()),
+        (Ok(Some("second".into())), ms(0))
+    );
+}
