@@ -32,6 +32,11 @@ pub trait LockServer: Send + Sync + 'static {
     /// Returns the first `limit` names after `after`, in the order of their bytes. They may include free locks.
     async fn names(&self, after: &str, limit: usize) -> Result<Vec<Arc<str>>, ServerError>;
 
+    /// Returns whether leases expire while no client watches them, as far as the answers so far show. Default: `true`.
+    fn has_clock(&self) -> bool {
+        true
+    }
+
     /// Returns the wake-ups for the owners of a client. They may be lost or repeated. The stream is requested once, so it
     /// must reconnect by itself.
     fn wakeups(&self, client: ClientId) -> BoxStream<'static, Owner>;

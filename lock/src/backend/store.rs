@@ -48,9 +48,10 @@ pub struct Record {
     pub version: u64,
     /// The value; empty before the first write.
     pub value: Bytes,
-    /// The time on the store's clock during the read, also if there is no record. Never use the client's clock for this.
+    /// The time on the store's clock during the read, also if there is no record. It must not be earlier than the write of
+    /// this version, so fetch the record first. Never use the client's clock for this.
     ///
     /// A store without a clock always returns `None`. A lease then ends when a client has itself seen it unchanged for its
-    /// time-to-live, so the first attempt of a new client never replaces a dead holder.
+    /// time-to-live, so the first attempt of a new client never replaces a dead holder or ends a shortest hold.
     pub now: Option<Instant>,
 }

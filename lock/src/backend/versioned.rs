@@ -30,13 +30,17 @@ const MAX_CONFLICTS: u32 = 24;
 /// The most locks whose leases a client times. To forget one only delays a take-over.
 const MAX_OBSERVED: usize = 100_000;
 
+/// When a client first saw each lease. A store that has lost writes repeats versions, so the key includes the owner.
+type FirstSeen = BTreeMap<(Owner, u64), Instant>;
+
 struct Versioned<S> {
     store: S,
     clock: Arc<dyn Clock>,
     local: Wakeups,
     has_wakeups: AtomicBool,
-    /// For a store without a clock: when this client first saw each lease of a lock, by the version of the lease.
-    observed: Mutex<BTreeMap<Arc<str>, BTreeMap<u64, Instant>>>,
+    has_clock: AtomicBool,
+    /// The leases of each lock, on a store without a clock.
+    observed: Mutex<BTreeMap<Arc<str>, FirstSeen>>,
 }
 
 impl<S: LockStore> Backend for S {
@@ -48,6 +52,7 @@ impl<S: LockStore> Backend for S {
             clock: Arc::clone(clock),
             local: Wakeups::default(),
             has_wakeups: AtomicBool::new(false),
+            has_clock: AtomicBool::new(true),
             observed: Mutex::default(),
         })]
     }
@@ -58,6 +63,8 @@ impl<S: LockStore> Versioned<S> {
     async fn attempt(&self, request: &Request) -> Result<Option<Applied>, ServerError> {
         let name = &request.name;
         let record = self.store.read(name).await?;
+        self.has_clock
+            .store(record.now.is_some(), Ordering::Relaxed);
         let unusable = |why: &dyn core::fmt::Display| {
             ServerError::Unusable(format!(
                 "the record of {name:?} is unreadable ({why}): upgrade this client, or empty the value and raise the version"
@@ -104,11 +111,14 @@ impl<S: LockStore> Versioned<S> {
         let earlier = observed.remove(name).unwrap_or_default();
         let mut seen = BTreeMap::new();
         for lease in &mut state.leases {
-            let first = earlier.get(&lease.version).copied().unwrap_or(now);
+            let first = earlier
+                .get(&(lease.owner, lease.version))
+                .copied()
+                .unwrap_or(now);
             lease.expires = lease
                 .expires
                 .min(Instant::START + lease.length.saturating_sub(now.since(first)));
-            seen.insert(lease.version, first);
+            seen.insert((lease.owner, lease.version), first);
         }
         if observed.len() >= MAX_OBSERVED {
             observed.clear();
@@ -154,6 +164,10 @@ impl<S: LockStore> LockServer for Versioned<S> {
 
     async fn names(&self, after: &str, limit: usize) -> Result<Vec<Arc<str>>, ServerError> {
         self.store.names(after, limit).await
+    }
+
+    fn has_clock(&self) -> bool {
+        self.has_clock.load(Ordering::Relaxed)
     }
 
     fn wakeups(&self, client: ClientId) -> BoxStream<'static, Owner> {

@@ -56,10 +56,7 @@ impl<S: Strength> IntoFuture for Acquire<S> {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let (name, is_exclusive) = (
-                self.request.name.clone(),
-                self.request.mode == Mode::Exclusive,
-            );
+            let (name, mode) = (self.request.name.clone(), self.request.mode);
             let claim = Arc::new(ClaimGuard::new(self.session));
             match claim
                 .session
@@ -68,7 +65,8 @@ impl<S: Strength> IntoFuture for Acquire<S> {
             {
                 Ok(Event::Acquired(_, token)) => Ok(Held {
                     claim,
-                    fence: Fence::new(name, token?, is_exclusive),
+                    fence: Fence::new(name, token?, mode == Mode::Exclusive),
+                    mode,
                 }),
                 Err(NoEvent::Replied(Err(error))) => Err(error),
                 Ok(_) | Err(_) => Err(Error::Stopped),

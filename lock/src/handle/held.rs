@@ -17,6 +17,7 @@ use crate::client::{Command, Event};
 use crate::error::{Error, Lost};
 use crate::fence::{Fence, Linearizable, Strength};
 use crate::protocol::ClaimId;
+use crate::request::Mode;
 
 /// A held lock. It is renewed until the last clone is released or dropped. To enter a lock again, pass a clone: it has the
 /// same token.
@@ -25,6 +26,7 @@ use crate::protocol::ClaimId;
 pub struct Held<S = Linearizable> {
     pub(super) claim: Arc<ClaimGuard>,
     pub(super) fence: Fence<S>,
+    pub(super) mode: Mode,
 }
 
 /// Several held locks.
@@ -62,12 +64,20 @@ impl<S: Strength> Held<S> {
 
     /// Returns how long the lock is held even if no renewal succeeds. Sends no request.
     ///
+    /// That is zero for a read lease, which this client gives up as soon as a writer waits. Read the cached value first, and
+    /// use it if this call then succeeds.
+    ///
     /// # Errors
     ///
     /// [`Lost`], from then on forever.
     pub fn remaining(&self) -> Result<Duration, Lost> {
         let ClaimGuard { session, id, .. } = &*self.claim;
-        Ok(session.valid_until(*id)?.since(session.shared.clock.now()))
+        let remaining = session.valid_until(*id)?.since(session.shared.clock.now());
+        Ok(if self.mode == Mode::ReadLease {
+            Duration::ZERO
+        } else {
+            remaining
+        })
     }
 
     /// Waits until the lock may be lost, even if [`Renewals`](crate::Renewals) has stalled.

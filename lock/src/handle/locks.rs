@@ -153,7 +153,8 @@ impl<S: Strength> Locks<S> {
     ///
     /// # Errors
     ///
-    /// Those of an acquisition, or [`Error::Lost`] as from [`Held::run`](crate::Held::run).
+    /// Those of an acquisition, or [`Error::Lost`] as from [`Held::run`](crate::Held::run). [`Error::Invalid`] on a
+    /// store without a clock.
     pub async fn once<T>(
         &self,
         name: &str,
@@ -173,6 +174,11 @@ impl<S: Strength> Locks<S> {
             .hold_at_least(window)
             .await
         {
+            _ if !shared.servers.iter().all(|server| server.has_clock()) => {
+                Err(Error::Invalid(format!(
+                    "once({name:?}) needs a store with a clock: a new client cannot tell whether the window has passed"
+                )))
+            }
             Ok(held) => Ok(Some(held.run(work).await?)),
             Err(Error::Held { .. }) => Ok(None),
             Err(error) => Err(error),

@@ -22,6 +22,11 @@ impl<S: Strength> Locks<S> {
     ///
     /// [`Error::Server`] unless a majority answers, or [`Error::Invalid`] for a bad name.
     pub async fn status(&self, name: &str) -> Result<Vec<LeaseInfo>, Error> {
+        self.leases(name, 1).await
+    }
+
+    /// Returns the leases that at least `servers` have.
+    async fn leases(&self, name: &str, servers: usize) -> Result<Vec<LeaseInfo>, Error> {
         let (mut leases, mut copies) = (Vec::new(), BTreeMap::new());
         for outcome in self
             .execute(name, Owner::default(), Operation::Inspect)
@@ -37,6 +42,7 @@ impl<S: Strength> Locks<S> {
                 }));
             }
         }
+        leases.retain(|lease| copies[&lease.owner] >= servers);
         leases.sort_by_key(|lease| core::cmp::Reverse(copies[&lease.owner]));
         Ok(leases)
     }
@@ -51,7 +57,7 @@ impl<S: Strength> Locks<S> {
             lease.mode == Mode::Exclusive && matches!(lease.state, LeaseState::Holding(_))
         };
         Ok(self
-            .status(name)
+            .leases(name, self.session.shared.servers.len() / 2 + 1)
             .await?
             .into_iter()
             .find(leads)

@@ -21,14 +21,14 @@ use super::shared::{Job, Running, Shared};
 use crate::backend::sync::{lock, within};
 use crate::client::{Call, LockClient, Message};
 use crate::error::ServerError;
-use crate::protocol::Owner;
+use crate::protocol::{Operation, Owner};
 
 /// The id of the client. The id of a server is its position in the list.
 pub(super) const CLIENT: NodeId = NodeId(u64::MAX);
 pub(super) const LINK: LinkId = LinkId(1);
 
-/// The most requests in flight to one server.
-const MAX_IN_FLIGHT: usize = 1024;
+/// The most requests of one lane that are in flight. A renewal may wait for these on a shared connection.
+const MAX_IN_FLIGHT: usize = 256;
 
 /// A request stays in flight for this many request time-outs, so that a late grant is seen and released.
 const LATE_TIMEOUTS: u32 = 3;
@@ -43,7 +43,8 @@ pub struct Renewals {
 
 impl Renewals {
     /// Runs until all handles and guards are dropped and their releases have ended. Await that before the process exits, or
-    /// locks whose guards were dropped stay taken for their time-to-live.
+    /// locks whose guards were dropped stay taken for their time-to-live. Use a time-out for it: the release on a dead server
+    /// is repeated for just as long.
     pub async fn run(mut self) {
         let shared = Arc::clone(&self.shared);
         let mut driver = Driver {
@@ -54,7 +55,9 @@ impl Renewals {
                     .iter()
                     .map(|server| server.wakeups(shared.client)),
             ),
-            lanes: shared.servers.iter().map(|_| Lane::default()).collect(),
+            lanes: (0..2 * shared.servers.len())
+                .map(|_| Lane::default())
+                .collect(),
             requests: FuturesUnordered::new(),
             inputs: Vec::new(),
             alarm: None,
@@ -104,13 +107,14 @@ impl Drop for Renewals {
 struct Driver<'a> {
     shared: &'a Shared,
     wakeups: SelectAll<BoxStream<'static, Owner>>,
+    /// Two for each server.
     lanes: Vec<Lane>,
     requests: FuturesUnordered<BoxFuture<'a, (usize, Message)>>,
     inputs: Vec<(usize, Message)>,
     alarm: Option<(Instant, BoxFuture<'a, ()>)>,
 }
 
-/// The requests to one server.
+/// The renewals for one server, or its other requests. They are apart, so that a burst of acquisitions costs no holder its lock.
 #[derive(Default)]
 struct Lane {
     in_flight: usize,
@@ -123,8 +127,8 @@ impl Driver<'_> {
         self.shared.driver.register(cx.waker());
         self.poll_inputs(cx);
         let deadline = self.run_machine();
-        for server in 0..self.lanes.len() {
-            self.send(server);
+        for lane in 0..self.lanes.len() {
+            self.send(lane);
         }
         self.poll_inputs(cx);
         if self.poll_alarm(cx, deadline) || !self.inputs.is_empty() {
@@ -134,9 +138,9 @@ impl Driver<'_> {
     }
 
     fn poll_inputs(&mut self, cx: &mut Context<'_>) {
-        while let Poll::Ready(Some((server, reply))) = self.requests.poll_next_unpin(cx) {
-            self.lanes[server].in_flight -= 1;
-            self.inputs.push((server, reply));
+        while let Poll::Ready(Some((lane, reply))) = self.requests.poll_next_unpin(cx) {
+            self.lanes[lane].in_flight -= 1;
+            self.inputs.push((lane / 2, reply));
         }
         while let Poll::Ready(Some(owner)) = self.wakeups.poll_next_unpin(cx) {
             self.inputs.push((0, Message::Wake(owner)));
@@ -166,7 +170,12 @@ impl Driver<'_> {
                     to,
                     message: Message::Call(call),
                     ..
-                }) => self.lanes[to.0 as usize].backlog.push_back(call),
+                }) => {
+                    let is_renewal = matches!(call.request.operation, Operation::Renew { .. });
+                    self.lanes[2 * to.0 as usize + usize::from(!is_renewal)]
+                        .backlog
+                        .push_back(call);
+                }
                 Output::Event(event) => ended.extend(
                     LockClient::ends(&event)
                         .and_then(|ticket| callers.remove(&ticket))
@@ -187,8 +196,8 @@ impl Driver<'_> {
     }
 
     /// Starts requests while there is room, and fails those that have waited for too long.
-    fn send(&mut self, server: usize) {
-        let (shared, lane) = (self.shared, &mut self.lanes[server]);
+    fn send(&mut self, index: usize) {
+        let (shared, server, lane) = (self.shared, index / 2, &mut self.lanes[index]);
         while lane.in_flight < MAX_IN_FLIGHT
             && let Some(call) = lane.backlog.pop_front()
         {
@@ -202,7 +211,7 @@ impl Driver<'_> {
                         shared.servers[server].execute(&call.request),
                     )
                     .await;
-                    (server, Message::Reply(call, result))
+                    (index, Message::Reply(call, result))
                 }
                 .boxed(),
             );

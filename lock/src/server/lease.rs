@@ -20,7 +20,7 @@ pub(super) struct Moment {
 /// A holder or a waiter. Times are those of the server.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Lease {
-    pub(super) owner: Owner,
+    pub(crate) owner: Owner,
     pub(super) label: Arc<str>,
     pub(super) mode: Mode,
     pub(super) state: LeaseState,

@@ -126,6 +126,7 @@ async fn l9_a_writer_waits_for_the_approval_or_the_expiry_of_each_reader() {
             .mode(Mode::ReadLease)
             .await
             .unwrap();
+        assert_eq!(near.remaining(), Ok(ms(0)));
         network.path(0).is_down = is_cut_off;
         let began = Instant::now();
         let _writer = network.direct(0).acquire("a", TTL).await.unwrap();
@@ -191,4 +192,15 @@ async fn an_operator_sees_and_breaks_a_lock() {
         (locks.leader("a").await, began.elapsed()),
         (Ok(Some("second".into())), ms(0))
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_of_acquisitions_delays_no_renewal() {
+    let network = Network::new(1);
+    network.path(0).outbound = ms(200);
+    let locks = client(&network);
+    let held = locks.acquire("a", ms(800)).await.unwrap();
+    let burst =
+        futures::future::join_all((0..5_000).map(|_| locks.try_acquire("a", TTL).into_future()));
+    held.run(async |_| drop(burst.await)).await.unwrap();
 }

@@ -65,3 +65,10 @@ async fn only_a_majority_of_failures_is_an_outage() {
     ));
     locks.status("a").await.unwrap_err();
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_holder_of_a_minority_is_not_the_leader() {
+    let network = Network::new(5);
+    let _loser = network.direct(0).acquire("a", TTL).await.unwrap();
+    assert_eq!(client(&network).leader("a").await, Ok(None));
+}

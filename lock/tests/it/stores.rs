@@ -242,3 +242,27 @@ async fn holders_exclude_each_other_with_lost_and_late_messages() {
     }
     assert!(losses > 30, "{losses} holders were replaced");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_job_for_each_period_is_refused_without_a_clock() {
+    let store = Store::new(None);
+    for _ in 0..2 {
+        let error = client(&store)
+            .once("cron", TTL, async |_| ())
+            .await
+            .unwrap_err();
+        assert!(error.to_string().contains("needs a store with a clock"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeated_version_of_another_owner_is_watched_again() {
+    let store = Store::new(None);
+    let watcher = client(&store);
+    for _ in 0..2 {
+        store.state().records.clear();
+        store.leave_dead_holder().await;
+        watcher.try_acquire("a", TTL).await.unwrap_err();
+        sleep(TTL * 2).await;
+    }
+}
