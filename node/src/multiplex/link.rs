@@ -21,6 +21,8 @@ pub(super) struct GroupLink {
     /// Whether the peer has been sent any token, and so needs a `Close`.
     pub(super) has_announced: bool,
     current: Option<Incarnation>,
+    /// The peer's token at a suspension. A late repetition of it starts no incarnation.
+    suspended: Option<Token>,
     /// The incarnation that the driver knows as up. Changes of the link are derived from it instead
     /// of queued, so they take no memory while the driver is busy.
     reported: Option<LinkId>,
@@ -47,6 +49,7 @@ impl GroupLink {
             must_announce: true,
             has_announced: false,
             current: None,
+            suspended: None,
             reported: None,
             inbound: Vec::new(),
             inbound_bytes: 0,
@@ -55,7 +58,13 @@ impl GroupLink {
 
     /// Starts the incarnation `id`, unless the peer only repeats its token.
     pub(super) fn become_up(&mut self, peer_token: Token, id: LinkId) {
-        if self.current.as_ref().map(|up| up.peer_token) == Some(peer_token) {
+        if self
+            .current
+            .as_ref()
+            .map(|up| up.peer_token)
+            .or(self.suspended)
+            == Some(peer_token)
+        {
             return;
         }
         self.take_inbound();
@@ -86,6 +95,7 @@ impl GroupLink {
     /// Drops all messages, and asks the peer for a new incarnation.
     pub(super) fn become_opening(&mut self, token: Token) {
         self.become_suspended(token);
+        self.suspended = None;
         self.must_announce = true;
     }
 
@@ -93,8 +103,15 @@ impl GroupLink {
     pub(super) fn become_suspended(&mut self, token: Token) {
         self.token = token;
         self.must_announce = false;
-        self.current = None;
+        self.suspended = self.current.take().map(|up| up.peer_token);
         self.take_inbound();
+    }
+
+    /// Drops the last messages of the ended incarnation `id`, because an earlier one was lost.
+    pub(super) fn discard(&mut self, id: LinkId) {
+        if self.current.is_none() && self.reported == Some(id) {
+            self.take_inbound();
+        }
     }
 
     /// Returns the current incarnation.
@@ -207,5 +224,45 @@ impl GroupLink {
     fn take_inbound(&mut self) -> Vec<Bytes> {
         self.inbound_bytes = 0;
         mem::take(&mut self.inbound)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn deliveries(link: &mut GroupLink) -> usize {
+        let mut all = Vec::new();
+        link.deliver(NodeId(2), NodeId(1), &mut all);
+        all.len()
+    }
+
+    #[test]
+    fn only_a_new_token_ends_a_suspension() {
+        let mut link = GroupLink::new(Token(1));
+        link.become_up(Token(7), LinkId(1));
+        link.become_suspended(Token(2));
+        link.become_up(Token(7), LinkId(2));
+        assert_eq!(link.id(), None);
+        link.become_up(Token(8), LinkId(3));
+        assert_eq!(link.id(), Some(LinkId(3)));
+    }
+
+    #[test]
+    fn an_ended_incarnation_delivers_nothing_after_a_gap() {
+        let mut link = GroupLink::new(Token(1));
+        link.become_up(Token(7), LinkId(1));
+        assert_eq!(deliveries(&mut link), 1);
+        link.on_data(
+            Token(1),
+            Fragment {
+                since_protocol: 1,
+                is_last: true,
+                bytes: "after the gap".into(),
+            },
+        );
+        link.become_down();
+        link.discard(LinkId(1));
+        assert_eq!(deliveries(&mut link), 1, "only the end of the link");
     }
 }

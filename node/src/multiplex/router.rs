@@ -114,6 +114,8 @@ impl Router {
             let token = Token(self.next_number());
             self.update(group, peer, |link| link.become_suspended(token));
             self.send_close(group, peer);
+        } else {
+            self.update(group, peer, |link| link.discard(id));
         }
         self.report(LinkFault { group, peer, cause });
     }
