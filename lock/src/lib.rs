@@ -16,6 +16,7 @@ mod fence;
 #[cfg(feature = "std")]
 mod handle;
 pub mod protocol;
+pub mod replicated;
 mod request;
 pub mod server;
 

@@ -5,9 +5,11 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Bound;
 
-use synod_core::Instant;
+use bytes::{Bytes, BytesMut};
+use synod_core::{Decode, DecodeError, Encode, Instant};
 
 use super::state::{Applied, LockState};
+use crate::protocol::codec::{put, text};
 use crate::protocol::{Owner, Request};
 
 /// The locks that have a lease. A free lock takes no memory, and an idle one no time.
@@ -16,6 +18,7 @@ pub struct LockTable {
     locks: BTreeMap<Arc<str>, LockState>,
     /// The next expiry of each lock.
     expiries: BTreeSet<(Instant, Arc<str>)>,
+    leases: usize,
 }
 
 impl LockTable {
@@ -42,17 +45,70 @@ impl LockTable {
             .range::<str, _>((Bound::Excluded(after), Bound::Unbounded))
     }
 
+    pub(crate) fn lock(&self, name: &str) -> Option<&LockState> {
+        self.locks.get(name)
+    }
+
+    /// Returns the number of leases of all locks.
+    pub(crate) const fn leases(&self) -> usize {
+        self.leases
+    }
+
+    pub(crate) fn has_lease(&self, name: &str, owner: Owner) -> bool {
+        self.lock(name)
+            .is_some_and(|lock| lock.leases.iter().any(|lease| lease.owner == owner))
+    }
+
+    /// Lets the leases that were extended after the version `after` count from `now`. Returns the latest of their versions.
+    pub(crate) fn restart_leases(
+        &mut self,
+        name: &Arc<str>,
+        after: u64,
+        now: Instant,
+    ) -> Option<u64> {
+        self.change(name, |lock| {
+            let mut latest = None;
+            for lease in lock.leases.iter_mut().filter(|lease| lease.version > after) {
+                lease.expires = now + lease.length;
+                latest = latest.max(Some(lease.version));
+            }
+            latest
+        })
+    }
+
     fn change<T>(&mut self, name: &Arc<str>, change: impl FnOnce(&mut LockState) -> T) -> T {
         let lock = self.locks.entry(name.clone()).or_default();
         if let Some(at) = lock.next_expiry() {
             self.expiries.remove(&(at, name.clone()));
         }
+        self.leases -= lock.leases.len();
         let result = change(lock);
+        self.leases += lock.leases.len();
         if let Some(at) = lock.next_expiry() {
             self.expiries.insert((at, name.clone()));
         } else {
             self.locks.remove(name);
         }
         result
+    }
+}
+
+impl Encode for LockTable {
+    fn encode(&self, out: &mut BytesMut) {
+        (self.locks.len() as u64).encode(out);
+        for (name, lock) in &self.locks {
+            put!(out, name, lock);
+        }
+    }
+}
+
+impl Decode for LockTable {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        let mut table = Self::default();
+        for _ in 0..u64::decode(input)? {
+            let (name, state) = (text(input)?, LockState::decode(input)?);
+            table.change(&name, |lock| *lock = state);
+        }
+        Ok(table)
     }
 }

@@ -1,0 +1,233 @@
+//! The state machine of each replica.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::ToString as _;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::fmt;
+use core::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use synod_core::{Chunks, Decode, Encode, Instant, LogIndex, StateMachine, StateMachineError};
+
+use super::codec::{Command, FORMAT, Position, Query, Response, check_format};
+use crate::error::Error;
+use crate::protocol::codec::put;
+use crate::protocol::{Operation, Outcome, Owner, Request};
+use crate::request::{LockRequest, check_text};
+use crate::server::{Applied, LockTable};
+
+/// The pause between two ticks.
+pub const TICK: Duration = Duration::from_millis(100);
+
+/// The most that one tick adds, so that a faulty one cannot use up the range of the time.
+pub(super) const MAX_TICK: Duration = Duration::from_secs(60);
+
+/// The most names or wake-ups in one answer.
+pub(super) const PAGE: usize = 4096;
+
+/// The most holders and waiters of all locks. It is not a setting, because replicas with different limits would diverge.
+const CAPACITY: usize = 1_000_000;
+
+/// The limits of the wake-ups that are kept for remote clients. A waiter that misses one polls.
+const MAX_WOKEN: usize = 65_536;
+const WOKEN_TTL: Duration = Duration::from_secs(5);
+
+/// A [`LockTable`] as the state machine of a log. It answers invalid bytes with an error.
+#[derive(Clone)]
+pub struct LockMachine {
+    table: LockTable,
+    position: Position,
+    /// The last index that an accepted tick has seen. Leases of later indexes do not age yet.
+    seen: LogIndex,
+    /// At least the locks with such leases.
+    unseen: BTreeSet<Arc<str>>,
+    /// The owners that have sent no request since their wake-up. No command depends on them, and snapshots omit them.
+    woken: BTreeMap<Owner, Position>,
+    on_wake: Arc<dyn Fn(Owner) + Send + Sync>,
+    pub(super) capacity: usize,
+}
+
+impl LockMachine {
+    /// Creates an empty table. It passes wake-ups to `on_wake`, for the clients in this process. The function must not block.
+    pub fn new(on_wake: impl Fn(Owner) + Send + Sync + 'static) -> Self {
+        Self {
+            table: LockTable::default(),
+            position: Position {
+                now: Instant::START,
+                index: LogIndex::START,
+            },
+            seen: LogIndex::START,
+            unseen: BTreeSet::new(),
+            woken: BTreeMap::new(),
+            on_wake: Arc::new(on_wake),
+            capacity: CAPACITY,
+        }
+    }
+
+    fn on_request(&mut self, request: &Request) -> Response<(Outcome, Vec<Owner>)> {
+        let Request {
+            name,
+            owner,
+            operation,
+        } = request;
+        if let Err(rule) = check(request) {
+            return Response::Invalid(rule.to_string());
+        }
+        if matches!(operation, Operation::Acquire(_))
+            && self.table.leases() >= self.capacity
+            && !self.table.has_lease(name, *owner)
+        {
+            return Response::Full(self.capacity as u64);
+        }
+        let Applied { outcome, mut wake } =
+            self.table
+                .apply(self.position.now, self.position.index.0, request);
+        if self.table.lock(name).is_some() {
+            self.unseen.insert(name.clone());
+        } else {
+            self.unseen.remove(name);
+        }
+        self.woken.remove(owner);
+        // The response is the fastest way to the sender. The owner in a break is not its sender.
+        let is_break = matches!(operation, Operation::Break(_));
+        for other in wake.extract_if(.., |woken| is_break || woken.client != owner.client) {
+            self.wake(other);
+        }
+        Response::Done((outcome, wake))
+    }
+
+    fn on_tick(&mut self, from: Position, by: Duration) -> bool {
+        if from.now != self.position.now
+            || !(self.seen..self.position.index).contains(&from.index)
+            || by.is_zero()
+            || by > MAX_TICK
+        {
+            return false;
+        }
+        let now = from.now + by;
+        self.unseen
+            .retain(|name| self.table.restart_leases(name, self.seen.0, now) > Some(from.index.0));
+        (self.position.now, self.seen) = (now, from.index);
+        self.woken.retain(|_, at| now.since(at.now) < WOKEN_TTL);
+        for owner in self.table.expire(now) {
+            self.wake(owner);
+        }
+        true
+    }
+
+    fn wake(&mut self, owner: Owner) {
+        (self.on_wake)(owner);
+        if self.woken.len() < MAX_WOKEN {
+            self.woken.insert(owner, self.position);
+        }
+    }
+}
+
+/// Applies the client's limits again, because any program can write to a log.
+fn check(
+    Request {
+        name, operation, ..
+    }: &Request,
+) -> Result<(), Error> {
+    let lease = |ttl| LockRequest::new(name.clone(), ttl, name.clone());
+    match operation {
+        Operation::Acquire(terms) => LockRequest {
+            mode: terms.mode,
+            label: terms.label.clone(),
+            ..lease(terms.ttl)
+        }
+        .check(1),
+        Operation::Renew { ttl, .. } => lease(*ttl).check(1),
+        // Only the upper limit applies to the rest of a hold time.
+        Operation::Release(how) => lease(how.linger.max(TICK)).check(1),
+        Operation::Break(reason) => check_text("reason", reason),
+        Operation::Inspect => Ok(()),
+    }
+}
+
+fn done(value: impl Encode) -> Bytes {
+    Response::Done(value).to_bytes()
+}
+
+fn invalid(why: impl fmt::Display) -> Bytes {
+    Response::<bool>::Invalid(why.to_string()).to_bytes()
+}
+
+impl StateMachine for LockMachine {
+    fn apply(&mut self, index: LogIndex, command: &Bytes) -> Bytes {
+        self.position.index = index;
+        match Command::decode_all(command.clone()) {
+            Ok(Command::Request(request)) => self.on_request(&request).to_bytes(),
+            Ok(Command::Tick { from, by }) => done(self.on_tick(from, by)),
+            Err(error) => invalid(error),
+        }
+    }
+
+    fn query(&self, query: &Bytes) -> Bytes {
+        match Query::decode_all(query.clone()) {
+            Ok(Query::Inspect(name)) => {
+                let leases = self
+                    .table
+                    .lock(&name)
+                    .map(|lock| lock.inspect(self.position.now));
+                done(leases.unwrap_or_default())
+            }
+            Ok(Query::Names { after, limit }) => {
+                let page = self.table.after(&after).take(PAGE.min(limit as usize));
+                done(Vec::from_iter(page.map(|(name, _)| name.to_string())))
+            }
+            Ok(Query::Woken(client)) => {
+                let first = Owner {
+                    client,
+                    ..Owner::default()
+                };
+                let own = self
+                    .woken
+                    .range(first..)
+                    .take_while(|(owner, _)| owner.client == client);
+                done(Vec::from_iter(
+                    own.take(PAGE).map(|(owner, at)| (*owner, at.index)),
+                ))
+            }
+            Ok(Query::Position) => done((self.table.leases() > 0).then_some(self.position)),
+            Err(error) => invalid(error),
+        }
+    }
+
+    fn snapshot(&self) -> Result<Chunks, StateMachineError> {
+        let mut out = BytesMut::new();
+        put!(&mut out, FORMAT, self.position, self.seen, self.table);
+        Ok(out.freeze().into())
+    }
+
+    fn restore(&mut self, snapshot: Chunks) -> Result<(), StateMachineError> {
+        let mut input = snapshot.collect_bytes()?;
+        (self.position, (self.seen, self.table)) = check_format("lock snapshot", &mut input)
+            .and_then(|()| Decode::decode_all(input))
+            .map_err(|error| {
+                StateMachineError::new(format!(
+                    "{error}; start this node with the program and release that wrote the snapshot"
+                ))
+            })?;
+        self.unseen = self.table.after("").map(|(name, _)| name.clone()).collect();
+        self.woken.clear();
+        Ok(())
+    }
+}
+
+impl Default for LockMachine {
+    fn default() -> Self {
+        Self::new(drop)
+    }
+}
+
+impl fmt::Debug for LockMachine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LockMachine")
+            .field("position", &self.position)
+            .field("leases", &self.table.leases())
+            .finish_non_exhaustive()
+    }
+}
