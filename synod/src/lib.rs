@@ -20,6 +20,8 @@ mod files;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
+#[cfg(feature = "lock")]
+pub mod lock;
 mod replicated;
 mod runtime;
 mod server;

@@ -36,6 +36,7 @@ const LAYERS: &[Layer] = &[
         TOP,
         &[
             "synod-core",
+            "synod-lock",
             "synod-node",
             "synod-paxos",
             "synod-raft",

@@ -1,0 +1,42 @@
+//! Distributed locks with fencing tokens: all of [`synod_lock`], and a server for them on Raft, Paxos or ZAB.
+//!
+//! ```no_run
+//! use std::time::Duration;
+//! use synod::lock::{self, LockService};
+//! use synod::node::clock::TokioClock;
+//! use synod::{ClientBuilder, Server};
+//!
+//! # async fn run(id: u64, is_first_start: bool) -> Result<(), Box<dyn std::error::Error>> {
+//! // On each of three servers:
+//! let node = Server::builder("locks", id).peers("1=a:7000, 2=b:7000, 3=c:7000").clients("0.0.0.0:7001");
+//! let service = LockService::start(node.data("/var/lib/locks").found(is_first_start)).await?;
+//!
+//! // In each client. A server's own process can use `service.backend()` instead.
+//! let backend = lock::connect(ClientBuilder::new("locks", "1=a:7001, 2=b:7001, 3=c:7001")).await?;
+//! let (locks, renewals) = lock::open(backend, TokioClock::new());
+//! renewals.on_own_thread()?;
+//!
+//! let held = locks.acquire("nightly-report", Duration::from_secs(30)).await?;
+//! held.run(async |fence| println!("writing with token {}", fence.token())).await?;
+//! # Ok(()) }
+//! ```
+//!
+//! - A token is a log index, so tokens grow through failovers and restarts.
+//! - A holder keeps its lock through an outage that is shorter than about half of its time-to-live. [`replicated`] explains
+//!   when the lease of a failed holder ends, and has the limits. While any lease exists, the log gets ten ticks a second.
+//! - Waiters are served in their order, and a release wakes one. Over TCP, the wake-up of another client takes up to 10 ms.
+//! - A cluster that is [restored from a backup](crate::ServerBuilder::restore) has greater tokens, but lacks the leases after
+//!   the backup. Wait for the longest time-to-live before you start it.
+//!
+//! # Busy executors
+//!
+//! With the feature `tokio`, [`Renewals::on_own_thread`] also moves the connections of [`connect`] to its thread. With only
+//! `smol`, they stay on the global executor. [`LockService::backend`] always depends on the runtime of its server, so start the
+//! server on a runtime that the application does not block.
+
+mod log;
+mod service;
+
+pub use log::connect;
+pub use service::LockService;
+pub use synod_lock::*;

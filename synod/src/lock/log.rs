@@ -1,0 +1,98 @@
+//! The ways from a lock client to the log: within the process, and over TCP.
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt as _};
+use synod_core::ReadLevel;
+use synod_lock::ServerError;
+use synod_lock::backend::{LockServer as _, Wakeups};
+use synod_lock::protocol::{ClientId, Owner};
+use synod_lock::replicated::{LockLog, LogLocks, watch_wakeups};
+
+use crate::client::{ClientBuilder, RawClient};
+use crate::error::{RequestError, StartError};
+
+/// How long a request is retried. By default, a lock client waits longer than this for a late grant, in order to release it.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Returns the backend for a cluster of [`LockService`](super::LockService)s, after the cluster has answered.
+///
+/// # Errors
+///
+/// [`StartError`] for a bad setting, for a cluster that serves no locks, or after 10 s with the failure of each server.
+pub async fn connect(servers: ClientBuilder) -> Result<LogLocks, StartError> {
+    let probe = Log::Remote(servers.clone(), servers.clone().build_raw()?.into());
+    match LogLocks::new(probe).names("", 0).await {
+        Ok(_) => Ok(LogLocks::new(Log::Remote(servers, OnceLock::new()))),
+        Err(error @ ServerError::Unusable(_)) => Err(StartError::setting("servers", error)),
+        Err(ServerError::Unreachable(why) | ServerError::Unknown(why)) => {
+            Err(StartError::Unreachable(why))
+        }
+    }
+}
+
+pub(super) enum Log {
+    Local(RawClient, Wakeups),
+    /// The first request creates the client, so that its tasks run on the runtime of the renewals.
+    Remote(ClientBuilder, OnceLock<RawClient>),
+}
+
+impl Log {
+    fn client(&self) -> Result<&RawClient, ServerError> {
+        match self {
+            Self::Local(client, _) => Ok(client),
+            Self::Remote(servers, client) => {
+                if let Some(client) = client.get() {
+                    return Ok(client);
+                }
+                let new = servers
+                    .clone()
+                    .build_raw()
+                    .map_err(|error| ServerError::Unusable(error.to_string()))?;
+                Ok(client.get_or_init(|| new))
+            }
+        }
+    }
+}
+
+#[async_trait::async_trait]
+impl LockLog for Log {
+    async fn submit(&self, command: Bytes) -> Result<Bytes, ServerError> {
+        self.client()?
+            .with_timeout(TIMEOUT)
+            .submit(command)
+            .await
+            .map_err(classify)
+    }
+
+    async fn query(&self, query: Bytes) -> Result<Bytes, ServerError> {
+        self.client()?
+            .query_at(query, ReadLevel::Linearizable)
+            .await
+            .map_err(classify)
+    }
+
+    fn wakeups(&self, id: ClientId) -> BoxStream<'static, Owner> {
+        match self {
+            Self::Local(_, wakeups) => wakeups.subscribe(id),
+            // A watch moves to another server by itself, and continues after a time-out.
+            Self::Remote(..) => watch_wakeups(id, |query| {
+                let watch = self.client().map(|client| client.watch(query));
+                stream::iter(watch).flatten().flat_map(stream::iter).boxed()
+            }),
+        }
+    }
+}
+
+fn classify(error: RequestError) -> ServerError {
+    let why = error.to_string();
+    match error {
+        RequestError::Unavailable { .. } | RequestError::Overloaded(_) => {
+            ServerError::Unreachable(why)
+        }
+        RequestError::Unknown { .. } | RequestError::ResultLost(_) => ServerError::Unknown(why),
+        RequestError::Refused(_) | RequestError::Stopped(_) => ServerError::Unusable(why),
+    }
+}
