@@ -1,0 +1,286 @@
+//! A connection that opens on demand, on the runtime that uses it.
+
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
+use core::fmt;
+use core::future::poll_fn;
+use core::pin::pin;
+use core::time::Duration;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use async_trait::async_trait;
+use futures::channel::{mpsc, oneshot};
+use futures::future::{self, FutureExt as _, Shared};
+use futures::stream::{BoxStream, StreamExt as _};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout};
+use tokio_postgres::config::{Host, TargetSessionAttrs};
+use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
+use tokio_postgres::{AsyncMessage, Client, Config, Socket};
+
+use crate::error::{READ_ONLY, SqlError};
+use crate::sql::{Database, Param, Rows, quote_identifier};
+
+/// The most notifications that wait on one channel. Later ones are dropped.
+const MAX_NOTIFICATIONS: usize = 65_536;
+
+type Listeners = BTreeMap<String, mpsc::Sender<String>>;
+type Connected = Result<Arc<Client>, SqlError>;
+
+/// One connection to the primary, which opens with the first statement and again after a failure. A clone has its own.
+///
+/// The connection runs on the tokio runtime of that statement. For locks this is the runtime of
+/// [`Renewals`](synod_lock::Renewals), so `on_own_thread` makes them independent of the application's executor.
+pub struct Connector<T> {
+    settings: Settings<T>,
+    state: Mutex<State>,
+}
+
+#[derive(Clone)]
+struct Settings<T> {
+    config: Config,
+    tls: T,
+    timeout: Duration,
+    listens: bool,
+}
+
+#[derive(Default)]
+struct State {
+    link: Option<Link>,
+    listeners: Listeners,
+}
+
+/// A connection, or an attempt to open one. Dropping it fails its statements.
+struct Link {
+    client: Shared<oneshot::Receiver<Connected>>,
+    task: JoinHandle<()>,
+    /// The time of the first statement since the last answer.
+    silent_since: Option<Instant>,
+}
+
+impl<T> Connector<T> {
+    /// Creates a connector. `tls` is `NoTls` or any TLS connector for tokio-postgres. Of several hosts, the first that accepts
+    /// writes is used. `connect_timeout` defaults to 2 s.
+    pub fn new(mut config: Config, tls: T) -> Self {
+        config.target_session_attrs(TargetSessionAttrs::ReadWrite);
+        if config.get_connect_timeout().is_none() {
+            config.connect_timeout(Duration::from_secs(2));
+        }
+        if config.get_application_name().is_none() {
+            config.application_name("synod");
+        }
+        Self {
+            settings: Settings {
+                config,
+                tls,
+                timeout: Duration::from_secs(5),
+                listens: true,
+            },
+            state: Mutex::default(),
+        }
+    }
+
+    /// Sets how long a connection may take to open, or leave statements unanswered, before it is replaced. A lock survives
+    /// a connection that hangs if this is below half of its time-to-live. Default: 5 s.
+    #[must_use]
+    pub const fn timeout(mut self, timeout: Duration) -> Self {
+        self.settings.timeout = timeout;
+        self
+    }
+
+    /// Never sends `LISTEN`, which a pooler in transaction mode does not support. Waiters poll every 50 ms instead.
+    #[must_use]
+    pub const fn without_listen(mut self) -> Self {
+        self.settings.listens = false;
+        self
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[async_trait]
+impl<T> Database for Connector<T>
+where
+    T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: TlsConnect<Socket, Future: Send> + Send>,
+    T: Clone + Send + Sync + 'static,
+{
+    async fn fetch(&self, sql: &str, params: &[Param<'_>]) -> Result<Rows, SqlError> {
+        let (id, client) = {
+            let State { link, listeners } = &mut *self.state();
+            link.take_if(|link| link.task.is_finished());
+            let is_silent = |link: &mut Link| {
+                link.silent_since
+                    .is_some_and(|since| since.elapsed() > self.settings.timeout)
+            };
+            if let Some(silent) = link.take_if(is_silent) {
+                self.settings.cancel(silent);
+            }
+            let link = link.get_or_insert_with(|| self.settings.open(listeners.clone()));
+            link.silent_since.get_or_insert_with(Instant::now);
+            (link.task.id(), link.client.clone())
+        };
+        let result = match client.await {
+            Ok(Ok(client)) => client.fetch(sql, params).await,
+            Ok(Err(error)) => Err(error),
+            Err(oneshot::Canceled) => Err(SqlError::NotSent(
+                "the connection was closed before it was ready".into(),
+            )),
+        };
+        let mut state = self.state();
+        if let Some(link) = state.link.as_mut().filter(|link| link.task.id() == id) {
+            link.silent_since = None;
+            // After a switchover, the address may lead to the new primary.
+            if result
+                .as_ref()
+                .is_err_and(|error| error.code() == Some(READ_ONLY))
+            {
+                state.link = None;
+            }
+        }
+        result.map_err(|mut error| {
+            let (SqlError::Server { message, .. }
+            | SqlError::NotSent(message)
+            | SqlError::Unknown(message)) = &mut error;
+            *message = format!(
+                "PostgreSQL at {}: {message}",
+                address(&self.settings.config)
+            );
+            error
+        })
+    }
+
+    fn listen(&self, channel: &str) -> Option<BoxStream<'static, String>> {
+        self.settings.listens.then(|| {
+            let (sender, payloads) = mpsc::channel(MAX_NOTIFICATIONS);
+            let mut state = self.state();
+            state.listeners.retain(|_, sender| !sender.is_closed());
+            state.listeners.insert(channel.into(), sender);
+            // A connection subscribes when it opens.
+            state.link = None;
+            payloads.boxed()
+        })
+    }
+}
+
+impl<T> Settings<T>
+where
+    T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: TlsConnect<Socket, Future: Send> + Send>,
+    T: Clone + Send + Sync + 'static,
+{
+    fn open(&self, listeners: Listeners) -> Link {
+        let (ready, client) = oneshot::channel();
+        Link {
+            client: client.shared(),
+            task: tokio::spawn(self.clone().run(listeners, ready)),
+            silent_since: None,
+        }
+    }
+
+    async fn run(self, mut listeners: Listeners, ready: oneshot::Sender<Connected>) {
+        let connected = match timeout(self.timeout, self.config.connect(self.tls)).await {
+            Ok(result) => result.map_err(|error| connect_error(error.into())),
+            Err(_) => Err(SqlError::NotSent(format!(
+                "no connection within {:?}",
+                self.timeout
+            ))),
+        };
+        let (client, mut connection) = match connected {
+            Ok(parts) => parts,
+            Err(error) => return drop(ready.send(Err(error))),
+        };
+        let listen = String::from_iter(
+            listeners
+                .keys()
+                .map(|channel| format!("LISTEN {};", quote_identifier(channel))),
+        );
+        // Subscribe before the first statement, which may cause a notification.
+        let subscribe = async {
+            let _listeners_also_poll = client.batch_execute(&listen).await;
+            drop(ready.send(Ok(Arc::new(client))));
+            future::pending::<()>().await;
+        };
+        let deliver = async {
+            while let Some(Ok(message)) = poll_fn(|cx| connection.poll_message(cx)).await {
+                if let AsyncMessage::Notification(notification) = message
+                    && let Some(listener) = listeners.get_mut(notification.channel())
+                {
+                    let _may_be_full = listener.try_send(notification.payload().into());
+                }
+            }
+        };
+        future::select(pin!(subscribe), pin!(deliver)).await;
+    }
+
+    /// A session that waits for a table does not notice a closed socket, so replaced ones would use up `max_connections`.
+    fn cancel(&self, mut link: Link) {
+        let Some(Ok(Ok(client))) = link.client.peek() else {
+            return;
+        };
+        let (token, tls, limit) = (client.cancel_token(), self.tls.clone(), self.timeout);
+        link.task.abort();
+        tokio::spawn(async move {
+            // Close first: a commit whose wait for a synchronous standby is cancelled reports success.
+            let _aborted = (&mut link.task).await;
+            timeout(limit, token.cancel_query(tls)).await
+        });
+    }
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl<T: Clone> Clone for Connector<T> {
+    fn clone(&self) -> Self {
+        Self {
+            settings: self.settings.clone(),
+            state: Mutex::default(),
+        }
+    }
+}
+
+impl<T> fmt::Debug for Connector<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Connector")
+            .field(&address(&self.settings.config))
+            .finish()
+    }
+}
+
+/// The driver reports two refusals of the server only as text.
+fn connect_error(error: SqlError) -> SqlError {
+    let message = error.to_string();
+    let code = if error.needs_operator() {
+        return error;
+    } else if message.ends_with("does not allow writes") {
+        READ_ONLY
+    } else if message.ends_with("password missing") {
+        "28P01"
+    } else {
+        return SqlError::NotSent(message);
+    };
+    SqlError::Server {
+        code: code.into(),
+        message,
+    }
+}
+
+fn address(config: &Config) -> String {
+    let mut hosts = Vec::from_iter(config.get_hosts().iter().map(|host| match host {
+        // After an unescaped `@` in a URL, the rest of the password is parsed as a part of the host.
+        Host::Tcp(name) => name.rsplit('@').take(1).collect(),
+        #[cfg(unix)]
+        Host::Unix(path) => path.display().to_string(),
+    }));
+    if hosts.is_empty() {
+        hosts.extend(config.get_hostaddrs().iter().map(ToString::to_string));
+    }
+    for (host, port) in hosts.iter_mut().zip(config.get_ports().iter().cycle()) {
+        *host = format!("{host}:{port}");
+    }
+    hosts.join(",")
+}

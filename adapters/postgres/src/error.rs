@@ -1,0 +1,87 @@
+//! The errors of statements, and their remedies.
+
+use synod_lock::ServerError;
+
+pub(crate) const READ_ONLY: &str = "25006";
+
+/// The failure of a statement. Its texts must not contain a password.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SqlError {
+    /// The server has answered with an error.
+    #[error("{message} (SQLSTATE {code}){}", remedy(code).map(|text| format!(": {text}")).unwrap_or_default())]
+    Server {
+        /// The five characters of the SQLSTATE.
+        code: String,
+        /// The message of the server.
+        message: String,
+    },
+    /// The statement was not sent, because there was no connection.
+    #[error("{0}")]
+    NotSent(String),
+    /// Any other failure. The statement may have been executed.
+    #[error("{0}")]
+    Unknown(String),
+}
+
+impl SqlError {
+    /// Returns whether the server has rolled back for a serialization failure or a deadlock. The transaction can be repeated.
+    #[must_use]
+    pub fn is_conflict(&self) -> bool {
+        matches!(self.code(), Some("40001" | "40P01"))
+    }
+
+    /// Returns the SQLSTATE, if the server has answered.
+    #[must_use]
+    pub fn code(&self) -> Option<&str> {
+        match self {
+            Self::Server { code, .. } => Some(code),
+            Self::NotSent(_) | Self::Unknown(_) => None,
+        }
+    }
+
+    pub(crate) fn needs_operator(&self) -> bool {
+        self.code().and_then(remedy).is_some()
+    }
+
+    pub(crate) fn of_read(self) -> ServerError {
+        if self.needs_operator() {
+            ServerError::Unusable(self.to_string())
+        } else {
+            ServerError::Unreachable(self.to_string())
+        }
+    }
+
+    /// An answer does not prove a rollback: a pooler, or a server that shuts down, can send an error after the commit.
+    pub(crate) fn of_write(self) -> ServerError {
+        if self.code() == Some("55P03") {
+            ServerError::Unreachable(format!(
+                "{self}: end the transaction that has locked the row of this lock"
+            ))
+        } else if self.needs_operator() || matches!(self, Self::NotSent(_)) {
+            self.of_read()
+        } else {
+            ServerError::Unknown(self.to_string())
+        }
+    }
+}
+
+fn remedy(code: &str) -> Option<&'static str> {
+    Some(match code {
+        "42P01" | "42883" => {
+            "run `LockTables::create` or the SQL of `LockTables::schema`, or correct the search_path"
+        }
+        "23502" | "42703" | "42804" | "42809" | "42P10" => {
+            "the table differs from `LockTables::schema`; choose another name"
+        }
+        "3F000" => "create the schema, or correct the search_path",
+        "42501" => {
+            "grant this role USAGE on the schema (CREATE to create the tables), and SELECT, INSERT and UPDATE on the tables"
+        }
+        READ_ONLY => "connect to the primary, and not in read-only mode",
+        "28000" | "28P01" => "correct the user, the password or pg_hba.conf",
+        "3D000" => "create the database, or correct its name",
+        "26000" | "42P05" => "use unnamed statements with a pooler in transaction mode",
+        _ => return None,
+    })
+}

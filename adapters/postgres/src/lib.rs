@@ -1,0 +1,25 @@
+#![doc = include_str!("../README.md")]
+
+extern crate alloc;
+
+#[cfg(feature = "tokio-postgres")]
+mod client;
+#[cfg(feature = "tokio-postgres")]
+mod connector;
+mod error;
+mod fence;
+mod locks;
+mod sql;
+mod tables;
+#[cfg(all(feature = "test-util", unix))]
+mod test_server;
+
+#[cfg(feature = "tokio-postgres")]
+pub use connector::Connector;
+pub use error::SqlError;
+pub use fence::{FenceError, FenceExt};
+pub use locks::PostgresLocks;
+pub use sql::{Database, Param, Rows, Transaction};
+pub use tables::{InvalidTable, LockTables};
+#[cfg(all(feature = "test-util", unix))]
+pub use test_server::TestServer;

@@ -1,0 +1,66 @@
+//! The interface to a driver or a pool.
+
+use alloc::sync::Arc;
+
+use async_trait::async_trait;
+use futures::stream::BoxStream;
+
+use crate::error::SqlError;
+
+/// A connection or a pool on which each statement is a transaction of its own. Statements leave no state in the session.
+#[async_trait]
+pub trait Database: Send + Sync + 'static {
+    /// Executes one statement, and returns after its commit. Calls run concurrently and may be dropped. Never repeat a statement.
+    async fn fetch(&self, sql: &str, params: &[Param<'_>]) -> Result<Rows, SqlError>;
+
+    /// Returns the payloads of the notifications on a channel, across reconnections. Some may be lost. Default: `None`, and
+    /// the caller polls.
+    fn listen(&self, _channel: &str) -> Option<BoxStream<'static, String>> {
+        None
+    }
+}
+
+/// A reference to a transaction that the application has begun and will end.
+#[async_trait]
+pub trait Transaction: Send {
+    /// Executes one statement in the transaction, without a savepoint around it.
+    async fn fetch(&mut self, sql: &str, params: &[Param<'_>]) -> Result<Rows, SqlError>;
+}
+
+/// The value of `$1`, `$2` and so on.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Param<'a> {
+    /// A `bigint`.
+    Bigint(i64),
+    /// A `bytea`.
+    Bytea(&'a [u8]),
+    /// A `text`.
+    Text(&'a str),
+}
+
+/// The result of a statement. Each row has one column, a `bytea` that is not null.
+pub type Rows = Vec<Vec<u8>>;
+
+#[async_trait]
+impl<D: Database + ?Sized> Database for Arc<D> {
+    async fn fetch(&self, sql: &str, params: &[Param<'_>]) -> Result<Rows, SqlError> {
+        (**self).fetch(sql, params).await
+    }
+
+    fn listen(&self, channel: &str) -> Option<BoxStream<'static, String>> {
+        (**self).listen(channel)
+    }
+}
+
+pub(crate) fn quote_identifier(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// Returns a string constant that means the same under all settings.
+pub(crate) fn dollar_quote(text: &str) -> String {
+    let mut tag = String::from("$synod");
+    while text.contains(&tag) {
+        tag.push('_');
+    }
+    format!("{tag}${text}{tag}$")
+}

@@ -1,0 +1,105 @@
+//! The names and definitions of the tables.
+
+use crate::error::SqlError;
+use crate::sql::{Database, dollar_quote, quote_identifier};
+
+/// PostgreSQL truncates longer identifiers, so two names could mean one table.
+const MAX_IDENTIFIER_BYTES: usize = 63;
+
+/// The tables of locks and of fences. Default: `synod_locks` and `synod_fences` on the `search_path`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LockTables {
+    pub(crate) locks: String,
+    pub(crate) fences: String,
+}
+
+/// A name that cannot be used for a table.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("the table name {name:?} must {rule}")]
+pub struct InvalidTable {
+    name: String,
+    rule: &'static str,
+}
+
+impl LockTables {
+    /// Names the tables, each as `table` or `schema.table`. Both parts will be quoted, so case matters.
+    ///
+    /// # Errors
+    ///
+    /// [`InvalidTable`] if the names are equal, or a part is empty, exceeds 63 bytes or has a control character.
+    pub fn new(locks: &str, fences: &str) -> Result<Self, InvalidTable> {
+        if locks == fences {
+            return Err(InvalidTable {
+                name: locks.into(),
+                rule: "not be used for both locks and fences",
+            });
+        }
+        Ok(Self {
+            locks: quote_table(locks)?,
+            fences: quote_table(fences)?,
+        })
+    }
+
+    /// Returns one statement for a migration. It creates the missing tables, and a function with the name of the table of
+    /// fences. It may run repeatedly and concurrently.
+    #[must_use]
+    pub fn schema(&self) -> String {
+        let Self { locks, fences } = self;
+        let check = dollar_quote(&format!(include_str!("check.sql"), fences = fences));
+        let body = format!(
+            include_str!("schema.sql"),
+            locks = locks,
+            fences = fences,
+            check = check
+        );
+        format!("DO {};", dollar_quote(&body))
+    }
+
+    /// Executes [`schema`](Self::schema).
+    ///
+    /// # Errors
+    ///
+    /// [`SqlError`], for example if the role may not create tables or does not own the function.
+    pub async fn create(&self, database: impl Database) -> Result<(), SqlError> {
+        database.fetch(&self.schema(), &[]).await.map(drop)
+    }
+
+    /// Returns the statement to run after the database has lost commits, before clients connect. It ends all leases and raises
+    /// all future tokens to the server's time in microseconds, also those of locks whose rows were lost.
+    #[must_use]
+    pub fn after_data_loss(&self) -> String {
+        let locks = &self.locks;
+        format!(
+            "INSERT INTO {locks} AS stored (name, version, value)
+SELECT name, (extract(epoch FROM clock_timestamp()) * 1000000)::bigint, ''
+FROM (SELECT name FROM {locks} UNION SELECT '') AS names
+ON CONFLICT (name) DO UPDATE SET version = greatest(stored.version + 1, excluded.version), value = '';"
+        )
+    }
+}
+
+impl Default for LockTables {
+    fn default() -> Self {
+        Self {
+            locks: "synod_locks".into(),
+            fences: "synod_fences".into(),
+        }
+    }
+}
+
+fn quote_table(name: &str) -> Result<String, InvalidTable> {
+    let parts = || name.split('.');
+    let rule = if parts().count() > 2 {
+        "have the form `table` or `schema.table`"
+    } else if parts().any(|part| !(1..=MAX_IDENTIFIER_BYTES).contains(&part.len())) {
+        "have 1 to 63 bytes in each part"
+    } else if name.contains(char::is_control) {
+        "not contain a control character"
+    } else {
+        return Ok(Vec::from_iter(parts().map(quote_identifier)).join("."));
+    };
+    Err(InvalidTable {
+        name: name.into(),
+        rule,
+    })
+}

@@ -1,0 +1,184 @@
+//! Crashes, pauses and lost data.
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::future::join_all;
+use synod_lock::protocol::Owner;
+use synod_lock::{Fence, LockStore as _, Locks};
+use synod_node::clock::TokioClock;
+use synod_postgres::{
+    Connector, FenceError, FenceExt as _, LockTables, PostgresLocks, SqlError, TestServer,
+};
+use tokio::time::{sleep, timeout};
+use tokio_postgres::{Client, Config, NoTls};
+
+use crate::support::*;
+
+const TTL: Duration = Duration::from_secs(1);
+
+/// Appends a step by a read and a later write, so overlapping holders would repeat a number.
+async fn step(db: &mut Client, fence: &Fence) -> Result<(), FenceError> {
+    let tx = db.transaction().await.map_err(SqlError::from)?;
+    fence.check(&tx).await?;
+    let append = async {
+        let number: i64 = tx
+            .query_typed_one("SELECT count(*) FROM steps", &[])
+            .await?
+            .get(0);
+        sleep(Duration::from_millis(5)).await;
+        tx.batch_execute(&format!(
+            "INSERT INTO steps VALUES ({number}, {})",
+            fence.token()
+        ))
+        .await?;
+        tx.commit().await
+    };
+    Ok(append.await.map_err(SqlError::from)?)
+}
+
+/// Takes the lock again and again, and keeps writing after each release until the database refuses.
+pub(crate) async fn contend(locks: Locks, config: Config) {
+    loop {
+        if let Ok(held) = locks.acquire("a", TTL).await
+            && let Ok(mut db) = try_connect(&config).await
+        {
+            let fence = held.fence().clone();
+            drop(step(&mut db, &fence).await);
+            drop(held);
+            while step(&mut db, &fence).await.is_ok() {}
+        }
+    }
+}
+
+/// Waits for five more holders, and checks all steps.
+pub(crate) async fn assert_progress(server: &TestServer) {
+    let db = connect(server).await;
+    let holders = async || count(&db, "(SELECT DISTINCT token FROM steps) AS tokens").await;
+    let before = holders().await;
+    until(async || holders().await >= before + 5).await;
+    let wrong = "steps a, steps b WHERE a.ctid <> b.ctid AND (a.number = b.number OR a.number < b.number AND a.token > b.token)";
+    assert_eq!(count(&db, wrong).await, 0);
+}
+
+pub(crate) async fn holders_exclude_each_other_through_kills_and_pauses(server: &mut TestServer) {
+    for _ in 0..3 {
+        tokio::spawn(contend(open(store(&config(server))), config(server)));
+    }
+    assert_progress(server).await;
+    for _ in 0..2 {
+        server.pause().unwrap();
+        sleep(TTL * 5 / 4).await;
+        server.resume().unwrap();
+        assert_progress(server).await;
+        server.kill().unwrap();
+        sleep(TTL / 10).await;
+        server.restart(&[]).unwrap();
+        assert_progress(server).await;
+    }
+}
+
+pub(crate) async fn a_grant_survives_a_kill_without_synchronous_commit(server: &mut TestServer) {
+    server
+        .restart(&["synchronous_commit=off", "wal_writer_delay=10s"])
+        .unwrap();
+    let locks = open(store(&config(server)));
+    let held = locks.acquire("a", LONG).label("first").await.unwrap();
+    server.kill().unwrap();
+    server.restart(&[]).unwrap();
+    until(async || locks.status("a").await.is_ok()).await;
+    assert_says(locks.try_acquire("a", LONG).await.unwrap_err(), "first");
+    held.release().await.unwrap();
+}
+
+pub(crate) async fn tokens_grow_again_after_a_restore(server: &mut TestServer) {
+    let recovery = LockTables::default().after_data_loss();
+    assert!(include_str!("../../README.md").contains(&recovery));
+    let (locks, mut db) = (open(store(&config(server))), connect(server).await);
+    let mut work = async |name| {
+        let held = locks.acquire(name, LONG).await.unwrap();
+        held.run(async |fence| pass(&mut db, &fence).await)
+            .await
+            .unwrap()
+    };
+    work("old").await.unwrap();
+    execute(server, "CREATE TABLE dump AS TABLE synod_locks").await;
+    for name in ["old", "old", "new", "new"] {
+        work(name).await.unwrap();
+    }
+    let restore = "DELETE FROM synod_locks; INSERT INTO synod_locks TABLE dump;";
+    for name in ["old", "new", "old"] {
+        execute(server, restore).await;
+        assert_says(work(name).await.unwrap_err(), "stale");
+        execute(server, &format!("{restore}{recovery}")).await;
+        work(name).await.unwrap();
+    }
+}
+
+pub(crate) async fn a_blocked_executor_loses_no_lock(server: &mut TestServer) {
+    let (locks, renewals) = synod_lock::open(store(&config(server)), TokioClock::new());
+    let thread = renewals.on_own_thread().unwrap();
+    let held = locks.acquire("a", TTL * 4).await.unwrap();
+    execute(
+        server,
+        "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'synod'",
+    )
+    .await;
+    std::thread::sleep(TTL * 4);
+    held.release().await.unwrap();
+    drop(locks);
+    thread.join().unwrap();
+}
+
+pub(crate) async fn wakeups_arrive_after_a_reconnection(server: &mut TestServer) {
+    let (waiter, mut owner) = (store(&config(server)), Owner::default());
+    let mut wakeups = waiter.wakeups(owner.client).unwrap();
+    for _ in 0..2 {
+        until(async || waiter.read("a").await.is_ok()).await;
+        owner.serial += 1;
+        store(&config(server)).wake(owner).await;
+        assert_eq!(wakeups.next().await, Some(owner));
+        server.restart(&[]).unwrap();
+    }
+}
+
+pub(crate) async fn a_silent_session_is_replaced_and_ended(server: &mut TestServer) {
+    let store = PostgresLocks::new(Connector::new(config(server), NoTls).timeout(TTL));
+    let (db, blocker) = (connect(server).await, connect(server).await);
+    until(async || store.read("a").await.is_ok()).await;
+    let session = db
+        .query_one(
+            "SELECT max(pid) FROM pg_stat_activity WHERE application_name = 'synod'",
+            &[],
+        )
+        .await;
+    let session = format!(
+        "pg_stat_activity WHERE pid = {}",
+        session.unwrap().get::<_, i32>(0)
+    );
+    blocker
+        .batch_execute("BEGIN; LOCK synod_locks")
+        .await
+        .unwrap();
+    until(async || {
+        drop(timeout(TTL / 4, join_all((0..3).map(|_| store.read("a")))).await);
+        count(&db, &session).await == 0
+    })
+    .await;
+    drop(blocker);
+    until(async || store.read("a").await.is_ok()).await;
+}
+
+pub(crate) async fn a_locked_row_does_not_hang_the_connection(server: &mut TestServer) {
+    let (store, blocker) = (store(&config(server)), connect(server).await);
+    assert_eq!(store.write("a", 0, "".into()).await, Ok(true));
+    blocker
+        .batch_execute("BEGIN; SELECT FROM synod_locks FOR UPDATE")
+        .await
+        .unwrap();
+    assert_says(
+        store.write("a", 1, "".into()).await.unwrap_err(),
+        "end the transaction",
+    );
+    assert_eq!(store.write("b", 0, "".into()).await, Ok(true));
+}

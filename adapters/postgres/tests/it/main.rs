@@ -1,0 +1,90 @@
+//! Tests against a real server. They share its data directory, so they run one at a time.
+#![allow(
+    clippy::unwrap_used,
+    clippy::std_instead_of_core,
+    clippy::std_instead_of_alloc,
+    reason = "tests fail loudly, and a test has std"
+)]
+#![allow(
+    clippy::needless_pass_by_ref_mut,
+    reason = "all tests have one signature"
+)]
+
+mod faults;
+mod fences;
+mod pooler;
+mod setups;
+mod support;
+
+use std::process::ExitCode;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use libtest_mimic::{Arguments, Completion, Trial};
+use synod_postgres::{LockTables, TestServer};
+
+const RESET: &str =
+    "DROP SCHEMA public CASCADE; CREATE SCHEMA public; GRANT USAGE ON SCHEMA public TO public;
+    CREATE TABLE steps (number bigint, token bigint);";
+
+fn main() -> ExitCode {
+    let server = Arc::default();
+    macro_rules! trials {
+        ($($test:path,)*) => { vec![$(trial(stringify!($test), Arc::clone(&server), $test)),*] };
+    }
+    let trials = trials![
+        faults::holders_exclude_each_other_through_kills_and_pauses,
+        faults::a_grant_survives_a_kill_without_synchronous_commit,
+        faults::tokens_grow_again_after_a_restore,
+        faults::a_blocked_executor_loses_no_lock,
+        faults::wakeups_arrive_after_a_reconnection,
+        faults::a_silent_session_is_replaced_and_ended,
+        faults::a_locked_row_does_not_hang_the_connection,
+        fences::the_check_agrees_with_high_water,
+        fences::an_ignored_refusal_commits_nothing,
+        fences::an_old_snapshot_does_not_hide_a_successor,
+        fences::a_successor_ends_the_transaction_of_a_stopped_holder,
+        fences::a_valid_holder_keeps_its_transaction,
+        fences::a_successor_needs_the_role_of_the_stopped_holder,
+        pooler::locks_and_fences_work_in_transaction_mode,
+        setups::a_pool_conforms_at_any_isolation_level,
+        setups::any_name_works_in_latin1,
+        setups::tables_of_any_name_are_created_concurrently,
+        setups::mistakes_name_their_remedy,
+        setups::only_best_effort_runs_without_fsync,
+        setups::a_standby_is_refused,
+    ];
+    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+}
+
+fn trial(
+    name: &'static str,
+    shared: Arc<Mutex<Option<TestServer>>>,
+    test: impl AsyncFnOnce(&mut TestServer) + Send + 'static,
+) -> Trial {
+    Trial::ignorable_test(format!("postgres::{name}"), move || {
+        if let Err(missing) = TestServer::programs() {
+            return Ok(Completion::ignored_with(missing));
+        }
+        if name.starts_with("pooler") && pooler::program().is_none() {
+            return Ok(Completion::ignored_with("pgbouncer is not installed"));
+        }
+        // A test that fails drops the server, and the next one gets a new one.
+        let mut shared = shared.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut server = shared.take().map_or_else(TestServer::start, Ok)?;
+        tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?
+            .block_on(async {
+                support::execute(
+                    &server,
+                    &format!("{RESET}{}", LockTables::default().schema()),
+                )
+                .await;
+                tokio::time::timeout(Duration::from_secs(90), test(&mut server)).await
+            })?;
+        server.restart(&[])?;
+        *shared = Some(server);
+        Ok(Completion::Completed)
+    })
+}

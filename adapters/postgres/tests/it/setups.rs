@@ -1,0 +1,182 @@
+//! Databases in unusual and in wrong configurations.
+
+use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use futures::future::{join_all, try_join_all};
+use synod_lock::{Error, Fence, LockStore, ServerError, Token, conform};
+use synod_node::clock::TokioClock;
+use synod_postgres::{
+    Connector, Database, FenceExt as _, LockTables, Param, PostgresLocks, Rows, SqlError,
+    TestServer,
+};
+use tokio_postgres::{Client, Config, NoTls};
+
+use crate::support::*;
+
+/// Several sessions, so that the concurrent writes of the suite race in the server.
+struct Pool(Vec<Client>, AtomicUsize);
+
+#[async_trait::async_trait]
+impl Database for Pool {
+    async fn fetch(&self, sql: &str, params: &[Param<'_>]) -> Result<Rows, SqlError> {
+        self.0[self.1.fetch_add(1, Ordering::Relaxed) % self.0.len()]
+            .fetch(sql, params)
+            .await
+    }
+}
+
+async fn pool(config: &Config) -> Pool {
+    Pool(
+        try_join_all((0..8).map(|_| try_connect(config)))
+            .await
+            .unwrap(),
+        0.into(),
+    )
+}
+
+async fn assert_unusable(store: impl LockStore, remedy: &str) {
+    let error = open(store).acquire("a", LONG).await.unwrap_err();
+    assert!(
+        matches!(error, Error::Server(ServerError::Unusable(_))),
+        "{error}"
+    );
+    assert_says(error, remedy);
+}
+
+pub(crate) async fn a_pool_conforms_at_any_isolation_level(server: &mut TestServer) {
+    for level in [r"read\ committed", r"repeatable\ read", "serializable"] {
+        let pool =
+            pool(config(server).options(format!("-c default_transaction_isolation={level}"))).await;
+        conform::store(PostgresLocks::new(pool), TokioClock::new())
+            .await
+            .unwrap();
+    }
+}
+
+pub(crate) async fn any_name_works_in_latin1(server: &mut TestServer) {
+    execute(
+        server,
+        "CREATE DATABASE latin ENCODING LATIN1 TEMPLATE template0",
+    )
+    .await;
+    let connector = Connector::new(config(server).dbname("latin").clone(), NoTls).timeout(LONG);
+    LockTables::default()
+        .create(connector.clone())
+        .await
+        .unwrap();
+    let locks = open(PostgresLocks::new(connector.clone()));
+    for name in ["锁", "a", "é", "B"] {
+        locks
+            .acquire(name, LONG)
+            .await
+            .unwrap()
+            .release()
+            .await
+            .unwrap();
+    }
+    assert_eq!(locks.names("", 2).await.unwrap(), ["B".into(), "a".into()]);
+    assert_eq!(
+        locks.names("a", usize::MAX).await.unwrap(),
+        ["é".into(), "锁".into()]
+    );
+    conform::store(PostgresLocks::new(connector), TokioClock::new())
+        .await
+        .unwrap();
+}
+
+pub(crate) async fn tables_of_any_name_are_created_concurrently(server: &mut TestServer) {
+    for bad in ["", "a.", "a.b.c", "a\n", "fences", &"é".repeat(32)] {
+        assert_says(
+            LockTables::new(bad, "fences").unwrap_err(),
+            &format!("{bad:?}"),
+        );
+    }
+    let tables =
+        LockTables::new(r#"public.L"; --'\$synod$"#, r#"public.F"'%$synod_$ {x}"#).unwrap();
+    let pool = Arc::new(pool(&config(server)).await);
+    assert_eq!(
+        join_all((0..8).map(|_| tables.create(pool.clone()))).await,
+        vec![Ok(()); 8]
+    );
+    execute(server, "DROP TABLE synod_locks, synod_fences").await;
+    execute(server, &tables.after_data_loss()).await;
+    let held = open(PostgresLocks::new(pool).tables(&tables))
+        .acquire("a", LONG)
+        .await
+        .unwrap();
+    let mut db = connect(server).await;
+    held.fence()
+        .check_in(&tables, &db.transaction().await.unwrap())
+        .await
+        .unwrap();
+}
+
+pub(crate) async fn mistakes_name_their_remedy(server: &mut TestServer) {
+    let wrong = store(config(server).password("hunter2"));
+    let connector = Connector::new(
+        "postgres://a:hunter2@hunter2@127.0.0.1".parse().unwrap(),
+        NoTls,
+    );
+    assert!(!format!("{connector:?} {wrong:?} {:?}", wrong.read("a").await).contains("hunter2"));
+    assert_unusable(wrong, "correct the user").await;
+    let port = config(server).get_ports()[0];
+    assert_unusable(
+        store(Config::new().host("127.0.0.1").port(port).user("postgres")),
+        "correct the user",
+    )
+    .await;
+    assert_unusable(
+        store(config(server).dbname("absent")),
+        "create the database",
+    )
+    .await;
+
+    execute(
+        server,
+        "CREATE ROLE reader; GRANT SELECT ON synod_locks TO reader",
+    )
+    .await;
+    let reader = store(config(server).options("-c role=reader"));
+    assert_unusable(reader.clone(), "INSERT and UPDATE").await;
+    execute(server, "GRANT INSERT, UPDATE ON synod_locks TO reader").await;
+    assert_eq!(reader.write("b", 0, "".into()).await, Ok(true));
+
+    for (mistake, remedy) in [
+        (
+            "ALTER TABLE synod_locks DROP CONSTRAINT synod_locks_pkey",
+            "differs",
+        ),
+        ("ALTER TABLE synod_locks SET UNLOGGED", "SET LOGGED"),
+        (
+            "DROP TABLE synod_locks; DROP FUNCTION synod_fences",
+            "LockTables::create",
+        ),
+    ] {
+        execute(server, mistake).await;
+        assert_unusable(store(&config(server)), remedy).await;
+    }
+    let unchecked = pass(&mut connect(server).await, &Fence::new("a", Token(1), true)).await;
+    assert_says(unchecked.unwrap_err(), "LockTables::create");
+}
+
+pub(crate) async fn only_best_effort_runs_without_fsync(server: &mut TestServer) {
+    server.restart(&["fsync=off"]).unwrap();
+    assert_unusable(store(&config(server)), "fsync = off").await;
+    drop(
+        open(store(&config(server)).best_effort())
+            .acquire("a", LONG)
+            .await
+            .unwrap(),
+    );
+}
+
+pub(crate) async fn a_standby_is_refused(server: &mut TestServer) {
+    let signal = server.directory().join("data/standby.signal");
+    fs::write(&signal, "").unwrap();
+    server.restart(&[]).unwrap();
+    fs::remove_file(signal).unwrap();
+    assert_unusable(store(&config(server)), "connect to the primary").await;
+    assert_unusable(PostgresLocks::new(connect(server).await), "is a standby").await;
+}

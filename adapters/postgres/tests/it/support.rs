@@ -1,0 +1,69 @@
+//! Connections and waits.
+
+use std::time::Duration;
+
+use synod_lock::backend::Backend;
+use synod_lock::{Fence, Locks};
+use synod_node::clock::TokioClock;
+use synod_postgres::{Connector, FenceError, FenceExt as _, PostgresLocks, SqlError, TestServer};
+use tokio_postgres::{Client, Config, NoTls};
+
+/// Longer than any test may take.
+pub(crate) const LONG: Duration = Duration::from_secs(3600);
+
+pub(crate) fn config(server: &TestServer) -> Config {
+    server.url().parse().unwrap()
+}
+
+pub(crate) async fn try_connect(config: &Config) -> Result<Client, SqlError> {
+    let (client, connection) = config.connect(NoTls).await?;
+    tokio::spawn(connection);
+    Ok(client)
+}
+
+pub(crate) async fn connect(server: &TestServer) -> Client {
+    try_connect(&config(server)).await.unwrap()
+}
+
+pub(crate) async fn execute(server: &TestServer, sql: &str) {
+    connect(server).await.batch_execute(sql).await.unwrap();
+}
+
+pub(crate) async fn count(db: &Client, rows: &str) -> i64 {
+    db.query_typed_one(&format!("SELECT count(*) FROM {rows}"), &[])
+        .await
+        .unwrap()
+        .get(0)
+}
+
+pub(crate) fn store(config: &Config) -> PostgresLocks<Connector<NoTls>> {
+    PostgresLocks::new(Connector::new(config.clone(), NoTls).timeout(LONG))
+}
+
+pub(crate) fn open<B: Backend>(store: B) -> Locks<B::Strength> {
+    let mut config = synod_lock::Config::default();
+    config.request_timeout = Duration::from_secs(30);
+    let (locks, renewals) = synod_lock::open_with(store, TokioClock::new(), config).unwrap();
+    tokio::spawn(renewals.run());
+    locks
+}
+
+/// Checks a fence in a transaction of its own.
+pub(crate) async fn pass(db: &mut Client, fence: &Fence) -> Result<(), FenceError> {
+    let tx = db.transaction().await.unwrap();
+    let result = fence.check(&tx).await;
+    tx.commit().await.unwrap();
+    result
+}
+
+pub(crate) async fn until(mut condition: impl AsyncFnMut() -> bool) {
+    while !condition().await {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+#[track_caller]
+pub(crate) fn assert_says(error: impl ToString, part: &str) {
+    let text = error.to_string();
+    assert!(text.contains(part), "{text}");
+}
