@@ -1,0 +1,32 @@
+//! The interface to a Redis driver.
+
+use core::fmt;
+
+use futures::stream::BoxStream;
+
+use crate::error::CommandError;
+
+/// The payloads of a subscription. The stream ends when its connection is lost.
+pub type Messages = BoxStream<'static, Vec<u8>>;
+
+/// A connection or a pool for one Redis server. Commands run concurrently, and their futures may be dropped at any await.
+#[async_trait::async_trait]
+pub trait Connection: Send + Sync + 'static {
+    /// Returns the name of the server in errors, without a password.
+    fn address(&self) -> &str;
+
+    /// Sends a command at most once, and returns its reply, which is always a bulk string.
+    async fn command(&self, words: &[&str]) -> Result<Vec<u8>, CommandError>;
+
+    /// Subscribes to a channel. It is called again after a failure, and when the stream has ended. Default: `None`, and
+    /// waiters ask every 50 ms.
+    async fn subscribe(&self, _channel: &str) -> Result<Option<Messages>, CommandError> {
+        Ok(None)
+    }
+}
+
+impl fmt::Debug for dyn Connection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.address().fmt(f)
+    }
+}

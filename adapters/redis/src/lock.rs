@@ -1,0 +1,10 @@
+//! Locks. A script applies the rules on each server, and `synod-lock` counts the majority.
+
+mod backends;
+mod reply;
+mod roster;
+mod server;
+mod settings;
+
+pub use backends::{RedLock, RedisLocks};
+pub use settings::LockSettings;

@@ -1,0 +1,163 @@
+//! The arguments of `synod_lock::open`.
+
+use alloc::sync::Arc;
+
+use futures::future::join_all;
+use synod_core::Clock;
+use synod_lock::backend::{Backend, LockServer};
+use synod_lock::{BestEffort, ServerError};
+
+use super::roster::Roster;
+use super::server::Server;
+use super::settings::LockSettings;
+use crate::connection::Connection;
+#[cfg(feature = "redis")]
+use crate::driver::urls;
+use crate::error::InvalidSetting;
+
+/// The locks on one Redis server.
+#[derive(Debug)]
+pub struct RedisLocks(RedLock);
+
+/// The locks on a majority of independent Redis servers.
+#[derive(Debug)]
+pub struct RedLock {
+    connections: Vec<Arc<dyn Connection>>,
+    roster: Arc<Roster>,
+    settings: LockSettings,
+}
+
+impl RedisLocks {
+    /// Uses a connection or a pool, with the default settings.
+    pub fn new(connection: impl Connection) -> Self {
+        Self(RedLock::new([connection]).expect("one server is a valid list"))
+    }
+
+    /// Uses the server at a URL or at `HOST:PORT`. [`Renewals`](synod_lock::Renewals) connects and reconnects, on tokio.
+    ///
+    /// # Errors
+    ///
+    /// [`InvalidSetting`] unless the text names exactly one server.
+    #[cfg(feature = "redis")]
+    pub fn from_url(url: &str) -> Result<Self, InvalidSetting> {
+        match <[_; 1]>::try_from(urls::parse(url)?) {
+            Ok([connection]) => Ok(Self::new(connection)),
+            Err(all) => Err(InvalidSetting(format!(
+                "the URL must name one server, not {}: `RedLock` takes several",
+                all.len()
+            ))),
+        }
+    }
+
+    /// Replaces the settings.
+    ///
+    /// # Errors
+    ///
+    /// [`InvalidSetting`] for a bad prefix or `max_ttl`.
+    pub fn with(self, settings: LockSettings) -> Result<Self, InvalidSetting> {
+        self.0.with(settings).map(Self)
+    }
+
+    /// Does the same as [`RedLock::end_quarantine`], and has the same condition.
+    ///
+    /// # Errors
+    ///
+    /// The error of the server.
+    pub async fn end_quarantine(self, clock: impl Clock + 'static) -> Result<(), ServerError> {
+        self.0.end_quarantine(clock).await
+    }
+}
+
+impl RedLock {
+    /// Uses a connection or a pool for each server, with the default settings. All clients must name the same servers.
+    ///
+    /// # Errors
+    ///
+    /// [`InvalidSetting`] if the list is empty, or has an address twice. Two addresses of one server fail when they answer.
+    pub fn new(
+        connections: impl IntoIterator<Item = impl Connection>,
+    ) -> Result<Self, InvalidSetting> {
+        let connections = Vec::from_iter(
+            connections
+                .into_iter()
+                .map(|one| Arc::new(one) as Arc<dyn Connection>),
+        );
+        let roster = Roster::new(
+            connections
+                .iter()
+                .map(|one| one.address().to_owned())
+                .collect(),
+        )?;
+        Ok(Self {
+            connections,
+            roster: Arc::new(roster),
+            settings: LockSettings::default(),
+        })
+    }
+
+    /// Uses servers as [`RedisLocks::from_url`] does. Commas, semicolons, spaces or line ends separate them.
+    ///
+    /// # Errors
+    ///
+    /// [`InvalidSetting`] for a bad entry, and as from [`new`](Self::new).
+    #[cfg(feature = "redis")]
+    pub fn from_urls(list: &str) -> Result<Self, InvalidSetting> {
+        Self::new(urls::parse(list)?)
+    }
+
+    /// Replaces the settings.
+    ///
+    /// # Errors
+    ///
+    /// [`InvalidSetting`] for a bad prefix or `max_ttl`.
+    pub fn with(self, settings: LockSettings) -> Result<Self, InvalidSetting> {
+        settings.check()?;
+        Ok(Self { settings, ..self })
+    }
+
+    /// Lets the servers grant locks now, instead of after [`max_ttl`](LockSettings::max_ttl). Call it only while no client
+    /// holds a lock, as in a new deployment, and never at each start of a client.
+    ///
+    /// # Errors
+    ///
+    /// The error of the first server that has failed, or has not answered within 5 s. The call can be repeated.
+    pub async fn end_quarantine(self, clock: impl Clock + 'static) -> Result<(), ServerError> {
+        let calls = self
+            .servers(Arc::new(clock))
+            .map(async |server| server.end_quarantine().await);
+        join_all(calls).await.into_iter().collect()
+    }
+
+    fn servers(self, clock: Arc<dyn Clock>) -> impl Iterator<Item = Server> {
+        self.connections
+            .into_iter()
+            .enumerate()
+            .map(move |(position, connection)| {
+                Server::new(
+                    connection,
+                    &self.settings,
+                    Arc::clone(&self.roster),
+                    position,
+                    Arc::clone(&clock),
+                )
+            })
+    }
+}
+
+impl Backend for RedisLocks {
+    type Strength = BestEffort;
+
+    fn into_servers(self, clock: &Arc<dyn Clock>) -> Vec<Arc<dyn LockServer>> {
+        self.0.into_servers(clock)
+    }
+}
+
+impl Backend for RedLock {
+    type Strength = BestEffort;
+
+    fn into_servers(self, clock: &Arc<dyn Clock>) -> Vec<Arc<dyn LockServer>> {
+        self.servers(Arc::clone(clock))
+            .map(|server| Arc::new(server) as _)
+            .collect()
+    }
+}

@@ -1,0 +1,254 @@
+//! One Redis server as a lock server.
+
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use core::pin::pin;
+use core::sync::atomic::{AtomicBool, Ordering};
+use core::time::Duration;
+
+use futures::future::{Either, select};
+use futures::stream::{self, BoxStream, StreamExt as _};
+use synod_core::Clock;
+use synod_lock::backend::LockServer;
+use synod_lock::protocol::{ClientId, Operation, Outcome, Owner, Request, Terms, Waiting};
+use synod_lock::{Mode, ServerError};
+
+use super::reply;
+use super::roster::Roster;
+use super::settings::LockSettings;
+use crate::connection::{Connection, Messages};
+use crate::error::CommandError;
+use crate::script::Script;
+
+/// One script for all operations, so that a reload cannot let a release overtake its acquisition.
+static LOCK: Script = Script::new(concat!(
+    include_str!("server.lua"),
+    include_str!("uncontended.lua"),
+    include_str!("leases.lua")
+));
+static NAMES: Script = Script::new(include_str!("names.lua"));
+
+/// The interval at which a waiter asks while its client has no subscription.
+const POLL: Duration = Duration::from_millis(50);
+
+/// The time-out of requests that the lock client does not limit.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The pause between attempts to subscribe.
+const RESUBSCRIBE: Duration = Duration::from_millis(500);
+
+#[derive(Clone)]
+pub(super) struct Server {
+    connection: Arc<dyn Connection>,
+    server_key: String,
+    lock_prefix: String,
+    max_ttl: Option<Duration>,
+    roster: Arc<Roster>,
+    position: usize,
+    clock: Arc<dyn Clock>,
+    is_subscribed: Arc<AtomicBool>,
+}
+
+impl Server {
+    pub(super) fn new(
+        connection: Arc<dyn Connection>,
+        settings: &LockSettings,
+        roster: Arc<Roster>,
+        position: usize,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
+        Self {
+            connection,
+            server_key: format!("{}server", settings.prefix),
+            lock_prefix: format!("{}lock:", settings.prefix),
+            max_ttl: settings.max_ttl,
+            roster,
+            position,
+            clock,
+            is_subscribed: Arc::default(),
+        }
+    }
+
+    pub(super) async fn end_quarantine(&self) -> Result<(), ServerError> {
+        self.administer("end quarantine").await
+    }
+
+    /// Runs an operation that concerns no lock.
+    async fn administer(&self, operation: &str) -> Result<(), ServerError> {
+        let id = self
+            .limited(LOCK.run(&*self.connection, &[&self.server_key], &[operation]))
+            .await?;
+        self.roster.record(self.position, &id)
+    }
+
+    async fn acquire(
+        &self,
+        name: &str,
+        owner: &str,
+        terms: &Terms,
+    ) -> Result<Outcome, ServerError> {
+        let mode = match terms.mode {
+            Mode::Exclusive => "exclusive",
+            Mode::Shared => "shared",
+            Mode::ReadLease => "read",
+            Mode::Permit(limit) => &limit.to_string(),
+        };
+        let waiting = match terms.waiting {
+            Waiting::No => "no",
+            Waiting::InQueue => "queued",
+            Waiting::Unordered => "unordered",
+        };
+        let (ttl, quarantine) = (
+            self.lease_millis(terms.ttl)?,
+            millis(self.max_ttl.unwrap_or_default()),
+        );
+        let mut outcome = self
+            .apply(
+                name,
+                &[
+                    "acquire",
+                    owner,
+                    &ttl,
+                    mode,
+                    &terms.label,
+                    waiting,
+                    &quarantine,
+                ],
+            )
+            .await?;
+        if let Outcome::Blocked { retry_after, .. } = &mut outcome
+            && !self.is_subscribed.load(Ordering::Relaxed)
+        {
+            *retry_after = POLL.min(*retry_after);
+        }
+        Ok(outcome)
+    }
+
+    async fn apply(&self, name: &str, arguments: &[&str]) -> Result<Outcome, ServerError> {
+        let key = [&self.lock_prefix, name].concat();
+        let text = LOCK
+            .run(&*self.connection, &[&self.server_key, &key], arguments)
+            .await
+            .map_err(|error| self.failure(error))?;
+        let unreadable = || {
+            self.failure(CommandError::NoReply(format!(
+                "the reply {text:.80} is unreadable"
+            )))
+        };
+        let (outcome, id) = reply::outcome(&text).ok_or_else(unreadable)?;
+        if let Some(id) = id {
+            // The client releases on all servers after any failure, so a refused grant does not remain.
+            self.roster.record(self.position, id)?;
+        }
+        Ok(outcome)
+    }
+
+    fn lease_millis(&self, ttl: Duration) -> Result<String, ServerError> {
+        match self.max_ttl.filter(|max_ttl| ttl > *max_ttl) {
+            Some(max_ttl) => Err(ServerError::Unusable(format!(
+                "the time-to-live ({ttl:?}) must not exceed max_ttl ({max_ttl:?}), for which a restarted Redis grants nothing: \
+                 shorten it, or raise `LockSettings::max_ttl` on all clients"
+            ))),
+            None => Ok(millis(ttl)),
+        }
+    }
+
+    /// Retries until it has a subscription. Returns `None` if the connection offers none.
+    async fn subscribe(&self, client: ClientId) -> Option<Messages> {
+        let channel = format!("{}:{client}", self.server_key);
+        let mut is_retry = self.is_subscribed.swap(false, Ordering::Relaxed);
+        loop {
+            if core::mem::replace(&mut is_retry, true) {
+                self.clock.sleep_until(self.clock.now() + RESUBSCRIBE).await;
+            }
+            // The server may have restarted. Its quarantine then begins now, and not at the next acquisition.
+            if matches!(
+                self.administer("check").await,
+                Ok(()) | Err(ServerError::Unusable(_))
+            ) && let Ok(messages) = self.limited(self.connection.subscribe(&channel)).await
+            {
+                self.is_subscribed
+                    .store(messages.is_some(), Ordering::Relaxed);
+                return messages;
+            }
+        }
+    }
+
+    async fn limited<T>(
+        &self,
+        request: impl Future<Output = Result<T, CommandError>>,
+    ) -> Result<T, ServerError> {
+        let result = match select(
+            pin!(request),
+            self.clock.sleep_until(self.clock.now() + TIMEOUT),
+        )
+        .await
+        {
+            Either::Left((result, _)) => result,
+            Either::Right(_) => Err(CommandError::NoReply(format!(
+                "no answer within {TIMEOUT:?}"
+            ))),
+        };
+        result.map_err(|error| self.failure(error))
+    }
+
+    fn failure(&self, error: CommandError) -> ServerError {
+        reply::failure(self.connection.address(), error)
+    }
+}
+
+#[async_trait::async_trait]
+impl LockServer for Server {
+    async fn execute(&self, request: &Request) -> Result<Outcome, ServerError> {
+        let (name, owner) = (&request.name, &request.owner.to_string());
+        let arguments: &[&str] = match &request.operation {
+            Operation::Acquire(terms) => return self.acquire(name, owner, terms).await,
+            Operation::Renew { token, ttl } => &[
+                "renew",
+                owner,
+                &self.lease_millis(*ttl)?,
+                &token.to_string(),
+            ],
+            Operation::Release(how) => &[
+                if how.is_retry { "retry" } else { "release" },
+                owner,
+                &millis(how.linger),
+                &how.used.to_string(),
+            ],
+            Operation::Break(reason) => &["break", owner, reason],
+            Operation::Inspect => &["inspect", owner],
+        };
+        self.apply(name, arguments).await
+    }
+
+    async fn names(&self, after: &str, limit: usize) -> Result<Vec<Arc<str>>, ServerError> {
+        let (mut names, mut cursor) = (BTreeSet::new(), "0".to_owned());
+        loop {
+            let page = self
+                .limited(NAMES.run(&*self.connection, &[], &[&cursor, &self.lock_prefix]))
+                .await?;
+            let mut lines = page.lines();
+            lines.next().unwrap_or("0").clone_into(&mut cursor);
+            names.extend(lines.filter(|name| *name > after).map(Arc::from));
+            while names.len() > limit {
+                names.pop_last();
+            }
+            if cursor == "0" {
+                return Ok(names.into_iter().collect());
+            }
+        }
+    }
+
+    fn wakeups(&self, client: ClientId) -> BoxStream<'static, Owner> {
+        stream::unfold(self.clone(), move |server| async move {
+            Some((server.subscribe(client).await?, server))
+        })
+        .flatten()
+        .filter_map(|payload| core::future::ready(String::from_utf8_lossy(&payload).parse().ok()))
+        .boxed()
+    }
+}
+
+fn millis(time: Duration) -> String {
+    time.as_nanos().div_ceil(1_000_000).to_string()
+}

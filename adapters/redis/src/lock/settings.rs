@@ -1,0 +1,60 @@
+//! The settings of locks.
+
+use core::time::Duration;
+
+use crate::error::InvalidSetting;
+
+/// The settings of locks on Redis. All clients of a lock must use the same.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[must_use]
+pub struct LockSettings {
+    pub(super) prefix: String,
+    pub(super) max_ttl: Option<Duration>,
+}
+
+impl LockSettings {
+    /// Sets the beginning of all keys and channels. Default: `synod:`.
+    pub fn prefix(mut self, prefix: &str) -> Self {
+        prefix.clone_into(&mut self.prefix);
+        self
+    }
+
+    /// Sets the longest time-to-live. A server that is new, has restarted or has lost its data is in quarantine for this long:
+    /// it grants nothing until the leases that it may have forgotten are over. Default: 30 s.
+    pub const fn max_ttl(mut self, max_ttl: Duration) -> Self {
+        self.max_ttl = Some(max_ttl);
+        self
+    }
+
+    /// Accepts any time-to-live, and uses a server at once after a restart. If the server has lost a lease, the lock can have
+    /// two holders. This suits development, and servers with `appendfsync always` and without failover.
+    pub const fn without_quarantine(mut self) -> Self {
+        self.max_ttl = None;
+        self
+    }
+
+    pub(super) fn check(&self) -> Result<(), InvalidSetting> {
+        let Self { prefix, max_ttl } = self;
+        if prefix.is_empty() || prefix.contains(|c: char| c.is_control() || c == '\u{feff}') {
+            return Err(InvalidSetting(format!(
+                "the prefix {prefix:?} must not be empty, or contain a control character or a byte-order mark"
+            )));
+        }
+        let range = Duration::from_millis(10)..=Duration::from_hours(366 * 24);
+        match max_ttl.filter(|ttl| !range.contains(ttl)) {
+            Some(ttl) => Err(InvalidSetting(format!(
+                "max_ttl ({ttl:?}) must be between 10 ms and 366 days"
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Default for LockSettings {
+    fn default() -> Self {
+        Self {
+            prefix: "synod:".to_owned(),
+            max_ttl: Some(Duration::from_secs(30)),
+        }
+    }
+}

@@ -1,0 +1,45 @@
+-- Part 2: a lock with one owner, by SET NX PX and compare-and-delete.
+--
+-- The value of a lock is HEADER, and then these fields of each lease in MessagePack, in the order of arrival:
+--   owner     CLIENT-CLAIM-SERIAL
+--   state     holding, lingering, broken, or for a waiter queued or unordered
+--   detail    the token of a holder, or the reason of a break
+--   mode      exclusive, shared, read, or the number of permits
+--   label
+--   since     the time of the grant, or of the arrival of a waiter
+--   expires
+--   length    the length of the last extension
+--   is_woken  whether the owner has been woken in this state
+
+local HEADER, FIELDS = 'synod-lock/1 ', 9
+
+if operation == 'acquire' then
+  local ttl = tonumber(ARGV[3])
+  local lease = cmsgpack.pack(owner, 'holding', next_token, ARGV[4], ARGV[5], now, now + ttl, ttl, false)
+  if call('SET', key, HEADER .. lease, 'NX', 'PX', ARGV[3]) then
+    call('HSET', server_key, 'token', next_token)
+    return 'granted\t' .. next_token .. '\t' .. id
+  end
+end
+
+local value = redis.pcall('GET', key) or HEADER
+if type(value) == 'table' and not value.err:find('WRONGTYPE') then
+  return value
+elseif type(value) == 'table' or value:sub(1, #HEADER) ~= HEADER then
+  return redis.error_reply('FOREIGN ' .. key)
+end
+
+-- The holder has used the greatest token of its majority, which may be that of another server.
+local raises_counter = operation == 'release' and tonumber(ARGV[4]) > counter
+
+if operation == 'release' and ARGV[3] == '0' then
+  local _, offset, holder, state = pcall(cmsgpack.unpack_limit, value, FIELDS, #HEADER)
+  if offset == -1 and holder == owner and state == 'holding' then
+    call('DEL', key)
+    if raises_counter then
+      call('HSET', server_key, 'token', ARGV[4])
+    end
+    return 'ended'
+  end
+end
+

@@ -1,0 +1,168 @@
+//! Servers that are killed, stopped, flushed and restored.
+
+use std::cell::{Cell, RefCell};
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use rustix::process::Signal;
+use synod_lock::protocol::{Operation, Outcome};
+use synod_lock::{BestEffort, Error, Held, HighWater, Locks};
+use synod_node::clock::TokioClock;
+
+use crate::process::Redis;
+use crate::support::{Direct, LONG, assert_says, backend, deploy, open, owner, until, urls};
+
+const TTL: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+struct Resource {
+    seen: RefCell<HighWater>,
+    user: RefCell<Option<Held<BestEffort>>>,
+    grants: Cell<u32>,
+}
+
+impl Resource {
+    async fn work(&self, locks: Locks<BestEffort>) {
+        loop {
+            let Ok(held) = locks.acquire("job", TTL).await else {
+                continue;
+            };
+            if held.remaining().is_err() {
+                continue;
+            }
+            let previous = self.user.replace(Some(held.clone()));
+            assert!(
+                previous.is_none_or(|other| other.remaining().is_err()),
+                "two live holders"
+            );
+            for _ in 0..2 {
+                let write = self.seen.borrow_mut().admit(held.fence());
+                assert!(
+                    write.is_ok() || held.remaining().is_err(),
+                    "a live holder is refused: {write:?}"
+                );
+                tokio::time::sleep(Duration::from_millis(2)).await;
+            }
+            self.user
+                .borrow_mut()
+                .take_if(|user| user.fence() == held.fence());
+            self.grants.update(|grants| grants + 1);
+        }
+    }
+
+    async fn progress(&self) {
+        let goal = self.grants.get() + 10;
+        until(async || self.grants.get() >= goal).await;
+    }
+}
+
+pub(crate) async fn five_servers_exclude_through_kills_and_stops() {
+    let mut servers = deploy::<5>().await;
+    let (resource, list) = (Resource::default(), urls(&servers));
+    let workers = join_all((0..4).map(|_| resource.work(open(backend(&list, TTL)))));
+    let faults = async {
+        // From the second round on, each majority needs a server that has returned.
+        for (killed, stopped) in [(0, 1), (2, 3), (4, 0)] {
+            resource.progress().await;
+            servers[killed].signal(Signal::KILL);
+            servers[stopped].signal(Signal::STOP);
+            resource.progress().await;
+            servers[stopped].signal(Signal::CONT);
+            servers[killed].restart().await;
+        }
+        // All servers forget a holder that cannot learn of it.
+        let (locks, renewals) = synod_lock::open(backend(&list, TTL), TokioClock::new());
+        let mut stalled = Box::pin(renewals.run());
+        tokio::select! {
+            () = &mut stalled => unreachable!(),
+            held = locks.acquire("job", TTL) => resource.user.replace(held.ok()),
+        };
+        join_all(servers.iter_mut().map(Redis::restart)).await;
+        resource.progress().await;
+    };
+    tokio::select! {
+        _ = workers => unreachable!(),
+        () = faults => {}
+    }
+}
+
+pub(crate) async fn a_stopped_majority_ends_the_work_and_late_grants_are_released() {
+    let servers = deploy::<5>().await;
+    let (locks, renewals) = synod_lock::open(backend(&urls(&servers), LONG), TokioClock::new());
+    renewals.on_own_thread().unwrap();
+    let held = locks.acquire("job", TTL).await.unwrap();
+    servers[..3]
+        .iter()
+        .for_each(|redis| redis.signal(Signal::STOP));
+    assert!(matches!(
+        locks.acquire("late", LONG).within(TTL).await,
+        Err(Error::Server(_))
+    ));
+    assert!(
+        held.run(async |_| std::future::pending::<()>().await)
+            .await
+            .is_err()
+    );
+    servers[..3]
+        .iter()
+        .for_each(|redis| redis.signal(Signal::CONT));
+    until(async || locks.names("", 9).await.is_ok_and(|names| names.is_empty())).await;
+}
+
+pub(crate) async fn a_server_that_may_have_lost_a_lease_stays_out_for_max_ttl() {
+    let mut redis = Redis::start().await;
+    let (locks, mut last) = (open(backend(&redis.url(), TTL / 2)), None);
+    for fault in ["new", "flush", "restart", "older dump"] {
+        let began = Instant::now();
+        match fault {
+            "new" => {}
+            "flush" => redis.run("FLUSHALL"),
+            _ => redis.restart().await,
+        }
+        assert_says(
+            Direct::new(&redis.url()).take(owner(1, 0)).await,
+            "stays in quarantine",
+        );
+        let token = locks.acquire(fault, TTL / 2).await.unwrap().fence().token();
+        assert!(began.elapsed() >= TTL * 49 / 100, "{fault}");
+        assert!(last.replace(token) < Some(token), "{fault}");
+        if fault == "restart" {
+            redis.run("SAVE");
+        }
+    }
+}
+
+pub(crate) async fn a_lease_that_survives_a_restart_is_renewed_in_quarantine() {
+    let [mut redis] = deploy().await;
+    let token = Direct::new(&redis.url())
+        .take(owner(1, 0))
+        .await
+        .unwrap()
+        .unwrap();
+    redis.run("SAVE");
+    redis.restart().await;
+    let server = Direct::new(&redis.url());
+    assert_says(server.take(owner(2, 0)).await, "stays in quarantine");
+    assert_eq!(
+        server
+            .ask(owner(1, 0), Operation::Renew { token, ttl: LONG })
+            .await,
+        Outcome::Granted(token)
+    );
+}
+
+pub(crate) async fn a_promoted_replica_is_in_quarantine() {
+    let [primary, replica] = deploy().await;
+    primary.run("CONFIG SET repl-diskless-sync-delay 0");
+    replica.run(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
+    until(async || {
+        replica
+            .query::<String>("INFO replication")
+            .contains("master_link_status:up")
+    })
+    .await;
+    let server = Direct::new(&replica.url());
+    assert_says(server.take(owner(1, 0)).await, "is a replica");
+    replica.run("REPLICAOF NO ONE");
+    assert_says(server.take(owner(1, 0)).await, "stays in quarantine");
+}

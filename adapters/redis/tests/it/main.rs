@@ -1,0 +1,69 @@
+//! Tests with real servers, which each test starts on free loopback ports.
+#![allow(
+    clippy::unwrap_used,
+    clippy::std_instead_of_core,
+    clippy::std_instead_of_alloc,
+    reason = "tests fail loudly, and a test has std"
+)]
+
+mod faults;
+mod process;
+mod refusals;
+mod rules;
+mod support;
+mod transcripts;
+
+use std::process::{Command, ExitCode};
+use std::time::Duration;
+
+use libtest_mimic::{Arguments, Completion, Trial};
+
+macro_rules! trials {
+    ($($module:ident::$test:ident,)*) => {
+        vec![$(trial(concat!("redis::", stringify!($module), "::", stringify!($test)), $module::$test)),*]
+    };
+}
+
+fn main() -> ExitCode {
+    let trials = trials![
+        faults::five_servers_exclude_through_kills_and_stops,
+        faults::a_stopped_majority_ends_the_work_and_late_grants_are_released,
+        faults::a_server_that_may_have_lost_a_lease_stays_out_for_max_ttl,
+        faults::a_lease_that_survives_a_restart_is_renewed_in_quarantine,
+        faults::a_promoted_replica_is_in_quarantine,
+        refusals::lists_are_read_as_typed_and_passwords_stay_hidden,
+        refusals::two_addresses_of_one_server_are_refused,
+        refusals::a_server_that_becomes_unfit_is_refused_until_it_is_repaired,
+        refusals::a_holder_renews_and_releases_on_a_full_server,
+        refusals::a_foreign_key_is_named_and_left_unchanged,
+        refusals::a_long_ttl_a_missing_database_and_a_wrong_login_end_the_wait,
+        rules::both_connections_conform_with_the_documented_acl,
+        rules::the_script_answers_and_wakes_as_the_reference_does,
+        rules::a_release_wakes_one_waiter_and_skips_dead_clients,
+        rules::a_retry_keeps_one_waiter_for_its_claim_and_wakes_none,
+        rules::a_new_claim_yields_once_to_a_woken_waiter,
+        rules::wakeups_resume_after_a_lost_connection,
+        rules::recalls_and_breaks_reach_a_holder_on_several_servers,
+        rules::an_operation_is_one_command_and_a_flushed_script_is_reloaded,
+        rules::a_release_raises_the_tokens_of_a_server_without_the_lease,
+        rules::format_1_is_read_and_a_clock_step_does_not_prolong_a_lease,
+        rules::names_are_paged_within_their_prefix,
+        transcripts::the_schedules_of_the_readme_happen,
+    ];
+    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+}
+
+fn trial(name: &str, test: impl AsyncFnOnce() + Send + 'static) -> Trial {
+    Trial::ignorable_test(name, || {
+        if let Err(error) = Command::new("redis-server").arg("--version").output() {
+            return Ok(Completion::ignored_with(format!(
+                "install redis-server: {error}"
+            )));
+        }
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
+        runtime.block_on(async { tokio::time::timeout(Duration::from_secs(90), test()).await })?;
+        Ok(Completion::Completed)
+    })
+}

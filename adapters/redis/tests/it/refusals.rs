@@ -1,0 +1,161 @@
+//! Bad settings, and servers that cannot keep a lock.
+
+use std::time::Duration;
+
+use synod_lock::protocol::{Operation, Outcome};
+use synod_node::clock::TokioClock;
+use synod_redis::{LockSettings, RedLock, RedisLocks};
+
+use crate::support::{
+    Direct, LONG, assert_says, backend, deploy, open, owner, release, until, urls,
+};
+
+/// Only parses: these backends are never opened.
+pub(crate) async fn lists_are_read_as_typed_and_passwords_stay_hidden() {
+    let list =
+        RedLock::from_urls("\u{feff} a:1, 'redis://u:secret@b/2';\r\n\"[::1]:3\",\n").unwrap();
+    let shown = format!("{list:?}");
+    assert!(
+        shown.contains(r#"["a:1", "b:6379", "::1:3"]"#) && !shown.contains("secret"),
+        "{shown}"
+    );
+    for (list, expected) in [
+        (" ,\n", "is empty"),
+        (
+            "a:6379 b:1 redis://:secret@a/3",
+            "servers 1 and 3 are both \"a:6379\"",
+        ),
+        ("a:1 and b:1", "server 2 (\"and\")"),
+        ("a:70000", "server 1 (\"a:70000\")"),
+        ("http://a:1", "must be HOST:PORT"),
+        ("redis://u:secret,secret@a", "percent-encoded"),
+        ("redis://u:1,secret@a:1", "server 2 (hidden"),
+    ] {
+        assert_says(RedLock::from_urls(list), expected);
+    }
+    assert_says(RedisLocks::from_url("a:1,b:1"), "one server, not 2");
+    let with = |settings| RedisLocks::from_url("a:1").unwrap().with(settings);
+    assert_says(with(LockSettings::default().prefix("app\n")), r#""app\n""#);
+    assert_says(
+        with(LockSettings::default().max_ttl(Duration::ZERO)),
+        "max_ttl (0ns)",
+    );
+}
+
+pub(crate) async fn two_addresses_of_one_server_are_refused() {
+    let servers = deploy::<4>().await;
+    let alias = servers[0].socket_url();
+    let twice = open(backend(&format!("{} {alias}", servers[0].url()), LONG));
+    assert_says(twice.acquire("first", LONG).await, "are one server");
+    let list = format!("{} {alias}?db=1", urls(&servers));
+    assert_says(
+        backend(&list, LONG).end_quarantine(TokioClock::new()).await,
+        "are one server",
+    );
+    // Three distinct servers may answer first.
+    let locks = open(backend(&list, LONG));
+    until(async || locks.acquire("job", LONG).await.is_err()).await;
+    assert_says(locks.acquire("other", LONG).await, "are one server");
+}
+
+pub(crate) async fn a_server_that_becomes_unfit_is_refused_until_it_is_repaired() {
+    let [redis, primary] = deploy().await;
+    let locks = open(backend(&redis.url(), LONG));
+    redis.run("CONFIG SET replica-read-only no");
+    for (damage, expected, repair) in [
+        (
+            "CONFIG SET maxmemory-policy volatile-lru",
+            "maxmemory-policy (volatile-lru) must be noeviction",
+            "CONFIG SET maxmemory-policy noeviction",
+        ),
+        (
+            "CONFIG SET maxmemory 1",
+            "raise maxmemory",
+            "CONFIG SET maxmemory 0",
+        ),
+        (
+            "ACL SETUSER default -info",
+            "its ACL must permit",
+            "ACL SETUSER default +info",
+        ),
+        (
+            &format!("REPLICAOF 127.0.0.1 {}", primary.port),
+            "is a replica",
+            "REPLICAOF NO ONE",
+        ),
+    ] {
+        locks
+            .acquire("job", LONG)
+            .await
+            .unwrap()
+            .release()
+            .await
+            .unwrap();
+        redis.run(damage);
+        until(async || locks.try_acquire("job", LONG).await.is_err()).await;
+        assert_says(locks.acquire("job", LONG).await, expected);
+        redis.run(repair);
+    }
+}
+
+pub(crate) async fn a_holder_renews_and_releases_on_a_full_server() {
+    let [redis] = deploy().await;
+    let server = Direct::new(&redis.url());
+    let token = server.take(owner(1, 0)).await.unwrap().unwrap();
+    redis.run("CONFIG SET maxmemory 1");
+    assert_eq!(
+        server
+            .ask(
+                owner(1, 0),
+                Operation::Renew {
+                    token,
+                    ttl: LONG / 2
+                }
+            )
+            .await,
+        Outcome::Granted(token)
+    );
+    assert_eq!(server.ask(owner(1, 0), release()).await, Outcome::Ended);
+}
+
+pub(crate) async fn a_foreign_key_is_named_and_left_unchanged() {
+    let [redis] = deploy().await;
+    let locks = open(backend(&redis.url(), LONG));
+    for (command, key) in [
+        ("LPUSH", "synod:lock:job"),
+        ("SET", "synod:lock:job"),
+        ("SET", "synod:server"),
+    ] {
+        redis.run(&format!("{command} {key} secret"));
+        let state = || {
+            (
+                redis.query::<Vec<u8>>(&format!("DUMP {key}")),
+                redis.query::<i64>(&format!("PTTL {key}")),
+            )
+        };
+        let before = state();
+        assert_says(
+            locks.acquire("job", LONG).await,
+            &format!("the key {key:?}"),
+        );
+        assert_says(locks.status("job").await, "another prefix");
+        assert_eq!(state(), before);
+    }
+}
+
+pub(crate) async fn a_long_ttl_a_missing_database_and_a_wrong_login_end_the_wait() {
+    let [redis] = deploy().await;
+    let attempt = |url: &str, ttl| open(backend(url, LONG)).acquire("job", ttl);
+    assert_says(
+        attempt(&redis.url(), LONG * 2).await,
+        "(1200s) must not exceed max_ttl (600s)",
+    );
+    assert_says(
+        attempt(&format!("{}/99", redis.url()), LONG).await,
+        "must exist",
+    );
+    redis.run("CONFIG SET requirepass other");
+    for url in [redis.url(), redis.url().replace("//", "//:secret@")] {
+        assert_says(attempt(&url, LONG).await, "valid login");
+    }
+}

@@ -1,0 +1,359 @@
+//! The rules of a lock in the script.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::{FutureExt as _, StreamExt as _};
+use redis::aio::PubSubStream;
+use synod_core::Instant;
+use synod_core::machine::mix;
+use synod_lock::protocol::{
+    LeaseState, Operation, Outcome, Owner, Release, Request, Terms, WAITER_TTL, Waiting,
+};
+use synod_lock::server::LockState;
+use synod_lock::{Lost, Mode, Token, conform};
+use synod_node::clock::TokioClock;
+use synod_redis::driver::Existing;
+use synod_redis::{LockSettings, RedisLocks};
+
+use crate::process::Redis;
+use crate::support::{Direct, LONG, acquire, backend, deploy, open, owner, release, until, urls};
+
+pub(crate) async fn both_connections_conform_with_the_documented_acl() {
+    let [redis] = deploy().await;
+    let acl = include_str!("../../README.md")
+        .lines()
+        .find(|line| line.starts_with("~synod:"))
+        .unwrap();
+    redis.run(&format!("ACL SETUSER app on >a,b {acl}"));
+    let url = redis.url().replace("//", "//app:a%2Cb@");
+    conform::backend(backend(&url, LONG), TokioClock::new())
+        .await
+        .unwrap();
+
+    let client = redis::Client::open(format!("{url}/1")).unwrap();
+    let config = redis::AsyncConnectionConfig::new()
+        .set_response_timeout(None)
+        .set_connection_timeout(None);
+    let connection = client
+        .get_multiplexed_async_connection_with_config(&config)
+        .await
+        .unwrap();
+    let locks = RedisLocks::new(Existing::new(client, connection))
+        .with(LockSettings::default().without_quarantine());
+    conform::backend(locks.unwrap(), TokioClock::new())
+        .await
+        .unwrap();
+
+    let mut permanent: Vec<String> = redis.query("KEYS *");
+    permanent.retain(|key| !key.contains(' ') && redis.query::<i64>(&format!("PTTL {key}")) == -1);
+    assert_eq!(permanent, ["synod:server"]);
+}
+
+pub(crate) async fn the_script_answers_and_wakes_as_the_reference_does() {
+    let [redis] = deploy().await;
+    let (server, mut listener) = (Direct::new(&redis.url()), Listener::new(&redis, 0..6).await);
+    let first = std::env::var("SYNOD_SEED").map_or(0, |seed| seed.parse().unwrap());
+    let mut kinds = BTreeSet::new();
+    for seed in first..first + 60 {
+        let (mut reference, mut tokens, began) = (
+            LockState::default(),
+            [Token(0); 6],
+            std::time::Instant::now(),
+        );
+        let mut to_wake = Vec::new();
+        for step in 0..60 {
+            let request = random_request(seed, step, &tokens);
+            let found = server.0.execute(&request).await.unwrap();
+            if began.elapsed() > WAITER_TTL / 2 {
+                // The time of the reference stands still.
+                break;
+            }
+            let (greatest, own) = (
+                *tokens.iter().max().unwrap(),
+                &mut tokens[request.owner.client.0 as usize],
+            );
+            if let Outcome::Granted(token) = found {
+                *own = token;
+            }
+            let expected = reference.apply(Instant::START, own.0.max(greatest.0 + 1), &request);
+            kinds.insert(format!("{found:?}")[..3].to_owned());
+            assert_eq!(
+                timeless(found),
+                timeless(expected.outcome),
+                "seed {seed}, step {step}: {request:?}"
+            );
+            to_wake.extend(expected.wake);
+        }
+        let mut woken = listener.drain(&redis).await;
+        woken.sort();
+        to_wake.sort();
+        assert!(
+            woken == to_wake || began.elapsed() > WAITER_TTL / 2,
+            "seed {seed}: {woken:?} instead of {to_wake:?}"
+        );
+    }
+    assert_eq!(kinds.len(), 7, "an outcome is missing in {kinds:?}");
+}
+
+fn random_request(seed: u64, step: u64, tokens: &[Token; 6]) -> Request {
+    let draw = |purpose, bound| mix(mix(seed, step), purpose) % bound;
+    let client = draw(0, 6);
+    let modes = [
+        Mode::Exclusive,
+        Mode::Shared,
+        Mode::ReadLease,
+        Mode::Permit(2),
+        Mode::Permit(3),
+    ];
+    let operation = match draw(1, 40) {
+        0..17 => Operation::Acquire(Terms {
+            mode: modes[((seed + draw(2, 2)) % 5) as usize],
+            ttl: LONG,
+            label: format!("cliënt \"{client}\" %s").into(),
+            waiting: [Waiting::No, Waiting::InQueue][draw(3, 2) as usize],
+        }),
+        17..23 => Operation::Renew {
+            token: Token(tokens[client as usize].0 + draw(2, 4) / 3),
+            ttl: LONG,
+        },
+        23..34 => release(),
+        34 => Operation::Release(Release {
+            linger: LONG,
+            ..Release::default()
+        }),
+        35 => Operation::Break(format!("step {step}").into()),
+        _ => Operation::Inspect,
+    };
+    Request {
+        name: seed.to_string().into(),
+        owner: owner(client, 0),
+        operation,
+    }
+}
+
+/// Removes the fields that depend on the clock.
+fn timeless(mut outcome: Outcome) -> Outcome {
+    if let Outcome::Blocked { by, retry_after } = &mut outcome {
+        assert!(by.starts_with("cliënt"));
+        (*by, *retry_after) = Default::default();
+    } else if let Outcome::Leases(leases) = &mut outcome {
+        for lease in leases {
+            (lease.age, lease.remaining) = Default::default();
+        }
+    }
+    outcome
+}
+
+pub(crate) async fn a_release_wakes_one_waiter_and_skips_dead_clients() {
+    for waiting in [Waiting::InQueue, Waiting::Unordered] {
+        let [redis] = deploy().await;
+        let (server, mut listener) = (Direct::new(&redis.url()), Listener::new(&redis, 2..5).await);
+        for client in 0..5 {
+            server
+                .ask(owner(client, 0), acquire(Mode::Exclusive, waiting))
+                .await;
+        }
+        for (leaves, next) in [(0, 2), (2, 3)] {
+            server.ask(owner(leaves, 0), release()).await;
+            assert_eq!(listener.drain(&redis).await, [owner(next, 0)]);
+        }
+        assert_eq!(
+            server.take(owner(9, 0)).await.unwrap().is_some(),
+            waiting == Waiting::Unordered
+        );
+    }
+}
+
+pub(crate) async fn a_retry_keeps_one_waiter_for_its_claim_and_wakes_none() {
+    let [redis] = deploy().await;
+    let (server, mut listener) = (Direct::new(&redis.url()), Listener::new(&redis, 0..2).await);
+    let retry = Operation::Release(Release {
+        is_retry: true,
+        ..Release::default()
+    });
+    for serial in 0..3 {
+        for operation in [acquire(Mode::Exclusive, Waiting::Unordered), retry.clone()] {
+            server.ask(owner(0, serial), operation.clone()).await;
+            server.ask(owner(1, serial), operation).await;
+        }
+    }
+    assert_eq!(listener.drain(&redis).await, []);
+    server.ask(owner(1, 3), release()).await;
+    assert_eq!(listener.drain(&redis).await, [owner(0, 2)]);
+    server.ask(owner(0, 3), release()).await;
+    assert!(!redis.query::<bool>("EXISTS synod:lock:job"));
+}
+
+pub(crate) async fn a_new_claim_yields_once_to_a_woken_waiter() {
+    let [redis] = deploy().await;
+    let (server, mut listener) = (Direct::new(&redis.url()), Listener::new(&redis, 0..3).await);
+    let attempt = |owner| server.ask(owner, acquire(Mode::Exclusive, Waiting::Unordered));
+    attempt(owner(0, 0)).await;
+    attempt(owner(1, 0)).await;
+    server.ask(owner(0, 0), release()).await;
+    assert!(matches!(
+        attempt(owner(2, 0)).await,
+        Outcome::Blocked { .. }
+    ));
+    assert!(matches!(attempt(owner(2, 1)).await, Outcome::Granted(_)));
+    assert_eq!(listener.drain(&redis).await, [owner(1, 0)]);
+}
+
+pub(crate) async fn wakeups_resume_after_a_lost_connection() {
+    let [redis] = deploy().await;
+    let mut wakeups = Direct::new(&redis.url()).0.wakeups(owner(1, 0).client);
+    for serial in 0..2 {
+        until(async || {
+            wakeups.next().now_or_never().is_none()
+                && redis.query(&format!("PUBLISH {} noise", channel(1)))
+        })
+        .await;
+        redis.run(&format!("PUBLISH {} {}", channel(1), owner(1, serial)));
+        assert_eq!(wakeups.next().await, Some(owner(1, serial)));
+        redis.run("CLIENT KILL TYPE pubsub");
+        redis.run("CLIENT KILL TYPE normal");
+    }
+}
+
+pub(crate) async fn recalls_and_breaks_reach_a_holder_on_several_servers() {
+    let servers = deploy::<3>().await;
+    let [reader, writer] = [(); 2].map(|()| open(backend(&urls(&servers), LONG)));
+    until(async || {
+        servers
+            .iter()
+            .all(|redis| redis.query::<Vec<String>>("PUBSUB CHANNELS").len() == 2)
+    })
+    .await;
+    let lease = reader
+        .acquire("job", LONG)
+        .mode(Mode::ReadLease)
+        .await
+        .unwrap();
+    let held = writer.acquire("job", LONG).await.unwrap();
+    assert_eq!(lease.lost().await, Lost::Recalled);
+    let holder = reader.status("job").await.unwrap()[0].owner;
+    assert!(reader.break_lock("job", holder, "stuck").await.unwrap());
+    assert_eq!(held.lost().await, Lost::Broken("stuck".into()));
+}
+
+pub(crate) async fn an_operation_is_one_command_and_a_flushed_script_is_reloaded() {
+    let [redis] = deploy().await;
+    let server = Direct::new(&redis.url());
+    redis.run("SCRIPT FLUSH");
+    redis.run("CONFIG RESETSTAT");
+    for serial in 0..5 {
+        server.take(owner(1, serial)).await.unwrap().unwrap();
+        server.ask(owner(1, serial), release()).await;
+    }
+    let stats: String = redis.query("INFO commandstats");
+    for (command, calls) in [
+        ("evalsha", 10),
+        ("eval", 1),
+        ("set", 5),
+        ("get", 5),
+        ("del", 5),
+    ] {
+        assert!(
+            stats.contains(&format!("cmdstat_{command}:calls={calls},")),
+            "{stats}"
+        );
+    }
+}
+
+pub(crate) async fn a_release_raises_the_tokens_of_a_server_without_the_lease() {
+    let [redis] = deploy().await;
+    let (server, used) = (Direct::new(&redis.url()), Token(1 << 52));
+    server
+        .ask(
+            owner(1, 0),
+            Operation::Release(Release {
+                used,
+                ..Release::default()
+            }),
+        )
+        .await;
+    assert_eq!(server.take(owner(2, 0)).await, Ok(Some(Token(used.0 + 1))));
+}
+
+pub(crate) async fn format_1_is_read_and_a_clock_step_does_not_prolong_a_lease() {
+    let [redis] = deploy().await;
+    // A lease of 100 ms that ends in the year 2109.
+    let golden = b"synod-lock/1 \xa51-1-0\xa7holding\xa17\xa9exclusive\xa3old\x00\xcf\0\0\x04\0\0\0\0\0\x64\xc2";
+    redis::cmd("SET")
+        .arg("synod:lock:job")
+        .arg(&golden[..])
+        .exec(&mut redis::Client::open(redis.url()).unwrap())
+        .unwrap();
+    let locks = open(backend(&redis.url(), LONG));
+    let lease = locks.status("job").await.unwrap().remove(0);
+    assert_eq!(
+        (lease.owner, &*lease.label, lease.mode),
+        (owner(1, 0), "old", Mode::Exclusive)
+    );
+    assert_eq!(
+        (lease.state, lease.remaining),
+        (LeaseState::Holding(Token(7)), Duration::from_millis(100))
+    );
+    drop(locks.acquire("job", LONG).await.unwrap());
+}
+
+pub(crate) async fn names_are_paged_within_their_prefix() {
+    let redis = Redis::start().await;
+    let settings = LockSettings::default().prefix("[a]*").without_quarantine();
+    let locks = open(
+        RedisLocks::from_url(&redis.url())
+            .unwrap()
+            .with(settings)
+            .unwrap(),
+    );
+    redis.run(&format!(
+        "MSET {}",
+        String::from_iter((0..10_000).map(|n| format!("aaaalock:{n} x ")))
+    ));
+    let _held = locks
+        .acquire_all(["é", "b", "a *"].map(|name| locks.acquire(name, LONG)))
+        .await
+        .unwrap();
+    assert_eq!(locks.names("", 2).await.unwrap().join(","), "a *,b");
+    assert_eq!(locks.names("b", 2).await.unwrap().join(","), "é");
+}
+
+fn channel(client: u64) -> String {
+    format!("synod:server:{client:032x}")
+}
+
+/// The subscriptions of several clients.
+struct Listener(PubSubStream);
+
+impl Listener {
+    async fn new(redis: &Redis, clients: impl Iterator<Item = u64>) -> Self {
+        let mut subscriber = redis::Client::open(redis.url())
+            .unwrap()
+            .get_async_pubsub()
+            .await
+            .unwrap();
+        for channel in clients.map(channel).chain(["end".into()]) {
+            subscriber.subscribe(channel).await.unwrap();
+        }
+        Self(subscriber.into_on_message())
+    }
+
+    /// Returns the wake-ups since the last call.
+    async fn drain(&mut self, redis: &Redis) -> Vec<Owner> {
+        redis.run("PUBLISH end end");
+        let mut woken = Vec::new();
+        while let Ok(owner) = self
+            .0
+            .next()
+            .await
+            .unwrap()
+            .get_payload::<String>()
+            .unwrap()
+            .parse()
+        {
+            woken.push(owner);
+        }
+        woken
+    }
+}
