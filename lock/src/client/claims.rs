@@ -31,6 +31,8 @@ pub(super) struct Claim {
     /// The first of the attempts in a row at which the servers have failed.
     pub(super) outage_since: Option<Instant>,
     failures: u32,
+    /// The number of attempts in a row that a minority has granted.
+    splits: u32,
     slow_grants: u32,
 }
 
@@ -62,6 +64,7 @@ impl Claim {
             obstacle: None,
             outage_since: None,
             failures: 0,
+            splits: 0,
             slow_grants: 0,
         }
     }
@@ -188,8 +191,10 @@ impl Claim {
         error: Error,
     ) {
         self.obstacle = Some(error.clone());
+        // A pause of this process beyond the deadline is not the fault of the servers.
+        let failed_since = attempt.sent + context.now.since(attempt.deadline);
         self.outage_since =
-            matches!(error, Error::Server(_)).then(|| self.outage_since.unwrap_or(attempt.sent));
+            matches!(error, Error::Server(_)).then(|| self.outage_since.unwrap_or(failed_since));
         self.slow_grants += u32::from(matches!(error, Error::TtlTooShort { .. }));
         let is_final = matches!(
             error,
@@ -209,25 +214,36 @@ impl Claim {
                 ..Release::default()
             };
             releases.begin(context, self.owner, self.releasing(context, how));
+            for server in attempt.unreached() {
+                releases.on_unreached(context, self.owner, server);
+            }
             self.owner = context.new_owner(self.owner.claim);
         }
+        self.phase = Phase::PausedUntil(context.now + self.next_pause(context, attempt, &error));
+    }
+
+    /// Counts a failed attempt, and returns the time until the next one.
+    fn next_pause(&mut self, context: &Context, attempt: &Attempt, error: &Error) -> Duration {
         // A waiter must ask three times within the life of its entry in the queue.
         let poll = context
             .config
             .poll_interval
             .min(self.request.ttl.min(WAITER_TTL) / 3);
         let hint = attempt.retry_after.max(Duration::from_millis(1)).min(poll);
-        // On several servers, the blocking grants may be those of other failed attempts, whose release wakes no waiter.
-        let pause = if attempt.is_woken {
+        if attempt.is_woken {
             Duration::ZERO
         } else if matches!(error, Error::Held { .. }) && context.has_one_server() {
             self.failures = 0;
             hint
+        } else if attempt.tokens().flatten().next().is_some() {
+            // The other grants may be those of failed attempts, whose release wakes no waiter. The lock is then free,
+            // however long this claim has waited.
+            self.splits = self.splits.saturating_add(1);
+            context.backoff(self.splits, poll).min(hint)
         } else {
-            self.failures += 1;
+            (self.failures, self.splits) = (self.failures.saturating_add(1), 0);
             context.backoff(self.failures, poll).min(hint)
-        };
-        self.phase = Phase::PausedUntil(context.now + pause);
+        }
     }
 
     /// Ends an acquisition without a grant.
@@ -256,12 +272,13 @@ impl Claim {
         if self.is_acquiring() {
             self.fail(context, releases, Lost::Released.into());
         }
-        self.become_lost(context, releases, Lost::Released);
-        self.become_ended(context);
-        match releases.all.get_mut(&self.owner) {
-            Some(releasing) => releasing.ticket = Some(ticket),
-            None => context.emit(Event::Released(ticket, Ok(()))),
+        if let Phase::Holding(holding) = &self.phase {
+            // After a pause, the release may precede the timer of the expiry.
+            let lost = holding.check(context.now).err().unwrap_or(Lost::Released);
+            self.become_lost(context, releases, lost);
         }
+        self.become_ended(context);
+        releases.report(context, self.owner, ticket);
     }
 
     /// Stops the renewals of a holder, and releases what the servers may still have.
@@ -290,6 +307,9 @@ impl Claim {
     }
 
     fn releasing(&self, context: &Context, how: Release) -> Releasing {
-        Releasing::new(context, &self.request.name, self.request.ttl, how)
+        let mut releasing = Releasing::new(context, &self.request.name, self.request.ttl, how);
+        let has_renewed = matches!(&self.phase, Phase::Holding(holding) if holding.has_renewed);
+        releasing.has_asked_once = !context.has_one_server() && !has_renewed;
+        releasing
     }
 }

@@ -18,6 +18,7 @@ pub(super) struct Holding {
     /// The local deadline. It is counted from the *sending* of a request, so it precedes the deadline of each server.
     pub(super) valid_until: Instant,
     pub(super) renew_at: Instant,
+    pub(super) has_renewed: bool,
     /// The latest answer of each server, and its round.
     leases: Vec<(u64, ServerLease)>,
     failure: Option<ServerError>,
@@ -57,6 +58,7 @@ impl Holding {
                 .tokens()
                 .map(|token| (attempt.round, lease(token)))
                 .collect(),
+            has_renewed: false,
             failure: None,
         }
     }
@@ -86,6 +88,7 @@ impl Holding {
                     ServerLease::Unknown | ServerLease::Refused => acquire(request, Waiting::No),
                 })
             });
+            self.has_renewed = true;
             self.renew_at = context.now + context.timeout(ttl).min(ttl / 10);
         }
         Ok(())
@@ -127,9 +130,10 @@ impl Holding {
         if let Some(sent) = self.confirmed(context.majority())
             && sent + request.validity() >= self.valid_until
         {
-            self.valid_until = sent + request.validity();
+            if sent + request.validity() > self.valid_until {
+                (self.valid_until, self.failure) = (sent + request.validity(), None);
+            }
             self.renew_at = self.renew_at.max(sent + request.ttl / 3);
-            self.failure = None;
         }
         Ok(())
     }

@@ -172,7 +172,9 @@ impl LockClient {
         }
         let queue = queue?;
         if queue.waiters.keys().next() == Some(&ticket) {
-            queue.obstacle = obstacle;
+            // A break or a short time-to-live concerns only its own claim.
+            queue.obstacle =
+                obstacle.filter(|error| matches!(error, Error::Held { .. } | Error::Server(_)));
         }
         if stays {
             return None;

@@ -9,7 +9,7 @@ use core::time::Duration;
 use synod_core::Instant;
 use synod_core::machine::Ticket;
 
-use super::context::{Context, Reply};
+use super::context::{Context, Reply, has_no_effect};
 use super::message::Event;
 use super::timers::Timers;
 use crate::error::ServerError;
@@ -28,7 +28,9 @@ pub(super) struct Releasing {
     ttl: Duration,
     began: Instant,
     how: Release,
-    pub(super) ticket: Option<Ticket>,
+    ticket: Option<Ticket>,
+    /// Whether the owner has sent only one `Acquire` to each server, so that an answer to it tells all about its lease.
+    pub(super) has_asked_once: bool,
     rounds: u32,
     servers: Vec<Progress>,
 }
@@ -50,6 +52,7 @@ impl Releasing {
             began: context.now,
             how,
             ticket: None,
+            has_asked_once: false,
             rounds: 0,
             servers: vec![Progress::Asked; context.servers.len()],
         }
@@ -62,7 +65,10 @@ impl Releasing {
         context.send_round(&self.name, owner, |server| {
             (self.servers[server] != Progress::Done).then_some(Operation::Release(release))
         });
-        let pause = context.timeout(self.ttl).min(self.ttl / 4) * (1 << self.rounds.min(5));
+        let pause = context.timeout(self.ttl).min(self.ttl / 4);
+        let pause = pause
+            .max(Duration::from_millis(1))
+            .saturating_mul(1 << self.rounds.min(5));
         self.rounds += 1;
         (context.now + pause).min(self.began + self.ttl)
     }
@@ -84,6 +90,26 @@ impl Releases {
         self.all.insert(owner, releasing);
     }
 
+    /// Ends `ticket` with the result of this owner's release, which may have begun at a loss.
+    pub(super) fn report(&mut self, context: &mut Context, owner: Owner, ticket: Ticket) {
+        match self.all.get_mut(&owner) {
+            Some(releasing) => releasing.ticket = Some(ticket),
+            None => context.emit(Event::Released(ticket, Ok(()))),
+        }
+        self.settle(context, owner);
+    }
+
+    /// Stops the repetitions at a server that the attempt has not reached. Otherwise a waiter would keep a release for each
+    /// of its attempts while one server is down.
+    pub(super) fn on_unreached(&mut self, context: &mut Context, owner: Owner, server: usize) {
+        if let Some(releasing) = self.all.get_mut(&owner)
+            && releasing.has_asked_once
+        {
+            releasing.servers[server] = Progress::Done;
+            self.settle(context, owner);
+        }
+    }
+
     pub(super) fn tick(&mut self, context: &mut Context) {
         while let Some(owner) = self.timers.pop_due(context.now) {
             let mut releasing = self.all.remove(&owner).expect("each timer has a release");
@@ -102,6 +128,9 @@ impl Releases {
         let request = &reply.call.request;
         let terms = match (&request.operation, &reply.result) {
             (Operation::Release(_), _) => return self.on_released(context, reply),
+            (Operation::Acquire(_), Err(error)) if is_retry && has_no_effect(error) => {
+                return self.on_unreached(context, request.owner, reply.server);
+            }
             (Operation::Acquire(terms), Ok(Outcome::Granted(_))) => terms,
             (Operation::Acquire(terms), Ok(Outcome::Blocked { .. }))
                 if terms.waiting == Waiting::InQueue =>
@@ -143,7 +172,11 @@ impl Releases {
         let progress = &mut releasing.servers[reply.server];
         match (reply.result, *progress) {
             (_, Progress::Done) => {}
-            (Ok(Outcome::NotHeld), Progress::GrantedAfter(round)) if reply.call.round <= round => {
+            // The release may have ended an earlier wait or lease of this owner, and not the one that was granted.
+            (Ok(outcome), Progress::GrantedAfter(round))
+                if reply.call.round <= round
+                    && (outcome == Outcome::NotHeld || !releasing.has_asked_once) =>
+            {
                 self.timers.set(owner, Some(releasing.send(context, owner)));
             }
             (Ok(_), _) => *progress = Progress::Done,
@@ -154,6 +187,14 @@ impl Releases {
                 }
             }
         }
+        self.settle(context, owner);
+    }
+
+    /// Reports a release once a majority has confirmed it, and forgets it once all servers have.
+    fn settle(&mut self, context: &mut Context, owner: Owner) {
+        let Some(releasing) = self.all.get_mut(&owner) else {
+            return;
+        };
         let done = releasing.count(Progress::Done);
         if done >= context.majority() {
             releasing.resolve(context, Ok(()));

@@ -59,16 +59,21 @@ impl LockState {
                 Outcome::NotHeld
             }
         };
+        // Such a waiter is in no queue. Without a recall, readers would renew their leases forever.
+        let is_awaited = matches!(
+            (&request.operation, &outcome),
+            (Operation::Acquire(terms), Outcome::Blocked { .. }) if terms.waiting == Waiting::Unordered
+        );
         Applied {
             outcome,
-            wake: self.wake(),
+            wake: self.wake(is_awaited),
         }
     }
 
     /// Removes the leases that have ended, and returns the owners to wake.
     pub fn expire(&mut self, now: Instant) -> Vec<Owner> {
         self.remove_expired(now);
-        self.wake()
+        self.wake(false)
     }
 
     /// Returns the end of the next lease, or `None` if there is none.
@@ -190,9 +195,9 @@ impl LockState {
     }
 
     /// Marks and returns the owners that have news: the next holder, recalled readers, and broken leases.
-    fn wake(&mut self) -> Vec<Owner> {
+    fn wake(&mut self, is_awaited: bool) -> Vec<Owner> {
         let next = self.next_holder();
-        let recalls = next.is_none() && self.leases.iter().any(Lease::waits);
+        let recalls = next.is_none() && (is_awaited || self.leases.iter().any(Lease::waits));
         let mut woken = Vec::new();
         for (position, lease) in self.leases.iter_mut().enumerate() {
             let has_news = match lease.state {
