@@ -7,6 +7,7 @@ use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Error};
 
 use crate::error::SqlError;
+use crate::fence::FenceError;
 use crate::sql::{Database, Param, Rows, Transaction};
 
 /// A client neither reconnects nor listens, and stalls with the executor of its connection. Never send `BEGIN` on it.
@@ -40,6 +41,12 @@ impl From<Error> for SqlError {
             (None, Some(cause)) => Self::Unknown(format!("{error}: {cause}")),
             (None, None) => Self::Unknown(error.to_string()),
         }
+    }
+}
+
+impl From<Error> for FenceError {
+    fn from(error: Error) -> Self {
+        Self::Sql(error.into())
     }
 }
 

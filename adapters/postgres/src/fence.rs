@@ -39,7 +39,7 @@ pub enum FenceError {
     /// A later holder has accessed the database. Stop the work.
     #[error(transparent)]
     Stale(#[from] Stale),
-    /// The check has failed. After a [conflict](SqlError::is_conflict), repeat the transaction.
+    /// A statement has failed. After a [conflict](SqlError::is_conflict), repeat the transaction.
     #[error(transparent)]
     Sql(#[from] SqlError),
 }

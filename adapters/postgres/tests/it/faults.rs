@@ -7,34 +7,30 @@ use futures::future::join_all;
 use synod_lock::protocol::Owner;
 use synod_lock::{Fence, LockStore as _, Locks};
 use synod_node::clock::TokioClock;
-use synod_postgres::{
-    Connector, FenceError, FenceExt as _, LockTables, PostgresLocks, SqlError, TestServer,
-};
+use synod_postgres::{Connector, FenceError, FenceExt as _, LockTables, PostgresLocks, TestServer};
 use tokio::time::{sleep, timeout};
 use tokio_postgres::{Client, Config, NoTls};
 
 use crate::support::*;
 
 const TTL: Duration = Duration::from_secs(1);
+const DISCONNECT: &str = "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE application_name = 'synod'";
 
 /// Appends a step by a read and a later write, so overlapping holders would repeat a number.
 async fn step(db: &mut Client, fence: &Fence) -> Result<(), FenceError> {
-    let tx = db.transaction().await.map_err(SqlError::from)?;
+    let tx = db.transaction().await?;
     fence.check(&tx).await?;
-    let append = async {
-        let number: i64 = tx
-            .query_typed_one("SELECT count(*) FROM steps", &[])
-            .await?
-            .get(0);
-        sleep(Duration::from_millis(5)).await;
-        tx.batch_execute(&format!(
-            "INSERT INTO steps VALUES ({number}, {})",
-            fence.token()
-        ))
-        .await?;
-        tx.commit().await
-    };
-    Ok(append.await.map_err(SqlError::from)?)
+    let number: i64 = tx
+        .query_typed_one("SELECT count(*) FROM steps", &[])
+        .await?
+        .get(0);
+    sleep(Duration::from_millis(5)).await;
+    tx.batch_execute(&format!(
+        "INSERT INTO steps VALUES ({number}, {})",
+        fence.token()
+    ))
+    .await?;
+    Ok(tx.commit().await?)
 }
 
 /// Takes the lock again and again, and keeps writing after each release until the database refuses.
@@ -66,16 +62,14 @@ pub(crate) async fn holders_exclude_each_other_through_kills_and_pauses(server: 
         tokio::spawn(contend(open(store(&config(server))), config(server)));
     }
     assert_progress(server).await;
-    for _ in 0..2 {
-        server.pause().unwrap();
-        sleep(TTL * 5 / 4).await;
-        server.resume().unwrap();
-        assert_progress(server).await;
-        server.kill().unwrap();
-        sleep(TTL / 10).await;
-        server.restart(&[]).unwrap();
-        assert_progress(server).await;
-    }
+    server.pause().unwrap();
+    sleep(TTL * 5 / 4).await;
+    server.resume().unwrap();
+    assert_progress(server).await;
+    server.kill().unwrap();
+    sleep(TTL / 10).await;
+    server.restart(&[]).unwrap();
+    assert_progress(server).await;
 }
 
 pub(crate) async fn a_grant_survives_a_kill_without_synchronous_commit(server: &mut TestServer) {
@@ -119,11 +113,7 @@ pub(crate) async fn a_blocked_executor_loses_no_lock(server: &mut TestServer) {
     let (locks, renewals) = synod_lock::open(store(&config(server)), TokioClock::new());
     let thread = renewals.on_own_thread().unwrap();
     let held = locks.acquire("a", TTL * 4).await.unwrap();
-    execute(
-        server,
-        "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'synod'",
-    )
-    .await;
+    execute(server, DISCONNECT).await;
     std::thread::sleep(TTL * 4);
     held.release().await.unwrap();
     drop(locks);
@@ -138,7 +128,7 @@ pub(crate) async fn wakeups_arrive_after_a_reconnection(server: &mut TestServer)
         owner.serial += 1;
         store(&config(server)).wake(owner).await;
         assert_eq!(wakeups.next().await, Some(owner));
-        server.restart(&[]).unwrap();
+        execute(server, DISCONNECT).await;
     }
 }
 

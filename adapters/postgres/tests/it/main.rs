@@ -1,4 +1,4 @@
-//! Tests against a real server. They share its data directory, so they run one at a time.
+//! Tests against a real server. They share its data directory, so they run one at a time, and restore its settings.
 #![allow(
     clippy::unwrap_used,
     clippy::std_instead_of_core,
@@ -83,7 +83,6 @@ fn trial(
                 .await;
                 tokio::time::timeout(Duration::from_secs(90), test(&mut server)).await
             })?;
-        server.restart(&[])?;
         *shared = Some(server);
         Ok(Completion::Completed)
     })

@@ -170,6 +170,7 @@ pub(crate) async fn only_best_effort_runs_without_fsync(server: &mut TestServer)
             .await
             .unwrap(),
     );
+    server.restart(&[]).unwrap();
 }
 
 pub(crate) async fn a_standby_is_refused(server: &mut TestServer) {
@@ -179,4 +180,5 @@ pub(crate) async fn a_standby_is_refused(server: &mut TestServer) {
     fs::remove_file(signal).unwrap();
     assert_unusable(store(&config(server)), "connect to the primary").await;
     assert_unusable(PostgresLocks::new(connect(server).await), "is a standby").await;
+    server.restart(&[]).unwrap();
 }
