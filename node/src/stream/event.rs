@@ -215,7 +215,7 @@ impl fmt::Display for Name {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             Some(node) => node.fmt(f),
-            None => f.write_str("a stranger"),
+            None => f.write_str("an unidentified peer"),
         }
     }
 }
