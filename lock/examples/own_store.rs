@@ -9,8 +9,9 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::Bytes;
-use synod_lock::backend::{Record, async_trait};
+use synod_lock::backend::Record;
 use synod_lock::{Linearizable, LockStore, ServerError, conform};
 use synod_node::clock::TokioClock;
 use tokio::sync::Mutex;

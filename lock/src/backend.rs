@@ -8,7 +8,6 @@ pub(crate) mod sync;
 mod versioned;
 mod wakeups;
 
-pub use async_trait::async_trait;
 pub use memory::MemoryLocks;
 pub use server::{Backend, LockServer};
 pub use store::{LockStore, Record};

@@ -1,5 +1,4 @@
-#![cfg_attr(feature = "std", doc = include_str!("../README.md"))]
-#![cfg_attr(not(feature = "std"), doc = "The machines of distributed locks.")]
+#![doc = include_str!("../README.md")]
 #![no_std]
 
 extern crate alloc;

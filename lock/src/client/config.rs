@@ -14,7 +14,7 @@ pub struct Config {
     pub request_timeout: Duration,
     /// The longest time after which a waiter asks again, in case that its wake-up was lost. Default: 2 s.
     pub poll_interval: Duration,
-    /// How long waiters retry while the servers fail. Default: 30 s.
+    /// How long waiters retry while the servers fail. Default: 90 s.
     pub outage_timeout: Duration,
     /// The most locks that are held, awaited or being released. Default: 1,000,000.
     pub max_claims: usize,
@@ -41,7 +41,7 @@ impl Default for Config {
         Self {
             request_timeout: Duration::from_secs(2),
             poll_interval: Duration::from_secs(2),
-            outage_timeout: Duration::from_secs(30),
+            outage_timeout: Duration::from_secs(90),
             max_claims: 1_000_000,
         }
     }

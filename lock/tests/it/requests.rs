@@ -74,7 +74,7 @@ async fn all_waiters_of_a_client_end_at_their_limit_or_after_an_outage() {
             Err(Error::Server(ServerError::Unreachable(_)))
         ));
     }
-    assert!((ms(30_000)..ms(32_010)).contains(&began.elapsed()));
+    assert!((ms(90_000)..ms(92_010)).contains(&began.elapsed()));
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use synod_core::machine::Rng;
-use synod_lock::backend::{Record, async_trait};
+use synod_lock::backend::Record;
 use synod_lock::{Error, Held, Linearizable, LockStore, Lost, ServerError, conform};
 use synod_node::clock::TokioClock;
 use tokio::time::{Instant, sleep};

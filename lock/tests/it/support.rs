@@ -3,9 +3,10 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use futures::stream::{BoxStream, StreamExt as _};
 use synod_core::Clock;
-use synod_lock::backend::{Backend, LockServer, async_trait};
+use synod_lock::backend::{Backend, LockServer};
 use synod_lock::protocol::{ClientId, Outcome, Owner, Request};
 use synod_lock::{BestEffort, Locks, MemoryLocks, ServerError};
 use synod_node::clock::TokioClock;
