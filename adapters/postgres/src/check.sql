@@ -43,6 +43,8 @@ BEGIN
                     RAISE 'the session % of an earlier holder blocks the fence: terminate it, and use one role for all holders or grant them pg_signal_backend',
                         blocker.pid USING ERRCODE = 'lock_not_available';
                 END;
+                -- The session needs a moment to end, even if the caller's lock_timeout is over.
+                CONTINUE WHEN clock_timestamp() - began < '5s';
             END IF;
             IF clock_timestamp() - began > coalesce(nullif(callers_timeout, '0'), '60s')::interval THEN
                 RAISE 'another transaction has held the fence for %: shorten it, or raise lock_timeout',

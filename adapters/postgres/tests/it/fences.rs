@@ -71,6 +71,9 @@ pub(crate) async fn an_old_snapshot_does_not_hide_a_successor(server: &mut TestS
 
 pub(crate) async fn a_successor_ends_the_transaction_of_a_stopped_holder(server: &mut TestServer) {
     let (mut new, mut other) = (connect(server).await, connect(server).await);
+    new.batch_execute("SET lock_timeout = '50ms'")
+        .await
+        .unwrap();
     let unrelated = other.transaction().await.unwrap();
     <Fence>::new("b", Token(1), true)
         .check(&unrelated)
