@@ -1,31 +1,38 @@
 //! The handle to a machine of any kind: commands in, replies and events out.
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use core::future::Future;
 use core::pin::Pin;
+use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use core::task::{Context, Poll, Waker};
 use std::sync::Mutex;
 
 use futures::Stream;
+use futures::channel::oneshot;
+use synod_core::io::{Calls, Completion, NoEvent, Ticketed};
 use synod_core::machine::{Batch, Link};
 use synod_core::{Instant, Machine, NodeId};
 
+use super::tickets::{Caller, Tickets};
 use super::{App, Flow, Limits, NodeError, Traffic};
-use crate::mailbox::{Answer, Cost, Full, Inbox, InboxLimits, Promise};
+use crate::mailbox::{Answer, Cost, Full, Inbox, InboxLimits, Permit, Promise};
 use crate::sync::{Wakers, lock};
 
 /// The most commands that one round takes.
 const COMMANDS: usize = 4096;
 
-enum Request<C, R> {
-    Call(C, Promise<Result<R, CallError>>),
+enum Request<M: Machine> {
+    Call(M::Command, Promise<Result<M::Reply, CallError>>),
+    Ticketed(M::Command, Caller<M>, Permit),
     Shutdown,
 }
 
 /// The state that handles and the driver share.
 pub(super) struct Shared<M: Machine> {
-    inbox: Inbox<Request<M::Command, M::Reply>>,
+    inbox: Inbox<Request<M>>,
+    refused_calls: AtomicU64,
     pub(super) events: Arc<Queue<M::Event>>,
     ended: Mutex<Ended>,
 }
@@ -44,9 +51,20 @@ impl<M: Machine> Shared<M> {
                 bytes: usize::MAX,
                 held: usize::MAX,
             }),
+            refused_calls: AtomicU64::new(0),
             events: Arc::new(Queue::new(limits.max_events)),
             ended: Mutex::default(),
         }
+    }
+
+    fn refuse_call(&self) -> NoEvent<M::Reply> {
+        let limit = self.inbox.limits().requests;
+        let refused = self.refused_calls.fetch_add(1, Relaxed) + 1;
+        if refused.is_power_of_two() {
+            #[cfg(feature = "tracing")]
+            tracing::warn!(target: crate::TRACE_TARGET, refused, limit, "calls exceed `max_outstanding`");
+        }
+        NoEvent::Busy(limit)
     }
 }
 
@@ -99,6 +117,13 @@ impl<M: Machine> MachineHandle<M> {
         }))
     }
 
+    /// Returns how often [`Calls::call`] has failed with [`NoEvent::Busy`], also for dropped
+    /// futures. With the feature `tracing`, each doubling of this number is a warning.
+    #[must_use]
+    pub fn refused_calls(&self) -> u64 {
+        self.0.refused_calls.load(Relaxed)
+    }
+
     /// Stops the driver and returns when it has ended. The driver completes the write under way,
     /// and answers commands that still wait with [`CallError::Stopped`].
     pub async fn shutdown(&self) {
@@ -113,6 +138,30 @@ impl<M: Machine> MachineHandle<M> {
             Poll::Pending
         })
         .await;
+    }
+}
+
+impl<M> Calls<M> for MachineHandle<M>
+where
+    M: Ticketed<Command: Send, Reply: Send, Event: Send> + 'static,
+{
+    fn call(&self, command: M::Command) -> Completion<M::Event, M::Reply> {
+        let (sender, ending) = oneshot::channel();
+        let request = |permit| {
+            (
+                Request::Ticketed(command, Caller::new(sender), permit),
+                ending,
+            )
+        };
+        let sent = self
+            .0
+            .inbox
+            .push(Cost::ONE, request)
+            .map_err(|full| match full {
+                Full::Closed => NoEvent::Stopped,
+                Full::Requests | Full::Bytes | Full::Held => self.0.refuse_call(),
+            });
+        Box::pin(async { sent?.await.unwrap_or(Err(NoEvent::Unknown)) })
     }
 }
 
@@ -222,15 +271,11 @@ impl<E> core::fmt::Debug for MachineEvents<E> {
     }
 }
 
-type Taken<M> = VecDeque<(
-    Request<<M as Machine>::Command, <M as Machine>::Reply>,
-    usize,
-)>;
-
 /// The layer that connects a machine with its handles and its stream of events.
 pub(super) struct HandleApp<M: Machine> {
     shared: Arc<Shared<M>>,
-    taken: Taken<M>,
+    taken: VecDeque<(Request<M>, usize)>,
+    tickets: Tickets<M>,
     wakers: Wakers,
     ended: bool,
 }
@@ -240,6 +285,7 @@ impl<M: Machine> HandleApp<M> {
         Self {
             shared,
             taken: VecDeque::new(),
+            tickets: Tickets::new(),
             wakers: Wakers::new(),
             ended: false,
         }
@@ -251,10 +297,15 @@ impl<M: Machine> HandleApp<M> {
         }
         let taken = self.taken.drain(..).map(|(request, _)| request);
         for request in taken.chain(self.shared.inbox.close()) {
-            if let Request::Call(_, promise) = request {
-                promise.resolve(Err(CallError::Stopped), &mut self.wakers);
+            match request {
+                Request::Call(_, promise) => {
+                    promise.resolve(Err(CallError::Stopped), &mut self.wakers)
+                }
+                Request::Ticketed(_, caller, _) => caller.fail(NoEvent::Stopped),
+                Request::Shutdown => {}
             }
         }
+        self.tickets.close();
         let consumer = {
             let mut state = lock(&self.shared.events.state);
             state.over = true;
@@ -295,7 +346,7 @@ where
         if !self.has_room(cx) {
             // A machine whose outputs are not taken gets no inputs either, because their outputs
             // would gather inside of it.
-            let ends = |(request, _): &(Request<_, _>, _)| matches!(request, Request::Shutdown);
+            let ends = |(request, _): &(Request<_>, _)| matches!(request, Request::Shutdown);
             return Ok(match self.taken.iter().any(ends) {
                 true => Flow::Done,
                 false => Flow::Idle,
@@ -307,6 +358,11 @@ where
                 Request::Call(command, promise) => {
                     let reply = machine.call(now, command);
                     promise.resolve(Ok(reply), &mut self.wakers);
+                }
+                Request::Ticketed(command, caller, permit) => {
+                    // The caller may send its next command as soon as it is woken.
+                    drop(permit);
+                    self.tickets.on_reply(caller, machine.call(now, command));
                 }
                 Request::Shutdown => return Ok(Flow::Done),
             }
@@ -324,6 +380,9 @@ where
     }
 
     fn on_event(&mut self, _: &mut M, _: Instant, event: M::Event) -> Result<(), NodeError> {
+        let Some(event) = self.tickets.on_event(event) else {
+            return Ok(());
+        };
         let mut state = lock(&self.shared.events.state);
         if !state.over {
             state.events.push_back(event);

@@ -7,12 +7,39 @@
 //!
 //! [`Driver`] runs any [`Machine`]. For replicated logs with a state machine there is
 //! [`Node`](crate::Node), which uses the same event loop.
+//!
+//! # Machines that answer later
+//!
+//! For a [`Ticketed`](synod_core::io::Ticketed) machine, [`MachineHandle`] implements
+//! [`Calls`](synod_core::io::Calls), whose future returns the event that ends the command's ticket.
+//!
+//! ```
+//! use synod_core::io::{Calls, NoEvent, Ticketed};
+//! use synod_node::MachineHandle;
+//!
+//! async fn finish<M>(handle: &MachineHandle<M>, command: M::Command) -> Result<M::Event, NoEvent<M::Reply>>
+//! where
+//!     M: Ticketed<Command: Send, Reply: Send, Event: Send> + 'static,
+//! {
+//!     // `handle.call(command)` would return the reply with the ticket.
+//!     Calls::call(handle, command).await
+//! }
+//! ```
+//!
+//! All other events go to [`MachineEvents`], which the application must read or drop. If the future
+//! is dropped, the command still runs and its result is discarded.
+//!
+//! Such a call counts towards [`Limits::max_outstanding`] only until the machine takes it, and the
+//! machine limits its open tickets. Waiting callers therefore cannot block the command that would
+//! end their wait. A `Drop` does not see that a full queue has refused its call, so
+//! [`MachineHandle::refused_calls`] counts these refusals.
 
 mod app;
 mod error;
 mod event_loop;
 mod io;
 mod machine_handle;
+mod tickets;
 
 use alloc::sync::Arc;
 

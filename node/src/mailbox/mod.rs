@@ -4,7 +4,5 @@
 mod inbox;
 mod promise;
 
-#[cfg(test)]
-pub(crate) use inbox::Permit;
-pub(crate) use inbox::{Cost, Full, Inbox, InboxLimits};
+pub(crate) use inbox::{Cost, Full, Inbox, InboxLimits, Permit};
 pub(crate) use promise::{Answer, Promise};

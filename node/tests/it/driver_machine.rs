@@ -95,7 +95,7 @@ impl Machine for Greeter {
     }
 }
 
-struct Paper;
+pub(crate) struct Paper;
 
 #[async_trait::async_trait]
 impl Storage for Paper {
@@ -131,7 +131,11 @@ fn greeter(id: u64) -> Greeter {
 
 type Surroundings = Environment<Paper, MemTransport<String>, ManualClock>;
 
-fn environment(network: &MemNetwork<String>, id: u64, clock: &ManualClock) -> Surroundings {
+pub(crate) fn environment(
+    network: &MemNetwork<String>,
+    id: u64,
+    clock: &ManualClock,
+) -> Surroundings {
     Environment {
         storage: Paper,
         transport: network.join(NodeId(id)),

@@ -14,6 +14,7 @@ mod client;
 mod cluster;
 mod cluster_members;
 mod driver_basic;
+mod driver_calls;
 mod driver_events;
 mod driver_failures;
 mod driver_idle;
