@@ -23,6 +23,7 @@ use crate::register::types::State;
 use crate::register::{Config, Configuration, Key, Refusal, RestoreError};
 
 mod command;
+mod tickets;
 
 /// One node of a cluster of registers, as a [`Machine`]. It is a proposer, and also an acceptor if
 /// the current configuration contains it.
