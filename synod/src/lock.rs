@@ -1,4 +1,5 @@
 //! Distributed locks with fencing tokens: all of [`synod_lock`], and a server for them on Raft, Paxos or ZAB.
+//! [`RegisterLocks`] keeps them in CASPaxos registers instead.
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -35,8 +36,10 @@
 //! server on a runtime that the application does not block.
 
 mod log;
+mod register;
 mod service;
 
 pub use log::connect;
+pub use register::RegisterLocks;
 pub use service::LockService;
 pub use synod_lock::*;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use futures::{FutureExt as _, StreamExt as _};
-use synod::lock::backend::{Backend, LockServer as _};
+use synod::lock::backend::LockServer as _;
 use synod::lock::protocol::{
     ClientId, Operation, Outcome, Owner, Release, Request, Terms, Waiting,
 };
@@ -65,7 +65,7 @@ async fn remote(site: &Site) -> LogLocks {
         .unwrap()
 }
 
-pub(crate) fn open<B: Backend>(backend: B) -> Locks<B::Strength> {
+fn open(backend: LogLocks) -> Locks {
     let mut config = lock::Config::default();
     config.request_timeout = PATIENCE;
     let (locks, renewals) = lock::open_with(backend, TokioClock::new(), config).unwrap();
