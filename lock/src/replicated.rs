@@ -26,7 +26,8 @@
 mod backend;
 mod codec;
 mod machine;
-#[cfg(all(test, feature = "std"))]
+#[cfg(test)]
+#[cfg(feature = "std")]
 mod tests;
 #[cfg(feature = "std")]
 mod ticker;

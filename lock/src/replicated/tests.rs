@@ -185,6 +185,28 @@ async fn latency_does_not_accumulate_and_an_empty_table_gets_no_ticks() {
 }
 
 #[test]
+fn a_lease_ages_only_after_a_tick_that_has_seen_it() {
+    let log = Log::default();
+    let next_tick = || {
+        let from = parse::<Option<Position>>(log.ask(&Query::Position))
+            .unwrap()
+            .unwrap();
+        Command::Tick { from, by: TTL }.to_bytes()
+    };
+    let query = Query::Inspect("a".into());
+    let free = log.ask(&query);
+    log.execute(acquire("b", owner(1, 0), TTL)).unwrap();
+    let delayed = next_tick();
+    log.execute(acquire("a", owner(2, 0), TTL)).unwrap();
+    log.apply(&delayed);
+    // This tick adds the delay of the first one, which may have passed before the grant.
+    log.apply(&next_tick());
+    assert_ne!(log.ask(&query), free);
+    log.apply(&next_tick());
+    assert_eq!(log.ask(&query), free);
+}
+
+#[test]
 fn a_wakeup_is_either_in_the_response_or_in_the_watch() {
     let log = Log::default();
     let watched = |client| {
