@@ -25,7 +25,8 @@
 //! - A token is a log index, so tokens grow through failovers and restarts.
 //! - A holder keeps its lock through an outage that is shorter than about half of its time-to-live. [`replicated`] explains
 //!   when the lease of a failed holder ends, and has the limits. While any lease exists, the log gets ten ticks a second.
-//! - Waiters are served in their order, and a release wakes one. Over TCP, the wake-up of another client takes up to 10 ms.
+//! - Waiters are served in their order, and a release wakes one. Over TCP, the wake-up of another client takes about 10 ms,
+//!   which limits how fast one lock passes between clients.
 //! - A cluster that is [restored from a backup](crate::ServerBuilder::restore) has greater tokens, but lacks the leases after
 //!   the backup. Wait for the longest time-to-live before you start it.
 //!
