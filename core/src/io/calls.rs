@@ -12,6 +12,12 @@ pub trait Ticketed: Machine {
 
     /// Returns the ticket that an event ends.
     fn ends(event: &Self::Event) -> Option<Ticket>;
+
+    /// Returns whether a command ends earlier work, as the release in a `Drop` does. Such a command is never
+    /// [`Busy`](NoEvent::Busy), so a handle must send only a fixed number of them for each piece of work. Default: `false`.
+    fn is_cleanup(_command: &Self::Command) -> bool {
+        false
+    }
 }
 
 /// The access to a running machine. A crate writes its handles against this trait, and needs no driver for that.

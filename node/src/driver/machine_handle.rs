@@ -25,7 +25,7 @@ const COMMANDS: usize = 4096;
 
 enum Request<M: Machine> {
     Call(M::Command, Promise<Result<M::Reply, CallError>>),
-    Ticketed(M::Command, Caller<M>, Permit),
+    Ticketed(M::Command, Caller<M>, Option<Permit>),
     Shutdown,
 }
 
@@ -147,20 +147,17 @@ where
 {
     fn call(&self, command: M::Command) -> Completion<M::Event, M::Reply> {
         let (sender, ending) = oneshot::channel();
-        let request = |permit| {
-            (
-                Request::Ticketed(command, Caller::new(sender), permit),
-                ending,
-            )
+        let (inbox, is_cleanup) = (&self.0.inbox, M::is_cleanup(&command));
+        let request = |permit| Request::Ticketed(command, Caller::new(sender), permit);
+        let sent = if is_cleanup {
+            inbox.push_free(request(None))
+        } else {
+            inbox.push(Cost::ONE, |permit| (request(Some(permit)), ()))
         };
-        let sent = self
-            .0
-            .inbox
-            .push(Cost::ONE, request)
-            .map_err(|full| match full {
-                Full::Closed => NoEvent::Stopped,
-                Full::Requests | Full::Bytes | Full::Held => self.0.refuse_call(),
-            });
+        let sent = sent.map(|()| ending).map_err(|full| match full {
+            Full::Closed => NoEvent::Stopped,
+            Full::Requests | Full::Bytes | Full::Held => self.0.refuse_call(),
+        });
         Box::pin(async { sent?.await.unwrap_or(Err(NoEvent::Unknown)) })
     }
 }

@@ -31,8 +31,9 @@
 //!
 //! Such a call counts towards [`Limits::max_outstanding`] only until the machine takes it, and the
 //! machine limits its open tickets. Waiting callers therefore cannot block the command that would
-//! end their wait. A `Drop` does not see that a full queue has refused its call, so
-//! [`MachineHandle::refused_calls`] counts these refusals.
+//! end their wait. A `Drop` cannot see a refusal, so a full queue still takes
+//! [cleanup commands](synod_core::io::Ticketed::is_cleanup), and [`MachineHandle::refused_calls`]
+//! counts the others.
 
 mod app;
 mod error;

@@ -62,6 +62,10 @@ impl Ticketed for Desk {
         reply.map(Ticket)
     }
 
+    fn is_cleanup(order: &Order) -> bool {
+        matches!(order, End(_))
+    }
+
     fn ends(event: &u64) -> Option<Ticket> {
         Some(Ticket(*event))
     }
@@ -93,7 +97,7 @@ fn each_caller_gets_its_event_and_the_application_gets_the_others() {
 }
 
 #[test]
-fn open_tickets_do_not_block_the_dropped_calls_that_end_them() {
+fn open_tickets_block_no_calls_and_dropped_ones_are_forgotten() {
     let (mut pool, handle, mut events) = start(1);
     let mut call = |order| {
         let call = Calls::call(&handle, order);
@@ -116,10 +120,13 @@ fn open_tickets_do_not_block_the_dropped_calls_that_end_them() {
 }
 
 #[test]
-fn a_full_queue_refuses_and_counts() {
-    let (_pool, handle, _) = start(1);
-    let [_, second, _] = [1, 2, 3].map(|ticket| Calls::call(&handle, Open(ticket)));
+fn a_full_queue_takes_cleanup_and_counts_refusals() {
+    let (mut pool, handle, _) = start(1);
+    let [first, second, _] = [1, 2, 3].map(|ticket| Calls::call(&handle, Open(ticket)));
     assert_eq!(second.now_or_never(), Some(Err(NoEvent::Busy(1))));
+    drop(Calls::call(&handle, End(1)));
+    pool.run_until_stalled();
+    assert_eq!(first.now_or_never(), Some(Ok(1)));
     assert_eq!(handle.refused_calls(), 2);
 }
 
