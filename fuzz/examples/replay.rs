@@ -6,6 +6,9 @@ use std::path::Path;
 type Target = fn(&[u8]);
 
 const TARGETS: &[(&str, Target)] = &[
+    ("decode_lock", synod_fuzz::lock::decode),
+    ("decode_multiplex", synod_fuzz::multiplex::decode),
+    ("step_lock", synod_fuzz::lock::client::step_anything),
     ("decode_core", synod_fuzz::decode::core),
     ("decode_client", synod_fuzz::decode::client),
     ("decode_frame", synod_fuzz::decode::frame),

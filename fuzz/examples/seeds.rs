@@ -18,6 +18,9 @@ use synod_node::stream::{Greeting, Groups, Hello, Refusal};
 use synod_quorum::{Expr, Quorum};
 
 fn main() -> Result<(), Box<dyn Error>> {
+    write("decode_lock", synod_fuzz::lock::seeds())?;
+    write("decode_multiplex", synod_fuzz::multiplex::seeds())?;
+    write("step_lock", scripts(17, 12, 400))?;
     let core = log_records().into_iter().map(|bytes| tagged(0, &bytes));
     let core = core.chain([
         tagged(1, &bytes_of(&entries())),

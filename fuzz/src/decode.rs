@@ -140,7 +140,7 @@ pub fn greeting(data: &[u8]) {
 }
 
 /// Bytes that decode are the encoding of what they decode to.
-fn canonical<T: Encode + Decode + PartialEq + Debug>(data: &[u8]) {
+pub(crate) fn canonical<T: Encode + Decode + PartialEq + Debug>(data: &[u8]) {
     if let Ok(value) = T::decode_all(Bytes::copy_from_slice(data)) {
         let mut out = BytesMut::new();
         value.encode(&mut out);

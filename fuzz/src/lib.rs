@@ -3,6 +3,8 @@
 
 pub mod backup;
 pub mod decode;
+pub mod lock;
+pub mod multiplex;
 pub mod paxos;
 pub mod raft;
 pub mod service;
