@@ -316,6 +316,10 @@ impl Ticketed for LockClient {
         reply.as_ref().ok().copied()
     }
 
+    fn is_cleanup(command: &Command) -> bool {
+        matches!(command, Command::Release(_))
+    }
+
     fn ends(event: &Event) -> Option<Ticket> {
         let (Event::Acquired(ticket, _) | Event::Lost(ticket, _) | Event::Released(ticket, _)) =
             event;
