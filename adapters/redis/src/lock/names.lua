@@ -1,7 +1,7 @@
--- One step of a scan for locks. ARGV: the cursor, and the prefix of their keys.
+-- One step of a scan for locks. ARGV: the cursor, and the prefix of all keys.
 -- Returns the next cursor and the names, one on each line.
 
-local cursor, prefix = ARGV[1], ARGV[2]
+local cursor, prefix = ARGV[1], ARGV[2] .. 'lock:'
 local page = redis.call('SCAN', cursor, 'MATCH', prefix:gsub('[%[%]*?\\]', '\\%0') .. '*', 'COUNT', 4096)
 local lines = { page[1] }
 for _, key in ipairs(page[2]) do

@@ -2,8 +2,6 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use synod_lock::ServerError;
-
 use crate::error::InvalidSetting;
 
 const RULE: &str =
@@ -38,15 +36,20 @@ impl Roster {
         })
     }
 
-    /// Records an id. While two are equal this fails for every server, or a majority would hide the mistake.
-    pub(super) fn record(&self, position: usize, id: &str) -> Result<(), ServerError> {
+    /// Records the id in a reply.
+    pub(super) fn record(&self, position: usize, id: &str) {
         let mut ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);
         id.clone_into(ids[position].get_or_insert_default());
+    }
+
+    /// Fails while two ids are equal. All servers then refuse, or a majority would hide the mistake.
+    pub(super) fn check(&self) -> Result<(), String> {
+        let ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);
         match duplicate(&ids, |one, other| one.is_some() && one == other) {
-            Some((first, second)) => Err(ServerError::Unusable(format!(
+            Some((first, second)) => Err(format!(
                 "{:?} and {:?} are one server, with the same run_id; {RULE}",
                 self.addresses[first], self.addresses[second]
-            ))),
+            )),
             None => Ok(()),
         }
     }

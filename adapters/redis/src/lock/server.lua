@@ -5,6 +5,8 @@
 --                   checked  the time of the last check
 --                   token    the greatest token of any lock
 -- KEYS[2]  the lock
+-- KEYS[3]  a sorted set of its waiters, by their arrival
+-- KEYS[4]  a hash with the record of each waiter
 -- ARGV     acquire         OWNER TTL MODE LABEL WAITING QUARANTINE
 --          renew           OWNER TTL TOKEN
 --          release, retry  OWNER LINGER USED
@@ -14,7 +16,8 @@
 --
 -- Times are in milliseconds. Numbers are written with '%d', because Lua's own conversion keeps only 14 digits.
 
-local server_key, key, operation, owner = KEYS[1], KEYS[2], ARGV[1], ARGV[2]
+local server_key, key, queue_key, waiters_key = unpack(KEYS)
+local operation, owner = ARGV[1], ARGV[2]
 local call, format, tonumber = redis.call, string.format, tonumber
 
 -- INFO costs more than a lock, so a busy server reuses the result. No server saves, restarts and is reconnected this fast.

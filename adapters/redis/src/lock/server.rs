@@ -24,6 +24,7 @@ use crate::script::Script;
 static LOCK: Script = Script::new(concat!(
     include_str!("server.lua"),
     include_str!("uncontended.lua"),
+    include_str!("records.lua"),
     include_str!("leases.lua")
 ));
 static NAMES: Script = Script::new(include_str!("names.lua"));
@@ -41,7 +42,7 @@ const RESUBSCRIBE: Duration = Duration::from_millis(500);
 pub(super) struct Server {
     connection: Arc<dyn Connection>,
     server_key: String,
-    lock_prefix: String,
+    prefix: String,
     max_ttl: Option<Duration>,
     roster: Arc<Roster>,
     position: usize,
@@ -60,7 +61,7 @@ impl Server {
         Self {
             connection,
             server_key: format!("{}server", settings.prefix),
-            lock_prefix: format!("{}lock:", settings.prefix),
+            prefix: settings.prefix.clone(),
             max_ttl: settings.max_ttl,
             roster,
             position,
@@ -78,7 +79,8 @@ impl Server {
         let id = self
             .limited(LOCK.run(&*self.connection, &[&self.server_key], &[operation]))
             .await?;
-        self.roster.record(self.position, &id)
+        self.roster.record(self.position, &id);
+        self.roster.check().map_err(ServerError::Unusable)
     }
 
     async fn acquire(
@@ -87,6 +89,10 @@ impl Server {
         owner: &str,
         terms: &Terms,
     ) -> Result<Outcome, ServerError> {
+        if self.roster.check().is_err() {
+            // The address may lead to another server by now.
+            self.administer("check").await?;
+        }
         let mode = match terms.mode {
             Mode::Exclusive => "exclusive",
             Mode::Shared => "shared",
@@ -125,9 +131,11 @@ impl Server {
     }
 
     async fn apply(&self, name: &str, arguments: &[&str]) -> Result<Outcome, ServerError> {
-        let key = [&self.lock_prefix, name].concat();
+        let [lock, queue, waiters] =
+            ["lock:", "queue:", "waiters:"].map(|kind| [&self.prefix, kind, name].concat());
+        let keys = [&*self.server_key, &lock, &queue, &waiters];
         let text = LOCK
-            .run(&*self.connection, &[&self.server_key, &key], arguments)
+            .run(&*self.connection, &keys, arguments)
             .await
             .map_err(|error| self.failure(error))?;
         let unreadable = || {
@@ -137,8 +145,9 @@ impl Server {
         };
         let (outcome, id) = reply::outcome(&text).ok_or_else(unreadable)?;
         if let Some(id) = id {
-            // The client releases on all servers after any failure, so a refused grant does not remain.
-            self.roster.record(self.position, id)?;
+            self.roster.record(self.position, id);
+            // This grant has taken effect, but must not count.
+            self.roster.check().map_err(ServerError::Unknown)?;
         }
         Ok(outcome)
     }
@@ -225,7 +234,7 @@ impl LockServer for Server {
         let (mut names, mut cursor) = (BTreeSet::new(), "0".to_owned());
         loop {
             let page = self
-                .limited(NAMES.run(&*self.connection, &[], &[&cursor, &self.lock_prefix]))
+                .limited(NAMES.run(&*self.connection, &[], &[&cursor, &self.prefix]))
                 .await?;
             let mut lines = page.lines();
             lines.next().unwrap_or("0").clone_into(&mut cursor);

@@ -122,6 +122,7 @@ pub(crate) async fn a_foreign_key_is_named_and_left_unchanged() {
     let [redis] = deploy().await;
     let locks = open(backend(&redis.url(), LONG));
     for (command, key) in [
+        ("SET", "synod:queue:job"),
         ("LPUSH", "synod:lock:job"),
         ("SET", "synod:lock:job"),
         ("SET", "synod:server"),

@@ -44,10 +44,6 @@ pub(crate) async fn both_connections_conform_with_the_documented_acl() {
     conform::backend(locks.unwrap(), TokioClock::new())
         .await
         .unwrap();
-
-    let mut permanent: Vec<String> = redis.query("KEYS *");
-    permanent.retain(|key| !key.contains(' ') && redis.query::<i64>(&format!("PTTL {key}")) == -1);
-    assert_eq!(permanent, ["synod:server"]);
 }
 
 pub(crate) async fn the_script_answers_and_wakes_as_the_reference_does() {
@@ -94,6 +90,10 @@ pub(crate) async fn the_script_answers_and_wakes_as_the_reference_does() {
         );
     }
     assert_eq!(kinds.len(), 7, "an outcome is missing in {kinds:?}");
+
+    let mut permanent: Vec<String> = redis.query("KEYS *");
+    permanent.retain(|key| redis.query::<i64>(&format!("PTTL {key}")) == -1);
+    assert_eq!(permanent, ["synod:server"]);
 }
 
 fn random_request(seed: u64, step: u64, tokens: &[Token; 6]) -> Request {
@@ -138,6 +138,8 @@ fn timeless(mut outcome: Outcome) -> Outcome {
         assert!(by.starts_with("cliënt"));
         (*by, *retry_after) = Default::default();
     } else if let Outcome::Leases(leases) = &mut outcome {
+        // Only waiters have an order.
+        leases.sort_by_key(|lease| (lease.state != LeaseState::Waiting).then_some(lease.owner));
         for lease in leases {
             (lease.age, lease.remaining) = Default::default();
         }
@@ -182,7 +184,7 @@ pub(crate) async fn a_retry_keeps_one_waiter_for_its_claim_and_wakes_none() {
     server.ask(owner(1, 3), release()).await;
     assert_eq!(listener.drain(&redis).await, [owner(0, 2)]);
     server.ask(owner(0, 3), release()).await;
-    assert!(!redis.query::<bool>("EXISTS synod:lock:job"));
+    assert!(!redis.query::<bool>("EXISTS synod:lock:job synod:queue:job synod:waiters:job"));
 }
 
 pub(crate) async fn a_new_claim_yields_once_to_a_woken_waiter() {
@@ -279,7 +281,7 @@ pub(crate) async fn a_release_raises_the_tokens_of_a_server_without_the_lease() 
 pub(crate) async fn format_1_is_read_and_a_clock_step_does_not_prolong_a_lease() {
     let [redis] = deploy().await;
     // A lease of 100 ms that ends in the year 2109.
-    let golden = b"synod-lock/1 \xa51-1-0\xa7holding\xa17\xa9exclusive\xa3old\x00\xcf\0\0\x04\0\0\0\0\0\x64\xc2";
+    let golden = b"synod-lock/1 \xa51-1-0\xa7holding\xa17\xa9exclusive\xa3old\0\0\xcf\0\0\x04\0\0\0\0\0\x64\xc2";
     redis::cmd("SET")
         .arg("synod:lock:job")
         .arg(&golden[..])
