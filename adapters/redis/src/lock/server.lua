@@ -1,7 +1,8 @@
 -- Part 1 of the lock script: the checks of the server, its quarantine and its tokens.
 --
 -- KEYS[1]  a hash:  id       the run_id at the last check
---                   since    the time at which that id was first seen
+--                   parent   the replication id before the last promotion
+--                   since    the start of the last quarantine
 --                   checked  the time of the last check
 --                   token    the greatest token of any lock
 -- KEYS[2]  the lock
@@ -42,12 +43,19 @@ local now = (micros - micros % 1000) / 1000
 if (operation == 'acquire' and math.abs(now - checked) >= ID_INTERVAL) or not key then
   local run_id = call('INFO', 'server'):match('run_id:(%x+)')
   if not key or run_id ~= id or now - now % SETTINGS_INTERVAL ~= checked - checked % SETTINGS_INTERVAL then
-    if not call('INFO', 'replication'):find('role:master', 1, true) then
+    local replication = call('INFO', 'replication')
+    if not replication:find('role:master', 1, true) then
       return redis.error_reply('READONLY replica')
     end
     local policy = call('INFO', 'memory'):match('maxmemory_policy:(%S+)')
     if policy ~= 'noeviction' then
       return redis.error_reply('EVICTS ' .. (policy or 'unknown'))
+    end
+    -- A primary that has been a replica in between has its old run_id, and may have older data. Zeros mean no promotion.
+    local parent = replication:match('master_replid2:0*(%x*)') or ''
+    if parent ~= '' and parent ~= call('HGET', server_key, 'parent') then
+      call('HSET', server_key, 'parent', parent)
+      since = now
     end
   end
   -- A flush removes the id. A dump and a promoted replica have the id of another process.

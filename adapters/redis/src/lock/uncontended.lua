@@ -51,3 +51,16 @@ if operation == 'release' and ARGV[3] == '0' and not has_waiters then
   end
 end
 
+if operation == 'renew' and not has_waiters then
+  local _, offset, holder, state, token, mode, label, arrived, began, expires, _, is_woken =
+    pcall(cmsgpack.unpack_limit, value, FIELDS, #HEADER)
+  if offset == -1 and holder == owner and state == 'holding' and token == ARGV[4] and expires > now and not is_woken then
+    local ttl = tonumber(ARGV[3])
+    local lease = cmsgpack.pack(owner, state, token, mode, label, arrived, began, now + ttl, ttl, false)
+    -- A full server refuses this write. Part 4 then renews the lease.
+    if redis.pcall('SET', key, HEADER .. lease, 'PX', ARGV[3]).ok then
+      return 'granted\t' .. token .. '\t' .. id
+    end
+  end
+end
+

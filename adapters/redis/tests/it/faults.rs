@@ -166,3 +166,18 @@ pub(crate) async fn a_promoted_replica_is_in_quarantine() {
     replica.run("REPLICAOF NO ONE");
     assert_says(server.take(owner(1, 0)).await, "stays in quarantine");
 }
+
+pub(crate) async fn a_primary_that_was_a_replica_in_between_is_in_quarantine() {
+    let [redis, other] = deploy().await;
+    other.signal(Signal::STOP);
+    redis.run(&format!("REPLICAOF 127.0.0.1 {}", other.port));
+    redis.run("REPLICAOF NO ONE");
+    let server = Direct::new(&redis.url());
+    until(async || server.take(owner(1, 0)).await.is_err()).await;
+    assert_says(server.take(owner(1, 0)).await, "stays in quarantine");
+    backend(&redis.url(), LONG)
+        .end_quarantine(TokioClock::new())
+        .await
+        .unwrap();
+    server.take(owner(1, 0)).await.unwrap();
+}

@@ -31,6 +31,7 @@ fn main() -> ExitCode {
         faults::a_server_that_may_have_lost_a_lease_stays_out_for_max_ttl,
         faults::a_lease_that_survives_a_restart_is_renewed_in_quarantine,
         faults::a_promoted_replica_is_in_quarantine,
+        faults::a_primary_that_was_a_replica_in_between_is_in_quarantine,
         refusals::lists_are_read_as_typed_and_passwords_stay_hidden,
         refusals::two_addresses_of_one_server_are_refused,
         refusals::a_server_that_becomes_unfit_is_refused_until_it_is_repaired,
