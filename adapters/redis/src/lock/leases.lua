@@ -81,14 +81,14 @@ end
 
 -- Wakes the next holder. Returns true if the holders block it.
 local function wake_waiter()
-  local rank, _, admits = 0, holders()
+  local _, admits = holders()
   while true do
-    local waiter = first_waiter('ZRANGE', rank, rank)
+    local waiter = first_waiter('ZRANGE', '0', '0')
     if not waiter or not admits(waiter.mode) then
       return waiter ~= nil
     elseif waiter.is_woken and waiter.state == 'unordered' and operation == 'release' then
-      -- It reserves nothing and may have stalled, so the next release wakes another.
-      rank = rank + 1
+      -- It has stalled, or its request has arrived after its release. New claims would keep yielding to it.
+      remove_waiter(waiter)
     elseif waiter.is_woken then
       return false
     elseif notify(waiter) then

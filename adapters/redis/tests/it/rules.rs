@@ -200,6 +200,9 @@ pub(crate) async fn a_new_claim_yields_once_to_a_woken_waiter() {
     ));
     assert!(matches!(attempt(owner(2, 1)).await, Outcome::Granted(_)));
     assert_eq!(listener.drain(&redis).await, [owner(1, 0)]);
+    // The woken waiter has not asked again.
+    server.ask(owner(2, 1), release()).await;
+    assert!(matches!(attempt(owner(0, 1)).await, Outcome::Granted(_)));
 }
 
 pub(crate) async fn wakeups_resume_after_a_lost_connection() {
