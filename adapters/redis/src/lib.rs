@@ -1,8 +1,4 @@
-#![cfg_attr(feature = "redis", doc = include_str!("../README.md"))]
-#![cfg_attr(
-    not(feature = "redis"),
-    doc = "Distributed locks on Redis, over a [`Connection`] of any driver."
-)]
+#![doc = include_str!("../README.md")]
 
 extern crate alloc;
 
