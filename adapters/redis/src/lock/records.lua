@@ -1,0 +1,98 @@
+-- Part 3: the storage of leases. Waiters are read one at a time, so a long queue does not slow the server down.
+
+local WAITER_TTL = 10000
+
+-- The leases in the value of the lock: all but the waiters.
+local leases = {}
+
+local function encode(lease)
+  return cmsgpack.pack(lease.owner, lease.state, lease.detail, lease.mode, lease.label,
+    lease.arrived, lease.since, lease.expires, lease.length, lease.is_woken)
+end
+
+-- Returns a lease, and the offset of the next one or -1.
+local function decode(bytes, offset)
+  local rest, its_owner, state, detail, mode, label, arrived, began, expires, length, is_woken =
+    cmsgpack.unpack_limit(bytes, FIELDS, offset)
+  return {
+    owner = its_owner, state = state, detail = detail, mode = mode, label = label,
+    arrived = arrived, since = began, expires = expires, length = length, is_woken = is_woken,
+  }, rest
+end
+
+local function load_leases()
+  local offset, lease = value == HEADER and -1 or #HEADER, nil
+  while offset ~= -1 do
+    lease, offset = decode(value, offset)
+    -- After the clock has stepped back, a dead holder would keep the lock for the length of the step.
+    lease.expires = math.min(lease.expires, now + lease.length)
+    if lease.expires > now then
+      leases[#leases + 1] = lease
+    end
+  end
+end
+
+-- The key expires with its last lease.
+local function save_leases()
+  local parts, last = { HEADER }, now
+  for _, lease in ipairs(leases) do
+    parts[#parts + 1], last = encode(lease), math.max(last, lease.expires)
+  end
+  local changed = table.concat(parts)
+  if changed ~= value and last > now then
+    call('SET', key, changed, 'PX', format('%d', last - now))
+  elseif changed ~= value then
+    call('DEL', key)
+  end
+end
+
+-- Returns the name of a waiter in the queue. An unordered waiter is another owner of its claim at each attempt.
+local function member_of(its_owner, state)
+  return state == 'unordered' and its_owner:match('^%x+%-%d+') or its_owner
+end
+
+local function load_waiter(member)
+  local bytes = call('HGET', waiters_key, member)
+  local waiter = bytes and decode(bytes, 0)
+  return waiter and waiter.expires > now and waiter.expires <= now + waiter.length and waiter
+end
+
+local function save_waiter(waiter)
+  local member = member_of(waiter.owner, waiter.state)
+  call('HSET', waiters_key, member, encode(waiter))
+  call('PEXPIRE', waiters_key, WAITER_TTL)
+  call('ZADD', queue_key, format('%d', waiter.arrived), member)
+  call('PEXPIRE', queue_key, WAITER_TTL)
+end
+
+local function remove_member(member)
+  call('HDEL', waiters_key, member)
+  call('ZREM', queue_key, member)
+end
+
+local function remove_waiter(waiter)
+  remove_member(member_of(waiter.owner, waiter.state))
+end
+
+-- Returns the first waiter in a range of the queue, after removing those that have expired.
+local function first_waiter(command, ...)
+  while true do
+    local member = call(command, queue_key, ...)[1]
+    local waiter = member and load_waiter(member)
+    if waiter or not member then
+      return waiter
+    end
+    remove_member(member)
+  end
+end
+
+if not pcall(load_leases) then
+  return redis.error_reply('FOREIGN ' .. key)
+end
+for its_key, expected in pairs({ [queue_key] = 'zset', [waiters_key] = 'hash' }) do
+  local found = call('TYPE', its_key).ok
+  if found ~= expected and found ~= 'none' then
+    return redis.error_reply('FOREIGN ' .. its_key)
+  end
+end
+
