@@ -59,8 +59,8 @@ impl<S: LockStore> Backend for S {
 }
 
 impl<S: LockStore> Versioned<S> {
-    /// Applies a request to the latest record. Returns `None` if another write came first.
-    async fn attempt(&self, request: &Request) -> Result<Option<Applied>, ServerError> {
+    /// Applies a request to the latest record. Also returns `false` if another write came first, and the result is void.
+    async fn attempt(&self, request: &Request) -> Result<(Applied, bool), ServerError> {
         let name = &request.name;
         let record = self.store.read(name).await?;
         self.has_clock
@@ -84,10 +84,13 @@ impl<S: LockStore> Versioned<S> {
         }
         let now = record.now.unwrap_or(Instant::START);
         if request.operation == Operation::Inspect {
-            return Ok(Some(Applied {
-                outcome: Outcome::Leases(state.inspect(now)),
-                wake: Vec::new(),
-            }));
+            return Ok((
+                Applied {
+                    outcome: Outcome::Leases(state.inspect(now)),
+                    wake: Vec::new(),
+                },
+                true,
+            ));
         }
         let before = state.clone();
         let applied = state.apply(now, version, request);
@@ -97,12 +100,12 @@ impl<S: LockStore> Versioned<S> {
                 .write(name, record.version, state.to_bytes())
                 .await?
         {
-            return Ok(None);
+            return Ok((applied, false));
         }
         if record.now.is_none() {
             self.age(name, &mut state);
         }
-        Ok(Some(applied))
+        Ok((applied, true))
     }
 
     /// Shortens each lease by the time for which this client has seen it. The time of such a record stands at zero.
@@ -133,17 +136,24 @@ impl<S: LockStore> Versioned<S> {
 impl<S: LockStore> LockServer for Versioned<S> {
     async fn execute(&self, request: &Request) -> Result<Outcome, ServerError> {
         for conflicts in 0..MAX_CONFLICTS {
-            if conflicts > 1 {
-                let jitter = mix(
-                    request.owner.client.0 as u64 ^ request.owner.serial,
-                    conflicts.into(),
-                );
-                let pause = Duration::from_micros(jitter % (250 << conflicts.min(9)));
-                self.clock.sleep_until(self.clock.now() + pause).await;
-            }
-            let Some(Applied { mut outcome, wake }) = self.attempt(request).await? else {
+            let (Applied { mut outcome, wake }, is_stored) = self.attempt(request).await?;
+            if !is_stored {
+                // Waiters step back at once, or their writes would delay the grants, renewals and releases that they wait for.
+                let doublings = if matches!(outcome, Outcome::Blocked { .. }) {
+                    Some(conflicts + 5)
+                } else {
+                    conflicts.checked_sub(4)
+                };
+                if let Some(doublings) = doublings {
+                    let jitter = mix(
+                        request.owner.client.0 as u64 ^ request.owner.serial,
+                        conflicts.into(),
+                    );
+                    let pause = Duration::from_micros(jitter % (1_000 << doublings.min(9)));
+                    self.clock.sleep_until(self.clock.now() + pause).await;
+                }
                 continue;
-            };
+            }
             for owner in wake {
                 if !self.local.wake(owner) {
                     self.store.wake(owner).await;
