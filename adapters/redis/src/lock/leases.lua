@@ -53,6 +53,10 @@ local function acquire(waiter, ttl, mode, label, waiting)
   local yields = first and first.owner ~= owner
     and (first.state == 'queued' or (first.is_woken and not waiter and waiting == 'unordered'))
   local has_room = waiter or #leases + call('ZCARD', queue_key) < MAX_LEASES
+  if lease.owner ~= owner then
+    -- The record may be left from an earlier claim with the same number.
+    lease.mode, lease.label = mode, label
+  end
   lease.owner, lease.is_woken = owner, false
   if has_room and not yields and admits(lease.mode) then
     call('HSET', server_key, 'token', next_token)

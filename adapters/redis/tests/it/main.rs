@@ -42,6 +42,7 @@ fn main() -> ExitCode {
         rules::the_script_answers_and_wakes_as_the_reference_does,
         rules::a_release_wakes_one_waiter_and_skips_dead_clients,
         rules::a_retry_keeps_one_waiter_for_its_claim_and_wakes_none,
+        rules::a_reused_claim_is_granted_in_its_new_mode,
         rules::a_new_claim_yields_once_to_a_woken_waiter,
         rules::wakeups_resume_after_a_lost_connection,
         rules::recalls_and_breaks_reach_a_holder_on_several_servers,

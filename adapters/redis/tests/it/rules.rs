@@ -46,6 +46,45 @@ pub(crate) async fn both_connections_conform_with_the_documented_acl() {
         .unwrap();
 }
 
+pub(crate) async fn a_reused_claim_is_granted_in_its_new_mode() {
+    let [redis] = deploy().await;
+    let server = Direct::new(&redis.url());
+    let ask = |mode| {
+        Operation::Acquire(Terms {
+            mode,
+            ttl: LONG,
+            label: "a".into(),
+            waiting: Waiting::Unordered,
+        })
+    };
+    for (owner, operation, is_granted) in [
+        (owner(1, 0), ask(Mode::Exclusive), true),
+        (owner(2, 0), ask(Mode::Shared), false),
+        (
+            owner(1, 0),
+            Operation::Release(Release {
+                is_retry: true,
+                ..Release::default()
+            }),
+            false,
+        ),
+        (owner(2, 1), ask(Mode::Exclusive), true),
+        (owner(3, 0), ask(Mode::Shared), false),
+    ] {
+        let request = Request {
+            name: "a".into(),
+            owner,
+            operation,
+        };
+        let outcome = server.0.execute(&request).await.unwrap();
+        assert_eq!(
+            matches!(outcome, Outcome::Granted(_)),
+            is_granted,
+            "{request:?}"
+        );
+    }
+}
+
 pub(crate) async fn the_script_answers_and_wakes_as_the_reference_does() {
     let [redis] = deploy().await;
     let (server, mut listener) = (Direct::new(&redis.url()), Listener::new(&redis, 0..6).await);
