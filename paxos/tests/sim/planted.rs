@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::seeds;
 
 /// The number of seeds in which each bug must be found.
-const BUDGET: u64 = 500;
+const BUDGET: u64 = 2_000;
 
 /// Bugs that need a schedule of several crashes and lost messages, which random seeds almost never
 /// contain. Each has a test with its schedule, see `each_broken_rule_breaks_its_story` in

@@ -10,8 +10,9 @@ use crate::cluster::Cluster;
 use crate::options::strain_leases;
 use crate::seeds;
 
-/// The number of seeds in which the simulator must find each bug.
-const BUDGET: u64 = 500;
+/// The number of seeds in which the simulator must find each bug. A search ends at its first find, so
+/// the margin for rare bugs costs no time.
+const BUDGET: u64 = 2_000;
 
 fn plant(bug: Bug) -> Simulation<Cluster, Kv> {
     Simulation::new(

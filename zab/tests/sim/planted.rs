@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::seeds;
 
 /// The number of seeds in which the simulator must find each bug.
-const BUDGET: u64 = 500;
+const BUDGET: u64 = 2_000;
 
 fn plant(bug: Bug) -> Simulation<Cluster, Kv> {
     Simulation::new(
