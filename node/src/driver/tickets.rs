@@ -1,6 +1,7 @@
 //! The callers that wait for the end of a ticket.
 
 use alloc::collections::BTreeMap;
+use core::panic::{RefUnwindSafe, UnwindSafe};
 
 use futures::channel::oneshot;
 use synod_core::Machine;
@@ -71,3 +72,9 @@ impl<M: Machine> Caller<M> {
         let _caller_may_be_gone = self.sender.send(Err(why));
     }
 }
+
+// A sender is used once, by value, so a panic leaves none half used. `Driver` was released with these traits.
+impl<M: Machine> UnwindSafe for Tickets<M> {}
+impl<M: Machine> RefUnwindSafe for Tickets<M> {}
+impl<M: Machine> UnwindSafe for Caller<M> {}
+impl<M: Machine> RefUnwindSafe for Caller<M> {}
