@@ -124,7 +124,7 @@ pub(crate) fn direction(tree: &Tree) -> Vec<String> {
     complaints
 }
 
-/// Examples, benches and tools are ends: nothing rests on them.
+/// Examples, benches and tools are ends: nothing rests on them. Only tests may use the test kit.
 pub(crate) fn unpublished(tree: &Tree) -> Vec<String> {
     let members = tree.members();
     let ends: Vec<&str> = members
@@ -134,10 +134,9 @@ pub(crate) fn unpublished(tree: &Tree) -> Vec<String> {
         .collect();
     let mut complaints = Vec::new();
     for package in &members {
-        let all = used_by(package)
-            .into_iter()
-            .chain(package.dependencies("dev-dependencies"));
-        for (used, _) in all {
+        let mut for_tests = package.dependencies("dev-dependencies");
+        for_tests.retain(|(used, _)| used != "synod-testkit");
+        for (used, _) in used_by(package).into_iter().chain(for_tests) {
             if ends.contains(&used.as_str()) && used != package.name() {
                 complaints.push(format!(
                     "{} uses {used}, which is not published",
