@@ -3,7 +3,8 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 use synod_core::LogIndex;
-use synod_core::replicated_log::{Entries, Entry, Stamp};
+use synod_core::machine::Ticket;
+use synod_core::replicated_log::{Committed, Entries, Entry, EntryKind, Stamp};
 
 use crate::strategies::entry;
 
@@ -118,4 +119,21 @@ fn runs_of_different_terms_do_not_join() {
 fn an_empty_run_may_start_at_index_0() {
     let empty = Entries::empty(LogIndex::START, Stamp::START);
     assert_eq!((empty.len(), empty.last()), (0, LogIndex::START));
+}
+
+#[test]
+fn committed_entries_have_consecutive_indexes_and_tickets() {
+    let run = [Entry::command("a".into()), Entry::blank()];
+    let mut committed = Committed {
+        entries: Entries::new(LogIndex(4), Stamp::of(1), run.clone()),
+        ticket: Some(Ticket(7)),
+    };
+    let [first, second] = run.map(|entry| entry.payload);
+    let expected = [
+        (LogIndex(4), EntryKind::Command, &first, Some(Ticket(7))),
+        (LogIndex(5), EntryKind::Blank, &second, Some(Ticket(8))),
+    ];
+    assert_eq!(Vec::from_iter(committed.iter()), expected);
+    committed.ticket = None;
+    assert!(committed.iter().all(|(.., ticket)| ticket.is_none()));
 }

@@ -192,8 +192,14 @@ proptest! {
         prop_assert_eq!(&held, &all);
         prop_assert_eq!(image.len(), all.len() as u64);
         prop_assert_eq!(image.weight(), all.iter().map(|(_, _, e)| e.weight()).sum::<usize>());
+        for index in 0..90 {
+            let expected = reference.entries.get(&index).map(|(stamp, entry)| (*stamp, entry));
+            prop_assert_eq!(image.get(LogIndex(index)), expected);
+        }
 
         let restored = image.restored(tail);
+        let last = all.last().map_or(reference.compacted.0, |(index, ..)| *index);
+        prop_assert_eq!(restored.last(), LogIndex(last));
         prop_assert_eq!(restored.runs, reference.term_runs());
         let configs: Vec<_> = all.iter().filter(|(_, _, e)| e.kind == EntryKind::Config)
             .map(|(i, _, e)| (LogIndex(*i), e.payload.clone())).collect();

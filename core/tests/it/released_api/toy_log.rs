@@ -261,7 +261,8 @@ fn a_log_of_the_first_release_commits_reads_and_compacts() {
     assert_eq!(call(LogCommand::Applied(LogIndex(1))).0, Some(Ok(None)));
     let snapshot = log.describe(LogIndex(1)).unwrap();
     assert_eq!(snapshot.id.origin, Generation(7));
-    log.compact(Instant::START, snapshot);
+    let reply = log.call(Instant::START, LogCommand::Compact(snapshot));
+    assert_eq!(reply, Ok(None));
     let status = log.status();
     assert_eq!(
         (status.compacted, status.snapshot),
