@@ -1,4 +1,5 @@
-//! The code of `docs/guide.md`, with all nodes in one process. `tidy` checks that the guide quotes this file.
+//! The code of `docs/guide.md` and `docs/backup.md`, with all nodes in one process. `tidy` checks
+//! that these pages quote this file.
 #![allow(
     clippy::print_stdout,
     clippy::print_stderr,
@@ -69,7 +70,8 @@ async fn main() -> Outcome {
     operate(&site, &servers[0]).await?;
     site.nodes = 4;
     servers.push(replace_a_node(&site).await?);
-    restore(&site).await?;
+    let restored = restore(back_up(&site).await?).await?;
+    restore(recover(&restored)?).await?;
     for server in servers {
         let stop_signal = async {};
         tokio::select! {
@@ -144,16 +146,39 @@ async fn replace_a_node(site: &Site) -> Outcome<Server<Stock>> {
     Ok(server)
 }
 
-async fn restore(old: &Site) -> Outcome {
-    let site = Site::new(1)?;
-    let admin = ClientBuilder::new("orders", old.servers()).build_admin()?;
-    let (builder, backup_file) = (settings(&site, 1), site.path("orders.backup"));
+async fn back_up(site: &Site) -> Outcome<std::path::PathBuf> {
+    let admin = ClientBuilder::new("orders", site.servers()).build_admin()?;
+    let backup_file = site.path("monday.backup");
     admin.backup(&backup_file).await?;
+    let info = synod::node::backup::verify(std::fs::File::open(&backup_file)?)?;
+    println!("{info}");
+    Ok(backup_file)
+}
+
+/// Returns the site of the new cluster, whose only node has run and is stopped.
+async fn restore(backup_file: std::path::PathBuf) -> Outcome<Site> {
+    let site = Site::new(1)?;
+    let builder = settings(&site, 1);
     let options = synod::RestoreOptions::new("after-the-fire");
     println!("{}", builder.restore(&backup_file, options).await?);
     let server = settings(&site, 1).start(Stock::default()).await?;
     assert_eq!(server.client().query("bolts").await?, 3);
-    Ok(server.shutdown().await?)
+    server.shutdown().await?;
+    Ok(site)
+}
+
+fn recover(site: &Site) -> Outcome<std::path::PathBuf> {
+    let directory = site.path(1);
+    let backup_file = site.path("recovered.backup");
+    use synod::core::{SessionLimits, Sessions};
+    use synod::node::{backup, wal::WalConfig};
+
+    let survivor = backup::Survivor::open::<synod::raft::Raft>(directory, WalConfig::default())?;
+    println!("{}", survivor.report());
+    // The state before the first command, wrapped as a server wraps it.
+    let empty = Sessions::new(synod::Typed(Stock::default()), SessionLimits::default());
+    backup::save(survivor.into_backup(empty)?, &backup_file)?;
+    Ok(backup_file)
 }
 
 async fn with_tls(site: &Site) -> Outcome {

@@ -127,6 +127,9 @@ pub(crate) fn quotations(tree: &Tree) -> Vec<String> {
     let mut complaints = Vec::new();
     for (page, source) in [
         ("docs/guide.md", "synod/examples/guide.rs"),
+        ("docs/backup.md", "synod/examples/guide.rs"),
+        ("docs/operations.md", "synod/examples/guide.rs"),
+        ("docs/tls.md", "synod/examples/guide.rs"),
         ("README.md", "synod/README.md"),
     ] {
         let compiled = bare(tree.text(source).unwrap_or_default());
