@@ -47,7 +47,12 @@ pub(crate) fn unsafe_forbidden(tree: &Tree) -> Vec<String> {
         complaints.push("Cargo.toml: the lint `unsafe_code` is not `forbid`".into());
     }
     for package in tree.excluded() {
-        if !forbids(package.manifest.get("lints")) {
+        let own = package.manifest.get("lints");
+        let workspace = package.manifest.get("workspace");
+        // Inherited lints are checked in the manifest that has them.
+        let shared = workspace.and_then(|workspace| workspace.get("lints"));
+        let is_covered = forbids(own) || is_workspace(own);
+        if !is_covered || (shared.is_some() && !forbids(shared)) {
             complaints.push(format!(
                 "{}/Cargo.toml: the lint `unsafe_code` is not `forbid`",
                 package.dir

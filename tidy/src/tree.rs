@@ -121,10 +121,20 @@ impl Tree {
         self.listed("members")
     }
 
-    /// The packages beside the workspace: heavy or special, each with a lock file of its own.
+    /// The packages beside the workspace: all in the directories that it excludes.
     #[must_use]
     pub fn excluded(&self) -> Vec<Package> {
-        self.listed("exclude")
+        let mut found = Vec::new();
+        for top in self.listed("exclude") {
+            for (path, _) in self.files(&top.path(""), "/Cargo.toml") {
+                let dir = path.trim_end_matches("/Cargo.toml").into();
+                found.extend(
+                    self.manifest(path)
+                        .map(|manifest| Package { dir, manifest }),
+                );
+            }
+        }
+        found
     }
 
     /// The members that are published.

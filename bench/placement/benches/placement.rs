@@ -1,6 +1,6 @@
 //! How long each case takes.
 //!
-//! `cargo bench --manifest-path bench/placement/Cargo.toml`
+//! `cargo bench --profile release --manifest-path bench/placement/Cargo.toml`
 
 #![allow(missing_docs)] // criterion's macro makes a public function
 

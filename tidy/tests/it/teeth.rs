@@ -140,6 +140,19 @@ const CASES: &[Case] = &[
         "bench/Cargo.toml",
     ),
     (
+        "unsafe code is forbidden",
+        |tree| tree.put("bench/cache/Cargo.toml", "[package]\nname = \"cache\""),
+        "bench/cache/Cargo.toml",
+    ),
+    (
+        "unsafe code is forbidden",
+        |tree| {
+            let lints = "[lints]\nworkspace = true\n[workspace.lints.rust]\nunsafe_code = \"warn\"";
+            tree.put("bench/servers/Cargo.toml", lints);
+        },
+        "bench/servers/Cargo.toml",
+    ),
+    (
         "our own dev-dependencies have no version",
         |tree| {
             let circle = "[dev-dependencies]\nsynod-raft = { workspace = true }";

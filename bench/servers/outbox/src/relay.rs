@@ -3,13 +3,14 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
+use synod_bench_servers::percentile;
 use synod_postgres::Connector;
 use synod_postgres::outbox::{Message, Outbox, OutboxStore as _, SendError};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::sleep;
 use tokio_postgres::{Client, NoTls};
 
-use crate::{PAYLOAD, Result, median, reset};
+use crate::{PAYLOAD, Result, reset};
 
 const MESSAGES: u64 = 50_000;
 const BACKLOG: u64 = 1_000_000;
@@ -90,10 +91,9 @@ async fn latency(url: &str) -> Result {
         let arrival = arrivals.recv().await.ok_or("the relay has failed")?;
         times.push((arrival - began).as_secs_f64() * 1000.0);
     }
-    let median = median(&mut times);
+    let [median, longest] = [50, 100].map(|percent| percentile(times.iter().copied(), percent));
     println!(
-        "\nFrom `COMMIT` to the send of an idle relay: median {median:.1} ms, longest {:.1} ms.",
-        times[40]
+        "\nFrom `COMMIT` to the send of an idle relay: median {median:.1} ms, longest {longest:.1} ms."
     );
     Ok(())
 }

@@ -13,8 +13,8 @@ use tempfile::TempDir;
 use tokio_postgres::NoTls;
 
 use crate::counted::Clients;
-use crate::measure::{Result, TTL};
 use crate::process::Redis;
+use crate::{Result, TTL};
 
 #[derive(Clone, Copy)]
 pub enum Store {

@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use synod_bench_servers::{heading, percentile};
 use synod_lock::{BestEffort, HighWater, Locks};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::counted::Clients;
-use crate::measure::{Result, TTL, heading, percentile};
 use crate::stores::{Servers, Store};
+use crate::{Result, TTL};
 
 const WARM_UP: Duration = Duration::from_millis(500);
 const WINDOW: Duration = Duration::from_millis(1500);

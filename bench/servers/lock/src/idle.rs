@@ -3,13 +3,14 @@
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use synod_bench_servers::{heading, own_cpu};
 use synod_lock::{BestEffort, Config, Locks, MemoryLocks};
 use synod_node::clock::TokioClock;
 
 use crate::counted::Clients;
-use crate::measure::{Result, TTL, heading, own_cpu};
 use crate::process::Redis;
 use crate::stores::{Servers, Store, redis_cpu};
+use crate::{Result, TTL};
 
 const SESSIONS: usize = 100_000;
 const SHORT: Duration = Duration::from_secs(2);

@@ -5,6 +5,7 @@ mod relay;
 
 use std::error::Error;
 
+use synod_bench_servers::until_signal;
 use synod_postgres::TestServer;
 use synod_postgres::outbox::Outbox;
 use tokio_postgres::{Client, NoTls};
@@ -19,9 +20,9 @@ async fn main() -> Result {
     if !matches!(part.as_deref(), None | Some("inserts" | "relay")) {
         return Err("usage: synod-bench-outbox [inserts | relay]".into());
     }
-    let server = TestServer::start()?;
-    let url = server.url();
     let parts = async {
+        let server = TestServer::start()?;
+        let url = server.url();
         if part.as_deref() != Some("relay") {
             inserts::run(&url).await?;
         }
@@ -30,11 +31,7 @@ async fn main() -> Result {
         }
         Ok(())
     };
-    // Returning ends the server.
-    tokio::select! {
-        result = parts => result,
-        _ = tokio::signal::ctrl_c() => Err("interrupted".into()),
-    }
+    until_signal(parts).await
 }
 
 async fn connect(url: &str) -> Result<Client> {
@@ -52,9 +49,4 @@ async fn reset(url: &str) -> Result<Client> {
     db.batch_execute(tables).await?;
     db.batch_execute(&Outbox::default().schema()).await?;
     Ok(db)
-}
-
-fn median(values: &mut [f64]) -> f64 {
-    values.sort_by(f64::total_cmp);
-    values[values.len() / 2]
 }

@@ -3,11 +3,12 @@
 use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
+use synod_bench_servers::percentile;
 use synod_postgres::Connector;
 use synod_postgres::outbox::{Outbox, SendError};
 use tokio_postgres::NoTls;
 
-use crate::{PAYLOAD, Result, connect, median, reset};
+use crate::{PAYLOAD, Result, connect, reset};
 
 const PASSES: usize = 7;
 const WINDOW: Duration = Duration::from_millis(500);
@@ -47,14 +48,11 @@ pub async fn run(url: &str) -> Result {
             }
             passes.push(rates);
         }
-        let mut baseline = Vec::from_iter(passes.iter().map(|rates| rates[0]));
-        print!(
-            "| {clients} | {flush} | {rows} | {:.0} |",
-            median(&mut baseline)
-        );
+        let baseline = percentile(passes.iter().map(|rates| rates[0]), 50);
+        print!("| {clients} | {flush} | {rows} | {baseline:.0} |");
         for column in 1..COLUMNS.len() {
-            let mut ratios = Vec::from_iter(passes.iter().map(|rates| rates[column] / rates[0]));
-            print!(" {:.0} % |", median(&mut ratios) * 100.0);
+            let ratios = passes.iter().map(|rates| rates[column] / rates[0]);
+            print!(" {:.0} % |", percentile(ratios, 50) * 100.0);
         }
         println!();
     }

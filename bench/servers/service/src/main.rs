@@ -9,7 +9,7 @@ mod usage;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use tokio::signal::unix::{SignalKind, signal};
+use synod_bench_servers::until_signal;
 
 use cluster::Cluster;
 use load::{Load, PAIR_BYTES};
@@ -40,16 +40,10 @@ fn main() -> ExitCode {
 #[tokio::main(flavor = "current_thread")]
 async fn run() -> Result<()> {
     let options = Options::parse()?;
-    let (mut interrupt, mut terminate) = (
-        signal(SignalKind::interrupt())?,
-        signal(SignalKind::terminate())?,
-    );
-    // A signal drops the clusters, which ends their processes and removes their data.
-    tokio::select! {
-        result = compare(&options), if !options.measures_memory => result,
-        result = memory(&options), if options.measures_memory => result,
-        _ = interrupt.recv() => Err("interrupted".into()),
-        _ = terminate.recv() => Err("terminated".into()),
+    if options.measures_memory {
+        until_signal(memory(&options)).await
+    } else {
+        until_signal(compare(&options)).await
     }
 }
 

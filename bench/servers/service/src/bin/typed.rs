@@ -5,14 +5,14 @@
 use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::{Buf as _, Bytes};
 use futures::future::try_join_all;
-use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 use synod::core::{Chunks, LogIndex, StateMachine, StateMachineError};
 use synod::{ClientBuilder, ReadLevel, Replicated, Server, ServerBuilder};
+use synod_bench_servers::{own_cpu, percentile};
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
@@ -106,10 +106,11 @@ async fn main() -> Result<()> {
             submitted += COMMANDS as i64;
         }
         for (at, time) in ["CPU", "elapsed"].into_iter().enumerate() {
-            let [_, raw, _] = quartiles(passes.iter().map(|(raw, _)| raw[at]));
-            let [_, typed, _] = quartiles(passes.iter().map(|(_, typed)| typed[at]));
+            let raw = percentile(passes.iter().map(|(raw, _)| raw[at]), 50);
+            let typed = percentile(passes.iter().map(|(_, typed)| typed[at]), 50);
+            let ratios = passes.iter().map(|(raw, typed)| typed[at] / raw[at]);
             let [low, ratio, high] =
-                quartiles(passes.iter().map(|(raw, typed)| typed[at] / raw[at]));
+                [25, 50, 75].map(|percent| percentile(ratios.clone(), percent));
             println!(
                 "| {clients} | {time} | {raw:.2} | {typed:.2} | {ratio:.3} | {low:.2} to {high:.2} |"
             );
@@ -149,8 +150,8 @@ where
     C: Clone + Send + 'static,
     F: Future<Output = Result<i64>> + Send + 'static,
 {
-    let cpu = || Duration::try_from(clock_gettime(ClockId::ProcessCPUTime));
-    let (cpu_before, start) = (cpu()?, Instant::now());
+    let cpu_before = own_cpu();
+    let start = Instant::now();
     let tasks = tokio::task::JoinSet::from_iter((0..clients).map(|number| {
         let (client, item) = (client.clone(), format!("item-{number:07}"));
         async move {
@@ -161,12 +162,6 @@ where
         }
     }));
     tasks.join_all().await.into_iter().collect::<Result<()>>()?;
-    Ok([cpu()? - cpu_before, start.elapsed()]
-        .map(|time| time.as_secs_f64() * 1e6 / COMMANDS as f64))
-}
-
-fn quartiles(values: impl Iterator<Item = f64>) -> [f64; 3] {
-    let mut values = Vec::from_iter(values);
-    values.sort_by(f64::total_cmp);
-    [1, 2, 3].map(|quarter| values[values.len() * quarter / 4])
+    let seconds = [own_cpu() - cpu_before, start.elapsed().as_secs_f64()];
+    Ok(seconds.map(|seconds| seconds * 1e6 / COMMANDS as f64))
 }

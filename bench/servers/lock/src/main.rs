@@ -1,23 +1,25 @@
 //! The speed of locks on each store. README.md has the method.
-#![forbid(unsafe_code)]
 
 mod contention;
 mod counted;
 mod idle;
-mod measure;
 #[allow(dead_code, reason = "only the tests inject faults")]
-#[path = "../../../adapters/redis/tests/it/process.rs"]
+#[path = "../../../../adapters/redis/tests/it/process.rs"]
 mod process;
 mod redlock;
 mod stores;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
-use tokio::signal::unix::{SignalKind, signal};
+use synod_bench_servers::until_signal;
 use tokio::task::LocalSet;
 
-use measure::Result;
 use stores::Servers;
+
+type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
+
+const TTL: Duration = Duration::from_secs(30);
 
 const PARTS: [&str; 3] = ["idle", "redlock", "contention"];
 
@@ -25,18 +27,11 @@ const PARTS: [&str; 3] = ["idle", "redlock", "contention"];
 async fn main() -> ExitCode {
     let parts = Vec::from_iter(std::env::args().skip(1));
     if let Some(word) = parts.iter().find(|word| !PARTS.contains(&word.as_str())) {
-        eprintln!("usage: cargo run --release -- [{}]", PARTS.join("] ["));
+        eprintln!("usage: synod-bench-lock [{}]", PARTS.join("] ["));
         return ExitCode::from(if word == "--help" { 0 } else { 2 });
     }
-    let mut terminate = signal(SignalKind::terminate()).expect("SIGTERM can be handled");
-    let tasks = LocalSet::new();
-    // Dropping the run ends its servers.
-    let result = tokio::select! {
-        result = tasks.run_until(run(&parts)) => result,
-        _ = tokio::signal::ctrl_c() => Err("interrupted".into()),
-        _ = terminate.recv() => Err("terminated".into()),
-    };
-    result
+    until_signal(LocalSet::new().run_until(run(&parts)))
+        .await
         .inspect_err(|error| eprintln!("error: {error}"))
         .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }

@@ -7,14 +7,15 @@ use futures::TryStreamExt as _;
 use futures::stream::FuturesUnordered;
 use redis::IntoConnectionInfo as _;
 use redis::io::tcp::TcpSettings;
+use synod_bench_servers::{heading, own_cpu, percentile};
 use synod_redis::RedLock;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use crate::counted::Clients;
-use crate::measure::{Result, TTL, heading, own_cpu, percentile};
 use crate::stores::{Servers, redis_cpu};
+use crate::{Result, TTL};
 
 const PASSES: usize = 5;
 const PASS: Duration = Duration::from_millis(300);
