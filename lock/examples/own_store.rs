@@ -12,8 +12,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use synod_lock::backend::Record;
-use synod_lock::{Linearizable, LockStore, ServerError, conform};
-use synod_node::clock::TokioClock;
+use synod_lock::{Linearizable, LockStore, ServerError, TokioClock, conform};
 use tokio::sync::Mutex;
 
 /// A stand-in for an object store with a conditional put. It tells no time.

@@ -27,3 +27,5 @@ pub use fence::{BestEffort, Fence, HighWater, Linearizable, Stale, Strength, Tok
 #[cfg(feature = "std")]
 pub use handle::{Acquire, Held, HeldAll, Locks, Renewals, open, open_with};
 pub use request::{LockRequest, Mode};
+#[cfg(feature = "tokio")]
+pub use synod_time::TokioClock;

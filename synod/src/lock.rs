@@ -3,8 +3,7 @@
 //!
 //! ```no_run
 //! use std::time::Duration;
-//! use synod::lock::{self, LockService};
-//! use synod::node::clock::TokioClock;
+//! use synod::lock::{self, LockService, TokioClock};
 //! use synod::{ClientBuilder, Server};
 //!
 //! # async fn run(id: u64, is_first_start: bool) -> Result<(), Box<dyn std::error::Error>> {

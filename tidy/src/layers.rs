@@ -23,7 +23,11 @@ const LAYERS: &[Layer] = &[
     layer("synod-raft", MACHINE, true),
     layer("synod-paxos", MACHINE, true),
     layer("synod-zab", MACHINE, true),
-    layer("synod-lock", MACHINE, true),
+    layer(
+        "synod-lock",
+        &["synod-core", "synod-quorum", "synod-time"],
+        true,
+    ),
     // The log of its transaction manager is in the stores of locks.
     layer(
         "synod-commit",

@@ -4,8 +4,7 @@
 use core::error::Error;
 use core::time::Duration;
 
-use synod_lock::Fence;
-use synod_node::clock::TokioClock;
+use synod_lock::{Fence, TokioClock};
 use synod_postgres::{Connector, FenceExt as _, LockTables, PostgresLocks, TestServer};
 use tokio_postgres::{Client, NoTls};
 

@@ -11,7 +11,7 @@ use core::error::Error;
 use core::time::Duration;
 use std::process::ExitCode;
 
-use synod_node::clock::TokioClock;
+use synod_lock::TokioClock;
 use synod_redis::{LockSettings, RedLock};
 
 const TTL: Duration = Duration::from_secs(3);

@@ -10,8 +10,7 @@ use core::time::Duration;
 use std::io::{self, Write as _, stderr, stdout};
 use std::process::ExitCode;
 
-use synod_lock::Locks;
-use synod_node::clock::TokioClock;
+use synod_lock::{Locks, TokioClock};
 use synod_postgres::{Connector, PostgresLocks, SqlError};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep};

@@ -14,13 +14,13 @@ use futures::FutureExt as _;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use synod_core::machine::mix;
 use synod_core::{Encode as _, Instant, LogIndex, StateMachine as _};
-use synod_node::clock::TokioClock;
 use tokio::time::{self, sleep};
 
 use super::backend::parse;
 use super::codec::{Command, Position, Query};
 use super::machine::PAGE;
 use super::{LockLog, LockMachine, LogLocks, TICK, Ticker, watch_wakeups};
+use crate::TokioClock;
 use crate::backend::LockServer as _;
 use crate::backend::sync::lock;
 use crate::error::ServerError;

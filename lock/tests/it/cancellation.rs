@@ -3,8 +3,7 @@
 use std::future::poll_fn;
 use std::task::Poll;
 
-use synod_lock::{Error, Lost};
-use synod_node::clock::TokioClock;
+use synod_lock::{Error, Lost, TokioClock};
 use tokio::time::{sleep, timeout};
 
 use crate::support::{Network, TTL, client, memory, ms};

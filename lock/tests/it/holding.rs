@@ -4,8 +4,7 @@ use std::future::pending;
 
 use futures::FutureExt as _;
 use synod_core::mem::ManualClock;
-use synod_lock::{Error, HighWater, Lost, MemoryLocks, Mode, ServerError};
-use synod_node::clock::TokioClock;
+use synod_lock::{Error, HighWater, Lost, MemoryLocks, Mode, ServerError, TokioClock};
 use tokio::time::{Instant, sleep};
 
 use crate::support::{Network, TTL, client, memory, ms};

@@ -4,8 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use futures::future::join_all;
-use synod_lock::{Config, Error, Mode, ServerError};
-use synod_node::clock::TokioClock;
+use synod_lock::{Config, Error, Mode, ServerError, TokioClock};
 use tokio::time::{Instant, sleep};
 
 use crate::support::{Network, TTL, client, memory, ms};

@@ -10,8 +10,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use synod_core::machine::Rng;
 use synod_lock::backend::Record;
-use synod_lock::{Error, Held, Linearizable, LockStore, Lost, ServerError, conform};
-use synod_node::clock::TokioClock;
+use synod_lock::{Error, Held, Linearizable, LockStore, Lost, ServerError, TokioClock, conform};
 use tokio::time::{Instant, sleep};
 
 use crate::support::{TTL, client, memory, ms};

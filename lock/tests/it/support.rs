@@ -8,8 +8,7 @@ use futures::stream::{BoxStream, StreamExt as _};
 use synod_core::Clock;
 use synod_lock::backend::{Backend, LockServer};
 use synod_lock::protocol::{ClientId, Outcome, Owner, Request};
-use synod_lock::{BestEffort, Locks, MemoryLocks, ServerError};
-use synod_node::clock::TokioClock;
+use synod_lock::{BestEffort, Locks, MemoryLocks, ServerError, TokioClock};
 use tokio::time::sleep;
 
 pub(crate) const TTL: Duration = Duration::from_secs(30);

@@ -18,8 +18,8 @@ const FORMAT: u8 = 1;
 /// A [`LockStore`] on a node of [`CasPaxos`]. It has no leader, so the failure of a minority causes no election.
 ///
 /// ```
-/// use synod::lock::{self, Locks, RegisterLocks};
-/// use synod::node::{MachineHandle, clock::TokioClock};
+/// use synod::lock::{self, Locks, RegisterLocks, TokioClock};
+/// use synod::node::MachineHandle;
 /// use synod::paxos::register::CasPaxos;
 ///
 /// /// `node` comes from `Driver::new`. Read the events of that driver, or drop them.

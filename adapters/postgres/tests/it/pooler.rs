@@ -4,8 +4,7 @@ use std::fs;
 use std::net::TcpListener;
 use std::process::Child;
 
-use synod_lock::conform;
-use synod_node::clock::TokioClock;
+use synod_lock::{TokioClock, conform};
 use synod_postgres::{Connector, PostgresLocks, TestServer};
 use tokio_postgres::{Config, NoTls};
 

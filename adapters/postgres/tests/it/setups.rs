@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures::future::{join_all, try_join_all};
-use synod_lock::{Error, Fence, LockStore, ServerError, Token, conform};
-use synod_node::clock::TokioClock;
+use synod_lock::{Error, Fence, LockStore, ServerError, Token, TokioClock, conform};
 use synod_postgres::{
     Connector, Database, FenceExt as _, LockTables, Param, PostgresLocks, Rows, SqlError,
     TestServer,

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use synod_lock::backend::Backend;
-use synod_lock::{Fence, Locks};
-use synod_node::clock::TokioClock;
+use synod_lock::{Fence, Locks, TokioClock};
 use synod_postgres::{Connector, FenceError, FenceExt as _, PostgresLocks, SqlError, TestServer};
 use tokio_postgres::{Client, Config, NoTls};
 

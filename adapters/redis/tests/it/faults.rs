@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use rustix::process::Signal;
 use synod_lock::protocol::{Operation, Outcome};
-use synod_lock::{BestEffort, Error, Held, HighWater, Locks};
-use synod_node::clock::TokioClock;
+use synod_lock::{BestEffort, Error, Held, HighWater, Locks, TokioClock};
 
 use crate::process::Redis;
 use crate::support::{Direct, LONG, assert_says, backend, deploy, open, owner, until, urls};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use synod_lock::TokioClock;
 use synod_lock::protocol::{Operation, Outcome};
-use synod_node::clock::TokioClock;
 use synod_redis::{LockSettings, RedLock, RedisLocks};
 
 use crate::support::{

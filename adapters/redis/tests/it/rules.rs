@@ -11,8 +11,7 @@ use synod_lock::protocol::{
     LeaseState, Operation, Outcome, Owner, Release, Request, Terms, WAITER_TTL, Waiting,
 };
 use synod_lock::server::LockState;
-use synod_lock::{Lost, Mode, Token, conform};
-use synod_node::clock::TokioClock;
+use synod_lock::{Lost, Mode, Token, TokioClock, conform};
 use synod_redis::driver::Existing;
 use synod_redis::{LockSettings, RedisLocks};
 

@@ -10,8 +10,7 @@ use synod_lock::backend::{Backend, LockServer};
 use synod_lock::protocol::{
     ClaimId, ClientId, Operation, Outcome, Owner, Release, Request, Terms, Waiting,
 };
-use synod_lock::{BestEffort, Config, Locks, Mode, ServerError, Token};
-use synod_node::clock::TokioClock;
+use synod_lock::{BestEffort, Config, Locks, Mode, ServerError, Token, TokioClock};
 use synod_redis::{LockSettings, RedLock};
 
 use crate::process::Redis;

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::{FutureExt as _, LocalBoxFuture};
-use synod_lock::{BestEffort, Error, Fence, Held, HighWater};
-use synod_node::clock::TokioClock;
+use synod_lock::{BestEffort, Error, Fence, Held, HighWater, TokioClock};
 use synod_redis::driver::Reconnecting;
 use synod_redis::{CommandError, Connection, LockSettings, RedLock};
 
