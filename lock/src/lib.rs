@@ -1,4 +1,11 @@
 #![doc = include_str!("../README.md")]
+//!
+//! # Where to start
+//!
+//! - [`open`] returns [`Locks`] and their [`Renewals`]. [`Locks::acquire`] returns a [`Held`] lock.
+//! - A resource checks the holder's [`Fence`], for example with a [`HighWater`].
+//! - For a store of your own, implement [`LockStore`] and run [`conform`] on it.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 
 extern crate alloc;

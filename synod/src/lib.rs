@@ -1,4 +1,12 @@
 #![doc = include_str!("../README.md")]
+//!
+//! # Where to start
+//!
+//! - Implement [`Replicated`] for your state. [`encoding`] says how its types may change.
+//! - [`Server::builder`] starts a node, and [`ClientBuilder`] connects a [`Client`] to a cluster.
+//! - [`Admin`] changes the members and takes backups.
+//! - [`lock`] and [`limit`] are complete services.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![allow(
     clippy::std_instead_of_alloc,
     clippy::std_instead_of_core,

@@ -1,4 +1,11 @@
 #![doc = include_str!("../README.md")]
+//!
+//! # Where to start
+//!
+//! - [`Instant`] is the time that state machines take as an argument.
+//! - [`SystemClock`] is a [`TimeSource`], which reads the time.
+//! - [`TokioClock`] is a [`Clock`], which also sleeps.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 
 extern crate alloc;

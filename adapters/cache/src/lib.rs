@@ -1,4 +1,12 @@
 #![doc = include_str!("../README.md")]
+//!
+//! # Where to start
+//!
+//! - [`Cache::builder`] returns the [`Builder`] of a cache that threads and tasks share.
+//!   [`Cache::get_or_load`] reads through it.
+//! - [`LocalCache`] has one owner, and takes the time as an argument.
+//! - [`Versioned`] and [`Leased`] keep the caches of several nodes coherent.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 
 extern crate alloc;

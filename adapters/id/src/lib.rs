@@ -1,4 +1,12 @@
 #![doc = include_str!("../README.md")]
+//!
+//! # Where to start
+//!
+//! - [`Seats::take`] returns a [`Snowflake`] generator for a [`Layout`], and its [`Refills`].
+//! - [`Segments::take`] returns a [`Counter`].
+//! - Both reserve their ids in a [`Store`], and implement [`IdSource`].
+//! - [`Generator`] is the plain value for `no_std`.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 
 extern crate alloc;

@@ -1,4 +1,12 @@
 #![doc = include_str!("../README.md")]
+//!
+//! # Where to start
+//!
+//! - [`PostgresLocks`] is the store of locks. It needs the [`LockTables`], and a [`Connector`] or
+//!   another [`Database`].
+//! - [`FenceExt::check`] checks a fence in your transaction.
+//! - [`outbox`], [`saga`] and [`xa`] are for `synod-commit`.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 extern crate alloc;
 
