@@ -1,4 +1,14 @@
 #![doc = include_str!("../README.md")]
+//!
+//! # Where to start
+//!
+//! - [`Ring`] is the default rule, and [`Placement`] the trait of all rules. They locate a
+//!   [`KeyHash`].
+//! - [`Plan::between`] lists the moves after a change of the nodes, and [`migration`] carries them
+//!   out.
+//! - [`partition`] divides keys by ranges or lists, and [`balance`] chooses a node for each
+//!   request.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 
 extern crate alloc;

@@ -1,4 +1,13 @@
 #![doc = include_str!("../README.md")]
+//!
+//! # Where to start
+//!
+//! - [`Node::from_config`] starts a log with your [`StateMachine`] in an [`Environment`], and
+//!   returns the [`Handle`] for proposals and reads. [`Driver`] runs any other machine.
+//! - [`wal`] is the storage, [`stream`] the transport, and [`clock`] has the clocks.
+//! - [`client`] reaches a cluster from outside, [`backup`] saves and restores one, and
+//!   [`multiplex`] runs many groups on one transport.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 extern crate alloc;
 

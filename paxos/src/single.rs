@@ -83,6 +83,7 @@ mod event;
 mod learner;
 mod message;
 mod node;
+#[cfg_attr(not(feature = "planted"), doc(hidden))]
 pub mod planted;
 mod proposer;
 mod record;

@@ -1,4 +1,12 @@
 #![doc = include_str!("../README.md")]
+//!
+//! # Where to start
+//!
+//! - [`Config::builder`] has the settings, and [`Raft::new`] starts a node.
+//! - The loop calls the methods of [`Machine`](synod_core::Machine), and the application those of
+//!   [`ReplicatedLog`](synod_core::ReplicatedLog).
+//! - [`Message`] is what peers exchange, and [`Event`] what the application learns.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 
 extern crate alloc;
@@ -19,6 +27,7 @@ mod leader;
 mod lease;
 mod message;
 mod node;
+#[cfg_attr(not(feature = "planted"), doc(hidden))]
 pub mod planted;
 mod progress;
 mod raft;

@@ -1,4 +1,12 @@
 #![doc = include_str!("../README.md")]
+//!
+//! # Where to start
+//!
+//! - Implement [`SystemUnderTest`], and for a replicated log also [`LogUnderTest`].
+//! - A [`Simulation`] runs it with an [`Application`] or a [`Scenario`], and a [`Campaign`] runs
+//!   many seeds.
+//! - [`linear`] checks a [`history`] of clients, also one from a real cluster.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 extern crate alloc;
 

@@ -1,4 +1,12 @@
 #![doc = include_str!("../README.md")]
+//!
+//! # Where to start
+//!
+//! - [`Config::builder`] has the settings, and [`Zab::new`] starts a node.
+//! - The loop calls the methods of [`Machine`](synod_core::Machine), and the application those of
+//!   [`ReplicatedLog`](synod_core::ReplicatedLog).
+//! - [`Message`] is what peers exchange, and [`Event`] what the application learns.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 
 extern crate alloc;
@@ -18,6 +26,7 @@ mod learner;
 mod looking;
 mod message;
 mod node;
+#[cfg_attr(not(feature = "planted"), doc(hidden))]
 pub mod planted;
 mod record;
 mod replicated;

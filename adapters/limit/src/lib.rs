@@ -1,4 +1,12 @@
 #![doc = include_str!("../README.md")]
+//!
+//! # Where to start
+//!
+//! - A [`Quota`] describes a rate. [`Limiter`] enforces one rate, and [`KeyedLimiter`] one for each
+//!   client. [`Bucket`] and [`Keyed`] are their plain values.
+//! - [`distributed`] shares a limit among processes.
+//! - [`breaker`], [`retry`], [`deadline`] and [`concurrency`] protect the calls to a dependency.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 
 extern crate alloc;

@@ -1,4 +1,10 @@
 #![doc = include_str!("../README.md")]
+//!
+//! # Where to start
+//!
+//! - [`MariaDbXa`] is the resource manager for [`synod_commit::xa`].
+//! - A transaction sends its statements through a [`MariaDbBranch`].
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(feature = "mysql_async")]
 extern crate alloc;

@@ -1,4 +1,12 @@
 #![doc = include_str!("../README.md")]
+//!
+//! # Where to start
+//!
+//! - Pass [`RedisLocks`] or [`RedLock`] to [`synod_lock::open`].
+//! - [`LockSettings`] has their prefix and quarantine.
+//! - [`RedisLimits`] is the store of distributed rate limiters.
+//! - [`driver`] connects by the crate `redis`. For another driver, implement [`Connection`].
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 extern crate alloc;
 

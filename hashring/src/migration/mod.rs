@@ -78,6 +78,7 @@ mod config;
 mod error;
 mod fencing;
 mod machine;
+#[cfg_attr(not(feature = "planted"), doc(hidden))]
 pub mod planted;
 mod record;
 mod task;

@@ -129,6 +129,7 @@ impl WalConfigBuilder {
 
     /// Plants a bug, which a test must detect.
     #[cfg(feature = "test-util")]
+    #[cfg_attr(docsrs, doc(hidden))]
     pub const fn plant(mut self, plant: super::PlantedBug) -> Self {
         self.config.plant = Some(plant);
         self

@@ -149,6 +149,7 @@ pub use os_directory::OsDirectory;
 #[doc(hidden)]
 pub use os_directory::OsDirectory as Disk;
 #[cfg(feature = "test-util")]
+#[cfg_attr(docsrs, doc(hidden))]
 pub use planted::PlantedBug;
 #[cfg(not(feature = "test-util"))]
 use planted::PlantedBug;

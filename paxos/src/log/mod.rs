@@ -96,6 +96,7 @@ mod message;
 mod multi;
 mod node;
 mod peer;
+#[cfg_attr(not(feature = "planted"), doc(hidden))]
 pub mod planted;
 mod prepare;
 mod proposal;

@@ -110,6 +110,7 @@ mod job;
 mod machine;
 mod message;
 mod node;
+#[cfg_attr(not(feature = "planted"), doc(hidden))]
 pub mod planted;
 mod proposer;
 mod purge;
