@@ -25,7 +25,7 @@ pub(crate) fn commands(tree: &Tree) -> Vec<String> {
 }
 
 /// The fenced blocks of a document: language and contents.
-fn blocks(text: &str) -> Vec<(&str, String)> {
+pub(crate) fn blocks(text: &str) -> Vec<(&str, String)> {
     let mut found = Vec::new();
     let mut open: Option<(&str, String)> = None;
     for line in text.lines() {
@@ -67,6 +67,44 @@ pub(crate) fn links(tree: &Tree) -> Vec<String> {
     complaints
 }
 
+/// The documentation of a crate is shown without the repository, so a relative link is dead there.
+pub(crate) fn comment_links(tree: &Tree) -> Vec<String> {
+    let mut complaints = Vec::new();
+    for package in tree.published() {
+        for (path, text) in tree.files(&package.path("src/"), ".rs") {
+            for (number, line) in text.lines().map(str::trim_start).enumerate() {
+                if !line.starts_with("///") && !line.starts_with("//!") {
+                    continue;
+                }
+                let links = line.split("](").skip(1).chain(line.split("]: ").skip(1));
+                for target in links.filter_map(|rest| rest.split([')', '#', ' ']).next()) {
+                    let is_file = target.contains('/') || target.ends_with(".md");
+                    if is_file && !target.contains("://") {
+                        complaints.push(format!("{path}:{}: a link to {target}", number + 1));
+                    }
+                }
+            }
+        }
+    }
+    complaints
+}
+
+/// The project has no public host and nothing is published, so a web address with its name would
+/// belong to a stranger.
+pub(crate) fn addresses(tree: &Tree) -> Vec<String> {
+    let mut complaints = Vec::new();
+    for (path, text) in tree.files("", "") {
+        for rest in text.split("https://").skip(1) {
+            let is_end = |c: char| c.is_whitespace() || ")>\"`".contains(c);
+            let address = rest.split(is_end).next().unwrap_or_default();
+            if address.contains("synod") {
+                complaints.push(format!("{path}: {address} is not ours"));
+            }
+        }
+    }
+    complaints
+}
+
 /// Where a link in a document of `dir` leads.
 fn resolve(dir: &str, target: &str) -> String {
     let mut parts: Vec<&str> = dir.split('/').filter(|part| !part.is_empty()).collect();
@@ -80,7 +118,7 @@ fn resolve(dir: &str, target: &str) -> String {
     parts.join("/")
 }
 
-/// Source files that a comment or document names, as paths between backticks.
+/// Source files and pages that a comment or document names, as paths between backticks.
 pub(crate) fn named_files(tree: &Tree) -> Vec<String> {
     let packages: Vec<_> = tree.members().into_iter().chain(tree.excluded()).collect();
     let mut complaints = Vec::new();
@@ -115,10 +153,13 @@ fn has_function(tree: &Tree, name: &str) -> bool {
     files.any(|(path, text)| path.ends_with(&file) && text.contains(&function))
 }
 
-/// A source file in a directory; one without is named after a pattern, not after itself.
+/// A source file or a page in a directory; one without is named after a pattern, not after itself.
 fn is_path(name: &str) -> bool {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "/_-.".contains(c);
-    name.ends_with(".rs") && name.contains('/') && !name.contains("..") && name.chars().all(plain)
+    // Other capitals are placeholders.
+    let name = name.replace("README", "").replace("CHANGELOG", "");
+    let is_file = name.ends_with(".rs") || name.ends_with(".md");
+    is_file && name.contains('/') && !name.contains("..") && name.chars().all(plain)
 }
 
 /// Each block of Rust in these pages stands in a file that is compiled, apart from its layout.

@@ -15,6 +15,7 @@ mod lexer;
 mod manifests;
 mod modules;
 mod published;
+mod readmes;
 mod sources;
 mod tree;
 
@@ -52,6 +53,11 @@ pub const RULES: &[Rule] = &[
         "the README is the crate documentation",
         published::readme_is_docs,
     ),
+    rule("docs.rs shows the features of users", published::docs_rs),
+    rule("changelogs have versions", published::changelogs),
+    rule("links of a README work on every site", readmes::links),
+    rule("examples of a README hide nothing", readmes::hidden_lines),
+    rule("a README begins with a whole program", readmes::quick_start),
     rule("only known foreign crates are exported", published::exports),
     rule("files are short", sources::length),
     rule("no two modules need each other", modules::circles),
@@ -66,6 +72,8 @@ pub const RULES: &[Rule] = &[
     ),
     rule("code in the guide is compiled", documents::quotations),
     rule("links lead somewhere", documents::links),
+    rule("doc comments link to no file", documents::comment_links),
+    rule("we name no address for synod", documents::addresses),
     rule("files that are named are there", documents::named_files),
 ];
 

@@ -27,6 +27,12 @@ const MOST: usize = 5;
 /// The limit of crates.io for the length of a keyword.
 const KEYWORD: usize = 20;
 
+/// Features that only our own tests enable.
+const INTERNAL_FEATURES: &[&str] = &["fuzzing", "planted"];
+
+/// The attribute with which rustdoc names the features that an item needs.
+const DOC_CFG: &str = "#![cfg_attr(docsrs, feature(doc_cfg))]";
+
 /// What cargo packages lies inside the crate: licences too.
 pub(crate) fn files(tree: &Tree) -> Vec<String> {
     let mut complaints = Vec::new();
@@ -53,7 +59,7 @@ pub(crate) fn files(tree: &Tree) -> Vec<String> {
     complaints
 }
 
-/// What the registry and docs.rs show.
+/// What the registry shows.
 pub(crate) fn metadata(tree: &Tree) -> Vec<String> {
     let root = tree.root();
     let shared = root
@@ -92,9 +98,6 @@ pub(crate) fn metadata(tree: &Tree) -> Vec<String> {
         for word in categories.iter().filter(|word| !CATEGORIES.contains(word)) {
             complain(format!("`{word}` is no category that fits (published.rs)"));
         }
-        if !docs_show_all_features(&package) {
-            complain("`[package.metadata.docs.rs] all-features = true` is missing".into());
-        }
     }
     complaints
 }
@@ -111,11 +114,65 @@ fn is_keyword(word: &str) -> bool {
         && word.chars().all(plain)
 }
 
-fn docs_show_all_features(package: &Package) -> bool {
-    let docs = package
-        .field("metadata")
-        .and_then(|metadata| metadata.get("docs")?.get("rs"));
-    docs.and_then(|docs| docs.get("all-features")?.as_bool()) == Some(true)
+/// docs.rs builds all features but those for our own tests, and marks each item with the features
+/// that it needs.
+pub(crate) fn docs_rs(tree: &Tree) -> Vec<String> {
+    let mut complaints = Vec::new();
+    for package in tree.published() {
+        let shown = features_on_docs_rs(&package);
+        for feature in features(&package) {
+            let is_internal = INTERNAL_FEATURES.contains(&feature);
+            if shown.contains(&feature) == is_internal {
+                let verb = if is_internal { "shows" } else { "lacks" };
+                let path = package.path("Cargo.toml");
+                complaints.push(format!("{path}: docs.rs {verb} the feature {feature}"));
+            }
+        }
+        let path = package.path("src/lib.rs");
+        if !tree.text(&path).is_some_and(|text| text.contains(DOC_CFG)) {
+            complaints.push(format!("{path} has no line `{DOC_CFG}`"));
+        }
+    }
+    complaints
+}
+
+fn features(package: &Package) -> Vec<&str> {
+    let table = package.manifest.get("features").and_then(Value::as_table);
+    let names = table.into_iter().flatten().map(|(name, _)| name.as_str());
+    names.filter(|name| *name != "default").collect()
+}
+
+fn features_on_docs_rs(package: &Package) -> Vec<&str> {
+    let setting = |key| package.field("metadata")?.get("docs")?.get("rs")?.get(key);
+    if setting("all-features").and_then(Value::as_bool) == Some(true) {
+        features(package)
+    } else {
+        strings(setting("features"))
+    }
+}
+
+/// Each section of a changelog is a version, and the first one is that of the workspace.
+pub(crate) fn changelogs(tree: &Tree) -> Vec<String> {
+    let root = tree.root();
+    let current = root
+        .get("workspace")
+        .and_then(|workspace| workspace.get("package")?.get("version")?.as_str())
+        .unwrap_or_default();
+    let mut complaints = Vec::new();
+    for package in tree.published() {
+        let path = package.path("CHANGELOG.md");
+        let lines = tree.text(&path).unwrap_or_default().lines();
+        let headings: Vec<&str> = lines.filter_map(|line| line.strip_prefix("## ")).collect();
+        if headings.first() != Some(&current) {
+            complaints.push(format!("{path} does not begin with `## {current}`"));
+        }
+        for heading in headings {
+            if heading.split('.').any(|part| part.parse::<u32>().is_err()) {
+                complaints.push(format!("{path}: `{heading}` is not a version"));
+            }
+        }
+    }
+    complaints
 }
 
 /// One text for both, whose examples are tested.

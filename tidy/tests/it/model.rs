@@ -8,6 +8,7 @@ members = ["core", "raft", "sim", "examples/*"]
 exclude = ["bench"]
 
 [workspace.package]
+version = "0.2.0"
 categories = ["algorithms"]
 
 [workspace.lints.rust]
@@ -35,6 +36,35 @@ cargo test --workspace
 See [core](core/README.md#there), [the web](https://example.org/) and [an item](synod_core::Machine).
 ";
 
+/// The README of a published crate.
+fn crate_readme(name: &str) -> String {
+    format!(
+        r#"# A crate
+
+```sh
+cargo add {name} --git "$SYNOD" -F serde
+cargo add tokio
+```
+
+```rust
+#[tokio::main]
+async fn main() {{ [1][0]; }}
+```
+
+## Its `own` limits
+
+See [above](#its-own-limits), [the web](https://example.org/), `[u8]` and `core/README.md`.
+"#
+    )
+}
+
+const LIB: &str = r#"#![doc = include_str!("../README.md")]
+//! See [`Bytes`], [an item](crate::Bytes#a/b) and [the web](https://example.org/).
+#![cfg_attr(docsrs, feature(doc_cfg))]
+#![no_std]
+pub use bytes::Bytes;
+"#;
+
 /// The manifest of a published crate.
 pub(crate) fn manifest(name: &str, dependencies: &str) -> String {
     format!(
@@ -51,6 +81,7 @@ all-features = true
 
 [features]
 default = []
+serde = []
 {dependencies}
 [lints]
 workspace = true
@@ -100,13 +131,15 @@ tokio = { version = \"1\", optional = true }
     ];
     for (dir, manifest) in crates {
         tree.put(&format!("{dir}/Cargo.toml"), manifest);
-        tree.put(&format!("{dir}/README.md"), "# A crate\n\n```\n```\n");
-        tree.put(&format!("{dir}/CHANGELOG.md"), "# Changes");
+        tree.put(
+            &format!("{dir}/README.md"),
+            crate_readme(&format!("synod-{dir}")),
+        );
+        tree.put(&format!("{dir}/CHANGELOG.md"), "## 0.2.0\n## 0.1.0\n");
         tree.put(&format!("{dir}/LICENSE-MIT"), "mit");
         tree.put(&format!("{dir}/LICENSE-APACHE"), "apache");
         tree.put(&format!("{dir}/examples/one.rs"), "fn main() {}");
-        let lib = "#![doc = include_str!(\"../README.md\")]\n#![no_std]\npub use bytes::Bytes;\n";
-        tree.put(&format!("{dir}/src/lib.rs"), lib);
+        tree.put(&format!("{dir}/src/lib.rs"), LIB);
     }
     let words = "// todo! dbg! #[ignore]\nfn my_todo() { \"unimplemented!()\"; }\n";
     tree.put("core/src/words.rs", words);

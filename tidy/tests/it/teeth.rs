@@ -219,9 +219,96 @@ const CASES: &[Case] = &[
         "description",
     ),
     (
-        "published crates describe themselves",
-        |tree| replace(tree, "core/Cargo.toml", "all-features = true", ""),
-        "all-features",
+        "docs.rs shows the features of users",
+        |tree| {
+            replace(
+                tree,
+                "core/Cargo.toml",
+                "all-features = true",
+                "features = []",
+            )
+        },
+        "lacks the feature serde",
+    ),
+    (
+        "docs.rs shows the features of users",
+        |tree| replace(tree, "core/Cargo.toml", "serde = []", "planted = []"),
+        "shows the feature planted",
+    ),
+    (
+        "docs.rs shows the features of users",
+        |tree| replace(tree, "core/src/lib.rs", "doc_cfg", "other"),
+        "core/src/lib.rs has no line",
+    ),
+    (
+        "changelogs have versions",
+        |tree| replace(tree, "Cargo.toml", "0.2.0", "0.3.0"),
+        "does not begin with `## 0.3.0`",
+    ),
+    (
+        "changelogs have versions",
+        |tree| replace(tree, "sim/CHANGELOG.md", "0.1.0", "0.1.0 (next)"),
+        "`0.1.0 (next)` is not a version",
+    ),
+    (
+        "links of a README work on every site",
+        |tree| replace(tree, "sim/README.md", "#its-own-limits", "../README.md"),
+        "the link to ../README.md",
+    ),
+    (
+        "links of a README work on every site",
+        |tree| replace(tree, "sim/README.md", "## Its", "## Our"),
+        "the link to #its-own-limits",
+    ),
+    (
+        "links of a README work on every site",
+        |tree| replace(tree, "sim/README.md", "`[u8]`", "[`Plan`]"),
+        "only rustdoc resolves",
+    ),
+    (
+        "examples of a README hide nothing",
+        |tree| replace(tree, "sim/README.md", "#[tokio", "# #[tokio"),
+        "hides `# #[tokio::main]`",
+    ),
+    (
+        "a README begins with a whole program",
+        |tree| replace(tree, "sim/README.md", "```sh", "```text"),
+        "the first two blocks",
+    ),
+    (
+        "a README begins with a whole program",
+        |tree| replace(tree, "sim/README.md", "add tokio", "test"),
+        "`cargo test` is not",
+    ),
+    (
+        "a README begins with a whole program",
+        |tree| replace(tree, "sim/README.md", "--git", "--path"),
+        "lacks --git",
+    ),
+    (
+        "a README begins with a whole program",
+        |tree| replace(tree, "sim/README.md", "synod-sim", "synod-core"),
+        "no line adds synod-sim",
+    ),
+    (
+        "a README begins with a whole program",
+        |tree| replace(tree, "sim/README.md", "fn main", "fn run"),
+        "no `fn main`",
+    ),
+    (
+        "doc comments link to no file",
+        |tree| replace(tree, "sim/src/lib.rs", "crate::Bytes", "../README.md"),
+        "sim/src/lib.rs:2: a link to ../README.md",
+    ),
+    (
+        "we name no address for synod",
+        |tree| replace(tree, "sim/README.md", "example.org/", "example.org/synod"),
+        "example.org/synod is not ours",
+    ),
+    (
+        "files that are named are there",
+        |tree| replace(tree, "sim/README.md", "core/README", "docs/gone"),
+        "docs/gone.md is not there",
     ),
     (
         "the README is the crate documentation",
