@@ -58,6 +58,10 @@ pub const RULES: &[Rule] = &[
     rule("links of a README work on every site", readmes::links),
     rule("examples of a README hide nothing", readmes::hidden_lines),
     rule("a README begins with a whole program", readmes::quick_start),
+    rule(
+        "directories in a README are there",
+        readmes::named_directories,
+    ),
     rule("only known foreign crates are exported", published::exports),
     rule("files are short", sources::length),
     rule("no two modules need each other", modules::circles),

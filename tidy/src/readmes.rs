@@ -6,6 +6,9 @@ use crate::documents::blocks;
 /// How an install line names the source of our crates, as long as no registry has them.
 const SOURCE: &str = r#" --git "$SYNOD""#;
 
+/// The beginnings by which a word in code font is known to be a path.
+const DIRECTORIES: &[&str] = &["bench/", "docs/", "examples/", "tests/"];
+
 /// Only links to a heading of the page and to the web work in all three places. A relative link is
 /// dead in rustdoc, and a link to an item is dead everywhere else.
 pub(crate) fn links(tree: &Tree) -> Vec<String> {
@@ -80,6 +83,23 @@ pub(crate) fn quick_start(tree: &Tree) -> Vec<String> {
         }
         found
     })
+}
+
+/// A README names directories in code font, since it cannot link to them.
+pub(crate) fn named_directories(tree: &Tree) -> Vec<String> {
+    let mut complaints = Vec::new();
+    for package in tree.published() {
+        let path = package.path("README.md");
+        let text = tree.text(&path).unwrap_or_default();
+        for name in text.split('`').skip(1).step_by(2) {
+            let name = name.trim_end_matches('/');
+            let is_path = DIRECTORIES.iter().any(|top| name.starts_with(top));
+            if is_path && !tree.has(name) && !tree.has(&package.path(name)) {
+                complaints.push(format!("{path}: {name} is not there"));
+            }
+        }
+    }
+    complaints
 }
 
 /// Applies `check` to the name and the README of each published crate.

@@ -296,6 +296,11 @@ const CASES: &[Case] = &[
         "no `fn main`",
     ),
     (
+        "directories in a README are there",
+        |tree| replace(tree, "sim/README.md", "core/README.md", "tests/gone"),
+        "tests/gone is not there",
+    ),
+    (
         "doc comments link to no file",
         |tree| replace(tree, "sim/src/lib.rs", "crate::Bytes", "../README.md"),
         "sim/src/lib.rs:2: a link to ../README.md",
