@@ -28,4 +28,4 @@ pub use outbox::Outbox;
 pub(crate) use outbox::OutputKind;
 pub use rng::{Rng, mix};
 pub use short_queue::ShortQueue;
-pub use time::{Instant, Wake};
+pub use time::{Backoff, Instant, Wake};

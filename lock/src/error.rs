@@ -1,8 +1,10 @@
 //! The errors of requests, of servers, and of held locks.
 
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
 use core::time::Duration;
+
+use synod_time::TimedOut;
 
 /// The error of a request. After a failed acquisition the caller holds nothing, and possible grants are being released.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -53,6 +55,12 @@ pub enum ServerError {
     /// The request has had no effect, and an operator must act. The text says how.
     #[error("the lock server cannot be used: {0}")]
     Unusable(String),
+}
+
+impl From<TimedOut> for ServerError {
+    fn from(late: TimedOut) -> Self {
+        Self::Unknown(late.to_string())
+    }
 }
 
 /// The reason why a holder must assume that another one has the lock.

@@ -4,15 +4,14 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs as _};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::channel::oneshot;
-use futures::future::{Either, select};
 use socket2::{SockRef, TcpKeepalive};
 use synod_core::{Clock, Instant};
 use synod_node::stream::{BoxStream, Network};
+use synod_time::timeout;
 
 use crate::error::StartError;
 
@@ -83,27 +82,14 @@ impl Runtime {
         self.sleep_until(self.now() + duration).await;
     }
 
-    /// Returns `None` if `future` takes longer than `within`.
-    pub(crate) async fn timeout<T>(
-        &self,
-        within: Duration,
-        future: impl Future<Output = T>,
-    ) -> Option<T> {
-        match select(pin!(future), pin!(self.sleep(within))).await {
-            Either::Left((output, _)) => Some(output),
-            Either::Right(_) => None,
-        }
-    }
-
     /// Fails with `TimedOut` if `future` takes longer than `within`.
     pub(crate) async fn timeout_io<T>(
         &self,
         within: Duration,
         future: impl Future<Output = io::Result<T>>,
     ) -> io::Result<T> {
-        self.timeout(within, future)
-            .await
-            .ok_or(io::ErrorKind::TimedOut)?
+        let result = timeout(self, within, future).await;
+        result.map_err(|_| io::ErrorKind::TimedOut)?
     }
 
     /// Listens at `address`, and returns the address that is bound.
@@ -145,10 +131,12 @@ impl Runtime {
         let share = within / u32::try_from(addresses.len().max(1)).unwrap_or(u32::MAX);
         let mut failure = io::ErrorKind::NotFound.into();
         for address in addresses {
-            match self.timeout(share, self.dial(&address.to_string())).await {
-                Some(Ok(stream)) => return Ok(stream),
-                Some(Err(error)) => failure = error,
-                None => failure = io::ErrorKind::TimedOut.into(),
+            match self
+                .timeout_io(share, self.dial(&address.to_string()))
+                .await
+            {
+                Ok(stream) => return Ok(stream),
+                Err(error) => failure = error,
             }
         }
         Err(failure)

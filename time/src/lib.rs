@@ -12,12 +12,14 @@ extern crate alloc;
 #[cfg(feature = "std")]
 extern crate std;
 
+mod backoff;
 mod clock;
 mod instant;
 #[cfg(feature = "quanta")]
 mod quanta;
 #[cfg(feature = "std")]
 mod system;
+mod timeout;
 #[cfg(feature = "tokio")]
 mod tokio;
 
@@ -25,7 +27,9 @@ mod tokio;
 pub use self::quanta::QuantaClock;
 #[cfg(feature = "tokio")]
 pub use self::tokio::TokioClock;
+pub use backoff::Backoff;
 pub use clock::{Clock, TimeSource};
 pub use instant::Instant;
 #[cfg(feature = "std")]
 pub use system::SystemClock;
+pub use timeout::{TimedOut, timeout};

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use synod_core::machine::Backoff;
 use synod_core::replication::Identified as _;
 use synod_core::{Instant, NodeId};
 
@@ -182,6 +183,6 @@ fn pause(node: &Node, failures: u32) -> Duration {
     };
     match failures.checked_sub(3) {
         None => Duration::ZERO,
-        Some(more) => timing.heartbeat.saturating_mul(1 << more.min(16)).min(most),
+        Some(more) => Backoff::new(timing.heartbeat, most).ceiling(more),
     }
 }

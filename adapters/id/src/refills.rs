@@ -8,14 +8,13 @@ use std::sync::Mutex;
 
 use futures::StreamExt as _;
 use futures::channel::mpsc;
-use futures::future::{Either, select};
-use synod_time::Clock;
+use synod_time::{Backoff, Clock, timeout};
 
 use crate::error::{Error, ReserveError};
 use crate::id::Id;
-use crate::sync::lock;
+use crate::sync::{lock, random};
 
-/// The pause after a refill. It doubles with each failure in a row.
+/// The longest pause after a refill. It doubles with each failure in a row.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
 
 /// The longest pause after a failure, and the interval at which an idle task checks whether a refill is due.
@@ -62,22 +61,19 @@ impl Refills {
     /// Refills until all clones of the generator are dropped, and repeats a failed refill after at most a second. It then tries
     /// once to free the worker number. The future may be dropped at any time: the number is then free when its reservation ends.
     pub async fn run(mut self) {
-        let mut pause = MIN_PAUSE;
+        let mut failures: u32 = 0;
         loop {
-            let mut next_check = self.clock.now() + MAX_PAUSE;
+            let mut idle = MAX_PAUSE;
             if self.job.is_due() {
                 let failure = self.job.refill().await.err();
-                pause = match failure {
-                    Some(_) => MAX_PAUSE.min(2 * pause),
-                    None => MIN_PAUSE,
-                };
+                failures = failure.as_ref().map_or(0, |_| failures.saturating_add(1));
                 *lock(&self.failure) = failure;
                 // Wake-ups do not shorten this pause, or each failed `next` would cause a request.
-                next_check = self.clock.now() + pause;
-                self.clock.sleep_until(next_check).await;
+                let pause = Backoff::new(MIN_PAUSE, MAX_PAUSE).delay(failures, random());
+                self.clock.sleep_until(self.clock.now() + pause).await;
+                idle = Duration::ZERO;
             }
-            let woken = select(self.wakeups.next(), self.clock.sleep_until(next_check));
-            if let Either::Left((None, _)) = woken.await {
+            if timeout(&*self.clock, idle, self.wakeups.next()).await == Ok(None) {
                 break;
             }
         }

@@ -12,8 +12,9 @@ use async_trait::async_trait;
 use futures::channel::{mpsc, oneshot};
 use futures::future::{self, FutureExt as _, Shared};
 use futures::stream::{BoxStream, StreamExt as _};
+use synod_time::{TokioClock, timeout};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use tokio_postgres::config::{Host, TargetSessionAttrs};
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{AsyncMessage, Client, Config, Socket};
@@ -179,7 +180,13 @@ where
     }
 
     async fn run(self, mut listeners: Listeners, ready: oneshot::Sender<Connected>) {
-        let connected = match timeout(self.timeout, self.config.connect(self.tls)).await {
+        let connected = match timeout(
+            &TokioClock::new(),
+            self.timeout,
+            self.config.connect(self.tls),
+        )
+        .await
+        {
             Ok(result) => result.map_err(|error| connect_error(error.into())),
             Err(_) => Err(SqlError::NotSent(format!(
                 "no connection within {:?}",
@@ -223,7 +230,7 @@ where
         tokio::spawn(async move {
             // Close first: a commit whose wait for a synchronous standby is cancelled reports success.
             let _aborted = (&mut link.task).await;
-            timeout(limit, token.cancel_query(tls)).await
+            timeout(&TokioClock::new(), limit, token.cancel_query(tls)).await
         });
     }
 }

@@ -5,7 +5,7 @@ use alloc::vec::{self, Vec};
 use core::mem;
 use core::time::Duration;
 
-use synod_core::machine::Rng;
+use synod_core::machine::{Backoff, Rng};
 use synod_time::Instant;
 
 use super::config::RelayConfig;
@@ -35,8 +35,9 @@ pub struct RelayMachine {
     pending: Option<Pending>,
     /// `None` before the first answer of the store.
     answered_at: Option<Instant>,
-    /// The wait after `answered_at`. It doubles while the store has no messages or fails.
-    pause: Duration,
+    /// The answers in a row that had no messages or were failures. Each doubles the wait after
+    /// `answered_at`.
+    idle_answers: u32,
     /// Whether the next request will probably find messages.
     has_more: bool,
     is_failing: bool,
@@ -92,7 +93,7 @@ impl RelayMachine {
             problems: VecDeque::new(),
             pending: None,
             answered_at: None,
-            pause: MIN_PAUSE,
+            idle_answers: 0,
             has_more: false,
             is_failing: false,
             has_succeeded: false,
@@ -130,16 +131,17 @@ impl RelayMachine {
         }
         // With a backlog, the store works on one half of the keys while the relay sends the other half.
         let is_half_free = self.active.len() <= self.config.concurrency / 2;
+        let idle = Backoff::new(MIN_PAUSE, self.config.poll_interval).ceiling(self.idle_answers);
         let pause = if self.active.len() >= self.config.concurrency {
             return None;
         } else if self.is_failing {
-            self.pause
+            idle
         } else if self.has_more && is_half_free {
             Duration::ZERO
         } else if self.has_more || !self.finished.is_empty() {
             MIN_PAUSE
         } else {
-            self.pause
+            idle
         };
         let pause = pause.min(self.config.poll_interval);
         Some(self.answered_at.map_or(Instant::START, |at| at + pause))
@@ -151,7 +153,7 @@ impl RelayMachine {
             return;
         };
         self.answered_at = Some(now);
-        self.pause = (self.pause * 2).min(self.config.poll_interval);
+        self.idle_answers = self.idle_answers.saturating_add(1);
         self.is_failing = answer.is_err();
         let Response { claims, has_more } = match answer {
             Ok(response) => response,
@@ -160,7 +162,7 @@ impl RelayMachine {
         self.has_succeeded = true;
         self.has_more |= has_more || claims.len() >= request.max_keys;
         if !claims.is_empty() || !request.settlements.is_empty() {
-            self.pause = MIN_PAUSE;
+            self.idle_answers = 0;
         }
         // The store counts from a moment after `sent_at`, so the claims end here no later than there.
         let start = if planted!(ClaimCountsFromResponse) {
@@ -210,7 +212,7 @@ impl RelayMachine {
     /// Takes a hint that the store has new messages.
     pub const fn wake(&mut self) {
         if !self.is_failing {
-            self.pause = MIN_PAUSE;
+            self.idle_answers = 0;
         }
     }
 
@@ -294,7 +296,6 @@ fn verdict(config: &RelayConfig, rng: &mut Rng, error: &SendError, attempt: u32)
     if error.is_permanent || config.max_attempts.is_some_and(|limit| attempt >= limit) {
         return Verdict::DeadLetter(config.after_dead_letter);
     }
-    let factor = 2_u32.saturating_pow(attempt.saturating_sub(1));
-    let wait = (config.min_backoff * factor).min(config.max_backoff);
-    Verdict::Retry(wait - wait / 512 * rng.below(256) as u32)
+    let backoff = Backoff::new(config.min_backoff, config.max_backoff);
+    Verdict::Retry(backoff.delay(attempt.saturating_sub(1), rng.next_u64()))
 }

@@ -2,7 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 use core::any::Any;
 use core::fmt;
 use core::future::{pending, poll_fn};
@@ -14,7 +14,7 @@ use core::time::Duration;
 use futures::future::{Fuse, FutureExt as _};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use synod_core::machine::entropy;
-use synod_time::Clock;
+use synod_time::{Clock, timeout};
 
 use super::config::RelayConfig;
 use super::error::{Problem, SendError, StoreError};
@@ -22,7 +22,6 @@ use super::exchange::{Request, Response};
 use super::machine::{Action, RelayMachine, SendId};
 use super::message::Message;
 use super::store::OutboxStore;
-use crate::sync::within;
 
 /// A task that sends the messages of one subscription, at least once and in order for each key.
 #[must_use = "a relay sends nothing until it is run"]
@@ -139,9 +138,8 @@ async fn ask(
     clock: &dyn Clock,
     request: Request,
 ) -> Result<Response, StoreError> {
-    let limit = request.claim_ttl;
-    let answer = within(clock, limit, store.exchange(&request)).await;
-    answer.ok_or_else(|| StoreError::Unknown(format!("no answer within {limit:?}")))?
+    let answer = timeout(clock, request.claim_ttl, store.exchange(&request)).await;
+    answer.map_err(|late| StoreError::Unknown(late.to_string()))?
 }
 
 async fn attempt<E: Into<SendError>>(
@@ -149,14 +147,14 @@ async fn attempt<E: Into<SendError>>(
     clock: &dyn Clock,
     id: SendId,
     message: Message,
-    timeout: Duration,
+    limit: Duration,
 ) -> (SendId, Result<(), SendError>) {
     // A panic at one message would otherwise end each relay that claims its key, and with it all other keys.
     let sending = AssertUnwindSafe(async { send(message).await.map_err(Into::into) });
-    let result = match within(clock, timeout, sending.catch_unwind()).await {
-        Some(Ok(result)) => result,
-        Some(Err(panic)) => Err(format!("the send has panicked: {}", text(&*panic)).into()),
-        None => Err(format!("no acknowledgement within {timeout:?}").into()),
+    let result = match timeout(clock, limit, sending.catch_unwind()).await {
+        Ok(Ok(result)) => result,
+        Ok(Err(panic)) => Err(format!("the send has panicked: {}", text(&*panic)).into()),
+        Err(_) => Err(format!("no acknowledgement within {limit:?}").into()),
     };
     (id, result)
 }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::convert::Infallible;
 use core::time::Duration;
 
-use synod_core::machine::{Envelope, LinkId, Outbox, Wake, mix};
+use synod_core::machine::{Backoff, Envelope, LinkId, Outbox, Wake, mix};
 use synod_core::{Instant, NodeId};
 
 use super::config::Config;
@@ -168,7 +168,7 @@ impl Context {
 
     /// Returns the wait after an attempt, and counts it.
     pub(super) fn backoff(&self, id: TransactionId, attempts: &mut u32) -> Duration {
-        let wait = self.config.retry_interval * (1 << (*attempts).min(4));
+        let wait = Backoff::up_to_times(self.config.retry_interval, 16).ceiling(*attempts);
         *attempts = attempts.saturating_add(1);
         self.jittered(wait, id.sequence ^ u64::from(*attempts) << 32)
     }

@@ -3,6 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use synod_core::NodeId;
+use synod_core::machine::Backoff;
 
 use super::context::{Context, Note, Timer};
 use super::id::{Horizon, TransactionId};
@@ -222,7 +223,8 @@ impl Led {
         if !matches!(self.phase, Phase::Preempted(_)) {
             // The wait must outgrow a whole ballot, or leaders on a slow network would preempt each other forever.
             self.preemptions = self.preemptions.saturating_add(1);
-            let wait = cx.config.retry_interval * (1 << self.preemptions.min(12));
+            let wait =
+                Backoff::up_to_times(cx.config.retry_interval, 4096).ceiling(self.preemptions);
             cx.set_timer(Timer::Leader(id), cx.jittered(wait, promised.round));
         }
         self.phase = Phase::Preempted(promised);

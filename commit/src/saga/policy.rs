@@ -4,7 +4,7 @@ use alloc::format;
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
-use synod_core::machine::mix;
+use synod_core::machine::{Backoff, mix};
 
 use crate::InvalidSetting;
 
@@ -48,10 +48,8 @@ impl Policy {
     }
 
     pub(super) fn backoff(&self, seed: u64, failures: u32) -> Duration {
-        let factor = 2_u32.saturating_pow(failures.saturating_sub(1));
-        let full = self.backoff_min.saturating_mul(factor);
-        let full = full.min(self.backoff_max);
-        full - full / 512 * u32::from(mix(seed, failures.into()).to_le_bytes()[0])
+        let backoff = Backoff::new(self.backoff_min, self.backoff_max);
+        backoff.delay(failures.saturating_sub(1), mix(seed, failures.into()))
     }
 }
 

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use futures::future::{self, BoxFuture, FutureExt as _, join_all};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use synod_core::Encode as _;
+use synod_time::timeout;
 
 use super::definition::{Call, Saga};
 use super::error::Error;
@@ -22,7 +23,6 @@ use super::shared::Shared;
 use super::step::StepError;
 use super::store::{Change, Row, State};
 use crate::InvalidSetting;
-use crate::sync::within;
 
 /// A repeated write saves the wait for a takeover after a broken connection.
 const WRITE_ATTEMPTS: u32 = 3;
@@ -215,13 +215,13 @@ impl Runner {
     }
 
     async fn call(&self, saga: &Saga, call: Call) -> Result<Bytes, StepError> {
-        let timeout = saga.timeouts[call.step];
-        let work = within(&*self.shared.clock, timeout, async {
+        let limit = saga.timeouts[call.step];
+        let work = timeout(&*self.shared.clock, limit, async {
             (saga.handler)(call).await
         });
         let failure = match AssertUnwindSafe(work).catch_unwind().await {
-            Ok(Some(answer)) => return answer,
-            Ok(None) => format!("no answer within {timeout:?}"),
+            Ok(Ok(answer)) => return answer,
+            Ok(Err(late)) => late.to_string(),
             Err(panic) => {
                 let text = panic.downcast_ref::<String>().map(String::as_str);
                 let text = text.or_else(|| panic.downcast_ref().copied());

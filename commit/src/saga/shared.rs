@@ -8,13 +8,12 @@ use core::task::Poll;
 use core::time::Duration;
 
 use futures::task::AtomicWaker;
-use synod_time::Clock;
+use synod_time::{Clock, timeout};
 
 use super::error::Error;
 use super::policy::check_duration;
 use super::store::SagaStore;
 use crate::InvalidSetting;
-use crate::sync::within;
 
 /// The settings of one process.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -50,9 +49,8 @@ impl Shared {
         &self,
         request: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        let limit = self.config.store_timeout;
-        let answer = within(&*self.clock, limit, request).await;
-        answer.unwrap_or_else(|| Err(Error::Unknown(format!("no answer within {limit:?}"))))
+        let answer = timeout(&*self.clock, self.config.store_timeout, request).await;
+        answer.map_err(|late| Error::Unknown(late.to_string()))?
     }
 
     pub(super) async fn read<T>(

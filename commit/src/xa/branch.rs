@@ -5,6 +5,7 @@ use alloc::format;
 use alloc::string::ToString as _;
 
 use futures::channel::oneshot;
+use synod_time::Backoff;
 
 use super::error::Error;
 use super::party::AnyParty;
@@ -117,11 +118,12 @@ impl Task<'_> {
         let mut may_have_finished = own.is_none();
         // No limit counts the tasks of aborts, so they give up. The next scan that lists the branch begins another.
         let limit = if decision == Decision::Commit {
-            usize::MAX
+            u32::MAX
         } else {
             3
         };
-        for attempts in (0..4).chain(core::iter::repeat(4)).take(limit) {
+        let backoff = Backoff::up_to_times(setup.config.retry_interval, 16);
+        for attempts in 0..limit {
             let completion = match own.take() {
                 Some((branch, _attempt)) => setup.limited(branch.finish(decision)).await,
                 None => setup.limited(resource.finish(self.xid, decision)).await,
@@ -156,9 +158,7 @@ impl Task<'_> {
                 }
                 return;
             }
-            setup
-                .sleep(setup.config.retry_interval * (1 << attempts))
-                .await;
+            setup.sleep(backoff.ceiling(attempts)).await;
         }
     }
 

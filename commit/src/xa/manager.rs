@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use futures::channel::oneshot;
+use synod_time::timeout;
 
 use super::driver::Shared;
 use super::error::Error;
@@ -15,7 +16,7 @@ use super::status::{Metrics, Status};
 use super::transaction::Transaction;
 use super::xid::Xid;
 use crate::protocol::{Decision, TransactionId};
-use crate::sync::{lock, within};
+use crate::sync::lock;
 
 /// The transaction manager of one process, from [`Builder::open`](super::Builder::open). Clones are cheap.
 #[derive(Clone)]
@@ -37,20 +38,15 @@ impl Manager {
             Err(error) => return Outcome::RolledBack(Cause::Manager(error)),
         };
         let setup = &self.shared.setup;
-        match within(
-            setup.clock(),
-            setup.config.transaction_timeout,
-            work(&mut transaction),
-        )
-        .await
-        {
-            Some(Ok(value)) => transaction.commit().await.with(value),
-            Some(Err(error)) => {
+        let limit = setup.config.transaction_timeout;
+        match timeout(setup.clock(), limit, work(&mut transaction)).await {
+            Ok(Ok(value)) => transaction.commit().await.with(value),
+            Ok(Err(error)) => {
                 transaction.rollback().await;
                 Outcome::RolledBack(Cause::Application(error))
             }
             // A statement is still running, and a request to roll back would wait for it.
-            None => Outcome::RolledBack(Cause::Expired),
+            Err(_) => Outcome::RolledBack(Cause::Expired),
         }
     }
 

@@ -16,10 +16,9 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use synod_core::{Decode, DecodeError, Encode};
 use synod_lock::{Linearizable, LockStore};
-use synod_time::Clock;
+use synod_time::{Clock, timeout};
 
 use crate::protocol::{FORMAT, check_format};
-use crate::sync::within;
 
 /// How long a read waits for the other stores when a majority has answered.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(250);
@@ -76,11 +75,10 @@ impl Stores {
         store: usize,
         request: BoxFuture<'_, Result<T, synod_lock::ServerError>>,
     ) -> Result<T, String> {
-        let result = within(&*self.clock, self.timeout, request).await;
-        let result = result.map_or_else(
-            || Err(format!("no answer within {:?}", self.timeout)),
-            |result| result.map_err(|error| error.to_string()),
-        );
+        let result = match timeout(&*self.clock, self.timeout, request).await {
+            Ok(result) => result.map_err(|error| error.to_string()),
+            Err(late) => Err(late.to_string()),
+        };
         result.map_err(|error| format!("store {}: {error}", store + 1))
     }
 
@@ -170,7 +168,7 @@ impl Log {
             } else {
                 STRAGGLER_WAIT
             };
-            let Some(Some(result)) = within(&*self.stores.clock, limit, reads.next()).await else {
+            let Ok(Some(result)) = timeout(&*self.stores.clock, limit, reads.next()).await else {
                 errors.push(format!(
                     "{} of the stores answer more than {STRAGGLER_WAIT:?} after the others",
                     reads.len()

@@ -11,7 +11,7 @@ use core::time::Duration;
 use std::sync::Mutex;
 
 use futures::future::{FutureExt as _, join_all};
-use synod_time::{Clock, Instant};
+use synod_time::{Clock, Instant, timeout};
 
 use super::error::Error;
 use super::party::AnyParty;
@@ -21,7 +21,7 @@ use super::seat::Seat;
 use super::status::Metrics;
 use super::xid::Xid;
 use crate::protocol::{Config, TransactionId};
-use crate::sync::{lock, within};
+use crate::sync::lock;
 
 pub(super) struct Setup {
     pub(super) log: Log,
@@ -75,16 +75,10 @@ impl Setup {
     /// Limits a request to a party. The error describes a time-out, or a panic, which would otherwise end the driver of each
     /// process that recovers the branch.
     pub(super) async fn limited<T>(&self, request: impl Future<Output = T>) -> Result<T, String> {
-        let limit = self.config.vote_timeout;
-        match within(
-            self.clock(),
-            limit,
-            AssertUnwindSafe(request).catch_unwind(),
-        )
-        .await
-        {
-            Some(result) => result.map_err(|_| "its resource manager has panicked".into()),
-            None => Err(format!("no answer within {limit:?}")),
+        let request = AssertUnwindSafe(request).catch_unwind();
+        match timeout(self.clock(), self.config.vote_timeout, request).await {
+            Ok(result) => result.map_err(|_| "its resource manager has panicked".into()),
+            Err(late) => Err(late.to_string()),
         }
     }
 

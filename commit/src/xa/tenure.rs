@@ -15,6 +15,7 @@ use futures::channel::oneshot;
 use futures::task::AtomicWaker;
 use synod_core::machine::{Envelope, Link, LinkId, Output, WriteId};
 use synod_core::{Encode as _, Instant, Machine as _, NodeId};
+use synod_time::timeout;
 
 use super::error::Error;
 use super::outcome::{Cause, DoubtId, Outcome};
@@ -26,7 +27,7 @@ use super::setup::Setup;
 use super::status::Incident;
 use super::xid::Xid;
 use crate::protocol::{self, Decision, Event, Message, Node, Reason, Record, TransactionId, Vote};
-use crate::sync::{lock, within};
+use crate::sync::lock;
 
 const LINK: LinkId = LinkId(1);
 
@@ -196,7 +197,7 @@ impl Tenure {
         let setup = &self.setup;
         loop {
             let has_changed = self.until(|state| state.write.is_some() || !state.syncs.is_empty());
-            within(setup.clock(), setup.lease / 4, has_changed).await;
+            _ = timeout(setup.clock(), setup.lease / 4, has_changed).await;
             match self.write(holder).await {
                 Ok(()) => {}
                 Err(Failure::Fenced) => return,

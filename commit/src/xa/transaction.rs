@@ -10,6 +10,7 @@ use core::fmt;
 use futures::channel::oneshot;
 use futures::future::join_all;
 use synod_core::Machine as _;
+use synod_time::timeout;
 
 use super::error::Error;
 use super::outcome::{Cause, Outcome};
@@ -18,7 +19,6 @@ use super::resource::{Branch, ResourceManager};
 use super::tenure::{Caller, Tenure, Work};
 use crate::error::InvalidSetting;
 use crate::protocol::{Decision, Rejected, TransactionId};
-use crate::sync::within;
 
 /// An open transaction. Dropping it rolls it back.
 #[must_use = "dropping a transaction rolls it back"]
@@ -105,10 +105,10 @@ impl Transaction {
         };
         let setup = &self.tenure.setup;
         let outcome = loop {
-            match within(setup.clock(), setup.config.vote_timeout, &mut outcome).await {
-                Some(outcome) => break outcome.expect("each caller is answered"),
+            match timeout(setup.clock(), setup.config.vote_timeout, &mut outcome).await {
+                Ok(outcome) => break outcome.expect("each caller is answered"),
                 // The time-outs of the machine end this wait even if the driver does not run.
-                None => self.tenure.update(|state| state.node.tick(state.now)),
+                Err(_) => self.tenure.update(|state| state.node.tick(state.now)),
             }
         };
         if !matches!(outcome, Outcome::InDoubt(_)) {

@@ -12,7 +12,7 @@ use super::{
     RequestId, Session,
 };
 use crate::codec::Decode;
-use crate::machine::{Instant, LogIndex, NodeId, mix};
+use crate::machine::{Backoff, Instant, LogIndex, NodeId, mix};
 use crate::replicated_log::SessionToken;
 use crate::session::protected_session_nonce;
 use crate::session::{ClientId, SessionResponse};
@@ -111,8 +111,8 @@ impl Client {
         pending.attempts += 1;
         // Each time-out is longer than the last. Otherwise a large command on a slow link would be
         // sent again and again before the first copy arrives.
-        let factor = 1 << pending.timeouts.min(5);
-        let until = now + self.config.attempt_timeout.saturating_mul(factor);
+        let timeouts = Backoff::up_to_times(self.config.attempt_timeout, 32);
+        let until = now + timeouts.ceiling(pending.timeouts);
         pending.phase = Phase::Sent { to, until };
         let attempt = pending.attempts;
         let request = ClientRequest { id, attempt, call };

@@ -5,7 +5,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::{ClientConfig, RequestId};
-use crate::machine::{Instant, NodeId, mix};
+use crate::machine::{Backoff, Instant, NodeId, mix};
 use crate::replicated_log::ReadLevel;
 use crate::session::ClientId;
 
@@ -119,14 +119,12 @@ impl Pending {
     /// Starts the next pause. It doubles each time and is shortened by jitter to between one half
     /// and all of that. The same seed gives the same pauses.
     pub(super) fn pause(&mut self, now: Instant, config: &ClientConfig) {
-        let doubled = config.backoff_min.saturating_mul(1 << self.pauses.min(20));
+        let backoff = Backoff::new(config.backoff_min, config.backoff_max);
+        let earlier = self.pauses;
         self.pauses += 1;
-        let full = doubled.min(config.backoff_max);
-        let nanos = u64::try_from(full.as_nanos()).unwrap_or(u64::MAX);
         let draw = mix(mix(config.seed, self.id.0), u64::from(self.pauses));
-        let pause = nanos / 2 + draw % (nanos / 2 + 1);
         self.phase = Phase::Paused {
-            until: now + Duration::from_nanos(pause),
+            until: now + backoff.delay(earlier, draw),
         };
     }
 }

@@ -1,7 +1,7 @@
 //! Time as an argument: the driver tells a machine the time, and the machine says when it needs to
 //! run.
 
-pub use synod_time::Instant;
+pub use synod_time::{Backoff, Instant};
 
 /// A request for a call of [`Machine::tick`](crate::machine::Machine::tick), with its reason.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]

@@ -10,7 +10,7 @@ use core::time::Duration;
 use std::sync::Mutex;
 
 use futures::stream::{self, BoxStream, StreamExt as _};
-use synod_core::machine::mix;
+use synod_core::machine::{Backoff, mix};
 use synod_core::{Clock, Decode as _, Encode as _, Instant};
 
 use super::server::{Backend, LockServer};
@@ -26,6 +26,9 @@ const POLL: Duration = Duration::from_millis(50);
 
 /// The most conflicts of one request.
 const MAX_CONFLICTS: u32 = 24;
+
+/// The pauses after conflicts.
+const CONFLICTS: Backoff = Backoff::up_to_times(Duration::from_millis(1), 512);
 
 /// The most locks whose leases a client times. To forget one only delays a take-over.
 const MAX_OBSERVED: usize = 100_000;
@@ -149,7 +152,7 @@ impl<S: LockStore> LockServer for Versioned<S> {
                         request.owner.client.0 as u64 ^ request.owner.serial,
                         conflicts.into(),
                     );
-                    let pause = Duration::from_micros(jitter % (1_000 << doublings.min(9)));
+                    let pause = CONFLICTS.delay_from(Duration::ZERO, doublings, jitter);
                     self.clock.sleep_until(self.clock.now() + pause).await;
                 }
                 continue;

@@ -7,8 +7,9 @@ use alloc::vec::Vec;
 use core::convert::Infallible;
 use core::time::Duration;
 
-use synod_core::machine::{Envelope, LinkId, Output, mix};
+use synod_core::machine::{Backoff, Envelope, LinkId, Output, mix};
 use synod_core::{Instant, NodeId};
+use synod_time::TimedOut;
 
 use super::config::Config;
 use super::message::{Call, Event, Message};
@@ -79,13 +80,12 @@ impl Context {
     }
 
     pub(super) fn timed_out(&self, ttl: Duration) -> ServerError {
-        ServerError::Unknown(format!("no answer within {:?}", self.timeout(ttl)))
+        TimedOut(self.timeout(ttl)).into()
     }
 
     /// Returns a pause that doubles with each failure, and differs between clients.
     pub(super) fn backoff(&self, failures: u32, limit: Duration) -> Duration {
-        let pause = (BACKOFF * (1 << failures.min(16))).min(limit);
-        pause - pause / 2 * (mix(self.client.0 as u64, self.serial) % 256) as u32 / 256
+        Backoff::new(BACKOFF, limit).delay(failures, mix(self.client.0 as u64, self.serial))
     }
 
     /// Sends the operation that `operation` returns for each server. Returns the number of this round.

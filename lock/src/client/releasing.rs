@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use synod_core::Instant;
-use synod_core::machine::Ticket;
+use synod_core::machine::{Backoff, Ticket};
 
 use super::context::{Context, Reply, has_no_effect};
 use super::message::Event;
@@ -65,10 +65,9 @@ impl Releasing {
         context.send_round(&self.name, owner, |server| {
             (self.servers[server] != Progress::Done).then_some(Operation::Release(release))
         });
-        let pause = context.timeout(self.ttl).min(self.ttl / 4);
-        let pause = pause
-            .max(Duration::from_millis(1))
-            .saturating_mul(1 << self.rounds.min(5));
+        let first = context.timeout(self.ttl).min(self.ttl / 4);
+        let backoff = Backoff::up_to_times(first.max(Duration::from_millis(1)), 32);
+        let pause = backoff.ceiling(self.rounds);
         self.rounds += 1;
         (context.now + pause).min(self.began + self.ttl)
     }

@@ -5,10 +5,10 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use futures::future::{FutureExt as _, join_all};
+use synod_time::timeout;
 
 use super::locks::Locks;
 use crate::backend::LockServer;
-use crate::backend::sync::within;
 use crate::error::{Error, ServerError};
 use crate::fence::Strength;
 use crate::protocol::{LeaseInfo, LeaseState, Operation, Outcome, Owner, Request};
@@ -124,7 +124,7 @@ impl<S: Strength> Locks<S> {
                 shared.request_timeout,
                 ask(Arc::clone(server)),
             );
-            async move { within(&*clock, limit, request).await }
+            async move { timeout(&*clock, limit, request).await? }
         }));
         let (sender, results) = futures::channel::oneshot::channel();
         let job = requests.map(|results| drop(sender.send(results)));

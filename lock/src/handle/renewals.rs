@@ -16,9 +16,10 @@ use futures::stream::{
 use synod_core::io::Ticketed as _;
 use synod_core::machine::{Envelope, LinkId, Output};
 use synod_core::{Instant, Machine as _, NodeId};
+use synod_time::timeout;
 
 use super::shared::{Job, Running, Shared};
-use crate::backend::sync::{lock, within};
+use crate::backend::sync::lock;
 use crate::client::{Call, LockClient, Message};
 use crate::error::ServerError;
 use crate::protocol::{Operation, Owner};
@@ -205,12 +206,9 @@ impl Driver<'_> {
             self.requests.push(
                 async move {
                     let limit = shared.request_timeout.saturating_mul(LATE_TIMEOUTS);
-                    let result = within(
-                        &*shared.clock,
-                        limit,
-                        shared.servers[server].execute(&call.request),
-                    )
-                    .await;
+                    let answer = shared.servers[server].execute(&call.request);
+                    let result = timeout(&*shared.clock, limit, answer).await;
+                    let result = result.unwrap_or_else(|late| Err(late.into()));
                     (index, Message::Reply(call, result))
                 }
                 .boxed(),

@@ -8,6 +8,7 @@ use core::time::Duration;
 use futures::FutureExt as _;
 use synod_core::replicated_log::PeerStatus;
 use synod_core::{Change, Instant, LogIndex, NodeId, Refusal, Rejected, Role, Status};
+use synod_time::timeout;
 
 use super::request::Request;
 use super::successor::other_leader;
@@ -166,12 +167,9 @@ impl<'a> Reconfiguration<'a> {
 
     /// Takes steps until the goal is reached or the time has ended.
     async fn reach(mut self, goal: Goal) -> Result<(), MembershipError> {
-        let clock = &self.handle.shared.clock;
-        let alarm = clock.sleep_until(self.began + self.within);
-        let outcome = futures::select_biased! {
-            outcome = self.take_steps(goal).fuse() => Some(outcome),
-            () = alarm.fuse() => None,
-        };
+        let clock = &*self.handle.shared.clock;
+        let left = (self.began + self.within).since(clock.now());
+        let outcome = timeout(clock, left, self.take_steps(goal)).await;
         outcome.unwrap_or(Err(self.obstacle))
     }
 

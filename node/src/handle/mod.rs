@@ -26,6 +26,7 @@ use std::sync::Mutex;
 use bytes::Bytes;
 use synod_core::replicated_log::{Entry, SnapshotMeta};
 use synod_core::{Change, Clock, LogIndex, NodeId, ReadLevel, Refusal, Rejected, Status};
+use synod_time::timeout;
 
 pub use crate::error::{
     CommittedError, MembershipError, ProposeError, ReadError, SnapshotError, Stopped,
@@ -289,9 +290,7 @@ impl Handle {
         mut condition: impl FnMut(&Status) -> bool,
         within: Duration,
     ) -> Result<Status, WaitError> {
-        let clock = &self.shared.clock;
         let mut watcher = self.shared.status.watch();
-        let mut alarm = pin!(clock.sleep_until(clock.now() + within));
         self.shared
             .request_status()
             .map_err(|Stopped| WaitError::Stopped)?;
@@ -302,18 +301,16 @@ impl Handle {
                         return Poll::Ready(Ok(Arc::unwrap_or_clone(status)));
                     }
                     Some(_) => {}
-                    None => return Poll::Ready(Err(Some(WaitError::Stopped))),
+                    None => return Poll::Ready(Err(WaitError::Stopped)),
                 }
             }
-            alarm.as_mut().poll(cx).map(|()| Err(None))
+            Poll::Pending
         });
-        let found = found.await;
-        found.map_err(|error| {
-            error.unwrap_or_else(|| WaitError::TimedOut {
-                within,
-                last: watcher.into_last(),
-            })
-        })
+        let found = timeout(&*self.shared.clock, within, found).await;
+        found.map_err(|_| WaitError::TimedOut {
+            within,
+            last: watcher.into_last(),
+        })?
     }
 
     /// Subscribes to the events of this node from now on.

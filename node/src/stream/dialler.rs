@@ -13,6 +13,7 @@ use std::io;
 use futures::future::{Either, select};
 use futures::stream::{FuturesUnordered, StreamExt};
 use synod_core::machine::mix;
+use synod_time::{Backoff, timeout};
 
 use super::shared::Shared;
 use super::table::{Need, Target};
@@ -38,9 +39,10 @@ impl<'a, M> Dialler<'a, M> {
 
     /// Waits for the backoff of the target. Returns `false` if it must no longer be dialled.
     pub(crate) async fn wait(&self) -> bool {
-        let wait = pin!(self.shared.sleep(self.backoff()));
-        let outdated = pin!(self.until(Target::outdated));
-        matches!(select(outdated, wait).await, Either::Right(_))
+        let outdated = self.until(Target::outdated);
+        timeout(&*self.shared.clock, self.backoff(), outdated)
+            .await
+            .is_err()
     }
 
     /// Returns the delay before the next attempt.
@@ -56,16 +58,11 @@ impl<'a, M> Dialler<'a, M> {
         let Some(doublings) = self.target.failures.checked_sub(1) else {
             return head_start;
         };
-        let full = timing
-            .backoff_min
-            .saturating_mul(1 << doublings.min(20))
-            .min(timing.backoff_max);
         let draw = mix(
             self.shared.boot ^ self.target.peer.0,
             u64::from(self.target.failures),
         );
-        // Subtracts a random part of up to a half, in 1024 steps.
-        head_start + full - full * u32::try_from(draw % 1024).unwrap_or(0) / 2048
+        head_start + Backoff::new(timing.backoff_min, timing.backoff_max).delay(doublings, draw)
     }
 
     /// Opens a stream to the target. Gives up when the peer gets another address or is removed, or
@@ -102,7 +99,7 @@ impl<'a, M> Dialler<'a, M> {
             }
             let first = attempts.next();
             let outcome = match coming.peek() {
-                Some(_) => self.shared.within(delay, first).await,
+                Some(_) => timeout(&*self.shared.clock, delay, first).await.ok(),
                 None => Some(first.await),
             };
             match outcome {

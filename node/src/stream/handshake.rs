@@ -18,6 +18,7 @@ use bytes::BytesMut;
 use futures::io::{AsyncReadExt, AsyncWriteExt};
 use synod_core::machine::ClusterKey;
 use synod_core::{Decode, DecodeError, Encode, NodeId};
+use synod_time::timeout;
 
 use super::dialler::Dialler;
 use super::hello::{self, Groups, KeyedHello, NEWEST, Opening, PROTOCOL, Renewal};
@@ -188,10 +189,8 @@ async fn in_time<M, T>(
     job: impl Future<Output = Result<T, Unlinked>>,
 ) -> Result<T, Unlinked> {
     let limit = shared.config.timing.handshake;
-    match shared.within(limit, job).await {
-        Some(done) => done,
-        None => Err(HandshakeError::Timeout(limit).into()),
-    }
+    let done = timeout(&*shared.clock, limit, job).await;
+    done.map_err(|_| HandshakeError::Timeout(limit))?
 }
 
 /// Agrees with the peer that this connection is the link, after both hellos were accepted.
@@ -389,7 +388,7 @@ impl<M> Shared<M> {
                 while matches!(stream.read(&mut rest).await, Ok(1..)) {}
             }
         };
-        self.within(self.config.timing.linger, closing).await;
+        _ = timeout(&*self.clock, self.config.timing.linger, closing).await;
     }
 }
 

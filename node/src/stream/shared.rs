@@ -10,7 +10,7 @@ use core::time::Duration;
 use std::hash::RandomState;
 use std::sync::Mutex;
 
-use futures::future::{BoxFuture, Either, select};
+use futures::future::BoxFuture;
 use futures::task::AtomicWaker;
 use synod_core::machine::{ClusterKey, LinkId};
 use synod_core::{Clock, Instant, NodeId};
@@ -93,19 +93,6 @@ impl<M> Shared<M> {
         let clock: Arc<dyn Clock> = Arc::clone(&self.clock);
         let at = clock.now() + self.config.timing.keepalive;
         Box::pin(async move { clock.sleep_until(at).await })
-    }
-
-    /// Returns the result of `job`, or `None` if it takes longer than `time`.
-    pub(crate) async fn within<T>(
-        &self,
-        time: Duration,
-        job: impl Future<Output = T>,
-    ) -> Option<T> {
-        let sleep = core::pin::pin!(self.sleep(time));
-        match select(core::pin::pin!(job), sleep).await {
-            Either::Left((done, _)) => Some(done),
-            Either::Right(_) => None,
-        }
     }
 
     /// Waits until the dialler of this entry must dial. Returns `None` when the dialler is no

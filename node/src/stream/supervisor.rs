@@ -11,6 +11,7 @@ use core::time::Duration;
 use futures::future::{AbortHandle, Abortable, BoxFuture};
 use futures::stream::{self, FuturesUnordered, Stream, StreamExt};
 use synod_core::{Decode, Encode, NodeId};
+use synod_time::timeout;
 
 use super::connection::Connection;
 use super::dialler::Dialler;
@@ -66,7 +67,7 @@ where
     }
     shared.release_network();
     let remaining = poll_fn(|cx| poll_links(&shared, &mut tasks, cx));
-    shared.within(shared.config.timing.linger, remaining).await;
+    _ = timeout(&*shared.clock, shared.config.timing.linger, remaining).await;
     // The links are dropped first, so that their ends are announced before the end of the
     // transport.
     drop(tasks);

@@ -27,7 +27,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use synod_core::machine::Ticket;
+use synod_core::machine::{Backoff, Ticket};
 use synod_core::replicated_log::Entry;
 use synod_core::replication::LocalLog as _;
 use synod_core::{Instant, LogIndex, NodeId};
@@ -83,7 +83,7 @@ pub(crate) struct Pause {
 impl Pause {
     /// Begins a pause of eight election rounds, and of twice as many each further time.
     pub(crate) fn begin(&mut self, now: Instant, round: Duration) {
-        let wait = round.saturating_mul(8 << self.times.min(6));
+        let wait = Backoff::up_to_times(round.saturating_mul(8), 64).ceiling(self.times);
         self.times += 1;
         self.until = Some(now + wait);
     }

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use synod_core::machine::ShortQueue;
+use synod_core::machine::{Backoff, ShortQueue};
 use synod_core::replication::{LinkWindow, Round};
 use synod_core::{Instant, LogIndex, NodeId};
 
@@ -118,7 +118,7 @@ impl Peer {
     /// Takes messages for lost after a time-out: two election rounds at first, and longer each time, because more
     /// messages would not make a slow disk faster. Gives up a removed peer that has not answered for as long.
     pub(crate) fn retry(&mut self, now: Instant, round: Duration) {
-        let timeout = round.saturating_mul(2 << self.timeouts.min(4));
+        let timeout = Backoff::up_to_times(round.saturating_mul(2), 16).ceiling(self.timeouts);
         self.linked &= self.leaving.is_none() || now.since(self.heard) < timeout;
         let Some(oldest) = self.in_flight.front() else {
             return;

@@ -2,6 +2,7 @@
 
 use alloc::collections::BTreeMap;
 
+use synod_core::machine::Backoff;
 use synod_core::{Instant, NodeId};
 use synod_quorum::NodeSet;
 
@@ -9,8 +10,8 @@ use super::node::Node;
 use super::planted::planted;
 use super::{Body, Config, Value, Vote};
 
-/// The number of times that the learner's time-out doubles.
-const DOUBLINGS: u32 = 6;
+/// The longest wait between two questions, as a multiple of the first.
+const MAX_FACTOR: u32 = 64;
 
 /// The learner of one node (*Paxos Made Simple*, §2.3).
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
@@ -79,7 +80,7 @@ impl Learner {
         }
         let turn = self.asked;
         self.asked = turn.wrapping_add(1);
-        let wait = node.config.timing.learn * (1 << turn.min(DOUBLINGS));
+        let wait = Backoff::up_to_times(node.config.timing.learn, MAX_FACTOR).ceiling(turn);
         self.deadline = Some(node.now + wait);
         if turn.is_multiple_of(2) {
             self.ask(node);

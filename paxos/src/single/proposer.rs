@@ -4,7 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use synod_core::machine::{Ticket, Wake, mix};
+use synod_core::machine::{Backoff, Ticket, Wake, mix};
 use synod_core::{Instant, NodeId};
 
 use super::message::may_open;
@@ -468,10 +468,8 @@ fn silent(config: &Config, heard: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
 /// Returns a random wait from a range that doubles with each refusal: a hash of the seed, the
 /// ballot's round and the number of refusals.
 fn back_off(config: &Config, ballot: Ballot, refused: u32) -> Duration {
-    let (min, max) = (config.timing.back_off_min, config.timing.back_off_max);
-    let limit = min.saturating_mul(2_u32.saturating_pow(refused.saturating_add(1)));
-    let spread = limit.min(max).saturating_sub(min);
-    let spread = u64::try_from(spread.as_nanos()).unwrap_or(u64::MAX);
+    let timing = &config.timing;
     let draw = mix(mix(config.seed, ballot.round), u64::from(refused));
-    min + Duration::from_nanos(draw.checked_rem(spread).unwrap_or(0))
+    let backoff = Backoff::new(timing.back_off_min, timing.back_off_max);
+    backoff.delay_from(timing.back_off_min, refused.saturating_add(1), draw)
 }

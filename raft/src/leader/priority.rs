@@ -3,6 +3,9 @@
 
 use alloc::vec::Vec;
 
+use core::time::Duration;
+
+use synod_core::machine::Backoff;
 use synod_core::replication::IdentityRules as _;
 use synod_core::{Instant, NodeId};
 
@@ -48,7 +51,7 @@ impl Preferred {
         } else {
             node.config.timing.election_max.saturating_mul(2)
         };
-        if now.since(since) < wait.saturating_mul(1 << failed) {
+        if now.since(since) < Backoff::new(wait, Duration::MAX).ceiling(failed) {
             return None;
         }
         self.0 = None;

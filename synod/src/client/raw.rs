@@ -10,6 +10,7 @@ use futures::stream::{self, BoxStream, StreamExt as _};
 use synod_core::client::{ClientAnswer, ClientError, RequestId};
 use synod_core::{Clock as _, LogIndex, ReadLevel, SessionToken};
 use synod_node::client::{ClientCallError, ClientReply};
+use synod_time::{Backoff, timeout};
 
 use super::Route;
 use super::sessions::{Counted, Sessions};
@@ -167,15 +168,17 @@ impl RawClient {
             unless,
         };
         let wait = unless.map_or(Duration::ZERO, |_| LONG_POLL);
-        let (mut until, mut attempt) = (runtime.now() + wait + self.timeout, ATTEMPT);
+        let mut until = runtime.now() + wait + self.timeout;
+        let mut timeouts = 0;
         while runtime.now() < until {
             route.check_running()?;
             let at = replica.load(Relaxed) % nodes.len();
             let call = route.call(nodes[at], Call::Recent(asked.clone()));
+            let attempt = Backoff::new(ATTEMPT, Duration::MAX).ceiling(timeouts);
             let within = attempt.saturating_add(wait).min(until.since(runtime.now()));
-            let response = runtime.timeout(within, call).await;
+            let response = timeout(runtime, within, call).await.ok();
             if response.is_none() {
-                attempt = attempt.saturating_mul(2);
+                timeouts += 1;
             }
             match response
                 .and_then(Result::ok)
@@ -186,7 +189,8 @@ impl RawClient {
                 }
                 Some(ClientAnswer::Refused(why)) => return Err(RequestError::Refused(why)),
                 Some(ClientAnswer::Busy) if unless.is_some() => {
-                    (until, attempt) = (runtime.now() + wait + self.timeout, ATTEMPT)
+                    until = runtime.now() + wait + self.timeout;
+                    timeouts = 0;
                 }
                 Some(_) | None => {
                     replica.store(at + 1, Relaxed);

@@ -5,6 +5,7 @@ use std::io::{self, Read as _};
 use bytes::Bytes;
 use synod_core::ReadLevel;
 use synod_node::backup::Backup;
+use synod_time::timeout;
 
 use super::Endpoint;
 use crate::wire::{CHUNK_TIMEOUT, Framed, Response};
@@ -20,13 +21,10 @@ pub(super) async fn send(
 ) -> io::Result<()> {
     let runtime = &endpoint.runtime;
     let refused = |why| Response::Refused(None, why);
-    let last = match runtime
-        .timeout(CHUNK_TIMEOUT, endpoint.node.backup(level))
-        .await
-    {
-        None => refused("the node has not frozen its state in time".into()),
-        Some(Err(error)) => refused(error.to_string()),
-        Some(Ok(mut backup)) => loop {
+    let last = match timeout(runtime, CHUNK_TIMEOUT, endpoint.node.backup(level)).await {
+        Err(_) => refused("the node has not frozen its state in time".into()),
+        Ok(Err(error)) => refused(error.to_string()),
+        Ok(Ok(mut backup)) => loop {
             match runtime.unblock(move || next_chunk(backup)).await {
                 Ok(Some((chunk, rest))) => {
                     if let Err(error) = runtime

@@ -48,9 +48,8 @@ pub(crate) async fn accept(
             let why = "this node serves as many clients as it may, and all of them are busy";
             // The buffer of a new connection has room for this answer. A client with TLS sees a failed handshake.
             let mut framed = Framed::new(incoming.stream);
-            runtime
-                .timeout(HANDSHAKE, framed.send(&Response::Refused(None, why.into())))
-                .await;
+            let refusal = Response::Refused(None, why.into());
+            _ = runtime.timeout_io(HANDSHAKE, framed.send(&refusal)).await;
         }
     }
 }
@@ -64,9 +63,9 @@ async fn serve(
 ) -> io::Result<()> {
     let secured = endpoint
         .runtime
-        .timeout(HANDSHAKE, security.accept(stream))
+        .timeout_io(HANDSHAKE, security.accept(stream))
         .await;
-    let mut framed = Framed::new(secured.ok_or(io::ErrorKind::TimedOut)??.stream);
+    let mut framed = Framed::new(secured?.stream);
     let mut under_way = FuturesUnordered::new();
     let mut watchdog = Watchdog::new(&endpoint.runtime);
     let backup = poll_fn(|cx| {

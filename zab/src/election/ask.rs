@@ -9,6 +9,7 @@
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
+use synod_core::machine::Backoff;
 use synod_core::{Instant, NodeId};
 
 use super::{Candidacy, Election, Recipients, View};
@@ -141,8 +142,7 @@ impl Election for AskAll {
         self.candidacy.waited = true;
         if !view.is_quorum_with(self.answers.keys().copied()) {
             // Answers that arrive after their round do not count. The round trip may be longer than the interval.
-            let longer = self.interval.saturating_mul(2);
-            self.interval = longer.min(view.timing.notification_max);
+            self.interval = Backoff::new(self.interval, view.timing.notification_max).ceiling(1);
         }
         self.ask_again(view)
     }

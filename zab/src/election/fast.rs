@@ -3,6 +3,7 @@
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
+use synod_core::machine::Backoff;
 use synod_core::{Instant, NodeId};
 
 use super::{Candidacy, Election, Recipients, View};
@@ -168,10 +169,7 @@ impl Election for FastLeaderElection {
         self.candidacy.waited = true;
         // Peers that have not answered do not count any more, and the voters may have changed.
         self.revise(view);
-        self.interval = self
-            .interval
-            .saturating_mul(2)
-            .min(view.timing.notification_max);
+        self.interval = Backoff::new(self.interval, view.timing.notification_max).ceiling(1);
         self.resend_at = view.now + self.interval;
         Recipients::All
     }

@@ -6,15 +6,16 @@ use alloc::sync::Arc;
 use core::convert::Infallible;
 use core::fmt::Display;
 use core::hash::Hash;
+use core::pin::pin;
 use core::time::Duration;
 use std::sync::{PoisonError, RwLock};
 
 use futures::channel::oneshot;
-use synod_time::{Clock, Instant};
+use futures::future::select;
+use synod_time::{Clock, Instant, timeout};
 
 use super::changes::{Changes, Version};
 use crate::concurrent::Cache;
-use crate::concurrent::sync::until;
 
 /// The state of a coherent cache, for operators.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -63,9 +64,9 @@ impl<K: Hash + Eq + Clone, V: Clone, C: Clock, L> Owner<K, V, C, L> {
         });
         let node = Arc::new(Node { cache, progress });
         let (follower, dropped) = oneshot::channel();
-        let follow = until(follow(Arc::clone(&node)), dropped);
+        let follow = follow(Arc::clone(&node));
         (Arc::new(Self { node, follower }), async {
-            _ = follow.await
+            _ = select(dropped, pin!(follow)).await
         })
     }
 
@@ -102,9 +103,9 @@ impl<K: Hash + Eq + Clone, V: Clone, C: Clock, L> Node<K, V, C, L> {
         let clock = self.cache.clock();
         let known = self.read(|progress| progress.known.map(|(version, _)| version));
         let asked = clock.now();
-        let answer = until(ask(known), clock.sleep_until(asked + limit)).await;
+        let answer = timeout(clock, limit, ask(known)).await;
         let changes = answer
-            .ok_or_else(|| format!("the change log has not answered within {limit:?}"))
+            .map_err(|_| format!("the change log has not answered within {limit:?}"))
             .and_then(|answer| {
                 answer.map_err(|error| format!("the change log has failed: {error}"))
             })

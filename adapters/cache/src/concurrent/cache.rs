@@ -87,8 +87,7 @@ impl<K: Hash + Eq + Clone, V: Clone, C: Clock> Cache<K, V, C> {
             Accept::LaterLoad => self.state.counters.add(Counter::Misses),
         }
         let read = Read::new(&self.state, &key, accept);
-        read.run(key, loader, |at| self.clock().sleep_until(at))
-            .await
+        read.run(key, loader, self.clock()).await
     }
 }
 
@@ -109,7 +108,7 @@ impl<K: Hash + Eq + Clone, V: Clone, C: TimeSource> Cache<K, V, C> {
         }
         let parker = Parker::new(self.clock());
         let read = Read::new(&self.state, &key, Accept::Cached);
-        let found = read.run(key, |key| ready(loader(key)), |at| parker.sleep_until(at));
+        let found = read.run(key, |key| ready(loader(key)), &parker);
         Ok(parker.block_on(found)?.value)
     }
 

@@ -6,14 +6,13 @@ use core::sync::atomic::Ordering::{Relaxed, SeqCst};
 
 use futures::FutureExt as _;
 use futures::channel::oneshot;
-use synod_time::{Instant, TimeSource};
+use synod_time::{Clock, Instant, TimeSource, timeout};
 
 use super::counters::Counter;
 use super::error::LoadError;
 use super::flights::{Flight, Outcome};
 use super::state::State;
 use super::store::Found;
-use super::sync::until;
 use crate::planted::planted;
 
 /// The values that a read may return.
@@ -81,17 +80,16 @@ impl<'a, K: Hash + Eq + Clone, V: Clone, C: TimeSource> Read<'a, K, V, C> {
         }
     }
 
-    /// Returns the value. `sleep` returns a future that completes at an instant.
-    pub(super) async fn run<E, F, S>(
+    /// Returns the value. `clock` tells the time of the cache, and can also wait.
+    pub(super) async fn run<E, F>(
         self,
         key: K,
         loader: impl FnOnce(K) -> F,
-        sleep: impl Fn(Instant) -> S,
+        clock: &impl Clock,
     ) -> Result<Found<V>, LoadError<E>>
     where
         E: Send + Sync + 'static,
         F: Future<Output = Result<V, E>>,
-        S: Future,
     {
         let timed_out = LoadError::TimedOut(self.state.settings.load_timeout);
         let mut earlier_hit = None;
@@ -106,18 +104,19 @@ impl<'a, K: Hash + Eq + Clone, V: Clone, C: TimeSource> Read<'a, K, V, C> {
                 Step::Wait(flight) => {
                     // The waiter has its own timer: the caller that loads may be blocked, or no longer polled.
                     let end = flight.deadline.min(self.deadline);
-                    let outcome = until(flight.outcome, sleep(end)).await;
-                    if let Some(Ok(outcome)) = outcome
+                    let outcome = timeout(clock, end.since(clock.now()), flight.outcome).await;
+                    if let Ok(Ok(outcome)) = outcome
                         && let Some(result) = self.share(flight.number, &outcome)
                     {
                         break result;
                     }
                 }
                 Step::Load(load) => {
-                    break match until(loader(key.clone()), sleep(load.deadline)).await {
-                        Some(Ok(value)) => Ok(load.succeed(&key, value)),
-                        Some(Err(error)) => Err(load.fail(error)),
-                        None => Err(timed_out),
+                    let loading = loader(key.clone());
+                    break match timeout(clock, load.deadline.since(clock.now()), loading).await {
+                        Ok(Ok(value)) => Ok(load.succeed(&key, value)),
+                        Ok(Err(error)) => Err(load.fail(error)),
+                        Err(_) => Err(timed_out),
                     };
                 }
             }

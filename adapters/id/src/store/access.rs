@@ -1,13 +1,11 @@
 //! Requests to a store: time-outs, the envelope of values, and the loop around a conditional write.
 
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
-use core::pin::pin;
 use core::time::Duration;
 
-use futures::future::{Either, select};
-use synod_time::Clock;
+use synod_time::{Backoff, Clock, timeout};
 
 use super::interface::Store;
 use crate::error::{InvalidSetting, ReserveError, StoreError};
@@ -18,6 +16,7 @@ use crate::sync::random;
 const FORMAT: &str = "synod-id 1 ";
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const CONFLICTS: Backoff = Backoff::up_to_times(Duration::from_millis(1), 512);
 const MAX_CONFLICTS: u32 = 24;
 const MAX_NAME_BYTES: usize = 200;
 
@@ -80,7 +79,7 @@ impl Access {
             if self.write(key, version, &content).await? {
                 return Ok(result);
             }
-            let pause = Duration::from_micros(random() % (1000 << conflicts.min(9)));
+            let pause = CONFLICTS.delay_from(Duration::ZERO, conflicts, random());
             self.clock.sleep_until(self.clock.now() + pause).await;
         }
         let why = format!("other processes have changed {key:?} during {MAX_CONFLICTS} attempts");
@@ -102,11 +101,8 @@ impl Access {
         request: impl Future<Output = Result<T, StoreError>>,
         late: fn(String) -> StoreError,
     ) -> Result<T, StoreError> {
-        let timeout = self.clock.sleep_until(self.clock.now() + REQUEST_TIMEOUT);
-        match select(pin!(request), timeout).await {
-            Either::Left((result, _)) => result,
-            Either::Right(_) => Err(late(format!("no answer within {REQUEST_TIMEOUT:?}"))),
-        }
+        let answer = timeout(&*self.clock, REQUEST_TIMEOUT, request).await;
+        answer.map_err(|timed_out| late(timed_out.to_string()))?
     }
 }
 

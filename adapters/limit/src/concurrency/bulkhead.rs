@@ -8,7 +8,7 @@ use core::time::Duration;
 use std::sync::Mutex;
 
 use futures::channel::oneshot;
-use futures::future::{Either, select};
+use synod_time::timeout;
 
 use super::error::{CallError, Refused};
 use super::limiter::{ConcurrencyLimiter, Permit, PermitExpired, Status};
@@ -203,14 +203,14 @@ impl Queued {
                 .bulkhead
                 .update(|state, now| (now, state.limiter.next_expiry()));
             let wake = expiry.map_or(self.until, |expiry| expiry.min(self.until));
-            match select(&mut self.granted, clock.sleep_until(wake)).await {
-                Either::Left((granted, _)) => {
+            match timeout(&**clock, wake.since(now), &mut self.granted).await {
+                Ok(granted) => {
                     // The time-out starts when the caller runs. After a pause, the permit may belong to another caller.
                     let mut guard = granted.ok()?;
                     return guard.renew().is_ok().then_some(guard);
                 }
-                Either::Right(_) if now >= self.until => return None,
-                Either::Right(_) => {}
+                Err(_) if now >= self.until => return None,
+                Err(_) => {}
             }
         }
     }

@@ -7,7 +7,7 @@ use core::future::poll_fn;
 use core::pin::pin;
 use core::time::Duration;
 
-use futures::future::{Either, select};
+use synod_time::timeout;
 
 use super::value::Deadline;
 use crate::Clock;
@@ -77,10 +77,8 @@ impl Scope {
             let _restore = Restore(CURRENT.replace(Some(self.clone())));
             work.as_mut().poll(context)
         });
-        match select(scoped, self.clock.sleep_until(self.deadline.instant())).await {
-            Either::Left((output, _)) => Ok(output),
-            Either::Right(_) => Err(DeadlineExceeded::Interrupted),
-        }
+        let output = timeout(&*self.clock, self.remaining(), scoped).await;
+        output.map_err(|_| DeadlineExceeded::Interrupted)
     }
 }
 

@@ -2,14 +2,12 @@
 
 use alloc::boxed::Box;
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 use core::fmt;
-use core::pin::pin;
 use core::time::Duration;
 use std::sync::Mutex;
 
-use futures::future::{Either, select};
-use synod_time::{Clock, Instant};
+use synod_time::{Clock, Instant, timeout};
 
 use super::request::{Error, Request, StoreError, Verdict};
 use super::store::Store;
@@ -196,20 +194,9 @@ impl Distributed {
         operation: Operation,
     ) -> Result<Allowance, Error> {
         let request = Request::new(format!("{}:{key}", self.name), quota, operation)?;
-        let now = self.clock.now();
-        lock(&self.state).admit(now)?;
-        let verdict = match select(
-            pin!(self.store.decide(&request)),
-            self.clock.sleep_until(now + self.timeout),
-        )
-        .await
-        {
-            Either::Left((verdict, _)) => verdict,
-            Either::Right(_) => Err(StoreError::Unknown(format!(
-                "no answer within {:?}",
-                self.timeout
-            ))),
-        };
+        lock(&self.state).admit(self.clock.now())?;
+        let verdict = timeout(&*self.clock, self.timeout, self.store.decide(&request)).await;
+        let verdict = verdict.unwrap_or_else(|late| Err(StoreError::Unknown(late.to_string())));
         lock(&self.state).observe(self.clock.now(), &verdict);
         Ok(Result::from(verdict?)?)
     }

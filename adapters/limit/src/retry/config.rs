@@ -3,6 +3,8 @@
 use alloc::format;
 use core::time::Duration;
 
+use synod_time::Backoff;
+
 use crate::InvalidSetting;
 use crate::resilience::check;
 
@@ -12,7 +14,7 @@ pub(super) const BUDGET_WINDOW: Duration = Duration::from_secs(10);
 /// The valid settings of retries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Config {
-    pub(super) backoff: Backoff,
+    pub(super) delays: Delays,
     pub(super) max_attempts: u32,
     pub(super) max_server_wait: Duration,
     pub(super) budget: Option<Budget>,
@@ -21,31 +23,29 @@ pub struct Config {
 impl Config {
     /// Returns a builder for the same delay before each retry, without jitter. The delay may be zero.
     pub const fn fixed(delay: Duration) -> ConfigBuilder {
-        ConfigBuilder::new(Backoff::Fixed(delay))
+        ConfigBuilder::new(Delays::Fixed(delay))
     }
 
     /// Returns a builder for delays with full jitter: each is uniform between zero and a ceiling. The ceiling is `first` before the
     /// first retry, and doubles up to `max`.
     pub const fn exponential(first: Duration, max: Duration) -> ConfigBuilder {
-        ConfigBuilder::new(Backoff::Exponential { first, max })
+        ConfigBuilder::new(Delays::Exponential { first, max })
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Backoff {
+pub(super) enum Delays {
     Fixed(Duration),
     Exponential { first: Duration, max: Duration },
 }
 
-impl Backoff {
+impl Delays {
     /// Returns the delay after the attempt with this number, from 1. `jitter` is uniform over all `u64`.
     pub(super) fn delay(self, attempt: u32, jitter: u64) -> Duration {
         match self {
             Self::Fixed(delay) => delay,
             Self::Exponential { first, max } => {
-                // A year is less than 2^55 ns, so neither the shift nor the product overflows.
-                let ceiling = (first.as_nanos() << (attempt - 1).min(64)).min(max.as_nanos());
-                Duration::from_nanos_u128((ceiling * u128::from(jitter)) >> 64)
+                Backoff::new(first, max).delay_from(Duration::ZERO, attempt - 1, jitter)
             }
         }
     }
@@ -71,9 +71,9 @@ impl Budget {
 pub struct ConfigBuilder(Config);
 
 impl ConfigBuilder {
-    const fn new(backoff: Backoff) -> Self {
+    const fn new(delays: Delays) -> Self {
         let builder = Self(Config {
-            backoff,
+            delays,
             max_attempts: 3,
             max_server_wait: Duration::from_secs(60),
             budget: None,
@@ -118,9 +118,9 @@ impl ConfigBuilder {
     /// or the budget allows no retry or more than 1,000 %.
     pub fn build(self) -> Result<Config, InvalidSetting> {
         let config = self.0;
-        match config.backoff {
-            Backoff::Fixed(delay) => check::at_least("the delay", delay, Duration::ZERO)?,
-            Backoff::Exponential { first, max } => {
+        match config.delays {
+            Delays::Fixed(delay) => check::at_least("the delay", delay, Duration::ZERO)?,
+            Delays::Exponential { first, max } => {
                 check::period("the first delay", first)?;
                 check::period("the longest delay", max)?;
                 if first > max {

@@ -99,7 +99,7 @@ impl RetryMachine {
             return Err(Stop::ServerWait { asked, max });
         }
         let jitter = FixedState::with_seed(self.seed).hash_one((attempts.call, attempts.failed));
-        let wait = asked + self.config.backoff.delay(attempts.failed, jitter);
+        let wait = asked + self.config.delays.delay(attempts.failed, jitter);
         if attempts.has_deadline_passed(self.now + wait) {
             return Err(Stop::Deadline);
         }

@@ -10,8 +10,9 @@ use futures::FutureExt as _;
 use mysql_async::prelude::{FromValue, Queryable as _};
 use mysql_async::{Conn, DriverError, Error, Opts, OptsBuilder, Row};
 use synod_commit::xa::{Completion, Decision, ResourceError, Xid};
+use synod_time::{TokioClock, timeout};
 use tokio::runtime::Handle;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::requirements::version_refusal;
 use super::statement::{code, describe};
@@ -78,7 +79,7 @@ impl Sessions {
 
     /// Opens a new connection.
     pub(super) async fn open(&self) -> Result<Conn, ResourceError> {
-        let conn = timeout(CONNECT_TIMEOUT, self.connect()).await;
+        let conn = timeout(&TokioClock::new(), CONNECT_TIMEOUT, self.connect()).await;
         conn.unwrap_or_else(|_| {
             let cause = format!("no connection within {CONNECT_TIMEOUT:?}");
             Err(ResourceError::Failed(self.at(&cause)))
@@ -207,7 +208,7 @@ impl Drop for KillOnDrop {
                 sleep(KILL_INTERVAL).await;
             }
         };
-        runtime.spawn(async { timeout(KILL_TIMEOUT, kill).await });
+        runtime.spawn(async { timeout(&TokioClock::new(), KILL_TIMEOUT, kill).await });
     }
 }
 

@@ -9,7 +9,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use futures::channel::oneshot;
 use futures::future::{self, BoxFuture, FutureExt as _};
 use synod_commit::xa::{Completion, Decision, ResourceError, Xid};
-use tokio::time::{Instant, timeout};
+use synod_time::{TokioClock, timeout};
+use tokio::time::Instant;
 use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
@@ -85,13 +86,14 @@ impl Sessions {
         {
             return Ok((session, rows));
         }
-        let session = match timeout(self.connect_timeout, (self.connect)()).await {
-            Ok(session) => session.map_err(|error| self.error(error))?,
-            Err(_) => {
-                let cause = format!("no connection within {:?}", self.connect_timeout);
-                return Err(ResourceError::Failed(self.at(&cause)));
-            }
-        };
+        let session =
+            match timeout(&TokioClock::new(), self.connect_timeout, (self.connect)()).await {
+                Ok(session) => session.map_err(|error| self.error(error))?,
+                Err(_) => {
+                    let cause = format!("no connection within {:?}", self.connect_timeout);
+                    return Err(ResourceError::Failed(self.at(&cause)));
+                }
+            };
         let rows = session.rows(sql).await.map_err(|error| self.error(error))?;
         Ok((session, rows))
     }
@@ -195,12 +197,16 @@ impl Session {
         let interrupt = async move {
             let cancel_until_idle = async {
                 let (token, mut idle) = (client.cancel_token(), pin!(client.check_connection()));
-                while timeout(CANCEL_INTERVAL, &mut idle).await.is_err() {
+                while timeout(&TokioClock::new(), CANCEL_INTERVAL, &mut idle)
+                    .await
+                    .is_err()
+                {
                     let _is_repeated = token.cancel_query(tls.clone()).await;
                 }
             };
             if dropped.await.is_ok() {
-                let _closes_anyway = timeout(CANCEL_TIMEOUT, cancel_until_idle).await;
+                let _closes_anyway =
+                    timeout(&TokioClock::new(), CANCEL_TIMEOUT, cancel_until_idle).await;
             }
         };
         tokio::spawn(async {

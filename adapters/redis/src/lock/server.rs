@@ -2,16 +2,15 @@
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
-use core::pin::pin;
 use core::sync::atomic::{AtomicBool, Ordering};
 use core::time::Duration;
 
-use futures::future::{Either, select};
 use futures::stream::{self, BoxStream, StreamExt as _};
 use synod_core::Clock;
 use synod_lock::backend::LockServer;
 use synod_lock::protocol::{ClientId, Operation, Outcome, Owner, Request, Terms, Waiting};
 use synod_lock::{Mode, ServerError};
+use synod_time::timeout;
 
 use super::reply;
 use super::roster::Roster;
@@ -187,17 +186,8 @@ impl Server {
         &self,
         request: impl Future<Output = Result<T, CommandError>>,
     ) -> Result<T, ServerError> {
-        let result = match select(
-            pin!(request),
-            self.clock.sleep_until(self.clock.now() + TIMEOUT),
-        )
-        .await
-        {
-            Either::Left((result, _)) => result,
-            Either::Right(_) => Err(CommandError::NoReply(format!(
-                "no answer within {TIMEOUT:?}"
-            ))),
-        };
+        let result = timeout(&*self.clock, TIMEOUT, request).await;
+        let result = result.unwrap_or_else(|late| Err(CommandError::NoReply(late.to_string())));
         result.map_err(|error| self.failure(error))
     }
 

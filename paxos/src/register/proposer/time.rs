@@ -1,5 +1,7 @@
 //! The proposer's timers: repeated requests, new attempts and time-outs.
 
+use synod_core::machine::Backoff;
+
 use super::{Ballot, Duration, Finished, Key, Node, Proposer, Purpose, Refusal, Round, Stage, mix};
 
 impl Proposer {
@@ -71,15 +73,9 @@ impl Proposer {
     /// with the number of conflicts, so that one of several competing proposers succeeds.
     pub(super) fn backoff(node: &Node, ballot: Ballot, conflicts: u32) -> Duration {
         let timing = &node.config.timing;
-        let factor = 2_u32.saturating_pow(conflicts.min(16));
-        let max = timing.backoff_min.saturating_mul(factor);
-        let spread = max
-            .min(timing.backoff_max)
-            .saturating_sub(timing.backoff_min);
-        let spread = u64::try_from(spread.as_nanos()).unwrap_or(u64::MAX);
         let draw = mix(node.config.seed, mix(ballot.round, u64::from(conflicts)));
-        let extra = if spread == 0 { 0 } else { draw % spread };
-        timing.backoff_min + Duration::from_nanos(extra)
+        let backoff = Backoff::new(timing.backoff_min, timing.backoff_max);
+        backoff.delay_from(timing.backoff_min, conflicts, draw)
     }
 
     /// Handles a change of the configuration. Answers in the old one do not count, and the caches'

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use synod_core::machine::Backoff;
 use synod_core::{Instant, LogIndex};
 
 /// The time-out for the slots that are open, and the measurement that it follows. A lost offer or vote delays all
@@ -96,8 +97,7 @@ impl Watch {
 
     /// Begins the next time-out, for the answers to what the leader has just asked: each one is longer.
     pub(super) fn retry(&mut self, last: LogIndex, now: Instant, heartbeat: Duration) {
-        let factor = 1 << self.attempts.1.min(8);
-        let timeout = self.timeout(heartbeat).saturating_mul(factor);
+        let timeout = Backoff::up_to_times(self.timeout(heartbeat), 256).ceiling(self.attempts.1);
         self.late = Some((last, now + timeout.min(heartbeat)));
     }
 

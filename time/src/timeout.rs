@@ -1,0 +1,65 @@
+//! The time limit of a future.
+
+use core::future::poll_fn;
+use core::pin::pin;
+use core::task::Poll;
+use core::time::Duration;
+
+use crate::Clock;
+
+/// Returns the output of `work`, or drops the work after `limit`, counted from the first poll.
+///
+/// An output that is ready is returned even if the limit has passed, since it says more than a
+/// time-out. The limit also ends work that always has more to do, as long as it returns to the
+/// executor.
+///
+/// ```
+/// use std::{future, time::Duration};
+/// use synod_time::{TokioClock, timeout};
+///
+/// # let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+/// # runtime.block_on(async {
+/// let clock = TokioClock::new();
+/// let late = timeout(&clock, Duration::from_millis(2), future::pending::<()>()).await;
+/// assert_eq!(late.unwrap_err().to_string(), "no answer within 2ms");
+/// # });
+/// ```
+///
+/// # Errors
+///
+/// [`TimedOut`]. The work has been polled, so it may have had an effect.
+pub async fn timeout<F: Future>(
+    clock: &(impl Clock + ?Sized),
+    limit: Duration,
+    work: F,
+) -> Result<F::Output, TimedOut> {
+    let deadline = clock.now() + limit;
+    let mut work = pin!(work);
+    // Work that is ready at once needs no timer.
+    let mut timer = None;
+    poll_fn(|context| {
+        if let Poll::Ready(output) = work.as_mut().poll(context) {
+            return Poll::Ready(Ok(output));
+        }
+        // The timer alone is not enough: in tokio it stays pending whenever busy work has used up
+        // the budget of the task (`the_limit_ends_work_that_is_always_busy`).
+        if clock.now() >= deadline {
+            return Poll::Ready(Err(TimedOut(limit)));
+        }
+        let timer = timer.get_or_insert_with(|| clock.sleep_until(deadline));
+        timer.as_mut().poll(context).map(|()| Err(TimedOut(limit)))
+    })
+    .await
+}
+
+/// The error of a [`timeout`], with its limit.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct TimedOut(pub Duration);
+
+impl core::fmt::Display for TimedOut {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "no answer within {:?}", self.0)
+    }
+}
+
+impl core::error::Error for TimedOut {}
