@@ -1,0 +1,145 @@
+//! The reports of one background task.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use synod_time::Instant;
+
+use crate::series::{Change, Series};
+
+const TARGET: &str = "synod::task";
+
+/// The shortest time between two lines of a task about failures, or about one kind of incident.
+const QUIET: Duration = Duration::from_secs(10);
+
+/// The reports of one background task, from its start until this value is dropped.
+///
+/// Every attempt is counted, but an outage does not flood the log: a task writes at most one line in
+/// 10 s about its failures, and one for each kind of incident. Each line has the `count` since the
+/// last one. The text of a cause is escaped, so it cannot forge a line.
+pub struct Task {
+    task: &'static str,
+    name: String,
+    series: Series,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    is_failing: bool,
+    /// Whether the last line about attempts was a warning, which a line about the recovery ends.
+    has_warned: bool,
+    failures: Throttle,
+    incidents: BTreeMap<&'static str, Throttle>,
+}
+
+impl Task {
+    /// Reports the start of a task. `task` says what it does, as `outbox_relay` does, and `name`
+    /// tells it from others that do the same. Both become labels, so take no name from a request.
+    #[must_use = "dropping a task reports its end"]
+    pub fn start(task: &'static str, name: impl Display) -> Self {
+        let name = name.to_string();
+        let series = Series::new(task, &name);
+        series.record(Change::Started);
+        tracing::debug!(target: TARGET, task, name, "started");
+        Self {
+            task,
+            name,
+            series,
+            state: Mutex::default(),
+        }
+    }
+
+    /// Reports an attempt that has succeeded.
+    pub fn succeeded(&self) {
+        let mut state = self.state();
+        self.series.record(Change::Succeeded);
+        if std::mem::take(&mut state.is_failing) {
+            self.series.record(Change::StoppedFailing);
+        }
+        if std::mem::take(&mut state.has_warned) {
+            tracing::info!(target: TARGET, task = self.task, name = self.name, "recovered");
+        }
+    }
+
+    /// Reports an attempt that has failed, and that the task repeats by itself.
+    pub fn failed(&self, now: Instant, cause: impl Display) {
+        let mut state = self.state();
+        self.series.record(Change::Failed);
+        if !std::mem::replace(&mut state.is_failing, true) {
+            self.series.record(Change::BeganFailing);
+        }
+        if let Some(count) = state.failures.admit(now) {
+            state.has_warned = true;
+            let cause = cause.to_string();
+            tracing::warn!(target: TARGET, task = self.task, name = self.name, count, cause, "failed");
+        }
+    }
+
+    /// Reports an attempt by its result.
+    pub fn attempted<T, E: Display>(&self, now: Instant, result: &Result<T, E>) {
+        match result {
+            Ok(_) => self.succeeded(),
+            Err(cause) => self.failed(now, cause),
+        }
+    }
+
+    /// Reports an event that no retry mends, such as a lost lock or a dead letter. `kind` becomes a
+    /// label. The lines that are held back go to the level `debug`.
+    pub fn incident(&self, now: Instant, kind: &'static str, cause: impl Display) {
+        self.series.record(Change::Incident(kind));
+        let Self { task, name, .. } = self;
+        let cause = cause.to_string();
+        let count = self.state().incidents.entry(kind).or_default().admit(now);
+        match count {
+            Some(count) => {
+                tracing::error!(target: TARGET, task, name, kind, count, cause, "incident")
+            }
+            None => tracing::debug!(target: TARGET, task, name, kind, cause, "incident"),
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.series.record(Change::Ended);
+        if self.state().is_failing {
+            self.series.record(Change::StoppedFailing);
+        }
+        tracing::info!(target: TARGET, task = self.task, name = self.name, "ended");
+    }
+}
+
+impl fmt::Debug for Task {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Task")
+            .field("task", &self.task)
+            .field("name", &self.name)
+            .finish_non_exhaustive()
+    }
+}
+
+/// The limit on the lines about one kind of event.
+#[derive(Default)]
+struct Throttle {
+    quiet_until: Instant,
+    unreported: u64,
+}
+
+impl Throttle {
+    /// Counts an event. Returns the events since the last line, if the next line is due.
+    fn admit(&mut self, now: Instant) -> Option<u64> {
+        self.unreported += 1;
+        if now < self.quiet_until {
+            return None;
+        }
+        self.quiet_until = now + QUIET;
+        Some(std::mem::take(&mut self.unreported))
+    }
+}
