@@ -1,5 +1,5 @@
-//! The interfaces to stores. Implement [`LockStore`], which has two required methods, unless the store can run the rules of a
-//! lock itself: then [`LockServer`] saves a round trip.
+//! The interfaces to stores. Implement [`synod_store::Store`], which has two required methods, unless
+//! the store can run the rules of a lock itself: then [`LockServer`] saves a round trip.
 
 mod memory;
 mod server;
@@ -10,5 +10,6 @@ mod wakeups;
 
 pub use memory::MemoryLocks;
 pub use server::{Backend, LockServer};
-pub use store::{LockStore, Record};
+pub use store::LockStore;
+pub use synod_store::Record;
 pub use wakeups::Wakeups;

@@ -1,6 +1,7 @@
 //! Suites that check a [`LockStore`] or any [`Backend`]. They use fresh names that begin with `conform/`, and take about a
 //! second. They cannot check that writes survive a crash or a failover.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
@@ -8,9 +9,10 @@ use core::fmt::Debug;
 use core::time::Duration;
 
 use bytes::Bytes;
-use futures::future::try_join_all;
 use synod_core::Clock;
 use synod_core::machine::entropy;
+pub use synod_store::conform::Violation;
+use synod_store::{Record, Store, StoreError};
 
 use crate::backend::{Backend, LockServer, LockStore};
 use crate::error::ServerError;
@@ -23,59 +25,33 @@ use crate::request::Mode;
 const SHORT: Duration = Duration::from_millis(300);
 const LONG: Duration = Duration::from_secs(120);
 
-/// A rule that a store has broken.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{rule}, but the store returned {found}")]
-pub struct Violation {
-    /// The rule.
-    pub rule: &'static str,
-    /// The answer of the store.
-    pub found: String,
-}
-
 type Checked<T = ()> = Result<T, Violation>;
 
-/// Checks the reads and conditional writes of a store, and then runs [`backend`] on it.
+/// Runs the [suite of a store](synod_store::conform), and then [`backend`].
 ///
 /// # Errors
 ///
 /// The first [`Violation`].
 pub async fn store(store: impl LockStore, clock: impl Clock + 'static) -> Checked {
-    let name = fresh_name();
-    let value = |writer: u8| Bytes::from_iter((0..=255).chain([writer]));
-    let first = store.read(&name).await?;
-    equal(
-        "an absent record is empty and has version 0",
-        (first.version, first.value.len()),
-        (0, 0),
-    )?;
-    for version in 0..3 {
-        equal(
-            "a write for a later version fails",
-            store.write(&name, version + 1, value(0)).await?,
-            false,
-        )?;
-        let written =
-            try_join_all((0..8).map(|writer| store.write(&name, version, value(writer)))).await?;
-        equal(
-            "one of concurrent writes succeeds",
-            written.iter().filter(|won| **won).count(),
-            1,
-        )?;
-        let winner = written.iter().take_while(|won| !**won).count() as u8;
-        let record = store.read(&name).await?;
-        equal(
-            "a read returns the last write",
-            (record.version, record.value),
-            (version + 1, value(winner)),
-        )?;
-        equal(
-            "a store tells the time always or never",
-            record.now.is_some(),
-            first.now.is_some(),
-        )?;
+    let store = AsStore(store);
+    synod_store::conform::check(&store).await?;
+    backend(store.0, clock).await
+}
+
+/// The reads and writes of a [`LockStore`], for the suite of a [`Store`].
+struct AsStore<S>(S);
+
+#[async_trait::async_trait]
+impl<S: LockStore> Store for AsStore<S> {
+    type Strength = S::Strength;
+
+    async fn read(&self, name: &str) -> Result<Record, StoreError> {
+        Ok(self.0.read(name).await?)
     }
-    backend(store, clock).await
+
+    async fn write(&self, name: &str, expected: u64, value: Bytes) -> Result<bool, StoreError> {
+        Ok(self.0.write(name, expected, value).await?)
+    }
 }
 
 /// Checks the rules of a lock on each server of a backend. The order of waiters and wake-ups are optional, and not checked.

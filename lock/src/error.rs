@@ -4,6 +4,7 @@ use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
 use core::time::Duration;
 
+use synod_store::StoreError;
 use synod_time::TimedOut;
 
 /// The error of a request. After a failed acquisition the caller holds nothing, and possible grants are being released.
@@ -55,6 +56,26 @@ pub enum ServerError {
     /// The request has had no effect, and an operator must act. The text says how.
     #[error("the lock server cannot be used: {0}")]
     Unusable(String),
+}
+
+impl From<StoreError> for ServerError {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::Unreachable(why) => Self::Unreachable(why),
+            StoreError::Unknown(why) => Self::Unknown(why),
+            StoreError::Unusable(why) => Self::Unusable(why),
+        }
+    }
+}
+
+impl From<ServerError> for StoreError {
+    fn from(error: ServerError) -> Self {
+        match error {
+            ServerError::Unreachable(why) => Self::Unreachable(why),
+            ServerError::Unknown(why) => Self::Unknown(why),
+            ServerError::Unusable(why) => Self::Unusable(why),
+        }
+    }
 }
 
 impl From<TimedOut> for ServerError {

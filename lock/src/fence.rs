@@ -4,6 +4,8 @@ use alloc::sync::Arc;
 use core::fmt;
 use core::marker::PhantomData;
 
+pub use synod_store::{BestEffort, Linearizable, Strength};
+
 /// The number of a grant. Later grants of a lock have greater tokens; renewals keep theirs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Token(pub u64);
@@ -13,20 +15,6 @@ impl fmt::Display for Token {
         self.0.fmt(f)
     }
 }
-
-/// The guarantee of a store for its tokens: [`Linearizable`] or [`BestEffort`].
-pub trait Strength: Copy + fmt::Debug + Send + Sync + 'static {}
-
-/// The strength of a store whose tokens grow through every crash and failover.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Linearizable {}
-
-/// The strength of a store that can repeat or lower a token if it loses data or its clock is wrong.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum BestEffort {}
-
-impl Strength for Linearizable {}
-impl Strength for BestEffort {}
 
 /// The proof of a grant, which the holder passes to the resource with each access.
 ///

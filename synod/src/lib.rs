@@ -36,6 +36,8 @@ mod replicated;
 mod runtime;
 mod server;
 mod status;
+#[cfg(feature = "store")]
+pub mod store;
 #[cfg(feature = "tls")]
 mod tls;
 mod wire;

@@ -4,12 +4,16 @@ use toml::Value;
 
 use crate::{Package, Tree};
 
-/// What a published crate may use of the family, and whether it does without the standard library.
+/// What a published crate may use of the family beside the [`FLOOR`], and whether it does without the standard library.
 struct Layer {
     name: &'static str,
     may_use: &'static [&'static str],
     no_std: bool,
 }
+
+/// The lowest crates, which every crate may use. They stand in the order in which they may use each
+/// other.
+const FLOOR: &[&str] = &["synod-time", "synod-store", "synod-monitor"];
 
 const MACHINE: &[&str] = &["synod-core", "synod-quorum"];
 
@@ -17,29 +21,23 @@ const MACHINE: &[&str] = &["synod-core", "synod-quorum"];
 /// simulator.
 const LAYERS: &[Layer] = &[
     layer("synod-time", &[], true),
-    layer("synod-core", &["synod-time"], true),
+    layer("synod-store", &[], true),
+    layer("synod-monitor", &[], false),
+    layer("synod-core", &[], true),
     layer("synod-hashring", &["synod-core"], true),
     layer("synod-quorum", &["synod-core"], true),
     layer("synod-raft", MACHINE, true),
     layer("synod-paxos", MACHINE, true),
     layer("synod-zab", MACHINE, true),
-    layer(
-        "synod-lock",
-        &["synod-core", "synod-quorum", "synod-time"],
-        true,
-    ),
-    // The log of its transaction manager is in the stores of locks.
-    layer(
-        "synod-commit",
-        &["synod-core", "synod-lock", "synod-time"],
-        true,
-    ),
+    layer("synod-lock", &["synod-core", "synod-quorum"], true),
+    // Its transaction manager also takes the stores that implement only `LockStore`.
+    layer("synod-commit", &["synod-core", "synod-lock"], true),
     // Users add these by themselves. Only a feature brings `synod-lock`.
-    layer("synod-limit", &["synod-time"], true),
-    layer("synod-id", &["synod-time", "synod-lock"], true),
-    layer("synod-cache", &["synod-time", "synod-lock"], true),
+    layer("synod-limit", &[], true),
+    layer("synod-id", &["synod-lock"], true),
+    layer("synod-cache", &["synod-lock"], true),
     // These run any machine, and so know none.
-    layer("synod-node", &["synod-core", "synod-time"], false),
+    layer("synod-node", &["synod-core"], false),
     layer("synod-sim", &["synod-core"], false),
     layer(
         TOP,
@@ -76,18 +74,12 @@ const FOREIGN: &[&str] = &[
     "futures",
     "getrandom",
     "thiserror",
+    "tracing",
     "xxhash-rust",
 ];
 
-/// Further crates for [`TOP`]: the encoding of typed values, sockets, the limit on open files, and logging.
-const FOREIGN_AT_TOP: &[&str] = &[
-    "rmp-serde",
-    "rustix",
-    "serde",
-    "serde_ignored",
-    "socket2",
-    "tracing",
-];
+/// Further crates for [`TOP`]: the encoding of typed values, sockets, and the limit on open files.
+const FOREIGN_AT_TOP: &[&str] = &["rmp-serde", "rustix", "serde", "serde_ignored", "socket2"];
 
 fn layer_of(package: &Package) -> Option<&'static Layer> {
     LAYERS.iter().find(|layer| layer.name == package.name())
@@ -116,12 +108,11 @@ pub(crate) fn direction(tree: &Tree) -> Vec<String> {
             ));
             continue;
         };
+        let floor = FLOOR.iter().take_while(|lower| **lower != name);
+        let may_use = Vec::from_iter(floor.chain(layer.may_use).copied());
         for (used, _) in used_by(&package) {
-            if used.starts_with("synod-") && !layer.may_use.contains(&used.as_str()) {
-                complaints.push(format!(
-                    "{name} uses {used}, it may use only {:?}",
-                    layer.may_use
-                ));
+            if used.starts_with("synod-") && !may_use.contains(&used.as_str()) {
+                complaints.push(format!("{name} uses {used}, it may use only {may_use:?}"));
             }
         }
     }

@@ -4,6 +4,8 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use core::time::Duration;
 
+pub use synod_store::StoreError;
+
 use crate::layout::{ClockError, Fields};
 
 /// The reason why a generator has no id now. The generator stays usable.
@@ -92,20 +94,6 @@ pub enum ReserveError {
     /// The `Refills` were dropped.
     #[error("the `Refills` of this generator were dropped: spawn their `run()`")]
     Stopped,
-}
-
-/// The failure of one request to a store. The text names the store and the cause, and no password.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum StoreError {
-    /// The request has had no effect, and a later one may succeed.
-    #[error("the store is not reachable: {0}")]
-    Unreachable(String),
-    /// The request may have taken effect, or may still.
-    #[error("the outcome at the store is unknown: {0}")]
-    Unknown(String),
-    /// The request has had no effect, and an operator must act. The text says how.
-    #[error("the store cannot be used: {0}")]
-    Unusable(String),
 }
 
 /// An argument or a setting that breaks a rule. The text names the value and the rule.

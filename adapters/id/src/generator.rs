@@ -154,9 +154,9 @@ impl Generator {
         if tick > clock {
             let fields = layout.fields();
             if self.borrowed >= BURST.as_millis() as u64 / fields.tick_millis {
+                let per_tick = 1 << fields.sequence_bits;
                 return Err(Error::TooFast {
-                    per_second: 1000_u64.saturating_mul(1 << fields.sequence_bits)
-                        / fields.tick_millis,
+                    per_second: 1000_u64.saturating_mul(per_tick) / fields.tick_millis,
                     wait: layout.start_of(clock + 1).since(now),
                 });
             }

@@ -1,4 +1,4 @@
-//! The lock store: one row for each lock.
+//! The store: one row for each record.
 
 use alloc::sync::Arc;
 use core::fmt;
@@ -7,12 +7,9 @@ use core::time::Duration;
 
 use async_trait::async_trait;
 use bytes::{Buf as _, Bytes};
-use futures::future;
-use futures::stream::{BoxStream, StreamExt as _};
+use futures::stream::BoxStream;
 use synod_core::Instant;
-use synod_lock::backend::Record;
-use synod_lock::protocol::{ClientId, Owner};
-use synod_lock::{BestEffort, Linearizable, LockStore, ServerError, Strength};
+use synod_store::{BestEffort, Linearizable, Record, Store, StoreError, Strength};
 
 use crate::error::SqlError;
 use crate::sql::{Database, Param, Rows, dollar_quote};
@@ -21,7 +18,8 @@ use crate::tables::LockTables;
 /// How often a statement is repeated after a serialization failure.
 const RETRIES: usize = 8;
 
-/// A store for [`synod_lock::open`]. Leases expire by the clock of the database.
+/// A [`Store`] in a table, for [`synod_lock::open`], ids and the log of XA. Leases expire by the clock
+/// of the database.
 #[derive(Clone)]
 pub struct PostgresLocks<D, S = Linearizable> {
     database: D,
@@ -82,7 +80,7 @@ impl<D: Database, S> PostgresLocks<D, S> {
     fn check_server(
         &self,
         [is_standby, has_fsync, is_logged]: [bool; 3],
-    ) -> Result<(), ServerError> {
+    ) -> Result<(), StoreError> {
         let problem = if is_standby {
             "PostgreSQL is a standby: connect to the primary".into()
         } else if self.is_durable && !has_fsync {
@@ -95,15 +93,15 @@ impl<D: Database, S> PostgresLocks<D, S> {
         } else {
             return Ok(());
         };
-        Err(ServerError::Unusable(problem))
+        Err(StoreError::Unusable(problem))
     }
 }
 
 #[async_trait]
-impl<D: Database, S: Strength> LockStore for PostgresLocks<D, S> {
+impl<D: Database, S: Strength> Store for PostgresLocks<D, S> {
     type Strength = S;
 
-    async fn read(&self, name: &str) -> Result<Record, ServerError> {
+    async fn read(&self, name: &str) -> Result<Record, StoreError> {
         // Each read checks the server, because a pool may reach another one at any time.
         let sql = format!(
             "SELECT boolsend(pg_is_in_recovery()) || boolsend(current_setting('fsync') = 'on') || boolsend(relpersistence = 'p')
@@ -117,14 +115,20 @@ impl<D: Database, S: Strength> LockStore for PostgresLocks<D, S> {
             .await
             .map_err(SqlError::of_read)?;
         let (server, record) = decode_read(rows).ok_or_else(|| {
-            ServerError::Unusable(
+            StoreError::Unusable(
                 "`Database::fetch` must return the bytes of the first column of each row".into(),
             )
         })?;
         self.check_server(server).map(|()| record)
     }
 
-    async fn write(&self, name: &str, expected: u64, value: Bytes) -> Result<bool, ServerError> {
+    async fn write(&self, name: &str, expected: u64, value: Bytes) -> Result<bool, StoreError> {
+        if name.is_empty() {
+            // All absent records begin from the row with the empty name.
+            return Err(StoreError::Unusable(
+                "the name of a record must not be empty".into(),
+            ));
+        }
         // Both settings end with the statement's transaction. Without the time-out, one locked row would stall the connection.
         let sql = format!(
             "INSERT INTO {} AS stored (name, version, value)
@@ -144,11 +148,11 @@ impl<D: Database, S: Strength> LockStore for PostgresLocks<D, S> {
         match self.fetch(&sql, &params).await {
             Ok(rows) => Ok(!rows.is_empty()),
             Err(error) if error.is_conflict() => Ok(false),
-            Err(error) => Err(error.of_write()),
+            Err(error) => Err(error.of_write().into()),
         }
     }
 
-    async fn names(&self, after: &str, limit: usize) -> Result<Vec<Arc<str>>, ServerError> {
+    async fn names(&self, after: &str, limit: usize) -> Result<Vec<Arc<str>>, StoreError> {
         let sql = format!(
             "SELECT name FROM {} WHERE name > $1 ORDER BY name LIMIT $2",
             self.table
@@ -164,23 +168,16 @@ impl<D: Database, S: Strength> LockStore for PostgresLocks<D, S> {
             .collect())
     }
 
-    async fn wake(&self, owner: Owner) {
-        let params = [
-            Param::Text(&channel(owner.client)),
-            Param::Text(&owner.to_string()),
-        ];
-        let _waiters_also_poll = self
+    async fn notify(&self, channel: &str, payload: &str) {
+        let params = [Param::Text(channel), Param::Text(payload)];
+        // A notification may be lost.
+        _ = self
             .fetch("SELECT ''::bytea FROM pg_notify($1, $2)", &params)
             .await;
     }
 
-    fn wakeups(&self, client: ClientId) -> Option<BoxStream<'static, Owner>> {
-        let payloads = self.database.listen(&channel(client))?;
-        Some(
-            payloads
-                .filter_map(|owner| future::ready(owner.parse().ok()))
-                .boxed(),
-        )
+    fn listen(&self, channel: &str) -> Option<BoxStream<'static, String>> {
+        self.database.listen(channel)
     }
 }
 
@@ -191,10 +188,6 @@ impl<D, S> fmt::Debug for PostgresLocks<D, S> {
             .field("table", &self.table)
             .finish_non_exhaustive()
     }
-}
-
-fn channel(client: ClientId) -> String {
-    format!("synod_lock_{client}")
 }
 
 fn decode_read(mut rows: Rows) -> Option<([bool; 3], Record)> {

@@ -2,6 +2,8 @@
 
 use core::time::Duration;
 
+use synod::Client;
+use synod::store::Records;
 use synod_commit::TokioClock;
 use synod_commit::xa::{Builder, Manager, Outcome, Party};
 use synod_mysql::MariaDbXa;
@@ -17,12 +19,21 @@ pub(crate) struct Bank {
 }
 
 impl Bank {
-    pub(crate) async fn open(postgres: &str, mariadb: &str) -> Result<Self> {
+    /// Keeps the log of the transactions on the synod cluster at `store`, or else in PostgreSQL.
+    pub(crate) async fn open(postgres: &str, mariadb: &str, store: Option<&str>) -> Result<Self> {
         let checking = Party::new("checking", PostgresXa::from_url(postgres, NoTls)?);
         let savings = Party::new("savings", MariaDbXa::from_url(mariadb)?);
-        let log = PostgresLocks::new(Connector::new(postgres.parse()?, NoTls));
+        let builder = match store {
+            Some(servers) => {
+                Builder::new("bank", Client::<Records>::connect("bank", servers).await?)
+            }
+            None => Builder::new(
+                "bank",
+                PostgresLocks::new(Connector::new(postgres.parse()?, NoTls)),
+            ),
+        };
         // The lease is short, so that the demonstration is. Keep the default in production.
-        let builder = Builder::new("bank", log)
+        let builder = builder
             .party(&checking)
             .party(&savings)
             .lease(Duration::from_secs(1));

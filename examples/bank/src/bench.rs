@@ -18,7 +18,7 @@ const ROUND: Duration = Duration::from_secs(2);
 
 pub(crate) async fn run() -> Result {
     let servers = Servers::start(16).await?;
-    let bank = Bank::open(&servers.postgres.url(), &servers.mariadb.url()).await?;
+    let bank = Bank::open(&servers.postgres.url(), &servers.mariadb.url(), None).await?;
     writeln!(
         stdout(),
         "| tasks | XA, a second | two commits, a second | ratio |\n|--:|--:|--:|--:|"

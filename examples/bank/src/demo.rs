@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::Result;
 use crate::bank::Bank;
 use crate::servers::Servers;
+use crate::store::{Cluster, NODES};
 use crate::teller::ACCOUNTS;
 
 const TOTAL: i64 = 2 * 1000 * ACCOUNTS as i64;
@@ -23,6 +24,8 @@ const TIME_LIMIT: Duration = Duration::from_secs(90);
 
 struct Demo {
     servers: Servers,
+    /// The cluster that has the log, unless PostgreSQL has it.
+    store: Option<Cluster>,
     auditor: Bank,
     audits: u64,
     tellers_started: u64,
@@ -30,11 +33,18 @@ struct Demo {
     reports: Rc<RefCell<BTreeMap<String, String>>>,
 }
 
-pub(crate) async fn run(rounds: u64) -> Result {
+pub(crate) async fn run(rounds: u64, store: Option<Cluster>) -> Result {
     let servers = Servers::start(ACCOUNTS).await?;
-    let auditor = Bank::open(&servers.postgres.url(), &servers.mariadb.url()).await?;
+    let addresses = store.as_ref().map(Cluster::servers);
+    let auditor = Bank::open(
+        &servers.postgres.url(),
+        &servers.mariadb.url(),
+        addresses.as_deref(),
+    )
+    .await?;
     let mut demo = Demo {
         servers,
+        store,
         auditor,
         audits: 0,
         tellers_started: 0,
@@ -55,12 +65,22 @@ pub(crate) async fn run(rounds: u64) -> Result {
 
         demo.servers.postgres.kill()?;
         demo.servers.postgres.restart(&[])?;
-        demo.audit("killed PostgreSQL, which also has the log")
-            .await?;
+        demo.audit("killed PostgreSQL").await?;
 
         demo.servers.mariadb.kill()?;
         demo.servers.mariadb.restart(&[])?;
         demo.audit("killed MariaDB").await?;
+
+        if let Some(mut store) = demo.store.take() {
+            // One of them is the leader.
+            for node in 0..NODES {
+                store.kill(node).await?;
+                demo.audit(&format!("killed node {} of the store", node + 1))
+                    .await?;
+                store.restart(node)?;
+            }
+            demo.store = Some(store);
+        }
     }
     for teller in &mut tellers {
         teller.kill().await?;
@@ -79,6 +99,12 @@ impl Demo {
         let mut teller = command
             .env("POSTGRES_URL", self.servers.postgres.url())
             .env("MARIADB_URL", self.servers.mariadb.url())
+            .env_remove("STORE_SERVERS")
+            .envs(
+                self.store
+                    .iter()
+                    .map(|store| ("STORE_SERVERS", store.servers())),
+            )
             .spawn()?;
         let (mut lines, reports) = (
             BufReader::new(teller.stdout.take().expect("the output is piped")).lines(),

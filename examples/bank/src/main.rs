@@ -6,21 +6,27 @@ mod bank;
 mod bench;
 mod demo;
 mod servers;
+mod store;
 mod teller;
 
 use std::io::{Write as _, stderr, stdout};
 use std::process::ExitCode;
 
+use synod::Server;
+use synod::store::Records;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::LocalSet;
 
 use bank::Bank;
+use store::Cluster;
 
 type Error = Box<dyn core::error::Error + Send + Sync>;
 type Result<T = ()> = core::result::Result<T, Error>;
 
-const USAGE: &str = "usage: synod-bank demo [ROUNDS] | bench | teller SEED | status
-demo and bench start their own servers; teller and status read POSTGRES_URL and MARIADB_URL";
+const USAGE: &str = "usage: synod-bank demo [--store] [ROUNDS] | bench | teller SEED | status
+       synod-bank store NODE PEERS CLIENT_ADDRESS DIRECTORY [--found]
+demo and bench start their own servers; teller and status read POSTGRES_URL and MARIADB_URL, and
+STORE_SERVERS if the log is on three nodes of `store`";
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
@@ -63,8 +69,20 @@ async fn run(arguments: &[&str]) -> Result {
             .map_err(|_| format!("{word:?} must be a whole number\n{USAGE}"))
     };
     match arguments {
-        ["demo"] => demo::run(1).await,
-        ["demo", rounds] => demo::run(number(rounds)?).await,
+        ["demo"] => demo::run(1, None).await,
+        ["demo", "--store"] => demo::run(1, Some(Cluster::start()?)).await,
+        ["demo", rounds] => demo::run(number(rounds)?, None).await,
+        ["demo", "--store", rounds] => demo::run(number(rounds)?, Some(Cluster::start()?)).await,
+        ["store", node, peers, clients, directory, flags @ ..]
+            if matches!(flags, [] | ["--found"]) =>
+        {
+            let server = Server::builder("bank", number(node)?)
+                .peers(peers)
+                .clients(*clients)
+                .data(directory)
+                .found(flags == ["--found"]);
+            Ok(server.start(Records::default()).await?.stopped().await?)
+        }
         ["bench"] => bench::run().await,
         ["teller", seed] => teller::run(&open().await?, number(seed)?).await,
         ["status"] => {
@@ -78,5 +96,11 @@ async fn run(arguments: &[&str]) -> Result {
 async fn open() -> Result<Bank> {
     let url =
         |name| std::env::var(name).map_err(|_| format!("{name} must have the URL of its database"));
-    Bank::open(&url("POSTGRES_URL")?, &url("MARIADB_URL")?).await
+    let store = std::env::var("STORE_SERVERS").ok();
+    Bank::open(
+        &url("POSTGRES_URL")?,
+        &url("MARIADB_URL")?,
+        store.as_deref(),
+    )
+    .await
 }

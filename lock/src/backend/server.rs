@@ -11,7 +11,7 @@ use crate::error::ServerError;
 use crate::fence::Strength;
 use crate::protocol::{ClientId, Outcome, Owner, Request};
 
-/// The argument of [`open`](crate::open). Every [`LockStore`](super::LockStore) is one.
+/// The argument of [`open`](crate::open). Every [`Store`](synod_store::Store) is one.
 pub trait Backend {
     /// The guarantee for the tokens.
     type Strength: Strength;

@@ -1,18 +1,24 @@
 //! Stores with a conditional write.
 
 use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use futures::stream::BoxStream;
-use synod_core::Instant;
+use futures::future;
+use futures::stream::{BoxStream, StreamExt as _};
+use synod_store::{Record, Store};
 
 use crate::error::ServerError;
 use crate::fence::Strength;
 use crate::protocol::{ClientId, Owner};
 
-/// A store of versioned records. The version that writes a grant is its token, so a record must never be deleted.
+/// A [`Store`] in the terms of locks. Every `Store` is one, so implement that trait: it also serves
+/// ids. This one remains for the stores that were written before it.
+///
+/// The version that writes a grant is its token, so a record must never be deleted.
 #[async_trait::async_trait]
 pub trait LockStore: Send + Sync + 'static {
     /// [`Linearizable`](crate::Linearizable) if no crash or failover loses an acknowledged write.
@@ -41,17 +47,35 @@ pub trait LockStore: Send + Sync + 'static {
     }
 }
 
-/// The result of [`LockStore::read`].
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Record {
-    /// The version; 0 before the first write.
-    pub version: u64,
-    /// The value; empty before the first write.
-    pub value: Bytes,
-    /// The time on the store's clock during the read, also if there is no record. It must not be earlier than the write of
-    /// this version, so fetch the record first. Never use the client's clock for this.
-    ///
-    /// A store without a clock always returns `None`. A lease then ends when a client has itself seen it unchanged for its
-    /// time-to-live, so the first attempt of a new client never replaces a dead holder or ends a shortest hold.
-    pub now: Option<Instant>,
+#[async_trait::async_trait]
+impl<S: Store> LockStore for S {
+    type Strength = S::Strength;
+
+    async fn read(&self, name: &str) -> Result<Record, ServerError> {
+        Ok(Store::read(self, name).await?)
+    }
+
+    async fn write(&self, name: &str, expected: u64, value: Bytes) -> Result<bool, ServerError> {
+        Ok(Store::write(self, name, expected, value).await?)
+    }
+
+    async fn names(&self, after: &str, limit: usize) -> Result<Vec<Arc<str>>, ServerError> {
+        Ok(Store::names(self, after, limit).await?)
+    }
+
+    async fn wake(&self, owner: Owner) {
+        self.notify(&channel(owner.client), &owner.to_string())
+            .await;
+    }
+
+    fn wakeups(&self, client: ClientId) -> Option<BoxStream<'static, Owner>> {
+        let payloads = self.listen(&channel(client))?;
+        let owners = payloads.filter_map(|owner| future::ready(owner.parse().ok()));
+        Some(owners.boxed())
+    }
+}
+
+/// Returns the channel of a client. Clients of all releases use this name to wake each other.
+fn channel(client: ClientId) -> String {
+    format!("synod_lock_{client}")
 }

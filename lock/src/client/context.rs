@@ -1,7 +1,6 @@
 //! The state that all claims of a client share: time, servers and outputs.
 
 use alloc::collections::VecDeque;
-use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::convert::Infallible;

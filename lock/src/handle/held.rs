@@ -8,9 +8,10 @@ use core::task::Poll;
 use core::time::Duration;
 use std::sync::OnceLock;
 
-use futures::future::{self, BoxFuture, Either, FutureExt as _, select};
+use futures::future::{self, BoxFuture, FutureExt as _};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use synod_core::io::Calls as _;
+use synod_time::timeout;
 
 use super::shared::Session;
 use crate::client::{Command, Event};
@@ -96,12 +97,13 @@ impl<S: Strength> Held<S> {
                 .boxed()
                 .shared()
         });
+        let clock = &*session.shared.clock;
         loop {
-            let deadline = match session.valid_until(*id) {
-                Ok(at) => session.shared.clock.sleep_until(at),
+            let left = match session.valid_until(*id) {
+                Ok(at) => at.since(clock.now()),
                 Err(lost) => return lost,
             };
-            if let Either::Left((lost, _)) = select(loss.clone(), deadline).await {
+            if let Ok(lost) = timeout(clock, left, loss.clone()).await {
                 return lost;
             }
         }

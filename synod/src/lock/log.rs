@@ -10,6 +10,7 @@ use synod_lock::ServerError;
 use synod_lock::backend::{LockServer as _, Wakeups};
 use synod_lock::protocol::{ClientId, Owner};
 use synod_lock::replicated::{LockLog, LogLocks, watch_wakeups};
+use synod_store::StoreError;
 
 use crate::client::{ClientBuilder, RawClient};
 use crate::error::{RequestError, StartError};
@@ -87,12 +88,5 @@ impl LockLog for Log {
 }
 
 fn classify(error: RequestError) -> ServerError {
-    let why = error.to_string();
-    match error {
-        RequestError::Unavailable { .. } | RequestError::Overloaded(_) => {
-            ServerError::Unreachable(why)
-        }
-        RequestError::Unknown { .. } | RequestError::ResultLost(_) => ServerError::Unknown(why),
-        RequestError::Refused(_) | RequestError::Stopped(_) => ServerError::Unusable(why),
-    }
+    StoreError::from(error).into()
 }

@@ -6,16 +6,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_core::io::{Calls, NoEvent};
 use synod_core::{Decode, Encode as _};
-use synod_lock::backend::Record;
-use synod_lock::{Linearizable, LockStore, ServerError};
 use synod_paxos::register::{
     CasPaxos, Change, Command, Condition, Event, Refusal, Rejection, Versioned,
 };
+use synod_store::{Linearizable, Record, Store, StoreError};
 
 /// The first byte of a register. The version and the value of the record follow.
 const FORMAT: u8 = 1;
 
-/// A [`LockStore`] on a node of [`CasPaxos`]. It has no leader, so the failure of a minority causes no election.
+/// A [`Store`] on a node of [`CasPaxos`]. It has no leader, so the failure of a minority causes no election.
 ///
 /// ```
 /// use synod::lock::{self, Locks, RegisterLocks, TokioClock};
@@ -31,7 +30,7 @@ const FORMAT: u8 = 1;
 /// ```
 ///
 /// - The lock `NAME` is the register `lock/NAME`. It keeps the last token, so never delete it.
-/// - The driver needs a durable [`Storage`](synod_core::Storage) of your own: the write-ahead log only stores logs.
+/// - The storage of the driver is a [`Journal`](synod_core::io::Journal) on the write-ahead log.
 /// - The store has [no clock](Record::now). A waiter replaces a failed holder after watching it for its time-to-live, and
 ///   [`Locks::once`](synod_lock::Locks::once) is refused.
 /// - Waiters poll, names cannot be listed, and each change takes two reads and a write. Prefer a
@@ -52,12 +51,12 @@ impl RegisterLocks {
     }
 
     /// Returns a record, and the condition that it is unchanged. A register's own version is a ballot, and too long for a token.
-    async fn load(&self, name: &str) -> Result<(Record, Condition), ServerError> {
+    async fn load(&self, name: &str) -> Result<(Record, Condition), StoreError> {
         let Changed::Done(Some(current)) = self.change(name, Change::Read).await? else {
             return Ok((Record::default(), Condition::Absent));
         };
         let Ok((FORMAT, (version, value))) = Decode::decode_all(current.value) else {
-            return Err(ServerError::Unusable(format!(
+            return Err(StoreError::Unusable(format!(
                 "the register {:?} is not a lock of format {FORMAT}: upgrade this client, or use another name",
                 key(name)
             )));
@@ -72,8 +71,8 @@ impl RegisterLocks {
         ))
     }
 
-    async fn change(&self, name: &str, change: Change) -> Result<Changed, ServerError> {
-        use ServerError::{Unknown, Unreachable, Unusable};
+    async fn change(&self, name: &str, change: Change) -> Result<Changed, StoreError> {
+        use StoreError::{Unknown, Unreachable, Unusable};
         const NO_QUORUM: &str = "no quorum of the acceptors has agreed in time";
         let key = key(name).into();
         match self.0.call(Command::Change { key, change }).await {
@@ -107,14 +106,14 @@ fn key(name: &str) -> String {
 }
 
 #[async_trait::async_trait]
-impl LockStore for RegisterLocks {
+impl Store for RegisterLocks {
     type Strength = Linearizable;
 
-    async fn read(&self, name: &str) -> Result<Record, ServerError> {
+    async fn read(&self, name: &str) -> Result<Record, StoreError> {
         Ok(self.load(name).await?.0)
     }
 
-    async fn write(&self, name: &str, expected: u64, value: Bytes) -> Result<bool, ServerError> {
+    async fn write(&self, name: &str, expected: u64, value: Bytes) -> Result<bool, StoreError> {
         let (record, when) = self.load(name).await?;
         let Some(next) = expected
             .checked_add(1)

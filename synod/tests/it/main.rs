@@ -14,5 +14,6 @@ mod limit_service;
 mod lock_register;
 mod lock_service;
 mod start;
+mod store;
 mod support;
 mod tls;

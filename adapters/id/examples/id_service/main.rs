@@ -11,16 +11,14 @@
 
 mod demo;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::get;
-use serde::{Deserialize, Serialize};
-use synod::{Client, Replicated, RequestError, Role, Server};
-use synod_id::store::Record;
-use synod_id::{Kind, Layout, Reservation, Seats, Snowflake, Store, StoreError, TokioClock};
+use synod::store::Records;
+use synod::{Role, Server};
+use synod_id::{Kind, Layout, Reservation, Seats, Snowflake, TokioClock};
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
@@ -50,8 +48,7 @@ async fn main() -> Outcome {
     server.ready(Duration::from_secs(30)).await?;
 
     // The reservation is short so that the demonstration soon sees a refill. The default of 30 s outlasts longer outages.
-    let seats = Seats::new(LogStore(server.client()), TokioClock::new())
-        .reservation(Duration::from_secs(6));
+    let seats = Seats::new(server.client(), TokioClock::new()).reservation(Duration::from_secs(6));
     let (ids, refills) = seats.take("orders", Layout::JAVASCRIPT).await?;
     tokio::spawn(refills.run());
 
@@ -79,52 +76,5 @@ async fn new_id(State(ids): State<Snowflake>) -> Result<String, (StatusCode, Str
     match ids.next_within(Duration::from_millis(100)).await {
         Ok(id) => Ok(id.with_kind::<Order>().to_string()),
         Err(error) => Err((StatusCode::SERVICE_UNAVAILABLE, error.to_string())),
-    }
-}
-
-/// The replicated state: the version and the value of each key.
-#[derive(Default, Serialize, Deserialize)]
-struct Records(BTreeMap<String, (u64, Vec<u8>)>);
-
-impl Replicated for Records {
-    type Command = (String, u64, Vec<u8>);
-    type Response = bool;
-    type Query = String;
-    type Answer = (u64, Vec<u8>);
-
-    fn apply(&mut self, (key, expected, value): Self::Command) -> bool {
-        let record = self.0.entry(key).or_default();
-        let is_unchanged = record.0 == expected;
-        if is_unchanged {
-            *record = (expected + 1, value);
-        }
-        is_unchanged
-    }
-
-    fn query(&self, key: &String) -> Self::Answer {
-        self.0.get(key).cloned().unwrap_or_default()
-    }
-}
-
-struct LogStore(Client<Records>);
-
-#[async_trait::async_trait]
-impl Store for LogStore {
-    async fn read(&self, key: &str) -> Result<Record, StoreError> {
-        let (version, value) = self.0.query(key).await.map_err(store_error)?;
-        Ok(Record { version, value })
-    }
-
-    async fn write(&self, key: &str, expected: u64, value: Vec<u8>) -> Result<bool, StoreError> {
-        let written = self.0.submit((key.into(), expected, value)).await;
-        written.map_err(store_error)
-    }
-}
-
-fn store_error(error: RequestError) -> StoreError {
-    if error.may_have_effect() {
-        StoreError::Unknown(error.to_string())
-    } else {
-        StoreError::Unreachable(error.to_string())
     }
 }

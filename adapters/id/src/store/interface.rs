@@ -3,12 +3,20 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+// Every `synod_store::Store` is a `LockStore`, so the feature only adds implementations.
+#[cfg(feature = "lock")]
+use synod_lock::LockStore as Shared;
+use synod_store::Linearizable;
+#[cfg(not(feature = "lock"))]
+use synod_store::Store as Shared;
+
 use crate::error::StoreError;
 
-/// A store of versioned records with a conditional write. It must never lose a write that it has acknowledged.
+/// A store in the terms of ids. Every linearizable [`synod_store::Store`] is one, so implement that
+/// trait: it also serves locks and XA. This one remains for the stores that were written before it,
+/// as does the feature `lock`, with which every linearizable `LockStore` of `synod-lock` is one.
 ///
-/// With the feature `lock`, every linearizable `LockStore` of `synod-lock` is one. The example `id_service` implements it on
-/// a replicated log. A request is dropped after 5 s, and may take effect at any later time.
+/// A request is dropped after 5 s, and may take effect at any later time.
 #[async_trait::async_trait]
 pub trait Store: Send + Sync + 'static {
     /// Returns the latest record of a key, or the default if it has none. A key has at most 216 ASCII characters.
@@ -28,12 +36,18 @@ pub struct Record {
     pub value: Vec<u8>,
 }
 
-impl Record {
-    /// Does a conditional write on this record, and returns whether the version was the expected one.
-    pub(super) fn replace(&mut self, expected: u64, value: Vec<u8>) -> bool {
-        let version = expected.checked_add(1).filter(|_| self.version == expected);
-        version
-            .map(|version| *self = Self { version, value })
-            .is_some()
+/// A `BestEffort` store may lose writes, and so is not a [`Store`].
+#[async_trait::async_trait]
+impl<S: Shared<Strength = Linearizable>> Store for S {
+    async fn read(&self, key: &str) -> Result<Record, StoreError> {
+        let record = Shared::read(self, key).await?;
+        Ok(Record {
+            version: record.version,
+            value: record.value.into(),
+        })
+    }
+
+    async fn write(&self, key: &str, expected: u64, value: Vec<u8>) -> Result<bool, StoreError> {
+        Ok(Shared::write(self, key, expected, value.into()).await?)
     }
 }

@@ -127,7 +127,8 @@ async fn a_holder_stops_when_its_reservation_ends() {
 
     let before = store.state().requests;
     assert_fails(ids.next_within(10 * SECOND).await, "connection refused");
-    assert!(store.state().requests - before <= 11);
+    // With jitter, each pause is at least half a second.
+    assert!(store.state().requests - before <= 21);
     store.state().fault = Fault::None;
     ids.next_within(2 * SECOND).await.unwrap();
     assert_eq!(ids.refill_error(), None);

@@ -22,7 +22,10 @@ type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + 
 
 fn main() -> ExitCode {
     let trials = vec![
-        trial("the_total_never_changes", demo),
+        trial("the_total_never_changes", || demo(&["demo"], 6)),
+        trial("the_log_can_be_on_a_synod_cluster", || {
+            demo(&["demo", "--store"], 9)
+        }),
         trial("a_kill_at_any_step_is_all_or_nothing", steps::run),
         Trial::test("the_readme_has_these_excerpts", || {
             excerpts::the_readme_has_these_excerpts();
@@ -43,14 +46,15 @@ fn trial(name: &str, test: fn()) -> Trial {
     })
 }
 
-fn demo() {
+fn demo(arguments: &[&str], audits: u32) {
     let output = Command::new(env!("CARGO_BIN_EXE_synod-bank"))
-        .arg("demo")
+        .args(arguments)
         .output()
         .unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(
-        output.status.success() && text.contains("audits=6 total=40000 halves=0 wrong=0"),
+        output.status.success()
+            && text.contains(&format!("audits={audits} total=40000 halves=0 wrong=0")),
         "{text}"
     );
 }

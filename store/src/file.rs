@@ -1,12 +1,13 @@
 //! Records in a local file.
 //!
-//! The file has [`MAGIC`], then each record as key, version and value, then a CRC-32 of all before it. Numbers are
-//! little-endian, and keys and values follow their length. A write replaces the whole file by a rename.
+//! The file has [`MAGIC`], then each record as name, version and value, then a CRC-32 of all before
+//! it. Numbers are little-endian, and names and values follow their length. A write replaces the
+//! whole file by a rename.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -14,40 +15,32 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
+use bytes::Bytes;
 use futures::channel::oneshot;
 
-use super::interface::{Record, Store};
 use crate::error::StoreError;
+use crate::store::{Record, Store};
+use crate::strength::Linearizable;
+use crate::table::Table;
 
+// The names are those that `synod-id` has always used. With others, its ids would begin again.
 const MAGIC: &[u8] = b"synod-id file 1\n";
 const FILE: &str = "synod-ids";
 
 /// The most requests that wait for a slow disk.
 const MAX_QUEUED: usize = 256;
 
-type Records = BTreeMap<Vec<u8>, Record>;
+/// The size beyond which the file does not grow, since each request reads all of it.
+const MAX_BYTES: usize = 16 << 20;
+
 type Job = Box<dyn FnOnce(&Path) + Send>;
 
-/// A store in the file `synod-ids` of a local directory. The processes of one machine may share the directory.
+/// A store in the file `synod-ids` of a local directory. The processes of one machine may share the
+/// directory.
 ///
-/// It knows nothing of other machines, so give each machine its own [worker number](crate::Seats::worker).
-/// A thread does the I/O, and ends with the last clone.
-///
-/// ```
-/// use synod_id::{FileStore, Layout, Seats, TokioClock, Worker};
-///
-/// # #[tokio::main(flavor = "current_thread")]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let directory = tempfile::tempdir()?;
-/// let seats = Seats::new(FileStore::open(&directory)?, TokioClock::new()).worker(Worker(7));
-/// let (ids, refills) = seats.take("orders", Layout::BIGINT).await?;
-/// let refills = tokio::spawn(refills.run());
-/// println!("{}", ids.next()?);
-///
-/// drop(ids);
-/// refills.await?; // frees the rest of the reservation for the next start
-/// # Ok(()) }
-/// ```
+/// Each request reads the whole file and each write replaces it, so it suits a few hundred records.
+/// A write that would grow it beyond 16 MiB is refused. A thread does the I/O, and ends with the
+/// last clone.
 #[derive(Clone, Debug)]
 pub struct FileStore(SyncSender<Job>);
 
@@ -65,7 +58,9 @@ impl FileStore {
             fs::read_dir(&directory)?;
             let (sender, jobs) = sync_channel::<Job>(MAX_QUEUED);
             let run = move || jobs.into_iter().for_each(|job| job(&directory));
-            thread::Builder::new().name("synod-id".into()).spawn(run)?;
+            thread::Builder::new()
+                .name("synod-store".into())
+                .spawn(run)?;
             Ok(Self(sender))
         };
         start().map_err(|error| unusable(given, &error))
@@ -87,24 +82,41 @@ impl FileStore {
 
 #[async_trait::async_trait]
 impl Store for FileStore {
-    async fn read(&self, key: &str) -> Result<Record, StoreError> {
-        let key = String::from(key);
-        self.call(move |directory| Ok(load(directory)?.remove(key.as_bytes()).unwrap_or_default()))
+    type Strength = Linearizable;
+
+    async fn read(&self, name: &str) -> Result<Record, StoreError> {
+        let name = String::from(name);
+        self.call(move |directory| Ok(load_durable(directory)?.read(&name)))
             .await
     }
 
-    async fn write(&self, key: &str, expected: u64, value: Vec<u8>) -> Result<bool, StoreError> {
-        let key = Vec::from(key);
+    async fn write(&self, name: &str, expected: u64, value: Bytes) -> Result<bool, StoreError> {
+        let name = String::from(name);
         self.call(move |directory| {
             let _lock = lock_directory(directory)?;
-            let mut records = load(directory)?;
-            let is_replaced = records.entry(key).or_default().replace(expected, value);
-            if is_replaced {
-                save(directory, &encode(&records))?;
+            let mut table = load_durable(directory)?;
+            let earlier = table.read(&name);
+            let grows = earlier.version == 0 || value.len() > earlier.value.len();
+            if !table.write(&name, expected, value) {
+                return Ok(false);
             }
-            Ok(is_replaced)
+            let bytes = encode(&table);
+            if grows && bytes.len() > MAX_BYTES {
+                return Err(StoreError::Unusable(format!(
+                    "{:?} would have {} bytes, and may have {MAX_BYTES}: use a store on a server",
+                    directory.join(FILE),
+                    bytes.len()
+                )));
+            }
+            save(directory, &bytes).map(|()| true)
         })
         .await
+    }
+
+    async fn names(&self, after: &str, limit: usize) -> Result<Vec<Arc<str>>, StoreError> {
+        let after = String::from(after);
+        self.call(move |directory| Ok(load(directory)?.names(&after, limit)))
+            .await
     }
 }
 
@@ -115,7 +127,15 @@ fn lock_directory(directory: &Path) -> Result<File, StoreError> {
     locked.map_err(|error| unusable(&path, &error))
 }
 
-fn load(directory: &Path) -> Result<Records, StoreError> {
+/// Returns records that no power loss can undo. Another process may have renamed the file, and not
+/// yet synced the directory.
+fn load_durable(directory: &Path) -> Result<Table, StoreError> {
+    let table = load(directory)?;
+    sync_directory(directory).map_err(|error| unusable(directory, &error))?;
+    Ok(table)
+}
+
+fn load(directory: &Path) -> Result<Table, StoreError> {
     let path = directory.join(FILE);
     match fs::read(&path) {
         Ok(bytes) => decode(&bytes).ok_or_else(|| {
@@ -123,7 +143,7 @@ fn load(directory: &Path) -> Result<Records, StoreError> {
                 "{path:?} is damaged or of a later format: upgrade this program, or remove the file and proceed as for a lost store"
             ))
         }),
-        Err(error) if error.kind() == io::ErrorKind::NotFound && directory.is_dir() => Ok(Records::new()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound && directory.is_dir() => Ok(Table::default()),
         Err(error) => Err(unusable(&path, &error)),
     }
 }
@@ -134,11 +154,16 @@ fn save(directory: &Path, bytes: &[u8]) -> Result<(), StoreError> {
         .and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
     written.map_err(|error| unusable(&new, &error))?;
     let path = directory.join(FILE);
-    let renamed = fs::rename(&new, &path);
-    // Other systems cannot sync a directory.
-    #[cfg(unix)]
-    let renamed = renamed.and_then(|()| File::open(directory)?.sync_all());
+    let renamed = fs::rename(&new, &path).and_then(|()| sync_directory(directory));
     renamed.map_err(|error| StoreError::Unknown(format!("{path:?}: {error}")))
+}
+
+fn sync_directory(directory: &Path) -> io::Result<()> {
+    // Other systems cannot sync a directory.
+    if cfg!(unix) {
+        File::open(directory)?.sync_all()?;
+    }
+    Ok(())
 }
 
 fn sibling(directory: &Path, extension: &str) -> PathBuf {
@@ -151,36 +176,42 @@ fn unusable(path: &Path, error: &io::Error) -> StoreError {
     ))
 }
 
-fn encode(records: &Records) -> Vec<u8> {
+fn encode(table: &Table) -> Vec<u8> {
     let mut bytes = Vec::from(MAGIC);
-    for (key, Record { version, value }) in records {
-        bytes.extend((key.len() as u64).to_le_bytes());
-        bytes.extend(key);
+    for (name, Record { version, value, .. }) in &table.0 {
+        bytes.extend((name.len() as u64).to_le_bytes());
+        bytes.extend_from_slice(name.as_bytes());
         bytes.extend(version.to_le_bytes());
         bytes.extend((value.len() as u64).to_le_bytes());
-        bytes.extend(value);
+        bytes.extend_from_slice(value);
     }
     bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
     bytes
 }
 
-fn decode(bytes: &[u8]) -> Option<Records> {
+fn decode(bytes: &[u8]) -> Option<Table> {
     fn number(rest: &mut &[u8]) -> Option<u64> {
         Some(u64::from_le_bytes(rest.split_off(..8)?.try_into().ok()?))
     }
-    fn blob(rest: &mut &[u8]) -> Option<Vec<u8>> {
+    fn blob<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
         let length = usize::try_from(number(rest)?).ok()?;
-        rest.split_off(..length).map(Vec::from)
+        rest.split_off(..length)
     }
 
     let (content, checksum) = bytes.split_last_chunk()?;
     if crc32fast::hash(content) != u32::from_le_bytes(*checksum) {
         return None;
     }
-    let (rest, mut records) = (&mut content.strip_prefix(MAGIC)?, Records::new());
+    let rest = &mut content.strip_prefix(MAGIC)?;
+    let mut table = Table::default();
     while !rest.is_empty() {
-        let (key, version, value) = (blob(rest)?, number(rest)?, blob(rest)?);
-        records.insert(key, Record { version, value });
+        let name = str::from_utf8(blob(rest)?).ok()?;
+        let record = Record {
+            version: number(rest)?,
+            value: Bytes::copy_from_slice(blob(rest)?),
+            now: None,
+        };
+        table.0.insert(name.into(), record);
     }
-    Some(records)
+    Some(table)
 }

@@ -1,0 +1,69 @@
+//! Three temporary processes of `synod-bank store`.
+
+use std::net::TcpListener;
+
+use tempfile::TempDir;
+use tokio::process::{Child, Command};
+
+use crate::Result;
+
+pub(crate) const NODES: usize = 3;
+
+pub(crate) struct Cluster {
+    nodes: Vec<Child>,
+    directory: TempDir,
+    peers: Vec<String>,
+    clients: Vec<String>,
+}
+
+impl Cluster {
+    pub(crate) fn start() -> Result<Self> {
+        // Outgoing connections use higher ports, so they cannot take one while its node is down.
+        let first = 10_000 + std::process::id() % 1000 * 8;
+        let addresses = (first..20_000).map(|port| format!("127.0.0.1:{port}"));
+        let mut free = addresses.filter(|address| TcpListener::bind(address).is_ok());
+        let mut cluster = Self {
+            nodes: Vec::new(),
+            directory: TempDir::new()?,
+            peers: free.by_ref().take(NODES).collect(),
+            clients: free.take(NODES).collect(),
+        };
+        for node in 0..NODES {
+            cluster
+                .nodes
+                .push(cluster.command(node)?.arg("--found").spawn()?);
+        }
+        Ok(cluster)
+    }
+
+    /// Returns the addresses for clients.
+    pub(crate) fn servers(&self) -> String {
+        numbered(&self.clients)
+    }
+
+    pub(crate) async fn kill(&mut self, node: usize) -> Result {
+        Ok(self.nodes[node].kill().await?)
+    }
+
+    pub(crate) fn restart(&mut self, node: usize) -> Result {
+        self.nodes[node] = self.command(node)?.spawn()?;
+        Ok(())
+    }
+
+    fn command(&self, node: usize) -> Result<Command> {
+        let id = (node + 1).to_string();
+        let mut command = Command::new(std::env::current_exe()?);
+        command
+            .args(["store", &id, &numbered(&self.peers), &self.clients[node]])
+            .arg(self.directory.path().join(&id))
+            .kill_on_drop(true);
+        Ok(command)
+    }
+}
+
+fn numbered(addresses: &[String]) -> String {
+    let entries = (1..).zip(addresses);
+    entries
+        .map(|(id, address)| format!("{id}={address},"))
+        .collect()
+}

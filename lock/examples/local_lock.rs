@@ -1,0 +1,27 @@
+//! A job under a lock that the processes of one machine share, in the directory of the argument.
+#![allow(
+    clippy::print_stdout,
+    clippy::std_instead_of_core,
+    reason = "an example"
+)]
+
+use std::time::Duration;
+
+use synod_lock::TokioClock;
+use synod_store::FileStore;
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let temporary = tempfile::tempdir()?;
+    let directory = std::env::args_os()
+        .nth(1)
+        .unwrap_or_else(|| temporary.path().into());
+    let (locks, renewals) = synod_lock::open(FileStore::open(directory)?, TokioClock::new());
+    renewals.on_own_thread()?;
+
+    let held = locks.acquire("report", Duration::from_secs(30)).await?;
+    println!("{}", locks.status("report").await?[0]);
+    held.run(async |fence| println!("writing with token {}", fence.token()))
+        .await?;
+    Ok(())
+}

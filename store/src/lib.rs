@@ -1,0 +1,32 @@
+#![doc = include_str!("../README.md")]
+//!
+//! Start with [`Store`], or with [`conform::check`] for a store of your own.
+#![no_std]
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
+extern crate alloc;
+#[cfg(feature = "std")]
+extern crate std;
+
+#[cfg(feature = "std")]
+pub mod conform;
+mod error;
+#[cfg(feature = "std")]
+mod file;
+#[cfg(feature = "std")]
+mod memory;
+#[cfg(feature = "std")]
+mod store;
+mod strength;
+#[cfg(feature = "std")]
+mod table;
+
+pub use error::StoreError;
+pub use strength::{BestEffort, Linearizable, Strength};
+#[cfg(feature = "std")]
+pub use {
+    bytes::Bytes,
+    file::FileStore,
+    memory::MemoryStore,
+    store::{Record, Store},
+};

@@ -1,0 +1,69 @@
+//! The interface to a store.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use synod_time::Instant;
+
+use crate::error::StoreError;
+use crate::strength::Strength;
+
+/// A map from names to versioned records, with a conditional write.
+///
+/// Names are not empty, and are compared byte by byte. A record is never deleted: its version is the
+/// source of fencing tokens, and must not begin again. A caller may drop a request at any time; a
+/// dropped write may still take effect.
+#[async_trait::async_trait]
+pub trait Store: Send + Sync + 'static {
+    /// [`Linearizable`](crate::Linearizable) if no crash or failover loses an acknowledged write.
+    type Strength: Strength;
+
+    /// Returns the latest record of a name: no earlier one than the last acknowledged write, and
+    /// none that a crash could still undo.
+    async fn read(&self, name: &str) -> Result<Record, StoreError>;
+
+    /// Stores `value` with the version `expected + 1`, if the version is still `expected`. Returns
+    /// `true` only if this call has done so and the value is durable, and `false` only if this call
+    /// has changed nothing.
+    async fn write(&self, name: &str, expected: u64, value: Bytes) -> Result<bool, StoreError>;
+
+    /// Returns the first `limit` names after `after`, in the order of their bytes. Only the
+    /// operator's list of locks needs it. Default: an error.
+    async fn names(&self, _after: &str, _limit: usize) -> Result<Vec<Arc<str>>, StoreError> {
+        Err(StoreError::Unusable(
+            "this store cannot list its records: ask for one by its name".into(),
+        ))
+    }
+
+    /// Tries to send `payload` to the [listener](Self::listen) of a channel, in any process. A
+    /// released lock wakes its next waiter in this way. Default: does nothing.
+    async fn notify(&self, _channel: &str, _payload: &str) {}
+
+    /// Returns the payloads for a channel, whose name has at most 63 of `a-z`, `0-9` and `_`. They
+    /// may be lost or repeated. The stream is requested once, so it must reconnect by itself.
+    /// Default: `None`, and the waiter for a lock reads its record every 50 ms.
+    fn listen(&self, _channel: &str) -> Option<BoxStream<'static, String>> {
+        None
+    }
+}
+
+/// The result of [`Store::read`].
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Record {
+    /// The version; 0 before the first write.
+    pub version: u64,
+    /// The value; empty before the first write.
+    pub value: Bytes,
+    /// The time on the store's clock during the read, also if there is no record. It must not be
+    /// earlier than the write of this version, so fetch the record first. Never use the client's
+    /// clock for this.
+    ///
+    /// A store without a clock always returns `None`. The lease of a lock then ends when a client
+    /// has itself seen it unchanged for its time-to-live, so the first attempt of a new client never
+    /// replaces a dead holder or ends a shortest hold.
+    pub now: Option<Instant>,
+}

@@ -1,0 +1,80 @@
+//! The file, on a real disk.
+
+use std::fmt::Debug;
+use std::fs;
+
+use synod_store::{Bytes, FileStore, Store as _, StoreError};
+use tempfile::tempdir;
+
+#[track_caller]
+fn assert_fails(result: Result<impl Debug, StoreError>, text: &str) {
+    let error = result.unwrap_err();
+    assert!(
+        error.to_string().contains(text) && !error.may_have_effect(),
+        "{error}"
+    );
+}
+
+#[tokio::test]
+async fn the_file_has_its_golden_bytes_and_any_damage_is_refused() {
+    let directory = tempdir().unwrap();
+    let (store, path) = (
+        FileStore::open(&directory).unwrap(),
+        directory.path().join("synod-ids"),
+    );
+    store.write("k", 0, "ab".into()).await.unwrap();
+    let golden = b"synod-id file 1\n\x01\0\0\0\0\0\0\0k\x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0ab\x2f\xd5\xd8\x7f";
+    assert_eq!(fs::read(&path).unwrap(), golden);
+    for at in 0..golden.len() {
+        let mut flipped = golden.to_vec();
+        flipped[at] ^= 0x10;
+        // With a matching checksum, the decoder itself meets the damage.
+        let cut = &golden[..at];
+        let sealed = [cut, &crc32fast::hash(cut).to_le_bytes()].concat();
+        let is_whole = [16, golden.len() - 4].contains(&at);
+        for bytes in [flipped, cut.to_vec()]
+            .into_iter()
+            .chain((!is_whole).then_some(sealed))
+        {
+            fs::write(&path, &bytes).unwrap();
+            assert_fails(store.read("k").await, "is damaged");
+            assert_fails(store.write("k", 0, "1".into()).await, "is damaged");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_failed_write_changes_nothing() {
+    let directory = tempdir().unwrap();
+    let store = FileStore::open(&directory).unwrap();
+    store.write("k", 0, "1".into()).await.unwrap();
+    let obstacle = directory.path().join("synod-ids.new");
+    fs::create_dir(&obstacle).unwrap();
+    assert_fails(
+        store.write("k", 1, "2".into()).await,
+        "be writable and have space",
+    );
+    fs::remove_dir(&obstacle).unwrap();
+    assert_eq!(store.write("k", 1, "3".into()).await, Ok(true));
+}
+
+#[tokio::test]
+async fn a_missing_directory_is_not_a_first_start() {
+    let directory = tempdir().unwrap();
+    assert_fails(
+        FileStore::open(directory.path().join("mount")),
+        "must exist",
+    );
+    let store = FileStore::open(&directory).unwrap();
+    directory.close().unwrap();
+    assert_fails(store.read("k").await, "must exist");
+}
+
+#[tokio::test]
+async fn a_write_beyond_the_limit_is_refused() {
+    let directory = tempdir().unwrap();
+    let store = FileStore::open(&directory).unwrap();
+    let large = Bytes::from(vec![0; 16 << 20]);
+    assert_fails(store.write("k", 0, large).await, "may have 16777216");
+    assert_eq!(store.write("k", 0, "small".into()).await, Ok(true));
+}

@@ -1,0 +1,68 @@
+//! A client of the records as a store.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use synod_store::{Linearizable, Record, Store, StoreError};
+
+use super::records::{Answer, Command, MAX_BYTES, Query, Records, Response, Versioned};
+use crate::client::Client;
+use crate::error::RequestError;
+
+#[async_trait::async_trait]
+impl Store for Client<Records> {
+    type Strength = Linearizable;
+
+    async fn read(&self, name: &str) -> Result<Record, StoreError> {
+        let name = name.into();
+        match self.query(&Query::ReadRecord { name }).await? {
+            Answer::Record(Versioned(version, value)) => Ok(Record {
+                version,
+                value,
+                now: None,
+            }),
+            Answer::Names(_) => Err(other_answer()),
+        }
+    }
+
+    async fn write(&self, name: &str, expected: u64, value: Bytes) -> Result<bool, StoreError> {
+        let command = Command::WriteRecord {
+            name: name.into(),
+            expected,
+            value,
+        };
+        match self.submit(command).await? {
+            Response::Written => Ok(true),
+            Response::Conflict => Ok(false),
+            Response::Full => Err(StoreError::Unusable(format!(
+                "with {name:?} the records would exceed {MAX_BYTES} bytes: use fewer names, or \
+                 another cluster for further ones"
+            ))),
+        }
+    }
+
+    async fn names(&self, after: &str, limit: usize) -> Result<Vec<Arc<str>>, StoreError> {
+        let after = after.into();
+        match self.query(&Query::ListRecords { after, limit }).await? {
+            Answer::Names(names) => Ok(names.into_iter().map(Arc::from).collect()),
+            Answer::Record(_) => Err(other_answer()),
+        }
+    }
+}
+
+fn other_answer() -> StoreError {
+    StoreError::Unusable("the answer does not fit the query: is this cluster a store?".into())
+}
+
+impl From<RequestError> for StoreError {
+    fn from(error: RequestError) -> Self {
+        let why = error.to_string();
+        match error {
+            RequestError::Unavailable { .. } | RequestError::Overloaded(_) => {
+                Self::Unreachable(why)
+            }
+            RequestError::Unknown { .. } | RequestError::ResultLost(_) => Self::Unknown(why),
+            RequestError::Refused(_) | RequestError::Stopped(_) => Self::Unusable(why),
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! The state of each replica.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Bound;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::replicated::Replicated;
+
+/// The limit of a store. `apply` depends on it, so replicas with different limits would differ.
+pub(super) const MAX_BYTES: u64 = 256 << 20;
+
+/// The bytes that count for a record beside its name and value.
+const OVERHEAD: u64 = 64;
+
+/// The replicated state of a store. A [`Client`](crate::Client) of it is a [`Store`](super::Store).
+#[derive(Default, Serialize, Deserialize)]
+pub struct Records {
+    records: BTreeMap<String, Versioned>,
+    /// The sum of the sizes of all records.
+    bytes: u64,
+}
+
+/// The version and the value of a record.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Versioned(pub(super) u64, pub(super) Bytes);
+
+/// A command of a store.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Command {
+    WriteRecord {
+        name: String,
+        expected: u64,
+        value: Bytes,
+    },
+}
+
+/// The result of a write.
+#[derive(PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Response {
+    Written,
+    Conflict,
+    Full,
+}
+
+/// A query of a store.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Query {
+    ReadRecord { name: String },
+    ListRecords { after: String, limit: usize },
+}
+
+/// The result of a query.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Answer {
+    Record(Versioned),
+    Names(Vec<String>),
+}
+
+impl Replicated for Records {
+    type Command = Command;
+    type Response = Response;
+    type Query = Query;
+    type Answer = Answer;
+
+    fn apply(&mut self, command: Command) -> Response {
+        let Command::WriteRecord {
+            name,
+            expected,
+            value,
+        } = command;
+        let size = |value: &Bytes| OVERHEAD + (name.len() + value.len()) as u64;
+        let (version, freed) = match self.records.get(&name) {
+            Some(Versioned(version, earlier)) => (*version, size(earlier)),
+            None => (0, 0),
+        };
+        if version != expected {
+            return Response::Conflict;
+        }
+        let bytes = self.bytes - freed + size(&value);
+        if bytes > MAX_BYTES {
+            return Response::Full;
+        }
+        self.bytes = bytes;
+        self.records.insert(name, Versioned(version + 1, value));
+        Response::Written
+    }
+
+    fn query(&self, query: &Query) -> Answer {
+        match query {
+            Query::ReadRecord { name } => {
+                Answer::Record(self.records.get(name).cloned().unwrap_or_default())
+            }
+            Query::ListRecords { after, limit } => {
+                let later = (Bound::Excluded(after), Bound::Unbounded);
+                let names = self
+                    .records
+                    .range::<String, _>(later)
+                    .map(|(name, _)| name.clone());
+                Answer::Names(names.take(*limit).collect())
+            }
+        }
+    }
+}
+
+/// Omits the records, which may be many.
+impl fmt::Debug for Records {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Records")
+            .field("bytes", &self.bytes)
+            .finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::encoding::encode;
+
+    fn write(name: &str, expected: u64, value: Bytes) -> Command {
+        let name = name.into();
+        Command::WriteRecord {
+            name,
+            expected,
+            value,
+        }
+    }
+
+    #[test]
+    fn a_full_store_refuses_only_growth() {
+        let mut records = Records::default();
+        let value = Bytes::from(vec![0; (1 << 20) - 64 - 2]);
+        for number in 0..256 {
+            let command = write(&format!("{number:02x}"), 0, value.clone());
+            assert_eq!(records.apply(command), Response::Written);
+        }
+        assert_eq!(records.apply(write("a", 0, Bytes::new())), Response::Full);
+        assert_eq!(records.apply(write("00", 1, value)), Response::Written);
+        assert_eq!(
+            records.apply(write("00", 2, Bytes::new())),
+            Response::Written
+        );
+        assert_eq!(
+            records.apply(write("a", 0, Bytes::new())),
+            Response::Written
+        );
+    }
+
+    #[test]
+    fn entries_and_snapshots_have_their_golden_bytes() {
+        let command = write("k", 0, "ab".into());
+        let golden = b"\x01\x81\xabWriteRecord\x83\xa4name\xa1k\xa8expected\0\xa5value\xc4\x02ab";
+        assert_eq!(encode(&command).unwrap(), &golden[..]);
+        let mut records = Records::default();
+        records.apply(command);
+        let golden = b"\x01\x82\xa7records\x81\xa1k\x92\x01\xc4\x02ab\xa5bytes\x43";
+        assert_eq!(encode(&records).unwrap(), &golden[..]);
+    }
+}
