@@ -9,6 +9,7 @@
 
 extern crate alloc;
 
+mod copies;
 mod documents;
 mod layers;
 mod lexer;
@@ -67,6 +68,8 @@ pub const RULES: &[Rule] = &[
     rule("no two modules need each other", modules::circles),
     rule("core imports downwards", modules::layers),
     rule("a type's methods stand in few files", modules::methods),
+    rule("the family has one time-out", copies::time_outs),
+    rule("the family has one back-off", copies::back_offs),
     rule("no placeholders", sources::placeholders),
     rule("no ignored tests", sources::ignored_tests),
     rule("no ignored documentation tests", sources::ignored_doc_tests),

@@ -7,7 +7,7 @@ use crate::{Package, Tree};
 
 /// The layers of `synod-core`, from the ground up. A module imports from its own layer and from those below.
 const CORE: &[&[&str]] = &[
-    &["machine"],
+    &["machine", "sync"],
     &["codec", "frame"],
     &["replicated_log"],
     &["session", "state_machine", "client", "io", "replication"],

@@ -9,6 +9,24 @@ type Case = (&'static str, fn(&mut Tree), &'static str);
 
 const CASES: &[Case] = &[
     (
+        "the family has one time-out",
+        |tree| {
+            let code = "let alarm = clock.sleep_until(at);\nselect(work, alarm).await;";
+            tree.put("raft/src/wait.rs", code);
+        },
+        "raft/src/wait.rs:2",
+    ),
+    (
+        "the family has one time-out",
+        |tree| tree.put("raft/src/wait.rs", "use tokio::time::{sleep, timeout};"),
+        "synod_time::timeout",
+    ),
+    (
+        "the family has one back-off",
+        |tree| tree.put("raft/src/wait.rs", "let pause = first * (1 << tries);"),
+        "synod_time::Backoff",
+    ),
+    (
         "code in the guide is compiled",
         |tree| {
             tree.put("synod/examples/guide.rs", "fn main() { start(1); }");
