@@ -1,6 +1,7 @@
 //! A small party that needs no database.
 
 mod branch;
+mod shared;
 mod state;
 mod store;
 

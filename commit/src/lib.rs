@@ -15,11 +15,7 @@ extern crate std;
 
 mod error;
 #[cfg(feature = "std")]
-mod journal;
-#[cfg(feature = "std")]
 mod key_value;
-#[cfg(feature = "std")]
-mod node_storage;
 pub mod outbox;
 pub mod protocol;
 pub mod saga;
@@ -32,8 +28,10 @@ pub mod xa;
 pub use error::InvalidSetting;
 #[cfg(feature = "std")]
 pub use key_value::{KeyValue, KeyValueBranch};
-#[cfg(feature = "std")]
-pub use node_storage::NodeStorage;
 #[cfg(feature = "tokio")]
 pub use synod_time::TokioClock;
 pub use synod_time::{Clock, Instant};
+
+/// The storage of a [`Node`](protocol::Node), for the driver of `synod-node`.
+#[cfg(feature = "std")]
+pub type NodeStorage = synod_core::io::Journal<protocol::Record>;

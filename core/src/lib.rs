@@ -29,6 +29,8 @@ pub mod replicated_log;
 pub mod replication;
 pub mod session;
 mod state_machine;
+#[cfg(feature = "std")]
+mod sync;
 
 pub use client::{Client, ClientConfig};
 pub use codec::{Decode, DecodeError, Encode};

@@ -6,17 +6,12 @@ mod storage;
 
 use alloc::vec::Vec;
 use core::task::{Context, Waker};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::sync::lock;
 
 pub use clock::ManualClock;
 pub use network::{MemNetwork, MemTransport};
 pub use storage::MemStorage;
-
-/// Locks a mutex, even after a panic in another thread. A failed test must not cause a second
-/// failure that hides the first, and no state here is left inconsistent by a panic.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// Adds the waker of a future, unless the list has it. A loop that polls repeatedly must not fill
 /// the list.

@@ -9,8 +9,8 @@ use core::fmt;
 
 use bytes::Bytes;
 
-use super::state::{Record, State, Writes};
-use crate::journal::Journal;
+use super::shared::Shared;
+use super::state::{Record, Writes};
 use crate::sync::lock;
 use crate::xa::{Branch, Completion, Decision, OnePhase, ResourceError, Vote, Xid};
 
@@ -22,7 +22,7 @@ const MAX_BYTES: usize = 1 << 20;
 /// Each call locks its key. It fails instead of waiting if another transaction has the lock, and if the branch exceeds 1 MiB. The
 /// transaction can then only be rolled back, and may be repeated.
 pub struct KeyValueBranch {
-    journal: Arc<Journal<State>>,
+    shared: Arc<Shared>,
     xid: Xid,
     locked: BTreeSet<Bytes>,
     writes: BTreeMap<Bytes, Option<Bytes>>,
@@ -31,9 +31,9 @@ pub struct KeyValueBranch {
 }
 
 impl KeyValueBranch {
-    pub(super) const fn new(journal: Arc<Journal<State>>, xid: Xid) -> Self {
+    pub(super) const fn new(shared: Arc<Shared>, xid: Xid) -> Self {
         Self {
-            journal,
+            shared,
             xid,
             locked: BTreeSet::new(),
             writes: BTreeMap::new(),
@@ -49,7 +49,7 @@ impl KeyValueBranch {
             .writes
             .get(&key)
             .cloned()
-            .unwrap_or_else(|| lock(&self.journal.inner).state.values.get(&key).cloned()))
+            .unwrap_or_else(|| lock(&self.shared.inner).state.values.get(&key).cloned()))
     }
 
     /// Sets the value of a key.
@@ -86,7 +86,7 @@ impl KeyValueBranch {
                 self.bytes
             )
         } else {
-            let mut inner = lock(&self.journal.inner);
+            let mut inner = lock(&self.shared.inner);
             let holder = inner
                 .state
                 .locks
@@ -107,7 +107,7 @@ impl KeyValueBranch {
     /// Releases the locks and appends the record for the writes, in one step. Returns whether there were any writes.
     fn close(&mut self, record: impl FnOnce(Writes) -> Option<Record>) -> bool {
         let (mut inner, writes) = (
-            lock(&self.journal.inner),
+            lock(&self.shared.inner),
             Writes::from_iter(core::mem::take(&mut self.writes)),
         );
         core::mem::take(&mut self.locked)
@@ -130,7 +130,7 @@ impl Branch for KeyValueBranch {
         let xid = self.xid.clone();
         let has_written = self.close(|writes| Some(Record::Prepared(xid, writes)));
         // A reader waits, too: what it has read may not be durable yet.
-        match self.journal.sync().await {
+        match self.shared.sync().await {
             Ok(()) if has_written => Vote::Yes,
             Ok(()) => Vote::ReadOnly,
             Err(error) => Vote::No(error.to_string().into()),
@@ -139,7 +139,7 @@ impl Branch for KeyValueBranch {
 
     async fn commit_one_phase(mut self: Box<Self>) -> OnePhase {
         self.close(|writes| Some(Record::Written(writes)));
-        self.journal
+        self.shared
             .sync()
             .await
             .map_or(OnePhase::Unknown, |()| OnePhase::Committed)
@@ -147,22 +147,22 @@ impl Branch for KeyValueBranch {
 
     async fn finish(mut self: Box<Self>, decision: Decision) -> Completion {
         self.close(|_| None);
-        match finish(&self.journal, &self.xid, decision).await {
+        match finish(&self.shared, &self.xid, decision).await {
             Completion::NotDone(_) if decision == Decision::Abort => Completion::Done,
             completion => completion,
         }
     }
 }
 
-pub(super) async fn finish(journal: &Journal<State>, xid: &Xid, decision: Decision) -> Completion {
+pub(super) async fn finish(shared: &Shared, xid: &Xid, decision: Decision) -> Completion {
     {
-        let mut inner = lock(&journal.inner);
+        let mut inner = lock(&shared.inner);
         if !inner.state.prepared.contains_key(xid) {
             return Completion::NotDone(format!("the branch {xid} is not prepared"));
         }
         inner.append(Record::Finished(xid.clone(), decision));
     }
-    journal.sync().await.map_or_else(
+    shared.sync().await.map_or_else(
         |error| Completion::Unknown(error.to_string()),
         |()| Completion::Done,
     )

@@ -5,16 +5,16 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
+use synod_core::io::Journaled;
 use synod_core::{Decode, DecodeError, Encode};
 
-use crate::journal::Journaled;
 use crate::protocol::Decision;
 use crate::xa::Xid;
 
 /// Keys with their new values, or `None` to delete.
 pub(super) type Writes = Vec<(Bytes, Option<Bytes>)>;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct State {
     pub(super) values: BTreeMap<Bytes, Bytes>,
     pub(super) prepared: BTreeMap<Xid, Writes>,
@@ -24,6 +24,7 @@ pub(super) struct State {
     pub(super) locks: BTreeMap<Bytes, Xid>,
 }
 
+#[derive(Clone)]
 pub(super) enum Record {
     Written(Writes),
     Prepared(Xid, Writes),
@@ -31,52 +32,54 @@ pub(super) enum Record {
     Register(String, u64, Bytes),
 }
 
-impl Journaled for State {
+impl Journaled for Record {
     const KIND: &str = "synod-commit key-value 1";
-    type Record = Record;
+    type State = State;
 
-    fn apply(&mut self, record: Record) {
-        match record {
-            Record::Written(writes) => {
+    fn apply(self, state: &mut State) {
+        match self {
+            Self::Written(writes) => {
                 for (key, value) in writes {
                     match value {
-                        Some(value) => self.values.insert(key, value),
-                        None => self.values.remove(&key),
+                        Some(value) => state.values.insert(key, value),
+                        None => state.values.remove(&key),
                     };
                 }
             }
-            Record::Prepared(xid, writes) => {
-                self.locks
+            Self::Prepared(xid, writes) => {
+                state
+                    .locks
                     .extend(writes.iter().map(|(key, _)| (key.clone(), xid.clone())));
-                self.prepared.insert(xid, writes);
+                state.prepared.insert(xid, writes);
             }
-            Record::Finished(xid, decision) => {
-                let writes = self.prepared.remove(&xid).unwrap_or_default();
+            Self::Finished(xid, decision) => {
+                let writes = state.prepared.remove(&xid).unwrap_or_default();
                 writes
                     .iter()
-                    .for_each(|(key, _)| _ = self.locks.remove(key));
+                    .for_each(|(key, _)| _ = state.locks.remove(key));
                 if decision == Decision::Commit {
-                    self.apply(Record::Written(writes));
+                    Self::Written(writes).apply(state);
                 }
             }
-            Record::Register(name, version, value) => {
-                _ = self.registers.insert(name, (version, value))
+            Self::Register(name, version, value) => {
+                _ = state.registers.insert(name, (version, value))
             }
         }
     }
 
-    fn records(&self) -> impl Iterator<Item = Record> {
-        let values = self
+    fn records(state: &State) -> impl Iterator<Item = Self> {
+        let values = state
             .values
             .iter()
-            .map(|(key, value)| Record::Written(alloc::vec![(key.clone(), Some(value.clone()))]));
-        let prepared = self
+            .map(|(key, value)| Self::Written(alloc::vec![(key.clone(), Some(value.clone()))]));
+        let prepared = state
             .prepared
             .iter()
-            .map(|(xid, writes)| Record::Prepared(xid.clone(), writes.clone()));
-        let registers = self.registers.iter().map(|(name, (version, value))| {
-            Record::Register(name.clone(), *version, value.clone())
-        });
+            .map(|(xid, writes)| Self::Prepared(xid.clone(), writes.clone()));
+        let registers = state
+            .registers
+            .iter()
+            .map(|(name, (version, value))| Self::Register(name.clone(), *version, value.clone()));
         values.chain(prepared).chain(registers)
     }
 }

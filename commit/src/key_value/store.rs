@@ -9,11 +9,11 @@ use core::fmt;
 use bytes::Bytes;
 use synod_core::LogStorage;
 use synod_core::io::StorageError;
-use synod_lock::{Linearizable, LockStore, ServerError, backend};
+use synod_store::{Linearizable, Store, StoreError};
 
 use super::branch::{KeyValueBranch, finish};
+use super::shared::Shared;
 use super::state::{Record, State};
-use crate::journal::Journal;
 use crate::sync::lock;
 use crate::xa::{Completion, Decision, PreparedBranch, ResourceError, ResourceManager, Xid};
 
@@ -22,7 +22,7 @@ use crate::xa::{Completion, Decision, PreparedBranch, ResourceError, ResourceMan
 ///
 /// Clones are the same map. After a failed write, as on a full disk, all calls fail until it is opened again.
 #[derive(Clone)]
-pub struct KeyValue(Arc<Journal<State>>);
+pub struct KeyValue(Arc<Shared>);
 
 impl KeyValue {
     /// Reads a storage that is empty or was written by this type. Prepared branches have their locks again.
@@ -31,7 +31,7 @@ impl KeyValue {
     ///
     /// [`StorageError`], also for a storage with other content.
     pub async fn open(storage: impl LogStorage + 'static) -> Result<Self, StorageError> {
-        Ok(Self(Arc::new(Journal::open(storage).await?)))
+        Ok(Self(Arc::new(Shared::open(storage).await?)))
     }
 
     /// Returns the committed value of a key, without a lock.
@@ -87,25 +87,25 @@ impl ResourceManager for KeyValue {
 }
 
 #[async_trait::async_trait]
-impl LockStore for KeyValue {
+impl Store for KeyValue {
     type Strength = Linearizable;
 
-    async fn read(&self, name: &str) -> Result<backend::Record, ServerError> {
+    async fn read(&self, name: &str) -> Result<synod_store::Record, StoreError> {
         let read = self
             .durable(|state| state.registers.get(name).cloned().unwrap_or_default())
             .await;
-        let (version, value) = read.map_err(|error| ServerError::Unusable(error.to_string()))?;
-        Ok(backend::Record {
+        let (version, value) = read.map_err(|error| StoreError::Unusable(error.to_string()))?;
+        Ok(synod_store::Record {
             version,
             value,
             now: None,
         })
     }
 
-    async fn write(&self, name: &str, expected: u64, value: Bytes) -> Result<bool, ServerError> {
+    async fn write(&self, name: &str, expected: u64, value: Bytes) -> Result<bool, StoreError> {
         self.0
             .check()
-            .map_err(|error| ServerError::Unusable(error.to_string()))?;
+            .map_err(|error| StoreError::Unusable(error.to_string()))?;
         let is_expected = {
             let mut inner = lock(&self.0.inner);
             let is_expected = inner
@@ -123,7 +123,7 @@ impl LockStore for KeyValue {
             .sync()
             .await
             .map(|()| is_expected)
-            .map_err(|error| ServerError::Unknown(error.to_string()))
+            .map_err(|error| StoreError::Unknown(error.to_string()))
     }
 }
 

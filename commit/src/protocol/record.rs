@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
 use synod_core::NodeId;
+use synod_core::io::Journaled;
 
 use super::id::{Horizon, TransactionId};
 use super::message::{Ballot, Decision, Parties};
@@ -167,6 +168,19 @@ impl Saved {
     fn finish(&mut self, id: TransactionId, finished: Finished) {
         self.prepared.remove(&id);
         self.finished.insert(id, finished);
+    }
+}
+
+impl Journaled for Record {
+    const KIND: &str = "synod-commit node 1";
+    type State = Saved;
+
+    fn apply(self, state: &mut Saved) {
+        state.apply(self);
+    }
+
+    fn records(state: &Saved) -> impl Iterator<Item = Self> {
+        state.records()
     }
 }
 

@@ -1,7 +1,7 @@
 //! The state that a runner shares with its handles.
 
 use alloc::boxed::Box;
-use alloc::format;
+use alloc::string::ToString as _;
 use core::future::poll_fn;
 use core::sync::atomic::{AtomicBool, Ordering};
 use core::task::Poll;

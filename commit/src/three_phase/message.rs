@@ -1,6 +1,7 @@
 //! Messages and records, and their bytes: the format version and a tag.
 
 use bytes::{Bytes, BytesMut};
+use synod_core::io::Journaled;
 use synod_core::{Decode, DecodeError, Encode};
 
 use crate::protocol::Decision;
@@ -35,6 +36,19 @@ pub enum Record {
     Prepared,
     /// The site has this decision.
     Decided(Decision),
+}
+
+impl Journaled for Record {
+    const KIND: &str = "synod-commit three-phase 1";
+    type State = Option<Self>;
+
+    fn apply(self, latest: &mut Option<Self>) {
+        *latest = Some(self);
+    }
+
+    fn records(latest: &Option<Self>) -> impl Iterator<Item = Self> {
+        latest.iter().copied()
+    }
 }
 
 /// The tag of a value is its index plus one.

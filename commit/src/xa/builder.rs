@@ -46,8 +46,9 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// Begins the settings of the manager `name`, with its log in `store`. The name has the rules of a [`Party`]'s. Managers with
-    /// different names never touch each other's branches.
+    /// Begins the settings of the manager `name`, with its log in `store`, which may be any
+    /// linearizable [`Store`](synod_store::Store). The name has the rules of a [`Party`]'s. Managers
+    /// with different names never touch each other's branches.
     pub fn new(name: &str, store: impl LockStore<Strength = Linearizable>) -> Self {
         let builder = Self {
             name: name.into(),

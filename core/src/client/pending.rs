@@ -1,7 +1,5 @@
 //! A request and its attempts.
 
-use core::time::Duration;
-
 use bytes::Bytes;
 
 use super::{ClientConfig, RequestId};

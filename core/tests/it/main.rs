@@ -17,6 +17,7 @@ mod entries;
 mod forwarding;
 mod golden;
 mod golden_client;
+mod journal;
 mod mem;
 mod memory_log;
 mod outbox;

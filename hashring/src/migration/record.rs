@@ -1,6 +1,9 @@
 //! [`Record`]: the durable state of a migration.
 
+use alloc::collections::BTreeMap;
+
 use bytes::{BufMut, Bytes, BytesMut};
+use synod_core::io::Journaled;
 use synod_core::{Decode, DecodeError, Encode};
 
 use super::{CatchUp, End, MAX_CURSOR, Step};
@@ -43,6 +46,20 @@ impl<S> Record<S> {
             Note::Aborted => 2,
             Note::Step(at, ..) | Note::Ended(at, _) => at.saturating_add(3),
         }
+    }
+}
+
+impl<S: Span + Encode + Decode + Send + 'static> Journaled for Record<S> {
+    const KIND: &str = "synod-hashring migration 1";
+    /// The last record for each [key](Self::key).
+    type State = BTreeMap<u64, Self>;
+
+    fn apply(self, state: &mut Self::State) {
+        state.insert(self.key(), self);
+    }
+
+    fn records(state: &Self::State) -> impl Iterator<Item = Self> {
+        state.values().cloned()
     }
 }
 

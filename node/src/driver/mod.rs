@@ -107,6 +107,37 @@ impl Default for Limits {
 ///     driver.run().await
 /// }
 /// ```
+///
+/// A [`Journal`](synod_core::io::Journal) keeps the records of a machine that is not a log, here of
+/// CASPaxos, in a write-ahead log:
+///
+/// ```
+/// use synod_core::io::{Calls, Journal};
+/// use synod_core::{Clock, NodeId, Storage, mem::MemNetwork};
+/// use synod_node::wal::{Wal, WalConfig};
+/// use synod_node::{Driver, Environment, Limits, clock::TokioClock};
+/// use synod_paxos::register::{CasPaxos, Change, Command, Config, Event, Record};
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let directory = tempfile::tempdir()?;
+/// let id = NodeId(1);
+/// let clock = TokioClock::new();
+/// let (wal, _report) = Wal::open(directory.path(), WalConfig::default())?;
+/// let storage = Journal::<Record>::open(wal).await?;
+/// let config = Config::builder(id).acceptors([id]).build()?;
+/// let machine = CasPaxos::new(config, storage.restore().await?, clock.now())?;
+///
+/// // Between processes, the transport is a `StreamTransport`.
+/// let transport = MemNetwork::new(1024).join(id);
+/// let environment = Environment { storage, transport, clock };
+/// let (driver, node, _) = Driver::new(machine, environment, Limits::default());
+/// tokio::spawn(driver.run());
+///
+/// let read = Command::Change { key: "leader".into(), change: Change::Read };
+/// assert!(matches!(Calls::call(&node, read).await?, Event::Done { current: None, .. }));
+/// # Ok(()) }
+/// ```
 #[must_use = "a driver does nothing until it is run"]
 pub struct Driver<M: Machine, S, T, C> {
     machine: M,

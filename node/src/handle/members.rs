@@ -5,7 +5,6 @@
 
 use core::time::Duration;
 
-use futures::FutureExt as _;
 use synod_core::replicated_log::PeerStatus;
 use synod_core::{Change, Instant, LogIndex, NodeId, Refusal, Rejected, Role, Status};
 use synod_time::timeout;

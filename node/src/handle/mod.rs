@@ -16,8 +16,6 @@ pub(crate) mod successor;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
-use core::future::Future;
-use core::pin::pin;
 use core::task::Poll;
 use core::time::Duration;
 use std::path::PathBuf;

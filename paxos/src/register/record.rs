@@ -5,6 +5,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use synod_core::NodeId;
+use synod_core::io::Journaled;
 use synod_core::machine::StorageId;
 
 use crate::Ballot;
@@ -129,6 +130,19 @@ impl Record {
             }
             Self::Floor { .. } => Slot::Floor,
         }
+    }
+}
+
+impl Journaled for Record {
+    const KIND: &str = "synod-paxos registers 1";
+    type State = Restored;
+
+    fn apply(self, state: &mut Restored) {
+        state.apply(self);
+    }
+
+    fn records(state: &Restored) -> impl Iterator<Item = Self> {
+        state.records().into_iter()
     }
 }
 

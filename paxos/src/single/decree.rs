@@ -2,6 +2,7 @@
 
 use core::convert::Infallible;
 
+use synod_core::io::Ticketed;
 use synod_core::machine::{Envelope, Link, LoadId, Output, Ticket, Wake, WriteId};
 use synod_core::replicated_log::LogLimits;
 use synod_core::replication::{IdentitySource, draw_storage};
@@ -206,6 +207,24 @@ impl Decree {
             self.node.requests.is_empty(),
             "what one role asks of another is done at once"
         );
+    }
+}
+
+impl Ticketed for Decree {
+    fn ticket(reply: &Self::Reply) -> Option<Ticket> {
+        reply.as_ref().ok().copied().flatten()
+    }
+
+    fn ends(event: &Event) -> Option<Ticket> {
+        match event {
+            Event::Won(ticket) | Event::Lost { ticket, .. } => Some(*ticket),
+            Event::Chosen(_)
+            | Event::Opened(_)
+            | Event::Refused { .. }
+            | Event::Collided { .. }
+            | Event::Amnesia { .. }
+            | Event::Fenced { .. } => None,
+        }
     }
 }
 

@@ -1,8 +1,10 @@
 //! Durable records, and the state that a restart reads from them.
 
 use alloc::vec::Vec;
+use core::mem::discriminant;
 
 use synod_core::NodeId;
+use synod_core::io::Journaled;
 use synod_core::machine::StorageId;
 
 use super::{RestoreError, Value};
@@ -57,6 +59,32 @@ pub enum Record {
         /// The storage id that a peer knows.
         known: StorageId,
     },
+}
+
+impl Record {
+    fn replaces(&self, earlier: &Self) -> bool {
+        match (self, earlier) {
+            (Self::Known { node, .. }, Self::Known { node: other, .. }) => node == other,
+            // A second id is a fault, which the next start must see.
+            (Self::Storage { .. }, _) => false,
+            _ => discriminant(self) == discriminant(earlier),
+        }
+    }
+}
+
+impl Journaled for Record {
+    const KIND: &str = "synod-paxos decree 1";
+    /// The latest record of each kind, in the order in which they were written.
+    type State = Vec<Self>;
+
+    fn apply(self, state: &mut Vec<Self>) {
+        state.retain(|earlier| !self.replaces(earlier));
+        state.push(self);
+    }
+
+    fn records(state: &Vec<Self>) -> impl Iterator<Item = Self> {
+        state.iter().cloned()
+    }
 }
 
 /// The state that results from all records of a storage.

@@ -10,6 +10,7 @@ mod admin;
 mod clients;
 mod evolution;
 mod full_disk;
+mod journal;
 mod limit_service;
 mod lock_register;
 mod lock_service;

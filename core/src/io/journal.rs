@@ -1,0 +1,259 @@
+//! The storage of machines that are not logs, on the storage of a log.
+//!
+//! The log's `State` record has the kind, each entry is one record of the machine, and a snapshot is
+//! the records of a state, one after the other.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::ToString as _;
+use alloc::vec::Vec;
+use core::convert::Infallible;
+use core::fmt;
+use std::sync::Mutex;
+
+use bytes::{Bytes, BytesMut};
+
+use super::journaled::Journaled;
+use super::storage::{LogStorage, Storage, StorageError};
+use crate::machine::{Batch, LogIndex, StorageId};
+use crate::replicated_log::{
+    Entries, Entry, LogDisposition, LogLoad, LogLoaded, LogRecord, SnapshotId, SnapshotMeta,
+    SnapshotSource, Stamp,
+};
+use crate::sync::lock;
+
+const STAMP: Stamp = Stamp::of(1);
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// A snapshot is due when the entries after the last one have this size, or its size if that is
+/// greater.
+const MIN_LOG_BYTES: usize = 4 << 20;
+
+/// The [`Storage`] of a machine whose records are [`Journaled`], in the write-ahead log of
+/// `synod-node` or another [`LogStorage`].
+///
+/// The journal keeps a copy of the state in memory. It replaces the records by a snapshot whenever
+/// they have grown to the size of the last snapshot, and to at least 4 MiB. The write that does so
+/// encodes the whole state on the caller's thread.
+pub struct Journal<R: Journaled> {
+    storage: Box<dyn LogStorage>,
+    content: Mutex<Content<R>>,
+}
+
+/// The content of the storage, once the write in progress is durable.
+struct Content<R: Journaled> {
+    state: R::State,
+    last: LogIndex,
+    log_bytes: usize,
+    snapshot_bytes: usize,
+    /// Whether a write is in progress, has failed or was dropped. The storage may then lack records
+    /// of `state`.
+    is_ahead: bool,
+}
+
+impl<R: Journaled> Journal<R> {
+    /// Reads a storage that is empty, or was written by a journal of the same records.
+    ///
+    /// # Errors
+    ///
+    /// [`StorageError`], also for a storage with other content.
+    pub async fn open(storage: impl LogStorage + 'static) -> Result<Self, StorageError> {
+        let restored = storage.restore().await?;
+        match &restored.state {
+            Some(kind) if kind == R::KIND => {}
+            None if restored.last() == LogIndex::START => {
+                let kind = LogRecord::State(R::KIND.into());
+                storage.write([kind].into_iter().collect()).await?;
+            }
+            Some(_) | None => {
+                return Err(unreadable(&format!(
+                    "it must be empty or have the kind {:?}: choose another directory",
+                    R::KIND
+                )));
+            }
+        }
+        let mut content = Content {
+            state: R::State::default(),
+            last: LogIndex::START,
+            log_bytes: 0,
+            snapshot_bytes: 0,
+            is_ahead: false,
+        };
+        if let Some(meta) = &restored.snapshot {
+            content.read_snapshot(&storage, meta).await?;
+        }
+        content.read_entries(&storage, restored.last()).await?;
+        Ok(Self {
+            storage: Box::new(storage),
+            content: Mutex::new(content),
+        })
+    }
+}
+
+#[async_trait::async_trait]
+impl<R: Journaled> Storage for Journal<R> {
+    type Record = R;
+    type Load = Infallible;
+    type Loaded = Infallible;
+    type Restored = R::State;
+
+    async fn restore(&self) -> Result<R::State, StorageError> {
+        let content = lock(&self.content);
+        content.check()?;
+        Ok(content.state.clone())
+    }
+
+    async fn write(&self, records: Batch<R>) -> Result<(), StorageError> {
+        let write = lock(&self.content).append(records)?;
+        self.storage.write(write).await?;
+        lock(&self.content).is_ahead = false;
+        Ok(())
+    }
+
+    async fn load(&self, never: Infallible) -> Result<Option<Infallible>, StorageError> {
+        match never {}
+    }
+}
+
+impl<R: Journaled> fmt::Debug for Journal<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Journal").field(&R::KIND).finish()
+    }
+}
+
+impl<R: Journaled> Content<R> {
+    async fn read_snapshot(
+        &mut self,
+        storage: &impl LogStorage,
+        meta: &SnapshotMeta,
+    ) -> Result<(), StorageError> {
+        let mut snapshot = BytesMut::new();
+        while (snapshot.len() as u64) < meta.size {
+            let load = LogLoad::Snapshot {
+                id: meta.id,
+                offset: snapshot.len() as u64,
+                max_bytes: CHUNK_BYTES,
+            };
+            match storage.load(load).await? {
+                Some(LogLoaded::Snapshot { chunk, .. }) if !chunk.is_empty() => {
+                    snapshot.extend_from_slice(&chunk);
+                }
+                _ => return Err(unreadable("its snapshot is incomplete")),
+            }
+        }
+        self.last = meta.index();
+        self.snapshot_bytes = snapshot.len();
+        self.replay(snapshot.freeze())
+    }
+
+    async fn read_entries(
+        &mut self,
+        storage: &impl LogStorage,
+        through: LogIndex,
+    ) -> Result<(), StorageError> {
+        while self.last < through {
+            let after = self.last;
+            let load = LogLoad::Entries {
+                after,
+                through,
+                max_bytes: CHUNK_BYTES,
+            };
+            let Some(LogLoaded::Entries { runs, .. }) = storage.load(load).await? else {
+                return Err(unreadable(&format!("the entry after {after} is missing")));
+            };
+            for (index, entry) in runs.iter().flat_map(Entries::iter) {
+                // A copy, or each value of the state would keep a whole block of the log in memory.
+                self.replay(Bytes::copy_from_slice(&entry.payload))?;
+                self.last = index;
+                self.log_bytes += entry.weight();
+            }
+        }
+        Ok(())
+    }
+
+    fn replay(&mut self, mut records: Bytes) -> Result<(), StorageError> {
+        while !records.is_empty() {
+            let record = R::decode(&mut records).map_err(|error| unreadable(&error.to_string()))?;
+            record.apply(&mut self.state);
+        }
+        Ok(())
+    }
+
+    fn check(&self) -> Result<(), StorageError> {
+        if self.is_ahead {
+            let why = "a write of the journal has not completed: open it again";
+            return Err(StorageError::Failed(why.into()));
+        }
+        Ok(())
+    }
+
+    /// Applies the records, and returns the write that stores them.
+    fn append(&mut self, records: Batch<R>) -> Result<Batch<LogRecord>, StorageError> {
+        self.check()?;
+        self.is_ahead = true;
+        let mut entries = Vec::new();
+        for record in records {
+            entries.push(Entry::command(record.to_bytes()));
+            record.apply(&mut self.state);
+        }
+        let mut write = Vec::new();
+        if !entries.is_empty() {
+            let entries = Entries::take(self.last.next(), STAMP, &mut entries);
+            self.last = entries.last();
+            self.log_bytes += entries.weight();
+            write.push(LogRecord::Put(entries));
+        }
+        if self.log_bytes >= self.snapshot_bytes.max(MIN_LOG_BYTES) {
+            let mut snapshot = BytesMut::new();
+            R::records(&self.state).for_each(|record| record.encode(&mut snapshot));
+            self.log_bytes = 0;
+            self.snapshot_bytes = snapshot.len();
+            write.extend(replace_log(&snapshot.freeze(), self.last));
+        }
+        Ok(write.into_iter().collect())
+    }
+}
+
+/// Returns the records that replace all entries through `index` by a snapshot. A crash after any of
+/// them leaves the old snapshot with all its entries, or the new one.
+fn replace_log(snapshot: &Bytes, index: LogIndex) -> impl Iterator<Item = LogRecord> {
+    let id = SnapshotId {
+        origin: StorageId(1),
+        index,
+    };
+    let chunks = (0..snapshot.len().max(1))
+        .step_by(CHUNK_BYTES)
+        .map(move |offset| {
+            let chunk = snapshot.slice(offset..snapshot.len().min(offset + CHUNK_BYTES));
+            LogRecord::Stage {
+                lane: SnapshotSource::Taken,
+                id,
+                offset: offset as u64,
+                chunk,
+            }
+        });
+    let meta = SnapshotMeta {
+        id,
+        stamp: STAMP,
+        config: Bytes::new(),
+        size: snapshot.len() as u64,
+    };
+    chunks.chain([
+        LogRecord::Activate {
+            meta,
+            log: LogDisposition::Keep,
+        },
+        LogRecord::Compact {
+            through: index,
+            stamp: STAMP,
+        },
+    ])
+}
+
+fn unreadable(what: &str) -> StorageError {
+    StorageError::Io {
+        operation: "reading",
+        place: "the storage".into(),
+        reason: what.into(),
+    }
+}
