@@ -2,8 +2,25 @@
 //! protocol.
 #![allow(clippy::print_stdout, reason = "a test says what it has seen")]
 #![allow(clippy::std_instead_of_alloc, reason = "tests have std")]
+#![allow(clippy::std_instead_of_core, reason = "tests have std")]
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+pub mod cluster;
+pub mod formats;
 pub mod seeds;
+pub mod transcript;
+
+/// Selects `few` in a crate's test program `it`, and `all` in its program `long`, for a test that
+/// is a module of both.
+#[macro_export]
+macro_rules! cases {
+    ($few:expr, $all:expr) => {
+        match env!("CARGO_CRATE_NAME").as_bytes() {
+            b"long" => $all,
+            _ => $few,
+        }
+    };
+}
 
 /// Returns the number in an environment variable, if it is set.
 fn number_from_env<T: core::str::FromStr>(name: &str) -> Option<T> {

@@ -1,0 +1,240 @@
+//! The commands that the transcripts of all protocols have.
+
+use synod_core::NodeId;
+
+use super::names::number;
+use super::stage::{Done, Letter, Play, Stage};
+use crate::cluster::ms;
+
+impl<P: Play> Stage<P> {
+    /// Executes a line, and returns its outputs.
+    pub fn act(&mut self, line: &str) -> Result<Vec<String>, String> {
+        let words = Vec::from_iter(line.split_whitespace());
+        let quiet = words.strip_prefix(&["quietly"]);
+        self.is_quiet = quiet.is_some();
+        let words = quiet.unwrap_or(&words);
+        if !P::command(self, words)? {
+            self.command(words)?;
+        }
+        self.report()?;
+        P::law(self)?;
+        Ok(std::mem::take(&mut self.told))
+    }
+
+    /// Crashes a node after `kept` records of its pending writes have reached the disk.
+    pub fn crash(&mut self, name: &str, kept: usize) -> Done {
+        let id = self.running(name)?;
+        self.cluster.crash_keeping(id, kept);
+        self.cluster.free(id);
+        let stays = |letter: &Letter<P>| letter.from != id && letter.to != id;
+        self.cluster.network.retain(stays);
+        self.delayed.retain(stays);
+        P::crashed(self, id)?;
+        self.report()
+    }
+
+    /// Starts a node that is down.
+    pub fn restart(&mut self, name: &str) -> Done {
+        let id = self.names.node(name)?;
+        if self.cluster.node(id).up {
+            return Err(format!("{name} is up"));
+        }
+        self.cluster.restart(id);
+        P::restarted(self, id)?;
+        self.report()
+    }
+
+    fn command(&mut self, words: &[&str]) -> Done {
+        match words {
+            ["expect", claim @ ..] => self.expect(claim)?,
+            ["remember", name] => {
+                let copy = self.clone();
+                self.remembered.insert((*name).into(), copy);
+            }
+            ["back", "to", name] => {
+                let past = self.remembered.get(*name).cloned();
+                let past = past.ok_or_else(|| format!("{name} is not remembered"))?;
+                let remembered = std::mem::take(&mut self.remembered);
+                *self = Self { remembered, ..past };
+            }
+
+            ["crash", name, "keeping", kept] => self.tear(name, number(kept)? as usize)?,
+            ["crash", names @ ..] if !names.is_empty() => {
+                names.iter().try_for_each(|name| self.crash(name, 0))?;
+            }
+            ["restart" | "boot", names @ ..] if !names.is_empty() => {
+                names.iter().try_for_each(|name| self.restart(name))?;
+            }
+
+            ["stall", name] => self.cluster.stuck.push(self.running(name)?),
+            ["free", name] => self.cluster.free(self.running(name)?),
+            ["sync", name] => {
+                if !self.cluster.sync(self.running(name)?) {
+                    return Err(format!("{name} writes nothing"));
+                }
+            }
+
+            ["wake", name] => {
+                let id = self.running(name)?;
+                self.tick(id, self.deadline(id)?)?;
+            }
+            ["pass", millis, "ms"] => self.pass(number(millis)?)?,
+            _ => self.network_command(words)?,
+        }
+        Ok(())
+    }
+
+    fn network_command(&mut self, words: &[&str]) -> Done {
+        match words {
+            ["drop" | "repeat" | "delay", ..] if P::KEEPS_ORDER => {
+                return Err("a link loses nothing while it is up, and repeats nothing".into());
+            }
+            ["deliver", pattern @ ..] => {
+                let letters = self.take(pattern)?;
+                self.deliver(letters)?;
+            }
+            ["drop", pattern @ ..] => drop(self.take(pattern)?),
+            ["repeat", pattern @ ..] => {
+                let letters = self.take(pattern)?;
+                self.cluster.network.extend(letters.iter().cloned());
+                self.deliver(letters)?;
+            }
+            ["delay", pattern @ ..] => {
+                let letters = self.take(pattern)?;
+                self.delayed.extend(letters);
+            }
+            ["late", from, "->", to] => {
+                let way = (self.names.node(from)?, self.names.node(to)?);
+                let letters = self.delayed.extract_if(.., |it| (it.from, it.to) == way);
+                let letters = at_least_one(letters.collect())?;
+                self.deliver(letters)?;
+            }
+            ["step"] => self.network_command(&["deliver", "*", "->", "*"])?,
+            ["settle"] => self.settle(|_| true)?,
+            ["talk", one, other] => {
+                let pair = self.names.nodes(&[one, other])?;
+                self.settle(|it| pair.contains(&it.from) && pair.contains(&it.to))?;
+            }
+
+            ["cut", from, "->", to] => {
+                let way = (self.names.node(from)?, self.names.node(to)?);
+                self.cluster.cut.push(way);
+            }
+            ["cut", one, other] => {
+                let (one, other) = (self.names.node(one)?, self.names.node(other)?);
+                self.cluster.part(one, other);
+            }
+            ["isolate", names @ ..] => {
+                let group = self.names.nodes(names)?;
+                let others = self.cluster.ids().into_iter();
+                for other in others.filter(|id| !group.contains(id)) {
+                    let ways = group.iter().flat_map(|id| [(*id, other), (other, *id)]);
+                    self.lossy.extend(ways);
+                }
+            }
+            ["heal"] => self.heal(),
+            _ => return Err("this is not a command".into()),
+        }
+        Ok(())
+    }
+
+    /// Checks a claim about one or more nodes.
+    fn expect(&self, words: &[&str]) -> Done {
+        let nodes = Vec::from_iter(words.iter().map_while(|word| self.names.node(word).ok()));
+        let claim = &words[nodes.len()..];
+        if nodes.is_empty() || claim.is_empty() {
+            return Err("a claim names nodes, and then their state".into());
+        }
+        for id in nodes {
+            let found = P::found(self, id, claim)?;
+            if found != claim[1..].join(" ") {
+                let name = self.names.of(id);
+                return Err(format!(
+                    "{name}: expected {}, found {found}",
+                    claim.join(" ")
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn tear(&mut self, name: &str, kept: usize) -> Done {
+        let writing = &self.cluster.node(self.running(name)?).writing;
+        let pending: usize = writing.iter().map(|(_, records)| records.len()).sum();
+        if kept >= pending {
+            return Err(format!("{name} writes {pending} records, so none is lost"));
+        }
+        self.crash(name, kept)
+    }
+
+    /// Advances the time of all nodes. Messages arrive at once.
+    fn pass(&mut self, millis: u64) -> Done {
+        let end = self.cluster.now + ms(millis);
+        self.is_passing = true;
+        self.settle(|_| true)?;
+        while let Some(at) = self.cluster.next_event().filter(|at| *at <= end) {
+            self.cluster.now = at;
+            self.cluster.tick();
+            self.report()?;
+            self.settle(|_| true)?;
+        }
+        self.cluster.now = end;
+        self.is_passing = false;
+        Ok(())
+    }
+
+    /// Ends all losses. A link that must lose nothing is replaced by a new one.
+    fn heal(&mut self) {
+        let ways = [self.cluster.cut.split_off(0), self.lossy.split_off(0)].concat();
+        let running = self.cluster.running();
+        for (index, &one) in running.iter().enumerate().filter(|_| P::KEEPS_ORDER) {
+            for &other in &running[index + 1..] {
+                if ways.contains(&(one, other)) || ways.contains(&(other, one)) {
+                    self.cluster.connect(one, other);
+                }
+            }
+        }
+    }
+
+    /// Removes the messages that match `FROM -> TO KIND` from the network.
+    fn take(&mut self, pattern: &[&str]) -> Result<Vec<Letter<P>>, String> {
+        let [from, "->", to, kind @ ..] = pattern else {
+            return Err("which messages?".into());
+        };
+        let (from, to, kind) = (
+            self.node_or_any(from)?,
+            self.node_or_any(to)?,
+            kind.join(" "),
+        );
+        let mut taken = Vec::new();
+        let mut rest: Vec<Letter<P>> = Vec::new();
+        for letter in std::mem::take(&mut self.cluster.network) {
+            let message = P::message(self, &letter.message);
+            let is_word = |end: &str| end.is_empty() || end.starts_with([' ', ',']);
+            let matches = from.is_none_or(|id| id == letter.from)
+                && to.is_none_or(|id| id == letter.to)
+                && (kind.is_empty() || message.strip_prefix(&kind).is_some_and(is_word));
+            let is_earlier = |other: &Letter<P>| (other.from, other.to) == (letter.from, letter.to);
+            if !matches {
+                rest.push(letter);
+            } else if P::KEEPS_ORDER && rest.iter().any(is_earlier) {
+                return Err("a link keeps order, and an earlier message is in flight".into());
+            } else {
+                taken.push(letter);
+            }
+        }
+        self.cluster.network = rest;
+        at_least_one(taken)
+    }
+
+    fn node_or_any(&self, name: &str) -> Result<Option<NodeId>, String> {
+        (name != "*").then(|| self.names.node(name)).transpose()
+    }
+}
+
+fn at_least_one<T>(letters: Vec<T>) -> Result<Vec<T>, String> {
+    if letters.is_empty() {
+        return Err("no such message is in flight".into());
+    }
+    Ok(letters)
+}

@@ -1,0 +1,36 @@
+//! The laws of a log whose leader must have every committed entry when it begins to lead.
+
+use std::collections::BTreeMap;
+
+use synod_core::NodeId;
+
+use super::stage::Done;
+use crate::cluster::{Cluster, Log, Logs};
+
+/// The leader of each era.
+#[derive(Clone, Default)]
+pub struct Leaders(BTreeMap<u64, NodeId>);
+
+impl Leaders {
+    /// Checks that a new leader is the only one of its era, and has on its disk all entries that
+    /// any node has delivered: Election Safety and Leader Completeness (Raft, figure 3).
+    pub fn begin<L: Log>(&mut self, id: NodeId, era: u64, cluster: &Cluster<Logs<L>>) -> Done {
+        let first = *self.0.entry(era).or_insert(id);
+        if first != id {
+            return Err(format!("{first} and {id} both lead era {era}"));
+        }
+        let disk = &cluster.node(id).disk;
+        let committed = cluster
+            .protocol
+            .committed
+            .range(disk.compacted().0.next()..);
+        for (index, (stamp, _)) in committed {
+            if disk.stamp_at(*index) != Some(*stamp) {
+                return Err(format!(
+                    "{id} leads era {era} without the committed {index}"
+                ));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,240 @@
+//! The cluster of a transcript, which reports every effect of its nodes in the protocol's words.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+
+use synod_core::machine::Envelope;
+use synod_core::{Instant, Machine, NodeId};
+
+use super::names::Names;
+use crate::cluster::{Cluster, Effect, Event, Message, Polling, Protocol, Record};
+
+/// The result of a command. The error is a description without the position in the file.
+pub type Done = Result<(), String>;
+
+pub(super) type Letter<P> = Envelope<Message<<P as Play>::Protocol>>;
+
+/// The words of a protocol, with the state of its clients and of its laws.
+pub trait Play: Clone {
+    /// The protocol.
+    type Protocol: Protocol;
+    /// A bug that can be planted in every node.
+    type Bug: Copy + Debug;
+
+    /// Whether a link must deliver messages in order, without loss or repetition.
+    const KEEPS_ORDER: bool = false;
+    /// Whether the events of a node are shown before the messages that it sends at the same time.
+    const TELLS_EVENTS_FIRST: bool = false;
+
+    /// Creates the stage from the words after `start`. No node has started yet.
+    fn prepare(words: &[&str], bug: Option<Self::Bug>) -> Result<Stage<Self>, String>;
+
+    /// Lets the nodes exchange their storage ids after their first start, which transcripts omit.
+    fn meet(stage: &mut Stage<Self>) -> Done {
+        stage.settle(|_| true)
+    }
+
+    /// Executes a command of this protocol. Returns `false` if it is not one.
+    fn command(stage: &mut Stage<Self>, words: &[&str]) -> Result<bool, String>;
+
+    /// Returns the true end of a claim about a node: for `committed 7`, the commit index.
+    fn found(stage: &Stage<Self>, id: NodeId, claim: &[&str]) -> Result<String, String>;
+
+    /// Describes a message. The first word is its kind.
+    fn message(stage: &Stage<Self>, message: &Message<Self::Protocol>) -> String;
+
+    /// Returns the text between the receiver of a message and its description.
+    fn header(_: &Message<Self::Protocol>) -> String {
+        String::new()
+    }
+
+    /// Returns whether a message is never shown, and arrives only while time passes.
+    fn is_background(_: &Message<Self::Protocol>) -> bool {
+        false
+    }
+
+    /// Checks a record that has become durable, and describes it unless it is omitted.
+    fn record(
+        stage: &mut Stage<Self>,
+        id: NodeId,
+        record: &Record<Self::Protocol>,
+    ) -> Result<Option<String>, String>;
+
+    /// Describes the records of a write that a stalled disk has begun. The default omits them.
+    fn pending(_: &Stage<Self>, _: NodeId, _: &[Record<Self::Protocol>]) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Checks an event, and [reports](Stage::tell) it unless it is omitted.
+    fn event(stage: &mut Stage<Self>, id: NodeId, event: Event<Self::Protocol>) -> Done;
+
+    /// Handles the crash of a node.
+    fn crashed(_: &mut Stage<Self>, _: NodeId) -> Done {
+        Ok(())
+    }
+
+    /// Handles the restart of a node.
+    fn restarted(_: &mut Stage<Self>, _: NodeId) -> Done {
+        Ok(())
+    }
+
+    /// Checks the laws of the protocol over all nodes, after every write and every line.
+    fn law(stage: &Stage<Self>) -> Done;
+}
+
+/// A cluster that does nothing without a command.
+#[derive(Clone)]
+pub struct Stage<P: Play> {
+    /// The state of the protocol's clients and laws.
+    pub play: P,
+    /// The names of the nodes.
+    pub names: Names,
+    /// The nodes. After a direct call, [`report`](Self::report) describes its effects.
+    pub cluster: Cluster<P::Protocol>,
+    /// The outputs of the present command.
+    pub told: Vec<String>,
+    /// Whether messages and writes are omitted.
+    pub is_quiet: bool,
+    /// Whether time passes for all nodes.
+    pub(super) is_passing: bool,
+    /// The directions (from, to) in which messages are lost when they are sent.
+    pub(super) lossy: Vec<(NodeId, NodeId)>,
+    /// The messages that only `late` delivers.
+    pub(super) delayed: Vec<Letter<P>>,
+    pub(super) remembered: BTreeMap<String, Self>,
+}
+
+impl<P: Play> Stage<P> {
+    /// Creates a stage for [`Play::prepare`].
+    pub fn new(play: P, names: Names, mut cluster: Cluster<P::Protocol>) -> Self {
+        cluster.polling = Polling::EachInput;
+        cluster.latency = std::time::Duration::ZERO;
+        Self {
+            play,
+            names,
+            cluster,
+            told: Vec::new(),
+            is_quiet: false,
+            is_passing: false,
+            lossy: Vec::new(),
+            delayed: Vec::new(),
+            remembered: BTreeMap::new(),
+        }
+    }
+
+    /// Executes `start` with these words.
+    pub fn start(words: &[&str], bug: Option<P::Bug>) -> Result<Self, String> {
+        let mut stage = P::prepare(words, bug)?;
+        // The claims and laws must find a planted bug without the machine's own checks.
+        stage.cluster.is_checked = bug.is_none();
+        stage.is_passing = true;
+        for id in stage.names.ids() {
+            stage.cluster.restart(id);
+        }
+        stage.report()?;
+        P::meet(&mut stage)?;
+        stage.is_passing = false;
+        stage.told.clear();
+        Ok(stage)
+    }
+
+    /// Returns the id of a node that has not crashed.
+    pub fn running(&self, name: &str) -> Result<NodeId, String> {
+        let id = self.names.node(name)?;
+        let is_up = self.cluster.node(id).up;
+        is_up.then_some(id).ok_or_else(|| format!("{name} is down"))
+    }
+
+    /// Delivers messages, and reports the effects of each.
+    pub fn deliver(&mut self, letters: Vec<Letter<P>>) -> Done {
+        letters.into_iter().try_for_each(|letter| {
+            self.cluster.deliver(letter);
+            self.report()
+        })
+    }
+
+    /// Delivers the selected messages until there are none.
+    pub fn settle(&mut self, select: impl Fn(&Letter<P>) -> bool) -> Done {
+        for _ in 0..10_000 {
+            let letters = self.cluster.take(&select);
+            if letters.is_empty() {
+                return Ok(());
+            }
+            self.deliver(letters)?;
+        }
+        Err("the cluster does not come to rest".into())
+    }
+
+    /// Advances the time to `at`, and fires the timers of one node.
+    pub fn tick(&mut self, id: NodeId, at: Instant) -> Done {
+        self.cluster.now = self.cluster.now.max(at);
+        self.cluster.input(id, Machine::tick);
+        self.report()
+    }
+
+    /// Returns the deadline of a node, which must have one.
+    pub fn deadline(&self, id: NodeId) -> Result<Instant, String> {
+        let wake = self.cluster.node(id).machine.deadline();
+        let at = wake.map(|wake| wake.at);
+        at.ok_or_else(|| format!("{} waits for nothing", self.names.of(id)))
+    }
+
+    /// Adds a line about a node to the outputs. `text` follows the name directly.
+    pub fn tell(&mut self, id: NodeId, text: &str) {
+        self.told.push(format!("{}{text}", self.names.of(id)));
+    }
+
+    /// Describes and checks the effects since the last call.
+    pub fn report(&mut self) -> Done {
+        let mut history = std::mem::take(&mut self.cluster.history);
+        let is_write = |effect: &Effect<_>| matches!(effect, Effect::Stored(_) | Effect::Begun(_));
+        if P::TELLS_EVENTS_FIRST {
+            for poll in history.chunk_by_mut(|a, b| a.1 == b.1 && !is_write(&a.2)) {
+                poll.sort_by_key(|(.., effect)| effect.event().is_none());
+            }
+        }
+        let has_stored = history.iter().any(|(.., effect)| is_write(effect));
+        for (_, id, effect) in history {
+            match effect {
+                Effect::Sent(letter) => self.report_message(&letter),
+                Effect::Begun(records) => {
+                    let parts = P::pending(self, id, &records);
+                    self.report_write(id, "begins to store", &parts);
+                }
+                Effect::Stored(records) => {
+                    let mut parts = Vec::new();
+                    for record in &records {
+                        parts.extend(P::record(self, id, record)?);
+                    }
+                    self.report_write(id, "stores", &parts);
+                }
+                Effect::Told(event) => P::event(self, id, event)?,
+            }
+        }
+        if has_stored { P::law(self) } else { Ok(()) }
+    }
+
+    fn report_write(&mut self, id: NodeId, verb: &str, parts: &[String]) {
+        if !parts.is_empty() && !self.is_quiet && !self.is_passing {
+            self.tell(id, &format!(" {verb} {}", parts.join("; ")));
+        }
+    }
+
+    fn report_message(&mut self, letter: &Letter<P>) {
+        let is_background = P::is_background(&letter.message);
+        let is_lost = self.lossy.contains(&(letter.from, letter.to));
+        if is_lost || (is_background && !self.is_passing) {
+            let network = &mut self.cluster.network;
+            if let Some(index) = network.iter().rposition(|it| it == letter) {
+                network.remove(index);
+            }
+        }
+        if !is_background && !self.is_quiet && !self.is_passing {
+            let to = self.names.of(letter.to);
+            let header = P::header(&letter.message);
+            let message = P::message(self, &letter.message);
+            let fate = if is_lost { " (lost)" } else { "" };
+            self.tell(letter.from, &format!(" -> {to}{header}: {message}{fate}"));
+        }
+    }
+}
