@@ -1,7 +1,7 @@
 //! Normal operation: elections, proposals, reads, a restart and a snapshot.
 
 use synod_core::replicated_log::LogLimits;
-use synod_core::{LogIndex, ReadLevel, ReplicatedLog, Role};
+use synod_core::{LogIndex, ReadLevel, Role};
 
 use crate::cluster::{Cluster, ms, n};
 
@@ -11,7 +11,7 @@ fn three_nodes_elect_a_leader_and_commit() {
     let leader = cluster.elect();
     let ticket = cluster.propose(leader, "a").unwrap();
     cluster.settle();
-    assert_eq!(cluster.outcome(leader, ticket), ["committed i2"]);
+    assert_eq!(cluster.outcome(leader, ticket), "committed i2");
     cluster.run(ms(2));
     for id in 1..=3 {
         assert_eq!(
@@ -29,8 +29,8 @@ fn a_single_node_commits_and_reads() {
     let ticket = cluster.propose(n(1), "a").unwrap();
     let read = cluster.read(n(1), ReadLevel::Linearizable).unwrap();
     cluster.settle();
-    assert_eq!(cluster.outcome(n(1), ticket), ["committed i2"]);
-    assert_eq!(cluster.outcome(n(1), read), ["read i1"]);
+    assert_eq!(cluster.outcome(n(1), ticket), "committed i2");
+    assert_eq!(cluster.outcome(n(1), read), "read i1");
 }
 
 #[test]
@@ -44,11 +44,11 @@ fn a_crashed_leader_is_replaced_and_returns_as_a_follower() {
     assert_ne!(old, new);
     let ticket = cluster.propose(new, "b").unwrap();
     cluster.settle();
-    assert_eq!(cluster.outcome(new, ticket), ["committed i4"]);
+    assert_eq!(cluster.outcome(new, ticket), "committed i4");
     cluster.restart(old);
     cluster.run(ms(200));
-    assert_eq!(cluster.commands(old.0), ["a", "b"]);
-    assert_eq!(cluster.raft(old.0).status().role, Role::Follower);
+    assert_eq!(cluster.commands(old), ["a", "b"]);
+    assert_eq!(cluster.status(old).role, Role::Follower);
 }
 
 #[test]
@@ -59,8 +59,8 @@ fn a_follower_forwards_proposals_and_reads() {
     let ticket = cluster.propose(follower, "a").unwrap();
     let read = cluster.read(follower, ReadLevel::Linearizable).unwrap();
     cluster.run(ms(3));
-    assert_eq!(cluster.outcome(follower, ticket), ["committed i2"]);
-    assert_eq!(cluster.outcome(follower, read).len(), 1);
+    assert_eq!(cluster.outcome(follower, ticket), "committed i2");
+    assert_ne!(cluster.outcome(follower, read), "");
 }
 
 #[test]
@@ -79,48 +79,16 @@ fn a_follower_that_needs_compacted_entries_gets_the_snapshot() {
         cluster.propose(leader, &format!("c{k}")).unwrap();
         cluster.settle();
     }
-    snapshot(&mut cluster, leader, 18, b"the state at eighteen");
+    cluster.snapshot(leader, LogIndex(18), b"the state at eighteen");
     cluster.heal();
     cluster.run(ms(2000));
-    let status = cluster.raft(late.0).status();
+    let status = cluster.status(late);
     assert_eq!(status.committed, LogIndex(21));
     assert_eq!(status.snapshot, LogIndex(18));
-    let contents = cluster.server(late.0).image.snapshot_contents().unwrap();
+    let contents = cluster.node(late).disk.snapshot_contents().unwrap();
     assert_eq!(&contents[..], b"the state at eighteen");
     cluster.crash(late);
     cluster.restart(late);
     cluster.run(ms(200));
-    assert_eq!(cluster.raft(late.0).status().committed, LogIndex(21));
-}
-
-/// Takes a snapshot as a driver does.
-pub(crate) fn snapshot(
-    cluster: &mut Cluster,
-    id: synod_core::NodeId,
-    at: u64,
-    contents: &'static [u8],
-) {
-    use synod_core::replicated_log::{LogDisposition, LogRecord, SnapshotSource};
-    let now = cluster.now;
-    let server = cluster.server(id.0);
-    let mut meta = server.raft.describe(LogIndex(at)).unwrap();
-    meta.size = contents.len() as u64;
-    let chunk = contents.into();
-    let stage = LogRecord::Stage {
-        lane: SnapshotSource::Taken,
-        id: meta.id,
-        offset: 0,
-        chunk,
-    };
-    server.image.apply(stage).unwrap();
-    let log = LogDisposition::Keep;
-    server
-        .image
-        .apply(LogRecord::Activate {
-            meta: meta.clone(),
-            log,
-        })
-        .unwrap();
-    server.raft.compact(now, meta);
-    cluster.settle();
+    assert_eq!(cluster.status(late).committed, LogIndex(21));
 }

@@ -3,18 +3,17 @@
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::BoundedReads;
 
-use crate::cluster::{Cluster, ms, n};
-use crate::voters::led;
+use crate::cluster::{Cluster, led, ms, n};
 
 /// Starts a read on node 2 with a bound of 100 ms. Returns its ticket and the number of messages that it causes.
-fn read(cluster: &mut Cluster, reads: &mut BoundedReads) -> (Ticket, u64) {
-    for event in std::mem::take(&mut cluster.server(2).events) {
+fn read(cluster: &mut Cluster, reads: &mut BoundedReads) -> (Ticket, usize) {
+    for event in std::mem::take(&mut cluster.node_mut(2).events) {
         reads.observe(&event);
     }
-    let (now, before) = (cluster.now, cluster.messages);
-    let ticket = reads.read(cluster.raft(2), now, ms(100)).unwrap();
+    let (now, before) = (cluster.now, cluster.sent.len());
+    let ticket = reads.read(cluster.machine(2), now, ms(100)).unwrap();
     cluster.pump(n(2));
-    (ticket, cluster.messages - before)
+    (ticket, cluster.sent.len() - before)
 }
 
 fn is_answered_at_once(cluster: &mut Cluster, reads: &mut BoundedReads) -> bool {
@@ -30,7 +29,7 @@ fn frequent_reads_wait_only_once_and_ask_twice_in_each_bound() {
     for _ in 0..100 {
         cluster.run(ms(10));
         let (ticket, messages) = read(&mut cluster, &mut reads);
-        assert!(cluster.outcome(n(2), ticket)[0].starts_with("read"));
+        assert!(cluster.outcome(n(2), ticket).starts_with("read"));
         asked += messages;
     }
     assert_eq!(asked, 20);

@@ -4,14 +4,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_core::machine::{Output, Ticket};
-use synod_core::replicated_log::{
-    Entry, LogDisposition, LogEvent, LogLimits, LogRecord, SnapshotSource,
-};
+use synod_core::replicated_log::{Entry, LogEvent, LogLimits};
 use synod_core::{LogIndex, Machine, ReadLevel, Refusal, ReplicatedLog, Role};
 use synod_raft::{Body, ConfigBuilder, ForwardOutcome, ForwardRefusal};
 
 use crate::cluster::{ms, n};
-use crate::solo::{Solo, acks, append, appended, appends, at, proposed, vote, voted};
+use crate::solo::{Peers, Solo, acks, append, appended, appends, at, proposed, vote, voted};
 
 const NANO: Duration = Duration::from_nanos(1);
 
@@ -49,23 +47,7 @@ fn compacted(last: u64) -> Solo {
 
 /// Takes a snapshot as a driver does.
 pub(crate) fn compact(solo: &mut Solo, at: u64) {
-    let mut meta = solo.raft.describe(LogIndex(at)).unwrap();
-    let chunk = Bytes::from_static(b"state");
-    meta.size = chunk.len() as u64;
-    let stage = LogRecord::Stage {
-        lane: SnapshotSource::Taken,
-        id: meta.id,
-        offset: 0,
-        chunk,
-    };
-    let activate = LogRecord::Activate {
-        meta: meta.clone(),
-        log: LogDisposition::Keep,
-    };
-    for record in [stage, activate] {
-        solo.image.apply(record).unwrap();
-    }
-    solo.raft.compact(solo.now, meta);
+    solo.snapshot(LogIndex(at), b"state");
     solo.settle();
 }
 
@@ -114,7 +96,11 @@ fn an_append_at_the_base_must_match_its_term() {
 #[test]
 fn consecutive_reads_are_forwarded_as_one() {
     let mut solo = following(|builder| builder);
-    let read = |solo: &mut Solo| solo.raft.read(solo.now, ReadLevel::Linearizable).unwrap();
+    let read = |solo: &mut Solo| {
+        solo.machine
+            .read(solo.now, ReadLevel::Linearizable)
+            .unwrap()
+    };
     let tickets = [read(&mut solo), read(&mut solo), read(&mut solo)];
     solo.pump();
     let asked = solo.take();
@@ -151,13 +137,13 @@ fn a_forwarded_command_expires_after_the_request_timeout() {
         solo.wait(ms(100));
         solo.say(2, 1, append(at(1, 1), 1, 0, 1));
     }
-    let wake = solo.raft.deadline().unwrap();
+    let wake = solo.machine.deadline().unwrap();
     assert_eq!((wake.why, wake.at), ("forwarded request", start + ms(1000)));
     solo.wait(ms(100) - NANO);
     assert_eq!(unknown(&solo, ticket), 0, "not yet");
     solo.wait(NANO);
     assert_eq!(unknown(&solo, ticket), 1);
-    let wake = solo.raft.deadline().unwrap();
+    let wake = solo.machine.deadline().unwrap();
     assert_eq!(wake.why, "silent leader", "nothing is waited for");
 }
 
@@ -184,7 +170,7 @@ fn forwarded_commands_share_a_message_up_to_its_limit() {
     });
     let mut tickets = Vec::new();
     for _ in 0..7 {
-        tickets.push(solo.raft.propose(solo.now, ten()).unwrap());
+        tickets.push(solo.machine.propose(solo.now, ten()).unwrap());
     }
     solo.pump();
     let first = tickets[0].0;
@@ -227,37 +213,37 @@ fn a_leader_accepts_exactly_its_limit() {
     let mut solo = Solo::leading(two);
     assert_eq!(solo.status().uncommitted_bytes, 0);
     for _ in 0..2 {
-        solo.raft.propose(solo.now, ten()).unwrap();
+        solo.machine.propose(solo.now, ten()).unwrap();
     }
     assert_eq!(solo.status().uncommitted_bytes, 2 * TEN);
-    let busy = solo.raft.propose(solo.now, Bytes::new()).unwrap_err();
+    let busy = solo.machine.propose(solo.now, Bytes::new()).unwrap_err();
     assert!(matches!(busy.refusal, Refusal::Busy { limit, .. } if limit == 2 * TEN));
     solo.settle();
     solo.say(2, 1, appended(2, 0));
     assert_eq!(solo.status().uncommitted_bytes, TEN, "one is committed");
-    solo.raft.propose(solo.now, ten()).unwrap();
-    solo.raft.propose(solo.now, Bytes::new()).unwrap_err();
+    solo.machine.propose(solo.now, ten()).unwrap();
+    solo.machine.propose(solo.now, Bytes::new()).unwrap_err();
 }
 
 #[test]
 fn a_follower_forwards_exactly_its_limit() {
     let mut solo = following(two);
     for _ in 0..2 {
-        solo.raft.propose(solo.now, ten()).unwrap();
+        solo.machine.propose(solo.now, ten()).unwrap();
     }
-    let busy = solo.raft.propose(solo.now, Bytes::new()).unwrap_err();
+    let busy = solo.machine.propose(solo.now, Bytes::new()).unwrap_err();
     assert!(matches!(busy.refusal, Refusal::Busy { limit, .. } if limit == 2 * TEN));
     solo.pump();
-    solo.raft.propose(solo.now, Bytes::new()).unwrap_err();
+    solo.machine.propose(solo.now, Bytes::new()).unwrap_err();
     let [(life, first, 2)] = forwarded(&mut solo)[..] else {
         panic!("both in one message");
     };
     let outcome = ForwardOutcome::Accepted(LogIndex(2));
     solo.say(2, 1, proposed(life, Ticket(first), 2, outcome));
     for _ in 0..2 {
-        solo.raft.propose(solo.now, ten()).unwrap();
+        solo.machine.propose(solo.now, ten()).unwrap();
     }
-    solo.raft.propose(solo.now, Bytes::new()).unwrap_err();
+    solo.machine.propose(solo.now, Bytes::new()).unwrap_err();
 }
 
 /// The longest allowed command weighs more than the limit on uncommitted bytes. It is accepted if it is the only one.
@@ -272,8 +258,8 @@ fn the_longest_command_is_accepted_when_no_other_is_pending() {
         })
     };
     for mut solo in [Solo::leading(tight), following(tight)] {
-        solo.raft.propose(solo.now, long.clone()).unwrap();
-        let busy = solo.raft.propose(solo.now, Bytes::new()).unwrap_err();
+        solo.machine.propose(solo.now, long.clone()).unwrap();
+        let busy = solo.machine.propose(solo.now, Bytes::new()).unwrap_err();
         assert!(matches!(busy.refusal, Refusal::Busy { .. }));
     }
     let mut solo = Solo::leading(tight);
@@ -333,11 +319,11 @@ fn a_leader_accepts_exactly_its_limit_of_forwarded_commands() {
 #[test]
 fn requests_are_refused_while_the_leader_has_no_link() {
     let mut solo = following(|builder| builder);
-    solo.raft
+    solo.machine
         .link(solo.now, n(2), synod_core::machine::Link::Down);
-    let rejected = solo.raft.propose(solo.now, ten()).unwrap_err();
+    let rejected = solo.machine.propose(solo.now, ten()).unwrap_err();
     assert_eq!(rejected.refusal, Refusal::NoLeader);
-    let rejected = solo.raft.read(solo.now, ReadLevel::Linearizable);
+    let rejected = solo.machine.read(solo.now, ReadLevel::Linearizable);
     assert_eq!(rejected.unwrap_err().refusal, Refusal::NoLeader);
 }
 
@@ -354,11 +340,11 @@ fn unapplied_entries_stay_within_their_limit() {
         solo.wake();
         solo.settle();
         for _ in 0..10 {
-            solo.raft.propose(solo.now, "x".into()).unwrap();
+            solo.machine.propose(solo.now, "x".into()).unwrap();
         }
         let mut delivered = 0;
         for _ in 0..5 {
-            while let Some(output) = solo.raft.poll() {
+            while let Some(output) = solo.machine.poll() {
                 match output {
                     Output::Persist(write, records) => solo.writing.push((write, records)),
                     Output::Event(LogEvent::Committed(c)) => delivered += c.entries.len(),
@@ -366,7 +352,7 @@ fn unapplied_entries_stay_within_their_limit() {
                 }
             }
             for (write, _) in std::mem::take(&mut solo.writing) {
-                solo.raft.persisted(solo.now, write);
+                solo.machine.persisted(solo.now, write);
             }
         }
         assert_eq!(delivered, expected, "within {limit} bytes");
@@ -380,7 +366,7 @@ fn a_state_machine_as_new_as_the_snapshot_is_not_restored() {
     for (applied, restored) in [(5, false), (4, true)] {
         let config = synod_raft::Config::builder(n(1)).voters([1, 2, 3].map(n));
         let config = config.build().unwrap();
-        let image = solo.image.restored(usize::MAX);
+        let image = solo.disk.restored(usize::MAX);
         let mut raft = synod_raft::Raft::new(config, image, solo.now).unwrap();
         raft.applied(solo.now, LogIndex(applied));
         let outputs: Vec<_> = std::iter::from_fn(|| raft.poll()).collect();
@@ -402,7 +388,7 @@ fn a_full_window_of_bytes_delays_the_next_append() {
         })
     });
     for count in 1..=3 {
-        solo.raft.propose(solo.now, ten()).unwrap();
+        solo.machine.propose(solo.now, ten()).unwrap();
         solo.settle();
         let sent = appends(&solo.take(), 3).len();
         assert_eq!(
@@ -458,7 +444,7 @@ fn a_silent_peer_is_probed_at_the_end_of_the_log() {
     solo.settle();
     solo.win(&[2]);
     solo.take();
-    solo.raft.link(
+    solo.machine.link(
         solo.now,
         n(3),
         synod_core::machine::Link::Up(synod_core::machine::LinkId(1)),
@@ -493,7 +479,7 @@ fn a_silent_removed_learner_is_forgotten_after_twice_the_longest_time_out() {
     let mut solo = Solo::leading(|builder| builder.learners([n(7)]));
     solo.say(7, 1, appended(1, 0));
     let out = synod_core::Change::RemoveLearner(n(7));
-    solo.raft.reconfigure(solo.now, out).unwrap();
+    solo.machine.reconfigure(solo.now, out).unwrap();
     solo.settle();
     for beat in 1..=24 {
         assert_eq!(solo.status().peers.len(), 3, "before beat {beat}");
@@ -512,9 +498,9 @@ fn an_expired_forwarded_command_frees_its_part_of_the_limit() {
     let mut solo = following(two);
     for _ in 0..3 {
         for _ in 0..2 {
-            solo.raft.propose(solo.now, ten()).unwrap();
+            solo.machine.propose(solo.now, ten()).unwrap();
         }
-        solo.raft.propose(solo.now, ten()).unwrap_err();
+        solo.machine.propose(solo.now, ten()).unwrap_err();
         solo.pump();
         for _ in 0..20 {
             solo.wait(ms(100));
@@ -543,8 +529,8 @@ fn an_answered_read_frees_its_part_of_the_limit() {
         })
     });
     for _ in 0..3 {
-        solo.raft.read(solo.now, ReadLevel::Stale).unwrap();
-        solo.raft.read(solo.now, ReadLevel::Stale).unwrap_err();
+        solo.machine.read(solo.now, ReadLevel::Stale).unwrap();
+        solo.machine.read(solo.now, ReadLevel::Stale).unwrap_err();
         solo.pump();
     }
 }
@@ -559,11 +545,11 @@ fn a_refused_read_frees_its_part_of_the_limit() {
         })
     });
     let level = ReadLevel::Linearizable;
-    solo.raft.read(solo.now, level).unwrap();
-    let busy = solo.raft.read(solo.now, level).unwrap_err();
+    solo.machine.read(solo.now, level).unwrap();
+    let busy = solo.machine.read(solo.now, level).unwrap_err();
     assert!(matches!(busy.refusal, Refusal::Busy { limit: 1, .. }));
     solo.pump();
     solo.say(3, 2, append(at(1, 1), 2, 0, 1));
-    solo.raft.read(solo.now, level).unwrap();
-    solo.raft.read(solo.now, level).unwrap_err();
+    solo.machine.read(solo.now, level).unwrap();
+    solo.machine.read(solo.now, level).unwrap_err();
 }

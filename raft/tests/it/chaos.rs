@@ -1,14 +1,15 @@
 //! Random schedules on the test cluster, with lost, repeated and reordered messages, and crashes during writes. The
-//! simulator of `synod-sim` does this in more depth; this test is short enough to run with every change.
+//! simulator of `synod-sim` does this in more depth.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use synod_core::machine::{Rng, Ticket};
-use synod_core::replicated_log::{LogDisposition, LogEvent, LogLimits, LogRecord, SnapshotSource};
+use synod_core::replicated_log::{LogEvent, LogLimits};
 use synod_core::{LogIndex, NodeId, ReadLevel, ReplicatedLog, Role};
+use synod_testkit::cases;
 
-use crate::cluster::{Cluster, ms, n};
+use super::cluster::{Cluster, ms, n};
 
 struct RandomSchedule {
     cluster: Cluster,
@@ -61,12 +62,12 @@ impl RandomSchedule {
     }
 
     fn any(&mut self) -> NodeId {
-        n(self.rng.within(1, self.cluster.servers.len() as u64))
+        n(self.rng.within(1, self.cluster.nodes.len() as u64))
     }
 
     fn step(&mut self, faults: bool) {
         let id = self.any();
-        let up = self.cluster.servers[&id].up;
+        let up = self.cluster.node(id).up;
         match self.rng.below(100) {
             0..40 => self.deliver(faults),
             40..60 if up => {
@@ -92,7 +93,7 @@ impl RandomSchedule {
             98.. => self.cluster.cut.clear(),
             _ => {}
         }
-        let ids: Vec<NodeId> = self.cluster.servers.keys().copied().collect();
+        let ids: Vec<NodeId> = self.cluster.ids();
         for id in ids {
             self.cluster.pump(id);
             self.check_events(id);
@@ -146,46 +147,19 @@ impl RandomSchedule {
 
     /// Takes a snapshot of everything that the node has applied.
     fn snapshot(&mut self, id: NodeId) {
-        let now = self.cluster.now;
-        let server = self.cluster.servers.get_mut(&id).unwrap();
-        if !server.writing.is_empty() {
-            return;
+        let node = self.cluster.node_mut(id);
+        let at = node.status().applied;
+        if node.writing.is_empty() && node.machine.describe(at).is_some() {
+            node.snapshot(at, format!("state at {at}").as_bytes());
         }
-        let at = server.raft.status().applied;
-        let Some(mut meta) = server.raft.describe(at) else {
-            return;
-        };
-        let contents = Bytes::from(format!("state at {at}"));
-        meta.size = contents.len() as u64;
-        let stage = LogRecord::Stage {
-            lane: SnapshotSource::Taken,
-            id: meta.id,
-            offset: 0,
-            chunk: contents,
-        };
-        server.image.apply(stage).unwrap();
-        let log = LogDisposition::Keep;
-        server
-            .image
-            .apply(LogRecord::Activate {
-                meta: meta.clone(),
-                log,
-            })
-            .unwrap();
-        server.raft.compact(now, meta);
     }
 
     /// Stops a node. Of its writes under way, a random part survives.
     fn crash(&mut self, id: NodeId) {
-        let server = self.cluster.servers.get_mut(&id).unwrap();
-        let records = std::mem::take(&mut server.writing);
-        let mut records: Vec<LogRecord> = records.into_iter().flat_map(|(_, r)| r).collect();
-        records.truncate(self.rng.below(records.len() as u64 + 1) as usize);
-        for record in records {
-            server.image.apply(record).unwrap();
-        }
-        server.loads.clear();
-        self.cluster.crash(id);
+        let writing = self.cluster.node(id).writing.iter();
+        let pending: usize = writing.map(|(_, records)| records.len()).sum();
+        let kept = self.rng.below(pending as u64 + 1) as usize;
+        self.cluster.crash_keeping(id, kept);
         self.forget(id);
     }
 
@@ -197,12 +171,12 @@ impl RandomSchedule {
     }
 
     fn check_events(&mut self, id: NodeId) {
-        let server = &self.cluster.servers[&id];
+        let server = &self.cluster.node(id);
         if !server.up {
             return;
         }
         let from = self.seen.insert(id, server.events.len()).unwrap_or(0);
-        let status = server.raft.status();
+        let status = server.status();
         if status.role == Role::Leader {
             let leader = *self.leaders.entry(status.era).or_insert(id);
             assert_eq!(
@@ -245,7 +219,7 @@ impl RandomSchedule {
                 }
             }
             LogEvent::Restore(meta) => {
-                let image = &self.cluster.servers[&id].image;
+                let image = &self.cluster.node(id).disk;
                 // A newer snapshot may have replaced this one. Then it has an event of its own.
                 let current = image.snapshot().expect("a snapshot to restore is on disk");
                 if *current == meta {
@@ -258,13 +232,6 @@ impl RandomSchedule {
                     );
                 }
                 self.delivered.insert(id, meta.index());
-                let now = self.cluster.now;
-                self.cluster
-                    .servers
-                    .get_mut(&id)
-                    .unwrap()
-                    .raft
-                    .applied(now, meta.index());
             }
             LogEvent::Read { ticket, index } => {
                 self.open.remove(&(id, ticket)).expect("an open read");
@@ -301,9 +268,9 @@ impl RandomSchedule {
     /// Ends all faults. The cluster must make progress and agree.
     fn recover(&mut self) {
         self.cluster.cut.clear();
-        let ids: Vec<NodeId> = self.cluster.servers.keys().copied().collect();
+        let ids: Vec<NodeId> = self.cluster.ids();
         for &id in &ids {
-            if !self.cluster.servers[&id].up {
+            if !self.cluster.node(id).up {
                 self.forget(id);
                 self.cluster.restart(id);
             }
@@ -316,9 +283,9 @@ impl RandomSchedule {
                 self.cluster.settle();
                 self.cluster.run(ms(5));
                 ids.iter().for_each(|id| self.check_events(*id));
-                let last = self.cluster.servers[&leader].raft.status().last;
+                let last = self.cluster.status(leader).last;
                 let caught_up = |id: &NodeId| {
-                    let status = self.cluster.servers[id].raft.status();
+                    let status = self.cluster.status(*id);
                     status.committed == last && status.applied == last
                 };
                 if ids.iter().all(caught_up) && self.open.is_empty() {
@@ -326,8 +293,8 @@ impl RandomSchedule {
                 }
             }
         }
-        for (id, server) in &self.cluster.servers {
-            println!("{id}: {:?}", server.raft.status());
+        for (id, server) in &self.cluster.nodes {
+            println!("{id}: {:?}", server.status());
         }
         panic!("no progress after the faults, open: {:?}", self.open);
     }
@@ -347,7 +314,7 @@ fn random_schedules_break_no_invariant() {
     let seeds = std::env::var("SEEDS")
         .ok()
         .and_then(|s| s.parse().ok())
-        .unwrap_or(200);
+        .unwrap_or(cases!(20, 200));
     let first = std::env::var("SEED")
         .ok()
         .and_then(|s| s.parse().ok())

@@ -9,6 +9,7 @@ use synod_raft::{
     Append, Body, ForwardOutcome, ForwardRefusal, Membership, Message, Position, Round,
     SnapshotChunk, Term,
 };
+use synod_testkit::formats;
 
 fn small() -> impl Strategy<Value = u64> {
     prop_oneof![8 => 0_u64..8, 1 => any::<u64>()]
@@ -155,26 +156,14 @@ proptest! {
 
     #[test]
     fn bytes_are_a_message_or_a_typed_error(input in prop::collection::vec(any::<u8>(), 0..200)) {
-        if let Ok(message) = Message::decode_all(input.clone().into()) {
-            prop_assert_eq!(message.to_bytes(), input, "a message has one encoding");
-        }
+        formats::assert_refused_or_canonical::<Message>(&input);
     }
 
     #[test]
     fn a_damaged_message_is_another_one_or_an_error(
-        message in message(), at in any::<prop::sample::Index>(), value in any::<u8>(), cut in any::<bool>(),
+        message in message(), place in any::<prop::sample::Index>(), value in any::<u8>(),
     ) {
-        let mut input = message.to_bytes().to_vec();
-        let at = at.index(input.len());
-        if cut {
-            input.truncate(at);
-            prop_assert!(Message::decode_all(input.into()).is_err());
-        } else {
-            input[at] = value;
-            if let Ok(other) = Message::decode_all(input.clone().into()) {
-                prop_assert_eq!(other.to_bytes(), input);
-            }
-        }
+        formats::assert_damage_is_noticed(&message, |len| place.index(len), value);
     }
 
     #[test]

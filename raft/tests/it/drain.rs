@@ -1,4 +1,4 @@
-//! `drain` has the outputs of `poll`. [`Solo`](crate::solo::Solo) compares the two after every input.
+//! `drain` has the outputs of `poll`. A node that runs alone compares the two after every input.
 
 use synod_core::Machine;
 use synod_core::machine::{Batch, Envelope, LoadId, Output, OutputSink, WriteId};

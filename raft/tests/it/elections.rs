@@ -5,7 +5,7 @@ use synod_core::{LogIndex, Machine, NodeId, Role};
 use synod_raft::Body;
 
 use crate::cluster::{Cluster, ms, n};
-use crate::solo::{Solo, acks, append, appended, at, vote, voted};
+use crate::solo::{Peers, Solo, acks, append, appended, at, vote, voted};
 
 #[test]
 fn an_entry_of_an_older_term_is_not_committed_by_counting() {
@@ -47,11 +47,10 @@ fn a_single_node_opens_its_term_at_once() {
     let mut cluster = Cluster::new(1);
     cluster.run(ms(1));
     assert_eq!(
-        cluster.raft(1).deadline().unwrap().why,
+        cluster.machine(1).deadline().unwrap().why,
         "heartbeat or commit"
     );
-    use synod_core::ReplicatedLog;
-    assert_eq!(cluster.raft(1).status().committed, LogIndex(1));
+    assert_eq!(cluster.status(1).committed, LogIndex(1));
 }
 
 #[test]
@@ -79,7 +78,7 @@ fn a_restarted_node_remembers_its_vote() {
     let mut solo = Solo::new(1, 3);
     solo.say(2, 4, vote(false, at(0, 0)));
     solo.settle();
-    let mut again = Solo::on(1, 3, solo.image, |builder| builder);
+    let mut again = Solo::on(1, 3, solo.disk, |builder| builder);
     again.say(3, 4, vote(false, at(9, 3)));
     again.settle();
     assert_eq!(again.take(), [(3, voted(false, 4, false))]);
@@ -151,9 +150,9 @@ fn a_pre_vote_of_an_earlier_term_is_answered_with_the_later_one() {
     solo.settle();
     solo.take();
     solo.say(3, 1, vote(true, at(9, 1)));
-    let answer = solo.take_messages();
+    let answer = &solo.sent;
     assert_eq!(
-        (answer[0].1.term.0, &answer[0].1.body),
+        (answer[0].message.term.0, &answer[0].message.body),
         (5, &voted(true, 2, false))
     );
 }
@@ -174,9 +173,9 @@ fn a_leader_of_an_older_term_is_answered() {
     solo.settle();
     solo.take();
     solo.say(3, 4, append(at(0, 0), 4, 0, 0));
-    let answer = solo.take_messages();
-    assert_eq!((answer[0].0, answer[0].1.term.0), (NodeId(3), 5));
-    assert_eq!(acks(&[(3, answer[0].1.body.clone())]), [0]);
+    let answer = &solo.sent;
+    assert_eq!((answer[0].to, answer[0].message.term.0), (NodeId(3), 5));
+    assert_eq!(acks(&[(3, answer[0].message.body.clone())]), [0]);
 }
 
 #[test]
@@ -206,7 +205,7 @@ fn a_learner_votes_when_it_is_asked() {
     solo.say(2, 1, vote(false, at(0, 0)));
     solo.settle();
     assert_eq!(solo.take(), [(2, voted(false, 1, true))]);
-    assert_eq!(solo.raft.deadline(), None, "and never stands");
+    assert_eq!(solo.machine.deadline(), None, "and never stands");
 }
 
 #[test]
@@ -251,7 +250,10 @@ fn two_leaders_of_one_term_stop_the_node_with_the_evidence() {
         solo.stopped(),
         Some("at most one leader per term (Raft §5.2)")
     );
-    assert_eq!((solo.role(), solo.raft.deadline()), (Role::Stopped, None));
+    assert_eq!(
+        (solo.role(), solo.machine.deadline()),
+        (Role::Stopped, None)
+    );
     solo.say(
         2,
         2,
@@ -282,15 +284,15 @@ fn a_candidate_that_has_lost_votes_for_no_other() {
 #[test]
 fn a_lost_election_changes_the_next_time_out() {
     let mut solo = Solo::new(1, 3);
-    let first = solo.raft.deadline().unwrap().at.since(solo.now);
+    let first = solo.machine.deadline().unwrap().at.since(solo.now);
     solo.wake();
     assert_eq!(solo.role(), Role::Candidate);
-    let second = solo.raft.deadline().unwrap().at.since(solo.now);
+    let second = solo.machine.deadline().unwrap().at.since(solo.now);
     for voter in [2, 3] {
         solo.say(voter, 0, voted(true, 1, false));
     }
     assert_eq!(solo.role(), Role::Follower);
-    let third = solo.raft.deadline().unwrap().at.since(solo.now);
+    let third = solo.machine.deadline().unwrap().at.since(solo.now);
     assert!(third != first && third != second);
 }
 
@@ -322,11 +324,11 @@ fn nodes_with_the_same_links_are_equal() {
         let mut solo = Solo::new(1, 3);
         for &peer in order {
             let (down, up) = (Link::Down, Link::Up(LinkId(1)));
-            solo.raft.link(solo.now, NodeId(peer), down);
-            solo.raft.link(solo.now, NodeId(peer), up);
+            solo.machine.link(solo.now, NodeId(peer), down);
+            solo.machine.link(solo.now, NodeId(peer), up);
         }
         solo.pump();
-        solo.raft
+        solo.machine
     };
     let one = linked(&[]);
     for order in [&[2][..], &[9], &[4, 3], &[3, 2, 4], &[2, 4, 3]] {

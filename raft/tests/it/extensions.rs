@@ -9,7 +9,7 @@ use synod_core::{Encode, Instant, LogIndex, ReplicatedLog};
 use synod_raft::{Body, Extension, Message, Profile, Round, Term};
 
 use crate::cluster::n;
-use crate::solo::{Solo, acks, append, at};
+use crate::solo::{Peers, Solo, acks, append, at};
 
 const ID: SnapshotId = SnapshotId {
     origin: StorageId(10),
@@ -154,10 +154,10 @@ fn a_follower_loads_only_chunks_that_it_has_and_one_at_a_time() {
     solo.settle();
     let meta = SnapshotMeta {
         size: 9,
-        ..solo.raft.describe(LogIndex(1)).unwrap()
+        ..solo.machine.describe(LogIndex(1)).unwrap()
     };
     let own = meta.id;
-    solo.raft.compact(solo.now, meta);
+    solo.machine.compact(solo.now, meta);
     // The sender of the request, the receiver, the snapshot, the offset, and the number of loads afterwards.
     for (from, to, id, offset, loads) in [
         (3, 4, own, 0, 0),

@@ -8,47 +8,15 @@ use synod_core::{Decode, Encode, LogIndex, Machine, ReplicatedLog as _};
 use synod_raft::{
     Append, Body, Config, ForwardOutcome, ForwardRefusal, Message, Raft, Round, SnapshotChunk, Term,
 };
+use synod_testkit::formats::{self, hex, u};
 
 use crate::cluster::n;
 use crate::solo::{appended, at, vote, voted};
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-/// A number of eight bytes in little-endian order.
-fn u(value: u8) -> String {
-    format!("{value:02x}00000000000000")
-}
-
 /// The introduction of a node.
 fn introduction() -> (Body, String) {
-    let mut starts = synod_core::replication::StorageStarts::default();
-    starts.begin(5);
-    starts.begin(6);
-    let said = synod_core::replication::Introduction {
-        storage: StorageId(7),
-        starts,
-        cluster: Some(synod_core::replication::ClusterRecord {
-            key: synod_core::machine::ClusterKey(9),
-            proposed: Stamp { number: 3, node: 1 },
-            is_final: true,
-        }),
-        follows: None,
-        known: Some(synod_core::replication::KnownStorage {
-            storage: StorageId(8),
-            start: synod_core::replication::StorageStart {
-                number: 1,
-                token: 4,
-            },
-        }),
-    };
-    let starts = format!("{}02000000{}{}", u(2), u(5), u(6));
-    let cluster = format!("01{}{}{}0100", u(9), u(3), u(1));
-    let known = format!("01{}{}{}", u(8), u(1), u(4));
-    let command = format!("{}{starts}{cluster}{known}", u(7));
-    let bytes = format!("08{}ffffffffffffffff0100000058000000{command}", u(0));
-    (Body::introduction(&said), bytes)
+    let (said, bytes) = formats::introduction();
+    (Body::introduction(&said), format!("08{bytes}"))
 }
 
 fn bodies() -> Vec<(Body, String)> {

@@ -6,9 +6,8 @@ use synod_core::{LogIndex, Machine, ReadLevel, Refusal, ReplicatedLog, Role};
 use synod_quorum::{Quorum, RaftQuorums};
 use synod_raft::Body;
 
-use crate::cluster::{ms, n};
-use crate::solo::{Solo, append, at, vote, voted};
-use crate::voters::led;
+use crate::cluster::{led, ms, n};
+use crate::solo::{Peers, Solo, append, at, vote, voted};
 
 fn quorums(voters: u64, election: usize, replication: usize) -> RaftQuorums {
     let count = |need| Quorum::count(need, (1..=voters).map(n)).unwrap();
@@ -60,7 +59,7 @@ fn an_early_tick_does_not_restart_an_election() {
 fn a_long_message_shows_that_its_sender_is_alive_and_no_other_node() {
     let role_while_receiving = |mut solo: Solo, from| {
         for _ in 0..10 {
-            solo.raft.receiving(solo.now, n(from), LinkId(1));
+            solo.machine.receiving(solo.now, n(from), LinkId(1));
             solo.wait(ms(100));
         }
         solo.role()
@@ -76,7 +75,9 @@ fn a_long_message_shows_that_its_sender_is_alive_and_no_other_node() {
 #[test]
 fn the_read_index_of_an_earlier_start_answers_no_read() {
     let mut solo = following();
-    solo.raft.read(solo.now, ReadLevel::Linearizable).unwrap();
+    solo.machine
+        .read(solo.now, ReadLevel::Linearizable)
+        .unwrap();
     solo.settle();
     let [Body::Read { life, ticket }] = solo.take_to(2)[..] else {
         panic!("the read is forwarded");
@@ -103,11 +104,14 @@ fn a_stopped_node_says_so() {
     let mut solo = Solo::leading(|builder| builder.witness(true));
     solo.say(2, 1, append(at(0, 0), 1, 0, 0));
     assert_eq!(
-        solo.raft.transfer(solo.now, n(3)).unwrap_err().refusal,
+        solo.machine.transfer(solo.now, n(3)).unwrap_err().refusal,
         Refusal::Stopped
     );
     assert_eq!(
-        solo.raft.propose(solo.now, "a".into()).unwrap_err().refusal,
+        solo.machine
+            .propose(solo.now, "a".into())
+            .unwrap_err()
+            .refusal,
         Refusal::Stopped
     );
 }
@@ -115,7 +119,7 @@ fn a_stopped_node_says_so() {
 #[test]
 fn the_limit_of_the_transport_limits_commands() {
     let mut solo = Solo::leading(|builder| builder);
-    solo.raft.limit_messages(100);
+    solo.machine.limit_messages(100);
     assert_eq!(solo.propose(&"x".repeat(100)), None);
 }
 
@@ -125,13 +129,13 @@ fn new_quorums_must_be_able_to_elect_and_to_commit() {
     cluster.crash(n(3));
     let now = cluster.now;
     for new in [quorums(3, 3, 1), quorums(3, 2, 3)] {
-        assert!(cluster.raft(1).reconfigure_quorums(now, new).is_err());
+        assert!(cluster.machine(1).reconfigure_quorums(now, new).is_err());
     }
 }
 
 #[test]
 fn the_founding_voters_agree_on_a_cluster_key() {
     let mut cluster = led(3, 0);
-    let key = cluster.raft(1).cluster();
-    assert!(key.is_some() && cluster.raft(3).cluster() == key);
+    let key = cluster.machine(1).cluster();
+    assert!(key.is_some() && cluster.machine(3).cluster() == key);
 }

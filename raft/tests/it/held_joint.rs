@@ -2,14 +2,14 @@
 
 use synod_core::machine::Rng;
 use synod_core::{Change, NodeId, Refusal, ReplicatedLog};
+use synod_testkit::cases;
 
-use crate::cluster::{Cluster, ms, n};
-use crate::voters::{is_committed, led, working_voters};
+use super::cluster::{Cluster, is_committed, led, ms, n, working_voters};
 
 fn change(cluster: &mut Cluster, at: NodeId, change: Change) -> Result<bool, Refusal> {
     let now = cluster.now;
     let ticket = cluster
-        .raft(at.0)
+        .machine(at)
         .reconfigure(now, change)
         .map_err(|rejected| rejected.refusal)?;
     cluster.settle();
@@ -59,7 +59,7 @@ fn it_permits_learners_and_transfers_but_no_other_voters() {
         Ok(true)
     );
     let now = cluster.now;
-    cluster.raft(1).transfer(now, n(5)).unwrap();
+    cluster.machine(1).transfer(now, n(5)).unwrap();
     assert_eq!(working_voters(&mut cluster).len(), 6);
     assert_eq!(cluster.leader(), Some(n(5)));
 }
@@ -77,18 +77,19 @@ fn an_unfinished_leave_loses_to_a_revert() {
     assert_eq!(change(&mut cluster, n(1), Change::LeaveJoint), Ok(false));
     cluster.run(ms(3_000));
     let (leader, now) = (cluster.elect(), cluster.now);
-    cluster.raft(leader.0).transfer(now, n(2)).unwrap();
+    cluster.machine(leader).transfer(now, n(2)).unwrap();
     cluster.run(ms(100));
     separate(&mut cluster, &[1, 2, 3]);
     assert_eq!(change(&mut cluster, n(2), Change::RevertJoint), Ok(true));
     assert_eq!(working_voters(&mut cluster), [1, 2, 3].map(n));
-    assert!((4..=6).all(|id| cluster.raft(id).status().leader != Some(n(id))));
+    assert!((4..=6).all(|id| cluster.status(id).leader != Some(n(id))));
 }
 
 #[test]
 fn ends_under_random_partitions_keep_one_log() {
     let mut committed = 0;
-    for seed in 0..40 {
+    let seeds = cases!(2, 40);
+    for seed in 0..seeds {
         let (mut cluster, mut rng) = (held(), Rng::new(seed));
         for step in 0..30 {
             let sides = if rng.chance(500_000) {
@@ -108,7 +109,7 @@ fn ends_under_random_partitions_keep_one_log() {
                         Change::EnterJoint((1..=6).filter(|_| rng.chance(400_000)).map(n).collect())
                     }
                 };
-                committed += u32::from(change(&mut cluster, at, next) == Ok(true));
+                committed += u64::from(change(&mut cluster, at, next) == Ok(true));
                 let _refused_without_leader = cluster.propose(at, &format!("{step} {at}"));
             }
             cluster.run(ms(rng.below(900)));
@@ -121,5 +122,5 @@ fn ends_under_random_partitions_keep_one_log() {
             "seed {seed}"
         );
     }
-    assert!(committed > 200, "{committed} changes");
+    assert!(committed > 5 * seeds, "{committed} changes");
 }

@@ -22,7 +22,7 @@ fn propose_steadily(cluster: &mut Cluster, at: NodeId) -> usize {
     for _ in 0..100 {
         let now = cluster.now;
         let command = Bytes::from(vec![0; 900]);
-        taken += usize::from(cluster.raft(at.0).propose(now, command).is_ok());
+        taken += usize::from(cluster.machine(at).propose(now, command).is_ok());
         cluster.run(ms(5));
     }
     taken
@@ -43,7 +43,7 @@ fn a_leader_with_a_hung_disk_accepts_no_more_than_its_limit() {
             leader
         };
         let taken = propose_steadily(&mut cluster, at);
-        let status = cluster.raft(leader.0).status();
+        let status = cluster.status(leader);
         assert!(status.log_bytes <= 21_000, "{taken}: {}", status.log_bytes);
         cluster.stuck.clear();
         cluster.run(ms(1_000));
@@ -65,10 +65,10 @@ fn a_leader_with_a_hung_disk_steps_down() {
     assert_ne!(next, leader);
     cluster.propose(next, "b").unwrap();
     cluster.run(ms(100));
-    assert_eq!(cluster.commands(next.0), ["a", "b"]);
+    assert_eq!(cluster.commands(next), ["a", "b"]);
     cluster.stuck.clear();
     cluster.run(ms(1_000));
-    assert_eq!(cluster.commands(leader.0), ["a", "b"]);
+    assert_eq!(cluster.commands(leader), ["a", "b"]);
 }
 
 #[test]
@@ -85,8 +85,8 @@ fn a_hung_disk_does_not_grow_the_state() {
         let mut sizes = Vec::new();
         for _ in 0..4 {
             cluster.run(ms(20_000));
-            let size = |server: &crate::cluster::Server| format!("{:?}", server.raft).len();
-            sizes.push(cluster.servers.values().map(size).collect::<Vec<_>>());
+            let size = |node: &crate::solo::Solo| format!("{:?}", node.machine).len();
+            sizes.push(cluster.nodes.values().map(size).collect::<Vec<_>>());
         }
         let sum = |sizes: &Vec<usize>| sizes.iter().sum::<usize>();
         assert!(
@@ -108,7 +108,7 @@ fn a_leader_keeps_leading_if_all_disks_are_slow() {
         let mut cluster = Cluster::new(size);
         let leader = cluster.elect();
         cluster.run(ms(100));
-        let all: Vec<NodeId> = cluster.servers.keys().copied().collect();
+        let all: Vec<NodeId> = cluster.ids();
         cluster.stuck.clone_from(&all);
         for command in ["a", "b", "c"] {
             cluster.propose(leader, command).unwrap();
@@ -118,6 +118,6 @@ fn a_leader_keeps_leading_if_all_disks_are_slow() {
             }
             cluster.run(ms(1));
         }
-        assert_eq!(cluster.commands(leader.0), ["a", "b", "c"]);
+        assert_eq!(cluster.commands(leader), ["a", "b", "c"]);
     }
 }

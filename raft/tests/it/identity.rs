@@ -1,30 +1,19 @@
-//! The identity of nodes. `sim/tests/identity` tests lost disks and mixed-up clusters for all logs.
+//! The identity of nodes. `sim/tests/it/identity.rs` tests lost disks and mixed-up clusters for all
+//! logs.
 
-use synod_core::replicated_log::{LogEvent, MemoryLog};
+use synod_core::replicated_log::MemoryLog;
 use synod_core::replication::IdentitySource;
 use synod_core::{Change, Instant, NodeId, ReplicatedLog};
 use synod_raft::{Config, Raft};
 
-use crate::cluster::{Cluster, ms, n};
-use crate::membership::{add, join};
+use crate::cluster::{Cluster, add, ms, n};
 
 fn cluster(size: u64) -> Cluster {
     Cluster::with(size, |builder| builder.identities(IdentitySource::Seed))
 }
 
-fn stopped(cluster: &mut Cluster, id: NodeId) -> Option<String> {
-    let events = &cluster.server(id.0).events;
-    events.iter().find_map(|event| match event {
-        LogEvent::Stopped(why) => Some(why.to_string()),
-        _ => None,
-    })
-}
-
-/// Restarts a node on `image`.
-fn restart(cluster: &mut Cluster, id: NodeId, image: MemoryLog) {
-    let life = cluster.server(id.0).life + 1;
-    cluster.start(id, image, life);
-    cluster.connect();
+fn stopped(cluster: &Cluster, id: NodeId) -> Option<String> {
+    cluster.node(id).stop().map(ToString::to_string)
 }
 
 /// A learner has promised nothing, so it may return with another disk.
@@ -32,15 +21,15 @@ fn restart(cluster: &mut Cluster, id: NodeId, image: MemoryLog) {
 fn a_learner_may_lose_its_disk() {
     let mut cluster = cluster(3);
     let leader = cluster.elect();
-    join(&mut cluster, 0);
+    cluster.join(4);
     add(&mut cluster, leader, Change::AddLearner(n(4)));
     cluster.run(ms(500));
     cluster.crash(n(4));
-    restart(&mut cluster, n(4), MemoryLog::new());
+    cluster.start(n(4), MemoryLog::new());
     cluster.run(ms(3_000));
-    assert_eq!(stopped(&mut cluster, n(4)), None);
-    let committed = cluster.raft(leader.0).status().committed;
-    assert_eq!(cluster.raft(4).status().committed, committed);
+    assert_eq!(stopped(&cluster, n(4)), None);
+    let committed = cluster.status(leader).committed;
+    assert_eq!(cluster.status(4).committed, committed);
 }
 
 /// The settings in the documentation are safe: without a seed, or with the same seed on all nodes.
@@ -65,15 +54,15 @@ fn identities_do_not_come_from_settings() {
 fn a_voter_that_missed_a_learner_s_new_disk_does_not_stop_it() {
     let mut cluster = cluster(2);
     let leader = cluster.elect();
-    join(&mut cluster, 0);
+    cluster.join(4);
     add(&mut cluster, leader, Change::AddLearner(n(4)));
     cluster.run(ms(500));
     let other = n(3 - leader.0);
     cluster.crash(other);
     cluster.crash(n(4));
-    restart(&mut cluster, n(4), MemoryLog::new());
+    cluster.start(n(4), MemoryLog::new());
     cluster.run(ms(100));
     cluster.restart(other);
     cluster.run(ms(1_000));
-    assert_eq!(stopped(&mut cluster, n(4)), None);
+    assert_eq!(stopped(&cluster, n(4)), None);
 }

@@ -9,7 +9,7 @@ use synod_raft::{Body, ConfigBuilder, ForwardOutcome, Term};
 
 use crate::cluster::{ms, n};
 use crate::codec::any_body;
-use crate::solo::{Solo, append, appended, at, proposed, voted};
+use crate::solo::{Peers, Solo, append, appended, at, proposed, voted};
 
 #[test]
 fn impossible_messages_change_no_state() {
@@ -21,7 +21,7 @@ fn impossible_messages_change_no_state() {
         },
         stamp: Stamp::of(1),
         config: Solo::leading(|b| b)
-            .raft
+            .machine
             .describe(LogIndex(1))
             .unwrap()
             .config,
@@ -110,7 +110,7 @@ fn entries_with_falling_terms_are_rejected() {
     solo.say(2, 5, append(at(2, 5), 6, 1, 0));
     solo.settle();
     assert_eq!(solo.status().last, LogIndex(2));
-    solo.raft.check();
+    solo.machine.check();
 }
 
 proptest! {
@@ -130,11 +130,11 @@ proptest! {
                 1 => solo.wake_if_any(),
                 2 => drop(solo.propose("command")),
                 3 => solo.load(),
-                4 => drop(solo.raft.read(solo.now, ReadLevel::Linearizable)),
+                4 => drop(solo.machine.read(solo.now, ReadLevel::Linearizable)),
                 5 | 6 => solo.settle(),
                 _ => {}
             }
-            solo.raft.check();
+            solo.machine.check();
         }
         solo.settle();
     }

@@ -6,7 +6,7 @@ use synod_core::{LogIndex, Machine, ReadLevel, ReplicatedLog, Role};
 use synod_raft::{Body, ForwardOutcome, ForwardRefusal, Position, Round, Term};
 
 use crate::cluster::{ms, n};
-use crate::solo::{Solo, append, appended, at, proposed, vote, voted};
+use crate::solo::{Peers, Solo, append, appended, at, proposed, vote, voted};
 
 #[test]
 fn answers_of_an_earlier_term_are_ignored() {
@@ -60,7 +60,7 @@ fn only_voters_are_asked_for_votes() {
     };
     assert_eq!(asked(&mut solo), [2, 3]);
     for peer in [3, 7, 8] {
-        solo.raft.link(solo.now, n(peer), Link::Up(LinkId(1)));
+        solo.machine.link(solo.now, n(peer), Link::Up(LinkId(1)));
     }
     solo.pump();
     assert_eq!(asked(&mut solo), [3], "a new link loses what was under way");
@@ -73,10 +73,10 @@ fn a_late_vote_request_is_refused() {
     solo.settle();
     solo.take();
     solo.say(3, 4, vote(false, at(9, 4)));
-    let sent = solo.take_messages();
+    let sent = std::mem::take(&mut solo.sent);
     assert_eq!(sent.len(), 1, "for a term that is over");
     assert_eq!(
-        (sent[0].0, sent[0].1.term, &sent[0].1.body),
+        (sent[0].to, sent[0].message.term, &sent[0].message.body),
         (n(3), Term(5), &voted(false, 4, false))
     );
     solo.say(3, 5, vote(false, at(9, 5)));
@@ -126,11 +126,11 @@ fn requests_forwarded_together_end_one_by_one() {
     solo.settle();
     let mut tickets = Vec::new();
     for _ in 0..3 {
-        tickets.push(solo.raft.propose(solo.now, "x".into()).unwrap());
+        tickets.push(solo.machine.propose(solo.now, "x".into()).unwrap());
     }
     for _ in 0..3 {
         let level = ReadLevel::Linearizable;
-        tickets.push(solo.raft.read(solo.now, level).unwrap());
+        tickets.push(solo.machine.read(solo.now, level).unwrap());
     }
     solo.pump();
     // Another leader is elected. The outcome of the proposals is unknown; the reads can be repeated.
@@ -149,7 +149,7 @@ fn requests_that_were_not_forwarded_yet_are_refused_one_by_one() {
     let mut solo = Solo::new(1, 3);
     solo.say(2, 1, append(at(0, 0), 1, 1, 1));
     solo.settle();
-    let tickets = [(); 3].map(|()| solo.raft.propose(solo.now, "x".into()).unwrap());
+    let tickets = [(); 3].map(|()| solo.machine.propose(solo.now, "x".into()).unwrap());
     solo.say(3, 2, append(at(1, 1), 2, 0, 1));
     let refused = |event: &synod_raft::Event| match event {
         LogEvent::Refused(ticket, synod_core::Refusal::NoLeader) => Some(*ticket),
@@ -200,7 +200,7 @@ fn a_snapshot_is_acknowledged_after_its_own_write() {
 fn a_configuration_counts_as_uncommitted() {
     let mut solo = Solo::leading(|builder| builder);
     let add = synod_core::Change::AddLearner(n(7));
-    solo.raft.reconfigure(solo.now, add).unwrap();
+    solo.machine.reconfigure(solo.now, add).unwrap();
     let weight = solo.status().uncommitted_bytes;
     assert!(weight > synod_core::replicated_log::Entry::OVERHEAD);
     solo.settle();
@@ -254,7 +254,7 @@ fn ended_proposals_leave_no_deadline() {
         };
         let outcome = ForwardOutcome::Accepted(LogIndex(3));
         solo.say(2, 1, proposed(life, first, 1, outcome));
-        assert!(solo.raft.deadline().is_some());
+        assert!(solo.machine.deadline().is_some());
         if term == 2 {
             solo.say(3, 2, append(before, 2, 2, 3));
         } else {
@@ -266,7 +266,7 @@ fn ended_proposals_leave_no_deadline() {
             _ => false,
         };
         assert!(solo.events.iter().any(ended));
-        assert_eq!(solo.raft.deadline(), None);
+        assert_eq!(solo.machine.deadline(), None);
     }
 }
 
@@ -278,7 +278,7 @@ fn committed_entries_of_a_run_no_longer_count() {
         let mut solo = Solo::leading(|builder| builder);
         for run in [3, 2] {
             for _ in 0..run {
-                solo.raft.propose(solo.now, "x".into()).unwrap();
+                solo.machine.propose(solo.now, "x".into()).unwrap();
             }
             solo.settle();
         }
@@ -297,7 +297,7 @@ fn committed_entries_of_a_run_no_longer_count() {
 #[test]
 fn a_snapshot_chunk_is_sent_at_its_own_offset() {
     let mut solo = crate::outputs::leader_after_snapshot();
-    solo.raft.link(solo.now, n(3), Link::Up(LinkId(1)));
+    solo.machine.link(solo.now, n(3), Link::Up(LinkId(1)));
     solo.pump();
     let hint: Position = at(0, 0);
     solo.say(
@@ -310,7 +310,7 @@ fn a_snapshot_chunk_is_sent_at_its_own_offset() {
         },
     );
     assert_eq!(solo.loads.len(), 1);
-    let id = solo.raft.describe(LogIndex(5)).unwrap().id;
+    let id = solo.machine.describe(LogIndex(5)).unwrap().id;
     solo.take();
     // An old answer arrives while the first chunk is loaded.
     solo.say(
@@ -340,8 +340,8 @@ fn a_snapshot_chunk_is_sent_at_its_own_offset() {
 #[test]
 fn an_answer_about_a_replaced_snapshot_counts() {
     let mut solo = crate::outputs::leader_after_snapshot();
-    let old = solo.raft.describe(LogIndex(5)).unwrap().id;
-    solo.raft.link(solo.now, n(3), Link::Up(LinkId(1)));
+    let old = solo.machine.describe(LogIndex(5)).unwrap().id;
+    solo.machine.link(solo.now, n(3), Link::Up(LinkId(1)));
     solo.pump();
     solo.say(
         3,
@@ -379,7 +379,7 @@ fn an_answer_about_a_replaced_snapshot_counts() {
 #[test]
 fn an_unanswered_snapshot_chunk_is_sent_again() {
     let mut solo = crate::outputs::leader_after_snapshot();
-    solo.raft.link(solo.now, n(3), Link::Up(LinkId(1)));
+    solo.machine.link(solo.now, n(3), Link::Up(LinkId(1)));
     solo.pump();
     solo.say(
         3,

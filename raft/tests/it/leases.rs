@@ -6,9 +6,8 @@ use synod_core::{Change, Instant, Machine, ReadLevel, ReplicatedLog, Role};
 use synod_raft::planted::LeaseBug;
 use synod_raft::{Body, Config, ConfigBuilder, Extension, Term};
 
-use crate::cluster::{Cluster, ms, n};
-use crate::solo::{Solo, append, appended, at, vote, voted};
-use crate::voters::led_with;
+use crate::cluster::{Cluster, led_with, ms, n};
+use crate::solo::{Peers, Solo, append, appended, at, vote, voted};
 
 fn leased(builder: ConfigBuilder) -> ConfigBuilder {
     builder.leader_lease(ms(250), ms(20))
@@ -16,7 +15,7 @@ fn leased(builder: ConfigBuilder) -> ConfigBuilder {
 
 /// Whether a node answers a read without a message from a peer.
 fn serves(solo: &mut Solo) -> bool {
-    let asked = solo.raft.read(solo.now, ReadLevel::Lease).unwrap();
+    let asked = solo.machine.read(solo.now, ReadLevel::Lease).unwrap();
     solo.pump();
     matches!(solo.events.last(), Some(LogEvent::Read { ticket, .. }) if *ticket == asked)
 }
@@ -133,7 +132,7 @@ fn a_follower_keeps_its_grant_in_a_later_term() {
 fn a_follower_does_not_campaign_during_its_grant() {
     let mut solo = grantor();
     solo.say(2, 1, Body::TIMEOUT_NOW);
-    solo.raft.link(solo.now, n(2), Link::Down);
+    solo.machine.link(solo.now, n(2), Link::Down);
     solo.wait(ms(250));
     assert_eq!(solo.role(), Role::Follower);
     solo.wait(ms(75));
@@ -142,14 +141,14 @@ fn a_follower_does_not_campaign_during_its_grant() {
 
 #[test]
 fn a_restart_ends_no_grant() {
-    let mut solo = Solo::on(1, 3, grantor().image, leased);
+    let mut solo = Solo::on(1, 3, grantor().disk, leased);
     solo.say(3, 1, release(1, 3));
     solo.wait(ms(249));
     assert!(!votes(&mut solo));
     solo.wait(ms(1));
     assert!(votes(&mut solo));
     let planted = |builder| leased(builder).danger_plant_lease(LeaseBug::GrantForgotten);
-    assert!(votes(&mut Solo::on(1, 3, grantor().image, planted)));
+    assert!(votes(&mut Solo::on(1, 3, grantor().disk, planted)));
 }
 
 #[test]
@@ -175,7 +174,7 @@ fn a_leader_uses_no_lease_during_a_transfer() {
         cluster.tick();
         cluster.hop();
         let now = cluster.now;
-        cluster.raft(1).transfer(now, n(2)).unwrap();
+        cluster.machine(1).transfer(now, n(2)).unwrap();
         cluster.hop();
         cluster.isolate(n(1));
         cluster.settle();
@@ -193,7 +192,7 @@ fn a_successor_repeats_the_release() {
     let mut cluster = led_with(5, 0, leased);
     cluster.cut = vec![(n(1), n(3)), (n(1), n(4)), (n(1), n(5))];
     let now = cluster.now;
-    cluster.raft(1).transfer(now, n(2)).unwrap();
+    cluster.machine(1).transfer(now, n(2)).unwrap();
     cluster.settle();
     assert_eq!(cluster.leader(), Some(n(2)));
 }
@@ -203,7 +202,7 @@ fn the_lease_returns_after_a_failed_transfer() {
     let mut cluster = led_with(3, 0, leased);
     cluster.isolate(n(2));
     let now = cluster.now;
-    cluster.raft(1).transfer(now, n(2)).unwrap();
+    cluster.machine(1).transfer(now, n(2)).unwrap();
     // The successor may be slow, and would need the votes of unbound followers.
     cluster.run(ms(549));
     assert!(!serves_in(&mut cluster, 1));
@@ -216,7 +215,7 @@ fn a_joint_configuration_needs_grants_of_the_new_voters() {
     let mut cluster = led_with(3, 2, leased);
     assert!(serves_in(&mut cluster, 1));
     let (now, change) = (cluster.now, Change::Voters(vec![n(1), n(4), n(5)]));
-    cluster.raft(1).reconfigure(now, change).unwrap();
+    cluster.machine(1).reconfigure(now, change).unwrap();
     assert!(!serves_in(&mut cluster, 1));
     cluster.run(ms(50));
     assert!(serves_in(&mut cluster, 1));
@@ -228,7 +227,7 @@ fn a_follower_asks_the_leader() {
     assert!(!serves_in(&mut cluster, 2));
     cluster.settle();
     assert!(matches!(
-        cluster.server(2).events.last(),
+        cluster.node(2).events.last(),
         Some(LogEvent::Read { .. })
     ));
 }
@@ -255,7 +254,7 @@ fn a_node_that_has_just_started_takes_over_when_it_is_unbound() {
     cluster.restart_with(n(2), |builder| builder);
     cluster.run(ms(200));
     let now = cluster.now;
-    cluster.raft(1).transfer(now, n(2)).unwrap();
+    cluster.machine(1).transfer(now, n(2)).unwrap();
     cluster.run(ms(100));
     assert_eq!(cluster.leader(), Some(n(2)));
 }

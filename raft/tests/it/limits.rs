@@ -11,7 +11,7 @@ use synod_raft::{
 };
 
 use crate::cluster::{Cluster, ms, n};
-use crate::solo::{Solo, append, appended, at, proposed};
+use crate::solo::{Peers, Solo, append, appended, at, proposed};
 
 /// A follower of node 2 that has forwarded a command: its ticket, and the id and ticket in the message.
 fn forwarded() -> (Solo, Ticket, u64, Ticket) {
@@ -62,7 +62,7 @@ fn a_leader_without_a_quorum_limits_proposals_and_steps_down() {
     };
     assert!(matches!(refused, Refusal::Busy { limit: 1000, .. }));
     cluster.run(ms(700));
-    assert_ne!(cluster.raft(leader.0).status().role, Role::Leader);
+    assert_ne!(cluster.status(leader).role, Role::Leader);
     let rejected = cluster.propose(leader, "x").unwrap_err();
     assert_eq!(rejected.refusal, Refusal::NoLeader);
     let new = cluster.elect();
@@ -74,7 +74,7 @@ fn a_leader_without_a_quorum_limits_proposals_and_steps_down() {
     for ticket in taken {
         assert_eq!(
             cluster.outcome(leader, ticket),
-            ["displaced"],
+            "displaced",
             "each ends, once"
         );
     }
@@ -194,21 +194,26 @@ fn refusals_name_the_rule_and_return_the_command() {
             ..LogLimits::default()
         })
     });
-    let rejected = solo.raft.propose(solo.now, "1234".into()).unwrap_err();
+    let rejected = solo.machine.propose(solo.now, "1234".into()).unwrap_err();
     assert_eq!(rejected.refusal, Refusal::TooLarge { len: 4, limit: 3 });
     assert_eq!(
         (rejected.command, rejected.leader),
         (Some("1234".into()), Some(n(1)))
     );
-    solo.raft.read(solo.now, ReadLevel::Linearizable).unwrap();
+    solo.machine
+        .read(solo.now, ReadLevel::Linearizable)
+        .unwrap();
     let busy = solo
-        .raft
+        .machine
         .read(solo.now, ReadLevel::Linearizable)
         .unwrap_err();
     assert!(matches!(busy.refusal, Refusal::Busy { limit: 1, .. }));
     let mut follower = Solo::with(1, 3, |builder| builder.forward_proposals(false));
     follower.say(2, 1, append(at(0, 0), 1, 1, 0));
-    let rejected = follower.raft.propose(follower.now, "x".into()).unwrap_err();
+    let rejected = follower
+        .machine
+        .propose(follower.now, "x".into())
+        .unwrap_err();
     assert_eq!(
         (rejected.refusal, rejected.leader),
         (Refusal::NotLeader, Some(n(2)))
@@ -302,7 +307,7 @@ fn a_start_on_the_disk_of_another_node_is_refused() {
     let mut solo = Solo::new(1, 3);
     solo.say(2, 1, append(at(0, 0), 1, 3, 0));
     solo.settle();
-    let good: Restored = solo.image.restored(usize::MAX);
+    let good: Restored = solo.disk.restored(usize::MAX);
     let mut bad = good.clone();
     bad.state = Some(Bytes::from_static(b"\x09"));
     assert!(matches!(start(bad), RestoreError::State(_)));
@@ -310,7 +315,7 @@ fn a_start_on_the_disk_of_another_node_is_refused() {
     bad.state = None;
     let error = start(bad);
     assert_eq!(error, RestoreError::StateMissing { last: LogIndex(3) });
-    let other = Solo::new(2, 3).image.restored(usize::MAX);
+    let other = Solo::new(2, 3).disk.restored(usize::MAX);
     let error = start(other);
     assert_eq!(
         error.to_string(),
@@ -361,24 +366,24 @@ fn a_start_on_the_disk_of_another_node_is_refused() {
 #[test]
 fn an_idle_node_has_one_deadline_far_away() {
     let mut solo = Solo::with(4, 3, |builder| builder.learners([NodeId(4)]));
-    assert_eq!(solo.raft.deadline(), None, "a learner waits for nothing");
+    assert_eq!(solo.machine.deadline(), None, "a learner waits for nothing");
     solo.pump();
-    let mut many: Vec<Solo> = (0..10_000).map(|_| Solo::new(1, 3)).collect();
+    let mut many = vec![Solo::new(1, 3); 10_000];
     for follower in &mut many {
-        let wake = follower.raft.deadline().unwrap();
+        let wake = follower.machine.deadline().unwrap();
         assert_eq!(wake.why, "silent leader");
         assert!(wake.at.since(follower.now) >= ms(300));
         // A tick without a reason changes nothing, and the deadline stays.
-        follower.raft.tick(follower.now);
-        assert!(follower.raft.poll().is_none());
-        assert_eq!(follower.raft.deadline(), Some(wake));
+        follower.machine.tick(follower.now);
+        assert!(follower.machine.poll().is_none());
+        assert_eq!(follower.machine.deadline(), Some(wake));
     }
     let mut leader = Solo::leading(|builder| builder);
     leader.wait(ms(1));
     leader.take();
-    let wake = leader.raft.deadline().unwrap();
+    let wake = leader.machine.deadline().unwrap();
     assert!(wake.at.since(leader.now) >= ms(45), "the next heartbeat");
-    leader.raft.tick(leader.now);
+    leader.machine.tick(leader.now);
     leader.pump();
     assert_eq!(leader.take(), []);
 }
@@ -387,9 +392,9 @@ fn an_idle_node_has_one_deadline_far_away() {
 fn a_tick_at_the_deadline_moves_it() {
     let mut solo = Solo::new(1, 3);
     for _ in 0..50 {
-        let before = solo.raft.deadline().unwrap();
+        let before = solo.machine.deadline().unwrap();
         solo.wake();
-        assert!(solo.raft.deadline().unwrap().at > before.at);
+        assert!(solo.machine.deadline().unwrap().at > before.at);
         solo.settle();
     }
     let mut leader = Solo::leading(|builder| builder);
@@ -399,9 +404,12 @@ fn a_tick_at_the_deadline_moves_it() {
             leader.settle();
             leader.say(2, leader.term(), appended(leader.status().last.0, 0));
         }
-        let before = leader.raft.deadline().unwrap();
+        let before = leader.machine.deadline().unwrap();
         leader.wake();
-        assert!(leader.raft.deadline().unwrap().at > before.at, "step {k}");
+        assert!(
+            leader.machine.deadline().unwrap().at > before.at,
+            "step {k}"
+        );
     }
 }
 

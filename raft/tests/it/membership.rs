@@ -1,24 +1,12 @@
 //! Changes of the membership (dissertation §4).
 
-use synod_core::replicated_log::{Entries, Entry, EntryKind, LogEvent, LogLimits, MemoryLog};
+use synod_core::replicated_log::{Entries, Entry, EntryKind, LogEvent, LogLimits};
 use synod_core::replication::IdentitySource;
 use synod_core::{Change, Encode, LogIndex, Machine, NodeId, Refusal, ReplicatedLog, Role};
 use synod_raft::{Append, Body, Config, RaftEvent, Round, Term};
 
-use crate::cluster::{Cluster, ms, n};
-use crate::solo::{Solo, append, appended, at};
-
-pub(crate) fn add(cluster: &mut Cluster, leader: NodeId, change: Change) {
-    let now = cluster.now;
-    cluster.raft(leader.0).reconfigure(now, change).unwrap();
-    cluster.run(ms(5));
-}
-
-/// Starts node 4 with an empty disk, and connects it.
-pub(crate) fn join(cluster: &mut Cluster, life: u64) {
-    cluster.start(n(4), MemoryLog::new(), life);
-    cluster.connect();
-}
+use crate::cluster::{Cluster, add, ms, n};
+use crate::solo::{Peers, Solo, append, appended, at};
 
 #[test]
 fn a_learner_gets_the_log_and_does_not_count() {
@@ -26,39 +14,39 @@ fn a_learner_gets_the_log_and_does_not_count() {
     let leader = cluster.elect();
     cluster.propose(leader, "a").unwrap();
     cluster.settle();
-    join(&mut cluster, 0);
+    cluster.join(4);
     add(&mut cluster, leader, Change::AddLearner(n(4)));
     cluster.run(ms(100));
     assert_eq!(cluster.commands(4), ["a"]);
-    assert_eq!(cluster.raft(4).status().role, Role::Learner);
+    assert_eq!(cluster.status(4).role, Role::Learner);
     let others: Vec<NodeId> = (1..=3).map(n).filter(|id| *id != leader).collect();
     others.iter().for_each(|id| cluster.isolate(*id));
     let ticket = cluster.propose(leader, "b").unwrap();
     cluster.run(ms(50));
     assert_eq!(
         cluster.outcome(leader, ticket),
-        [""; 0],
+        "",
         "the leader and a learner are not a majority"
     );
     cluster.heal();
     cluster.run(ms(500));
-    assert_eq!(cluster.outcome(leader, ticket).len(), 1);
+    assert_ne!(cluster.outcome(leader, ticket), "");
 }
 
 #[test]
 fn a_removed_learner_gets_no_entries_and_starts_no_election() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
-    join(&mut cluster, 0);
+    cluster.join(4);
     add(&mut cluster, leader, Change::AddLearner(n(4)));
     add(&mut cluster, leader, Change::RemoveLearner(n(4)));
-    let term = cluster.raft(leader.0).status().era;
+    let term = cluster.status(leader).era;
     cluster.propose(leader, "after").unwrap();
     cluster.run(ms(3000));
     assert!(!cluster.commands(4).contains(&"after".to_owned()));
-    assert_eq!(cluster.raft(leader.0).status().era, term);
+    assert_eq!(cluster.status(leader).era, term);
     assert_eq!(
-        cluster.raft(4).deadline(),
+        cluster.machine(4).deadline(),
         None,
         "a learner starts no election"
     );
@@ -67,7 +55,12 @@ fn a_removed_learner_gets_no_entries_and_starts_no_election() {
 #[test]
 fn invalid_changes_are_refused() {
     let mut solo = Solo::leading(|builder| builder);
-    let mut refusal = |change| solo.raft.reconfigure(solo.now, change).unwrap_err().refusal;
+    let mut refusal = |change| {
+        solo.machine
+            .reconfigure(solo.now, change)
+            .unwrap_err()
+            .refusal
+    };
     let text = |refusal: Refusal| refusal.to_string();
     assert_eq!(
         text(refusal(Change::AddLearner(n(2)))),
@@ -85,24 +78,24 @@ fn invalid_changes_are_refused() {
 fn no_change_before_the_term_has_committed_and_one_at_a_time() {
     let mut solo = Solo::new(1, 3);
     solo.win(&[2]);
-    let early = solo.raft.reconfigure(solo.now, Change::AddLearner(n(7)));
+    let early = solo.machine.reconfigure(solo.now, Change::AddLearner(n(7)));
     assert_eq!(
         early.unwrap_err().refusal,
         Refusal::ChangeUnderWay(LogIndex(1))
     );
     solo.say(2, 1, appended(1, 0));
-    solo.raft
+    solo.machine
         .reconfigure(solo.now, Change::AddLearner(n(7)))
         .unwrap();
     solo.settle();
-    let second = solo.raft.reconfigure(solo.now, Change::AddLearner(n(8)));
+    let second = solo.machine.reconfigure(solo.now, Change::AddLearner(n(8)));
     assert_eq!(
         second.unwrap_err().refusal,
         Refusal::ChangeUnderWay(LogIndex(2))
     );
     solo.say(2, 1, appended(2, 0));
     assert!(
-        solo.raft
+        solo.machine
             .reconfigure(solo.now, Change::AddLearner(n(8)))
             .is_ok()
     );
@@ -112,11 +105,11 @@ fn no_change_before_the_term_has_committed_and_one_at_a_time() {
 fn config_entry(before: synod_raft::Position, term: u64) -> Body {
     let mut leader = Solo::leading(|builder| builder);
     leader
-        .raft
+        .machine
         .reconfigure(leader.now, Change::AddLearner(n(7)))
         .unwrap();
     leader.settle();
-    let config = leader.image.get(LogIndex(2)).unwrap().1.clone();
+    let config = leader.disk.get(LogIndex(2)).unwrap().1.clone();
     assert_eq!(config.kind, EntryKind::Config);
     Body::Append(Append {
         before: before.term,
@@ -155,34 +148,15 @@ fn a_restart_finds_the_configuration_in_the_log_and_in_the_snapshot() {
     });
     solo.wake();
     solo.settle();
-    solo.raft
+    solo.machine
         .reconfigure(solo.now, Change::AddLearner(n(7)))
         .unwrap();
     solo.settle();
-    let again = Solo::on(1, 1, solo.image.clone(), |builder| builder);
+    let again = Solo::on(1, 1, solo.disk.clone(), |builder| builder);
     assert_eq!(again.status().learners, [n(7)], "from the log");
-    let meta = solo.raft.describe(LogIndex(2)).unwrap();
-    let (id, lane) = (meta.id, synod_core::replicated_log::SnapshotSource::Taken);
-    let chunk = bytes::Bytes::new();
-    let offset = 0;
-    solo.image
-        .apply(synod_core::replicated_log::LogRecord::Stage {
-            lane,
-            id,
-            offset,
-            chunk,
-        })
-        .unwrap();
-    let log = synod_core::replicated_log::LogDisposition::Keep;
-    solo.image
-        .apply(synod_core::replicated_log::LogRecord::Activate {
-            meta: meta.clone(),
-            log,
-        })
-        .unwrap();
-    solo.raft.compact(solo.now, meta);
+    solo.snapshot(LogIndex(2), b"");
     solo.settle();
-    let again = Solo::on(1, 1, solo.image, |builder| builder);
+    let again = Solo::on(1, 1, solo.disk, |builder| builder);
     assert_eq!(again.status().compacted, LogIndex(2));
     assert_eq!(again.status().learners, [n(7)], "from the snapshot");
 }
@@ -190,19 +164,18 @@ fn a_restart_finds_the_configuration_in_the_log_and_in_the_snapshot() {
 #[test]
 fn a_node_that_lost_its_disk_is_recognised_and_stops() {
     let mut cluster = Cluster::with(3, |builder| builder.identities(IdentitySource::Seed));
+    cluster.protocol.may_stop = true;
     let leader = cluster.elect();
     let victim = n(leader.0 % 3 + 1);
     cluster.crash(victim);
-    let life = cluster.server(victim.0).life + 1;
-    cluster.start(victim, MemoryLog::new(), life);
-    cluster.connect();
+    cluster.join(victim);
     cluster.run(ms(1000));
-    assert_eq!(cluster.raft(victim.0).status().role, Role::Stopped);
-    let told = cluster.server(leader.0).events.iter().any(
+    assert_eq!(cluster.status(victim).role, Role::Stopped);
+    let told = cluster.node(leader).events.iter().any(
         |event| matches!(event, LogEvent::Detail(RaftEvent::Amnesia { peer, .. }) if *peer == victim),
     );
     assert!(told, "the application of the leader learns of it");
-    assert_eq!(cluster.raft(leader.0).status().role, Role::Leader);
+    assert_eq!(cluster.status(leader).role, Role::Leader);
 }
 
 #[test]
@@ -210,14 +183,14 @@ fn a_removed_learner_may_return_with_a_new_disk() {
     // The node forgets a removed learner durably, so also after a restart.
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
-    join(&mut cluster, 0);
+    cluster.join(4);
     add(&mut cluster, leader, Change::AddLearner(n(4)));
     cluster.run(ms(200));
     add(&mut cluster, leader, Change::RemoveLearner(n(4)));
     cluster.run(ms(200));
     cluster.crash(n(4));
-    cluster.servers.remove(&n(4));
-    let image = cluster.server(leader.0).image.clone();
+    cluster.nodes.remove(&n(4));
+    let image = cluster.node(leader).disk.clone();
     let config = Config::builder(leader)
         .voters((1..=3).map(n))
         .build()
@@ -276,7 +249,7 @@ fn an_unreadable_configuration_in_the_log_stops_the_node() {
 fn a_membership_has_one_encoding() {
     use synod_core::Decode;
     let solo = Solo::leading(|builder| builder.learners([n(9), n(5)]));
-    let bytes = solo.raft.describe(LogIndex(1)).unwrap().config;
+    let bytes = solo.machine.describe(LogIndex(1)).unwrap().config;
     let membership = synod_raft::Membership::decode_all(bytes.clone()).unwrap();
     assert_eq!(membership.learners(), [n(5), n(9)]);
     assert_eq!(Encode::to_bytes(&membership), bytes);

@@ -9,7 +9,7 @@ use synod_core::{Change, LogIndex, Machine, ReadLevel, ReplicatedLog};
 use synod_raft::{Append, Body, Config, ForwardOutcome, Raft, Round, Term};
 
 use crate::cluster::{ms, n};
-use crate::solo::{Solo, acks, append, appended, appends, at, proposed, vote};
+use crate::solo::{Peers, Solo, acks, append, appended, appends, at, proposed, vote};
 
 /// The weight of a command of ten bytes.
 const TEN: usize = 10 + Entry::OVERHEAD;
@@ -44,7 +44,7 @@ fn appends_stay_within_their_limit() {
         })
     });
     for _ in 0..5 {
-        solo.raft.propose(solo.now, ten()).unwrap();
+        solo.machine.propose(solo.now, ten()).unwrap();
     }
     solo.pump();
     assert_eq!(appends(&solo.take(), 3), [(1, 2, 1), (3, 2, 1), (5, 1, 1)]);
@@ -60,10 +60,10 @@ fn small_appends_are_combined_for_a_late_peer() {
         })
     });
     for _ in 0..8 {
-        solo.raft.propose(solo.now, ten()).unwrap();
+        solo.machine.propose(solo.now, ten()).unwrap();
         solo.settle();
     }
-    solo.raft.link(solo.now, n(3), Link::Up(LinkId(1)));
+    solo.machine.link(solo.now, n(3), Link::Up(LinkId(1)));
     solo.pump();
     solo.take();
     solo.say(3, 1, appended(1, 0));
@@ -83,11 +83,11 @@ fn the_rest_of_a_split_append_is_sent_next() {
     for run in [&[10, 10, 10][..], &[0]] {
         for &length in run {
             let command = ten().slice(..length);
-            solo.raft.propose(solo.now, command).unwrap();
+            solo.machine.propose(solo.now, command).unwrap();
         }
         solo.settle();
     }
-    solo.raft.link(solo.now, n(3), Link::Up(LinkId(1)));
+    solo.machine.link(solo.now, n(3), Link::Up(LinkId(1)));
     solo.pump();
     solo.take();
     solo.say(3, 1, appended(1, 0));
@@ -108,8 +108,8 @@ fn a_removed_peer_gets_no_later_entry() {
         solo.say(7, 1, appended(1, 0));
         solo.take();
         let out = Change::RemoveLearner(n(7));
-        solo.raft.reconfigure(solo.now, out).unwrap();
-        solo.raft.propose(solo.now, ten()).unwrap();
+        solo.machine.reconfigure(solo.now, out).unwrap();
+        solo.machine.propose(solo.now, ten()).unwrap();
         solo.pump();
         assert_eq!(appends(&solo.take(), 7), [(1, 1, 1)], "limit {limit}");
     }
@@ -126,11 +126,11 @@ fn a_commit_index_is_sent_once() {
         solo.say(peer, 1, appended(2, 0));
     }
     assert_eq!(appends(&solo.take(), 3), [], "it may ride along");
-    let wake = solo.raft.deadline().unwrap().at;
+    let wake = solo.machine.deadline().unwrap().at;
     assert_eq!(wake.since(solo.now), Duration::from_micros(500));
     solo.propose("b");
     assert_eq!(appends(&solo.take(), 3), [(2, 1, 2)], "as it does here");
-    let wake = solo.raft.deadline().unwrap().at;
+    let wake = solo.machine.deadline().unwrap().at;
     assert!(wake.since(solo.now) > ms(1), "nothing else is due");
     for _ in 0..10 {
         solo.wait(ms(1));
@@ -150,7 +150,9 @@ fn a_commit_index_is_sent_once() {
 #[test]
 fn the_round_of_a_read_is_requested_once() {
     let mut solo = Solo::leading(|builder| builder);
-    solo.raft.read(solo.now, ReadLevel::Linearizable).unwrap();
+    solo.machine
+        .read(solo.now, ReadLevel::Linearizable)
+        .unwrap();
     solo.pump();
     assert_eq!(appends(&solo.take(), 3), [(1, 0, 1)]);
     solo.propose("x");
@@ -160,7 +162,7 @@ fn the_round_of_a_read_is_requested_once() {
 #[test]
 fn reads_of_one_round_are_answered_together() {
     let mut solo = Solo::leading(|builder| builder);
-    let mut read = |level| solo.raft.read(solo.now, level).unwrap();
+    let mut read = |level| solo.machine.read(solo.now, level).unwrap();
     let mut tickets = vec![
         read(ReadLevel::Linearizable),
         read(ReadLevel::Linearizable),
@@ -180,9 +182,15 @@ fn reads_of_one_round_are_answered_together() {
 #[test]
 fn reads_of_two_rounds_are_answered_one_after_the_other() {
     let mut solo = Solo::leading(|builder| builder);
-    let first = solo.raft.read(solo.now, ReadLevel::Linearizable).unwrap();
+    let first = solo
+        .machine
+        .read(solo.now, ReadLevel::Linearizable)
+        .unwrap();
     solo.pump();
-    let second = solo.raft.read(solo.now, ReadLevel::Linearizable).unwrap();
+    let second = solo
+        .machine
+        .read(solo.now, ReadLevel::Linearizable)
+        .unwrap();
     solo.pump();
     solo.say(2, 1, appended(1, 1));
     assert_eq!(answered(&solo), [first]);
@@ -204,17 +212,17 @@ fn entries_are_loaded_without_pauses() {
     solo.wake();
     solo.settle();
     for _ in 0..5 {
-        solo.raft.propose(solo.now, ten()).unwrap();
-        while let Some(output) = solo.raft.poll() {
+        solo.machine.propose(solo.now, ten()).unwrap();
+        while let Some(output) = solo.machine.poll() {
             if let Output::Persist(write, records) = output {
                 for record in records {
-                    solo.image.apply(record).unwrap();
+                    solo.disk.apply(record).unwrap();
                 }
-                solo.raft.persisted(solo.now, write);
+                solo.machine.persisted(solo.now, write);
             }
         }
     }
-    solo.raft.applied(solo.now, LogIndex(2));
+    solo.machine.applied(solo.now, LogIndex(2));
     solo.pump();
     let mut loads = 0;
     while !solo.loads.is_empty() {
@@ -234,7 +242,7 @@ fn entries_stay_in_memory_up_to_the_exact_limit() {
             })
         });
         for count in 0..3 {
-            solo.raft.propose(solo.now, ten()).unwrap();
+            solo.machine.propose(solo.now, ten()).unwrap();
             solo.settle();
             solo.say(2, 1, appended(count + 2, 0));
         }
@@ -253,7 +261,7 @@ fn a_restored_tail_with_a_hole_is_not_used() {
         solo.say(2, term, append(before, term, 2, 0));
     }
     solo.settle();
-    let whole = solo.image.restored(usize::MAX);
+    let whole = solo.disk.restored(usize::MAX);
     assert_eq!(whole.tail.len(), 3);
     for remove in [None, Some(1), Some(2)] {
         let mut restored = whole.clone();
@@ -279,7 +287,7 @@ fn a_change_writes_the_state_only_if_a_peer_is_forgotten() {
     };
     let mut solo = Solo::leading(|builder| builder);
     let add = Change::AddLearner(n(7));
-    solo.raft.reconfigure(solo.now, add).unwrap();
+    solo.machine.reconfigure(solo.now, add).unwrap();
     solo.pump();
     assert_eq!((solo.writing.len(), states(&solo)), (1, 0));
     solo.settle();
@@ -288,7 +296,7 @@ fn a_change_writes_the_state_only_if_a_peer_is_forgotten() {
     }
     solo.settle();
     let out = Change::RemoveLearner(n(7));
-    solo.raft.reconfigure(solo.now, out).unwrap();
+    solo.machine.reconfigure(solo.now, out).unwrap();
     solo.pump();
     assert_eq!(states(&solo), 1, "another disk may come back under its id");
 }
@@ -329,7 +337,9 @@ fn unexpected_answers_are_dropped() {
     let dropped = solo.status().dropped_messages;
     solo.take();
     solo.propose("x").unwrap();
-    solo.raft.read(solo.now, ReadLevel::Linearizable).unwrap();
+    solo.machine
+        .read(solo.now, ReadLevel::Linearizable)
+        .unwrap();
     solo.pump();
     let mut answers = Vec::new();
     for (_, body) in solo.take() {
@@ -411,24 +421,7 @@ pub(crate) fn leader_after_snapshot() -> Solo {
         solo.say(2, 1, appended(k + 2, 0));
         solo.settle();
     }
-    let mut meta = solo.raft.describe(LogIndex(5)).unwrap();
-    let contents = Bytes::from_static(b"sixteen bytes...");
-    meta.size = contents.len() as u64;
-    for record in [
-        LogRecord::Stage {
-            lane: synod_core::replicated_log::SnapshotSource::Taken,
-            id: meta.id,
-            offset: 0,
-            chunk: contents,
-        },
-        LogRecord::Activate {
-            meta: meta.clone(),
-            log: synod_core::replicated_log::LogDisposition::Keep,
-        },
-    ] {
-        solo.image.apply(record).unwrap();
-    }
-    solo.raft.compact(solo.now, meta);
+    solo.snapshot(LogIndex(5), b"sixteen bytes...");
     solo.settle();
     solo
 }
@@ -438,7 +431,7 @@ pub(crate) fn leader_after_snapshot() -> Solo {
 #[test]
 fn a_snapshot_transfer_ends_with_the_acknowledgement() {
     let mut solo = leader_after_snapshot();
-    solo.raft.link(solo.now, n(3), Link::Up(LinkId(1)));
+    solo.machine.link(solo.now, n(3), Link::Up(LinkId(1)));
     solo.pump();
     solo.say(3, 1, conflict(5, at(0, 0)));
     let state = |solo: &Solo| {

@@ -4,11 +4,9 @@ use synod_core::replicated_log::{LogLimits, MemoryLog};
 use synod_core::{Change, LogIndex, Machine, ReplicatedLog, Role};
 use synod_raft::{Body, ConfigBuilder};
 
-use crate::basics::snapshot;
-use crate::cluster::{Cluster, ms, n};
+use crate::cluster::{Cluster, led, led_with, ms, n};
 use crate::snapshots::{chunk, meta};
-use crate::solo::{Solo, append, appended, at, voted};
-use crate::voters::{led, led_with};
+use crate::solo::{Peers, Solo, append, appended, at, voted};
 
 fn retain_nothing(builder: ConfigBuilder) -> ConfigBuilder {
     builder.limits(LogLimits {
@@ -23,7 +21,7 @@ fn joint() -> Solo {
     let mut solo = Solo::leading(|builder| builder.learners([n(4), n(5)]));
     acknowledge(&mut solo, [4, 5], 1);
     let change = Change::Voters(vec![n(1), n(4), n(5)]);
-    solo.raft.reconfigure(solo.now, change).unwrap();
+    solo.machine.reconfigure(solo.now, change).unwrap();
     solo.settle();
     solo
 }
@@ -54,22 +52,22 @@ fn no_crash_leaves_an_entry_without_its_term() {
     let mut solo = Solo::new(1, 3);
     solo.say(2, 7, append(at(0, 0), 7, 1, 0));
     for record in solo.writing.into_iter().flat_map(|(_, records)| records) {
-        solo.image.apply(record).unwrap();
-        assert_eq!(restarted(&solo.image).term(), 7);
+        solo.disk.apply(record).unwrap();
+        assert_eq!(restarted(&solo.disk).term(), 7);
     }
-    assert_eq!(solo.image.last(), LogIndex(1));
+    assert_eq!(solo.disk.last(), LogIndex(1));
 }
 
 #[test]
 fn a_restarted_node_campaigns_by_a_configuration_that_it_has_not_applied() {
     let mut solo = joint();
-    assert!(!wins(&solo.image, [2, 3]) && !wins(&solo.image, [4, 5]));
-    assert!(wins(&solo.image, [2, 4]));
+    assert!(!wins(&solo.disk, [2, 3]) && !wins(&solo.disk, [4, 5]));
+    assert!(wins(&solo.disk, [2, 4]));
     acknowledge(&mut solo, [2, 4], 2);
     acknowledge(&mut solo, [4, 5], 3);
     assert_eq!(solo.status().committed, LogIndex(3));
-    assert_eq!(restarted(&solo.image).status().applied, LogIndex(0));
-    assert!(!wins(&solo.image, [2, 3]) && wins(&solo.image, [4, 5]));
+    assert_eq!(restarted(&solo.disk).status().applied, LogIndex(0));
+    assert!(!wins(&solo.disk, [2, 3]) && wins(&solo.disk, [4, 5]));
 }
 
 #[test]
@@ -80,12 +78,12 @@ fn a_joint_configuration_is_restored_from_a_snapshot() {
     solo.say(
         2,
         1,
-        chunk(&leader.raft.describe(LogIndex(2)).unwrap(), 0, 0),
+        chunk(&leader.machine.describe(LogIndex(2)).unwrap(), 0, 0),
     );
     solo.settle();
     assert_eq!(solo.status().compacted, LogIndex(2));
-    assert!(!wins(&solo.image, [2, 3]) && !wins(&solo.image, [4, 5]));
-    assert!(wins(&solo.image, [2, 4]));
+    assert!(!wins(&solo.disk, [2, 3]) && !wins(&solo.disk, [4, 5]));
+    assert!(wins(&solo.disk, [2, 4]));
 }
 
 #[test]
@@ -109,7 +107,7 @@ fn a_full_limit_delays_no_step_of_a_change() {
     };
     let mut solo = Solo::leading(|builder| builder.limits(limits.clone()));
     while solo.propose("x").is_some() {}
-    solo.raft
+    solo.machine
         .reconfigure(solo.now, Change::Voters(vec![n(1), n(2)]))
         .unwrap();
     solo.settle();
@@ -143,22 +141,24 @@ fn the_receiver_of_a_snapshot_gets_no_entries_and_survives_another_compaction() 
             assert!(!sent.any(|sent| matches!(&sent.message.body, Body::Append(append) if !append.entries.is_empty())));
             cluster.hop();
         }
-        let applied = cluster.raft(1).status().applied;
-        snapshot(cluster, n(1), applied.0, state);
+        let applied = cluster.status(1).applied;
+        cluster.snapshot(n(1), applied, state);
     };
     cluster.crash(n(3));
     commit_and_compact(&mut cluster, b"the earlier state");
     cluster.restart(n(3));
-    (0..6).for_each(|_| cluster.hop());
+    for _ in 0..6 {
+        cluster.hop();
+    }
     assert!(
-        cluster.raft(1).is_sending_snapshot(),
+        cluster.machine(1).is_sending_snapshot(),
         "a driver can postpone its next snapshot"
     );
     commit_and_compact(&mut cluster, b"the later state");
     cluster.propose(n(1), "c").unwrap();
     cluster.run(ms(100));
     assert_eq!(
-        cluster.server(3).image.snapshot_contents().unwrap(),
+        cluster.node(3).disk.snapshot_contents().unwrap(),
         "the later state"
     );
     assert_eq!(cluster.commands(3).last().unwrap(), "c");
@@ -170,9 +170,9 @@ fn a_successor_campaigns_only_when_the_whole_log_is_on_its_disk() {
     cluster.stuck = vec![n(2)];
     cluster.propose(n(1), "b").unwrap();
     let now = cluster.now;
-    cluster.raft(1).transfer(now, n(2)).unwrap();
+    cluster.machine(1).transfer(now, n(2)).unwrap();
     cluster.run(ms(100));
-    assert_eq!(cluster.raft(2).status().role, Role::Follower);
+    assert_eq!(cluster.status(2).role, Role::Follower);
     cluster.stuck.clear();
     cluster.settle();
     assert_eq!(cluster.leader(), Some(n(2)));
@@ -181,7 +181,7 @@ fn a_successor_campaigns_only_when_the_whole_log_is_on_its_disk() {
 #[test]
 fn early_ticks_do_not_move_the_election() {
     let mut solo = Solo::new(1, 3);
-    let deadline = solo.raft.deadline();
+    let deadline = solo.machine.deadline();
     (0..10).for_each(|_| solo.wait(ms(7)));
-    assert_eq!(solo.raft.deadline(), deadline);
+    assert_eq!(solo.machine.deadline(), deadline);
 }

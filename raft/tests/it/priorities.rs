@@ -6,33 +6,32 @@ use synod_core::{Machine, ReplicatedLog};
 use synod_quorum::{Quorum, RaftQuorums};
 use synod_raft::{Body, RaftEvent};
 
-use crate::cluster::{ms, n};
-use crate::voters::{led, led_with};
+use crate::cluster::{led, led_with, ms, n};
 
 #[test]
 fn the_highest_priority_leads_after_one_transfer_and_stays() {
     let mut cluster = led(5, 0);
-    let term = cluster.raft(1).status().era;
+    let term = cluster.status(1).era;
     cluster.restart_with(n(4), |builder| builder.priority(1));
     cluster.run(ms(500));
     cluster.restart_with(n(3), |builder| builder.priority(2));
     cluster.run(ms(500));
-    assert_eq!(cluster.raft(1).successor(), Some(n(3)));
+    assert_eq!(cluster.machine(1).successor(), Some(n(3)));
     cluster.restart_with(n(5), |builder| builder.priority(2));
     cluster.run(ms(690));
     assert_eq!(cluster.leader(), Some(n(1)));
     cluster.run(ms(110));
     assert_eq!(cluster.leader(), Some(n(3)));
     cluster.run(ms(3_000));
-    assert_eq!(cluster.raft(3).status().era, term + 1);
+    assert_eq!(cluster.status(3).era, term + 1);
 
     // A hand-over that has succeeded does not delay the next one.
     cluster.crash(n(5));
     let now = cluster.now;
-    cluster.raft(3).transfer(now, n(1)).unwrap();
+    cluster.machine(3).transfer(now, n(1)).unwrap();
     cluster.run(ms(1_300));
     assert_eq!(
-        (cluster.leader(), cluster.raft(3).status().era),
+        (cluster.leader(), cluster.status(3).era),
         (Some(n(3)), term + 3)
     );
 }
@@ -69,13 +68,13 @@ fn a_node_that_restarts_in_a_loop_does_not_lead() {
 #[test]
 fn a_node_without_links_to_a_quorum_deposes_no_leader() {
     let mut cluster = led(5, 0);
-    let (term, now) = (cluster.raft(1).status().era, cluster.now);
+    let (term, now) = (cluster.status(1).era, cluster.now);
     cluster.restart_with(n(5), |builder| builder.priority(1));
     for peer in 2..=4 {
-        cluster.raft(5).link(now, n(peer), Link::Down);
+        cluster.machine(5).link(now, n(peer), Link::Down);
     }
     cluster.run(ms(3_000));
-    assert_eq!(cluster.raft(1).status().era, term);
+    assert_eq!(cluster.status(1).era, term);
 }
 
 #[test]
@@ -93,7 +92,7 @@ fn failed_hand_overs_become_rare() {
     }
     let failure = LogEvent::Detail(RaftEvent::TransferTimedOut { to: n(3) });
     let failures = cluster
-        .server(1)
+        .node(1)
         .events
         .iter()
         .filter(|event| **event == failure);
@@ -113,12 +112,12 @@ fn a_voter_with_a_hung_disk_is_not_a_successor() {
     cluster.propose(n(1), "b").unwrap();
     cluster.run(ms(250));
     assert_eq!(
-        cluster.raft(1).successor(),
+        cluster.machine(1).successor(),
         Some(n(3)),
         "the disk may only be slow"
     );
     cluster.run(ms(150));
-    assert_eq!(cluster.raft(1).successor(), Some(n(2)));
+    assert_eq!(cluster.machine(1).successor(), Some(n(2)));
 }
 
 #[test]

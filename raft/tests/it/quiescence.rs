@@ -4,8 +4,7 @@ use synod_core::machine::Link;
 use synod_core::{Change, Machine, ReadLevel, ReplicatedLog, Role};
 use synod_raft::Config;
 
-use crate::cluster::{Cluster, ms, n};
-use crate::voters::{is_committed, led, led_with};
+use crate::cluster::{Cluster, is_committed, led, led_with, ms, n};
 
 /// Returns three voters and a learner that have been silent for much longer than any time-out.
 fn quiescent() -> Cluster {
@@ -16,36 +15,36 @@ fn quiescent() -> Cluster {
 
 fn falls_silent(cluster: &mut Cluster) -> bool {
     cluster.run(ms(5_000));
-    let messages = cluster.messages;
+    let messages = cluster.sent.len();
     cluster.run(ms(5_000));
-    let mut running = cluster.servers.values().filter(|server| server.up);
-    cluster.messages == messages && running.all(|server| server.raft.deadline().is_none())
+    let mut running = cluster.nodes.values().filter(|server| server.up);
+    cluster.sent.len() == messages && running.all(|server| server.machine.deadline().is_none())
 }
 
 fn unlink(cluster: &mut Cluster, at: u64, peer: u64) {
     let now = cluster.now;
-    cluster.raft(at).link(now, n(peer), Link::Down);
+    cluster.machine(at).link(now, n(peer), Link::Down);
 }
 
 #[test]
 fn requests_are_answered_without_delay_or_election() {
     let mut cluster = quiescent();
-    let term = cluster.raft(1).status().era;
+    let term = cluster.status(1).era;
     for id in (1..=4).map(n) {
         let ticket = cluster.propose(id, "b").unwrap();
         cluster.run(ms(10));
         assert!(is_committed(&cluster, id, ticket));
-        assert!((1..=3).all(|id| cluster.raft(id).deadline().is_some()));
+        assert!((1..=3).all(|id| cluster.machine(id).deadline().is_some()));
         assert!(falls_silent(&mut cluster));
         let ticket = cluster.read(id, ReadLevel::Linearizable).unwrap();
         cluster.settle();
-        assert!(cluster.outcome(id, ticket)[0].starts_with("read"));
+        assert!(cluster.outcome(id, ticket).starts_with("read"));
         assert!(falls_silent(&mut cluster));
     }
     let now = cluster.now;
-    cluster.raft(1).tick(now);
+    cluster.machine(1).tick(now);
     assert_eq!(
-        (cluster.leader(), cluster.raft(1).status().era),
+        (cluster.leader(), cluster.status(1).era),
         (Some(n(1)), term)
     );
 }
@@ -55,14 +54,14 @@ fn a_change_of_the_voters_needs_fresh_answers_and_a_transfer_does_not() {
     let mut cluster = quiescent();
     let (now, voters) = (cluster.now, Change::Voters([1, 2, 4].map(n).to_vec()));
     cluster
-        .raft(1)
+        .machine(1)
         .reconfigure(now, voters.clone())
         .unwrap_err();
     cluster.run(ms(10));
-    cluster.raft(1).reconfigure(now, voters).unwrap();
+    cluster.machine(1).reconfigure(now, voters).unwrap();
     assert!(falls_silent(&mut cluster));
-    let (now, successor) = (cluster.now, cluster.raft(1).successor().unwrap());
-    cluster.raft(1).transfer(now, successor).unwrap();
+    let (now, successor) = (cluster.now, cluster.machine(1).successor().unwrap());
+    cluster.machine(1).transfer(now, successor).unwrap();
     cluster.settle();
     assert_eq!(cluster.leader(), Some(successor));
 }
@@ -87,21 +86,21 @@ fn a_silent_leader_is_replaced_after_a_request_and_answers_no_read() {
     cluster.isolate(n(1));
     cluster.propose(n(2), "lost").unwrap();
     cluster.run(ms(1_500));
-    assert!(cluster.raft(3).status().leader.is_some_and(|id| id != n(1)));
+    assert!(cluster.status(3).leader.is_some_and(|id| id != n(1)));
     let ticket = cluster.read(n(1), ReadLevel::Linearizable).unwrap();
     cluster.run(ms(1_000));
-    assert!(cluster.outcome(n(1), ticket)[0].starts_with("refused"));
-    assert_ne!(cluster.raft(1).status().role, Role::Leader);
+    assert!(cluster.outcome(n(1), ticket).starts_with("refused"));
+    assert_ne!(cluster.status(1).role, Role::Leader);
 }
 
 #[test]
 fn one_broken_link_deposes_no_leader() {
     let mut cluster = quiescent();
-    let term = cluster.raft(3).status().era;
+    let term = cluster.status(3).era;
     unlink(&mut cluster, 1, 2);
     unlink(&mut cluster, 2, 1);
     cluster.run(ms(20_000));
-    assert_eq!(cluster.raft(3).status().era, term);
+    assert_eq!(cluster.status(3).era, term);
 }
 
 #[test]
@@ -113,10 +112,10 @@ fn heartbeats_continue_for_a_node_without_the_option() {
         });
     }
     assert!(!falls_silent(&mut cluster));
-    let term = cluster.raft(3).status().era;
+    let term = cluster.status(3).era;
     cluster.run(ms(10_000));
     assert_eq!(
-        (cluster.leader(), cluster.raft(3).status().era),
+        (cluster.leader(), cluster.status(3).era),
         (Some(n(2)), term)
     );
 }
@@ -142,5 +141,5 @@ fn a_request_wakes_a_witness() {
     cluster.restart_with(n(3), |builder| builder.witness(true));
     assert!(falls_silent(&mut cluster));
     cluster.propose(n(3), "rejected").unwrap_err();
-    assert!(cluster.raft(3).deadline().is_some());
+    assert!(cluster.machine(3).deadline().is_some());
 }

@@ -7,10 +7,13 @@ use synod_core::{
 use synod_raft::{Body, ForwardRefusal};
 
 use crate::cluster::{Cluster, ms, n};
-use crate::solo::{Solo, append, appended, at};
+use crate::solo::{Peers, Solo, append, appended, at};
 
 fn read(solo: &mut Solo) -> Ticket {
-    let ticket = solo.raft.read(solo.now, ReadLevel::Linearizable).unwrap();
+    let ticket = solo
+        .machine
+        .read(solo.now, ReadLevel::Linearizable)
+        .unwrap();
     solo.pump();
     ticket
 }
@@ -89,7 +92,10 @@ fn a_delayed_or_repeated_answer_confirms_no_later_read() {
 #[test]
 fn an_answer_to_a_round_that_has_not_begun_confirms_nothing() {
     let mut solo = Solo::leading(|builder| builder);
-    let ticket = solo.raft.read(solo.now, ReadLevel::Linearizable).unwrap();
+    let ticket = solo
+        .machine
+        .read(solo.now, ReadLevel::Linearizable)
+        .unwrap();
     solo.say(2, 1, appended(1, 1));
     assert_eq!(answer(&solo, ticket), None);
 }
@@ -114,26 +120,25 @@ fn read_while_partitioned(level: ReadLevel) {
     cluster.isolate(old);
     let mut tickets = Vec::new();
     let mut committed = 0;
-    for _ in 0..1500 {
+    for millis in 0..1500 {
         if let Ok(ticket) = cluster.read(old, level) {
             tickets.push(ticket);
         }
         cluster.run(ms(1));
         let new = cluster.leader().filter(|leader| *leader != old);
-        if let Some(new) = new {
+        if let Some(new) = new.filter(|_| millis % 20 == 0) {
             committed += u32::from(cluster.propose(new, "after").is_ok());
         }
     }
     assert!(committed > 0, "the others go on");
-    assert_ne!(cluster.raft(old.0).status().role, Role::Leader);
+    assert_ne!(cluster.status(old).role, Role::Leader);
     cluster.heal();
     cluster.run(ms(300));
     assert_eq!(tickets.is_empty(), level == ReadLevel::Lease);
     for ticket in tickets {
         let outcome = cluster.outcome(old, ticket);
         assert_eq!(
-            outcome,
-            ["refused: this node is not the leader"],
+            outcome, "refused: this node is not the leader",
             "{ticket:?}"
         );
     }
@@ -154,9 +159,9 @@ fn an_election_without_a_time_out_makes_no_read_stale() {
     let mut solo = Solo::leading(|builder| builder);
     let ticket = read(&mut solo);
     let asked = round(&mut solo);
-    let lease = solo.raft.read(solo.now, ReadLevel::Lease).unwrap_err();
+    let lease = solo.machine.read(solo.now, ReadLevel::Lease).unwrap_err();
     assert!(matches!(lease.refusal, Refusal::Unsupported(_)));
-    solo.raft.transfer(solo.now, NodeId(2)).unwrap();
+    solo.machine.transfer(solo.now, NodeId(2)).unwrap();
     // Both peers have voted in term 2, and answer in that term.
     solo.say(2, 2, appended(0, 0));
     solo.say(3, 1, appended(1, asked));
@@ -189,9 +194,14 @@ fn after_a_restart_a_read_waits_for_the_new_term() {
         solo.propose("x");
     }
     solo.settle();
-    let mut again = Solo::on(1, 1, solo.image, |builder| builder);
+    let mut again = Solo::on(1, 1, solo.disk, |builder| builder);
     assert_eq!(again.status().committed, LogIndex(0));
-    assert!(again.raft.read(again.now, ReadLevel::Linearizable).is_err());
+    assert!(
+        again
+            .machine
+            .read(again.now, ReadLevel::Linearizable)
+            .is_err()
+    );
     again.wake();
     again.settle();
     let ticket = read(&mut again);
@@ -208,8 +218,8 @@ fn a_state_machine_may_be_ahead_of_the_commit_index() {
     let mut solo = Solo::new(1, 3);
     solo.say(2, 1, append(at(0, 0), 1, 4, 0));
     solo.settle();
-    let mut again = Solo::on(1, 3, solo.image, |builder| builder);
-    again.raft.applied(again.now, LogIndex(3));
+    let mut again = Solo::on(1, 3, solo.disk, |builder| builder);
+    again.machine.applied(again.now, LogIndex(3));
     again.pump();
     assert_eq!(
         again.status().committed,
@@ -307,9 +317,9 @@ fn a_session_reads_its_own_writes() {
     let mut solo = Solo::new(1, 3);
     solo.say(2, 1, append(at(0, 0), 1, 3, 1));
     solo.settle();
-    let stale = solo.raft.read(solo.now, ReadLevel::Stale).unwrap();
+    let stale = solo.machine.read(solo.now, ReadLevel::Stale).unwrap();
     let session = solo
-        .raft
+        .machine
         .read(solo.now, ReadLevel::Session(SessionToken(LogIndex(3))))
         .unwrap();
     solo.pump();
@@ -328,10 +338,10 @@ fn a_round_is_confirmed_by_a_follower_of_this_term_only() {
     let ticket = cluster.read(leader, ReadLevel::Linearizable).unwrap();
     let follower = n(leader.0 % 3 + 1);
     cluster.settle();
-    assert_eq!(cluster.outcome(leader, ticket), ["read i1"]);
+    assert_eq!(cluster.outcome(leader, ticket), "read i1");
     let forwarded = cluster.read(follower, ReadLevel::Linearizable).unwrap();
     cluster.run(ms(5));
-    assert_eq!(cluster.outcome(follower, forwarded), ["read i1"]);
+    assert_eq!(cluster.outcome(follower, forwarded), "read i1");
 }
 
 /// A voter whose weight is a majority needs no answer of a peer, for reads either.
@@ -350,5 +360,5 @@ fn a_leader_that_is_a_quorum_by_itself_answers_alone() {
     let ticket = read(&mut solo);
     solo.settle();
     assert_eq!(answer(&solo, ticket), Some(Ok(1)));
-    assert!(solo.raft.deadline().is_some());
+    assert!(solo.machine.deadline().is_some());
 }

@@ -1,9 +1,8 @@
 //! Schedules that the simulator has found. Each fails without its fix.
 
 use synod_core::replicated_log::{LogEvent, LogLimits, MemoryLog};
-use synod_core::{LogIndex, Machine, ReadLevel, ReplicatedLog, Role};
+use synod_core::{LogIndex, Machine, ReadLevel, Role};
 
-use crate::basics::snapshot;
 use crate::cluster::{Cluster, ms, n};
 
 /// An old leader's proposal at i5 is displaced as soon as the log of the new leader, which ends at i3, has replaced it.
@@ -21,9 +20,9 @@ fn a_proposal_beyond_the_end_of_the_new_log_is_displaced() {
     cluster.run(ms(2000));
     cluster.heal();
     cluster.run(ms(1000));
-    assert_eq!(cluster.raft(old.0).status().last, LogIndex(3));
+    assert_eq!(cluster.status(old).last, LogIndex(3));
     for ticket in lost {
-        assert_eq!(cluster.outcome(old, ticket), ["displaced"]);
+        assert_eq!(cluster.outcome(old, ticket), "displaced");
     }
 }
 
@@ -40,13 +39,13 @@ fn a_restart_with_no_entries_after_the_snapshot_restores_it() {
     cluster.run(ms(1));
     cluster.propose(n(1), "a").unwrap();
     cluster.settle();
-    snapshot(&mut cluster, n(1), 2, b"the state at two");
-    assert_eq!(cluster.raft(1).status().compacted, LogIndex(2));
+    cluster.snapshot(n(1), LogIndex(2), b"the state at two");
+    assert_eq!(cluster.status(1).compacted, LogIndex(2));
     cluster.crash(n(1));
     cluster.restart(n(1));
     cluster.run(ms(1));
     let restores = |event: &synod_raft::Event| matches!(event, LogEvent::Restore(_));
-    assert!(cluster.server(1).events.iter().any(restores));
+    assert!(cluster.node(1).events.iter().any(restores));
 }
 
 /// The leader has compacted everything that it sent, and the acknowledgement is lost. With one message in flight at a
@@ -69,11 +68,11 @@ fn a_lost_acknowledgement_of_compacted_entries_is_recovered() {
         cluster.propose(leader, command).unwrap();
         cluster.settle();
     }
-    snapshot(&mut cluster, leader, 3, b"the state at three");
+    cluster.snapshot(leader, LogIndex(3), b"the state at three");
     cluster.heal();
     cluster.run(ms(1000));
-    assert_eq!(cluster.raft(late.0).status().committed, LogIndex(3));
-    let status = cluster.raft(leader.0).status();
+    assert_eq!(cluster.status(late).committed, LogIndex(3));
+    let status = cluster.status(leader);
     let peer = status.peers.iter().find(|peer| peer.node == late).unwrap();
     assert_eq!(peer.matched, LogIndex(3));
 }
@@ -96,10 +95,10 @@ fn entries_may_be_compacted_while_they_are_loaded() {
         cluster.settle();
     }
     cluster.heal();
-    let before: MemoryLog = cluster.server(leader.0).image.clone();
+    let before: MemoryLog = cluster.node(leader).disk.clone();
     // The leader probes, and loads the entries that the follower lacks. Its disk is slow to answer.
     for _ in 0..500 {
-        if !cluster.server(leader.0).loads.is_empty() {
+        if !cluster.node(leader).loads.is_empty() {
             break;
         }
         cluster.now = cluster.now + ms(1);
@@ -116,15 +115,17 @@ fn entries_may_be_compacted_while_they_are_loaded() {
             cluster.pump(leader);
         }
     }
-    let loads = core::mem::take(&mut cluster.server(leader.0).loads);
+    let loads = core::mem::take(&mut cluster.node_mut(leader).loads);
     assert!(!loads.is_empty(), "what left memory is read back");
-    snapshot(&mut cluster, leader, 6, b"the state at six");
+    cluster.snapshot(leader, LogIndex(6), b"the state at six");
     let now = cluster.now;
     for (load, what) in loads {
-        cluster.raft(leader.0).loaded(now, load, before.load(&what));
+        cluster
+            .machine(leader)
+            .loaded(now, load, before.load(&what));
     }
     cluster.run(ms(1000));
-    assert_eq!(cluster.raft(late.0).status().committed, LogIndex(6));
+    assert_eq!(cluster.status(late).committed, LogIndex(6));
 }
 
 /// A follower's log ends before the start of the leader's, inside a run of entries that the leader still has in memory.
@@ -146,12 +147,12 @@ fn a_partly_compacted_run_is_not_sent_from_its_start() {
         cluster.propose(leader, &format!("c{k}")).unwrap();
     }
     cluster.settle();
-    snapshot(&mut cluster, leader, 4, b"the state at four");
+    cluster.snapshot(leader, LogIndex(4), b"the state at four");
     cluster.crash(late);
     cluster.heal();
     cluster.restart(late);
     cluster.run(ms(1000));
-    let status = cluster.raft(late.0).status();
+    let status = cluster.status(late);
     assert_eq!(
         (status.snapshot, status.committed),
         (LogIndex(4), LogIndex(5))
@@ -176,12 +177,12 @@ fn a_run_that_begins_at_the_base_is_not_sent_from_its_start() {
         cluster.propose(leader, &format!("c{k}")).unwrap();
     }
     cluster.settle();
-    snapshot(&mut cluster, leader, 2, b"the state at two");
+    cluster.snapshot(leader, LogIndex(2), b"the state at two");
     cluster.crash(late);
     cluster.heal();
     cluster.restart(late);
     cluster.run(ms(1000));
-    let status = cluster.raft(late.0).status();
+    let status = cluster.status(late);
     assert_eq!(
         (status.snapshot, status.committed),
         (LogIndex(2), LogIndex(5))
@@ -203,7 +204,7 @@ fn a_storage_id_is_sent_only_once_it_is_durable() {
     cluster.stuck.clear();
     cluster.restart(n(3));
     cluster.run(ms(1000));
-    let status = cluster.raft(3).status();
+    let status = cluster.status(3);
     assert_eq!(
         (status.role, status.committed),
         (Role::Follower, LogIndex(1))
@@ -224,7 +225,7 @@ fn a_stale_read_between_forwarded_reads_has_its_own_ticket() {
     ];
     let tickets = levels.map(|level| cluster.read(follower, level).unwrap());
     cluster.run(ms(500));
-    let events = &cluster.server(follower.0).events;
+    let events = &cluster.node(follower).events;
     for ticket in tickets {
         let answers = |event: &&synod_raft::Event| matches!(event, LogEvent::Read { ticket: of, .. } if *of == ticket);
         assert_eq!(events.iter().filter(answers).count(), 1, "{ticket}");

@@ -7,7 +7,7 @@ use synod_core::{LogIndex, Machine, NodeId, Refusal, ReplicatedLog, Role};
 use synod_raft::{Body, Round};
 
 use crate::cluster::{Cluster, ms, n};
-use crate::solo::{Solo, acks, append, appended, appends, at};
+use crate::solo::{Peers, Solo, acks, append, appended, appends, at};
 
 pub(crate) fn conflict(asked: u64, hint: synod_raft::Position) -> Body {
     Body::Conflict {
@@ -26,7 +26,7 @@ fn a_shorter_or_repeated_append_removes_no_entries() {
     solo.say(2, 1, append(at(3, 1), 1, 0, 0));
     solo.settle();
     assert_eq!(solo.status().last, LogIndex(5));
-    assert_eq!(solo.image.last(), LogIndex(5));
+    assert_eq!(solo.disk.last(), LogIndex(5));
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn a_conflict_with_a_committed_entry_stops_the_node() {
         solo.stopped(),
         Some("committed entries never change (Raft §5.4.3)")
     );
-    assert_eq!(solo.image.last(), LogIndex(2), "and nothing of it is lost");
+    assert_eq!(solo.disk.last(), LogIndex(2), "and nothing of it is lost");
 }
 
 #[test]
@@ -82,17 +82,17 @@ fn writes_may_finish_in_any_order() {
     let writes: Vec<_> = solo.writing.drain(..).map(|(write, _)| write).collect();
     assert_eq!(writes.len(), 3);
     solo.take();
-    solo.raft.persisted(solo.now, writes[1]);
+    solo.machine.persisted(solo.now, writes[1]);
     solo.pump();
     assert_eq!(solo.status().durable, LogIndex(2));
-    solo.raft.persisted(solo.now, writes[0]);
+    solo.machine.persisted(solo.now, writes[0]);
     solo.pump();
     assert_eq!(
         solo.status().durable,
         LogIndex(2),
         "an earlier write takes nothing back"
     );
-    solo.raft.persisted(solo.now, writes[2]);
+    solo.machine.persisted(solo.now, writes[2]);
     solo.pump();
     assert_eq!(solo.status().durable, LogIndex(3));
     assert_eq!(acks(&solo.take()).last(), Some(&3));
@@ -148,7 +148,7 @@ fn outdated_and_invalid_answers_do_not_change_the_progress() {
         "a refusal of what is known to match"
     );
     let dropped = solo.status().dropped_messages;
-    solo.raft.link(solo.now, NodeId(2), Link::Up(LinkId(2)));
+    solo.machine.link(solo.now, NodeId(2), Link::Up(LinkId(2)));
     solo.say(2, 1, appended(4, 0));
     assert_eq!(
         matched(&solo),
@@ -208,8 +208,8 @@ fn a_new_link_is_probed() {
     solo.propose("a");
     solo.settle();
     assert_eq!(solo.status().peers[0].state, "replicate");
-    solo.raft.link(solo.now, NodeId(2), Link::Down);
-    solo.raft.link(solo.now, NodeId(2), Link::Up(LinkId(1)));
+    solo.machine.link(solo.now, NodeId(2), Link::Down);
+    solo.machine.link(solo.now, NodeId(2), Link::Up(LinkId(1)));
     solo.take();
     solo.pump();
     assert_eq!(solo.status().peers[0].state, "probe");
@@ -267,13 +267,13 @@ fn a_long_divergent_tail_is_replaced_in_a_few_messages() {
         cluster.settle();
     }
     cluster.heal();
-    let before = cluster.messages;
+    let before = cluster.sent.len();
     cluster.run(ms(150));
-    assert_eq!(cluster.commands(old.0).len(), 200);
+    assert_eq!(cluster.commands(old).len(), 200);
     assert!(
-        cluster.messages - before < 60,
+        cluster.sent.len() - before < 60,
         "{} messages",
-        cluster.messages - before
+        cluster.sent.len() - before
     );
 }
 
@@ -290,7 +290,7 @@ fn the_opening_entry_ignores_a_full_limit() {
     solo.settle();
     solo.win(&[2]);
     assert_eq!(solo.status().last, LogIndex(21));
-    let rejected = solo.raft.propose(solo.now, "x".into()).unwrap_err();
+    let rejected = solo.machine.propose(solo.now, "x".into()).unwrap_err();
     assert!(matches!(rejected.refusal, Refusal::Busy { limit: 100, .. }));
     assert_eq!(
         rejected.command.as_deref(),
@@ -328,8 +328,8 @@ fn entries_that_the_storage_has_lost_are_not_skipped() {
         solo.settle();
         solo.say(2, 1, appended(k + 2, 0));
     }
-    solo.raft.link(solo.now, NodeId(3), Link::Down);
-    solo.raft.link(solo.now, NodeId(3), Link::Up(LinkId(1)));
+    solo.machine.link(solo.now, NodeId(3), Link::Down);
+    solo.machine.link(solo.now, NodeId(3), Link::Up(LinkId(1)));
     solo.take();
     solo.pump();
     let (load, what) = solo.loads.remove(0);
@@ -340,7 +340,7 @@ fn entries_that_the_storage_has_lost_are_not_skipped() {
             ..
         }
     ));
-    solo.raft.loaded(solo.now, load, None);
+    solo.machine.loaded(solo.now, load, None);
     solo.pump();
     assert_eq!(
         appends(&solo.take(), 3),
@@ -366,11 +366,11 @@ fn a_slow_state_machine_costs_bounded_memory() {
     assert_eq!(solo.role(), Role::Leader);
     let mut delivered = 0;
     for _ in 0..10 {
-        solo.raft.propose(solo.now, "x".into()).unwrap();
+        solo.machine.propose(solo.now, "x".into()).unwrap();
     }
     // The state machine applies nothing from here on: one entry is delivered, and the others wait.
     for _ in 0..20 {
-        while let Some(output) = solo.raft.poll() {
+        while let Some(output) = solo.machine.poll() {
             match output {
                 synod_core::machine::Output::Persist(write, records) => {
                     solo.writing.push((write, records))
@@ -382,25 +382,33 @@ fn a_slow_state_machine_costs_bounded_memory() {
             }
         }
         for (write, _) in std::mem::take(&mut solo.writing) {
-            solo.raft.persisted(solo.now, write);
+            solo.machine.persisted(solo.now, write);
         }
     }
     assert_eq!(delivered, 1);
-    solo.raft.applied(solo.now, LogIndex(2));
+    solo.machine.applied(solo.now, LogIndex(2));
     solo.pump();
     assert_eq!(solo.status().applied, LogIndex(11));
 }
 
-proptest! {
-    /// The reference for the commit index: sort the acknowledged indices, and take the one that a majority has reached.
-    #[test]
-    fn the_commit_is_what_a_majority_holds(acked in prop::collection::vec((2_u64..=5, 0_u64..=20), 0..30)) {
+thread_local! {
+    /// A leader of five with 20 entries, which is slow to build for every case.
+    static LEADER_OF_TWENTY: Solo = {
         let mut solo = Solo::new(1, 5);
         solo.win(&[2, 3]);
         for _ in 0..19 {
             solo.propose("x");
         }
         solo.settle();
+        solo
+    };
+}
+
+proptest! {
+    /// The reference for the commit index: sort the acknowledged indices, and take the one that a majority has reached.
+    #[test]
+    fn the_commit_is_what_a_majority_holds(acked in prop::collection::vec((2_u64..=5, 0_u64..=20), 0..30)) {
+        let mut solo = LEADER_OF_TWENTY.with(Solo::clone);
         let mut held = [20_u64, 0, 0, 0, 0];
         for (peer, matched) in acked {
             solo.say(peer, 1, appended(matched, 0));
@@ -422,7 +430,7 @@ fn every_node_has_what_the_leader_has() {
         cluster.run(ms(1));
     }
     cluster.run(ms(100));
-    let all = cluster.commands(leader.0);
+    let all = cluster.commands(leader);
     assert_eq!(all.len(), 50);
     for id in 1..=5 {
         assert_eq!(cluster.commands(id), all);

@@ -6,9 +6,7 @@ use synod_core::replicated_log::{LogEvent, LogLimits, LogLoad, LogLoaded};
 use synod_core::replication::IdentitySource;
 use synod_raft::{Config, ConfigBuilder, RaftEvent};
 
-use crate::basics::snapshot;
-use crate::cluster::{Cluster, ms, n};
-use crate::voters::{is_committed, led_with};
+use crate::cluster::{Cluster, is_committed, led_with, ms, n};
 
 pub(crate) const LEADERS: &str = "the state of the leader, in forty bytes.";
 const FOLLOWERS: &str = "the same state as a follower encodes it.";
@@ -21,8 +19,8 @@ pub(crate) fn slow(builder: ConfigBuilder) -> ConfigBuilder {
 }
 
 /// Returns the content of a node's current snapshot.
-pub(crate) fn stored(cluster: &mut Cluster, id: u64) -> Bytes {
-    let image = &cluster.server(id).image;
+pub(crate) fn stored(cluster: &Cluster, id: u64) -> Bytes {
+    let image = &cluster.node(id).disk;
     let Some(meta) = image.restored(0).snapshot else {
         return Bytes::new();
     };
@@ -41,8 +39,8 @@ pub(crate) fn stored(cluster: &mut Cluster, id: u64) -> Bytes {
     content.into()
 }
 
-pub(crate) fn staged(cluster: &mut Cluster, id: u64) -> u64 {
-    let staged = cluster.server(id).image.restored(0).staged;
+pub(crate) fn staged(cluster: &Cluster, id: u64) -> u64 {
+    let staged = cluster.node(id).disk.restored(0).staged;
     staged.map_or(0, |(_, bytes)| bytes)
 }
 
@@ -54,8 +52,8 @@ pub(crate) fn commit_and_compact(
     cluster.propose(n(1), command).unwrap();
     cluster.run(ms(2));
     for (id, state) in states {
-        let applied = cluster.raft(*id).status().applied;
-        snapshot(cluster, n(*id), applied.0, state.as_bytes());
+        let applied = cluster.status(*id).applied;
+        cluster.snapshot(*id, applied, state.as_bytes());
     }
     cluster.settle();
 }
@@ -86,12 +84,11 @@ fn all_transfers_share_the_bandwidth_and_delay_no_commit() {
             let ticket = cluster.propose(n(1), "c").unwrap();
             cluster.settle();
             assert!(is_committed(&cluster, n(1), ticket));
-            let mut received =
-                |id| staged(&mut cluster, id) + stored(&mut cluster, id).len() as u64;
+            let received = |id| staged(&cluster, id) + stored(&cluster, id).len() as u64;
             let received = received(4) + received(5);
             // The last chunk of a snapshot may be shorter than its share.
             assert!((5 * heartbeat - 4..=5 * heartbeat).contains(&received));
-            assert_eq!(cluster.raft(1).is_sending_snapshot(), received < 80);
+            assert_eq!(cluster.machine(1).is_sending_snapshot(), received < 80);
             cluster.run(ms(50));
         }
         assert_eq!(cluster.commands(5).len(), 16);
@@ -101,17 +98,17 @@ fn all_transfers_share_the_bandwidth_and_delay_no_commit() {
 #[test]
 fn a_follower_sends_its_snapshot_and_resumes_after_a_crash_of_the_receiver() {
     let mut cluster = lagging(true);
-    assert!(!cluster.raft(2).is_sending_snapshot());
+    assert!(!cluster.machine(2).is_sending_snapshot());
     cluster.restart(n(4));
     cluster.run(ms(200));
-    assert!(cluster.raft(2).is_sending_snapshot());
+    assert!(cluster.machine(2).is_sending_snapshot());
     cluster.crash(n(4));
     cluster.run(ms(3_000));
-    assert!(!cluster.raft(2).is_sending_snapshot());
+    assert!(!cluster.machine(2).is_sending_snapshot());
     cluster.restart(n(4));
     cluster.run(ms(200));
-    assert_eq!(stored(&mut cluster, 4), FOLLOWERS);
-    let mut events = cluster.server(1).events.iter();
+    assert_eq!(stored(&cluster, 4), FOLLOWERS);
+    let mut events = cluster.node(1).events.iter();
     assert!(events.any(|event| matches!(event, LogEvent::Detail(RaftEvent::SnapshotDelegated { from, .. }) if *from == n(2))));
 }
 
@@ -124,11 +121,11 @@ fn single_lost_chunks_do_not_end_a_delegation() {
         cluster.run(ms(100));
         cluster.heal();
         cluster.run(ms(1_000));
-        assert!(cluster.raft(2).is_sending_snapshot());
+        assert!(cluster.machine(2).is_sending_snapshot());
         cluster.run(ms(200));
     }
     cluster.run(ms(400));
-    assert_eq!(stored(&mut cluster, 4), FOLLOWERS);
+    assert_eq!(stored(&cluster, 4), FOLLOWERS);
 }
 
 #[test]
@@ -139,7 +136,7 @@ fn the_leader_takes_over_a_transfer_that_fails() {
         cluster.run(ms(100));
         fault(&mut cluster);
         cluster.run(ms(within));
-        assert_eq!(stored(&mut cluster, 4), LEADERS, "within {within} ms");
+        assert_eq!(stored(&cluster, 4), LEADERS, "within {within} ms");
     };
     ends(450, |cluster| cluster.crash(n(2)));
     ends(451, |cluster| {
@@ -155,7 +152,7 @@ fn a_snapshot_that_the_log_does_not_continue_is_not_delegated() {
     commit_and_compact(&mut cluster, "c", &[(1, LEADERS)]);
     cluster.restart(n(4));
     cluster.run(ms(400));
-    assert_eq!(stored(&mut cluster, 4), LEADERS);
+    assert_eq!(stored(&cluster, 4), LEADERS);
 }
 
 #[test]
@@ -190,7 +187,7 @@ fn a_follower_far_behind_costs_bounded_memory_and_no_round_trip() {
         cluster.propose(n(1), &command).unwrap();
         cluster.hop();
         cluster.hop();
-        let status = cluster.raft(1).status();
+        let status = cluster.status(1);
         assert_eq!(status.committed, status.last, "after one round trip");
         assert!(status.log_bytes + status.peers[1].in_flight_bytes <= 3 * LIMIT);
     }
@@ -205,7 +202,7 @@ fn a_peer_of_the_first_release_gets_the_snapshot_of_the_leader() {
     let mut cluster = lagging(true);
     cluster.restart_with(n(4), |builder| builder.identities(IdentitySource::Silent));
     cluster.run(ms(500));
-    assert_eq!(stored(&mut cluster, 4), LEADERS);
+    assert_eq!(stored(&cluster, 4), LEADERS);
 }
 
 #[test]
@@ -215,14 +212,14 @@ fn a_snapshot_that_is_being_written_makes_no_early_entry_durable() {
     cluster.propose(n(1), "early").unwrap();
     cluster.run(ms(10));
     assert_eq!(cluster.commands(3), ["a", "early"]);
-    let early = cluster.raft(3).status().committed;
-    assert_eq!(cluster.raft(3).durable_through(early), early.previous());
-    assert_eq!(cluster.raft(3).describe(early), None);
+    let early = cluster.status(3).committed;
+    assert_eq!(cluster.machine(3).durable_through(early), early.previous());
+    assert_eq!(cluster.machine(3).describe(early), None);
     cluster.isolate(n(3));
     commit_and_compact(&mut cluster, "b", &[(1, "s")]);
     cluster.heal();
-    cluster.connect();
+    cluster.connect_to_all(3);
     cluster.run(ms(200));
-    assert!(cluster.raft(3).status().compacted > early);
-    assert!(cluster.raft(3).durable_through(early) < early);
+    assert!(cluster.status(3).compacted > early);
+    assert!(cluster.machine(3).durable_through(early) < early);
 }

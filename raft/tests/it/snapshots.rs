@@ -3,23 +3,21 @@
 use bytes::Bytes;
 use synod_core::machine::StorageId;
 use synod_core::replicated_log::{
-    LogDisposition, LogEvent, LogLimits, LogLoad, LogRecord, SnapshotId, SnapshotMeta,
-    SnapshotSource, Stamp,
+    LogEvent, LogLimits, LogLoad, LogRecord, SnapshotId, SnapshotMeta, Stamp,
 };
 use synod_core::{Change, LogIndex, Machine, NodeId, ReplicatedLog};
 use synod_raft::{Body, ConfigBuilder, Round, SnapshotChunk};
 
-use crate::basics::snapshot;
 use crate::cluster::{Cluster, ms, n};
 use crate::replication::conflict;
-use crate::solo::{Solo, acks, append, appended, appends, at};
+use crate::solo::{Peers, Solo, acks, append, appended, appends, at};
 
 const STATE: &[u8] = b"the whole state";
 
 /// A snapshot of a leader of nodes 1 to 3.
 pub(crate) fn meta(index: u64, term: u64) -> SnapshotMeta {
     let known = Solo::leading(|builder| builder);
-    let config = known.raft.describe(LogIndex(1)).unwrap().config;
+    let config = known.machine.describe(LogIndex(1)).unwrap().config;
     SnapshotMeta {
         id: SnapshotId {
             origin: StorageId(2),
@@ -103,7 +101,7 @@ fn a_snapshot_up_to_the_commit_index_is_not_installed() {
     solo.settle();
     assert_eq!((solo.status().last, restores(&solo)), (LogIndex(9), 0));
     assert!(acks(&solo.take()).iter().all(|ack| *ack == 6));
-    assert_eq!(solo.image.snapshot(), None);
+    assert_eq!(solo.disk.snapshot(), None);
 }
 
 #[test]
@@ -136,7 +134,7 @@ fn chunks_out_of_order_are_answered_with_the_next_offset() {
     solo.say(2, 1, chunk(&meta, 5, 10));
     solo.say(2, 1, chunk(&meta, 10, 15));
     solo.settle();
-    assert_eq!(solo.image.snapshot_contents().as_deref(), Some(STATE));
+    assert_eq!(solo.disk.snapshot_contents().as_deref(), Some(STATE));
 }
 
 /// An empty chunk before the end would be answered forever. A chunk beyond the end belongs to another snapshot.
@@ -191,7 +189,7 @@ fn a_transfer_continues_after_a_crash() {
     let meta = meta(5, 1);
     solo.say(2, 1, chunk(&meta, 0, 10));
     solo.settle();
-    let mut again = Solo::on(1, 3, solo.image, |builder| builder);
+    let mut again = Solo::on(1, 3, solo.disk, |builder| builder);
     again.say(2, 1, chunk(&meta, 0, 10));
     again.settle();
     assert_eq!(again.take(), [(2, got(&meta, 10))]);
@@ -212,7 +210,7 @@ fn a_crash_during_an_installation_leaves_the_old_log_or_the_snapshot() {
     history(&mut probe);
     let records: Vec<LogRecord> = probe.writing.into_iter().flat_map(|(_, r)| r).collect();
     for survive in 0..=records.len() {
-        let mut image = probe.image.clone();
+        let mut image = probe.disk.clone();
         for record in &records[..survive] {
             image.apply(record.clone()).unwrap();
         }
@@ -233,7 +231,7 @@ fn a_crash_during_an_installation_leaves_the_old_log_or_the_snapshot() {
             LogIndex(5),
             "after {survive} records"
         );
-        assert_eq!(solo.image.snapshot_contents().as_deref(), Some(STATE));
+        assert_eq!(solo.disk.snapshot_contents().as_deref(), Some(STATE));
     }
 }
 
@@ -253,15 +251,15 @@ fn an_idle_leader_with_an_empty_log_sends_its_snapshot() {
         cluster.propose(leader, &k.to_string()).unwrap();
         cluster.settle();
     }
-    snapshot(&mut cluster, leader, 6, b"six");
-    assert_eq!(cluster.raft(leader.0).status().compacted, LogIndex(6));
+    cluster.snapshot(leader, LogIndex(6), b"six");
+    assert_eq!(cluster.status(leader).compacted, LogIndex(6));
     cluster.heal();
     cluster.run(ms(2500));
     assert_eq!(
-        cluster.raft(late.0).status().committed,
-        cluster.raft(leader.0).status().committed
+        cluster.status(late).committed,
+        cluster.status(leader).committed
     );
-    let contents = cluster.server(late.0).image.snapshot_contents().unwrap();
+    let contents = cluster.node(late).disk.snapshot_contents().unwrap();
     assert_eq!(&contents[..], b"six");
 }
 
@@ -280,13 +278,13 @@ fn a_leader_sends_one_chunk_at_a_time_and_repeats_lost_ones() {
     cluster.isolate(late);
     cluster.propose(leader, "x").unwrap();
     cluster.settle();
-    snapshot(&mut cluster, leader, 2, STATE);
+    cluster.snapshot(leader, LogIndex(2), STATE);
     cluster.heal();
     let mut offsets: Vec<u64> = Vec::new();
     for _ in 0..8000 {
         cluster.now = cluster.now + ms(1);
         cluster.tick();
-        let ids: Vec<NodeId> = cluster.servers.keys().copied().collect();
+        let ids: Vec<NodeId> = cluster.ids();
         for id in ids {
             cluster.pump(id);
             cluster.sync(id);
@@ -310,12 +308,12 @@ fn a_leader_sends_one_chunk_at_a_time_and_repeats_lost_ones() {
                 cluster.deliver(envelope);
             }
         }
-        if cluster.server(late.0).image.snapshot().is_some() {
+        if cluster.node(late).disk.snapshot().is_some() {
             break;
         }
     }
     assert_eq!(
-        cluster.server(late.0).image.snapshot_contents().as_deref(),
+        cluster.node(late).disk.snapshot_contents().as_deref(),
         Some(STATE)
     );
     assert!(offsets.is_sorted(), "never back: {offsets:?}");
@@ -345,10 +343,10 @@ fn the_log_is_compacted_only_up_to_delivered_entries() {
     });
     solo.say(2, 1, append(at(0, 0), 1, 9, 4));
     solo.settle();
-    assert_eq!(solo.raft.describe(LogIndex(5)), None, "not committed");
-    solo.raft.compact(solo.now, meta(7, 1));
+    assert_eq!(solo.machine.describe(LogIndex(5)), None, "not committed");
+    solo.machine.compact(solo.now, meta(7, 1));
     assert_eq!(solo.status().compacted, LogIndex(0));
-    assert!(solo.raft.deadline().is_some());
+    assert!(solo.machine.deadline().is_some());
 }
 
 /// Found by the simulator: a removed learner had all its entries, its answer was lost, and the log was compacted beyond
@@ -365,7 +363,7 @@ fn a_removed_learner_that_needs_compacted_entries_gets_the_snapshot() {
     let mut solo = Solo::leading(retain_nothing);
     solo.say(7, 1, appended(1, 0));
     let out = Change::RemoveLearner(n(7));
-    solo.raft.reconfigure(solo.now, out).unwrap();
+    solo.machine.reconfigure(solo.now, out).unwrap();
     solo.settle();
     for k in 0..5 {
         solo.propose(&format!("c{k}"));
@@ -374,24 +372,7 @@ fn a_removed_learner_that_needs_compacted_entries_gets_the_snapshot() {
     for peer in [2, 3] {
         solo.say(peer, 1, appended(7, 0));
     }
-    let mut meta = solo.raft.describe(LogIndex(7)).unwrap();
-    meta.size = STATE.len() as u64;
-    let (id, chunk) = (meta.id, Bytes::from_static(STATE));
-    for record in [
-        LogRecord::Stage {
-            lane: SnapshotSource::Taken,
-            id,
-            offset: 0,
-            chunk,
-        },
-        LogRecord::Activate {
-            meta: meta.clone(),
-            log: LogDisposition::Keep,
-        },
-    ] {
-        solo.image.apply(record).unwrap();
-    }
-    solo.raft.compact(solo.now, meta);
+    solo.snapshot(LogIndex(7), STATE);
     solo.settle();
     assert_eq!(solo.status().compacted, LogIndex(7));
     solo.take();
@@ -420,7 +401,7 @@ fn a_removed_learner_that_needs_compacted_entries_gets_the_snapshot() {
 #[test]
 fn a_state_machine_ahead_of_its_log_stops_the_node() {
     let mut solo = Solo::new(1, 3);
-    solo.raft.applied(solo.now, LogIndex(9));
+    solo.machine.applied(solo.now, LogIndex(9));
     solo.pump();
     assert_eq!(solo.stopped(), Some("a state machine belongs to its log"));
 }

@@ -1,67 +1,54 @@
 //! A single node: the test takes the part of its peers and of its disk.
 
-use std::time::Duration;
+use synod_core::machine::{StorageId, Ticket};
+use synod_core::replicated_log::{Entries, Entry, MemoryLog};
+use synod_core::{LogIndex, Role};
+use synod_raft::{Append, Body, ConfigBuilder, ForwardOutcome, Message, Position, Round, Term};
+use synod_testkit::cluster::LogNode;
 
-use bytes::Bytes;
-use synod_core::machine::{
-    Batch, Envelope, Link, LinkId, LoadId, Output, StorageId, Ticket, WriteId,
-};
-use synod_core::replicated_log::{Entries, Entry, LogEvent, LogLoad, LogRecord, MemoryLog};
-use synod_core::replication::IdentitySource;
-use synod_core::{Instant, LogIndex, Machine, NodeId, ReplicatedLog, Role, Status};
-use synod_raft::{
-    Append, Body, Config, ConfigBuilder, Event, ForwardOutcome, Message, Position, Raft, Round,
-    Term,
-};
+use crate::cluster::RaftLog;
 
-pub(crate) struct Solo {
-    pub(crate) raft: Raft,
-    pub(crate) image: MemoryLog,
-    pub(crate) now: Instant,
-    pub(crate) writing: Vec<(WriteId, Batch<LogRecord>)>,
-    pub(crate) loads: Vec<(LoadId, LogLoad)>,
-    pub(crate) events: Vec<Event>,
-    sent: Vec<(NodeId, Message)>,
-}
+pub(crate) type Solo = LogNode<RaftLog>;
 
-impl Solo {
-    pub(crate) fn new(id: u64, voters: u64) -> Self {
+/// The part of a node's peers.
+pub(crate) trait Peers: Sized {
+    fn new(id: u64, voters: u64) -> Self {
         Self::with(id, voters, |builder| builder)
     }
 
-    pub(crate) fn with(
-        id: u64,
-        voters: u64,
-        configure: impl Fn(ConfigBuilder) -> ConfigBuilder,
-    ) -> Self {
+    fn with(id: u64, voters: u64, configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
         Self::on(id, voters, MemoryLog::new(), configure)
     }
 
-    pub(crate) fn on(
+    /// Starts a node with links to the nodes 1 to 9, whose storages it knows.
+    fn on(
         id: u64,
         voters: u64,
-        image: MemoryLog,
+        disk: MemoryLog,
+        configure: impl Fn(ConfigBuilder) -> ConfigBuilder,
+    ) -> Self;
+    /// Creates the leader of three nodes, whose opening entry is committed at index 1.
+    fn leading(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self;
+    fn term(&self) -> u64;
+    fn role(&self) -> Role;
+    /// Delivers a message of a peer, which keeps its storage.
+    fn say(&mut self, from: u64, term: u64, body: Body);
+    /// Wins an election with the votes of `voters`.
+    fn win(&mut self, voters: &[u64]);
+    /// Starts an election, after the pre-votes of `voters`.
+    fn campaign(&mut self, voters: &[u64]);
+}
+
+impl Peers for Solo {
+    fn on(
+        id: u64,
+        voters: u64,
+        disk: MemoryLog,
         configure: impl Fn(ConfigBuilder) -> ConfigBuilder,
     ) -> Self {
-        let builder = Config::builder(NodeId(id))
-            .voters((1..=voters).map(NodeId))
-            .identities(IdentitySource::Silent);
-        let config = configure(builder).build().unwrap();
-        let now = Instant::from_millis(1);
-        let mut raft = Raft::new(config, image.restored(usize::MAX), now).unwrap();
-        for peer in (1..=9).filter(|peer| *peer != id) {
-            raft.link(now, NodeId(peer), Link::Up(LinkId(1)));
-        }
-        let mut solo = Self {
-            raft,
-            image,
-            now,
-            writing: Vec::new(),
-            loads: Vec::new(),
-            events: Vec::new(),
-            sent: Vec::new(),
-        };
-        // The peers have announced their storages, so that later answers do not wait for the record of that.
+        let mut solo = Self::alone(id, voters, disk, configure);
+        solo.connect(1..=9);
+        // The peers announce their storages, so that later answers do not wait for that record.
         let known = solo.status().generation;
         for peer in (1..=9).filter(|peer| *peer != id) {
             solo.say(peer, 0, Body::Stranger { known });
@@ -70,8 +57,7 @@ impl Solo {
         solo
     }
 
-    /// Creates the leader of three nodes, whose opening entry is committed at index 1.
-    pub(crate) fn leading(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
+    fn leading(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
         let mut solo = Self::with(1, 3, configure);
         solo.win(&[2, 3]);
         for peer in [2, 3] {
@@ -81,119 +67,24 @@ impl Solo {
         solo
     }
 
-    pub(crate) fn status(&self) -> Status {
-        self.raft.status()
-    }
-
-    pub(crate) fn term(&self) -> u64 {
+    fn term(&self) -> u64 {
         self.status().era
     }
 
-    pub(crate) fn role(&self) -> Role {
+    fn role(&self) -> Role {
         self.status().role
     }
 
-    /// Delivers a message of a peer, which keeps its storage.
-    pub(crate) fn say(&mut self, from: u64, term: u64, body: Body) {
-        let envelope = Envelope {
-            from: NodeId(from),
-            to: self.status().node,
-            link: LinkId(1),
-            message: Message {
-                generation: StorageId(from),
-                term: Term(term),
-                body,
-            },
+    fn say(&mut self, from: u64, term: u64, body: Body) {
+        let message = Message {
+            generation: StorageId(from),
+            term: Term(term),
+            body,
         };
-        self.raft.step(self.now, envelope);
-        self.pump();
+        self.deliver(self.addressed(from, message));
     }
 
-    /// Collects the outputs of the node. The disk does nothing.
-    pub(crate) fn pump(&mut self) {
-        crate::drain::assert_drains_as_it_polls(&self.raft);
-        while let Some(output) = self.raft.poll() {
-            self.raft.check();
-            match output {
-                Output::Send(envelope) => self.sent.push((envelope.to, envelope.message)),
-                Output::Persist(write, records) => self.writing.push((write, records)),
-                Output::Load(load, what) => self.loads.push((load, what)),
-                Output::Event(event) => {
-                    if let LogEvent::Committed(committed) = &event {
-                        self.raft.applied(self.now, committed.last());
-                    }
-                    self.events.push(event);
-                }
-            }
-        }
-    }
-
-    /// Finishes the first write that is under way.
-    pub(crate) fn sync_one(&mut self) {
-        let (write, records) = self.writing.remove(0);
-        for record in records {
-            self.image.apply(record).unwrap();
-        }
-        self.raft.persisted(self.now, write);
-        self.pump();
-    }
-
-    /// Finishes all writes.
-    pub(crate) fn settle(&mut self) {
-        self.pump();
-        while !self.writing.is_empty() {
-            self.sync_one();
-        }
-    }
-
-    /// Answers all loads.
-    pub(crate) fn load(&mut self) {
-        for (load, what) in std::mem::take(&mut self.loads) {
-            let answer = self.image.load(&what);
-            self.raft.loaded(self.now, load, answer);
-            self.pump();
-        }
-    }
-
-    pub(crate) fn wait(&mut self, time: Duration) {
-        self.now = self.now + time;
-        self.raft.tick(self.now);
-        self.pump();
-    }
-
-    /// Lets time pass up to the node's deadline.
-    pub(crate) fn wake(&mut self) {
-        let at = self.raft.deadline().unwrap().at;
-        self.now = self.now.max(at);
-        self.raft.tick(self.now);
-        self.pump();
-    }
-
-    /// Like [`wake`](Self::wake), but does nothing if the node has no deadline.
-    pub(crate) fn wake_if_any(&mut self) {
-        if self.raft.deadline().is_some() {
-            self.wake();
-        }
-    }
-
-    /// Returns the messages since the last call.
-    pub(crate) fn take(&mut self) -> Vec<(u64, Body)> {
-        let sent = std::mem::take(&mut self.sent);
-        sent.into_iter().map(|(to, m)| (to.0, m.body)).collect()
-    }
-
-    /// Returns the messages to one peer since the last call.
-    pub(crate) fn take_to(&mut self, peer: u64) -> Vec<Body> {
-        let sent = self.take().into_iter().filter(|(to, _)| *to == peer);
-        sent.map(|(_, body)| body).collect()
-    }
-
-    pub(crate) fn take_messages(&mut self) -> Vec<(NodeId, Message)> {
-        std::mem::take(&mut self.sent)
-    }
-
-    /// Wins an election with the votes of `voters`.
-    pub(crate) fn win(&mut self, voters: &[u64]) {
+    fn win(&mut self, voters: &[u64]) {
         self.campaign(voters);
         for &voter in voters {
             self.say(voter, self.term(), voted(false, self.term(), true));
@@ -202,8 +93,7 @@ impl Solo {
         assert_eq!(self.role(), Role::Leader);
     }
 
-    /// Starts an election, after the pre-votes of `voters`.
-    pub(crate) fn campaign(&mut self, voters: &[u64]) {
+    fn campaign(&mut self, voters: &[u64]) {
         let term = self.term();
         self.wake();
         for &voter in voters {
@@ -211,20 +101,6 @@ impl Solo {
         }
         self.settle();
         assert_eq!(self.term(), term + 1);
-    }
-
-    pub(crate) fn propose(&mut self, command: &str) -> Option<Ticket> {
-        let command = Bytes::copy_from_slice(command.as_bytes());
-        let ticket = self.raft.propose(self.now, command).ok();
-        self.pump();
-        ticket
-    }
-
-    pub(crate) fn stopped(&self) -> Option<&'static str> {
-        self.events.iter().find_map(|event| match event {
-            LogEvent::Stopped(why) => Some(why.rule),
-            _ => None,
-        })
     }
 }
 

@@ -7,7 +7,7 @@ use synod_core::{Change, LogIndex, Machine, ReplicatedLog};
 use synod_raft::{Body, ForwardOutcome, ForwardRefusal, Round, SnapshotChunk};
 
 use crate::cluster::{ms, n};
-use crate::solo::{Solo, append, appended, at, proposed};
+use crate::solo::{Peers, Solo, append, appended, at, proposed};
 
 /// Returns every outcome that was reported for a ticket.
 fn fates(solo: &Solo, ticket: Ticket) -> Vec<&'static str> {
@@ -52,7 +52,7 @@ fn two_proposals_at_one_index_do_not_hang_the_node() {
         for index in [a, b] {
             let commands = ["x", "y"].map(|c| Bytes::from_static(c.as_bytes()));
             for command in commands {
-                tickets.push(solo.raft.propose(solo.now, command).unwrap());
+                tickets.push(solo.machine.propose(solo.now, command).unwrap());
             }
             solo.pump();
             let (life, first) = forwarded(&mut solo);
@@ -78,7 +78,7 @@ pub(crate) fn snapshot(index: u64, term: u64) -> Body {
             index: LogIndex(index),
         },
         stamp: Stamp::of(term),
-        config: known.raft.describe(LogIndex(1)).unwrap().config,
+        config: known.machine.describe(LogIndex(1)).unwrap().config,
         size: 5,
     };
     let chunk = SnapshotChunk {
@@ -132,7 +132,7 @@ fn a_late_answer_of_an_earlier_term_displaces_the_proposal() {
 #[test]
 fn a_repeated_proposal_of_a_removed_learner_has_an_unknown_outcome() {
     let mut solo = Solo::leading(|builder| builder.learners([n(7)]));
-    solo.raft.link(solo.now, n(7), Link::Up(LinkId(1)));
+    solo.machine.link(solo.now, n(7), Link::Up(LinkId(1)));
     solo.pump();
     let again = Body::Propose {
         life: 77,
@@ -154,7 +154,7 @@ fn a_repeated_proposal_of_a_removed_learner_has_an_unknown_outcome() {
     );
     let mut last = 2;
     for change in [Change::RemoveLearner(n(7)), Change::AddLearner(n(7))] {
-        solo.raft.reconfigure(solo.now, change).unwrap();
+        solo.machine.reconfigure(solo.now, change).unwrap();
         last += 1;
         solo.settle();
         for peer in [2, 7] {
@@ -289,7 +289,7 @@ fn a_repeated_link_event_does_not_make_a_repeated_proposal_new() {
     };
     solo.say(2, 1, propose.clone());
     solo.settle();
-    solo.raft.link(solo.now, n(2), Link::Up(LinkId(1)));
+    solo.machine.link(solo.now, n(2), Link::Up(LinkId(1)));
     solo.say(2, 1, propose);
     solo.settle();
     assert_eq!(solo.status().last, LogIndex(2));

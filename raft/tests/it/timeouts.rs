@@ -4,14 +4,14 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use synod_core::machine::{Link, LinkId, Output, StorageId, Ticket};
-use synod_core::replicated_log::{LogEvent, LogLimits, LogLoad, MemoryLog, SnapshotMeta};
+use synod_core::replicated_log::{LogEvent, LogLimits, LogLoad, SnapshotMeta};
 use synod_core::{
     Change, Instant, LogIndex, Machine, ReadLevel, Refusal, ReplicatedLog, Role, SessionToken,
 };
 use synod_raft::{Body, Event, RaftEvent};
 
 use crate::cluster::{Cluster, ms, n};
-use crate::solo::{Solo, append, appended, at};
+use crate::solo::{Peers, Solo, append, appended, at};
 
 /// The default of `request_timeout`.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -99,18 +99,18 @@ fn a_read_of_an_index_that_is_never_committed_times_out() {
     let far = ReadLevel::Session(SessionToken(LogIndex(1 << 40)));
     let near = ReadLevel::Session(SessionToken(LogIndex(4)));
     let (far, near) = (
-        solo.raft.read(solo.now, far).unwrap(),
-        solo.raft.read(solo.now, near).unwrap(),
+        solo.machine.read(solo.now, far).unwrap(),
+        solo.machine.read(solo.now, near).unwrap(),
     );
     solo.pump();
-    let busy = solo.raft.read(solo.now, ReadLevel::Stale).unwrap_err();
+    let busy = solo.machine.read(solo.now, ReadLevel::Stale).unwrap_err();
     assert!(matches!(busy.refusal, Refusal::Busy { limit: 2, .. }));
     let start = solo.now;
     while solo.now < start + REQUEST_TIMEOUT {
         // The leader is alive all the time.
-        let at = solo.raft.deadline().unwrap().at;
+        let at = solo.machine.deadline().unwrap().at;
         solo.now = solo.now.max(at.min(solo.now + ms(50)));
-        solo.raft.tick(solo.now);
+        solo.machine.tick(solo.now);
         solo.pump();
         solo.say(2, 1, append(at_three(), 1, 0, 3));
         if solo.now == start + ms(1000) {
@@ -120,7 +120,7 @@ fn a_read_of_an_index_that_is_never_committed_times_out() {
     }
     assert_eq!(outcome(&solo.events, near), Some("read"));
     assert_eq!(outcome(&solo.events, far), Some("timed out"));
-    solo.raft
+    solo.machine
         .read(solo.now, ReadLevel::Stale)
         .expect("the slot is free");
 }
@@ -137,14 +137,14 @@ fn proposals_of_a_partitioned_leader_become_unknown() {
     cluster.isolate(leader);
     let ticket = cluster.propose(leader, "lost").unwrap();
     cluster.run(ms(1500));
-    assert_ne!(cluster.raft(leader.0).status().role, Role::Leader);
-    assert_eq!(cluster.outcome(leader, ticket), [""; 0], "not yet");
+    assert_ne!(cluster.status(leader).role, Role::Leader);
+    assert_eq!(cluster.outcome(leader, ticket), "", "not yet");
     cluster.run(REQUEST_TIMEOUT);
-    let events = &cluster.server(leader.0).events;
+    let events = &cluster.node(leader).events;
     assert_eq!(outcome(events, ticket), Some("unknown"));
     cluster.heal();
     cluster.run(ms(2000));
-    let events = &cluster.server(leader.0).events;
+    let events = &cluster.node(leader).events;
     assert_eq!(outcome(events, ticket), Some("unknown"), "once");
 }
 
@@ -200,7 +200,7 @@ fn reads_of_all_levels_at_a_follower_resolve_once_each() {
         ReadLevel::Linearizable,
         ReadLevel::Linearizable,
     ];
-    let tickets = levels.map(|level| solo.raft.read(solo.now, level).unwrap());
+    let tickets = levels.map(|level| solo.machine.read(solo.now, level).unwrap());
     solo.pump();
     for (_, body) in solo.take() {
         if let Body::Read { life, ticket } = body {
@@ -223,20 +223,19 @@ fn reads_of_all_levels_at_a_follower_resolve_once_each() {
 fn a_removed_learner_learns_of_its_removal() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
-    cluster.start(n(4), MemoryLog::new(), 0);
-    cluster.connect();
+    cluster.join(n(4));
     let now = cluster.now;
     let add = Change::AddLearner(n(4));
-    cluster.raft(leader.0).reconfigure(now, add).unwrap();
+    cluster.machine(leader).reconfigure(now, add).unwrap();
     cluster.run(ms(100));
-    assert_eq!(cluster.raft(4).status().learners, [n(4)]);
+    assert_eq!(cluster.status(4).learners, [n(4)]);
     let (now, out) = (cluster.now, Change::RemoveLearner(n(4)));
-    cluster.raft(leader.0).reconfigure(now, out).unwrap();
+    cluster.machine(leader).reconfigure(now, out).unwrap();
     cluster.run(ms(100));
-    let status = cluster.raft(4).status();
+    let status = cluster.status(4);
     assert_eq!(status.learners, [], "it knows");
     assert_eq!(status.committed, status.last, "that this is committed, too");
-    let peers = cluster.raft(leader.0).status().peers;
+    let peers = cluster.status(leader).peers;
     assert!(
         peers.iter().all(|peer| peer.node != n(4)),
         "and the leader forgets it then"
@@ -251,7 +250,7 @@ fn a_removed_learner_learns_of_its_removal() {
 fn a_returning_learner_has_no_progress() {
     let mut solo = Solo::leading(|builder| builder.learners([n(7)]));
     let link = |solo: &mut Solo| {
-        solo.raft.link(solo.now, n(7), Link::Up(LinkId(1)));
+        solo.machine.link(solo.now, n(7), Link::Up(LinkId(1)));
         solo.pump();
     };
     link(&mut solo);
@@ -265,7 +264,7 @@ fn a_returning_learner_has_no_progress() {
         (Change::RemoveLearner(n(7)), 2),
         (Change::AddLearner(n(7)), 3),
     ] {
-        solo.raft.reconfigure(solo.now, change).unwrap();
+        solo.machine.reconfigure(solo.now, change).unwrap();
         solo.settle();
         solo.say(2, 1, appended(last, 0));
         solo.settle();
@@ -276,12 +275,12 @@ fn a_returning_learner_has_no_progress() {
 #[test]
 fn a_removed_learner_gets_nothing_on_a_new_link() {
     let mut solo = Solo::leading(|builder| builder.learners([n(7)]));
-    solo.raft.link(solo.now, n(7), Link::Up(LinkId(1)));
+    solo.machine.link(solo.now, n(7), Link::Up(LinkId(1)));
     solo.pump();
     let out = Change::RemoveLearner(n(7));
-    solo.raft.reconfigure(solo.now, out).unwrap();
-    solo.raft.link(solo.now, n(7), Link::Down);
-    solo.raft.link(solo.now, n(7), Link::Up(LinkId(2)));
+    solo.machine.reconfigure(solo.now, out).unwrap();
+    solo.machine.link(solo.now, n(7), Link::Down);
+    solo.machine.link(solo.now, n(7), Link::Up(LinkId(2)));
     solo.take();
     solo.settle();
     solo.wait(ms(50));
@@ -303,27 +302,27 @@ fn a_storage_without_the_entries_is_asked_once_per_heartbeat() {
     solo.settle();
     for k in 0..10 {
         let command = Bytes::from(format!("c{k}"));
-        solo.raft.propose(solo.now, command).unwrap();
+        solo.machine.propose(solo.now, command).unwrap();
         // The state machine applies nothing from here on, and committed entries leave memory.
-        while let Some(output) = solo.raft.poll() {
+        while let Some(output) = solo.machine.poll() {
             if let Output::Persist(write, records) = output {
                 let applied = records
                     .into_iter()
-                    .try_for_each(|record| solo.image.apply(record));
+                    .try_for_each(|record| solo.disk.apply(record));
                 applied.unwrap();
-                solo.raft.persisted(solo.now, write);
+                solo.machine.persisted(solo.now, write);
             }
         }
     }
-    solo.raft.applied(solo.now, LogIndex(2));
+    solo.machine.applied(solo.now, LogIndex(2));
     solo.pump();
     for _ in 0..3 {
         let (load, what) = solo.loads.remove(0);
         assert!(matches!(what, LogLoad::Entries { .. }));
-        solo.raft.loaded(solo.now, load, None);
+        solo.machine.loaded(solo.now, load, None);
         solo.pump();
         assert_eq!(solo.loads, [], "not at once");
-        solo.raft.read(solo.now, ReadLevel::Stale).unwrap();
+        solo.machine.read(solo.now, ReadLevel::Stale).unwrap();
         solo.pump();
         assert_eq!(solo.loads, [], "nor because something else happens");
         solo.wait(ms(49));
@@ -345,8 +344,12 @@ fn an_append_after_a_heartbeat_does_not_replace_the_next() {
     let mut beats = 0;
     for step in 0..200 {
         solo.now = solo.now + ms(1);
-        if solo.raft.deadline().is_some_and(|wake| wake.at <= solo.now) {
-            solo.raft.tick(solo.now);
+        if solo
+            .machine
+            .deadline()
+            .is_some_and(|wake| wake.at <= solo.now)
+        {
+            solo.machine.tick(solo.now);
             solo.pump();
         }
         if step == 51 {
@@ -366,7 +369,7 @@ fn an_append_after_a_heartbeat_does_not_replace_the_next() {
 #[test]
 fn only_members_can_report_a_replaced_storage() {
     let mut solo = Solo::leading(|builder| builder.learners([n(7)]));
-    solo.raft.link(solo.now, n(9), Link::Up(LinkId(1)));
+    solo.machine.link(solo.now, n(9), Link::Up(LinkId(1)));
     let known = StorageId(77);
     solo.say(9, 1, Body::Stranger { known });
     assert_eq!(solo.stopped(), None);
@@ -400,28 +403,11 @@ fn a_repeated_answer_starts_no_second_snapshot_transfer() {
         solo.say(2, 1, appended(k + 2, 0));
         solo.settle();
     }
-    solo.raft.applied(solo.now, LogIndex(5));
-    let mut meta = solo.raft.describe(LogIndex(5)).unwrap();
-    let contents = Bytes::from_static(b"sixteen bytes...");
-    meta.size = contents.len() as u64;
-    for record in [
-        synod_core::replicated_log::LogRecord::Stage {
-            lane: synod_core::replicated_log::SnapshotSource::Taken,
-            id: meta.id,
-            offset: 0,
-            chunk: contents,
-        },
-        synod_core::replicated_log::LogRecord::Activate {
-            meta: meta.clone(),
-            log: synod_core::replicated_log::LogDisposition::Keep,
-        },
-    ] {
-        solo.image.apply(record).unwrap();
-    }
-    solo.raft.compact(solo.now, meta.clone());
+    solo.machine.applied(solo.now, LogIndex(5));
+    let meta = solo.snapshot(LogIndex(5), b"sixteen bytes...");
     solo.settle();
-    solo.raft.link(solo.now, n(3), Link::Down);
-    solo.raft.link(solo.now, n(3), Link::Up(LinkId(1)));
+    solo.machine.link(solo.now, n(3), Link::Down);
+    solo.machine.link(solo.now, n(3), Link::Up(LinkId(1)));
     solo.pump();
     solo.say(
         3,
@@ -457,7 +443,7 @@ fn the_longest_times_do_not_overflow() {
     let mut solo = Solo::leading(|builder| builder.election_timeout(ms(300)..=most));
     solo.wait(ms(50));
     solo.now = Instant::from_nanos(u64::MAX / 2);
-    solo.raft.tick(solo.now);
+    solo.machine.tick(solo.now);
     solo.pump();
     assert_eq!(solo.role(), Role::Leader);
 }
@@ -518,7 +504,7 @@ fn a_peer_without_its_acknowledged_entries_is_probed_once_per_heartbeat() {
         hint,
         round: synod_raft::Round(0),
     };
-    solo.raft.link(solo.now, n(2), Link::Up(LinkId(1)));
+    solo.machine.link(solo.now, n(2), Link::Up(LinkId(1)));
     solo.pump();
     assert_eq!(
         asks(&mut solo, 2),
@@ -556,11 +542,11 @@ fn a_peer_without_its_acknowledged_entries_is_probed_once_per_heartbeat() {
 #[test]
 fn a_silent_removed_learner_is_forgotten() {
     let mut solo = Solo::leading(|builder| builder.learners([n(7)]));
-    solo.raft.link(solo.now, n(7), Link::Up(LinkId(1)));
+    solo.machine.link(solo.now, n(7), Link::Up(LinkId(1)));
     solo.pump();
     solo.say(7, 1, appended(1, 0));
     let out = Change::RemoveLearner(n(7));
-    solo.raft.reconfigure(solo.now, out).unwrap();
+    solo.machine.reconfigure(solo.now, out).unwrap();
     solo.settle();
     solo.propose("not for you");
     solo.settle();
@@ -581,7 +567,7 @@ fn a_silent_removed_learner_is_forgotten() {
 
 #[test]
 fn followers_wait_no_full_time_out_when_the_links_of_the_leader_end() {
-    let mut cluster = crate::voters::led(3, 0);
+    let mut cluster = crate::cluster::led(3, 0);
     cluster.crash(n(1));
     cluster.run(ms(150));
     assert!(cluster.leader().is_some());
@@ -589,12 +575,12 @@ fn followers_wait_no_full_time_out_when_the_links_of_the_leader_end() {
 
 #[test]
 fn the_end_of_one_link_deposes_no_leader() {
-    let mut cluster = crate::voters::led(3, 0);
-    let (now, term) = (cluster.now, cluster.raft(1).status().era);
-    cluster.raft(2).link(now, n(1), Link::Down);
+    let mut cluster = crate::cluster::led(3, 0);
+    let (now, term) = (cluster.now, cluster.status(1).era);
+    cluster.machine(2).link(now, n(1), Link::Down);
     cluster.run(ms(2_000));
     assert_eq!(
-        (cluster.leader(), cluster.raft(1).status().era),
+        (cluster.leader(), cluster.status(1).era),
         (Some(n(1)), term)
     );
 }

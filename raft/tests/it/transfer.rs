@@ -4,19 +4,18 @@ use synod_core::replicated_log::LogEvent;
 use synod_core::{Refusal, ReplicatedLog, Role};
 use synod_raft::{Body, RaftEvent};
 
-use crate::cluster::{Cluster, ms, n};
-use crate::voters::{is_committed, led};
+use crate::cluster::{Cluster, is_committed, led, ms, n};
 
 fn transfer(cluster: &mut Cluster, to: u64) -> Result<(), String> {
     let now = cluster.now;
-    let started = cluster.raft(1).transfer(now, n(to));
+    let started = cluster.machine(1).transfer(now, n(to));
     started.map_err(|rejected| rejected.refusal.to_string())
 }
 
 #[test]
 fn a_transfer_takes_one_term_and_no_time_out_and_loses_no_proposal() {
     let mut cluster = led(5, 0);
-    let term = cluster.raft(1).status().era;
+    let term = cluster.status(1).era;
     let accepted = cluster.propose(n(1), "b").unwrap();
     transfer(&mut cluster, 3).unwrap();
     let rejected = cluster.propose(n(1), "c").unwrap_err();
@@ -27,11 +26,11 @@ fn a_transfer_takes_one_term_and_no_time_out_and_loses_no_proposal() {
     let forwarded = cluster.propose(n(2), "d").unwrap();
     cluster.settle();
     assert_eq!(cluster.leader(), Some(n(3)));
-    assert_eq!(cluster.raft(3).status().era, term + 1);
+    assert_eq!(cluster.status(3).era, term + 1);
     assert!(is_committed(&cluster, n(1), accepted));
     assert_eq!(
         cluster.outcome(n(2), forwarded),
-        ["refused: this node is not the leader"]
+        "refused: this node is not the leader"
     );
     assert_eq!(cluster.commands(3), ["a", "b"]);
 }
@@ -50,7 +49,7 @@ fn a_leader_continues_when_its_successor_is_silent() {
     assert!(transfer(&mut cluster, 2).is_err());
     cluster.run(ms(1));
     let timed_out = LogEvent::Detail(RaftEvent::TransferTimedOut { to: n(3) });
-    assert!(cluster.server(1).events.contains(&timed_out));
+    assert!(cluster.node(1).events.contains(&timed_out));
     let ticket = cluster.propose(n(1), "b").unwrap();
     cluster.settle();
     assert!(is_committed(&cluster, n(1), ticket));
@@ -78,15 +77,15 @@ fn a_request_of_an_earlier_term_starts_no_election() {
     assert_eq!(request.message.body, Body::TIMEOUT_NOW);
     cluster.settle();
     let now = cluster.now;
-    cluster.raft(2).transfer(now, n(1)).unwrap();
+    cluster.machine(2).transfer(now, n(1)).unwrap();
     cluster.settle();
     cluster.deliver(request);
-    assert_eq!(cluster.raft(2).status().role, Role::Follower);
+    assert_eq!(cluster.status(2).role, Role::Follower);
 }
 
 #[test]
 fn a_transfer_is_refused_without_an_election_quorum() {
-    let mut cluster = crate::voters::led_with(5, 0, |builder| {
+    let mut cluster = crate::cluster::led_with(5, 0, |builder| {
         let of_five = |count| synod_quorum::Quorum::count(count, (1..=5).map(n)).unwrap();
         builder.quorums(synod_quorum::RaftQuorums::new(&of_five(4), &of_five(2)).unwrap())
     });
@@ -94,6 +93,6 @@ fn a_transfer_is_refused_without_an_election_quorum() {
     cluster.crash(n(5));
     cluster.run(ms(1_000));
     let now = cluster.now;
-    let rejected = cluster.raft(1).transfer(now, n(2)).unwrap_err();
+    let rejected = cluster.machine(1).transfer(now, n(2)).unwrap_err();
     assert!(rejected.to_string().contains("cannot be elected"));
 }

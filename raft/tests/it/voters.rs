@@ -6,71 +6,28 @@ use synod_core::replication::IdentitySource;
 use synod_core::{Change, LogIndex, NodeId, ReadLevel, Refusal, ReplicatedLog, Role};
 use synod_quorum::{Quorum, RaftQuorums};
 use synod_raft::planted::ChangeBug;
-use synod_raft::{Body, Config, ConfigBuilder, Raft, Round, SnapshotChunk};
+use synod_raft::{Body, Config, Raft, Round, SnapshotChunk};
 
-use crate::cluster::{Cluster, ms, n};
-use crate::membership::add;
-use crate::solo::Solo;
+use crate::cluster::{Cluster, add, is_committed, led, led_with, ms, n, working_voters};
+use crate::solo::{Peers, Solo};
 
 fn ids(ids: &[u64]) -> Vec<NodeId> {
     ids.iter().copied().map(n).collect()
 }
 
-/// Returns a cluster that node 1 leads. The learners have the ids after those of the voters.
-pub(crate) fn led(voters: u64, learners: u64) -> Cluster {
-    led_with(voters, learners, |builder| builder)
-}
-
-pub(crate) fn led_with(
-    voters: u64,
-    learners: u64,
-    configure: impl Fn(ConfigBuilder) -> ConfigBuilder + 'static,
-) -> Cluster {
-    let mut cluster = Cluster::with(voters, move |builder| {
-        configure(builder.identities(IdentitySource::Seed))
-    });
-    let (first, now) = (cluster.elect(), cluster.now);
-    cluster.raft(first.0).transfer(now, n(1)).unwrap();
-    cluster.settle();
-    for id in voters + 1..=voters + learners {
-        cluster.start(n(id), MemoryLog::new(), 0);
-        cluster.connect();
-        add(&mut cluster, n(1), Change::AddLearner(n(id)));
-    }
-    cluster.propose(n(1), "a").unwrap();
-    cluster.run(ms(100));
-    cluster
-}
-
 fn change(cluster: &mut Cluster, voters: &[u64]) -> Result<Ticket, Refusal> {
     let now = cluster.now;
     let ticket = cluster
-        .raft(1)
+        .machine(1)
         .reconfigure(now, Change::Voters(ids(voters)));
     ticket.map_err(|rejected| rejected.refusal)
-}
-
-pub(crate) fn is_committed(cluster: &Cluster, at: NodeId, ticket: Ticket) -> bool {
-    matches!(&cluster.outcome(at, ticket)[..], [outcome] if outcome.starts_with("committed"))
-}
-
-/// Commits a command, and returns the voters of the leader.
-#[track_caller]
-pub(crate) fn working_voters(cluster: &mut Cluster) -> Vec<NodeId> {
-    cluster.run(ms(3_000));
-    let leader = cluster.leader().expect("a node leads");
-    let ticket = cluster.propose(leader, "z").unwrap();
-    cluster.settle();
-    assert!(is_committed(cluster, leader, ticket));
-    assert_eq!(cluster.commands(leader.0)[0], "a");
-    cluster.raft(leader.0).status().voters
 }
 
 #[test]
 fn all_voters_are_replaced_in_one_change() {
     let mut cluster = led(3, 3);
     let ticket = change(&mut cluster, &[4, 5, 6]).unwrap();
-    assert_eq!(cluster.raft(1).status().voters, ids(&[1, 2, 3, 4, 5, 6]));
+    assert_eq!(cluster.status(1).voters, ids(&[1, 2, 3, 4, 5, 6]));
     assert!((0..10).any(|_| {
         cluster.hop();
         is_committed(&cluster, n(1), ticket)
@@ -78,7 +35,7 @@ fn all_voters_are_replaced_in_one_change() {
     // The old voters may be switched off as soon as the ticket resolves.
     (1..=3).for_each(|id| cluster.crash(n(id)));
     assert_eq!(working_voters(&mut cluster), ids(&[4, 5, 6]));
-    assert_eq!(cluster.raft(4).status().learners, ids(&[1, 2, 3]));
+    assert_eq!(cluster.status(4).learners, ids(&[1, 2, 3]));
 }
 
 #[test]
@@ -94,12 +51,12 @@ fn a_dead_voter_is_replaced() {
 
 /// Returns whether the leader commits or reads during a change to 3, 4 and 5 while `silent` do not answer.
 fn decides_without(mut cluster: Cluster, silent: [u64; 2]) -> bool {
-    let before = cluster.raft(1).status().committed;
+    let before = cluster.status(1).committed;
     change(&mut cluster, &[3, 4, 5]).unwrap();
     silent.iter().for_each(|id| cluster.isolate(n(*id)));
     let read = cluster.read(n(1), ReadLevel::Linearizable).unwrap();
     cluster.run(ms(100));
-    cluster.raft(1).status().committed > before || !cluster.outcome(n(1), read).is_empty()
+    cluster.status(1).committed > before || !cluster.outcome(n(1), read).is_empty()
 }
 
 #[test]
@@ -118,7 +75,7 @@ fn a_removed_leader_hands_over_without_a_time_out() {
     let leader_after = |mut cluster: Cluster| {
         change(&mut cluster, &[2]).unwrap();
         cluster.settle();
-        (cluster.leader(), cluster.raft(1).status().role)
+        (cluster.leader(), cluster.status(1).role)
     };
     assert_eq!(leader_after(led(3, 0)), (Some(n(2)), Role::Learner));
     let planted = led_with(3, 0, |builder| {
@@ -133,9 +90,11 @@ fn a_change_is_completed_or_rolled_back_after_a_crash_at_any_hop() {
     for (voters, learners, new) in [(2, 0, &[2][..]), (1, 2, &[2, 3]), (3, 2, &[3, 4, 5])] {
         for (hops, last_crashed) in (0..8).flat_map(|hops| [(hops, 1), (hops, voters + learners)]) {
             let mut cluster = led(voters, learners);
-            let old = cluster.raft(1).status().voters;
+            let old = cluster.status(1).voters;
             let ticket = change(&mut cluster, new).unwrap();
-            (0..hops).for_each(|_| cluster.hop());
+            for _ in 0..hops {
+                cluster.hop();
+            }
             let is_acknowledged = is_committed(&cluster, n(1), ticket);
             (1..=last_crashed).for_each(|id| cluster.crash(n(id)));
             (1..=last_crashed).for_each(|id| cluster.restart(n(id)));
@@ -156,8 +115,8 @@ fn a_change_of_a_deposed_leader_is_unknown_and_rolled_back() {
     cluster.run(ms(2_000));
     cluster.heal();
     cluster.run(ms(500));
-    assert_eq!(cluster.outcome(n(1), ticket), ["unknown"]);
-    assert_eq!(cluster.raft(1).status().voters, ids(&[1, 2, 3]));
+    assert_eq!(cluster.outcome(n(1), ticket), "unknown");
+    assert_eq!(cluster.status(1).voters, ids(&[1, 2, 3]));
 }
 
 #[test]
@@ -191,11 +150,11 @@ fn a_change_that_would_stop_the_cluster_is_refused() {
 fn a_peer_of_the_first_release_prevents_a_change() {
     let mut solo = Solo::leading(|builder| builder.identities(IdentitySource::Seed));
     let change = solo
-        .raft
+        .machine
         .reconfigure(solo.now, Change::Voters(ids(&[1, 2])));
     for rejected in [
         change.unwrap_err(),
-        solo.raft.transfer(solo.now, n(2)).unwrap_err(),
+        solo.machine.transfer(solo.now, n(2)).unwrap_err(),
     ] {
         assert!(
             rejected.refusal.to_string().ends_with("upgrade it first"),
@@ -211,10 +170,10 @@ fn a_voter_that_missed_its_removal_deposes_no_leader() {
     change(&mut cluster, &[1, 2]).unwrap();
     cluster.settle();
     add(&mut cluster, n(1), Change::RemoveLearner(n(3)));
-    let term = cluster.raft(1).status().era;
+    let term = cluster.status(1).era;
     cluster.restart(n(3));
     assert_eq!(working_voters(&mut cluster), ids(&[1, 2]));
-    assert_eq!(cluster.raft(1).status().era, term);
+    assert_eq!(cluster.status(1).era, term);
 }
 
 #[test]
@@ -222,7 +181,10 @@ fn quorums_of_their_own_are_not_replaced_by_a_list() {
     let mut cluster = led(3, 0);
     let count = |need| Quorum::count(need, ids(&[1, 2, 3])).unwrap();
     let (now, quorums) = (cluster.now, RaftQuorums::new(&count(3), &count(1)).unwrap());
-    cluster.raft(1).reconfigure_quorums(now, quorums).unwrap();
+    cluster
+        .machine(1)
+        .reconfigure_quorums(now, quorums)
+        .unwrap();
     cluster.settle();
     assert!(matches!(
         change(&mut cluster, &[1, 2]),
@@ -235,8 +197,8 @@ fn quorums_of_their_own_are_not_replaced_by_a_list() {
 /// Restarts a node with an empty disk, as one that joins.
 fn wipe(cluster: &mut Cluster, id: u64) {
     cluster.crash(n(id));
-    cluster.voters.retain(|voter| voter.0 != id);
-    cluster.server(id).image = MemoryLog::new();
+    cluster.protocol.voters.retain(|voter| voter.0 != id);
+    cluster.node_mut(id).disk = MemoryLog::new();
     cluster.restart(n(id));
 }
 
@@ -245,7 +207,7 @@ fn wipe(cluster: &mut Cluster, id: u64) {
 fn the_empty_disk_of_a_promoted_learner_does_not_vote() {
     let mut cluster = led(2, 0);
     cluster.cut.push((n(4), n(2)));
-    crate::membership::join(&mut cluster, 0);
+    cluster.join(4);
     add(&mut cluster, n(1), Change::AddLearner(n(4)));
     change(&mut cluster, &[1, 2, 4]).unwrap();
     cluster.run(ms(10));
@@ -262,15 +224,16 @@ fn the_empty_disk_of_a_promoted_learner_does_not_vote() {
 #[test]
 fn an_older_copy_of_a_promoted_learner_stops() {
     let mut cluster = led(2, 1);
+    cluster.protocol.may_stop = true;
     change(&mut cluster, &[1, 2, 3]).unwrap();
     cluster.run(ms(10));
-    let copy = cluster.server(3).image.clone();
+    let copy = cluster.node(3).disk.clone();
     cluster.restart(n(3));
     working_voters(&mut cluster);
-    cluster.server(3).image = copy;
+    cluster.node_mut(3).disk = copy;
     cluster.restart(n(3));
     cluster.run(ms(100));
-    assert_eq!(cluster.raft(3).status().role, Role::Stopped);
+    assert_eq!(cluster.status(3).role, Role::Stopped);
 }
 
 #[test]
@@ -286,24 +249,26 @@ fn a_node_with_a_new_disk_does_not_vote_in_its_old_configurations() {
     wipe(&mut cluster, 1);
     let reached = (0..100).any(|_| {
         cluster.hop();
-        cluster.raft(1).status().voters == [n(1)]
+        cluster.status(1).voters == [n(1)]
     });
     assert!(reached);
     cluster.isolate(n(1));
     cluster.run(ms(3_000));
-    assert_eq!(cluster.raft(1).status().role, Role::Learner);
+    assert_eq!(cluster.status(1).role, Role::Learner);
 }
 
 #[test]
 fn a_change_that_the_next_leader_completes_is_not_displaced() {
     let mut cluster = led(3, 1);
     let ticket = change(&mut cluster, &[2, 3, 4]).unwrap();
-    (0..2).for_each(|_| cluster.hop());
+    for _ in 0..2 {
+        cluster.hop();
+    }
     cluster.isolate(n(1));
     cluster.run(ms(1_000));
     cluster.heal();
     assert_eq!(working_voters(&mut cluster), ids(&[2, 3, 4]));
-    assert_eq!(cluster.outcome(n(1), ticket), ["unknown"]);
+    assert_eq!(cluster.outcome(n(1), ticket), "unknown");
 }
 
 /// Only node 1 has the joint configuration. The next leader reaches only the learner before it crashes. With an entry
@@ -338,8 +303,8 @@ fn a_storage_is_forgotten_only_after_the_removal_is_written() {
     cluster.restart(n(3));
     cluster.hop();
     cluster.pump(n(3));
-    let mut image = cluster.server(3).image.clone();
-    let records = Vec::from_iter(cluster.server(3).writing[0].1.clone());
+    let mut image = cluster.node(3).disk.clone();
+    let records = Vec::from_iter(cluster.node(3).writing[0].1.clone());
     assert!(
         records
             .iter()
@@ -349,7 +314,7 @@ fn a_storage_is_forgotten_only_after_the_removal_is_written() {
     for record in records {
         image.apply(record).unwrap();
         let mut cluster = cluster.clone();
-        cluster.server(3).image = image.clone();
+        cluster.node_mut(3).disk = image.clone();
         cluster.restart(n(3));
         wipe(&mut cluster, 2);
         cluster.run(ms(2_000));
@@ -360,7 +325,7 @@ fn a_storage_is_forgotten_only_after_the_removal_is_written() {
 /// A node that has joined does not know the voters before the first configuration in the log.
 #[test]
 fn a_snapshot_without_voters_leaves_the_founding_ones() {
-    let meta = led(3, 1).raft(4).describe(LogIndex(1)).unwrap();
+    let meta = led(3, 1).machine(4).describe(LogIndex(1)).unwrap();
     let chunk = SnapshotChunk {
         meta,
         offset: 0,
@@ -370,7 +335,7 @@ fn a_snapshot_without_voters_leaves_the_founding_ones() {
     let mut solo = Solo::new(3, 3);
     solo.say(2, 9, Body::Snapshot(Box::new(chunk)));
     solo.settle();
-    let status = solo.raft.status();
+    let status = solo.status();
     assert_eq!(
         (status.snapshot, status.voters),
         (LogIndex(1), ids(&[1, 2, 3]))
@@ -387,12 +352,7 @@ fn a_node_restarts_with_the_voters_before_or_after_a_change() {
         cluster.hop();
         let starts = |voters: &[u64]| {
             let config = Config::builder(n(1)).voters(ids(voters)).build().unwrap();
-            Raft::new(
-                config,
-                cluster.servers[&n(1)].image.restored(0),
-                cluster.now,
-            )
-            .is_ok()
+            Raft::new(config, cluster.node(1).disk.restored(0), cluster.now).is_ok()
         };
         assert!(starts(&[1, 2, 3]) && starts(&[1, 2, 4]) && starts(&[1, 4, 5]));
         assert!(

@@ -4,9 +4,8 @@ use synod_core::replicated_log::LogEvent;
 use synod_core::{Change, LogIndex, ReadLevel, Refusal, ReplicatedLog, Role};
 use synod_raft::{Config, ConfigBuilder};
 
-use crate::cluster::{Cluster, ms, n};
+use crate::cluster::{Cluster, led_with, ms, n};
 use crate::snapshot_flow::{LEADERS, commit_and_compact, slow, staged, stored};
-use crate::voters::led_with;
 
 fn witness(builder: ConfigBuilder) -> ConfigBuilder {
     builder.witness(true)
@@ -19,29 +18,29 @@ fn witnessed() -> Cluster {
     cluster
 }
 
-fn has_delivered(cluster: &mut Cluster) -> bool {
-    let mut events = cluster.server(3).events.iter();
+fn has_delivered(cluster: &Cluster) -> bool {
+    let mut events = cluster.node(3).events.iter();
     events.any(|event| matches!(event, LogEvent::Committed(_) | LogEvent::Restore(_)))
 }
 
 #[test]
 fn a_witness_serves_no_application_and_is_not_a_successor() {
     let mut cluster = witnessed();
-    assert_eq!(cluster.raft(3).status().role, Role::Witness);
+    assert_eq!(cluster.status(3).role, Role::Witness);
     let rejected = cluster.propose(n(3), "b").unwrap_err();
     assert_eq!(
         (rejected.refusal, rejected.leader, rejected.command),
         (Refusal::NotLeader, Some(n(1)), Some("b".into()))
     );
     assert!(cluster.read(n(3), ReadLevel::Stale).is_err());
-    assert_eq!(cluster.raft(3).describe(LogIndex(1)), None);
-    assert_eq!(cluster.raft(1).successor(), Some(n(2)));
+    assert_eq!(cluster.machine(3).describe(LogIndex(1)), None);
+    assert_eq!(cluster.machine(1).successor(), Some(n(2)));
 
     // The leader learns again on a new link that the node is a witness.
-    cluster.connect();
+    cluster.connect_to_all(3);
     cluster.settle();
     let now = cluster.now;
-    let rejected = cluster.raft(1).transfer(now, n(3)).unwrap_err();
+    let rejected = cluster.machine(1).transfer(now, n(3)).unwrap_err();
     assert_eq!(rejected.refusal.to_string(), "n3 is a witness");
     assert!(witness(Config::builder(n(1))).priority(1).build().is_err());
 }
@@ -60,17 +59,14 @@ fn a_witness_that_alone_has_compacted_entries_passes_them_on() {
     commit_and_compact(&mut cluster, "b", &[(1, LEADERS)]);
     cluster.propose(n(1), "c").unwrap();
     cluster.run(ms(800));
-    assert_eq!(
-        cluster.raft(3).status().compacted,
-        cluster.raft(1).status().compacted
-    );
+    assert_eq!(cluster.status(3).compacted, cluster.status(1).compacted);
 
     cluster.crash(n(1));
     cluster.restart(n(2));
     assert_eq!(cluster.elect(), n(3));
     let now = cluster.now;
     let rejected = cluster
-        .raft(3)
+        .machine(3)
         .reconfigure(now, Change::AddLearner(n(4)))
         .unwrap_err();
     assert_eq!(
@@ -79,9 +75,9 @@ fn a_witness_that_alone_has_compacted_entries_passes_them_on() {
     );
     cluster.run(ms(500));
     assert_eq!(cluster.leader(), Some(n(2)));
-    assert_eq!(stored(&mut cluster, 2), LEADERS);
+    assert_eq!(stored(&cluster, 2), LEADERS);
     assert_eq!(cluster.commands(2), ["c"]);
-    assert!(!has_delivered(&mut cluster));
+    assert!(!has_delivered(&cluster));
 }
 
 #[test]
@@ -89,18 +85,18 @@ fn a_witness_compacts_only_after_its_copy_which_resumes_after_a_crash() {
     let mut cluster = witnessed();
     commit_and_compact(&mut cluster, "b", &[(1, LEADERS)]);
     cluster.run(ms(550));
-    assert!(staged(&mut cluster, 3) >= 25);
-    assert!(cluster.raft(1).is_sending_snapshot());
-    assert_eq!(cluster.raft(3).status().compacted, LogIndex::START);
+    assert!(staged(&cluster, 3) >= 25);
+    assert!(cluster.machine(1).is_sending_snapshot());
+    assert_eq!(cluster.status(3).compacted, LogIndex::START);
     cluster.restart_with(n(3), witness);
     cluster.run(ms(150));
-    assert_eq!(stored(&mut cluster, 3), LEADERS);
+    assert_eq!(stored(&cluster, 3), LEADERS);
     cluster.run(ms(2_000));
-    assert!(!cluster.raft(1).is_sending_snapshot());
+    assert!(!cluster.machine(1).is_sending_snapshot());
 
     commit_and_compact(&mut cluster, "c", &[(1, "later")]);
     cluster.run(ms(400));
-    assert_eq!(stored(&mut cluster, 3), "later");
+    assert_eq!(stored(&cluster, 3), "later");
 }
 
 #[test]
@@ -112,12 +108,12 @@ fn a_witness_restores_no_snapshot_until_it_restarts_as_a_full_voter() {
     for _ in 0..2 {
         cluster.restart_with(n(3), witness);
         cluster.run(ms(500));
-        assert_eq!(stored(&mut cluster, 3), LEADERS);
-        assert!(!has_delivered(&mut cluster));
+        assert_eq!(stored(&cluster, 3), LEADERS);
+        assert!(!has_delivered(&cluster));
     }
     cluster.restart_with(n(3), |builder| builder);
     cluster.settle();
-    let mut events = cluster.server(3).events.iter();
+    let mut events = cluster.node(3).events.iter();
     assert!(events.any(|event| matches!(event, LogEvent::Restore(_))));
     assert_eq!(cluster.commands(3), ["c"]);
 }
@@ -131,9 +127,9 @@ fn a_witness_that_alone_reaches_a_quorum_leads_most_of_the_time() {
         .iter()
         .flat_map(|a| others.map(|b| (*a, b)))
         .collect();
-    let term = cluster.raft(3).status().era;
+    let term = cluster.status(3).era;
     cluster.run(ms(10_000));
-    assert!(cluster.raft(3).status().era <= term + 7);
+    assert!(cluster.status(3).era <= term + 7);
 }
 
 #[test]
@@ -144,9 +140,9 @@ fn a_voter_gets_its_snapshot_before_a_witness_gets_a_copy() {
     commit_and_compact(&mut cluster, "b", &[(1, LEADERS)]);
     cluster.restart(n(4));
     cluster.run(ms(700));
-    assert_eq!(stored(&mut cluster, 4), LEADERS);
+    assert_eq!(stored(&cluster, 4), LEADERS);
     cluster.run(ms(700));
-    assert_eq!(stored(&mut cluster, 3), LEADERS);
+    assert_eq!(stored(&cluster, 3), LEADERS);
 }
 
 #[test]
@@ -158,6 +154,6 @@ fn a_diverged_state_is_replaced_by_a_restart_as_a_witness() {
     cluster.run(ms(2_000));
     cluster.restart(n(3));
     cluster.settle();
-    assert_eq!(stored(&mut cluster, 3), LEADERS);
-    assert!(has_delivered(&mut cluster));
+    assert_eq!(stored(&cluster, 3), LEADERS);
+    assert!(has_delivered(&cluster));
 }

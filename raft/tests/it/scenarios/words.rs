@@ -1,86 +1,45 @@
-//! The text of messages, records and logs in the transcripts.
+//! The text of messages, records, events and logs in the transcripts.
 
 use bytes::Bytes;
-use synod_core::machine::{Envelope, StorageId};
-use synod_core::replicated_log::{Entries, Entry, EntryKind, LogRecord, Stamp};
+use synod_core::machine::StorageId;
+use synod_core::replicated_log::{Entries, Entry, EntryKind, LogRecord, MemoryLog};
 use synod_core::{Decode, LogIndex, NodeId};
-use synod_raft::{Body, ForwardOutcome, Message, Position, Round, Term};
+use synod_raft::{Body, ForwardOutcome, Message, Position, RaftEvent, Round, Term};
+use synod_testkit::cluster::text;
+use synod_testkit::transcript::{Names, or_nothing};
 
-/// The names of the nodes. The first one is node 1.
-#[derive(Clone, Default)]
-pub(crate) struct Names(pub(crate) Vec<String>);
+/// A node's term and its vote.
+pub(super) type Vote = (Term, Option<NodeId>);
 
-impl Names {
-    pub(crate) fn of(&self, id: NodeId) -> String {
-        let place = usize::try_from(id.0).unwrap().wrapping_sub(1);
-        self.0.get(place).cloned().unwrap_or_else(|| id.to_string())
-    }
-
-    pub(crate) fn list(&self, ids: &[NodeId]) -> String {
-        let names: Vec<String> = ids.iter().map(|id| self.of(*id)).collect();
-        if names.is_empty() {
-            "nobody".into()
-        } else {
-            names.join(" ")
-        }
-    }
-
-    /// Describes a message that is sent or received.
-    pub(crate) fn message(&self, envelope: &Envelope<Message>) -> String {
-        let Envelope {
-            from, to, message, ..
-        } = envelope;
-        format!(
-            "{} -> {}, term {}: {}",
-            self.of(*from),
-            self.of(*to),
-            message.term.0,
-            body(message)
-        )
-    }
-
-    /// Describes the records of a write. `told` is the term and vote that were reported last; other
-    /// parts of the state are not reported.
-    pub(crate) fn records<'a>(
-        &self,
-        records: impl IntoIterator<Item = &'a LogRecord>,
-        told: &mut (Term, Option<NodeId>),
-    ) -> Vec<String> {
-        let mut parts = Vec::new();
-        for record in records {
-            match record {
-                LogRecord::State(bytes) => {
-                    let state = term_and_vote(bytes);
-                    if state != *told {
-                        *told = state;
-                        let vote = state
-                            .1
-                            .map(|vote| format!(" and its vote for {}", self.of(vote)));
-                        parts.push(format!("term {}{}", state.0.0, vote.unwrap_or_default()));
-                    }
-                }
-                LogRecord::Put(run) => parts.push(entries(run)),
-                LogRecord::Truncate { from } => parts.push(format!("nothing from {} on", from.0)),
-                LogRecord::Stage { offset, chunk, .. } => parts.push(format!(
-                    "bytes {offset}..{} of a snapshot",
-                    offset + chunk.len() as u64
-                )),
-                LogRecord::Activate { meta, .. } => parts.push(format!(
-                    "the snapshot through {}@{} instead of its log",
-                    meta.index().0,
-                    meta.stamp.number
-                )),
-                LogRecord::Compact { through, .. } => {
-                    parts.push(format!("nothing through {}", through.0));
-                }
+/// Describes a record. `told` is the term and vote that were reported last; other parts of the state
+/// are not reported.
+pub(super) fn record(names: &Names, record: &LogRecord, told: &mut Vote) -> Option<String> {
+    Some(match record {
+        LogRecord::State(bytes) => {
+            let (term, vote) = term_and_vote(bytes);
+            if std::mem::replace(told, (term, vote)) == (term, vote) {
+                return None;
             }
+            let vote = vote.map(|vote| format!(" and its vote for {}", names.of(vote)));
+            format!("term {}{}", term.0, vote.unwrap_or_default())
         }
-        parts
-    }
+        LogRecord::Put(run) => entries(run),
+        LogRecord::Truncate { from } => format!("nothing from {} on", from.0),
+        LogRecord::Stage { offset, chunk, .. } => {
+            let end = offset + chunk.len() as u64;
+            format!("bytes {offset}..{end} of a snapshot")
+        }
+        LogRecord::Activate { meta, .. } => format!(
+            "the snapshot through {}@{} instead of its log",
+            meta.index().0,
+            meta.stamp.number
+        ),
+        LogRecord::Compact { through, .. } => format!("nothing through {}", through.0),
+    })
 }
 
 /// Reads the first fields of the stored state. `raft/tests/it/golden.rs` pins their encoding.
-pub(crate) fn term_and_vote(bytes: &Bytes) -> (Term, Option<NodeId>) {
+fn term_and_vote(bytes: &Bytes) -> Vote {
     let mut input = bytes.clone();
     let version = <(u8, u8)>::decode(&mut input).unwrap();
     assert_eq!(version, (2, 1), "the version and protocol of the state");
@@ -90,13 +49,7 @@ pub(crate) fn term_and_vote(bytes: &Bytes) -> (Term, Option<NodeId>) {
     (term, Decode::decode(&mut input).unwrap())
 }
 
-/// Returns the kind of a message: the first word of its description.
-pub(crate) fn kind(message: &Message) -> String {
-    let text = body(message);
-    text.split([' ', ',']).next().unwrap().to_owned()
-}
-
-fn body(message: &Message) -> String {
+pub(super) fn message(message: &Message) -> String {
     let yes = |granted: bool| if granted { "yes" } else { "no" };
     let pre = |pre: bool| if pre { "pre-" } else { "" };
     let of_round = |round: Round| match round {
@@ -161,7 +114,7 @@ fn body(message: &Message) -> String {
             of_round(*round)
         ),
         Body::Propose { commands, .. } => {
-            let commands: Vec<_> = commands.iter().map(text).collect();
+            let commands: Vec<_> = commands.iter().map(|it| text(it)).collect();
             format!("propose {}", commands.join(" "))
         }
         Body::Proposed { outcome, .. } => match outcome {
@@ -178,13 +131,46 @@ fn body(message: &Message) -> String {
     }
 }
 
-/// Describes an index and a term: `3@2` is the third entry, of term 2.
-pub(crate) fn position(at: Position) -> String {
-    format!("{}@{}", at.index.0, at.term.0)
+pub(super) fn detail(names: &Names, detail: RaftEvent) -> String {
+    match detail {
+        RaftEvent::Election { term, pre: true } => {
+            format!("asks whether it would win term {}", term.0)
+        }
+        RaftEvent::Election { term, pre: false } => {
+            format!("stands for election in term {}", term.0)
+        }
+        RaftEvent::Membership {
+            index,
+            voters,
+            learners,
+        } => format!(
+            "configuration of {}: voters {}; learners {}",
+            index.0,
+            names.list(&voters),
+            names.list(&learners)
+        ),
+        RaftEvent::Amnesia { peer, .. } => {
+            format!("{} has another disk than before", names.of(peer))
+        }
+        RaftEvent::SnapshotOffered { to, id } => format!(
+            "{} is so far behind that it gets the snapshot through {}",
+            names.of(to),
+            id.index.0
+        ),
+        RaftEvent::SnapshotInstalled { id } => {
+            format!("the snapshot through {} is in place", id.index.0)
+        }
+        RaftEvent::Truncated { from, through } => {
+            format!("drops {}..{} of its log", from.0, through.0)
+        }
+        RaftEvent::Compacted { through } => format!("forgets its log through {}", through.0),
+        other => format!("{other:?}"),
+    }
 }
 
-pub(crate) fn text(bytes: &Bytes) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
+/// Describes an index and a term: `3@2` is the third entry, of term 2.
+fn position(at: Position) -> String {
+    format!("{}@{}", at.index.0, at.term.0)
 }
 
 /// Describes the content of an entry. The first entry of a term has none.
@@ -196,25 +182,18 @@ fn payload(entry: &Entry) -> String {
     }
 }
 
-pub(crate) fn entries(run: &Entries) -> String {
+pub(super) fn entries(run: &Entries) -> String {
     let term = run.stamp().number;
     let one = |(index, entry): (LogIndex, &Entry)| format!("{}@{term}{}", index.0, payload(entry));
     run.iter().map(one).collect::<Vec<_>>().join(" ")
 }
 
 /// Describes a log as a row, like the paper's figures: the term of each entry and its content.
-pub(crate) fn row<'a>(
-    compacted: (LogIndex, Stamp),
-    log: impl Iterator<Item = (LogIndex, Stamp, &'a Entry)>,
-) -> String {
-    let mut cells = Vec::new();
-    if compacted.0 > LogIndex::START {
-        cells.push(format!("[{}@{}]", compacted.0.0, compacted.1.number));
-    }
-    cells.extend(log.map(|(_, stamp, entry)| format!("{}{}", stamp.number, payload(entry))));
-    if cells.is_empty() {
-        "nothing".into()
-    } else {
-        cells.join(" ")
-    }
+pub(super) fn row(disk: &MemoryLog) -> String {
+    let (index, stamp) = disk.compacted();
+    let compacted = (index > LogIndex::START).then(|| format!("[{}@{}]", index.0, stamp.number));
+    let cells = disk
+        .iter()
+        .map(|(_, stamp, entry)| format!("{}{}", stamp.number, payload(entry)));
+    or_nothing(compacted.into_iter().chain(cells))
 }
