@@ -6,7 +6,7 @@ use synod_zab::{Body, ConfigBuilder, ElectionKind, PeerState, Vote};
 
 use crate::cluster::ms;
 use crate::fast_election::{five, gaps, joins};
-use crate::solo::{Solo, at, looking, standing, vote};
+use crate::solo::{Peers, Solo, at, looking, standing, vote};
 
 const NANO: Duration = Duration::from_nanos(1);
 

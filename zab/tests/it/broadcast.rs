@@ -1,10 +1,10 @@
 //! Proposals: acknowledgement, commit and limits.
 
+use synod_core::Refusal;
 use synod_core::replicated_log::LogLimits;
-use synod_core::{Refusal, ReplicatedLog};
 use synod_zab::Body;
 
-use crate::cluster::{Cluster, i, ms, n};
+use crate::cluster::{Actions, Cluster, i, ms, n};
 
 #[test]
 pub(crate) fn a_proposal_is_committed_after_a_quorum_has_written_it() {
@@ -14,36 +14,36 @@ pub(crate) fn a_proposal_is_committed_after_a_quorum_has_written_it() {
     cluster.propose(5, "a").unwrap();
     cluster.run(ms(100));
     assert_eq!(
-        cluster.zab(5).status().committed,
+        cluster.status(5).committed,
         i(0),
         "two of five nodes have written it"
     );
     cluster.stuck = vec![n(2), n(5)];
     cluster.run(ms(1));
     assert_eq!(
-        cluster.zab(5).status().committed,
+        cluster.status(5).committed,
         i(1),
         "three of five nodes are a quorum without the leader"
     );
-    assert_eq!(cluster.commands(1), "a");
+    assert_eq!(cluster.applied(1), "a");
     assert_eq!(
-        cluster.commands(5),
+        cluster.applied(5),
         "",
         "a node delivers durable entries only"
     );
     cluster.stuck.clear();
     cluster.run(ms(1));
-    assert_eq!(cluster.commands(5), "a");
+    assert_eq!(cluster.applied(5), "a");
 }
 
 #[test]
 fn an_idle_cluster_keeps_its_leader() {
     let mut cluster = Cluster::new(3);
     cluster.elect();
-    let era = cluster.zab(3).status().era;
+    let era = cluster.status(3).era;
     cluster.run(ms(30_000));
-    assert_eq!(cluster.leader(), Some(3));
-    assert_eq!(cluster.zab(3).status().era, era);
+    assert_eq!(cluster.leader(), Some(n(3)));
+    assert_eq!(cluster.status(3).era, era);
 }
 
 /// The followers are suspended, and their links stay up.
@@ -53,7 +53,7 @@ fn a_leader_without_answers_of_a_quorum_resigns() {
     cluster.elect();
     cluster.hung = vec![n(1), n(2)];
     cluster.run(ms(900));
-    assert_eq!(cluster.leader(), Some(3));
+    assert_eq!(cluster.leader(), Some(n(3)));
     cluster.run(ms(200));
     assert_eq!(cluster.leader(), None);
     cluster.hung.clear();
@@ -68,10 +68,10 @@ fn followers_with_slow_disks_answer_heartbeats() {
     cluster.stuck = vec![n(1), n(2)];
     cluster.propose(3, "a").unwrap();
     cluster.run(ms(5_000));
-    assert_eq!(cluster.leader(), Some(3));
+    assert_eq!(cluster.leader(), Some(n(3)));
     cluster.stuck.clear();
     cluster.run(ms(1));
-    assert_eq!(cluster.commands(1), "a");
+    assert_eq!(cluster.applied(1), "a");
 }
 
 fn refusal(rejected: Result<synod_core::machine::Ticket, synod_core::Rejected>) -> Refusal {
@@ -80,7 +80,7 @@ fn refusal(rejected: Result<synod_core::machine::Ticket, synod_core::Rejected>) 
 
 #[test]
 fn a_leader_refuses_proposals_beyond_its_limits() {
-    let mut cluster = Cluster::with(3, 0, |builder| {
+    let mut cluster = Cluster::with(3, |builder| {
         builder.limits(LogLimits {
             command_bytes: 10,
             uncommitted_bytes: 100,
@@ -108,13 +108,13 @@ fn a_leader_refuses_proposals_beyond_its_limits() {
     );
     cluster.stuck.clear();
     cluster.run(ms(1));
-    assert_eq!(cluster.server(1).applied.len(), taken);
+    assert_eq!(cluster.commands(1).len(), taken);
     cluster.propose(3, "again").unwrap();
 }
 
 #[test]
 fn messages_in_flight_are_limited() {
-    let mut cluster = Cluster::with(3, 0, |builder| {
+    let mut cluster = Cluster::with(3, |builder| {
         builder.limits(LogLimits {
             message_bytes: 1,
             in_flight_messages: 2,
@@ -138,12 +138,12 @@ fn messages_in_flight_are_limited() {
     cluster.stuck.clear();
     cluster.run(ms(100));
     assert_eq!(entries(&cluster), 5);
-    assert_eq!(cluster.commands(1), "a b c d e");
+    assert_eq!(cluster.applied(1), "a b c d e");
 }
 
 #[test]
 fn evicted_entries_are_loaded_for_a_follower() {
-    let mut cluster = Cluster::with(3, 0, |builder| {
+    let mut cluster = Cluster::with(3, |builder| {
         builder.limits(LogLimits {
             log_bytes: 1,
             ..LogLimits::default()
@@ -152,13 +152,10 @@ fn evicted_entries_are_loaded_for_a_follower() {
     cluster.elect();
     cluster.crash(1);
     cluster.commit(3, "a b c d");
-    assert!(
-        cluster.zab(3).status().log_bytes < 40,
-        "most entries are evicted"
-    );
-    cluster.start(n(1));
+    assert!(cluster.status(3).log_bytes < 40, "most entries are evicted");
+    cluster.restart(n(1));
     cluster.run(ms(200));
-    assert_eq!(cluster.commands(1), "a b c d");
+    assert_eq!(cluster.applied(1), "a b c d");
 }
 
 /// A new leader commits the entries in its log, also those of earlier leaders.
@@ -173,10 +170,10 @@ fn a_new_leader_commits_the_proposals_of_a_crashed_one() {
     cluster.crash(3);
     cluster.held.clear();
     assert_eq!(
-        cluster.elect(),
+        cluster.elect().0,
         1,
         "the longer log wins against the greater id"
     );
     cluster.run(ms(1));
-    assert_eq!(cluster.commands(2), "a");
+    assert_eq!(cluster.applied(2), "a");
 }

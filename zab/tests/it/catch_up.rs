@@ -1,15 +1,11 @@
 //! Followers that lack entries: loads from storage, and snapshot transfers.
 
-use bytes::Bytes;
-use synod_core::replicated_log::{
-    LogDisposition, LogLimits, LogLoad, LogLoaded, LogPosition, LogRecord, SnapshotId,
-    SnapshotSource,
-};
-use synod_core::{LogIndex, ReplicatedLog};
+use synod_core::LogIndex;
+use synod_core::replicated_log::{LogLimits, LogLoad, LogLoaded, LogPosition, SnapshotId};
 use synod_zab::{Body, Epoch, Session};
 
 use crate::cluster::ms;
-use crate::solo::{Solo, ack, at, entries, history, proposals};
+use crate::solo::{Peers, Solo, ack, at, entries, history, proposals};
 
 const SESSION: Session = Session(1);
 
@@ -30,23 +26,7 @@ fn leading(covered: u64) -> (Solo, SnapshotId) {
         solo.say(2, ack(1, k.min(5), 0));
     }
     solo.pump();
-    let mut meta = solo.zab.describe(LogIndex(covered)).unwrap();
-    let chunk = Bytes::from_static(b"0123456789");
-    meta.size = chunk.len() as u64;
-    let id = meta.id;
-    let staged = LogRecord::Stage {
-        lane: SnapshotSource::Taken,
-        id,
-        offset: 0,
-        chunk,
-    };
-    solo.image.apply(staged).unwrap();
-    let active = LogRecord::Activate {
-        meta: meta.clone(),
-        log: LogDisposition::Keep,
-    };
-    solo.image.apply(active).unwrap();
-    solo.zab.compact(solo.now, meta);
+    let id = solo.snapshot(LogIndex(covered), b"0123456789").id;
     solo.settle();
     solo.take();
     assert_eq!(solo.status().compacted, LogIndex(covered));
@@ -177,7 +157,7 @@ fn a_failed_load_is_repeated_at_the_next_heartbeat() {
     tell(&mut solo, at(3, 1, 0), None);
     for _ in 0..3 {
         let (load, _) = solo.loads.remove(0);
-        synod_core::Machine::loaded(&mut solo.zab, solo.now, load, None);
+        synod_core::Machine::loaded(&mut solo.machine, solo.now, load, None);
         solo.pump();
         assert_eq!(solo.loads, []);
         solo.wait(ms(49));
@@ -196,11 +176,11 @@ fn unexpected_loaded_entries_are_not_sent() {
     let (mut solo, _) = leading(3);
     tell(&mut solo, at(3, 1, 0), None);
     let (load, what) = solo.loads.remove(0);
-    let mut answer = solo.image.load(&what);
+    let mut answer = solo.disk.load(&what);
     if let Some(LogLoaded::Entries { runs, .. }) = &mut answer {
         *runs = vec![entries(5, (1, 0), 1)];
     }
-    synod_core::Machine::loaded(&mut solo.zab, solo.now, load, answer);
+    synod_core::Machine::loaded(&mut solo.machine, solo.now, load, answer);
     solo.pump();
     assert_eq!(proposals(&solo.take(), 1), []);
     solo.wait(ms(50));
@@ -214,7 +194,7 @@ fn a_failed_snapshot_load_is_repeated() {
     let (mut solo, _) = leading(5);
     tell(&mut solo, LogPosition::START, None);
     let (load, _) = solo.loads.remove(0);
-    synod_core::Machine::loaded(&mut solo.zab, solo.now, load, None);
+    synod_core::Machine::loaded(&mut solo.machine, solo.now, load, None);
     solo.pump();
     assert_eq!(
         next_piece(&mut solo),
@@ -232,14 +212,14 @@ fn an_unexpected_snapshot_chunk_is_not_sent() {
         let (mut solo, id) = leading(5);
         tell(&mut solo, LogPosition::START, Some((id, 4)));
         let (load, what) = solo.loads.remove(0);
-        let mut answer = solo.image.load(&what);
+        let mut answer = solo.disk.load(&what);
         if let Some(LogLoaded::Snapshot { meta, offset, .. }) = &mut answer {
             match wrong {
                 true => *offset = 0,
                 false => meta.id.index = LogIndex(4),
             }
         }
-        synod_core::Machine::loaded(&mut solo.zab, solo.now, load, answer);
+        synod_core::Machine::loaded(&mut solo.machine, solo.now, load, answer);
         solo.pump();
         assert_eq!(
             next_piece(&mut solo),

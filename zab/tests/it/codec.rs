@@ -7,6 +7,7 @@ use synod_core::replicated_log::{
     Entries, Entry, EntryKind, LogPosition, SnapshotId, SnapshotMeta, Stamp,
 };
 use synod_core::{Decode, Encode, LogIndex};
+use synod_testkit::formats;
 use synod_zab::{
     Body, Epoch, ForwardOutcome, ForwardRefusal, History, Message, Notification, PeerState,
     Proposal, Round, Session, SnapshotChunk, Vote,
@@ -246,25 +247,13 @@ proptest! {
 
     #[test]
     fn arbitrary_bytes_are_a_message_or_an_error(input in prop::collection::vec(any::<u8>(), 0..200)) {
-        if let Ok(message) = Message::decode_all(input.clone().into()) {
-            prop_assert_eq!(message.to_bytes(), input, "a message has one encoding");
-        }
+        formats::assert_refused_or_canonical::<Message>(&input);
     }
 
     #[test]
     fn a_damaged_message_is_a_different_one_or_an_error(
-        message in message(), place in any::<prop::sample::Index>(), value in any::<u8>(), cut in any::<bool>(),
+        message in message(), place in any::<prop::sample::Index>(), value in any::<u8>(),
     ) {
-        let mut input = message.to_bytes().to_vec();
-        let place = place.index(input.len());
-        if cut {
-            input.truncate(place);
-            prop_assert!(Message::decode_all(input.into()).is_err());
-        } else {
-            input[place] = value;
-            if let Ok(other) = Message::decode_all(input.clone().into()) {
-                prop_assert_eq!(other.to_bytes(), input);
-            }
-        }
+        formats::assert_damage_is_noticed(&message, |len| place.index(len), value);
     }
 }

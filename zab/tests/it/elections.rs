@@ -1,10 +1,10 @@
 //! Elections in a whole cluster: the elected node, and the time until then.
 
-use synod_core::{ReplicatedLog, Role};
+use synod_core::Role;
 use synod_quorum::{Quorum, RaftQuorums};
 use synod_zab::{Body, ElectionKind, Epoch, Notification, PeerState, Vote};
 
-use crate::cluster::{Cluster, i, ms, n};
+use crate::cluster::{Actions, Cluster, i, ms, n};
 
 fn vote(epoch: u64, last: (u64, u64), leader: u64) -> Vote {
     Vote {
@@ -51,19 +51,19 @@ fn heard() -> Cluster {
 /// The example of ZooKeeper's documentation.
 #[test]
 fn the_third_of_five_starting_servers_leads() {
-    let mut cluster = Cluster::off(5, 0, |builder| builder);
+    let mut cluster = Cluster::off(1..=5, [], |builder| builder);
     for id in 1..=2 {
-        cluster.start(n(id));
+        cluster.restart(n(id));
         cluster.run(ms(1_000));
         assert_eq!(cluster.leader(), None, "{id} of five are not a majority");
     }
     for id in 3..=5 {
-        cluster.start(n(id));
+        cluster.restart(n(id));
         cluster.run(ms(1_000));
-        assert_eq!(cluster.leader(), Some(3), "with {id} servers");
+        assert_eq!(cluster.leader(), Some(n(3)), "with {id} servers");
     }
     for id in [1, 2, 4, 5] {
-        assert_eq!(cluster.zab(id).status().role, Role::Follower, "n{id}");
+        assert_eq!(cluster.status(id).role, Role::Follower, "n{id}");
     }
 }
 
@@ -126,7 +126,7 @@ fn a_vote_for_an_unreachable_node_is_withdrawn_at_once() {
     let best = vote(0, (0, 0), 4);
     assert_eq!(choice(&cluster.say(4, 1, looking(best))), Some(best));
     let before = cluster.sent.len();
-    cluster.part(n(1), n(4));
+    cluster.disconnect(n(1), n(4));
     cluster.settle();
     let now = choice(&cluster.said(1, before));
     assert_eq!(
@@ -156,37 +156,34 @@ fn a_latecomer_joins_the_existing_leader() {
         // The other nodes are in a later round than the latecomer.
         cluster.crash(1);
         cluster.run(ms(1_500));
-        cluster.start(n(1));
+        cluster.restart(n(1));
         cluster.elect();
     }
-    let (leader, era) = (cluster.leader(), cluster.zab(2).status().era);
-    cluster.start(n(3));
+    let (leader, era) = (cluster.leader(), cluster.status(2).era);
+    cluster.restart(n(3));
     cluster.run(ms(500));
-    assert_eq!(cluster.zab(3).status().role, Role::Follower);
-    assert_eq!(
-        (cluster.leader(), cluster.zab(2).status().era),
-        (leader, era)
-    );
+    assert_eq!(cluster.status(3).role, Role::Follower);
+    assert_eq!((cluster.leader(), cluster.status(2).era), (leader, era));
 }
 
 #[test]
 fn a_node_without_a_link_to_the_best_candidate_does_not_prevent_its_election() {
     let mut cluster = Cluster::new(3);
-    cluster.part(n(1), n(3));
-    let leader = cluster.elect();
-    let era = cluster.zab(leader).status().era;
+    cluster.disconnect(n(1), n(3));
+    let leader = cluster.elect().0;
+    let era = cluster.status(leader).era;
     cluster.commit(leader, "a");
     cluster.run(ms(5_000));
-    assert_eq!(cluster.leader(), Some(leader));
+    assert_eq!(cluster.leader(), Some(n(leader)));
     assert_eq!(
-        cluster.zab(leader).status().era,
+        cluster.status(leader).era,
         era,
         "the leader stays in its epoch"
     );
-    cluster.join(n(1), n(3));
+    cluster.connect(n(1), n(3));
     cluster.run(ms(2_000));
     for id in 1..=3 {
-        assert_eq!(cluster.commands(id), "a", "n{id}");
+        assert_eq!(cluster.applied(id), "a", "n{id}");
     }
 }
 
@@ -195,16 +192,16 @@ fn a_node_without_a_link_to_the_best_candidate_does_not_prevent_its_election() {
 fn the_only_server_with_links_to_a_quorum_is_elected() {
     for kind in [ElectionKind::Fast, ElectionKind::AskAll] {
         for centre in 1..=5 {
-            let mut cluster = Cluster::with(5, 0, move |builder| builder.election(kind));
+            let mut cluster = Cluster::with(5, move |builder| builder.election(kind));
             for (a, b) in (1..=5).flat_map(|a| (a + 1..=5).map(move |b| (a, b))) {
                 if a != centre && b != centre {
-                    cluster.part(n(a), n(b));
+                    cluster.disconnect(n(a), n(b));
                 }
             }
-            assert_eq!(cluster.elect(), centre);
+            assert_eq!(cluster.elect().0, centre);
             cluster.commit(centre, "a");
             for id in 1..=5 {
-                assert_eq!(cluster.commands(id), "a", "n{id} around n{centre}");
+                assert_eq!(cluster.applied(id), "a", "n{id} around n{centre}");
             }
         }
     }
@@ -213,16 +210,16 @@ fn the_only_server_with_links_to_a_quorum_is_elected() {
 #[test]
 fn nodes_without_a_quorum_send_few_messages() {
     for kind in [ElectionKind::Fast, ElectionKind::AskAll] {
-        let mut cluster = Cluster::off(5, 0, move |builder| builder.election(kind));
-        cluster.start(n(1));
-        cluster.start(n(2));
+        let mut cluster = Cluster::off(1..=5, [], move |builder| builder.election(kind));
+        cluster.restart(n(1));
+        cluster.restart(n(2));
         cluster.run(ms(60_000));
         let before = cluster.sent.len();
         cluster.run(ms(60_000));
         let sent = cluster.sent.len() - before;
         assert!(sent <= 4 * 6, "{sent} in a minute, repeated every 10 s");
-        cluster.start(n(3));
-        assert_eq!(cluster.elect(), 3);
+        cluster.restart(n(3));
+        assert_eq!(cluster.elect().0, 3);
     }
 }
 
@@ -231,37 +228,34 @@ fn nodes_without_a_quorum_send_few_messages() {
 fn a_node_that_receives_nothing_from_the_leader_does_not_disturb_it() {
     let mut cluster = Cluster::new(3);
     cluster.elect();
-    let era = cluster.zab(3).status().era;
+    let era = cluster.status(3).era;
     cluster.held = vec![(n(3), n(1))];
     cluster.run(ms(5_000));
-    assert_eq!(cluster.zab(1).status().role, Role::Candidate);
+    assert_eq!(cluster.status(1).role, Role::Candidate);
     cluster.commit(3, "a");
     cluster.held.clear();
     cluster.run(ms(1_000));
-    assert_eq!(cluster.commands(1), "a");
-    assert_eq!(
-        (cluster.leader(), cluster.zab(3).status().era),
-        (Some(3), era)
-    );
+    assert_eq!(cluster.applied(1), "a");
+    assert_eq!((cluster.leader(), cluster.status(3).era), (Some(n(3)), era));
 }
 
 #[test]
 fn ask_all_elects_a_leader() {
-    let mut cluster = Cluster::with(3, 0, |builder| builder.election(ElectionKind::AskAll));
-    assert_eq!(cluster.elect(), 3);
+    let mut cluster = Cluster::with(3, |builder| builder.election(ElectionKind::AskAll));
+    assert_eq!(cluster.elect().0, 3);
     cluster.commit(3, "a");
     cluster.crash(3);
-    assert_eq!(cluster.elect(), 2);
+    assert_eq!(cluster.elect().0, 2);
     cluster.commit(2, "b");
-    cluster.start(n(3));
+    cluster.restart(n(3));
     cluster.run(ms(2_000));
-    assert_eq!(cluster.commands(3), "a b");
-    assert_eq!(cluster.leader(), Some(2));
+    assert_eq!(cluster.applied(3), "a b");
+    assert_eq!(cluster.leader(), Some(n(2)));
 }
 
 #[test]
 fn ask_all_ends_when_all_voters_have_answered() {
-    let mut cluster = Cluster::with(5, 0, |builder| builder.election(ElectionKind::AskAll));
+    let mut cluster = Cluster::with(5, |builder| builder.election(ElectionKind::AskAll));
     cluster.latency = ms(1);
     let first = cluster.wait("a leader", |cluster| cluster.leader().is_some());
     cluster.crash(5);
@@ -272,14 +266,14 @@ fn ask_all_ends_when_all_voters_have_answered() {
 /// An answer that arrives after the next question does not count, so the interval must grow.
 #[test]
 fn ask_all_elects_a_leader_over_slow_links() {
-    let mut cluster = Cluster::with(3, 0, |builder| builder.election(ElectionKind::AskAll));
+    let mut cluster = Cluster::with(3, |builder| builder.election(ElectionKind::AskAll));
     cluster.latency = ms(150);
-    assert_eq!(cluster.elect(), 3);
+    assert_eq!(cluster.elect().0, 3);
 }
 
 #[test]
 fn a_server_with_most_of_the_weight_is_a_quorum() {
-    let mut cluster = Cluster::with(3, 0, |builder| {
+    let mut cluster = Cluster::with(3, |builder| {
         let weights = [(n(1), 3), (n(2), 1), (n(3), 1)];
         let quorum = Quorum::weighted_majority(weights).unwrap();
         builder.quorums(RaftQuorums::same(&quorum).unwrap())
@@ -294,22 +288,22 @@ fn a_server_with_most_of_the_weight_is_a_quorum() {
     );
     cluster.crash(2);
     cluster.crash(3);
-    cluster.start(n(1));
-    assert_eq!(cluster.elect(), 1);
+    cluster.restart(n(1));
+    assert_eq!(cluster.elect().0, 1);
     cluster.commit(1, "a");
-    assert_eq!(cluster.commands(1), "a");
+    assert_eq!(cluster.applied(1), "a");
 }
 
 /// There are three groups of three voters. A quorum is a majority in each of two groups.
 #[test]
 fn hierarchical_quorums_need_a_majority_of_groups() {
-    let mut cluster = Cluster::off(9, 0, |builder| {
+    let mut cluster = Cluster::off(1..=9, [], |builder| {
         let groups = [[1, 2, 3], [4, 5, 6], [7, 8, 9]].map(|group| group.map(n));
         let quorum = Quorum::hierarchical(groups).unwrap();
         builder.quorums(RaftQuorums::same(&quorum).unwrap())
     });
     for id in [1, 2, 3, 4, 7] {
-        cluster.start(n(id));
+        cluster.restart(n(id));
     }
     cluster.run(ms(3_000));
     assert_eq!(
@@ -319,12 +313,12 @@ fn hierarchical_quorums_need_a_majority_of_groups() {
     );
     cluster.crash(3);
     cluster.crash(7);
-    cluster.start(n(5));
+    cluster.restart(n(5));
     cluster.elect();
     let leader = cluster.leader().unwrap();
     cluster.commit(leader, "a");
     assert_eq!(
-        cluster.commands(1),
+        cluster.applied(1),
         "a",
         "four of nine voters have a majority in two groups"
     );

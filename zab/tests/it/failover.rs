@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::cluster::{Cluster, ms, n};
+use crate::cluster::{Actions, Cluster, ms, n};
 
 /// The default configuration.
 const SYNC_LIMIT: Duration = ms(1_000);
@@ -15,7 +15,7 @@ const LATENCIES: [Duration; 3] = [Duration::from_micros(100), ms(1), ms(10)];
 fn running(voters: u64, latency: Duration) -> (Cluster, u64) {
     let mut cluster = Cluster::new(voters);
     cluster.latency = latency;
-    let leader = cluster.elect();
+    let leader = cluster.elect().0;
     cluster.commit(leader, "a b c");
     cluster.run(ms(500));
     (cluster, leader)

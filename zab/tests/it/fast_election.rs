@@ -8,7 +8,7 @@ use synod_core::{Instant, Machine, NodeId};
 use synod_zab::{Body, ConfigBuilder, Epoch, Notification, PeerState, Session, Vote};
 
 use crate::cluster::ms;
-use crate::solo::{Solo, at, history, looking, standing, vote};
+use crate::solo::{Peers, Solo, at, history, looking, standing, vote};
 
 const NANO: Duration = Duration::from_nanos(1);
 
@@ -208,7 +208,7 @@ fn an_election_waits_for_better_votes_for_the_finalise_wait() {
     solo.say(4, looking(1, vote(4)));
     let agreed = solo.now;
     solo.wait(ms(150));
-    assert_eq!(solo.zab.deadline().unwrap().at, agreed + ms(200));
+    assert_eq!(solo.machine.deadline().unwrap().at, agreed + ms(200));
     solo.wait(ms(50) - NANO);
     assert_eq!(joins(&mut solo), []);
     solo.wait(NANO);
@@ -221,7 +221,7 @@ pub(crate) fn gaps(solo: &mut Solo, count: usize) -> Vec<u128> {
     let mut last: Instant = solo.now;
     while gaps.len() < count {
         solo.take();
-        let at = solo.zab.deadline().unwrap().at;
+        let at = solo.machine.deadline().unwrap().at;
         solo.now = at;
         solo.wait(Duration::ZERO);
         if !solo.take().is_empty() {
@@ -297,7 +297,7 @@ fn the_end_of_a_pause_is_a_deadline() {
     let round = solo.round();
     solo.say(2, standing(round, vote(3), PeerState::Following));
     solo.say(3, standing(round, vote(3), PeerState::Leading));
-    assert_eq!(solo.zab.deadline().unwrap().at, began + ms(50));
+    assert_eq!(solo.machine.deadline().unwrap().at, began + ms(50));
     solo.wait(ms(50));
     assert_eq!(joins(&mut solo), [3]);
 }

@@ -12,7 +12,7 @@ use synod_zab::{Body, ConfigBuilder, Epoch, PeerState, Session, SnapshotChunk};
 
 use crate::cluster::ms;
 use crate::solo::{
-    Solo, acks, at, diff, entries, looking, new_epoch, new_leader, propose, standing, vote,
+    Peers, Solo, acks, at, diff, entries, looking, new_epoch, new_leader, propose, standing, vote,
 };
 
 const NANO: Duration = Duration::from_nanos(1);
@@ -160,7 +160,7 @@ fn a_leader_is_followed_only_after_it_was_acknowledged() {
     let session = solo.join();
     solo.accept(session, 1);
     assert_eq!(solo.status().role, Role::Candidate);
-    let early = solo.zab.read(solo.now, ReadLevel::Linearizable);
+    let early = solo.machine.read(solo.now, ReadLevel::Linearizable);
     assert_eq!(early.unwrap_err().refusal, Refusal::NoLeader);
     solo.say(3, diff(session, LogPosition::START));
     solo.say(3, Body::UpToDate { session });
@@ -228,7 +228,7 @@ fn entries_that_are_truncated_at_once_are_not_durable() {
     ];
     for body in told {
         let envelope = solo.envelope(3, body);
-        solo.zab.step(solo.now, envelope);
+        solo.machine.step(solo.now, envelope);
     }
     solo.settle();
     let status = solo.status();
@@ -240,7 +240,7 @@ fn a_follower_leaves_a_silent_leader_at_the_sync_limit() {
     let (mut solo, session) = Solo::following(|builder| builder);
     solo.wait(ms(300));
     solo.say(3, ping(session, 0, 0));
-    let wake = solo.zab.deadline().unwrap();
+    let wake = solo.machine.deadline().unwrap();
     assert_eq!((wake.at, wake.why), (solo.now + ms(1_000), "silent leader"));
     solo.wait(ms(1_000) - NANO);
     assert!(!leaves(&mut solo, session));
@@ -315,7 +315,7 @@ fn messages_of_other_sessions_are_dropped() {
     astray.to = NodeId(2);
     for envelope in [old, astray] {
         let before = solo.status().dropped_messages;
-        solo.hear(envelope);
+        solo.deliver(envelope);
         assert_eq!(solo.status().dropped_messages, before + 1);
     }
     solo.say(3, Body::Leave { session: earlier });

@@ -1,10 +1,10 @@
 //! Proposals that a follower forwards to its leader.
 
+use synod_core::Refusal;
 use synod_core::replicated_log::LogLimits;
-use synod_core::{Refusal, ReplicatedLog};
 use synod_zab::Body;
 
-use crate::cluster::{Cluster, ms, n};
+use crate::cluster::{Actions, Cluster, ms, n};
 
 #[test]
 fn a_follower_forwards_proposals_and_reports_their_outcome() {
@@ -14,7 +14,7 @@ fn a_follower_forwards_proposals_and_reports_their_outcome() {
     let tickets = ["a", "b", "c"].map(|command| cluster.propose(1, command).unwrap());
     cluster.run(ms(2));
     for (ticket, index) in tickets.into_iter().zip(1..) {
-        assert_eq!(cluster.outcome(1, ticket), [format!("committed i{index}")]);
+        assert_eq!(cluster.outcome(1, ticket), format!("committed i{index}"));
     }
     let request = |(_, body): &&(_, Body)| matches!(body, Body::Request { .. });
     assert_eq!(
@@ -26,7 +26,7 @@ fn a_follower_forwards_proposals_and_reports_their_outcome() {
 
 #[test]
 fn a_follower_that_does_not_forward_names_the_leader() {
-    let mut cluster = Cluster::with(3, 0, |builder| builder.forward_proposals(false));
+    let mut cluster = Cluster::with(3, |builder| builder.forward_proposals(false));
     let early = cluster.propose(1, "a").unwrap_err();
     assert_eq!((early.refusal, early.leader), (Refusal::NoLeader, None));
     cluster.elect();
@@ -45,24 +45,24 @@ fn the_outcome_is_unknown_after_a_crash_of_the_leader() {
     cluster.until(|sent| matches!(sent.message.body, Body::Request { .. }));
     cluster.crash(3);
     cluster.elect();
-    assert_eq!(cluster.outcome(1, ticket), ["unknown"]);
+    assert_eq!(cluster.outcome(1, ticket), "unknown");
 }
 
 #[test]
 fn forwarded_proposals_time_out() {
-    let mut cluster = Cluster::with(3, 0, |builder| builder.request_timeout(ms(300)));
+    let mut cluster = Cluster::with(3, |builder| builder.request_timeout(ms(300)));
     cluster.elect();
     cluster.held = vec![(n(1), n(3))];
     let ticket = cluster.propose(1, "a").unwrap();
     cluster.run(ms(299));
-    assert_eq!(cluster.outcome(1, ticket), [""; 0]);
+    assert_eq!(cluster.outcome(1, ticket), "");
     cluster.run(ms(2));
-    assert_eq!(cluster.outcome(1, ticket), ["unknown"]);
+    assert_eq!(cluster.outcome(1, ticket), "unknown");
 }
 
 #[test]
 fn a_leader_applies_its_own_limits_to_forwarded_proposals() {
-    let mut cluster = Cluster::with(3, 0, |builder| {
+    let mut cluster = Cluster::with(3, |builder| {
         // Only the leader has the small limit.
         if builder.clone().build().unwrap().id() != n(3) {
             return builder;
@@ -76,6 +76,6 @@ fn a_leader_applies_its_own_limits_to_forwarded_proposals() {
     let ticket = cluster.propose(1, "long").unwrap();
     cluster.run(ms(1));
     let refused = "refused: the command has 4 bytes, the limit is 3";
-    assert_eq!(cluster.outcome(1, ticket), [refused]);
-    assert_eq!(cluster.zab(3).status().last, crate::cluster::i(0));
+    assert_eq!(cluster.outcome(1, ticket), refused);
+    assert_eq!(cluster.status(3).last, crate::cluster::i(0));
 }

@@ -6,21 +6,13 @@ use synod_core::replicated_log::{
     Entries, Entry, LogPosition, LogRecord, MemoryLog, SnapshotId, SnapshotMeta,
 };
 use synod_core::{Decode, Encode, Machine, ReplicatedLog as _};
+use synod_testkit::formats::{self, hex, u};
 use synod_zab::{
     Body, Config, Epoch, ForwardOutcome, ForwardRefusal, History, Membership, Message,
     Notification, PeerState, Proposal, Round, Session, SnapshotChunk, Vote, Zab,
 };
 
 use crate::cluster::{i, n};
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-/// Returns a number of eight bytes, in little-endian order.
-fn u(value: u8) -> String {
-    format!("{value:02x}00000000000000")
-}
 
 /// Returns several numbers.
 fn us<const N: usize>(values: [u8; N]) -> String {
@@ -46,32 +38,8 @@ const fn snapshot() -> SnapshotId {
 
 /// The introduction of a node.
 fn introduction() -> (Body, String) {
-    let mut starts = synod_core::replication::StorageStarts::default();
-    starts.begin(5);
-    starts.begin(6);
-    let said = synod_core::replication::Introduction {
-        storage: StorageId(7),
-        starts,
-        cluster: Some(synod_core::replication::ClusterRecord {
-            key: synod_core::machine::ClusterKey(9),
-            proposed: synod_core::replicated_log::Stamp { number: 3, node: 1 },
-            is_final: true,
-        }),
-        follows: None,
-        known: Some(synod_core::replication::KnownStorage {
-            storage: StorageId(8),
-            start: synod_core::replication::StorageStart {
-                number: 1,
-                token: 4,
-            },
-        }),
-    };
-    let starts = format!("{}02000000{}{}", u(2), u(5), u(6));
-    let cluster = format!("01{}{}{}0100", u(9), u(3), u(1));
-    let known = format!("01{}{}{}", u(8), u(1), u(4));
-    let command = format!("{}{starts}{cluster}{known}", u(7));
-    let bytes = format!("0f{}ffffffffffffffff0100000058000000{command}", u(0));
-    (Body::introduction(&said), bytes)
+    let (said, bytes) = formats::introduction();
+    (Body::introduction(&said), format!("0f{bytes}"))
 }
 
 fn elections() -> Vec<(Body, String)> {

@@ -2,10 +2,10 @@
 
 use proptest::prelude::*;
 use synod_core::replicated_log::LogLimits;
-use synod_core::{Machine, NodeId, ReadLevel, ReplicatedLog};
+use synod_core::{Machine, NodeId, ReadLevel};
 use synod_zab::{Body, ConfigBuilder, Notification, PeerState, Session, Vote};
 
-use crate::cluster::{Cluster, ms, n};
+use crate::cluster::{Actions, Cluster, ms, n};
 use crate::codec::any_body;
 
 fn small(builder: ConfigBuilder) -> ConfigBuilder {
@@ -21,6 +21,7 @@ fn small(builder: ConfigBuilder) -> ConfigBuilder {
 /// it, was elected, or leads with node 1 as its follower.
 fn among(part: u8) -> Cluster {
     let mut cluster = Cluster::alone(2, 3, small);
+    cluster.protocol.may_stop = true;
     let leader = match part {
         0 => return cluster,
         1 | 2 => 3,
@@ -62,7 +63,7 @@ fn follow(cluster: &mut Cluster) {
     cluster.say(3, 2, Body::Diff { session, to });
     cluster.say(3, 2, Body::NewLeader { session, base });
     cluster.say(3, 2, Body::UpToDate { session });
-    assert_eq!(cluster.zab(2).status().leader, Some(n(3)));
+    assert_eq!(cluster.status(2).leader, Some(n(3)));
 }
 
 /// Returns the last session that node 2 has opened.
@@ -91,7 +92,7 @@ fn establish(cluster: &mut Cluster) {
     };
     cluster.say(1, 2, Body::AckEpoch(Box::new(history)));
     cluster.say(1, 2, Body::AckLeader { session });
-    assert_eq!(cluster.leader(), Some(2));
+    assert_eq!(cluster.leader(), Some(n(2)));
 }
 
 /// Replaces the session in a message by the current one. The node drops nearly all messages with another session at
@@ -140,13 +141,13 @@ proptest! {
                 3 => drop(cluster.read(2, ReadLevel::Linearizable)),
                 4 => {
                     let now = cluster.now;
-                    cluster.zab(2).tick(now);
+                    cluster.machine(2).tick(now);
                 }
-                5 => cluster.join(n(2), from),
+                5 => cluster.connect(n(2), from),
                 _ => {}
             }
             cluster.settle();
         }
-        drop(cluster.zab(2).status());
+        drop(cluster.status(2));
     }
 }

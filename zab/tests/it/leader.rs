@@ -8,7 +8,7 @@ use synod_core::{Change, LogIndex, Machine, NodeId, ReadLevel, Refusal, Replicat
 use synod_zab::{Body, Epoch, Session};
 
 use crate::cluster::ms;
-use crate::solo::{Solo, ack, at, history, proposals};
+use crate::solo::{Peers, Solo, ack, at, history, proposals};
 
 const NANO: Duration = Duration::from_nanos(1);
 
@@ -56,7 +56,7 @@ fn a_leader_is_established_after_its_own_history_is_durable() {
     );
     assert_eq!(solo.status().role, Role::Candidate);
     assert!(solo.propose("early").is_none());
-    let early = solo.zab.read(solo.now, ReadLevel::Linearizable);
+    let early = solo.machine.read(solo.now, ReadLevel::Linearizable);
     assert_eq!(early.unwrap_err().refusal, Refusal::NoLeader);
     solo.settle();
     assert_eq!(solo.status().role, Role::Leader);
@@ -212,7 +212,7 @@ fn acknowledgements_of_unsent_entries_are_dropped() {
 
 fn change(solo: &mut Solo, voters: &[u64]) -> Result<Ticket, Refusal> {
     let voters = voters.iter().copied().map(NodeId).collect();
-    let changed = solo.zab.reconfigure(solo.now, Change::Voters(voters));
+    let changed = solo.machine.reconfigure(solo.now, Change::Voters(voters));
     changed.map_err(|rejected| rejected.refusal)
 }
 
@@ -259,7 +259,7 @@ fn a_commit_is_announced_after_the_commit_delay() {
     solo.take();
     solo.say(2, ack(1, 1, 0));
     assert_eq!(solo.status().committed, LogIndex(1));
-    assert_eq!(solo.zab.deadline().unwrap().at, solo.now + ms(3));
+    assert_eq!(solo.machine.deadline().unwrap().at, solo.now + ms(3));
     solo.wait(ms(3) - NANO);
     assert_eq!(proposals(&solo.take(), 2), []);
     solo.wait(NANO);
@@ -398,7 +398,10 @@ fn a_follower_that_leaves_is_removed() {
 fn a_read_is_confirmed_by_a_round_that_began_after_it() {
     let mut solo = Solo::leading(|builder| builder);
     let read = |solo: &mut Solo| {
-        let ticket = solo.zab.read(solo.now, ReadLevel::Linearizable).unwrap();
+        let ticket = solo
+            .machine
+            .read(solo.now, ReadLevel::Linearizable)
+            .unwrap();
         solo.pump();
         ticket
     };

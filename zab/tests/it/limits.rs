@@ -6,7 +6,7 @@ use synod_core::replicated_log::{Entry, LogLimits};
 use synod_core::{LogIndex, Refusal, ReplicatedLog, Role};
 use synod_zab::{Body, ConfigBuilder, ForwardOutcome, ForwardRefusal, Session};
 
-use crate::solo::{Solo, ack, proposals};
+use crate::solo::{Peers, Solo, ack, proposals};
 
 /// The weight of a command of ten bytes.
 const TEN: usize = 10 + Entry::OVERHEAD;
@@ -32,10 +32,10 @@ fn two() -> LogLimits {
 fn a_leader_accepts_exactly_its_limit() {
     let mut solo = Solo::leading(with(two()));
     for _ in 0..2 {
-        solo.zab.propose(solo.now, ten()).unwrap();
+        solo.machine.propose(solo.now, ten()).unwrap();
     }
     assert_eq!(solo.status().uncommitted_bytes, 2 * TEN);
-    let busy = solo.zab.propose(solo.now, Bytes::new()).unwrap_err();
+    let busy = solo.machine.propose(solo.now, Bytes::new()).unwrap_err();
     assert!(matches!(busy.refusal, Refusal::Busy { limit, .. } if limit == 2 * TEN));
     solo.settle();
     solo.say(2, ack(1, 1, 0));
@@ -44,8 +44,8 @@ fn a_leader_accepts_exactly_its_limit() {
         TEN,
         "one of two commands is committed"
     );
-    solo.zab.propose(solo.now, ten()).unwrap();
-    solo.zab.propose(solo.now, Bytes::new()).unwrap_err();
+    solo.machine.propose(solo.now, ten()).unwrap();
+    solo.machine.propose(solo.now, Bytes::new()).unwrap_err();
 }
 
 /// Forwards commands of these lengths to a leader, and returns the outcome.
@@ -98,9 +98,9 @@ fn a_leader_accepts_exactly_its_limit_of_forwarded_commands() {
 fn a_follower_forwards_exactly_its_limit_before_an_answer() {
     let (mut solo, _) = Solo::following(with(two()));
     for _ in 0..2 {
-        solo.zab.propose(solo.now, ten()).unwrap();
+        solo.machine.propose(solo.now, ten()).unwrap();
     }
-    let busy = solo.zab.propose(solo.now, Bytes::new()).unwrap_err();
+    let busy = solo.machine.propose(solo.now, Bytes::new()).unwrap_err();
     assert!(matches!(busy.refusal, Refusal::Busy { limit, .. } if limit == 2 * TEN));
 }
 
@@ -115,8 +115,8 @@ fn the_longest_command_is_accepted_if_nothing_else_is_pending() {
     };
     let long = Bytes::from_static(&[7; 100]);
     let mut solo = Solo::leading(with(tight.clone()));
-    solo.zab.propose(solo.now, long).unwrap();
-    let busy = solo.zab.propose(solo.now, Bytes::new()).unwrap_err();
+    solo.machine.propose(solo.now, long).unwrap();
+    let busy = solo.machine.propose(solo.now, Bytes::new()).unwrap_err();
     assert!(matches!(busy.refusal, Refusal::Busy { .. }));
     let mut solo = Solo::leading(with(tight));
     let taken = ForwardOutcome::Accepted(LogIndex(1));
@@ -182,7 +182,7 @@ fn bytes_in_flight_are_limited() {
         ..LogLimits::default()
     }));
     for count in 1..=3 {
-        solo.zab.propose(solo.now, ten()).unwrap();
+        solo.machine.propose(solo.now, ten()).unwrap();
         solo.settle();
         let sent = proposals(&solo.take(), 2).len();
         assert_eq!(sent, usize::from(count < 3), "command {count}");

@@ -7,7 +7,7 @@ use synod_core::{Change, Refusal, ReplicatedLog, Role};
 use synod_quorum::{Quorum, RaftQuorums};
 use synod_zab::{Body, ElectionKind, Epoch, Session};
 
-use crate::cluster::{Cluster, ms, n};
+use crate::cluster::{Actions, Cluster, ms, n};
 
 fn voters(ids: &[u64]) -> Change {
     Change::Voters(ids.iter().map(|id| n(*id)).collect())
@@ -15,7 +15,7 @@ fn voters(ids: &[u64]) -> Change {
 
 fn change(cluster: &mut Cluster, leader: u64, change: Change) -> Result<Ticket, Refusal> {
     let now = cluster.now;
-    let changed = cluster.zab(leader).reconfigure(now, change);
+    let changed = cluster.machine(leader).reconfigure(now, change);
     cluster.run(ms(100));
     changed.map_err(|rejected| rejected.refusal)
 }
@@ -25,10 +25,10 @@ fn grown() -> Cluster {
     let mut cluster = Cluster::new(3);
     cluster.elect();
     cluster.commit(3, "a");
-    cluster.start(n(4));
+    cluster.restart(n(4));
     change(&mut cluster, 3, Change::AddLearner(n(4))).unwrap();
     cluster.run(ms(1_000));
-    assert_eq!(cluster.commands(4), "a");
+    assert_eq!(cluster.applied(4), "a");
     cluster
 }
 
@@ -36,17 +36,17 @@ fn grown() -> Cluster {
 fn a_learner_becomes_a_voter_and_a_voter_is_removed() {
     let mut cluster = grown();
     change(&mut cluster, 3, voters(&[1, 3, 4])).unwrap();
-    assert_eq!(cluster.zab(4).status().role, Role::Follower);
-    assert_eq!(cluster.zab(2).status().role, Role::Learner);
+    assert_eq!(cluster.status(4).role, Role::Follower);
+    assert_eq!(cluster.status(2).role, Role::Learner);
     change(&mut cluster, 3, Change::RemoveLearner(n(2))).unwrap();
     cluster.crash(1);
     cluster.commit(3, "b");
-    assert_eq!(cluster.commands(4), "a b", "3 and 4 are a majority");
+    assert_eq!(cluster.applied(4), "a b", "3 and 4 are a majority");
     cluster.run(ms(5_000));
-    assert_eq!(cluster.commands(2), "a", "a removed node receives nothing");
+    assert_eq!(cluster.applied(2), "a", "a removed node receives nothing");
     assert_eq!(
         cluster.leader(),
-        Some(3),
+        Some(n(3)),
         "a removed node does not disturb the leader"
     );
 }
@@ -55,26 +55,26 @@ fn a_learner_becomes_a_voter_and_a_voter_is_removed() {
 fn a_removed_leader_is_replaced() {
     let mut cluster = grown();
     change(&mut cluster, 3, voters(&[1, 2, 4])).unwrap();
-    let leader = cluster.elect();
+    let leader = cluster.elect().0;
     assert_ne!(leader, 3);
     cluster.commit(leader, "b");
     cluster.run(ms(1_500));
-    assert_eq!(cluster.zab(3).status().role, Role::Learner);
-    assert_eq!(cluster.commands(3), "a b");
+    assert_eq!(cluster.status(3).role, Role::Learner);
+    assert_eq!(cluster.applied(3), "a b");
 }
 
 /// Until the change is committed, both sets of voters decide.
 #[test]
 pub(crate) fn a_change_of_the_voters_needs_quorums_of_both_sets() {
     let mut cluster = grown();
-    cluster.start(n(5));
+    cluster.restart(n(5));
     change(&mut cluster, 3, Change::AddLearner(n(5))).unwrap();
     cluster.run(ms(1_000));
     cluster.stuck = vec![n(1), n(2)];
     let ticket = change(&mut cluster, 3, voters(&[3, 4, 5])).unwrap();
     assert_eq!(
         cluster.outcome(3, ticket),
-        [""; 0],
+        "",
         "of the old voters, only node 3 has written it"
     );
     let second = change(&mut cluster, 3, voters(&[3]));
@@ -84,15 +84,15 @@ pub(crate) fn a_change_of_the_voters_needs_quorums_of_both_sets() {
     );
     cluster.stuck = vec![n(2)];
     cluster.run(ms(100));
-    assert_eq!(
-        cluster.outcome(3, ticket).len(),
-        1,
+    assert_ne!(
+        cluster.outcome(3, ticket),
+        "",
         "node 1 completes the quorum of the old voters"
     );
     cluster.stuck = vec![n(1), n(2)];
     cluster.run(ms(1));
     cluster.commit(3, "b");
-    assert_eq!(cluster.commands(4), "a b");
+    assert_eq!(cluster.applied(4), "a b");
 }
 
 /// The leader crashes when only one other node has written the change.
@@ -101,17 +101,20 @@ fn the_next_leader_completes_a_change_of_the_voters() {
     let mut cluster = grown();
     cluster.stuck = vec![n(1), n(3)];
     let now = cluster.now;
-    cluster.zab(3).reconfigure(now, voters(&[1, 2, 4])).unwrap();
+    cluster
+        .machine(3)
+        .reconfigure(now, voters(&[1, 2, 4]))
+        .unwrap();
     cluster.run(ms(10));
     cluster.crash(3);
     cluster.stuck.clear();
-    let leader = cluster.elect();
+    let leader = cluster.elect().0;
     cluster.run(ms(10));
-    let status = cluster.zab(leader).status();
+    let status = cluster.status(leader);
     let voters = BTreeSet::from_iter(status.voters);
     assert_eq!(voters, BTreeSet::from([n(1), n(2), n(4)]));
     cluster.commit(leader, "b");
-    assert_eq!(cluster.commands(4), "a b");
+    assert_eq!(cluster.applied(4), "a b");
 }
 
 #[test]
@@ -122,19 +125,19 @@ fn the_quorum_system_can_change() {
     let heavy = Quorum::weighted_majority(weights).unwrap();
     let now = cluster.now;
     let phases = RaftQuorums::same(&heavy).unwrap();
-    cluster.zab(3).reconfigure_quorums(now, phases).unwrap();
+    cluster.machine(3).reconfigure_quorums(now, phases).unwrap();
     cluster.run(ms(10));
     cluster.crash(1);
     cluster.crash(2);
     cluster.commit(3, "a");
     cluster.run(ms(2_000));
     assert_eq!(
-        (cluster.leader(), cluster.commands(3)),
-        (Some(3), "a".into())
+        (cluster.leader(), cluster.applied(3)),
+        (Some(n(3)), "a".into())
     );
     let now = cluster.now;
     let stranger = RaftQuorums::majority([n(3), n(9)]).unwrap();
-    let refused = cluster.zab(3).reconfigure_quorums(now, stranger);
+    let refused = cluster.machine(3).reconfigure_quorums(now, stranger);
     let text = refused.unwrap_err().refusal.to_string();
     assert_eq!(text, "n9 must be a learner before it votes");
 }
@@ -164,26 +167,26 @@ fn invalid_and_blocking_changes_are_refused() {
 #[test]
 fn a_node_that_missed_a_change_of_all_voters_finds_the_new_ones() {
     for kind in [ElectionKind::Fast, ElectionKind::AskAll] {
-        let mut cluster = Cluster::with(3, 0, move |builder| builder.election(kind));
+        let mut cluster = Cluster::with(3, move |builder| builder.election(kind));
         cluster.elect();
         cluster.commit(3, "a");
         for id in 4..=6 {
-            cluster.start(n(id));
+            cluster.restart(n(id));
             change(&mut cluster, 3, Change::AddLearner(n(id))).unwrap();
         }
         cluster.run(ms(1_500));
         cluster.crash(1);
         change(&mut cluster, 3, voters(&[4, 5, 6])).unwrap();
-        let leader = cluster.elect();
+        let leader = cluster.elect().0;
         assert!(leader > 3);
         cluster.run(ms(1_500));
         cluster.crash(2);
         cluster.crash(3);
         cluster.commit(leader, "b");
-        cluster.start(n(1));
+        cluster.restart(n(1));
         cluster.run(ms(3_000));
-        assert_eq!(cluster.commands(1), "a b");
-        assert_eq!(cluster.zab(1).status().role, Role::Learner);
+        assert_eq!(cluster.applied(1), "a b");
+        assert_eq!(cluster.status(1).role, Role::Learner);
     }
 }
 
@@ -192,12 +195,12 @@ fn a_node_that_missed_a_change_of_all_voters_finds_the_new_ones() {
 fn a_non_member_that_asks_during_the_election_is_not_synchronised() {
     let mut cluster = grown();
     (1..=4).for_each(|id| cluster.crash(id));
-    cluster.start(n(3));
-    cluster.join(n(3), n(9));
+    cluster.restart(n(3));
+    cluster.connect(n(3), n(9));
     let (session, accepted) = (Session(1), Epoch::START);
     cluster.say(9, 3, Body::Join { session, accepted });
-    cluster.start(n(2));
-    assert_eq!(cluster.elect(), 3);
+    cluster.restart(n(2));
+    assert_eq!(cluster.elect().0, 3);
     let sent = cluster.said(3, 0);
     assert!(sent.contains(&(n(9), Body::Leave { session })));
     let is_epoch = |body: &Body| matches!(body, Body::NewEpoch { .. });

@@ -5,7 +5,7 @@ use synod_core::replication::IdentitySource;
 use synod_core::{Change, Refusal, ReplicatedLog};
 
 use crate::cluster::{Cluster, ms, n};
-use crate::solo::Solo;
+use crate::solo::{Peers, Solo};
 
 fn voters(ids: &[u64]) -> Change {
     Change::Voters(ids.iter().copied().map(n).collect())
@@ -13,15 +13,15 @@ fn voters(ids: &[u64]) -> Change {
 
 fn change(cluster: &mut Cluster, change: Change) -> Result<(), Refusal> {
     let now = cluster.now;
-    let outcome = cluster.zab(3).reconfigure(now, change);
+    let outcome = cluster.machine(3).reconfigure(now, change);
     cluster.run(ms(200));
     outcome.map(drop).map_err(|rejected| rejected.refusal)
 }
 
 /// Node 3 leads. Node 4 is a learner that has never started.
 fn cluster() -> Cluster {
-    let mut cluster = Cluster::with(3, 0, |builder| builder.identities(IdentitySource::Seed));
-    assert_eq!(cluster.elect(), 3);
+    let mut cluster = Cluster::with(3, |builder| builder.identities(IdentitySource::Seed));
+    assert_eq!(cluster.elect().0, 3);
     change(&mut cluster, Change::AddLearner(n(4))).unwrap();
     cluster
 }
@@ -29,15 +29,15 @@ fn cluster() -> Cluster {
 /// Node 1 is down when node 4 becomes one of the voters `new`. Returns whether node 4 refuses an empty node 1 afterwards.
 fn refuses_empty_disk(mut cluster: Cluster, new: &[u64]) -> bool {
     cluster.crash(1);
-    cluster.start(n(4));
+    cluster.restart(n(4));
     cluster.run(ms(1_000));
     change(&mut cluster, voters(new)).unwrap();
     cluster.crash(2);
     cluster.crash(3);
-    cluster.servers.get_mut(&n(1)).unwrap().image = MemoryLog::new();
-    cluster.start(n(1));
+    cluster.node_mut(n(1)).disk = MemoryLog::new();
+    cluster.restart(n(1));
     cluster.run(ms(200));
-    format!("{:?}", cluster.server(4).events).contains("Amnesia")
+    format!("{:?}", cluster.node(4).events).contains("Amnesia")
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn a_silent_link_does_not_prevent_the_names() {
     let mut cluster = cluster();
     change(&mut cluster, Change::AddLearner(n(5))).unwrap();
     cluster.held.push((n(5), n(3)));
-    cluster.start(n(5));
+    cluster.restart(n(5));
     assert!(refuses_empty_disk(cluster, &[1, 3, 4]));
 }
 
@@ -64,6 +64,9 @@ fn a_learner_that_the_leader_has_never_met_is_not_promoted() {
 #[test]
 fn the_voters_do_not_change_while_an_earlier_version_follows() {
     let mut solo = Solo::leading(|builder| builder.identities(IdentitySource::Seed));
-    let rejected = solo.zab.reconfigure(solo.now, voters(&[2, 3])).unwrap_err();
+    let rejected = solo
+        .machine
+        .reconfigure(solo.now, voters(&[2, 3]))
+        .unwrap_err();
     assert!(rejected.to_string().contains("upgrade it first"));
 }

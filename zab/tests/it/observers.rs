@@ -1,29 +1,29 @@
 //! Observers: they receive committed entries, and their votes and acknowledgements do not count.
 
-use synod_core::{ReplicatedLog, Role};
+use synod_core::Role;
 use synod_zab::{Body, ElectionKind};
 
-use crate::cluster::{Cluster, i, ms, n};
+use crate::cluster::{Actions, Cluster, i, ms, n};
 
 #[test]
 fn an_observer_delivers_committed_entries() {
-    let mut cluster = Cluster::with(3, 1, |builder| builder);
+    let mut cluster = Cluster::observed(3, 1, |builder| builder);
     cluster.elect();
     cluster.commit(3, "a b");
-    assert_eq!(cluster.commands(4), "a b");
-    assert_eq!(cluster.zab(4).status().role, Role::Learner);
+    assert_eq!(cluster.applied(4), "a b");
+    assert_eq!(cluster.status(4).role, Role::Learner);
     let ticket = cluster.propose(4, "c").unwrap();
     cluster.run(ms(2));
-    assert_eq!(cluster.outcome(4, ticket), ["committed i3"]);
+    assert_eq!(cluster.outcome(4, ticket), "committed i3");
     cluster.crash(3);
     cluster.elect();
     cluster.commit(2, "d");
-    assert_eq!(cluster.commands(4), "a b c d");
+    assert_eq!(cluster.applied(4), "a b c d");
 }
 
 #[test]
 pub(crate) fn an_observer_receives_committed_entries_only() {
-    let mut cluster = Cluster::with(3, 2, |builder| builder);
+    let mut cluster = Cluster::observed(3, 2, |builder| builder);
     cluster.elect();
     cluster.commit(3, "a");
     cluster.stuck = vec![n(1), n(2)];
@@ -35,27 +35,27 @@ pub(crate) fn an_observer_receives_committed_entries_only() {
     let observers = told.iter().filter(|(to, _)| *to > n(3));
     assert_eq!(observers.filter(|(_, body)| carries(body)).count(), 0);
     assert_eq!(
-        cluster.zab(3).status().committed,
+        cluster.status(3).committed,
         i(1),
         "three of five nodes have written it, but only one of three voters"
     );
     cluster.stuck.clear();
     cluster.run(ms(1));
-    assert_eq!(cluster.commands(5), "a b");
+    assert_eq!(cluster.applied(5), "a b");
 }
 
 #[test]
 fn observers_do_not_elect() {
-    let mut cluster = Cluster::with(3, 3, |builder| builder);
+    let mut cluster = Cluster::observed(3, 3, |builder| builder);
     cluster.elect();
     cluster.crash(1);
     cluster.crash(2);
     cluster.run(ms(5_000));
     assert_eq!(cluster.leader(), None);
     for id in 4..=6 {
-        assert_eq!(cluster.zab(id).status().role, Role::Learner, "n{id}");
+        assert_eq!(cluster.status(id).role, Role::Learner, "n{id}");
     }
-    cluster.start(n(1));
+    cluster.restart(n(1));
     cluster.elect();
 }
 
@@ -63,20 +63,20 @@ fn observers_do_not_elect() {
 #[test]
 fn an_observer_of_a_suspended_leader_finds_the_next_one() {
     for kind in [ElectionKind::Fast, ElectionKind::AskAll] {
-        let mut cluster = Cluster::with(3, 1, move |builder| builder.election(kind));
+        let mut cluster = Cluster::observed(3, 1, move |builder| builder.election(kind));
         cluster.elect();
         cluster.commit(3, "a");
         cluster.hung = vec![n(3)];
-        cluster.part(n(3), n(4));
-        cluster.part(n(2), n(4));
-        cluster.part(n(1), n(4));
-        assert_eq!(cluster.elect(), 2);
+        cluster.disconnect(n(3), n(4));
+        cluster.disconnect(n(2), n(4));
+        cluster.disconnect(n(1), n(4));
+        assert_eq!(cluster.elect().0, 2);
         cluster.commit(2, "b");
         cluster.hung.clear();
-        cluster.join(n(3), n(4));
-        cluster.join(n(2), n(4));
-        cluster.join(n(1), n(4));
-        let found = cluster.wait("the next one", |cluster| cluster.commands(4) == "a b");
+        cluster.connect(n(3), n(4));
+        cluster.connect(n(2), n(4));
+        cluster.connect(n(1), n(4));
+        let found = cluster.wait("the next one", |cluster| cluster.applied(4) == "a b");
         assert!(found <= ms(1_000), "{kind:?}: {found:?}");
     }
 }

@@ -6,8 +6,8 @@ use synod_core::replicated_log::{LogEvent, MemoryLog, Restored, SnapshotId};
 use synod_core::{Instant, LogIndex, ReplicatedLog};
 use synod_zab::{Config, ConfigError, Zab, ZabEvent};
 
-use crate::cluster::{Cluster, i, ms, n};
-use crate::solo::Solo;
+use crate::cluster::{Actions, Cluster, i, ms, n};
+use crate::solo::{Peers, Solo};
 
 fn error(id: u64, restored: Restored) -> String {
     let config = Config::builder(n(id)).voters([n(1), n(2), n(3)]);
@@ -21,7 +21,7 @@ fn a_storage_of_another_node_is_refused() {
     let mut cluster = Cluster::new(3);
     cluster.elect();
     cluster.commit(3, "a b c");
-    let whole = || cluster.server(1).image.restored(usize::MAX);
+    let whole = || cluster.node(1).disk.restored(usize::MAX);
     assert_eq!(
         error(2, whole()),
         "the storage belongs to n1, this node is n2"
@@ -77,21 +77,22 @@ fn inconsistent_configurations_are_refused() {
 #[test]
 fn a_voter_that_returns_with_an_empty_storage_stops() {
     let mut cluster = Cluster::new(3);
+    cluster.protocol.may_stop = true;
     cluster.elect();
     cluster.commit(3, "a");
     cluster.crash(1);
-    cluster.servers.get_mut(&n(1)).unwrap().image = MemoryLog::new();
-    cluster.start(n(1));
+    cluster.node_mut(n(1)).disk = MemoryLog::new();
+    cluster.restart(n(1));
     cluster.run(ms(1_000));
     let stopped = |event: &_| matches!(event, LogEvent::Stopped(_));
-    assert!(cluster.server(1).events.iter().any(stopped));
+    assert!(cluster.node(1).events.iter().any(stopped));
     let noticed = |event: &_| match event {
         LogEvent::Detail(ZabEvent::Amnesia { peer, .. }) => *peer == n(1),
         _ => false,
     };
-    assert!(cluster.server(3).events.iter().any(noticed));
+    assert!(cluster.node(3).events.iter().any(noticed));
     cluster.commit(3, "b");
-    assert_eq!(cluster.commands(2), "a b");
+    assert_eq!(cluster.applied(2), "a b");
 }
 
 #[test]
@@ -99,8 +100,8 @@ fn a_snapshot_that_does_not_fit_the_log_is_refused() {
     let mut cluster = Cluster::new(3);
     cluster.elect();
     cluster.commit(3, "a b c");
-    cluster.snapshot(3, 2);
-    let mut other = cluster.server(3).image.restored(usize::MAX);
+    cluster.compact(3, 2);
+    let mut other = cluster.node(3).disk.restored(usize::MAX);
     let snapshot = other.snapshot.as_mut().unwrap();
     snapshot.id = SnapshotId {
         origin: StorageId(1),
@@ -113,7 +114,7 @@ fn a_snapshot_that_does_not_fit_the_log_is_refused() {
 #[test]
 fn a_state_machine_ahead_of_its_log_stops_the_node() {
     let mut solo = Solo::new(1);
-    solo.zab.applied(solo.now, LogIndex(9));
+    solo.machine.applied(solo.now, LogIndex(9));
     solo.pump();
     assert_eq!(solo.stopped(), Some("a state machine belongs to its log"));
 }

@@ -1,38 +1,58 @@
 //! A single node. The test plays its peers and its disk.
 
-use std::time::Duration;
-
-use bytes::Bytes;
-use synod_core::machine::{
-    Batch, Envelope, Link, LinkId, LoadId, Output, StorageId, Ticket, WriteId,
-};
-use synod_core::replicated_log::{
-    Entries, Entry, LogEvent, LogLoad, LogPosition, LogRecord, MemoryLog,
-};
-use synod_core::{Instant, LogIndex, Machine, NodeId, ReplicatedLog, Role, Status};
+use synod_core::machine::{Envelope, Link, LinkId, StorageId};
+use synod_core::replicated_log::{Entries, Entry, LogPosition, MemoryLog};
+use synod_core::{LogIndex, NodeId, Role};
+use synod_testkit::cluster::LogNode;
 use synod_zab::{
-    Body, Config, ConfigBuilder, Epoch, Event, History, Message, Notification, PeerState, Proposal,
-    Round, Session, Vote, Zab, ZabEvent,
+    Body, ConfigBuilder, Epoch, History, Message, Notification, PeerState, Proposal, Round,
+    Session, Vote, ZabEvent,
 };
 
-/// A node whose inputs come from the test.
-pub(crate) struct Solo {
-    pub(crate) zab: Zab,
-    pub(crate) image: MemoryLog,
-    pub(crate) now: Instant,
-    pub(crate) writing: Vec<(WriteId, Batch<LogRecord>)>,
-    pub(crate) loads: Vec<(LoadId, LogLoad)>,
-    pub(crate) events: Vec<Event>,
-    sent: Vec<(u64, Body)>,
+use crate::cluster::ZabLog;
+
+pub(crate) type Solo = LogNode<ZabLog>;
+
+/// The part of a node's peers.
+pub(crate) trait Peers: Sized {
+    /// One of three voters that knows its peers.
+    fn new(id: u64) -> Self;
+    fn with(id: u64, configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self;
+    /// A node that has started on `disk` and has a link to each peer.
+    fn started(
+        id: u64,
+        disk: MemoryLog,
+        configure: impl Fn(ConfigBuilder) -> ConfigBuilder,
+    ) -> Self;
+    /// Node 3 as the leader of epoch 1. Node 2 follows it.
+    fn leading(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self;
+    /// Node 1 as a follower of node 3 in epoch 1, with its session.
+    fn following(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> (Self, Session);
+    /// Follows node 3 in epoch 1, and returns the session.
+    fn follow(&mut self) -> Session;
+    /// Sends votes of both other voters for this node, so that it is elected.
+    fn win(&mut self);
+    /// Lets a peer with an empty log join this leader, and acknowledges each step for it.
+    fn admit(&mut self, peer: u64, session: u64);
+    /// Joins node 3, which announces that it leads, and returns the session.
+    fn join(&mut self) -> Session;
+    /// Accepts an epoch of the leader, durably.
+    fn accept(&mut self, session: Session, epoch: u64);
+    /// Returns the round of the node's last election.
+    fn round(&self) -> u64;
+    /// Delivers a message of a peer, with the storage id that the peer has always had.
+    fn say(&mut self, from: u64, body: Body);
+    fn envelope(&self, from: u64, body: Body) -> Envelope<Message>;
+    /// Delivers a message of a peer, and returns whether the node has dropped it.
+    fn drops(&mut self, from: u64, body: Body) -> bool;
 }
 
-impl Solo {
-    /// One of three voters that knows its peers.
-    pub(crate) fn new(id: u64) -> Self {
+impl Peers for Solo {
+    fn new(id: u64) -> Self {
         Self::with(id, |builder| builder)
     }
 
-    pub(crate) fn with(id: u64, configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
+    fn with(id: u64, configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
         let mut solo = Self::started(id, MemoryLog::new(), configure);
         // The node has stored the ids of all peers, so later answers do not wait for that write.
         let known = solo.status().generation;
@@ -44,28 +64,12 @@ impl Solo {
         solo
     }
 
-    /// A node that has started on `image` and has a link to each peer.
-    pub(crate) fn started(
+    fn started(
         id: u64,
-        mut image: MemoryLog,
+        disk: MemoryLog,
         configure: impl Fn(ConfigBuilder) -> ConfigBuilder,
     ) -> Self {
-        let builder = Config::builder(NodeId(id))
-            .voters((1..=3).map(NodeId))
-            .identities(synod_core::replication::IdentitySource::Silent);
-        let config = configure(builder).build().unwrap();
-        let now = Instant::from_millis(1);
-        image.restart();
-        let zab = Zab::new(config, image.restored(usize::MAX), now).unwrap();
-        let mut solo = Self {
-            zab,
-            image,
-            now,
-            writing: Vec::new(),
-            loads: Vec::new(),
-            events: Vec::new(),
-            sent: Vec::new(),
-        };
+        let mut solo = Self::alone(id, 3, disk, configure);
         for peer in (1..=9).filter(|peer| *peer != id) {
             solo.link(peer, Link::Up(LinkId(1)));
         }
@@ -73,8 +77,7 @@ impl Solo {
         solo
     }
 
-    /// Node 3 as the leader of epoch 1. Node 2 follows it.
-    pub(crate) fn leading(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
+    fn leading(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
         let mut solo = Self::with(3, configure);
         solo.win();
         solo.admit(2, 1);
@@ -83,16 +86,14 @@ impl Solo {
         solo
     }
 
-    /// Node 1 as a follower of node 3 in epoch 1, with its session.
-    pub(crate) fn following(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> (Self, Session) {
+    fn following(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> (Self, Session) {
         let mut solo = Self::with(1, configure);
         let session = solo.follow();
         assert_eq!(solo.status().role, Role::Follower);
         (solo, session)
     }
 
-    /// Follows node 3 in epoch 1, and returns the session.
-    pub(crate) fn follow(&mut self) -> Session {
+    fn follow(&mut self) -> Session {
         let session = self.join();
         self.accept(session, 1);
         self.say(3, diff(session, LogPosition::START));
@@ -103,10 +104,9 @@ impl Solo {
         session
     }
 
-    /// Sends votes of both other voters for this node, so that it is elected.
-    pub(crate) fn win(&mut self) {
+    fn win(&mut self) {
         let me = self.status().node;
-        let own = |(_, body): &(u64, Body)| match body {
+        let own = |sent: &Envelope<Message>| match &sent.message.body {
             Body::Vote(heard) => heard.vote.filter(|vote| vote.leader == me),
             _ => None,
         };
@@ -118,8 +118,7 @@ impl Solo {
         self.settle();
     }
 
-    /// Lets a peer with an empty log join this leader, and acknowledges each step for it.
-    pub(crate) fn admit(&mut self, peer: u64, session: u64) {
+    fn admit(&mut self, peer: u64, session: u64) {
         let session = Session(session);
         let accepted = Epoch(0);
         self.say(peer, Body::Join { session, accepted });
@@ -131,14 +130,13 @@ impl Solo {
         self.settle();
     }
 
-    /// Joins node 3, which announces that it leads, and returns the session.
-    pub(crate) fn join(&mut self) -> Session {
+    fn join(&mut self) -> Session {
         for (peer, said) in [(2, PeerState::Following), (3, PeerState::Leading)] {
             self.say(peer, standing(self.round(), vote(3), said));
         }
         self.settle();
-        let join = |(to, body): &(u64, Body)| match body {
-            Body::Join { session, .. } if *to == 3 => Some(*session),
+        let join = |sent: &Envelope<Message>| match sent.message.body {
+            Body::Join { session, .. } if sent.to == NodeId(3) => Some(session),
             _ => None,
         };
         self.sent
@@ -148,136 +146,32 @@ impl Solo {
             .expect("the node joins the leader")
     }
 
-    /// Accepts an epoch of the leader, durably.
-    pub(crate) fn accept(&mut self, session: Session, epoch: u64) {
+    fn accept(&mut self, session: Session, epoch: u64) {
         self.say(3, new_epoch(session, epoch));
         self.settle();
     }
 
-    pub(crate) fn status(&self) -> Status {
-        self.zab.status()
-    }
-
-    /// Returns the round of the node's last election.
-    pub(crate) fn round(&self) -> u64 {
-        let round = |event: &Event| match event {
-            LogEvent::Detail(ZabEvent::Election { round }) => Some(*round),
+    fn round(&self) -> u64 {
+        let rounds = self.details().filter_map(|detail| match detail {
+            ZabEvent::Election { round } => Some(*round),
             _ => None,
-        };
-        self.events.iter().rev().find_map(round).unwrap()
+        });
+        rounds.last().unwrap()
     }
 
-    pub(crate) fn link(&mut self, peer: u64, link: Link) {
-        self.zab.link(self.now, NodeId(peer), link);
-        self.pump();
+    fn say(&mut self, from: u64, body: Body) {
+        self.deliver(self.envelope(from, body));
     }
 
-    /// Delivers a message of a peer, with the storage id that the peer has always had.
-    pub(crate) fn say(&mut self, from: u64, body: Body) {
-        let envelope = self.envelope(from, body);
-        self.hear(envelope);
+    fn envelope(&self, from: u64, body: Body) -> Envelope<Message> {
+        let generation = StorageId(from);
+        self.addressed(from, Message { generation, body })
     }
 
-    pub(crate) fn envelope(&self, from: u64, body: Body) -> Envelope<Message> {
-        Envelope {
-            from: NodeId(from),
-            to: self.status().node,
-            link: LinkId(1),
-            message: Message {
-                generation: StorageId(from),
-                body,
-            },
-        }
-    }
-
-    pub(crate) fn hear(&mut self, envelope: Envelope<Message>) {
-        self.zab.step(self.now, envelope);
-        self.pump();
-    }
-
-    /// Delivers a message of a peer, and returns whether the node has dropped it.
-    pub(crate) fn drops(&mut self, from: u64, body: Body) -> bool {
+    fn drops(&mut self, from: u64, body: Body) -> bool {
         let before = self.status().dropped_messages;
         self.say(from, body);
         self.status().dropped_messages > before
-    }
-
-    /// Collects the outputs of the node. Its disk completes nothing.
-    pub(crate) fn pump(&mut self) {
-        while let Some(output) = self.zab.poll() {
-            self.zab.check();
-            match output {
-                Output::Send(envelope) => self.sent.push((envelope.to.0, envelope.message.body)),
-                Output::Persist(write, records) => self.writing.push((write, records)),
-                Output::Load(load, what) => self.loads.push((load, what)),
-                Output::Event(event) => {
-                    match &event {
-                        LogEvent::Committed(it) => self.zab.applied(self.now, it.last()),
-                        LogEvent::Restore(meta) => self.zab.applied(self.now, meta.index()),
-                        _ => {}
-                    }
-                    self.events.push(event);
-                }
-            }
-        }
-    }
-
-    /// Completes the first write in flight.
-    pub(crate) fn sync_one(&mut self) {
-        let (write, records) = self.writing.remove(0);
-        for record in records {
-            self.image.apply(record).unwrap();
-        }
-        self.zab.persisted(self.now, write);
-        self.pump();
-    }
-
-    /// Completes all writes.
-    pub(crate) fn settle(&mut self) {
-        self.pump();
-        while !self.writing.is_empty() {
-            self.sync_one();
-        }
-    }
-
-    /// Answers all loads.
-    pub(crate) fn load(&mut self) {
-        for (load, what) in std::mem::take(&mut self.loads) {
-            let answer = self.image.load(&what);
-            self.zab.loaded(self.now, load, answer);
-            self.pump();
-        }
-    }
-
-    pub(crate) fn wait(&mut self, time: Duration) {
-        self.now = self.now + time;
-        self.zab.tick(self.now);
-        self.pump();
-    }
-
-    /// Returns the messages since the last call, each with its recipient.
-    pub(crate) fn take(&mut self) -> Vec<(u64, Body)> {
-        std::mem::take(&mut self.sent)
-    }
-
-    /// Returns the messages to one peer, and drops all others since the last call.
-    pub(crate) fn take_to(&mut self, peer: u64) -> Vec<Body> {
-        let sent = self.take().into_iter().filter(|(to, _)| *to == peer);
-        sent.map(|(_, body)| body).collect()
-    }
-
-    pub(crate) fn propose(&mut self, command: &str) -> Option<Ticket> {
-        let command = Bytes::copy_from_slice(command.as_bytes());
-        let ticket = self.zab.propose(self.now, command).ok();
-        self.pump();
-        ticket
-    }
-
-    pub(crate) fn stopped(&self) -> Option<&'static str> {
-        self.events.iter().find_map(|event| match event {
-            LogEvent::Stopped(why) => Some(why.rule),
-            _ => None,
-        })
     }
 }
 

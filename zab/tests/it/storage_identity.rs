@@ -5,7 +5,7 @@ use synod_core::replicated_log::MemoryLog;
 use synod_core::{Change, Instant, LogIndex, Machine, NodeId, ReplicatedLog, Role};
 use synod_zab::{Body, Config, ConfigBuilder, Session, Zab};
 
-use crate::solo::{Solo, ack, looking, vote};
+use crate::solo::{Peers, Solo, ack, looking, vote};
 
 fn observed(builder: ConfigBuilder) -> ConfigBuilder {
     builder.learners([NodeId(7)])
@@ -21,7 +21,7 @@ fn answer(solo: &mut Solo, peer: u64, body: Body) -> Vec<Body> {
     solo.take();
     let mut envelope = solo.envelope(peer, body);
     envelope.message.generation = StorageId(peer * 10);
-    solo.hear(envelope);
+    solo.deliver(envelope);
     solo.take_to(peer)
 }
 
@@ -61,7 +61,7 @@ fn a_voter_stops_if_its_peers_know_another_storage() {
     solo.say(3, other(5));
     assert_eq!(solo.stopped(), Some("a node keeps its storage"));
     assert_eq!(solo.status().role, Role::Stopped);
-    assert_eq!(solo.zab.deadline(), None);
+    assert_eq!(solo.machine.deadline(), None);
     assert!(solo.drops(2, looking(1, vote(2))));
     let (mut solo, _) = Solo::following(|builder| builder);
     solo.say(2, other(5));
@@ -77,7 +77,7 @@ fn a_voter_stops_if_its_peers_know_another_storage() {
 fn a_stopped_node_sends_and_writes_nothing() {
     let mut solo = Solo::leading(|builder| builder);
     solo.say(1, other(5));
-    solo.zab.propose(solo.now, "a".into()).unwrap();
+    solo.machine.propose(solo.now, "a".into()).unwrap();
     solo.say(2, other(5));
     assert!(solo.stopped().is_some());
     assert_eq!(solo.take(), []);
@@ -129,7 +129,7 @@ fn a_removed_node_may_return_with_another_storage() {
     let stranger = |said: &[Body]| matches!(said, [Body::Stranger { .. }]);
     assert!(stranger(&answer(&mut solo, 7, join(1))));
     let change = Change::RemoveLearner(NodeId(7));
-    solo.zab.reconfigure(solo.now, change).unwrap();
+    solo.machine.reconfigure(solo.now, change).unwrap();
     solo.settle();
     solo.say(2, ack(1, 1, 0));
     solo.settle();
@@ -138,7 +138,7 @@ fn a_removed_node_may_return_with_another_storage() {
         stranger(&answer(&mut solo, 2, join(2))),
         "node 2 is still a member"
     );
-    let mut solo = Solo::started(3, solo.image, observed);
+    let mut solo = Solo::started(3, solo.disk, observed);
     assert!(!stranger(&answer(&mut solo, 7, join(1))));
     assert!(stranger(&answer(&mut solo, 2, join(2))));
 }

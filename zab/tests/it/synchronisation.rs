@@ -2,12 +2,12 @@
 //! log.
 
 use synod_core::replicated_log::{Entries, Entry, LogEvent, LogLimits, LogPosition, Stamp};
-use synod_core::{LogIndex, ReplicatedLog, Role};
+use synod_core::{LogIndex, Role};
 use synod_zab::{
     Body, Epoch, History, Notification, PeerState, Proposal, Round, Session, Vote, ZabEvent,
 };
 
-use crate::cluster::{Cluster, i, ms, n};
+use crate::cluster::{Actions, Cluster, i, ms, n};
 
 /// Returns the ways in which `id` was synchronised after the first `before` messages: `DIFF`, `TRUNC` or `SNAP`.
 fn modes(cluster: &Cluster, id: u64, before: usize) -> Vec<String> {
@@ -24,7 +24,7 @@ fn modes(cluster: &Cluster, id: u64, before: usize) -> Vec<String> {
 }
 
 fn truncated(cluster: &Cluster, id: u64) -> Vec<(u64, u64)> {
-    let events = cluster.server(id).events.iter();
+    let events = cluster.node(id).events.iter();
     let cuts = events.filter_map(|event| match event {
         LogEvent::Detail(ZabEvent::Truncated { from, through }) => Some((from.0, through.0)),
         _ => None,
@@ -34,11 +34,11 @@ fn truncated(cluster: &Cluster, id: u64) -> Vec<(u64, u64)> {
 
 /// Cuts all links of a node, or brings them up again.
 fn alone(cluster: &mut Cluster, id: u64, alone: bool) {
-    for other in cluster.up() {
+    for other in cluster.running() {
         match (other == n(id), alone) {
             (true, _) => {}
-            (false, true) => cluster.part(n(id), other),
-            (false, false) => cluster.join(n(id), other),
+            (false, true) => cluster.disconnect(n(id), other),
+            (false, false) => cluster.connect(n(id), other),
         }
     }
 }
@@ -54,7 +54,7 @@ fn a_late_follower_receives_only_the_missing_entries() {
     alone(&mut cluster, 1, false);
     cluster.run(ms(1_000));
     assert_eq!(modes(&cluster, 1, before), ["diff from i2"]);
-    assert_eq!(cluster.commands(1), "a b c d");
+    assert_eq!(cluster.applied(1), "a b c d");
     assert_eq!(truncated(&cluster, 1), []);
     let entries = cluster.sent[before..].iter().filter(|s| s.to == n(1));
     let entries = entries.map(|sent| match &sent.message.body {
@@ -80,7 +80,7 @@ pub(crate) fn a_follower_drops_entries_that_the_new_leader_lacks() {
     assert_eq!(truncated(&cluster, 3), [(2, 3)]);
     assert_eq!(cluster.log(3).len(), 1);
     cluster.commit(2, "b");
-    assert_eq!(cluster.outcome(3, lost), ["displaced"]);
+    assert_eq!(cluster.outcome(3, lost), "displaced");
 }
 
 /// Two leaders in a row have each appended an entry that no other node has. ZooKeeper sends a snapshot in this case.
@@ -92,12 +92,12 @@ fn diverged_logs_continue_from_their_last_common_position() {
     alone(&mut cluster, 5, true);
     cluster.propose(5, "lost").unwrap();
     cluster.run(ms(2_000));
-    assert_eq!(cluster.leader(), Some(4));
+    assert_eq!(cluster.leader(), Some(n(4)));
     cluster.commit(4, "b c");
     alone(&mut cluster, 4, true);
     cluster.propose(4, "too").unwrap();
     cluster.run(ms(2_000));
-    assert_eq!(cluster.leader(), Some(3));
+    assert_eq!(cluster.leader(), Some(n(3)));
     cluster.commit(3, "d e");
     let before = cluster.sent.len();
     alone(&mut cluster, 4, false);
@@ -110,7 +110,7 @@ fn diverged_logs_continue_from_their_last_common_position() {
         (vec![(2, 2)], vec![(4, 4)])
     );
     for id in [4, 5] {
-        assert_eq!(cluster.commands(id), "a b c d e", "n{id}");
+        assert_eq!(cluster.applied(id), "a b c d e", "n{id}");
         assert_eq!(cluster.log(id), cluster.log(3));
     }
 }
@@ -127,7 +127,7 @@ fn pieces(cluster: &Cluster, id: u64, before: usize) -> Vec<u64> {
 
 #[test]
 fn an_interrupted_snapshot_transfer_continues() {
-    let mut cluster = Cluster::with(3, 0, |builder| {
+    let mut cluster = Cluster::with(3, |builder| {
         builder.limits(LogLimits {
             snapshot_chunk_bytes: 4,
             retained_entries: 0,
@@ -137,9 +137,9 @@ fn an_interrupted_snapshot_transfer_continues() {
     cluster.elect();
     cluster.crash(1);
     cluster.commit(3, "a b c d e f");
-    cluster.snapshot(3, 5);
+    cluster.compact(3, 5);
     let before = cluster.sent.len();
-    cluster.start(n(1));
+    cluster.restart(n(1));
     let halfway = |sent: &synod_core::machine::Envelope<_>| match &sent.message {
         synod_zab::Message {
             body: Body::Snapshot(piece),
@@ -153,7 +153,7 @@ fn an_interrupted_snapshot_transfer_continues() {
     alone(&mut cluster, 1, false);
     cluster.until(halfway);
     cluster.crash(1);
-    cluster.start(n(1));
+    cluster.restart(n(1));
     cluster.run(ms(500));
     let pieces = pieces(&cluster, 1, before);
     assert_eq!(
@@ -161,8 +161,8 @@ fn an_interrupted_snapshot_transfer_continues() {
         [0, 4, 8, 8, 8, 12, 16],
         "only lost chunks are sent again"
     );
-    assert_eq!(cluster.commands(1), "a b c d e f");
-    assert_eq!(cluster.zab(1).status().snapshot, i(5));
+    assert_eq!(cluster.applied(1), "a b c d e f");
+    assert_eq!(cluster.status(1).snapshot, i(5));
 }
 
 /// Lets node 1 follow node 3, which the test plays, and returns the session.
@@ -214,7 +214,7 @@ pub(crate) fn an_epoch_is_accepted_from_one_leader_only() {
     let said = cluster.say(3, 1, new_epoch(session, 7, None));
     assert_eq!(told(&said).current, Some(Epoch(0)));
     cluster.crash(1);
-    cluster.start(n(1));
+    cluster.restart(n(1));
     cluster.settle();
     let session = follow(&mut cluster);
     let said = cluster.say(3, 1, new_epoch(session, 7, None));
@@ -264,18 +264,18 @@ fn a_history_of_many_epochs_is_sent_in_parts() {
 
     // The test stops playing the other nodes, and these commit an entry.
     cluster.crash(1);
-    cluster.end_play();
-    cluster.start(n(2));
-    cluster.start(n(3));
+    cluster.played.clear();
+    cluster.restart(n(2));
+    cluster.restart(n(3));
     cluster.elect();
     cluster.commit(3, "a");
     let before = cluster.sent.len();
-    cluster.start(n(1));
+    cluster.restart(n(1));
     cluster.run(ms(3_000));
     assert_eq!(modes(&cluster, 1, before), ["diff from i0"]);
     assert_eq!(truncated(&cluster, 1), [(1, 300)]);
-    assert_eq!(cluster.commands(1), "a");
-    assert!(cluster.zab(1).status().era > 401);
+    assert_eq!(cluster.applied(1), "a");
+    assert!(cluster.status(1).era > 401);
 }
 
 #[test]
@@ -294,8 +294,8 @@ fn a_follower_refuses_a_proposal_after_a_gap() {
     };
     let said = cluster.say(3, 1, Body::Propose(hole));
     assert!(said.contains(&(n(3), Body::Leave { session })), "{said:?}");
-    assert_eq!(cluster.zab(1).status().last, i(0));
-    assert_eq!(cluster.zab(1).status().role, Role::Candidate);
+    assert_eq!(cluster.status(1).last, i(0));
+    assert_eq!(cluster.status(1).role, Role::Candidate);
 }
 
 #[test]
@@ -357,5 +357,5 @@ pub(crate) fn a_leader_resigns_if_a_voter_has_a_longer_history() {
     };
     let said = cluster.say(1, 3, Body::AckEpoch(Box::new(history)));
     assert!(said.contains(&(n(1), Body::Leave { session })), "{said:?}");
-    assert_eq!(cluster.zab(3).status().role, Role::Candidate);
+    assert_eq!(cluster.status(3).role, Role::Candidate);
 }

@@ -5,13 +5,14 @@ use synod_core::replicated_log::LogEvent;
 use synod_core::{Change, Refusal, ReplicatedLog};
 use synod_zab::{Body, ElectionKind, Message, ZabEvent};
 
-use crate::cluster::{Cluster, i, ms, n};
+use crate::cluster::{Actions, Cluster, i, ms, n};
 
 /// Returns a cluster for each election, with one observer and a latency of 1 ms. The last voter leads.
 fn clusters(voters: u64) -> [Cluster; 2] {
     [ElectionKind::Fast, ElectionKind::AskAll].map(|kind| {
-        let mut cluster = Cluster::with(voters, 1, move |builder| builder.election(kind));
-        assert_eq!(cluster.elect(), voters);
+        let mut cluster = Cluster::observed(voters, 1, move |builder| builder.election(kind));
+        cluster.wait("a leader", |cluster| cluster.leader().is_some());
+        assert_eq!(cluster.leader(), Some(n(voters)));
         cluster.run(ms(500));
         cluster.latency = ms(1);
         cluster
@@ -20,18 +21,18 @@ fn clusters(voters: u64) -> [Cluster; 2] {
 
 fn transfer(cluster: &mut Cluster, from: u64, to: u64) -> Result<(), Refusal> {
     let now = cluster.now;
-    let asked = cluster.zab(from).transfer(now, n(to));
+    let asked = cluster.machine(from).transfer(now, n(to));
     asked.map_err(|rejected| rejected.refusal)
 }
 
 fn all_follow(cluster: &Cluster, leader: u64) -> bool {
-    let mut nodes = cluster.up().into_iter();
-    nodes.all(|id| cluster.server(id.0).zab.status().leader == Some(n(leader)))
+    let mut nodes = cluster.running().into_iter();
+    nodes.all(|id| cluster.status(id).leader == Some(n(leader)))
 }
 
 fn has_aborted(cluster: &Cluster, leader: u64) -> bool {
     let aborted = LogEvent::Detail(ZabEvent::TransferAborted { to: n(1) });
-    cluster.server(leader).events.contains(&aborted)
+    cluster.node(leader).events.contains(&aborted)
 }
 
 fn nomination_to(to: u64) -> impl Fn(&Envelope<Message>) -> bool {
@@ -41,7 +42,8 @@ fn nomination_to(to: u64) -> impl Fn(&Envelope<Message>) -> bool {
 /// Removes the nomination for `to` from the network, as if `to` ran a version without transfers.
 fn ignore_nomination(cluster: &mut Cluster, to: u64) {
     cluster.until(nomination_to(to));
-    cluster.network.retain(|(_, sent)| !nomination_to(to)(sent));
+    cluster.take(nomination_to(to));
+    cluster.in_transit.retain(|(_, it)| !nomination_to(to)(it));
 }
 
 /// Node 1 would lose every election against the greater ids.
@@ -58,11 +60,11 @@ fn a_transfer_commits_the_accepted_proposals_and_needs_no_time_out() {
             assert!(took <= ms(13), "{took:?}");
             assert_eq!(
                 cluster.outcome(voters, ticket),
-                [format!("committed {}", i(1))]
+                format!("committed {}", i(1))
             );
             cluster.propose(voters, "c").unwrap();
             cluster.run(ms(100));
-            assert_eq!(cluster.commands(voters + 1), "a c");
+            assert_eq!(cluster.applied(voters + 1), "a c");
         }
     }
 }
@@ -85,9 +87,9 @@ fn a_proposal_during_a_transfer_is_committed_or_refused_and_never_unknown() {
         cluster.run(ms(100));
         assert!(all_follow(&cluster, 1));
         for (id, ticket, command) in tickets {
-            let is_applied = cluster.commands(1).contains(&command);
+            let is_applied = cluster.applied(1).contains(&command);
             let expected = if is_applied { "committed" } else { "refused" };
-            let outcome = cluster.outcome(id, ticket).concat();
+            let outcome = cluster.outcome(id, ticket);
             assert!(outcome.starts_with(expected), "{command}: {outcome}");
         }
     }
@@ -110,7 +112,7 @@ fn the_successor_is_nominated_only_when_it_has_the_whole_log() {
 #[test]
 fn a_transfer_times_out_and_withdraws_its_nomination() {
     for mut cluster in clusters(3) {
-        let epoch = cluster.zab(3).status().era;
+        let epoch = cluster.status(3).era;
         cluster.held = vec![(n(1), n(3))];
         let late = cluster.propose(1, "late").unwrap();
         transfer(&mut cluster, 3, 1).unwrap();
@@ -122,16 +124,16 @@ fn a_transfer_times_out_and_withdraws_its_nomination() {
         cluster.held.clear();
         cluster.run(ms(20));
         assert!(all_follow(&cluster, 3));
-        assert_eq!(cluster.zab(3).status().era, epoch);
-        assert_eq!(cluster.outcome(1, late), ["refused: no leader is known"]);
-        assert_eq!(cluster.commands(1), "a");
+        assert_eq!(cluster.status(3).era, epoch);
+        assert_eq!(cluster.outcome(1, late), "refused: no leader is known");
+        assert_eq!(cluster.applied(1), "a");
     }
 }
 
 #[test]
 fn a_successor_without_links_to_a_quorum_declines() {
     for mut cluster in clusters(5) {
-        (2..=4).for_each(|peer| cluster.part(n(1), n(peer)));
+        (2..=4).for_each(|peer| cluster.disconnect(n(1), n(peer)));
         transfer(&mut cluster, 5, 1).unwrap();
         cluster.run(ms(2));
         assert!(has_aborted(&cluster, 5));
@@ -152,7 +154,7 @@ fn a_crash_at_any_step_of_a_transfer_loses_nothing_and_costs_no_sync_limit() {
             let proposed = cluster.propose(2, "b");
             assert!(proposed.is_ok(), "{crashed} crashed after {after} ms");
             cluster.run(ms(100));
-            assert_eq!(cluster.commands(3), "a b");
+            assert_eq!(cluster.applied(3), "a b");
         }
     }
 }
@@ -172,13 +174,13 @@ fn nodes_of_a_version_without_transfers_keep_a_leader() {
 
 #[test]
 fn a_transfer_continues_in_the_next_epoch() {
-    let mut cluster = Cluster::with(3, 0, |builder| builder.epoch_entries(1));
-    assert_eq!(cluster.elect(), 3);
+    let mut cluster = Cluster::with(3, |builder| builder.epoch_entries(1));
+    assert_eq!(cluster.elect().0, 3);
     cluster.propose(3, "a").unwrap();
     transfer(&mut cluster, 3, 1).unwrap();
     cluster.run(ms(1));
     assert!(all_follow(&cluster, 1));
-    assert_eq!(cluster.commands(1), "a");
+    assert_eq!(cluster.applied(1), "a");
 }
 
 #[test]
@@ -201,7 +203,9 @@ fn transfers_and_changes_of_the_members_do_not_overlap() {
     let [mut cluster, _] = clusters(3);
     let add = |cluster: &mut Cluster, id| {
         let now = cluster.now;
-        cluster.zab(3).reconfigure(now, Change::AddLearner(n(id)))
+        cluster
+            .machine(3)
+            .reconfigure(now, Change::AddLearner(n(id)))
     };
     add(&mut cluster, 8).unwrap();
     assert_eq!(
@@ -231,12 +235,12 @@ fn a_leader_whose_quorum_needs_the_successor_survives_an_abort() {
     for mut cluster in clusters(2) {
         cluster.latency = ms(30);
         cluster.run(ms(2_000));
-        let epoch = cluster.zab(2).status().era;
+        let epoch = cluster.status(2).era;
         transfer(&mut cluster, 2, 1).unwrap();
         ignore_nomination(&mut cluster, 1);
         cluster.run(ms(2_000));
         assert!(all_follow(&cluster, 2));
-        assert_eq!(cluster.zab(2).status().era, epoch);
+        assert_eq!(cluster.status(2).era, epoch);
     }
 }
 
@@ -244,11 +248,11 @@ fn a_leader_whose_quorum_needs_the_successor_survives_an_abort() {
 fn a_follower_without_a_link_to_the_successor_learns_of_the_last_commit() {
     let [mut cluster, _] = clusters(3);
     cluster.latency = ms(0);
-    cluster.part(n(1), n(2));
+    cluster.disconnect(n(1), n(2));
     cluster.propose(3, "a").unwrap();
     transfer(&mut cluster, 3, 1).unwrap();
     cluster.settle();
-    assert_eq!(cluster.commands(2), "a");
+    assert_eq!(cluster.applied(2), "a");
 }
 
 #[test]
@@ -272,10 +276,10 @@ fn a_successor_whose_disk_lags_is_refused_although_it_was_sent_every_entry() {
         cluster.stuck = vec![n(1)];
         let now = cluster.now;
         for _ in 0..lag {
-            cluster.zab(3).propose(now, "a".into()).unwrap();
+            cluster.machine(3).propose(now, "a".into()).unwrap();
         }
         cluster.run(ms(50));
-        assert_eq!(cluster.zab(3).status().committed, i(lag));
+        assert_eq!(cluster.status(3).committed, i(lag));
         assert_eq!(transfer(&mut cluster, 3, 1).is_ok(), is_accepted, "{lag}");
     }
 }

@@ -6,7 +6,7 @@ use synod_core::{Change, LogIndex, NodeId, Refusal, ReplicatedLog, Role};
 use synod_quorum::{Quorum, RaftQuorums};
 use synod_zab::{Body, ConfigBuilder, ForwardOutcome, ForwardRefusal, Session, Zxid};
 
-use crate::solo::{Solo, ack, history, proposals};
+use crate::solo::{Peers, Solo, ack, history, proposals};
 
 fn voters(ids: impl IntoIterator<Item = u64>) -> Change {
     Change::Voters(ids.into_iter().map(NodeId).collect())
@@ -16,13 +16,13 @@ fn voters(ids: impl IntoIterator<Item = u64>) -> Change {
 #[test]
 fn a_change_of_the_voters_in_a_full_epoch_ends_in_the_next_one() {
     let mut solo = Solo::leading(|builder| builder.epoch_entries(3));
-    solo.zab.reconfigure(solo.now, voters([2, 3])).unwrap();
+    solo.machine.reconfigure(solo.now, voters([2, 3])).unwrap();
     solo.settle();
     for _ in 0..2 {
-        solo.zab.propose(solo.now, "x".into()).unwrap();
+        solo.machine.propose(solo.now, "x".into()).unwrap();
     }
     let envelope = solo.envelope(2, ack(1, 1, 0));
-    synod_core::Machine::step(&mut solo.zab, solo.now, envelope);
+    synod_core::Machine::step(&mut solo.machine, solo.now, envelope);
     assert_eq!(solo.status().last, LogIndex(3));
     solo.settle();
     assert_eq!(
@@ -40,7 +40,7 @@ fn a_change_of_the_voters_in_a_full_epoch_ends_in_the_next_one() {
     );
     solo.settle();
     assert_eq!(solo.status().last, LogIndex(4));
-    let zxids = solo.image.iter().map(|(index, stamp, _)| {
+    let zxids = solo.disk.iter().map(|(index, stamp, _)| {
         let zxid = Zxid::of(synod_core::replicated_log::LogPosition { stamp, index });
         (zxid.epoch.0, zxid.counter)
     });
@@ -51,7 +51,7 @@ fn a_change_of_the_voters_in_a_full_epoch_ends_in_the_next_one() {
 #[test]
 fn a_change_of_the_voters_is_committed_after_a_quorum_knows() {
     let mut solo = Solo::leading(|builder| builder);
-    solo.zab.reconfigure(solo.now, voters([2, 3])).unwrap();
+    solo.machine.reconfigure(solo.now, voters([2, 3])).unwrap();
     solo.settle();
     solo.take();
     solo.say(2, ack(1, 1, 0));
@@ -68,7 +68,7 @@ fn a_change_of_the_voters_is_committed_after_a_quorum_knows() {
 #[test]
 fn followers_learn_of_new_voters_as_soon_as_a_quorum_holds_them() {
     let mut solo = Solo::leading(|builder| builder);
-    solo.zab.reconfigure(solo.now, voters([2, 3])).unwrap();
+    solo.machine.reconfigure(solo.now, voters([2, 3])).unwrap();
     solo.pump();
     solo.say(2, ack(1, 1, 0));
     solo.take();
@@ -89,7 +89,7 @@ fn a_change_with_too_many_voters_is_refused() {
     solo.wait(crate::cluster::ms(1_000));
     solo.settle();
     assert_eq!(solo.status().role, Role::Leader);
-    let rejected = solo.zab.reconfigure(solo.now, voters(41..=80));
+    let rejected = solo.machine.reconfigure(solo.now, voters(41..=80));
     let why = Refusal::Unsupported("so many voters in one change");
     assert_eq!(rejected.unwrap_err().refusal, why);
 }
@@ -150,7 +150,7 @@ fn a_removed_learner_receives_the_configuration_first() {
     solo.admit(7, 1);
     solo.propose("a");
     let out = Change::RemoveLearner(NodeId(7));
-    solo.zab.reconfigure(solo.now, out).unwrap();
+    solo.machine.reconfigure(solo.now, out).unwrap();
     solo.settle();
     for last in 1..=2 {
         solo.say(2, ack(1, last, 0));

@@ -2,10 +2,11 @@
 //! the test names the bug and fails with it: see `planted.rs`.
 
 use synod_core::replicated_log::{LogEvent, LogLimits};
-use synod_core::{ReadLevel, ReplicatedLog, Role};
-use synod_zab::{Body, Zab, ZabEvent};
+use synod_core::{ReadLevel, Role};
+use synod_testkit::cluster::Protocol;
+use synod_zab::{Body, ZabEvent};
 
-use crate::cluster::{Cluster, i, ms, n};
+use crate::cluster::{Actions, Cluster, i, ms, n};
 
 /// Limits a message to one entry, and a link to one message in flight.
 fn one_entry_at_a_time(builder: synod_zab::ConfigBuilder) -> synod_zab::ConfigBuilder {
@@ -27,17 +28,17 @@ pub(crate) fn zk2845_a_deposed_leader_drops_its_uncommitted_entries() {
     let mut cluster = Cluster::new(3);
     cluster.elect();
     cluster.commit(3, "a");
-    cluster.part(n(3), n(1));
-    cluster.part(n(3), n(2));
+    cluster.disconnect(n(3), n(1));
+    cluster.disconnect(n(3), n(2));
     cluster.propose(3, "lost").unwrap();
     cluster.run(ms(2_000));
     assert_eq!(cluster.log(3).len(), 2, "the lost proposal is on disk");
-    assert_eq!(cluster.leader(), Some(2));
+    assert_eq!(cluster.leader(), Some(n(2)));
     cluster.commit(2, "b c");
-    cluster.join(n(3), n(1));
-    cluster.join(n(3), n(2));
+    cluster.connect(n(3), n(1));
+    cluster.connect(n(3), n(2));
     cluster.run(ms(1_000));
-    assert_eq!(cluster.commands(3), "a b c");
+    assert_eq!(cluster.applied(3), "a b c");
     assert_eq!(cluster.log(3), cluster.log(2));
 }
 
@@ -45,40 +46,40 @@ pub(crate) fn zk2845_a_deposed_leader_drops_its_uncommitted_entries() {
 /// leader's proposals to it.
 #[test]
 fn zk3642_an_incomplete_snapshot_changes_nothing() {
-    let mut cluster = Cluster::with(3, 0, one_entry_at_a_time);
+    let mut cluster = Cluster::with(3, one_entry_at_a_time);
     cluster.elect();
     cluster.commit(3, "a b");
     cluster.crash(1);
     cluster.commit(3, "c d e f");
-    cluster.snapshot(3, 6);
-    cluster.start(n(1));
+    cluster.compact(3, 6);
+    cluster.restart(n(1));
     cluster.until(|sent| match &sent.message.body {
         Body::Snapshot(piece) => piece.offset >= 12,
         _ => false,
     });
     assert!(
-        cluster.server(1).image.staged().is_some(),
+        cluster.node(1).disk.staged().is_some(),
         "node 1 has a part of the snapshot"
     );
     assert_eq!(cluster.log(1).len(), 2, "node 1 has kept its log");
     cluster.crash(3);
-    assert_eq!(cluster.elect(), 2, "node 2 has the longest log");
+    assert_eq!(cluster.elect().0, 2, "node 2 has the longest log");
     cluster.commit(2, "g");
-    assert_eq!(cluster.commands(1), "a b c d e f g");
+    assert_eq!(cluster.applied(1), "a b c d e f g");
     let restored = |event: &_| matches!(event, LogEvent::Restore(_));
-    assert!(!cluster.server(1).events.iter().any(restored));
+    assert!(!cluster.node(1).events.iter().any(restored));
 }
 
 /// ZOOKEEPER-3104: `NEWLEADER` overtook proposals that were queued earlier, and the follower acknowledged the leader
 /// without them.
 #[test]
 fn zk3104_new_leader_is_sent_after_the_initial_history() {
-    let mut cluster = Cluster::with(3, 0, one_entry_at_a_time);
+    let mut cluster = Cluster::with(3, one_entry_at_a_time);
     cluster.elect();
     cluster.crash(1);
     cluster.commit(3, "a b c d e");
     let before = cluster.sent.len();
-    cluster.start(n(1));
+    cluster.restart(n(1));
     cluster.run(ms(100));
     let mut last = i(0);
     for (_, body) in cluster.said(3, before).iter().filter(|(to, _)| *to == n(1)) {
@@ -89,7 +90,7 @@ fn zk3104_new_leader_is_sent_after_the_initial_history() {
         }
     }
     assert_eq!(last, i(5));
-    assert_eq!(cluster.commands(1), "a b c d e");
+    assert_eq!(cluster.applied(1), "a b c d e");
 }
 
 /// ZOOKEEPER-2678 and 3911: to save a snapshot, a follower acknowledged a new leader while the initial history was only
@@ -103,7 +104,7 @@ pub(crate) fn zk3911_a_leader_is_acknowledged_after_its_history_is_durable() {
     cluster.commit(3, "a b c");
     cluster.crash(2);
     cluster.run(ms(2_000));
-    cluster.start(n(1));
+    cluster.restart(n(1));
     cluster.until(|sent| matches!(sent.message.body, Body::Diff { .. }) && sent.to == n(1));
     cluster.stuck = vec![n(1)];
     cluster.run(ms(200));
@@ -114,7 +115,7 @@ pub(crate) fn zk3911_a_leader_is_acknowledged_after_its_history_is_durable() {
         "no leader is established without node 1"
     );
     cluster.stuck.clear();
-    assert_eq!(cluster.elect(), 3);
+    assert_eq!(cluster.elect().0, 3);
     assert_eq!(cluster.log(1).len(), 3);
 }
 
@@ -130,17 +131,17 @@ pub(crate) fn zk3911_acknowledgements_count_after_the_leader_is_acknowledged() {
     cluster.stuck = vec![n(2)];
     cluster.propose(3, "b").unwrap();
     cluster.run(ms(1));
-    cluster.start(n(1));
+    cluster.restart(n(1));
     cluster.until(|sent| match sent.message.body {
         Body::Ack { last, .. } => sent.from == n(1) && last == i(2),
         _ => false,
     });
     cluster.stuck.push(n(1));
     cluster.run(ms(100));
-    assert_eq!(cluster.zab(3).status().committed, i(1));
+    assert_eq!(cluster.status(3).committed, i(1));
     cluster.stuck.clear();
     cluster.run(ms(100));
-    assert_eq!(cluster.commands(1), "a b");
+    assert_eq!(cluster.applied(1), "a b");
 }
 
 /// ZOOKEEPER-4643 and 4785: the epoch was written before its initial history. A server that crashed between the two
@@ -154,15 +155,15 @@ pub(crate) fn zk4643_an_epoch_without_its_history_wins_no_election() {
     cluster.commit(3, "a b");
     cluster.crash(2);
     cluster.run(ms(2_000));
-    cluster.start(n(1));
+    cluster.restart(n(1));
     cluster.until(|sent| matches!(sent.message.body, Body::AckEpoch(_)) && sent.from == n(1));
     cluster.crash(1);
     cluster.crash(3);
-    cluster.start(n(1));
-    cluster.start(n(2));
-    assert_eq!(cluster.elect(), 2);
+    cluster.restart(n(1));
+    cluster.restart(n(2));
+    assert_eq!(cluster.elect().0, 2);
     cluster.run(ms(1));
-    assert_eq!(cluster.commands(1), "a b");
+    assert_eq!(cluster.applied(1), "a b");
 }
 
 /// ZOOKEEPER-4394: a follower did not distinguish a proposal between `NEWLEADER` and `UPTODATE` from the proposals of
@@ -174,12 +175,12 @@ pub(crate) fn zk4394_proposals_during_a_synchronisation_arrive() {
     cluster.elect();
     cluster.crash(1);
     cluster.commit(3, "a b");
-    cluster.start(n(1));
+    cluster.restart(n(1));
     cluster.until(|sent| matches!(sent.message.body, Body::NewLeader { .. }) && sent.to == n(1));
     cluster.propose(3, "c").unwrap();
     cluster.run(ms(10));
-    assert_eq!(cluster.commands(1), "a b c");
-    assert_eq!(cluster.zab(1).status().role, Role::Follower);
+    assert_eq!(cluster.applied(1), "a b c");
+    assert_eq!(cluster.status(1).role, Role::Follower);
 }
 
 /// ZOOKEEPER-4925: the proposals that a server had received during its synchronisation were missing in its cache of
@@ -193,15 +194,15 @@ fn zk4925_a_synchronised_follower_can_synchronise_others() {
     cluster.crash(5);
     cluster.elect();
     cluster.commit(4, "b c");
-    cluster.start(n(5));
+    cluster.restart(n(5));
     cluster.run(ms(100));
     cluster.commit(4, "d");
     cluster.crash(4);
     cluster.crash(3);
-    cluster.start(n(1));
-    assert_eq!(cluster.elect(), 5);
+    cluster.restart(n(1));
+    assert_eq!(cluster.elect().0, 5);
     cluster.commit(5, "e");
-    assert_eq!(cluster.commands(1), "a b c d e");
+    assert_eq!(cluster.applied(1), "a b c d e");
     assert_eq!(cluster.log(1), cluster.log(5));
 }
 
@@ -210,7 +211,7 @@ fn zk4925_a_synchronised_follower_can_synchronise_others() {
 /// does not count for the entries that have replaced its own.
 #[test]
 fn zk4712_writes_of_an_earlier_role_do_not_count() {
-    let mut cluster = Cluster::with(3, 0, |builder| {
+    let mut cluster = Cluster::with(3, |builder| {
         builder.limits(LogLimits {
             writes_in_flight: 4,
             ..LogLimits::default()
@@ -218,22 +219,22 @@ fn zk4712_writes_of_an_earlier_role_do_not_count() {
     });
     cluster.elect();
     cluster.commit(3, "a");
-    cluster.part(n(3), n(1));
-    cluster.part(n(3), n(2));
+    cluster.disconnect(n(3), n(1));
+    cluster.disconnect(n(3), n(2));
     cluster.stuck = vec![n(3)];
     cluster.propose(3, "lost").unwrap();
     cluster.propose(3, "too").unwrap();
     cluster.run(ms(2_000));
     cluster.commit(2, "b c d");
-    cluster.join(n(3), n(1));
-    cluster.join(n(3), n(2));
+    cluster.connect(n(3), n(1));
+    cluster.connect(n(3), n(2));
     let before = cluster.sent.len();
     cluster.run(ms(100));
     let speaks = |(_, body): &(_, Body)| matches!(body, Body::AckEpoch(_) | Body::AckLeader { .. });
     assert!(!cluster.said(3, before).iter().any(speaks));
     cluster.stuck.clear();
     cluster.run(ms(1_500));
-    assert_eq!(cluster.commands(3), "a b c d");
+    assert_eq!(cluster.applied(3), "a b c d");
     assert_eq!(cluster.log(3), cluster.log(2));
 }
 
@@ -241,21 +242,21 @@ fn zk4712_writes_of_an_earlier_role_do_not_count() {
 /// never received the rest.
 #[test]
 fn zk2355_an_interrupted_synchronisation_is_completed() {
-    let mut cluster = Cluster::with(3, 0, one_entry_at_a_time);
+    let mut cluster = Cluster::with(3, one_entry_at_a_time);
     cluster.elect();
     cluster.crash(1);
     cluster.commit(3, "a b c d");
-    cluster.start(n(1));
+    cluster.restart(n(1));
     cluster.until(|sent| match &sent.message.body {
         Body::Propose(proposal) => sent.to == n(1) && proposal.entries.last() == i(3),
         _ => false,
     });
     cluster.crash(3);
-    assert_eq!(cluster.zab(1).status().last, i(2));
-    assert!(cluster.zab(1).status().committed <= i(2));
+    assert_eq!(cluster.status(1).last, i(2));
+    assert!(cluster.status(1).committed <= i(2));
     cluster.elect();
     cluster.run(ms(10));
-    assert_eq!(cluster.commands(1), "a b c d");
+    assert_eq!(cluster.applied(1), "a b c d");
 }
 
 /// The same mistake on the leader: it counted all its proposals as durable on a follower that had just acknowledged the
@@ -266,15 +267,15 @@ pub(crate) fn zk2355_proposals_in_flight_do_not_count_as_durable() {
     cluster.elect();
     cluster.crash(1);
     cluster.commit(3, "a");
-    cluster.start(n(1));
+    cluster.restart(n(1));
     cluster.until(|sent| matches!(sent.message.body, Body::AckLeader { .. }) && sent.from == n(1));
     cluster.stuck = vec![n(1), n(2)];
     cluster.propose(3, "b").unwrap();
     cluster.run(ms(100));
-    assert_eq!(cluster.zab(3).status().committed, i(1));
+    assert_eq!(cluster.status(3).committed, i(1));
     cluster.stuck.clear();
     cluster.run(ms(100));
-    assert_eq!(cluster.commands(1), "a b");
+    assert_eq!(cluster.applied(1), "a b");
 }
 
 /// ZOOKEEPER-2307: the two epochs were in two files. After a crash between the two writes, the server had entered an
@@ -285,33 +286,31 @@ pub(crate) fn zk2307_a_server_starts_from_every_prefix_of_its_writes() {
     let mut cluster = Cluster::new(3);
     cluster.elect();
     cluster.commit(3, "a");
-    cluster.part(n(3), n(1));
-    cluster.part(n(3), n(2));
+    cluster.disconnect(n(3), n(1));
+    cluster.disconnect(n(3), n(2));
     cluster.propose(3, "lost").unwrap();
     cluster.run(ms(2_000));
     cluster.commit(2, "b c");
     // From here on, every prefix of the writes is checked: node 3 accepts an epoch, drops an entry and appends others.
     cluster.stuck = vec![n(3)];
-    cluster.join(n(3), n(1));
-    cluster.join(n(3), n(2));
+    cluster.connect(n(3), n(1));
+    cluster.connect(n(3), n(2));
     let mut starts = 0;
     for _ in 0..200 {
         cluster.run(ms(1));
-        let mut image = cluster.server(3).image.clone();
-        let writing = cluster.server(3).writing.clone();
+        let mut image = cluster.node(3).disk.clone();
+        let writing = cluster.node(3).writing.clone();
         for record in writing.into_iter().flat_map(|(_, records)| records) {
             image.apply(record).unwrap();
             let mut left = image.clone();
             left.restart();
-            let config = cluster.config(n(3), 9);
-            let zab = Zab::new(config, left.restored(usize::MAX), cluster.now);
-            zab.expect("the node starts").check();
+            cluster.protocol.start(n(3), 9, &left, cluster.now).check();
             starts += 1;
         }
         cluster.sync(n(3));
     }
     assert!(starts >= 4, "{starts}");
-    assert_eq!(cluster.commands(3), "a b c");
+    assert_eq!(cluster.applied(3), "a b c");
 }
 
 /// ZOOKEEPER-1277: the counter of a zxid overflowed into the epoch, and no server had accepted that epoch. ZooKeeper's
@@ -319,10 +318,10 @@ pub(crate) fn zk2307_a_server_starts_from_every_prefix_of_its_writes() {
 /// The planted bug is `CounterOverflows`.
 #[test]
 pub(crate) fn zk1277_the_leader_begins_another_epoch_when_one_is_full() {
-    let mut cluster = Cluster::with(3, 0, |builder| builder.epoch_entries(3));
+    let mut cluster = Cluster::with(3, |builder| builder.epoch_entries(3));
     cluster.elect();
     let elections = |cluster: &Cluster| {
-        let events = (1..=3).flat_map(|id| &cluster.server(id).events);
+        let events = (1..=3).flat_map(|id| &cluster.node(id).events);
         let election = |event: &&_| matches!(event, LogEvent::Detail(ZabEvent::Election { .. }));
         events.filter(election).count()
     };
@@ -339,12 +338,8 @@ pub(crate) fn zk1277_the_leader_begins_another_epoch_when_one_is_full() {
     assert_eq!(zxids[..6], [three(1), three(2)].concat());
     assert_eq!(zxids[6..], [(3, 1)]);
     for id in 1..=3 {
-        assert_eq!(
-            cluster.zab(id).status().era,
-            3,
-            "n{id} has accepted the epoch"
-        );
-        assert_eq!(cluster.commands(id), "a b c d e f g");
+        assert_eq!(cluster.status(id).era, 3, "n{id} has accepted the epoch");
+        assert_eq!(cluster.applied(id), "a b c d e f g");
     }
     assert_eq!(elections(&cluster), before);
 }
@@ -357,16 +352,16 @@ pub(crate) fn zk1675_a_replaced_leader_answers_no_linearizable_read() {
     cluster.elect();
     cluster.commit(3, "a");
     cluster.hung = vec![n(3)];
-    assert_eq!(cluster.elect(), 2);
+    assert_eq!(cluster.elect().0, 2);
     cluster.commit(2, "b");
     cluster.hung.clear();
     assert_eq!(
-        cluster.zab(3).status().role,
+        cluster.status(3).role,
         Role::Leader,
         "the old leader does not know of the next one"
     );
     let read = cluster.read(3, ReadLevel::Linearizable).unwrap();
     cluster.run(ms(100));
     let refused = "refused: this node is not the leader";
-    assert_eq!(cluster.outcome(3, read), [refused]);
+    assert_eq!(cluster.outcome(3, read), refused);
 }

@@ -1,6 +1,6 @@
 //! Counts the messages and message delays of operations, for the figures in `docs/choosing.md`.
 
-use crate::stage::Stage;
+use super::play::Stage;
 
 struct Count {
     stage: Stage,
@@ -11,7 +11,7 @@ impl Count {
     /// Starts three voters, of which the last leads.
     fn start() -> Self {
         let mut count = Self {
-            stage: Stage::set(&["S1", "S2", "S3"], None).unwrap(),
+            stage: Stage::start(&["S1", "S2", "S3"], None).unwrap(),
             messages: 0,
         };
         for line in [
@@ -28,8 +28,7 @@ impl Count {
     }
 
     fn play(&mut self, line: &str) {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let told = self.stage.act(&words).unwrap();
+        let told = self.stage.act(line).unwrap();
         self.messages += told.iter().filter(|line| line.contains(" -> ")).count();
     }
 
@@ -79,11 +78,7 @@ fn costs_of_another_leader_in_message_delays() {
     let mut count = Count::start();
     count.play("crash S3");
     let mut delays = 0;
-    while count
-        .stage
-        .act(&["expect", "S2", "leads", "epoch", "2"])
-        .is_err()
-    {
+    while count.stage.act("expect S2 leads epoch 2").is_err() {
         count.play("deliver * -> *");
         delays += 1;
     }

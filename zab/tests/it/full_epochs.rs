@@ -4,34 +4,35 @@ use bytes::Bytes;
 use synod_core::ReplicatedLog;
 use synod_core::replicated_log::LogLimits;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, ms};
 
 /// An epoch has room for one more proposal, and followers forward two at a time. A refusal for this
 /// reason must begin the next epoch, or the leader never accepts a proposal again.
 #[test]
 fn an_epoch_that_has_no_room_for_a_message_is_renewed() {
-    let mut cluster = Cluster::new(&[1, 2, 3], &[], |config| config.epoch_entries(4));
-    cluster.pass(1_000);
+    let mut cluster = Cluster::with(3, |config| config.epoch_entries(4));
+    cluster.run(ms(1_000));
     let leader = cluster.leader().unwrap();
     for _ in 0..3 {
-        cluster.propose(leader, "a");
+        cluster.propose(leader, "a").unwrap();
     }
-    cluster.pass(100);
-    let follower = (1..=3).find(|id| *id != leader).unwrap();
+    cluster.run(ms(100));
+    let follower = (1..=3).find(|id| *id != leader.0).unwrap();
     let mut fates = Vec::new();
     for _ in 0..3 {
-        let pair = ["b", "c"].map(|command| cluster.propose(follower, command));
-        cluster.pass(500);
-        fates.push(pair.map(|ticket| cluster.fate(follower, ticket)));
+        let pair = ["b", "c"].map(|command| cluster.propose(follower, command).unwrap());
+        cluster.run(ms(500));
+        fates.push(pair.map(|ticket| cluster.outcome(follower, ticket)));
     }
-    assert_eq!(fates.last(), Some(&[Some("committed"); 2]), "{fates:?}");
+    let is_committed = |fate: &String| fate.starts_with("committed");
+    assert!(fates[2].iter().all(is_committed), "{fates:?}");
 }
 
 /// The followers commit entries without the leader's disk. Entries that the leader has not written
 /// stay in memory, so it must not accept more and more of them.
 #[test]
 fn a_leader_whose_disk_hangs_takes_on_no_more_than_its_limit() {
-    let mut cluster = Cluster::new(&[1, 2, 3], &[], |config| {
+    let mut cluster = Cluster::with(3, |config| {
         config.limits(LogLimits {
             uncommitted_bytes: 10_000,
             command_bytes: 1_000,
@@ -39,19 +40,19 @@ fn a_leader_whose_disk_hangs_takes_on_no_more_than_its_limit() {
             ..LogLimits::default()
         })
     });
-    cluster.pass(1_000);
+    cluster.run(ms(1_000));
     let leader = cluster.leader().unwrap();
-    cluster.peer(leader).hangs = true;
+    cluster.stuck.push(leader);
     let mut taken = 0;
     for _ in 0..100 {
         let now = cluster.now;
         let command = Bytes::from(vec![0; 900]);
-        taken += u32::from(cluster.zab(leader).propose(now, command).is_ok());
-        cluster.pass(5);
+        taken += u32::from(cluster.machine(leader).propose(now, command).is_ok());
+        cluster.run(ms(5));
     }
     assert!(taken <= 25, "{taken} of 1 kB each");
 
-    cluster.peer(leader).hangs = false;
-    cluster.pass(100);
-    cluster.propose(leader, "it goes on");
+    cluster.free(leader);
+    cluster.run(ms(100));
+    cluster.propose(leader, "it goes on").unwrap();
 }
