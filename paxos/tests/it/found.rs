@@ -1,38 +1,25 @@
 //! Regression tests of the log: one node, with simulated peers, disk and clock. Each test fails
 //! without its fix.
 
-use std::collections::VecDeque;
-
-use synod_core::machine::{Batch, Envelope, Link, LinkId, LoadId, Output, StorageId, WriteId};
+use synod_core::machine::{Link, LinkId, LoadId, StorageId};
 use synod_core::replicated_log::{
     Entries, Entry, LogEvent, LogLoad, LogRecord, MemoryLog, SnapshotId, SnapshotMeta,
 };
 use synod_core::replication::Round;
-use synod_core::{Instant, LogIndex, Machine, NodeId, ReplicatedLog, Role};
+use synod_core::{Instant, Machine, ReplicatedLog, Role};
 use synod_paxos::Ballot;
 use synod_paxos::log::{
-    Accept, Body, Config, ConfigBuilder, Event, Message, MultiPaxos, SlotRange, SnapshotChunk,
+    Accept, Body, Config, ConfigBuilder, Event, MultiPaxos, SlotRange, SnapshotChunk,
 };
+use synod_testkit::cluster::{i as at, n};
+
+use crate::log::solo::{Peers, Solo};
 
 /// Node 1, and the simulated nodes 2 and 3.
 struct Rig {
-    log: MultiPaxos,
-    image: MemoryLog,
-    now: Instant,
-    /// The writes that wait for [`Rig::persist`]. They are durable at once unless `hangs` is set.
-    writes: VecDeque<(WriteId, Batch<LogRecord>)>,
+    node: Solo,
+    /// Whether writes wait for [`Rig::persist`]. Otherwise they are durable at once.
     hangs: bool,
-    loads: Vec<(LoadId, LogLoad)>,
-    sent: Vec<(NodeId, Message)>,
-    events: Vec<Event>,
-}
-
-fn n(id: u64) -> NodeId {
-    NodeId(id)
-}
-
-fn at(index: u64) -> LogIndex {
-    LogIndex(index)
 }
 
 fn ballot(round: u64, proposer: u64) -> Ballot {
@@ -68,87 +55,48 @@ impl Rig {
         image.restart();
         let now = Instant::from_millis(1_000);
         let log = MultiPaxos::new(config, image.restored(tail), now).unwrap();
-        let mut rig = Self {
-            log,
-            image,
-            now,
-            writes: VecDeque::new(),
-            hangs: false,
-            loads: Vec::new(),
-            sent: Vec::new(),
-            events: Vec::new(),
-        };
-        rig.link(2, 1);
-        rig.link(3, 1);
+        let mut node = Solo::from_parts(n(1), log, image, now);
+        node.application.is_idle = true;
+        let mut rig = Self { node, hangs: false };
+        for peer in [2, 3] {
+            rig.node.link(peer, Link::Up(LinkId(1)));
+            rig.drain();
+        }
         rig
     }
 
     /// Restarts the node on the same disk, with at most `tail` bytes of the log in memory.
     fn restart(self, tail: usize) -> Self {
-        Self::start(self.image, config(2, same), tail)
-    }
-
-    fn link(&mut self, peer: u64, id: u64) {
-        self.log.link(self.now, n(peer), Link::Up(LinkId(id)));
-        self.drain();
+        Self::start(self.node.disk, config(2, same), tail)
     }
 
     fn drain(&mut self) {
-        self.log.check();
-        while let Some(output) = self.log.poll() {
-            match output {
-                Output::Send(envelope) => self.sent.push((envelope.to, envelope.message)),
-                Output::Persist(write, records) => {
-                    self.writes.push_back((write, records));
-                    if !self.hangs {
-                        self.persist();
-                    }
-                }
-                Output::Load(load, what) => self.loads.push((load, what)),
-                Output::Event(event) => self.events.push(event),
-            }
-            self.log.check();
+        if self.hangs {
+            self.node.pump();
+        } else {
+            self.node.settle();
         }
     }
 
     /// Completes the next write.
     fn persist(&mut self) {
-        let (write, records) = self.writes.pop_front().unwrap();
-        for record in records {
-            self.image.apply(record).unwrap();
-        }
-        self.log.persisted(self.now, write);
+        self.node.sync_one();
         self.drain();
     }
 
     /// Returns the answer to the last load, from the present content of the disk.
     fn read(&self) -> (LoadId, Option<synod_core::replicated_log::LogLoaded>) {
-        let (load, what) = self.loads.last().unwrap();
-        (*load, self.image.load(what))
+        let (load, what) = self.node.loads.last().unwrap();
+        (*load, self.node.disk.load(what))
     }
 
     fn loaded(&mut self, (load, answer): (LoadId, Option<synod_core::replicated_log::LogLoaded>)) {
-        self.log.loaded(self.now, load, answer);
+        self.node.machine.loaded(self.node.now, load, answer);
         self.drain();
     }
 
     fn hear(&mut self, from: u64, ballot: Ballot, body: Body) {
-        let message = Message {
-            generation: StorageId(from),
-            ballot,
-            epoch: synod_paxos::log::Epoch(0),
-            body,
-        };
-        let (from, to, link) = (n(from), n(1), LinkId(1));
-        self.log.step(
-            self.now,
-            Envelope {
-                from,
-                to,
-                link,
-                message,
-            },
-        );
+        self.node.say(from, ballot, body);
         self.drain();
     }
 
@@ -200,33 +148,14 @@ impl Rig {
     /// Returns the encoding of the current configuration, as a leader of the same cluster would
     /// send it.
     fn image_config(&self) -> bytes::Bytes {
-        let mut other = MultiPaxos::new(
-            Config::builder(n(1)).voters([n(1)]).build().unwrap(),
-            MemoryLog::new().restored(0),
-            self.now,
-        )
-        .unwrap();
-        let mut image = MemoryLog::new();
-        for _ in 0..3 {
-            other.tick(other.deadline().map_or(self.now, |wake| wake.at));
-            while let Some(output) = other.poll() {
-                if let Output::Persist(write, records) = output {
-                    for record in records {
-                        image.apply(record).unwrap();
-                    }
-                    other.persisted(self.now, write);
-                }
-            }
-        }
-        other.propose(self.now, "x".into()).unwrap();
-        while let Some(output) = other.poll() {
-            if let Output::Persist(write, _) = output {
-                other.persisted(self.now, write);
-            }
-        }
+        let mut other = Solo::new(1, 1);
+        other.wake_if_any();
+        other.settle();
+        other.propose("x").unwrap();
+        other.settle();
         let committed = other.status().committed;
         // The voters differ from those of the rig, which no test here uses.
-        other.describe(committed).unwrap().config
+        other.machine.describe(committed).unwrap().config
     }
 
     fn fetch(&mut self, from: Ballot, after: u64, votes: bool) {
@@ -241,12 +170,8 @@ impl Rig {
 
     /// Returns the messages to `to` since the last call.
     fn said(&mut self, to: u64) -> Vec<Body> {
-        let (said, rest) = core::mem::take(&mut self.sent)
-            .into_iter()
-            .partition(|(peer, _)| *peer == n(to));
-        self.sent = rest;
-        let said: Vec<(NodeId, Message)> = said;
-        said.into_iter().map(|(_, message)| message.body).collect()
+        let said = self.node.sent.extract_if(.., |it| it.to == n(to));
+        said.map(|it| it.message.body).collect()
     }
 
     fn pages(&mut self, to: u64) -> Vec<SlotRange> {
@@ -276,10 +201,10 @@ impl Rig {
                 self.hear(peer, Ballot::START, beat(round, peer));
             }
         }
-        while self.now < Instant::from_millis(1_000_000) {
-            let wake = self.log.deadline().unwrap();
-            self.now = self.now.max(wake.at);
-            self.log.tick(self.now);
+        while self.node.now < Instant::from_millis(1_000_000) {
+            let wake = self.node.machine.deadline().unwrap();
+            self.node.now = self.node.now.max(wake.at);
+            self.node.machine.tick(self.node.now);
             self.drain();
             if wake.why.contains("round") {
                 return;
@@ -291,16 +216,10 @@ impl Rig {
     fn stand(&mut self) -> Ballot {
         for _ in 0..3 {
             self.round(idle);
-            let said = core::mem::take(&mut self.sent);
-            let prepare = said
-                .iter()
-                .find(|(_, message)| matches!(message.body, Body::Prepare { .. }))
-                .map(|(_, message)| message.ballot);
-            if let Some(ballot) = prepare {
-                self.sent = said;
-                return ballot;
+            let mut said = self.node.sent.iter().map(|it| &it.message);
+            if let Some(prepare) = said.find(|it| matches!(it.body, Body::Prepare { .. })) {
+                return prepare.ballot;
             }
-            self.sent = said;
         }
         panic!("it does not stand");
     }
@@ -336,7 +255,7 @@ fn voted() -> (
     rig.hear(OLD, new, Body::Prepare { after: at(0) });
     rig.fetch(new, 0, true);
     let answer = rig.read();
-    rig.sent.clear();
+    rig.node.sent.clear();
     (rig, three, answer)
 }
 
@@ -363,7 +282,7 @@ fn a_page_of_votes_has_no_hole_where_one_was_overwritten() {
 fn votes_that_were_read_before_a_snapshot_are_not_called_chosen() {
     let (mut rig, three, answer) = voted();
     rig.piece(three, 10, 0, "state", 5);
-    assert_eq!(rig.log.status().committed, at(10));
+    assert_eq!(rig.node.status().committed, at(10));
     rig.loaded(answer);
     for page in rig.pages(OLD) {
         let chosen = |run: &Entries| run.first() <= page.chosen;
@@ -381,15 +300,12 @@ fn a_torn_installation_does_not_make_votes_chosen() {
     rig.accept(two, entries(1, 8, two), 0, 1, 0);
     rig.hangs = true;
     rig.piece(three, 4, 0, "state", 5);
-    let mut torn = rig.image.clone();
-    while let Some((_, records)) = rig.writes.pop_front() {
-        for record in records {
-            let last = matches!(record, LogRecord::Activate { .. });
-            torn.apply(record).unwrap();
-            if last {
-                rig.writes.clear();
-                break;
-            }
+    let mut torn = rig.node.disk.clone();
+    for record in rig.node.writing.drain(..).flat_map(|(_, records)| records) {
+        let last = matches!(record, LogRecord::Activate { .. });
+        torn.apply(record).unwrap();
+        if last {
+            break;
         }
     }
     assert_eq!(
@@ -397,19 +313,19 @@ fn a_torn_installation_does_not_make_votes_chosen() {
         at(0),
         "the snapshot is current, all the log there"
     );
-    rig.image = torn;
+    rig.node.disk = torn;
     for tail in [0, usize::MAX] {
-        let mut rig = Rig::start(rig.image.clone(), config(2, same), tail);
+        let mut rig = Rig::start(rig.node.disk.clone(), config(2, same), tail);
         rig.fetch(three, 0, false);
-        if let Some((load, LogLoad::Entries { .. })) = rig.loads.last().cloned() {
-            let answer = rig.image.load(&rig.loads.last().unwrap().1);
+        if let Some((load, LogLoad::Entries { .. })) = rig.node.loads.last().cloned() {
+            let answer = rig.node.disk.load(&rig.node.loads.last().unwrap().1);
             rig.loaded((load, answer));
         }
         let pages = rig.pages(OTHER);
         assert!(pages.iter().all(|page| page.runs.is_empty()), "{pages:?}");
         // Its votes after the snapshot are unchanged.
         rig.hear(OTHER, three, Body::Prepare { after: at(4) });
-        assert_eq!(rig.log.status().last, at(8));
+        assert_eq!(rig.node.status().last, at(8));
     }
 }
 
@@ -473,7 +389,7 @@ fn a_piece_that_does_not_count_is_not_asked_for_at_once() {
     rig.piece(ballot(4, OTHER), 10, 0, "xy", 5);
     assert_eq!(rig.fetches(OTHER), 0);
     rig.piece(ballot(2, OLD), 10, 2, "cde", 5);
-    assert_eq!(rig.log.status().committed, at(10));
+    assert_eq!(rig.node.status().committed, at(10));
 }
 
 /// The leader does not send entries again that a follower has acknowledged, so the follower must
@@ -496,7 +412,7 @@ fn what_is_acknowledged_is_held_after_a_restart() {
     let mut rig = rig.restart(usize::MAX);
     rig.accept(three, none(), 4, 1, 1);
     let asks = rig.fetches(OTHER) > 0;
-    assert!(asks || rig.log.status().committed == at(4), "it is stuck");
+    assert!(asks || rig.node.status().committed == at(4), "it is stuck");
 }
 
 /// A follower that lacks many entries requests no more than its disk can store. The leader's memory
@@ -551,7 +467,7 @@ fn a_candidate_asks_for_no_more_than_its_disk_takes() {
     let answered = |rig: &mut Rig| {
         let mut count = 0;
         while rig.fetches(OLD) > 0 && count < 100 {
-            let next = rig.log.status().committed.0 + 1;
+            let next = rig.node.status().committed.0 + 1;
             let run = entries(next, 1, ballot(0, OLD));
             let page = SlotRange {
                 after: at(next - 1),
@@ -621,7 +537,7 @@ fn a_candidate_whose_disk_hangs_does_not_stay_content() {
     };
     rig.round(idle);
     rig.round(idle);
-    let (stands, since) = (content(&mut rig), rig.now);
+    let (stands, since) = (content(&mut rig), rig.node.now);
     assert_eq!(
         stands,
         (true, ballot(2, 1)),
@@ -629,7 +545,7 @@ fn a_candidate_whose_disk_hangs_does_not_stay_content() {
     );
     while content(&mut rig).0 {
         rig.round(follow);
-        let waited = rig.now.since(since).as_secs();
+        let waited = rig.node.now.since(since).as_secs();
         assert!(waited < 5, "it is content for ever");
     }
     // The others have not started an election yet when the disk works again, so the candidate
@@ -647,8 +563,8 @@ fn a_candidate_whose_disk_hangs_does_not_stay_content() {
 #[test]
 fn a_leader_without_a_quorum_steps_down_though_it_hears_of_a_higher_ballot() {
     let (mut rig, own) = standing(0, 0);
-    assert_eq!(rig.log.status().role, Role::Leader);
-    let ticket = rig.log.propose(rig.now, "x".into()).unwrap();
+    assert_eq!(rig.node.status().role, Role::Leader);
+    let ticket = rig.node.machine.propose(rig.node.now, "x".into()).unwrap();
     let above = ballot(own.round + 2, OTHER);
     for _ in 0..40 {
         rig.said(OTHER);
@@ -668,7 +584,7 @@ fn a_leader_without_a_quorum_steps_down_though_it_hears_of_a_higher_ballot() {
         }
         rig.round(idle);
     }
-    assert_ne!(rig.log.status().role, Role::Leader);
+    assert_ne!(rig.node.status().role, Role::Leader);
     let unknown = |event: &Event| matches!(event, LogEvent::Unknown(of) if *of == ticket);
-    assert!(rig.events.iter().any(unknown), "{:?}", rig.events);
+    assert!(rig.node.events.iter().any(unknown), "{:?}", rig.node.events);
 }

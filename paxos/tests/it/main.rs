@@ -1,6 +1,7 @@
 //! Tests of the crate through its public interface.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
+#![allow(clippy::print_stdout, reason = "a test says what it has measured")]
 #![allow(
     clippy::std_instead_of_alloc,
     clippy::std_instead_of_core,
@@ -10,4 +11,9 @@
 mod ballot;
 mod found;
 mod log;
+#[path = "../register/mod.rs"]
+mod register;
 mod released_api;
+mod scenarios;
+#[path = "../single/mod.rs"]
+mod single;

@@ -6,12 +6,9 @@ use synod_core::{Decode, Encode, NodeId};
 use synod_paxos::register::{
     Accept, Before, Body, Configuration, Held, Key, Message, Nack, Page, Phase, Record, State, Vote,
 };
+use synod_testkit::formats::hex;
 
-use crate::hand::{Hand, ballot};
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
+use super::hand::{Actions, Hand, ballot};
 
 fn state() -> State {
     State {
@@ -57,7 +54,7 @@ fn bodies() -> Vec<Body> {
             key: key.clone(),
             ballot,
             state: state(),
-            next: crate::hand::ballot(12, 1),
+            next: super::hand::ballot(12, 1),
         })),
         Body::Accepted {
             key: key.clone(),
@@ -200,6 +197,8 @@ fn everything_reads_back_and_nothing_else_does() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(synod_testkit::cases!(48, 256)))]
+
     #[test]
     fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let _ = Message::decode_all(bytes.clone().into());
@@ -221,7 +220,7 @@ proptest! {
                 *there = byte;
             }
             let Ok(body) = Body::decode_all(bytes.into()) else { continue };
-            hand.forge(from, 1, body);
+            hand.say(from, 1, body);
             hand.later(7);
         }
     }

@@ -4,8 +4,9 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use synod_paxos::register::planted::Bug;
+use synod_testkit::cases;
 
-use crate::world::{Plan, Seen, World};
+use super::world::{Plan, Seen, World};
 
 fn seeds(default: u64) -> u64 {
     let set = std::env::var("SYNOD_SEEDS").ok();
@@ -61,12 +62,12 @@ fn storm(steps: bool, count: u64) -> Seen {
 
 #[test]
 fn registers_are_linearizable_whatever_happens() {
-    storm(false, seeds(150));
+    storm(false, seeds(cases!(3, 150)));
 }
 
 #[test]
 fn registers_are_linearizable_while_the_acceptors_change() {
-    let all = storm(true, seeds(100));
+    let all = storm(true, seeds(cases!(3, 100)));
     let met = [all.stepped, all.settled, all.overtaken];
     assert!(met.iter().all(|count| *count > 0), "{all:?}");
 }
@@ -95,7 +96,7 @@ fn planted_bugs_are_found() {
     let drawn = Bug::ALL
         .into_iter()
         .filter(|bug| *bug != Bug::EpochsUnordered);
-    for bug in drawn {
+    for bug in drawn.take(cases!(1, usize::MAX)) {
         let steps = matches!(bug, Bug::SettleWithoutRescan | Bug::EpochIgnored);
         match find(bug, steps, 500) {
             Some((seed, trouble)) => {

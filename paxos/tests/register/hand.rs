@@ -1,212 +1,160 @@
-//! A few nodes, whose messages the test delivers one by one.
+//! A few nodes on the cluster of `synod-testkit`, whose messages the test delivers one by one.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
-use synod_core::machine::{Envelope, Link, LinkId, Output, StorageId, Ticket, WriteId};
+use synod_core::machine::{Envelope, StorageId, Ticket};
+use synod_core::replication::IdentitySource;
 use synod_core::{Instant, Machine, NodeId};
 use synod_paxos::Ballot;
 use synod_paxos::register::{
-    Body, CasPaxos, Change, Command, Condition, ConfigBuilder, Event, Message, Record, Rejected,
-    Restored, Versioned,
+    Body, CasPaxos, Change, Command, Condition, Config, ConfigBuilder, Event, Message, Record,
+    Rejected, Restored, Versioned,
 };
+use synod_sim::Journal;
+use synod_testkit::cluster::{Cluster, Effect, Polling, Protocol, ms, n};
 
-/// Nodes and their disks. Writes complete at once, unless the node is held.
-pub(crate) struct Hand {
-    pub(crate) nodes: BTreeMap<u64, CasPaxos>,
-    pub(crate) disks: BTreeMap<u64, Restored>,
-    pub(crate) now: Instant,
-    /// The messages in flight.
-    pub(crate) mail: Vec<Envelope<Message>>,
-    pub(crate) events: Vec<(u64, Event)>,
-    /// The number of records written.
-    pub(crate) written: usize,
-    /// The nodes whose writes do not complete.
-    pub(crate) held: Vec<u64>,
-    /// The writes in progress of held nodes.
-    begun: BTreeMap<u64, (WriteId, Vec<Record>)>,
-    pub(crate) sent: usize,
+pub(crate) type Hand = Cluster<Registers>;
+
+/// The settings of each node.
+#[derive(Clone, Default)]
+pub(crate) struct Registers(pub(crate) BTreeMap<NodeId, Config>);
+
+impl Protocol for Registers {
+    type Machine = CasPaxos;
+    type Disk = Journal<Record>;
+    type Application = ();
+
+    const OUTLIVES_LINKS: bool = true;
+
+    fn start(&self, id: NodeId, _: u64, disk: &Self::Disk, now: Instant) -> CasPaxos {
+        CasPaxos::new(self.0[&id].clone(), restored(disk), now).unwrap()
+    }
+
+    fn check(node: &CasPaxos) {
+        node.check();
+    }
+}
+
+/// Returns the state that the records of a disk add up to.
+pub(crate) fn restored(disk: &Journal<Record>) -> Restored {
+    let mut restored = Restored::default();
+    for record in disk.records() {
+        restored.apply(record.clone());
+    }
+    restored
+}
+
+/// Settings with identities from the seed, and without the first message on every link.
+pub(crate) fn builder(id: NodeId) -> ConfigBuilder {
+    Config::builder(id).identities(IdentitySource::Silent)
 }
 
 pub(crate) fn config(id: u64, acceptors: &[u64]) -> ConfigBuilder {
-    let builder = crate::builder(NodeId(id)).purge_delay(Duration::from_millis(500));
+    let builder = builder(NodeId(id)).purge_delay(ms(500));
     builder.acceptors(acceptors.iter().map(|id| NodeId(*id)))
 }
 
-impl Hand {
+/// The actions and observations of tests.
+pub(crate) trait Actions: Sized {
     /// Starts these nodes, all of them acceptors.
-    pub(crate) fn new(ids: &[u64]) -> Self {
+    fn new(ids: &[u64]) -> Self {
         Self::with(ids, |id| config(id, ids))
     }
 
-    pub(crate) fn with(ids: &[u64], config: impl Fn(u64) -> ConfigBuilder) -> Self {
-        let mut hand = Self {
-            nodes: BTreeMap::new(),
-            disks: BTreeMap::new(),
-            now: Instant::START,
-            mail: Vec::new(),
-            events: Vec::new(),
-            written: 0,
-            held: Vec::new(),
-            begun: BTreeMap::new(),
-            sent: 0,
-        };
-        for &id in ids {
-            hand.start(id, config(id).seed(id));
-        }
-        hand.mail.clear();
-        hand.written = 0;
-        hand.sent = 0;
-        hand
-    }
-
+    fn with(ids: &[u64], config: impl Fn(u64) -> ConfigBuilder) -> Self;
     /// Starts a node from its disk, and links it to all others.
-    pub(crate) fn start(&mut self, id: u64, config: ConfigBuilder) {
-        let disk = self.disks.entry(id).or_default().clone();
-        let node = CasPaxos::new(config.build().unwrap(), disk, self.now).unwrap();
-        self.nodes.insert(id, node);
-        let all: Vec<u64> = self.nodes.keys().copied().collect();
-        for other in all.into_iter().filter(|other| *other != id) {
-            for (one, two) in [(id, other), (other, id)] {
-                let up = Link::Up(LinkId(1));
-                let now = self.now;
-                self.nodes.get_mut(&one).unwrap().link(now, NodeId(two), up);
-                self.drain(one);
-            }
-        }
-    }
+    fn start_with(&mut self, id: u64, config: ConfigBuilder);
+    fn call(&mut self, id: u64, command: Command) -> Result<Option<Ticket>, Rejected>;
+    /// Delivers messages until none are in flight, and returns the number of message delays.
+    fn delays(&mut self) -> usize;
+    /// Like `settle`, but only between these nodes. All other messages are lost.
+    fn settle_among(&mut self, ids: &[u64]);
+    /// Advances the time, and ticks all nodes. Delivers nothing.
+    fn later(&mut self, millis: u64);
+    /// Delivers a message to a node as if `from` had sent it, and returns the answers.
+    fn say(&mut self, from: u64, to: u64, body: Body) -> Vec<Body>;
+    /// Returns the event that resolved a ticket.
+    fn outcome(&self, id: u64, ticket: Ticket) -> Option<&Event>;
+    /// Returns the number of messages that were sent, and of records that were written.
+    fn costs(&self) -> (usize, usize);
 
-    pub(crate) fn drain(&mut self, id: u64) {
-        let node = self.nodes.get_mut(&id).unwrap();
-        while let Some(output) = node.poll() {
-            match output {
-                Output::Send(envelope) => {
-                    self.sent += 1;
-                    self.mail.push(envelope);
-                }
-                Output::Persist(write, batch) => {
-                    if self.held.contains(&id) {
-                        self.begun.insert(id, (write, batch.into_iter().collect()));
-                        continue;
-                    }
-                    self.written += batch.len();
-                    let disk = self.disks.get_mut(&id).unwrap();
-                    batch.into_iter().for_each(|record| disk.apply(record));
-                    node.persisted(self.now, write);
-                }
-                Output::Load(_, never) => match never {},
-                Output::Event(event) => self.events.push((id, event)),
-            }
-        }
-        node.check();
-    }
-
-    /// Completes the writes of a held node.
-    pub(crate) fn release(&mut self, id: u64) {
-        self.held.retain(|held| *held != id);
-        if let Some((write, batch)) = self.begun.remove(&id) {
-            self.written += batch.len();
-            let disk = self.disks.get_mut(&id).unwrap();
-            batch.into_iter().for_each(|record| disk.apply(record));
-            self.nodes.get_mut(&id).unwrap().persisted(self.now, write);
-        }
-        self.drain(id);
-    }
-
-    pub(crate) fn call(&mut self, id: u64, command: Command) -> Result<Option<Ticket>, Rejected> {
-        let now = self.now;
-        let reply = self.nodes.get_mut(&id).unwrap().call(now, command);
-        self.drain(id);
-        reply
-    }
-
-    pub(crate) fn change(&mut self, id: u64, key: &'static str, change: Change) -> Ticket {
+    fn change(&mut self, id: u64, key: &'static str, change: Change) -> Ticket {
         let key = Bytes::from_static(key.as_bytes());
-        self.call(id, Command::Change { key, change })
-            .unwrap()
-            .unwrap()
+        let reply = self.call(id, Command::Change { key, change });
+        reply.unwrap().unwrap()
     }
 
-    pub(crate) fn write(&mut self, id: u64, key: &'static str, value: &'static str) -> Ticket {
+    fn write(&mut self, id: u64, key: &'static str, value: &'static str) -> Ticket {
         self.change(id, key, write(value, Condition::Always))
     }
 
-    pub(crate) fn read(&mut self, id: u64, key: &'static str) -> Ticket {
+    fn read(&mut self, id: u64, key: &'static str) -> Ticket {
         self.change(id, key, Change::Read)
     }
 
-    /// Delivers the messages in flight that `which` selects, and returns their number.
-    pub(crate) fn deliver(&mut self, which: impl Fn(&Envelope<Message>) -> bool) -> usize {
-        let mail = std::mem::take(&mut self.mail);
-        let (now, rest): (Vec<_>, Vec<_>) = mail.into_iter().partition(which);
-        self.mail = rest;
-        let count = now.len();
-        now.into_iter().for_each(|envelope| self.step(envelope));
-        count
+    /// Returns the content in the result of a change or read.
+    fn value(&self, id: u64, ticket: Ticket) -> Option<String> {
+        match self.outcome(id, ticket) {
+            Some(Event::Done { current, .. }) => current.as_ref().map(text),
+            other => panic!("{ticket} is not done: {other:?}"),
+        }
+    }
+}
+
+impl Actions for Hand {
+    fn with(ids: &[u64], config: impl Fn(u64) -> ConfigBuilder) -> Self {
+        let mut hand = Self::empty(Registers::default(), Polling::EachInput);
+        hand.now = Instant::START;
+        for &id in ids {
+            hand.start_with(id, config(id).seed(id));
+        }
+        hand.network.clear();
+        hand
     }
 
-    pub(crate) fn step(&mut self, envelope: Envelope<Message>) {
-        let (to, now) = (envelope.to.0, self.now);
-        if let Some(node) = self.nodes.get_mut(&to) {
-            node.step(now, envelope);
-            self.drain(to);
+    fn start_with(&mut self, id: u64, config: ConfigBuilder) {
+        self.protocol.0.insert(n(id), config.build().unwrap());
+        self.restart(id);
+    }
+
+    fn call(&mut self, id: u64, command: Command) -> Result<Option<Ticket>, Rejected> {
+        self.input(id, |node, now| node.call(now, command))
+    }
+
+    fn delays(&mut self) -> usize {
+        (0..1_000).find(|_| !self.hop()).expect("it ends")
+    }
+
+    fn settle_among(&mut self, ids: &[u64]) {
+        let inside = |it: &Envelope<Message>| ids.contains(&it.from.0) && ids.contains(&it.to.0);
+        while self.deliver_all(inside) > 0 {}
+        self.network.clear();
+    }
+
+    fn later(&mut self, millis: u64) {
+        self.now = self.now + ms(millis);
+        for id in self.running() {
+            self.input(id, CasPaxos::tick);
         }
     }
 
-    /// Delivers messages until none are in flight, and returns the number of message delays.
-    pub(crate) fn settle(&mut self) -> usize {
-        let mut rounds = 0;
-        while !self.mail.is_empty() {
-            self.deliver(|_| true);
-            rounds += 1;
-            assert!(rounds < 1000, "it never ends");
-        }
-        rounds
+    fn say(&mut self, from: u64, to: u64, body: Body) -> Vec<Body> {
+        let sender = self.nodes.get(&n(from)).map(|node| node.machine.storage());
+        let message = Message {
+            generation: sender.map_or(StorageId(from), |it| it.identity.unwrap().1),
+            epoch: self.machine(to).configuration().map(|it| it.epoch()),
+            body,
+        };
+        let before = self.network.len();
+        self.forge(from, to, message);
+        let answers = self.network.drain(before..);
+        answers.map(|it| it.message.body).collect()
     }
 
-    /// Like `settle`, but only between these nodes. All other messages are lost.
-    pub(crate) fn settle_among(&mut self, ids: &[u64]) {
-        loop {
-            let inside =
-                |it: &Envelope<Message>| ids.contains(&it.from.0) && ids.contains(&it.to.0);
-            if self.deliver(inside) == 0 {
-                self.mail.clear();
-                return;
-            }
-        }
-    }
-
-    /// Advances the time. No message is lost, and every timer fires when it is due.
-    pub(crate) fn pass(&mut self, ms: u64) {
-        let end = self.now + Duration::from_millis(ms);
-        self.settle();
-        while self.now < end {
-            self.now = (self.now + Duration::from_millis(5)).min(end);
-            self.tick();
-            self.settle();
-        }
-    }
-
-    /// Fires the timers that are due.
-    pub(crate) fn tick(&mut self) {
-        let ids: Vec<u64> = self.nodes.keys().copied().collect();
-        for id in ids {
-            let now = self.now;
-            self.nodes.get_mut(&id).unwrap().tick(now);
-            self.drain(id);
-        }
-    }
-
-    pub(crate) fn later(&mut self, ms: u64) {
-        self.now = self.now + Duration::from_millis(ms);
-        self.tick();
-    }
-
-    /// Returns the event that resolved a ticket.
-    pub(crate) fn outcome(&self, id: u64, ticket: Ticket) -> Option<&Event> {
-        let mut found = self.events.iter().filter(|(node, event)| {
-            *node == id
+    fn outcome(&self, id: u64, ticket: Ticket) -> Option<&Event> {
+        let mut found = self.events().filter(|(node, event)| {
+            *node == n(id)
                 && matches!(event,
                     Event::Done { ticket: it, .. }
                     | Event::Refused { ticket: it, .. }
@@ -218,35 +166,12 @@ impl Hand {
         first.map(|(_, event)| event)
     }
 
-    /// Returns the content in the result of a change or read.
-    pub(crate) fn value(&self, id: u64, ticket: Ticket) -> Option<String> {
-        match self.outcome(id, ticket) {
-            Some(Event::Done { current, .. }) => current.as_ref().map(text),
-            other => panic!("{ticket} is not done: {other:?}"),
-        }
-    }
-
-    /// Delivers a message to a node as if `from` had sent it, and returns the answers.
-    pub(crate) fn forge(&mut self, from: u64, to: u64, body: Body) -> Vec<Body> {
-        let generation = self
-            .nodes
-            .get(&from)
-            .map_or(StorageId(from), |node| node.storage().identity.unwrap().1);
-        let epoch = self.nodes[&to].configuration().map(|it| it.epoch());
-        let message = Message {
-            generation,
-            epoch,
-            body,
-        };
-        let before = self.mail.len();
-        self.step(Envelope {
-            from: NodeId(from),
-            to: NodeId(to),
-            link: LinkId(1),
-            message,
+    fn costs(&self) -> (usize, usize) {
+        let written = self.history.iter().map(|(.., effect)| match effect {
+            Effect::Stored(records) => records.len(),
+            Effect::Sent(_) | Effect::Begun(_) | Effect::Told(_) => 0,
         });
-        let answers = self.mail.split_off(before);
-        answers.into_iter().map(|it| it.message.body).collect()
+        (self.sent.len(), written.sum())
     }
 }
 

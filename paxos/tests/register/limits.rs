@@ -2,14 +2,15 @@
 
 use bytes::Bytes;
 use std::time::Duration;
-use synod_core::{Decode, Encode, Machine, NodeId};
+use synod_core::{Decode, Encode, NodeId};
 use synod_paxos::Ballot;
 use synod_paxos::register::{
     Body, CasPaxos, Change, Command, Condition, ConfigError, Event, Key, Nack, Phase, Record,
     Refusal, Rejection, RestoreError, Restored,
 };
+use synod_testkit::cluster::ms;
 
-use crate::hand::{Hand, config, write};
+use super::hand::{Actions, Hand, config, restored, write};
 
 const ABC: &[u64] = &[1, 2, 3];
 
@@ -75,14 +76,14 @@ fn full_acceptors_refuse_what_is_new_and_take_what_is_not() {
     hand.write(1, "k", "a");
     hand.settle();
     let ticket = hand.write(1, "l", "b");
-    hand.pass(100);
+    hand.run(ms(100));
     let why = Refusal::Full;
     assert_eq!(
         hand.outcome(1, ticket),
         Some(&Event::Refused { ticket, why })
     );
     let ticket = hand.write(1, "k", "c");
-    hand.pass(100);
+    hand.run(ms(100));
     assert_eq!(hand.value(1, ticket).as_deref(), Some("c"));
 }
 
@@ -93,14 +94,14 @@ fn a_longer_value_that_does_not_fit_is_refused_and_the_old_one_stays() {
     hand.write(1, "k", "short");
     hand.settle();
     let ticket = hand.write(1, "k", "toolong!");
-    hand.pass(1000);
+    hand.run(ms(1000));
     let why = Refusal::Full;
     assert_eq!(
         hand.outcome(1, ticket),
         Some(&Event::Refused { ticket, why })
     );
     let ticket = hand.read(2, "k");
-    hand.pass(100);
+    hand.run(ms(100));
     assert_eq!(hand.value(2, ticket).as_deref(), Some("short"));
 }
 
@@ -110,16 +111,16 @@ fn promises_for_nothing_are_folded() {
     for (place, name) in ["a", "b", "c", "d", "e", "f"].into_iter().enumerate() {
         let body = Body::Prepare {
             key: Key::Data(name.into()),
-            ballot: crate::hand::ballot(2 + 2 * place as u64, 2),
+            ballot: super::hand::ballot(2 + 2 * place as u64, 2),
             asked: 0,
         };
-        hand.forge(2, 1, body);
+        hand.say(2, 1, body);
     }
-    let storage = hand.nodes[&1].storage();
+    let storage = hand.node(1).machine.storage();
     assert!(storage.registers.len() <= 4);
     assert_eq!(
         storage.floor,
-        crate::hand::ballot(10, 2),
+        super::hand::ballot(10, 2),
         "and what was promised still is"
     );
 }
@@ -132,9 +133,9 @@ fn caches_are_few_and_the_oldest_goes() {
     hand.write(1, "l", "a");
     hand.settle();
     hand.write(1, "l", "b");
-    assert_eq!(hand.settle(), 2, "cached");
+    assert_eq!(hand.delays(), 2, "cached");
     hand.write(1, "k", "b");
-    assert_eq!(hand.settle(), 4, "not cached");
+    assert_eq!(hand.delays(), 4, "not cached");
 }
 
 #[test]
@@ -142,11 +143,9 @@ fn strangers_beyond_the_limit_are_not_listened_to() {
     let mut hand = Hand::with(ABC, |id| config(id, ABC).max_peers(2));
     hand.write(1, "k", "a");
     hand.settle();
-    let now = hand.now;
-    let link = synod_core::machine::Link::Up(synod_core::machine::LinkId(1));
-    hand.nodes.get_mut(&1).unwrap().link(now, NodeId(9), link);
+    hand.connect(1, 9);
     let body = Body::List { after: None };
-    assert!(hand.forge(9, 1, body).is_empty());
+    assert!(hand.say(9, 1, body).is_empty());
 }
 
 #[test]
@@ -170,9 +169,9 @@ fn a_storage_that_cannot_be_this_nodes_is_refused() {
     let mut hand = Hand::new(ABC);
     hand.write(1, "k", "a");
     hand.settle();
-    let disk = hand.disks[&1].clone();
+    let disk = restored(&hand.node(1).disk);
     let start = |id: u64, disk: Restored| {
-        let config = crate::builder(NodeId(id)).build().unwrap();
+        let config = super::hand::builder(NodeId(id)).build().unwrap();
         CasPaxos::new(config, disk, hand.now).unwrap_err()
     };
     assert!(matches!(
@@ -203,16 +202,16 @@ fn what_was_refused_for_want_of_room_does_not_happen_later() {
     // for the first copies.
     let ticket = hand.write(4, "k", "longer");
     hand.later(100);
-    let last = hand.mail.iter().rposition(|it| it.to.0 == 3).unwrap();
-    let copy = hand.mail.remove(last);
+    let last = hand.network.iter().rposition(|it| it.to.0 == 3).unwrap();
+    let copy = hand.network.remove(last);
     hand.settle();
     // They have room for the second ones.
     hand.write(2, "x", "1");
     for _ in 0..4 {
-        hand.deliver(|it| it.from.0 != 4 && it.to.0 != 4);
+        hand.deliver_all(|it| it.from.0 != 4 && it.to.0 != 4);
     }
-    hand.step(copy);
-    hand.mail.clear();
+    hand.deliver(copy);
+    hand.network.clear();
     for _ in 0..100 {
         hand.settle_among(&[1, 2, 4]);
         hand.later(20);
@@ -244,22 +243,22 @@ fn a_ballot_out_of_this_world_is_not_gone_past() {
         Ballot::LAST_ROUND - 2,
         Ballot::LAST_ROUND - 2000,
     ] {
-        let promised = crate::hand::ballot(round, 2);
+        let promised = super::hand::ballot(round, 2);
         let body = Body::Refused {
             key: Key::Data("k".into()),
             phase: Phase::One,
-            ballot: crate::hand::ballot(2, 1),
+            ballot: super::hand::ballot(2, 1),
             why: Nack::Promised(promised),
         };
-        hand.forge(2, 1, body);
+        hand.say(2, 1, body);
         let ticket = hand.write(1, "k", "b");
-        hand.pass(500);
+        hand.run(ms(500));
         assert_eq!(hand.value(1, ticket).as_deref(), Some("b"));
     }
-    for record in hand.disks[&1].records() {
+    for record in restored(&hand.node(1).disk).records() {
         assert_eq!(Record::decode_all(record.to_bytes()), Ok(record));
     }
-    hand.start(1, config(1, ABC));
+    hand.start_with(1, config(1, ABC));
 }
 
 /// One full acceptor of three does not prevent a change, even if another one is slow.
@@ -272,12 +271,12 @@ fn one_full_acceptor_and_a_slow_one_are_not_too_many() {
     hand.settle();
     let ticket = hand.write(1, "k", "a");
     // The third acceptor refuses at once because it is full. The second does not answer yet.
-    hand.deliver(|it| it.to.0 == 3);
-    hand.deliver(|it| it.to.0 == 1);
-    let slow = std::mem::take(&mut hand.mail);
+    hand.deliver_all(|it| it.to.0 == 3);
+    hand.deliver_all(|it| it.to.0 == 1);
+    let slow = std::mem::take(&mut hand.network);
     hand.later(150);
-    hand.mail.extend(slow);
-    hand.pass(1000);
+    hand.network.extend(slow);
+    hand.run(ms(1000));
     assert_eq!(hand.value(1, ticket).as_deref(), Some("a"));
 }
 
@@ -294,13 +293,13 @@ fn one_full_acceptor_and_one_that_has_promised_more_are_not_too_many() {
     // receives nothing yet.
     let prepare = Body::Prepare {
         key: Key::Data("k".into()),
-        ballot: crate::hand::ballot(100, 3),
+        ballot: super::hand::ballot(100, 3),
         asked: 0,
     };
-    hand.forge(3, 2, prepare);
+    hand.say(3, 2, prepare);
     let ticket = hand.write(4, "k", "long");
-    hand.mail.retain(|it| it.to.0 != 1);
-    hand.pass(1000);
+    hand.network.retain(|it| it.to.0 != 1);
+    hand.run(ms(1000));
     assert_eq!(hand.value(4, ticket).as_deref(), Some("long"));
 }
 
@@ -316,7 +315,7 @@ fn full_acceptors_take_a_step() {
     let phases = synod_quorum::PaxosQuorums::majority([1, 2, 3, 4].map(NodeId)).unwrap();
     let step = synod_paxos::register::Step::Phases(phases);
     let ticket = hand.call(1, Command::Configure(step)).unwrap().unwrap();
-    hand.pass(3000);
+    hand.run(ms(3000));
     let outcome = hand.outcome(1, ticket);
     assert!(
         matches!(outcome, Some(Event::Stepped { .. })),

@@ -6,8 +6,9 @@ use synod_paxos::register::{
     Refusal, Rejection, State, Version,
 };
 use synod_quorum::{PaxosQuorums, Quorum};
+use synod_testkit::cluster::{ms, n};
 
-use crate::hand::{Hand, ballot, config, write};
+use super::hand::{Actions, Hand, ballot, config, write};
 
 const ABC: &[u64] = &[1, 2, 3];
 
@@ -50,9 +51,9 @@ fn is_prepare(body: &Body) -> bool {
 fn an_acceptor_promises_what_is_above_all_it_knows() {
     let mut hand = Hand::new(ABC);
     let promised = |answers: &[Body]| matches!(answers, [Body::Promised { .. }]);
-    assert!(promised(&hand.forge(2, 1, prepare(4, 2))));
+    assert!(promised(&hand.say(2, 1, prepare(4, 2))));
     assert!(
-        promised(&hand.forge(2, 1, prepare(4, 2))),
+        promised(&hand.say(2, 1, prepare(4, 2))),
         "an answer can get lost"
     );
     let nack = |above| {
@@ -61,32 +62,32 @@ fn an_acceptor_promises_what_is_above_all_it_knows() {
                 if *it == above)
         }
     };
-    assert!(nack(ballot(4, 2))(&hand.forge(3, 1, prepare(2, 3))));
+    assert!(nack(ballot(4, 2))(&hand.say(3, 1, prepare(2, 3))));
     assert!(matches!(
-        &hand.forge(2, 1, accept(4, 2, 8, "a"))[..],
+        &hand.say(2, 1, accept(4, 2, 8, "a"))[..],
         [Body::Accepted { .. }]
     ));
     assert!(
-        nack(ballot(8, 2))(&hand.forge(3, 1, prepare(6, 3))),
+        nack(ballot(8, 2))(&hand.say(3, 1, prepare(6, 3))),
         "next is promised"
     );
     assert!(
-        nack(ballot(8, 2))(&hand.forge(2, 1, prepare(4, 2))),
+        nack(ballot(8, 2))(&hand.say(2, 1, prepare(4, 2))),
         "not at what it has accepted"
     );
     assert!(
-        promised(&hand.forge(2, 1, prepare(8, 2))),
+        promised(&hand.say(2, 1, prepare(8, 2))),
         "its owner may prepare it"
     );
-    assert!(promised(&hand.forge(3, 1, prepare(8, 3))));
+    assert!(promised(&hand.say(3, 1, prepare(8, 3))));
 }
 
 #[test]
 fn an_acceptor_accepts_what_it_has_not_promised_away() {
     let mut hand = Hand::new(ABC);
     let accepted = |answers: &[Body]| matches!(answers, [Body::Accepted { .. }]);
-    hand.forge(3, 1, prepare(6, 3));
-    let answers = hand.forge(2, 1, accept(4, 2, 8, "a"));
+    hand.say(3, 1, prepare(6, 3));
+    let answers = hand.say(2, 1, accept(4, 2, 8, "a"));
     let [
         Body::Refused {
             phase: Phase::Two,
@@ -98,21 +99,21 @@ fn an_acceptor_accepts_what_it_has_not_promised_away() {
         panic!("{answers:?}");
     };
     assert_eq!(*above, ballot(6, 3));
-    assert!(accepted(&hand.forge(3, 1, accept(6, 3, 10, "b"))));
+    assert!(accepted(&hand.say(3, 1, accept(6, 3, 10, "b"))));
     assert!(
-        accepted(&hand.forge(3, 1, accept(6, 3, 10, "b"))),
+        accepted(&hand.say(3, 1, accept(6, 3, 10, "b"))),
         "an answer can get lost"
     );
     assert!(
-        hand.forge(3, 1, accept(6, 3, 10, "c")).is_empty(),
+        hand.say(3, 1, accept(6, 3, 10, "c")).is_empty(),
         "one ballot, one proposal"
     );
     assert!(
-        !accepted(&hand.forge(2, 1, accept(8, 2, 12, "d"))),
+        !accepted(&hand.say(2, 1, accept(8, 2, 12, "d"))),
         "10 is promised"
     );
     assert!(
-        accepted(&hand.forge(2, 1, accept(12, 2, 14, "e"))),
+        accepted(&hand.say(2, 1, accept(12, 2, 14, "e"))),
         "without phase 1, if it is above"
     );
 }
@@ -120,13 +121,13 @@ fn an_acceptor_accepts_what_it_has_not_promised_away() {
 #[test]
 fn nothing_is_answered_before_it_is_durable() {
     let mut hand = Hand::new(ABC);
-    hand.held.push(1);
-    assert!(hand.forge(2, 1, prepare(4, 2)).is_empty());
-    hand.held.push(2);
-    assert!(hand.forge(3, 2, accept(4, 3, 6, "a")).is_empty());
+    hand.stuck.push(n(1));
+    assert!(hand.say(2, 1, prepare(4, 2)).is_empty());
+    hand.stuck.push(n(2));
+    assert!(hand.say(3, 2, accept(4, 3, 6, "a")).is_empty());
     // The proposer does not count its own acceptor earlier either.
     let ticket = hand.write(3, "own", "x");
-    hand.held.push(3);
+    hand.stuck.push(n(3));
     hand.settle_among(&[3]);
     assert!(hand.outcome(3, ticket).is_none());
 }
@@ -139,18 +140,19 @@ fn the_first_change_takes_two_round_trips_and_the_next_one() {
     // The nodes learn each other's storage ids, and reserve rounds.
     hand.write(1, "other", "x");
     hand.settle();
-    (hand.sent, hand.written) = (0, 0);
+    hand.sent.clear();
+    hand.history.clear();
     let ticket = hand.write(1, "k", "a");
-    assert_eq!(hand.settle(), 4, "delays");
+    assert_eq!(hand.delays(), 4, "delays");
     assert_eq!(hand.value(1, ticket).as_deref(), Some("a"));
-    let (sent, written) = (hand.sent, hand.written);
+    let (sent, written) = hand.costs();
     assert_eq!((sent, written), (8, 6), "messages and records");
     hand.write(1, "k", "b");
-    assert_eq!(hand.settle(), 2, "delays");
-    assert_eq!((hand.sent - sent, hand.written - written), (4, 3));
+    assert_eq!(hand.delays(), 2, "delays");
+    assert_eq!(hand.costs(), (sent + 4, written + 3));
     // A conditional change and one that the application computes take no more.
     let ticket = hand.change(1, "k", write("c", Condition::Value("b".into())));
-    assert_eq!(hand.settle(), 2);
+    assert_eq!(hand.delays(), 2);
     assert_eq!(hand.value(1, ticket).as_deref(), Some("c"));
 }
 
@@ -160,15 +162,15 @@ fn a_read_of_a_stable_proposer_takes_one_round_trip_and_no_write() {
     hand.write(1, "k", "a");
     hand.settle();
     for _ in 0..3 {
-        let (sent, written) = (hand.sent, hand.written);
+        let (sent, written) = hand.costs();
         let ticket = hand.read(1, "k");
-        assert_eq!(hand.settle(), 2);
+        assert_eq!(hand.delays(), 2);
         assert_eq!(hand.value(1, ticket).as_deref(), Some("a"));
-        assert_eq!((hand.sent - sent, hand.written - written), (4, 0));
+        assert_eq!(hand.costs(), (sent + 4, written));
     }
     hand.write(1, "k", "b");
     assert_eq!(
-        hand.settle(),
+        hand.delays(),
         2,
         "and the next change is as quick as before"
     );
@@ -182,13 +184,13 @@ fn a_read_of_another_takes_one_round_trip_if_a_quorum_agrees() {
     let ticket = hand.read(2, "k");
     // The round of this node is lower than that of the first one, and a conflict reports the higher
     // one.
-    hand.pass(50);
+    hand.run(ms(50));
     assert_eq!(hand.value(2, ticket).as_deref(), Some("a"));
     let ticket = hand.read(3, "k");
-    hand.pass(50);
+    hand.run(ms(50));
     assert_eq!(hand.value(3, ticket).as_deref(), Some("a"));
     let ballots = hand.nodes.values().map(|node| {
-        let register = &node.storage().registers[&key()];
+        let register = &node.machine.storage().registers[&key()];
         register.vote.as_ref().unwrap().ballot
     });
     let ballots: Vec<_> = ballots.collect();
@@ -210,22 +212,22 @@ fn a_next_ballot_counts_only_once_a_phase_1_quorum_has_promised_it() {
     let ids = &[1, 2, 3, 4];
     let mut hand = Hand::with(ids, |id| config(id, &[]).quorums(phases.clone()));
     hand.write(1, "k", "a");
-    hand.deliver(|it| is_prepare(&it.message.body));
-    hand.deliver(|_| true);
+    hand.deliver_all(|it| is_prepare(&it.message.body));
+    hand.deliver_all(|_| true);
     // Only one other acceptor accepts.
-    hand.deliver(|it| it.to == NodeId(2));
-    hand.mail.retain(|it| it.from == NodeId(2));
+    hand.deliver_all(|it| it.to == NodeId(2));
+    hand.network.retain(|it| it.from == NodeId(2));
     hand.settle();
     hand.write(1, "k", "b");
     assert!(
-        hand.mail.iter().all(|it| is_prepare(&it.message.body)),
+        hand.network.iter().all(|it| is_prepare(&it.message.body)),
         "phase 1 is not done"
     );
     hand.settle();
     // All have accepted by now, including the late ones.
     hand.write(1, "k", "c");
     assert!(
-        hand.mail.iter().all(|it| is_accept(&it.message.body)),
+        hand.network.iter().all(|it| is_accept(&it.message.body)),
         "phase 1 is done"
     );
 }
@@ -240,18 +242,19 @@ fn an_unknown_outcome_burns_the_ballot_and_drops_the_cache() {
     hand.write(1, "k", "a");
     hand.settle();
     let lost = hand.write(1, "k", "b");
-    let burnt = hand.mail[0].message.body.clone();
-    hand.mail.clear();
+    let burnt = hand.network[0].message.body.clone();
+    hand.network.clear();
     hand.later(3000);
     assert_eq!(
         hand.outcome(1, lost),
         Some(&Event::Unknown { ticket: lost })
     );
-    hand.mail.clear();
+    hand.network.clear();
     hand.write(1, "k", "c");
-    let (Body::Accept(burnt), Body::Prepare { ballot, .. }) = (burnt, &hand.mail[0].message.body)
+    let (Body::Accept(burnt), Body::Prepare { ballot, .. }) =
+        (burnt, &hand.network[0].message.body)
     else {
-        panic!("phase 1 comes first: {:?}", hand.mail);
+        panic!("phase 1 comes first: {:?}", hand.network);
     };
     assert!(*ballot > burnt.ballot);
 }
@@ -266,7 +269,7 @@ fn a_change_is_made_once_whatever_becomes_of_its_proposals() {
         hand.settle();
         // Only the proposer's own acceptor accepts this.
         let ticket = hand.change(1, "k", write("b", Condition::Value("a".into())));
-        hand.mail.clear();
+        hand.network.clear();
         // Another node reads, with or without that acceptor.
         let read = hand.read(2, "k");
         let friends: &[u64] = if taken_up { &[1, 2] } else { &[2, 3] };
@@ -277,7 +280,7 @@ fn a_change_is_made_once_whatever_becomes_of_its_proposals() {
         hand.settle_among(friends);
         let seen = if taken_up { "b" } else { "a" };
         assert_eq!(hand.value(2, read).as_deref(), Some(seen));
-        hand.pass(500);
+        hand.run(ms(500));
         assert_eq!(
             hand.value(1, ticket).as_deref(),
             Some("b"),
@@ -292,10 +295,10 @@ fn a_change_is_made_once_whatever_becomes_of_its_proposals() {
 fn a_read_that_finds_nothing_fences_the_minority() {
     let mut hand = Hand::new(ABC);
     let ticket = hand.write(1, "k", "a");
-    hand.deliver(|it| is_prepare(&it.message.body));
-    hand.deliver(|_| true);
+    hand.deliver_all(|it| is_prepare(&it.message.body));
+    hand.deliver_all(|_| true);
     // The proposal reaches no other node, and the proposer is cut off.
-    hand.mail.clear();
+    hand.network.clear();
     let read = hand.read(2, "k");
     for _ in 0..5 {
         hand.settle_among(&[2, 3]);
@@ -313,7 +316,7 @@ fn a_read_that_finds_nothing_fences_the_minority() {
     let late = hand.value(3, read);
     // The write is still in progress. It may take effect after the first read, as a separate
     // change.
-    let version = hand.nodes[&3].storage().registers[&key()]
+    let version = hand.node(3).machine.storage().registers[&key()]
         .vote
         .clone()
         .unwrap();
@@ -321,7 +324,7 @@ fn a_read_that_finds_nothing_fences_the_minority() {
         late.is_none() || version.state.version > ballot(4, 2),
         "{late:?} {version:?}"
     );
-    hand.pass(3000);
+    hand.run(ms(3000));
     assert!(hand.outcome(1, ticket).is_some());
 }
 
@@ -333,9 +336,9 @@ fn a_late_promise_confirms_no_later_read() {
     hand.write(3, "k", "a");
     hand.settle();
     hand.read(3, "k");
-    hand.deliver(|it| is_prepare(&it.message.body));
+    hand.deliver_all(|it| is_prepare(&it.message.body));
     // Two answers arrive, and one is delayed.
-    let late = hand.mail.pop().unwrap();
+    let late = hand.network.pop().unwrap();
     hand.settle();
     // The other nodes continue without this one.
     hand.write(1, "k", "b");
@@ -345,9 +348,9 @@ fn a_late_promise_confirms_no_later_read() {
     }
     hand.settle_among(&[1, 2]);
     let read = hand.read(3, "k");
-    hand.step(late);
+    hand.deliver(late);
     assert!(hand.outcome(3, read).is_none(), "nobody has confirmed it");
-    hand.pass(500);
+    hand.run(ms(500));
     assert_eq!(hand.value(3, read).as_deref(), Some("b"));
 }
 
@@ -355,14 +358,14 @@ fn a_late_promise_confirms_no_later_read() {
 fn conditions_are_checked_and_told() {
     let mut hand = Hand::new(ABC);
     let ticket = hand.change(1, "k", write("a", Condition::Present));
-    hand.pass(20);
+    hand.run(ms(20));
     let none = Refusal::Condition { current: None };
     assert_eq!(
         hand.outcome(1, ticket),
         Some(&Event::Refused { ticket, why: none })
     );
     let ticket = hand.change(1, "k", write("a", Condition::Absent));
-    hand.pass(20);
+    hand.run(ms(20));
     let Some(Event::Done {
         current: Some(current),
         ..
@@ -372,7 +375,7 @@ fn conditions_are_checked_and_told() {
     };
     let stale = Condition::Version(Version(ballot(1, 1)));
     let ticket = hand.change(1, "k", write("b", stale));
-    hand.pass(20);
+    hand.run(ms(20));
     let why = Refusal::Condition {
         current: Some(current.clone()),
     };
@@ -381,7 +384,7 @@ fn conditions_are_checked_and_told() {
         Some(&Event::Refused { ticket, why })
     );
     let ticket = hand.change(1, "k", write("b", Condition::Version(current.version)));
-    hand.pass(20);
+    hand.run(ms(20));
     assert_eq!(hand.value(1, ticket).as_deref(), Some("b"));
 }
 
@@ -390,7 +393,7 @@ fn the_application_computes_and_a_late_answer_is_refused() {
     let mut hand = Hand::new(ABC);
     let ticket = hand.change(1, "k", Change::Custom);
     hand.settle();
-    let asked = hand.events.iter().find_map(|(_, event)| match event {
+    let asked = hand.events().find_map(|(_, event)| match event {
         Event::Ask {
             ballot, current, ..
         } => Some((*ballot, current.clone())),
@@ -419,7 +422,7 @@ fn the_application_computes_and_a_late_answer_is_refused() {
     assert!(hand.call(1, decide(asked)).is_err(), "once is enough");
     // No acceptor answers the next one.
     let ticket = hand.change(1, "k", Change::Custom);
-    hand.pass(3000);
+    hand.run(ms(3000));
     let why = Refusal::TimedOut;
     assert_eq!(
         hand.outcome(1, ticket),
@@ -434,23 +437,28 @@ fn a_deleted_register_leaves_every_disk_and_its_versions_go_on() {
     let mut hand = Hand::new(ABC);
     hand.write(1, "k", "a");
     hand.settle();
-    let before = hand.nodes[&1].storage().registers[&key()].promised;
+    let before = hand.node(1).machine.storage().registers[&key()].promised;
     let when = Condition::Always;
     let ticket = hand.change(1, "k", Change::Delete { when });
     hand.settle();
     assert_eq!(hand.value(1, ticket), None);
-    hand.pass(1500);
+    hand.run(ms(1500));
     assert!(
-        hand.events
-            .iter()
+        hand.events()
             .any(|(_, event)| matches!(event, Event::Purged { .. }))
     );
     for node in hand.nodes.values() {
-        assert!(node.storage().registers.is_empty(), "nothing is left");
-        assert!(node.storage().floor >= before, "but what was promised is");
+        assert!(
+            node.machine.storage().registers.is_empty(),
+            "nothing is left"
+        );
+        assert!(
+            node.machine.storage().floor >= before,
+            "but what was promised is"
+        );
     }
     let ticket = hand.change(2, "k", write("b", Condition::Absent));
-    hand.pass(100);
+    hand.run(ms(100));
     let Some(Event::Done {
         current: Some(current),
         ..
@@ -468,21 +476,21 @@ fn a_late_proposal_revives_nothing() {
     hand.write(2, "k", "a");
     hand.settle();
     hand.write(2, "k", "late");
-    let late = std::mem::take(&mut hand.mail);
+    let late = std::mem::take(&mut hand.network);
     let when = Condition::Always;
     hand.change(1, "k", Change::Delete { when });
-    hand.pass(5000);
+    hand.run(ms(5000));
     assert!(
         hand.nodes
             .values()
-            .all(|node| node.storage().registers.is_empty())
+            .all(|node| node.machine.storage().registers.is_empty())
     );
     for envelope in late {
-        hand.step(envelope);
+        hand.deliver(envelope);
     }
-    hand.mail.clear();
+    hand.network.clear();
     let read = hand.read(3, "k");
-    hand.pass(500);
+    hand.run(ms(500));
     assert_eq!(hand.value(3, read), None);
 }
 
@@ -500,17 +508,17 @@ fn a_tombstone_stays_until_every_acceptor_has_it() {
         hand.later(50);
     }
     for id in [1, 2] {
-        let register = &hand.nodes[&id].storage().registers[&key()];
+        let register = &hand.node(id).machine.storage().registers[&key()];
         assert!(
             register.vote.as_ref().unwrap().state.value.is_none(),
             "n{id}"
         );
     }
-    hand.pass(8000);
+    hand.run(ms(8000));
     assert!(
         hand.nodes
             .values()
-            .all(|node| node.storage().registers.is_empty())
+            .all(|node| node.machine.storage().registers.is_empty())
     );
 }
 
@@ -521,12 +529,12 @@ fn a_purge_goes_on_after_a_crash() {
     let when = Condition::Always;
     hand.change(1, "k", Change::Delete { when });
     hand.settle();
-    hand.start(1, config(1, ABC).seed(100));
-    hand.pass(3000);
+    hand.start_with(1, config(1, ABC).seed(100));
+    hand.run(ms(3000));
     assert!(
         hand.nodes
             .values()
-            .all(|node| node.storage().registers.is_empty())
+            .all(|node| node.machine.storage().registers.is_empty())
     );
     // If the node that deleted the register is gone, another one can purge it.
     hand.write(1, "k", "a");
@@ -538,14 +546,14 @@ fn a_purge_goes_on_after_a_crash() {
         },
     );
     hand.settle();
-    let one = hand.nodes.remove(&1).unwrap();
+    let one = hand.nodes.remove(&n(1)).unwrap();
     hand.call(2, Command::Collect).unwrap();
-    hand.nodes.insert(1, one);
-    hand.pass(3000);
+    hand.nodes.insert(n(1), one);
+    hand.run(ms(3000));
     assert!(
         hand.nodes
             .values()
-            .all(|node| node.storage().registers.is_empty())
+            .all(|node| node.machine.storage().registers.is_empty())
     );
 }
 
@@ -555,15 +563,15 @@ fn a_purge_goes_on_after_a_crash() {
 fn a_later_life_uses_no_ballot_of_an_earlier_one() {
     let mut hand = Hand::new(ABC);
     hand.write(1, "k", "a");
-    let used = hand.mail.iter().filter_map(|it| match &it.message.body {
+    let used = hand.network.iter().filter_map(|it| match &it.message.body {
         Body::Prepare { ballot, .. } => Some(*ballot),
         _ => None,
     });
     let used = used.max().unwrap();
-    hand.mail.clear();
-    hand.start(1, config(1, ABC).seed(9));
+    hand.network.clear();
+    hand.start_with(1, config(1, ABC).seed(9));
     hand.write(1, "k", "b");
-    let Body::Prepare { ballot, .. } = &hand.mail[0].message.body else {
+    let Body::Prepare { ballot, .. } = &hand.network[0].message.body else {
         panic!("nothing is cached");
     };
     assert!(*ballot > used);
@@ -574,25 +582,24 @@ fn a_node_that_has_lost_its_disk_is_turned_away_and_stops() {
     let mut hand = Hand::new(ABC);
     hand.write(1, "k", "a");
     hand.settle();
-    hand.disks.remove(&3);
-    hand.start(3, config(3, ABC).seed(77));
+    hand.nodes.remove(&n(3));
+    hand.start_with(3, config(3, ABC).seed(77));
     let ticket = hand.write(3, "k", "b");
-    hand.pass(3000);
+    hand.run(ms(3000));
     assert!(
-        hand.events
-            .iter()
-            .any(|(id, it)| *id == 1 && matches!(it, Event::Amnesia { .. }))
+        hand.events()
+            .any(|(id, it)| id == n(1) && matches!(it, Event::Amnesia { .. }))
     );
     assert!(
-        hand.events
-            .iter()
-            .any(|(id, it)| *id == 3 && matches!(it, Event::Stopped(_)))
+        hand.events()
+            .any(|(id, it)| id == n(3) && matches!(it, Event::Stopped(_)))
     );
     assert!(!matches!(hand.outcome(3, ticket), Some(Event::Done { .. })));
-    assert_eq!(hand.nodes[&3].deadline(), None);
+    hand.later(5);
+    assert_eq!(hand.node(3).machine.deadline(), None);
     // The other nodes continue.
     let ticket = hand.write(2, "k", "c");
-    hand.pass(500);
+    hand.run(ms(500));
     assert_eq!(hand.value(2, ticket).as_deref(), Some("c"));
 }
 
@@ -601,7 +608,7 @@ fn what_was_held_before_is_told_by_its_vote() {
     let mut hand = Hand::new(ABC);
     hand.write(1, "k", "a");
     hand.settle();
-    let answers = hand.forge(2, 1, prepare(2000, 2));
+    let answers = hand.say(2, 1, prepare(2000, 2));
     let [
         Body::Promised {
             held: Held::Vote(vote),
@@ -612,7 +619,7 @@ fn what_was_held_before_is_told_by_its_vote() {
         panic!("{answers:?}");
     };
     assert_eq!(vote.state.value.as_deref(), Some(&b"a"[..]));
-    let answers = hand.forge(2, 1, Body::List { after: None });
+    let answers = hand.say(2, 1, Body::List { after: None });
     let [Body::Keys(page)] = &answers[..] else {
         panic!("{answers:?}");
     };
@@ -626,7 +633,7 @@ fn proposers_that_take_turns_know_what_they_have_done() {
     let mut hand = Hand::new(ABC);
     for turn in 0..12 {
         let ticket = hand.write(1 + turn % 3, "k", "x");
-        hand.pass(100);
+        hand.run(ms(100));
         let outcome = hand.outcome(1 + turn % 3, ticket);
         assert!(matches!(outcome, Some(Event::Done { .. })), "{outcome:?}");
     }
@@ -642,11 +649,11 @@ fn a_proposal_that_all_refuse_leaves_no_doubt() {
     hand.settle();
     for value in ["b", "c"] {
         hand.write(1, "k", value);
-        hand.pass(50);
+        hand.run(ms(50));
     }
     let ticket = hand.write(4, "k", "d");
-    assert!(hand.mail.iter().all(|it| is_accept(&it.message.body)));
-    hand.pass(500);
+    assert!(hand.network.iter().all(|it| is_accept(&it.message.body)));
+    hand.run(ms(500));
     assert_eq!(hand.value(4, ticket).as_deref(), Some("d"));
 }
 
@@ -667,14 +674,14 @@ fn a_stale_proposal_that_one_has_accepted_stays_in_doubt() {
     }
     let ticket = hand.write(1, "k", "d");
     assert!(
-        hand.mail.iter().any(|it| is_accept(&it.message.body)),
+        hand.network.iter().any(|it| is_accept(&it.message.body)),
         "it does not know better"
     );
-    hand.pass(500);
+    hand.run(ms(500));
     let outcome = hand.outcome(1, ticket);
     // Its own acceptor has accepted the proposal, so other nodes may have found it.
     assert_eq!(outcome, Some(&Event::Unknown { ticket }));
     let ticket = hand.read(2, "k");
-    hand.pass(500);
+    hand.run(ms(500));
     assert_eq!(hand.value(2, ticket).as_deref(), Some("c"));
 }

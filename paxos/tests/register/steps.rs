@@ -8,8 +8,10 @@ use synod_paxos::register::{
     Step, StepError,
 };
 use synod_quorum::{PaxosQuorums, Quorum};
+use synod_testkit::cases;
+use synod_testkit::cluster::{ms, n};
 
-use crate::hand::{Hand, ballot, config};
+use super::hand::{Actions, Hand, ballot, config};
 
 fn majority(ids: &[u64]) -> PaxosQuorums {
     PaxosQuorums::majority(ids.iter().map(|id| NodeId(*id))).unwrap()
@@ -115,12 +117,12 @@ fn cluster() -> Hand {
 fn walk(hand: &mut Hand, at: u64, to: &[u64]) {
     let target = majority(to);
     for _ in 0..8 {
-        let configuration = hand.nodes[&at].configuration().unwrap();
+        let configuration = hand.node(at).machine.configuration().unwrap();
         let Some(step) = configuration.toward(&target).unwrap() else {
             return;
         };
         let ticket = hand.call(at, Command::Configure(step)).unwrap().unwrap();
-        hand.pass(300);
+        hand.run(ms(300));
         let outcome = hand.outcome(at, ticket);
         assert!(
             matches!(outcome, Some(Event::Stepped { .. })),
@@ -146,18 +148,17 @@ fn every_acceptor_is_replaced_and_nothing_is_lost() {
     walk(&mut hand, 4, &[4, 5]);
     for id in [1, 2, 3] {
         assert!(
-            hand.nodes[&id].storage().registers.is_empty(),
+            hand.node(id).machine.storage().registers.is_empty(),
             "n{id} is no acceptor any more"
         );
     }
     assert!(
-        hand.events
-            .iter()
+        hand.events()
             .any(|(_, it)| matches!(it, Event::Settling { registers: 4, .. }))
     );
     for (id, key) in [(4, "a"), (5, "b"), (1, "c")] {
         let read = hand.read(id, key);
-        hand.pass(200);
+        hand.run(ms(200));
         assert_eq!(hand.value(id, read).as_deref(), Some("kept"));
     }
 }
@@ -166,15 +167,19 @@ fn every_acceptor_is_replaced_and_nothing_is_lost() {
 #[test]
 fn a_rescan_reaches_every_page() {
     let mut hand = cluster();
+    // The machines' own checks take time in proportion to their state.
+    for node in hand.nodes.values_mut() {
+        node.is_checked = cases!(false, true);
+    }
     let names: Vec<String> = (0..200).map(|place| format!("k{place:03}")).collect();
     for name in &names {
-        let change = crate::hand::write("v", Condition::Always);
+        let change = super::hand::write("v", Condition::Always);
         let key = name.clone().into();
         hand.call(1, Command::Change { key, change }).unwrap();
         hand.settle();
     }
     walk(&mut hand, 2, &[1, 2, 3, 4]);
-    let settled = hand.events.iter().filter_map(|(_, it)| match it {
+    let settled = hand.events().filter_map(|(_, it)| match it {
         Event::Settling { registers, .. } => Some(*registers),
         _ => None,
     });
@@ -189,35 +194,38 @@ fn a_node_that_comes_back_is_empty() {
     hand.write(1, "k", "old");
     hand.settle();
     // The third node receives nothing.
-    let lost = hand.nodes.remove(&3).unwrap();
+    let lost = hand.nodes.remove(&n(3)).unwrap();
     let all = |hand: &mut Hand, to: &[u64]| walk(hand, 1, to);
     all(&mut hand, &[1, 2, 4]);
     let when = Condition::Always;
     hand.change(1, "k", Change::Delete { when });
-    hand.pass(3000);
+    hand.run(ms(3000));
     assert!(
-        !hand.nodes[&1]
+        !hand
+            .node(1)
+            .machine
             .storage()
             .registers
             .contains_key(&Key::Data("k".into()))
     );
     all(&mut hand, &[1, 2, 3, 4]);
-    hand.nodes.insert(3, lost);
+    hand.nodes.insert(n(3), lost);
     assert!(
-        hand.nodes[&3]
+        hand.node(3)
+            .machine
             .storage()
             .registers
             .contains_key(&Key::Data("k".into()))
     );
     let read = hand.read(3, "k");
-    hand.pass(3000);
+    hand.run(ms(3000));
     assert!(matches!(
         hand.outcome(3, read),
         Some(Event::Done { current: None, .. })
     ));
     // Another quorum reads the same.
     let read = hand.read(2, "k");
-    hand.pass(500);
+    hand.run(ms(500));
     assert_eq!(hand.value(2, read), None);
 }
 
@@ -230,7 +238,7 @@ fn one_of_two_steps_is_taken() {
     let two = hand.call(2, step(&[1, 2, 3, 5])).unwrap().unwrap();
     let busy = hand.call(1, step(&[1, 2, 3, 5])).unwrap_err().why;
     assert!(matches!(busy, Rejection::Busy { .. }));
-    hand.pass(1000);
+    hand.run(ms(1000));
     let outcomes = [hand.outcome(1, one), hand.outcome(2, two)];
     let taken = outcomes
         .iter()
@@ -239,7 +247,7 @@ fn one_of_two_steps_is_taken() {
     let epochs = hand
         .nodes
         .values()
-        .filter_map(|node| Some(node.configuration()?.epoch()));
+        .filter_map(|node| Some(node.machine.configuration()?.epoch()));
     assert!(epochs.filter(|epoch| *epoch == 1).count() >= 4);
 }
 
@@ -266,7 +274,7 @@ fn read_after_a_high_vote(bug: Option<Bug>) -> Option<String> {
     });
     hand.write(1, "k", "old");
     hand.settle();
-    let vote = hand.nodes[&1].storage().registers[&Key::Data("k".into())]
+    let vote = hand.node(1).machine.storage().registers[&Key::Data("k".into())]
         .vote
         .clone()
         .unwrap();
@@ -278,16 +286,16 @@ fn read_after_a_high_vote(bug: Option<Bug>) -> Option<String> {
         state: vote.state,
         next: ballot(2002, 3),
     }));
-    assert!(matches!(
-        &hand.forge(3, 2, high)[..],
-        [Body::Accepted { .. }]
-    ));
+    assert!(matches!(&hand.say(3, 2, high)[..], [Body::Accepted { .. }]));
     // A step, and a change that the others choose in a lower ballot.
     let step = Step::Phases(majority(&[1, 2, 3, 4]));
     hand.call(1, Command::Configure(step)).unwrap();
-    hand.pass(100);
+    hand.run(ms(100));
     assert_eq!(
-        hand.nodes[&4].configuration().map(Configuration::epoch),
+        hand.node(4)
+            .machine
+            .configuration()
+            .map(Configuration::epoch),
         Some(1)
     );
     let written = hand.write(1, "k", "new");
@@ -296,7 +304,7 @@ fn read_after_a_high_vote(bug: Option<Bug>) -> Option<String> {
         hand.later(20);
     }
     assert_eq!(hand.value(1, written).as_deref(), Some("new"));
-    let chosen = hand.nodes[&1].storage().registers[&Key::Data("k".into())]
+    let chosen = hand.node(1).machine.storage().registers[&Key::Data("k".into())]
         .vote
         .clone()
         .unwrap();
@@ -317,7 +325,7 @@ fn read_after_a_high_vote(bug: Option<Bug>) -> Option<String> {
 #[test]
 fn a_state_that_cannot_be_is_dropped() {
     let mut hand = cluster();
-    let before = hand.nodes[&1].dropped();
+    let before = hand.node(1).machine.dropped();
     let state = State {
         version: ballot(6, 2),
         before: Before::Nothing(ballot(0, 0)),
@@ -339,9 +347,9 @@ fn a_state_that_cannot_be_is_dropped() {
         (ballot(8, 2), ballot(8, 2)),
         (ballot(9, 2), ballot(11, 2)),
     ] {
-        assert!(hand.forge(2, 1, accept(at, next)).is_empty());
+        assert!(hand.say(2, 1, accept(at, next)).is_empty());
     }
-    assert_eq!(hand.nodes[&1].dropped() - before, 4);
+    assert_eq!(hand.node(1).machine.dropped() - before, 4);
 }
 
 /// A version is a fencing number. It increases even if the register is deleted and purged and every
@@ -355,10 +363,9 @@ fn versions_grow_although_nobody_is_left_who_held_the_last() {
     }
     let when = Condition::Always;
     let deleted = hand.change(1, "k", Change::Delete { when });
-    hand.pass(3000);
+    hand.run(ms(3000));
     assert!(
-        hand.events
-            .iter()
+        hand.events()
             .any(|(_, event)| matches!(event, Event::Purged { .. }))
     );
     let version = |hand: &Hand, id, ticket| match hand.outcome(id, ticket) {
@@ -368,7 +375,7 @@ fn versions_grow_although_nobody_is_left_who_held_the_last() {
     let last = version(&hand, 1, deleted);
     walk(&mut hand, 1, &[4, 5]);
     let written = hand.write(5, "k", "new");
-    hand.pass(1000);
+    hand.run(ms(1000));
     let new = version(&hand, 5, written);
     assert!(new > last, "{new} is made after {last}");
 }
@@ -389,39 +396,45 @@ fn a_list_of_an_earlier_epoch_settles_nothing() {
     });
     let step = |to: &[u64]| Command::Configure(Step::Phases(majority(to)));
     hand.call(1, step(&[1, 2, 3])).unwrap();
-    hand.pass(300);
+    hand.run(ms(300));
     // The disk of n1 is slow. The rescan in epoch 1 has only the list of n1, which is empty and
     // waits for the disk.
-    hand.held = vec![1];
+    hand.stuck.push(n(1));
     hand.write(3, "other", "x");
     hand.settle_among(&[1, 3]);
     let aborted = hand.call(1, Command::Configure(Step::Settle)).unwrap();
-    hand.mail.clear();
+    hand.network.clear();
     // n2 gets a quorum of promises without n1, and then proposes only to n1 and itself.
     let written = hand.write(2, "k", "kept");
-    while hand.deliver(|it| [2, 3].contains(&it.to.0) && [2, 3].contains(&it.from.0)) > 0 {
+    while hand.deliver_all(|it| [2, 3].contains(&it.to.0) && [2, 3].contains(&it.from.0)) > 0 {
         let accepts = |it: &synod_core::machine::Envelope<_>| it.from.0 == 2 && it.to.0 == 1;
-        if hand.nodes[&2].storage().registers[&Key::Data("k".into())]
+        if hand.node(2).machine.storage().registers[&Key::Data("k".into())]
             .vote
             .is_some()
         {
-            hand.mail.retain(accepts);
+            hand.network.retain(accepts);
         }
     }
-    hand.deliver(|it| it.from.0 == 2 && it.to.0 == 1);
+    hand.deliver_all(|it| it.from.0 == 2 && it.to.0 == 1);
     // The others take a step. n1 receives the new configuration and starts its rescan again.
     hand.call(3, step(&[1, 2, 3, 4])).unwrap();
-    while hand.deliver(|it| it.to.0 != 1 && it.from.0 != 1 && !is_news(it)) > 0 {}
-    hand.deliver(|it| is_news(it) && it.to.0 != 2);
+    while hand.deliver_all(|it| it.to.0 != 1 && it.from.0 != 1 && !is_news(it)) > 0 {}
+    hand.deliver_all(|it| is_news(it) && it.to.0 != 2);
     assert_eq!(
-        hand.nodes[&1].configuration().map(Configuration::epoch),
+        hand.node(1)
+            .machine
+            .configuration()
+            .map(Configuration::epoch),
         Some(2)
     );
     assert_eq!(
-        hand.nodes[&2].configuration().map(Configuration::epoch),
+        hand.node(2)
+            .machine
+            .configuration()
+            .map(Configuration::epoch),
         Some(1)
     );
-    hand.mail.clear();
+    hand.network.clear();
     let settled = hand
         .call(1, Command::Configure(Step::Settle))
         .unwrap()
@@ -433,9 +446,8 @@ fn a_list_of_an_earlier_epoch_settles_nothing() {
     hand.settle_among(&[1, 3, 4]);
     // The disk completes its writes. n2 receives the vote of n1 and reports the result to its
     // client.
-    hand.held.clear();
-    hand.release(1);
-    hand.deliver(|it| it.from.0 == 1 && it.to.0 == 2);
+    hand.free(1);
+    hand.deliver_all(|it| it.from.0 == 1 && it.to.0 == 2);
     assert_eq!(hand.value(2, written).as_deref(), Some("kept"));
     for _ in 0..50 {
         hand.settle_among(&[1, 3, 4]);
@@ -446,10 +458,10 @@ fn a_list_of_an_earlier_epoch_settles_nothing() {
         Some(Event::Stepped { .. })
     ));
     // From here on, no chosen value depends on n1 and n2.
-    hand.pass(500);
+    hand.run(ms(500));
     walk(&mut hand, 3, &[3, 4]);
     let read = hand.read(3, "k");
-    hand.pass(500);
+    hand.run(ms(500));
     assert_eq!(hand.value(3, read).as_deref(), Some("kept"));
 }
 
@@ -468,14 +480,14 @@ fn a_rescan_that_finds_no_room_is_refused() {
     });
     for key in ["a", "b", "c", "d"] {
         hand.write(1, key, "kept");
-        hand.pass(100);
+        hand.run(ms(100));
     }
     let step = Step::Phases(majority(&[1, 2, 3, 4]));
     hand.call(1, Command::Configure(step)).unwrap();
-    hand.pass(300);
+    hand.run(ms(300));
     let settle = || Command::Configure(Step::Settle);
     let ticket = hand.call(1, settle()).unwrap().unwrap();
-    hand.pass(5000);
+    hand.run(ms(5000));
     assert_eq!(
         hand.outcome(1, ticket),
         Some(&Event::Refused {

@@ -16,7 +16,7 @@ use synod_quorum::PaxosQuorums;
 use synod_sim::history::{self, ClientId, History, OpId};
 use synod_sim::linear::{Checker, Verdict};
 
-use crate::model::{Kind, Op, Registers, Ret};
+use super::model::{Kind, Op, Registers, Ret};
 
 /// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
@@ -190,7 +190,7 @@ impl World {
     fn config(&self, id: NodeId, life: u64) -> Config {
         let ms = Duration::from_millis;
         // Use low limits, so that the runs reach them.
-        let mut builder = crate::builder(id)
+        let mut builder = super::hand::builder(id)
             .seed(synod_core::machine::mix(self.plan.seed, id.0 * 1000 + life))
             .retry_interval(ms(30))
             .backoff(ms(2)..=ms(60))

@@ -5,8 +5,8 @@ use synod_core::machine::Output;
 use synod_paxos::Ballot;
 use synod_paxos::single::{Body, Record};
 
-use crate::cluster::{ballot, n, value};
-use crate::solo::{Solo, accept, accepted, prepare, promise, refused, vote};
+use super::cluster::{ballot, n, value};
+use super::solo::{Solo, accept, accepted, prepare, promise, refused, vote};
 
 fn acceptor() -> Solo {
     let mut solo = Solo::acceptor(|builder| builder);
@@ -24,12 +24,12 @@ fn a_promise_rules_out_earlier_ballots() {
         solo.hear(11, prepare(4, 11)),
         [(n(11), promise(4, 11, None))]
     );
-    assert_eq!(solo.decree.promised(), Some(ballot(4, 11)));
+    assert_eq!(solo.node.machine.promised(), Some(ballot(4, 11)));
     for request in [prepare(2, 12), accept(2, 12, 8)] {
         let nack = refused((2, 12), (4, 11));
         assert_eq!(solo.hear(12, request), [(n(12), nack)]);
     }
-    assert_eq!(solo.decree.vote(), None);
+    assert_eq!(solo.node.machine.vote(), None);
     // In the same round, the order of the proposers decides.
     assert_eq!(
         solo.hear(12, prepare(4, 12)),
@@ -42,9 +42,9 @@ fn a_promise_rules_out_earlier_ballots() {
 fn a_promise_is_said_again_and_not_written_again() {
     let mut solo = acceptor();
     let first = solo.hear(11, prepare(2, 11));
-    let written = solo.disk.len();
+    let written = solo.node.disk.records().len();
     assert_eq!(solo.hear(11, prepare(2, 11)), first);
-    assert_eq!(solo.disk.len(), written);
+    assert_eq!(solo.node.disk.records().len(), written);
     solo.hear(11, accept(2, 11, 8));
     assert_eq!(solo.hear(11, prepare(2, 11)), [], "phase 1 is over");
 }
@@ -56,7 +56,7 @@ fn a_vote_raises_the_promise() {
     let said = solo.hear(12, accept(4, 12, 5));
     let body = accepted(vote(4, 12, 5), (4, 12));
     assert_eq!(said, [(n(11), body.clone()), (n(12), body)]);
-    assert_eq!(solo.decree.promised(), Some(ballot(4, 12)));
+    assert_eq!(solo.node.machine.promised(), Some(ballot(4, 12)));
     assert_eq!(
         solo.hear(11, prepare(2, 11)),
         [(n(11), refused((2, 11), (4, 12)))]
@@ -81,7 +81,7 @@ fn a_ballot_gets_one_vote() {
     let first = solo.hear(11, accept(2, 11, 8));
     assert_eq!(solo.hear(11, accept(2, 11, 9)), []);
     assert_eq!(solo.hear(11, accept(2, 11, 8)), first);
-    assert_eq!(solo.decree.vote(), Some(&vote(2, 11, 8)));
+    assert_eq!(solo.node.machine.vote(), Some(&vote(2, 11, 8)));
 }
 
 /// The same bytes from two clients are two values. One identity with other bytes is the same value.
@@ -133,14 +133,18 @@ fn nothing_is_said_before_it_is_durable() {
     ] {
         let mut solo = acceptor();
         let envelope = solo.envelope(11, request);
-        solo.decree.step(solo.now, envelope);
-        let Some(Output::Persist(write, records)) = solo.decree.poll() else {
+        solo.node.machine.step(solo.node.now, envelope);
+        let Some(Output::Persist(write, records)) = solo.node.machine.poll() else {
             panic!("the write comes first");
         };
         assert_eq!(records.into_iter().collect::<Vec<_>>(), [record]);
-        assert_eq!(solo.decree.poll(), None, "the answer waits for the disk");
-        solo.decree.persisted(solo.now, write);
-        assert!(matches!(solo.decree.poll(), Some(Output::Send(_))));
+        assert_eq!(
+            solo.node.machine.poll(),
+            None,
+            "the answer waits for the disk"
+        );
+        solo.node.machine.persisted(solo.node.now, write);
+        assert!(matches!(solo.node.machine.poll(), Some(Output::Send(_))));
     }
 }
 
@@ -151,7 +155,7 @@ fn promise_and_vote_outlive_a_crash() {
     solo.hear(11, accept(2, 11, 8));
     solo.hear(12, prepare(4, 12));
     solo.restart();
-    assert_eq!(solo.decree.promised(), Some(ballot(4, 12)));
+    assert_eq!(solo.node.machine.promised(), Some(ballot(4, 12)));
     assert_eq!(
         solo.hear(11, prepare(4, 11)),
         [(n(11), refused((4, 11), (4, 12)))]
@@ -170,7 +174,7 @@ fn late_proposers_are_told_what_was_chosen() {
         assert_eq!(solo.hear(12, request), [(n(12), told)]);
     }
     solo.restart();
-    assert_eq!(solo.decree.chosen(), Some(&value(8)));
+    assert_eq!(solo.node.machine.chosen(), Some(&value(8)));
 }
 
 /// Only proposers send ballots, and only their own.
@@ -204,9 +208,9 @@ fn nonsense_is_dropped_and_counted() {
     solo.drops(17, prepare(2, 17));
     let mut envelope = solo.envelope(11, prepare(2, 11));
     envelope.link = synod_core::machine::LinkId(0);
-    let dropped = solo.decree.dropped();
-    solo.decree.step(solo.now, envelope);
-    assert_eq!(solo.decree.dropped(), dropped + 1);
+    let dropped = solo.node.machine.dropped();
+    solo.node.machine.step(solo.node.now, envelope);
+    assert_eq!(solo.node.machine.dropped(), dropped + 1);
     assert_eq!(solo.drain(), []);
 }
 

@@ -5,8 +5,8 @@ use synod_core::Machine;
 use synod_core::machine::StorageId;
 use synod_paxos::single::{Body, Decree, Event, Record, Rejected};
 
-use crate::cluster::{Cluster, n, nodes, value};
-use crate::solo::{Solo, accept, prepare};
+use super::cluster::{Actions, Cluster, n, nodes, value};
+use super::solo::{Solo, accept, prepare};
 
 /// Nodes 1 and 2 choose a value, and then 2 returns with an empty disk. If 2 voted, a majority
 /// would not know the value.
@@ -14,41 +14,32 @@ fn forgetful() -> Cluster {
     let mut cluster = Cluster::new(&[1, 2, 3], |builder| builder.acceptors(nodes(1..=3)));
     // All nodes exchange storage ids.
     for (a, b) in [(1, 2), (2, 3), (3, 1), (2, 1), (3, 2), (1, 3)] {
-        let ask = Body::Ask;
-        let Record::Storage { generation, .. } = cluster.server(a).disk[0] else {
+        let body = Body::Ask;
+        let Record::Storage { generation, .. } = cluster.node(a).disk.records()[0] else {
             unreachable!("a storage begins with its name");
         };
-        cluster.net.push(synod_core::machine::Envelope {
-            from: n(a),
-            to: n(b),
-            link: synod_core::machine::LinkId(1),
-            message: synod_paxos::single::Message {
-                generation,
-                body: ask,
-            },
-        });
+        let message = synod_paxos::single::Message { generation, body };
+        cluster.forge(a, b, message);
     }
     cluster.settle();
     cluster.propose(1, value(8)).unwrap();
-    cluster.round();
-    cluster.round();
+    cluster.hop();
+    cluster.hop();
     cluster.pass(|e| e.to == n(2) && matches!(e.message.body, Body::Accept { .. }));
-    cluster.lose(|_| true);
-    let phases = cluster.server(1).config.quorums().clone();
+    cluster.take(|_| true);
+    let phases = cluster.phases();
     assert_eq!(cluster.truth(&phases), [value(8).id]);
-    cluster.crash(1, 0);
-    cluster.crash(2, 0);
+    cluster.crash(1);
+    cluster.crash(2);
     cluster
 }
 
 fn wipe(cluster: &mut Cluster, id: u64) {
-    let server = cluster.server(id);
-    server.disk.clear();
+    cluster.node_mut(id).disk = synod_sim::Journal::default();
     // Each start has another seed, and so another storage id.
-    let config = crate::cluster::builder(n(id))
-        .acceptors(nodes(1..=3))
-        .seed(999);
-    server.config = config.build().unwrap();
+    let config = super::cluster::builder(n(id)).acceptors(nodes(1..=3));
+    let config = config.seed(999).build().unwrap();
+    cluster.protocol.0.insert(n(id), config);
 }
 
 #[test]
@@ -67,9 +58,9 @@ fn an_acceptor_that_lost_its_votes_does_not_vote() {
         "2 does not count, 1 is down"
     );
     let amnesia = |e: &Event| matches!(e, Event::Amnesia { peer, .. } if *peer == n(2));
-    assert!(cluster.server(3).events.iter().any(amnesia));
+    assert!(cluster.node(3).events.iter().any(amnesia));
     let fenced = |e: &Event| matches!(e, Event::Fenced { .. });
-    assert!(cluster.server(2).events.iter().any(fenced));
+    assert!(cluster.node(2).events.iter().any(fenced));
     cluster.restart(1);
     cluster.run_until_learned(&[3], core::time::Duration::from_secs(10));
     assert_eq!(cluster.decree(3).chosen(), Some(&value(8)));
@@ -88,35 +79,35 @@ fn an_acceptor_with_its_disk_goes_on() {
 /// The fence is durable. After a restart the node still does not vote or propose, but it learns.
 #[test]
 fn the_fence_outlives_a_restart() {
-    let config = crate::cluster::builder(n(1))
+    let config = super::cluster::builder(n(1))
         .acceptors(nodes(1..=3))
         .build()
         .unwrap();
     let mut solo = Solo::new(config);
     let known = StorageId(77);
     solo.hear(2, Body::Stranger { known });
-    assert_eq!(solo.events, [Event::Fenced { known }]);
+    assert_eq!(solo.node.events, [Event::Fenced { known }]);
     for _ in 0..2 {
         assert_eq!(solo.hear(3, prepare(2, 3)), []);
         assert_eq!(solo.hear(3, accept(2, 3, 8)), []);
-        let refused = solo.decree.propose(solo.now, value(8));
+        let refused = solo.node.machine.propose(solo.node.now, value(8));
         assert_eq!(refused, Err(Rejected::Fenced(value(8))));
-        assert_eq!(solo.decree.vote(), None);
+        assert_eq!(solo.node.machine.vote(), None);
         solo.restart();
     }
     solo.hear(3, Body::Chosen { value: value(8) });
-    assert_eq!(solo.decree.chosen(), Some(&value(8)));
+    assert_eq!(solo.node.machine.chosen(), Some(&value(8)));
 }
 
 /// A `Stranger` message with the node's present storage id has no effect.
 #[test]
 fn its_own_life_is_no_fence() {
-    let config = crate::cluster::builder(n(1))
+    let config = super::cluster::builder(n(1))
         .acceptors(nodes(1..=3))
         .build()
         .unwrap();
     let mut solo = Solo::new(config);
-    let Record::Storage { generation, .. } = solo.disk[0] else {
+    let Record::Storage { generation, .. } = solo.node.disk.records()[0] else {
         panic!("a storage begins with its name");
     };
     solo.hear(2, Body::Ask);
@@ -129,12 +120,12 @@ fn its_own_life_is_no_fence() {
 fn a_peers_life_is_written_before_it_is_answered() {
     let mut solo = Solo::acceptor(|builder| builder);
     let envelope = solo.envelope(11, prepare(2, 11));
-    solo.decree.step(solo.now, envelope);
+    solo.node.machine.step(solo.node.now, envelope);
     assert!(matches!(
-        solo.decree.poll(),
+        solo.node.machine.poll(),
         Some(synod_core::machine::Output::Persist(..))
     ));
-    assert_eq!(solo.decree.poll(), None);
+    assert_eq!(solo.node.machine.poll(), None);
     // If node 11 returns with another storage, it only gets a `Stranger` message.
     let mut solo = Solo::acceptor(|builder| builder);
     solo.hear(11, prepare(2, 11));
@@ -142,10 +133,10 @@ fn a_peers_life_is_written_before_it_is_answered() {
     let mut envelope = solo.envelope(11, prepare(4, 11));
     envelope.message.generation = StorageId(5);
     let known = StorageId(11);
-    solo.decree.step(solo.now, envelope);
+    solo.node.machine.step(solo.node.now, envelope);
     assert_eq!(solo.drain(), [(n(11), Body::Stranger { known })]);
     assert_eq!(
-        solo.events,
+        solo.node.events,
         [Event::Amnesia {
             peer: n(11),
             known,
@@ -158,7 +149,7 @@ fn a_peers_life_is_written_before_it_is_answered() {
 #[test]
 fn lives_are_drawn_from_the_seed() {
     let life = |id: u64, seed: u64| {
-        let config = crate::cluster::builder(n(id))
+        let config = super::cluster::builder(n(id))
             .acceptors(nodes(1..=3))
             .seed(seed);
         let mut decree =

@@ -9,8 +9,9 @@ use synod_core::{Machine, NodeId};
 use synod_paxos::single::planted::Bug;
 use synod_paxos::single::{Event, Learning, Recovery, Value};
 use synod_quorum::{PaxosQuorums, Quorum};
+use synod_testkit::cases;
 
-use crate::cluster::{Cluster, n, nodes};
+use super::cluster::{Actions, Cluster, n, nodes};
 
 const MILLION: u32 = 1_000_000;
 
@@ -75,7 +76,7 @@ impl Run {
         ids.dedup();
         let majority = Quorum::majority(nodes(1..=all)).unwrap();
         let phases = if fast {
-            let built = crate::cluster::builder(n(1))
+            let built = super::cluster::builder(n(1))
                 .fast_acceptors(nodes(1..=all))
                 .distinguished(n(1));
             built.build().unwrap().quorums().clone()
@@ -145,7 +146,7 @@ impl Run {
     fn propose(&mut self) {
         let proposers = self.proposers.clone();
         let id = *self.rng.pick(&proposers).unwrap();
-        if self.cluster.server(id).up {
+        if self.cluster.node(id).up {
             self.proposed += 1;
             let value = Value::new(self.proposed, 1, "".into());
             self.cluster.propose(id, value).unwrap();
@@ -155,9 +156,10 @@ impl Run {
     fn step(&mut self, seen: &mut Seen) {
         if self.rng.chance(self.crashes) {
             let id = self.some_node();
-            if self.cluster.servers[&id].up {
+            if self.cluster.node(id).up {
                 let kept = usize::try_from(self.rng.below(3)).unwrap();
-                self.cluster.crash(id.0, kept);
+                self.cluster.crash_keeping(id, kept);
+                self.cluster.free(id);
             } else {
                 self.cluster.restart(id.0);
                 seen.restarts += 1;
@@ -167,19 +169,20 @@ impl Run {
             0 if self.proposed < 6 => self.propose(),
             4.. if self.rng.below(16) < self.ticks => {
                 let id = self.some_node();
-                let wake = self.cluster.servers[&id].decree.deadline();
+                let wake = self.cluster.node(id).machine.deadline();
                 if let Some(wake) = wake
-                    && self.cluster.servers[&id].up
+                    && self.cluster.node(id).up
                 {
                     let ahead = Duration::from_millis(self.rng.below(300));
                     self.cluster.now = (self.cluster.now + ahead).max(wake.at);
-                    self.cluster.tick(id);
+                    self.cluster.input(id, Machine::tick);
                 }
             }
             1 => {
                 let id = self.some_node();
-                let server = self.cluster.server(id.0);
-                server.stalled = server.up;
+                if self.cluster.node(id).up {
+                    self.cluster.stuck.push(id);
+                }
             }
             2 | 3 => {
                 let id = self.some_node();
@@ -190,15 +193,15 @@ impl Run {
     }
 
     fn deliver(&mut self) {
-        let under_way = self.cluster.net.len();
+        let under_way = self.cluster.network.len();
         if under_way == 0 {
             return;
         }
         let place = usize::try_from(self.rng.below(under_way as u64)).unwrap();
         let envelope = if self.rng.chance(self.copies) {
-            self.cluster.net[place].clone()
+            self.cluster.network[place].clone()
         } else {
-            self.cluster.net.swap_remove(place)
+            self.cluster.network.swap_remove(place)
         };
         if !self.rng.chance(self.losses) {
             self.cluster.deliver(envelope);
@@ -210,7 +213,7 @@ impl Run {
     fn heal(&mut self, seen: &mut Seen) {
         for id in self.cluster.ids() {
             self.cluster.free(id);
-            if !self.cluster.servers[&id].up {
+            if !self.cluster.node(id).up {
                 self.cluster.restart(id.0);
                 seen.restarts += 1;
             }
@@ -232,12 +235,12 @@ impl Run {
         if chosen.len() > 1 {
             return Err(format!("two values are chosen: {chosen:?}"));
         }
-        for (id, server) in &self.cluster.servers {
-            let told = server.events.iter().filter_map(|event| match event {
-                Event::Chosen(value) => Some(value.id),
+        for (id, node) in &self.cluster.nodes {
+            let told = self.cluster.events().filter_map(|(at, event)| match event {
+                Event::Chosen(value) if at == *id => Some(value.id),
                 _ => None,
             });
-            for value in told.chain(server.decree.chosen().map(|value| value.id)) {
+            for value in told.chain(node.machine.chosen().map(|value| value.id)) {
                 if !chosen.contains(&value) {
                     return Err(format!("{id} learns {value}, and chosen is {chosen:?}"));
                 }
@@ -250,8 +253,7 @@ impl Run {
     }
 
     fn note(&self, seen: &mut Seen) {
-        let events = self.cluster.servers.values().flat_map(|s| &s.events);
-        for event in events {
+        for (_, event) in self.cluster.events() {
             match event {
                 Event::Collided { .. } => seen.collisions += 1,
                 Event::Refused { .. } => seen.refusals += 1,
@@ -282,7 +284,7 @@ fn check(seed: u64, seen: &mut Seen) {
 #[test]
 fn whatever_happens_one_value_is_chosen() {
     let mut seen = Seen::default();
-    for seed in 0..seeds(3_000) {
+    for seed in 0..seeds(cases!(30, 3_000)) {
         check(seed, &mut seen);
     }
     println!("{seen:?}");
@@ -295,7 +297,7 @@ fn whatever_happens_one_value_is_chosen() {
 #[test]
 fn planted_bugs_are_found() {
     let mut missed = Vec::new();
-    for bug in Bug::ALL {
+    for bug in Bug::ALL.into_iter().take(cases!(1, usize::MAX)) {
         // This bug finds two possible values only if none was chosen: see the exhaustive search in
         // `recovery`.
         let harmless = bug == Bug::MinimalThreshold;
@@ -303,8 +305,9 @@ fn planted_bugs_are_found() {
         let found = (0..limit).find(|seed| {
             let mut run = Run::new(*seed, Some(bug));
             let steps = run.rng.within(50, 400);
-            for server in run.cluster.servers.values_mut() {
-                server.is_checked = false;
+            run.cluster.is_checked = false;
+            for node in run.cluster.nodes.values_mut() {
+                node.is_checked = false;
             }
             for _ in 0..steps {
                 run.step(&mut Seen::default());

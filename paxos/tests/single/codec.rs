@@ -7,7 +7,7 @@ use synod_core::{Decode, Encode, NodeId};
 use synod_paxos::Ballot;
 use synod_paxos::single::{Body, Message, Record, Value, Vote};
 
-use crate::solo::Solo;
+use super::solo::Solo;
 
 fn ballots() -> impl Strategy<Value = Ballot> {
     let rounds = prop_oneof![0_u64..9, Ballot::LAST_ROUND - 2..=Ballot::LAST_ROUND];
@@ -62,6 +62,8 @@ fn records() -> impl Strategy<Value = Record> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(synod_testkit::cases!(48, 256)))]
+
     #[test]
     fn messages_there_and_back(body in bodies(), generation in any::<u64>()) {
         let message = Message { generation: StorageId(generation), body };
@@ -96,19 +98,19 @@ proptest! {
     ) {
         use synod_core::Machine;
         let acceptors = [1, 2, 3, 11].map(NodeId);
-        let builder = crate::cluster::builder(NodeId(11)).distinguished(NodeId(11));
+        let builder = super::cluster::builder(NodeId(11)).distinguished(NodeId(11));
         let builder = if fast { builder.fast_acceptors(acceptors) } else { builder.acceptors(acceptors) };
         let mut solo = Solo::new(builder.build().unwrap());
         for (from, body, other) in story {
             solo.hear(from, body.clone());
             match other {
                 0 => {
-                    let _ = solo.decree.propose(solo.now, Value::new(from, 9, Bytes::new()));
+                    let _ = solo.node.machine.propose(solo.node.now, Value::new(from, 9, Bytes::new()));
                 }
                 1 => {
-                    if let Some(wake) = solo.decree.deadline() {
-                        solo.now = solo.now.max(wake.at);
-                        solo.decree.tick(solo.now);
+                    if let Some(wake) = solo.node.machine.deadline() {
+                        solo.node.now = solo.node.now.max(wake.at);
+                        solo.node.machine.tick(solo.node.now);
                     }
                 }
                 _ => {}

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use synod_paxos::single::{Config, ConfigBuilder, ConfigError, Learning};
 
-use crate::cluster::{n, nodes};
+use super::cluster::{n, nodes};
 
 fn three() -> ConfigBuilder {
     Config::builder(n(1)).acceptors(nodes(1..=3))

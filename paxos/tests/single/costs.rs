@@ -2,7 +2,7 @@
 
 use synod_paxos::single::{Body, Event, Learning};
 
-use crate::cluster::{Cluster, n, nodes, value};
+use super::cluster::{Actions, Cluster, n, nodes, value};
 
 /// Starts `m` acceptors and `l` learners on separate nodes. The first learner proposes.
 fn apart(m: u64, l: u64, learning: Learning) -> Cluster {
@@ -32,10 +32,10 @@ fn delays(cluster: &mut Cluster, at: u64, learners: &[u64]) -> (usize, usize) {
             return (first.unwrap(), delays);
         }
         assert!(
-            !cluster.net.is_empty(),
+            !cluster.network.is_empty(),
             "{count} of {learners:?} have learned"
         );
-        cluster.round();
+        cluster.hop();
         delays += 1;
     }
 }
@@ -84,7 +84,7 @@ fn a_classic_decree_takes_four_delays() {
     assert_eq!(cluster.sent.len(), 2 + 2 + 2 + 6);
     assert!(
         cluster
-            .server(1)
+            .node(1)
             .events
             .iter()
             .any(|e| matches!(e, Event::Won(_)))
@@ -134,10 +134,10 @@ fn a_collision_is_recovered_in_two_more_delays() {
         let late = |e: &synod_core::machine::Envelope<synod_paxos::single::Message>| {
             (e.from == n(11)) == (e.to.0 > 2)
         };
-        cluster.net.sort_by_key(late);
+        cluster.network.sort_by_key(late);
         let mut delays = 0;
         while cluster.decree(11).chosen().is_none() || cluster.decree(12).chosen().is_none() {
-            cluster.round();
+            cluster.hop();
             delays += 1;
             assert!(delays < 20, "{recovery:?}");
         }

@@ -7,8 +7,8 @@ use synod_core::{Decode, Encode};
 use synod_paxos::Ballot;
 use synod_paxos::single::{Body, Config, Event, Record, Recovery, ValueId};
 
-use crate::cluster::{Cluster, ballot, n, nodes, value};
-use crate::solo::{Solo, accepted, prepare, promise, refused, vote};
+use super::cluster::{Actions, Cluster, ballot, n, nodes, value};
+use super::solo::{Solo, accepted, prepare, promise, refused, vote};
 
 const FAST: Ballot = ballot(1, 11);
 
@@ -35,7 +35,7 @@ fn an_acceptor_votes_once_in_a_fast_ballot() {
     assert_eq!(solo.hear(11, propose(8)), []);
     let again = solo.hear(11, Body::Any { ballot: FAST });
     assert_eq!(again[0].1, expected, "it says its vote again");
-    assert_eq!(solo.decree.vote(), Some(&vote(1, 11, 5)));
+    assert_eq!(solo.node.machine.vote(), Some(&vote(1, 11, 5)));
 }
 
 /// A fast ballot is invalid if its recovery ballots would be beyond the last round: an acceptor
@@ -54,7 +54,7 @@ fn the_last_ballots_are_opened_by_nobody() {
         solo.hear(11, Body::Any { ballot });
         solo.hear(11, propose(5));
         solo.hear(11, Body::Prepare { ballot });
-        for record in &solo.disk {
+        for record in solo.node.disk.records() {
             let read = Record::decode_all(record.to_bytes());
             assert_eq!(read.as_ref(), Ok(record), "{ballot}");
         }
@@ -89,7 +89,7 @@ fn a_fast_ballot_below_the_promise_is_refused() {
     solo.hear(11, Body::Any { ballot: FAST });
     solo.hear(12, prepare(2, 12));
     assert_eq!(solo.hear(12, propose(5)), []);
-    assert_eq!(solo.decree.vote(), None);
+    assert_eq!(solo.node.machine.vote(), None);
 }
 
 /// A restarted acceptor does not know that a ballot is open. It casts fewer votes, never more.
@@ -111,7 +111,7 @@ fn a_fast_vote_promises_the_recovery() {
     let mut solo = acceptor();
     solo.hear(11, Body::Any { ballot: FAST });
     solo.hear(12, propose(5));
-    assert_eq!(solo.decree.promised(), Some(ballot(2, 11)));
+    assert_eq!(solo.node.machine.promised(), Some(ballot(2, 11)));
     // Other proposers have ballots between 1.11 and 2.11, for example 1.12. This one is in round 2.
     let between = ballot(2, 5);
     assert!(FAST < between && between < ballot(2, 11));
@@ -144,7 +144,7 @@ fn collide(cluster: &mut Cluster, of_11: &[u64]) {
 }
 
 fn told(cluster: &Cluster, id: u64) -> Vec<Event> {
-    let told = cluster.servers[&n(id)].events.iter();
+    let told = cluster.node(id).events.iter();
     let about = |e: &&Event| {
         matches!(
             e,
@@ -210,7 +210,7 @@ fn what_may_still_be_chosen_is_waited_for() {
     cluster.propose(12, value(12)).unwrap();
     cluster.pass_between(11, 1);
     cluster.pass_between(12, 2);
-    cluster.lose(|e| matches!(e.message.body, Body::Propose { .. }));
+    cluster.take(|e| matches!(e.message.body, Body::Propose { .. }));
     cluster.settle();
     assert_eq!(told(&cluster, 11), []);
     cluster.wake(11);
@@ -226,14 +226,14 @@ fn recovery_keeps_what_may_have_been_chosen() {
     let mut cluster = four(Recovery::Coordinated);
     collide(&mut cluster, &[1, 2, 3]);
     // Acceptor 3's vote reaches no other node, and acceptor 3 fails.
-    cluster.lose(|e| e.from == n(3));
-    cluster.crash(3, 0);
+    cluster.take(|e| e.from == n(3));
+    cluster.crash(3);
     cluster.settle();
     cluster.run_until_learned(&[11, 12], Duration::from_secs(5));
     assert_eq!(cluster.decree(12).chosen(), Some(&value(11)));
     cluster.restart(3);
     cluster.settle();
-    let phases = cluster.server(1).config.quorums().clone();
+    let phases = cluster.phases();
     assert_eq!(cluster.truth(&phases), [value(11).id]);
 }
 
@@ -244,8 +244,8 @@ fn classic_rounds_take_over_when_too_few_are_alive() {
     let mut cluster = Cluster::unlinked(&[1, 2, 3, 4, 5], |builder| {
         builder.fast_acceptors(nodes(1..=5)).distinguished(n(1))
     });
-    cluster.crash(4, 0);
-    cluster.crash(5, 0);
+    cluster.crash(4);
+    cluster.crash(5);
     cluster.link_all();
     cluster.settle();
     assert_eq!(cluster.sent, [], "nothing to open, nothing to propose");
@@ -261,7 +261,7 @@ fn classic_rounds_take_over_when_too_few_are_alive() {
     });
     cluster.settle();
     cluster.propose(2, value(7)).unwrap();
-    cluster.lose(|e| e.to.0 > 3);
+    cluster.take(|e| e.to.0 > 3);
     cluster.settle();
     assert_eq!(
         cluster.decree(1).chosen(),
@@ -269,8 +269,8 @@ fn classic_rounds_take_over_when_too_few_are_alive() {
         "three votes of the four that it takes"
     );
     let now = cluster.now;
-    cluster.crash(4, 0);
-    cluster.crash(5, 0);
+    cluster.crash(4);
+    cluster.crash(5);
     cluster.settle();
     assert_eq!(cluster.decree(3).chosen(), Some(&value(7)));
     assert_eq!(cluster.now, now);
@@ -283,7 +283,7 @@ fn a_dead_coordinator_is_not_waited_for_for_ever() {
     let mut cluster = Cluster::unlinked(&[1, 2, 3, 4], |builder| {
         builder.fast_acceptors(nodes(1..=4)).distinguished(n(1))
     });
-    cluster.crash(1, 0);
+    cluster.crash(1);
     cluster.link_all();
     cluster.propose(2, value(7)).unwrap();
     cluster.settle();
@@ -302,7 +302,7 @@ fn a_dead_coordinator_is_not_waited_for_for_ever() {
 fn a_round_without_votes_proposes_its_own_value() {
     let mut cluster = four(Recovery::Coordinated);
     cluster.propose(11, value(11)).unwrap();
-    cluster.lose(|e| matches!(e.message.body, Body::Propose { .. }));
+    cluster.take(|e| matches!(e.message.body, Body::Propose { .. }));
     cluster.wake(11);
     cluster.settle();
     assert_eq!(cluster.decree(12).chosen(), Some(&value(11)));
@@ -314,7 +314,7 @@ fn an_idle_round_has_no_deadline() {
     use synod_core::Machine;
     let cluster = four(Recovery::Coordinated);
     for id in cluster.ids() {
-        assert_eq!(cluster.servers[&id].decree.deadline(), None, "{id}");
+        assert_eq!(cluster.node(id).machine.deadline(), None, "{id}");
     }
 }
 
@@ -337,6 +337,6 @@ fn recovery_needs_no_agreement_about_itself() {
     cluster.settle();
     collide(&mut cluster, &[1, 2]);
     cluster.run_until_learned(&[11, 12], Duration::from_secs(5));
-    let phases = cluster.server(1).config.quorums().clone();
+    let phases = cluster.phases();
     assert_eq!(cluster.truth(&phases).len(), 1);
 }

@@ -4,17 +4,9 @@ use bytes::Bytes;
 use synod_core::machine::StorageId;
 use synod_core::{Decode, Encode};
 use synod_paxos::single::{Body, Message, Record, Value, Vote};
+use synod_testkit::formats::{hex, u};
 
-use crate::cluster::{ballot, n};
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-/// Returns a number of eight bytes in hex, the lowest first.
-fn u(value: u8) -> String {
-    format!("{value:02x}00000000000000")
-}
+use super::cluster::{ballot, n};
 
 fn value() -> (Value, String) {
     let bytes = format!("{}{}010000007a", u(7), u(8));
@@ -30,7 +22,7 @@ fn vote() -> (Vote, String) {
 fn bodies() -> Vec<(Body, String)> {
     let at = format!("{}{}", u(4), u(5));
     let ballot = ballot(4, 5);
-    let promised = crate::cluster::ballot(6, 5);
+    let promised = super::cluster::ballot(6, 5);
     let ((value, v), (vote, w)) = (value(), vote());
     let known = StorageId(9);
     vec![

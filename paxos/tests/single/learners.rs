@@ -5,12 +5,12 @@ use std::time::Duration;
 use synod_core::{Machine, NodeId};
 use synod_paxos::single::{Body, Event, Learning, Vote};
 
-use crate::cluster::{Cluster, n, nodes, value};
-use crate::solo::{Solo, accepted, vote};
+use super::cluster::{Actions, Cluster, n, nodes, value};
+use super::solo::{Solo, accepted, vote};
 
 fn learner() -> Solo {
     let mut solo = Solo::new(
-        crate::cluster::builder(n(21 - 4))
+        super::cluster::builder(n(21 - 4))
             .acceptors(nodes(1..=3))
             .proposers(nodes([11, 12]))
             .learners(nodes([11, 17]))
@@ -34,22 +34,22 @@ fn votes_are_counted_by_acceptor_ballot_and_value() {
     let mut solo = learner();
     hears(&mut solo, 1, vote(2, 11, 8));
     hears(&mut solo, 1, vote(2, 11, 8));
-    assert_eq!(solo.decree.chosen(), None, "the same acceptor twice");
+    assert_eq!(solo.node.machine.chosen(), None, "the same acceptor twice");
     hears(&mut solo, 2, vote(4, 12, 8));
     assert_eq!(
-        solo.decree.chosen(),
+        solo.node.machine.chosen(),
         None,
         "the same value in another ballot"
     );
     hears(&mut solo, 3, vote(4, 12, 8));
-    assert_eq!(solo.decree.chosen(), Some(&value(8)));
-    assert!(matches!(&solo.events[..], [Event::Chosen(v)] if *v == value(8)));
+    assert_eq!(solo.node.machine.chosen(), Some(&value(8)));
+    assert!(matches!(&solo.node.events[..], [Event::Chosen(v)] if *v == value(8)));
 }
 
 /// Values in a fast ballot are counted separately. Votes of other nodes do not count.
 #[test]
 fn values_are_counted_apart() {
-    let config = crate::cluster::builder(n(17))
+    let config = super::cluster::builder(n(17))
         .fast_acceptors(nodes(1..=4))
         .proposers(nodes([11]))
         .learners(nodes([17]))
@@ -59,10 +59,10 @@ fn values_are_counted_apart() {
         hears(&mut solo, from, vote(1, 11, of));
     }
     solo.drops(9, accepted(vote(1, 11, 8), (2, 11)));
-    assert_eq!(solo.decree.chosen(), None);
+    assert_eq!(solo.node.machine.chosen(), None);
     hears(&mut solo, 4, vote(1, 11, 8));
     assert_eq!(
-        solo.decree.chosen(),
+        solo.node.machine.chosen(),
         Some(&value(8)),
         "three of four in a fast ballot"
     );
@@ -75,9 +75,9 @@ fn an_older_vote_does_not_replace_a_newer_one() {
     hears(&mut solo, 1, vote(4, 12, 9));
     hears(&mut solo, 1, vote(2, 11, 8));
     hears(&mut solo, 2, vote(2, 11, 8));
-    assert_eq!(solo.decree.chosen(), None);
+    assert_eq!(solo.node.machine.chosen(), None);
     hears(&mut solo, 2, vote(4, 12, 9));
-    assert_eq!(solo.decree.chosen(), Some(&value(9)));
+    assert_eq!(solo.node.machine.chosen(), Some(&value(9)));
 }
 
 /// The chosen value is reported and written once. A later message that contradicts it is dropped.
@@ -87,10 +87,14 @@ fn a_choice_is_for_ever() {
     solo.hear(11, Body::Chosen { value: value(8) });
     solo.hear(1, Body::Chosen { value: value(8) });
     solo.drops(1, Body::Chosen { value: value(9) });
-    assert_eq!(solo.events, [Event::Chosen(value(8))]);
+    assert_eq!(solo.node.events, [Event::Chosen(value(8))]);
     solo.restart();
-    assert_eq!(solo.decree.chosen(), Some(&value(8)));
-    assert_eq!(solo.events.len(), 2, "after a restart it is told again");
+    assert_eq!(solo.node.machine.chosen(), Some(&value(8)));
+    assert_eq!(
+        solo.node.events.len(),
+        2,
+        "after a restart it is told again"
+    );
 }
 
 /// A learner without votes asks all nodes for the value. Then it asks one proposer after the other
@@ -98,14 +102,14 @@ fn a_choice_is_for_ever() {
 #[test]
 fn a_silent_learner_asks_and_then_asks_for_a_ballot() {
     let mut solo = learner();
-    assert_eq!(solo.decree.deadline(), None, "nothing is going on");
+    assert_eq!(solo.node.machine.deadline(), None, "nothing is going on");
     hears(&mut solo, 1, vote(2, 11, 8));
     let mut asked: Vec<(Vec<NodeId>, Body, Duration)> = Vec::new();
     for _ in 0..5 {
-        let wake = solo.decree.deadline().unwrap();
-        let waited = wake.at.since(solo.now);
-        solo.now = wake.at;
-        solo.decree.tick(solo.now);
+        let wake = solo.node.machine.deadline().unwrap();
+        let waited = wake.at.since(solo.node.now);
+        solo.node.now = wake.at;
+        solo.node.machine.tick(solo.node.now);
         let said = solo.drain();
         let to = said.iter().map(|(to, _)| *to).collect();
         asked.push((to, said[0].1.clone(), waited));
@@ -122,7 +126,7 @@ fn a_silent_learner_asks_and_then_asks_for_a_ballot() {
             (all, Body::Ask, ms(3200)),
         ]
     );
-    assert_eq!(solo.decree.chosen(), None);
+    assert_eq!(solo.node.machine.chosen(), None);
 }
 
 /// A learner that was down asks for the chosen value. It learns it from a node that knows it, or
@@ -156,12 +160,12 @@ fn what_votes_do_not_decide_a_new_ballot_does() {
         builder.acceptors(nodes(1..=3)).learners(nodes([4]))
     });
     cluster.propose(1, value(8)).unwrap();
-    cluster.round();
-    cluster.round();
+    cluster.hop();
+    cluster.hop();
     // Nodes 1 and 2 have voted, and their votes reach no other node. Node 1 fails.
     cluster.pass(|e| e.to == n(2) && matches!(e.message.body, Body::Accept { .. }));
-    cluster.lose(|_| true);
-    cluster.crash(1, 0);
+    cluster.take(|_| true);
+    cluster.crash(1);
     cluster.learn(4);
     cluster.run_until_learned(&[4], Duration::from_secs(5));
     assert_eq!(cluster.decree(4).chosen(), Some(&value(8)), "and no other");
@@ -181,7 +185,7 @@ fn the_next_learner_takes_over() {
                 .learners(learners.clone())
                 .learning(learning)
         });
-        cluster.crash(11, 0);
+        cluster.crash(11);
         cluster.link_all();
         cluster.propose(1, value(8)).unwrap();
         cluster.settle();
@@ -207,11 +211,11 @@ fn a_learner_that_dies_with_the_news_is_replaced() {
         });
         cluster.propose(1, value(8)).unwrap();
         while cluster.decree(11).chosen().is_none() {
-            cluster.round();
+            cluster.hop();
         }
-        cluster.lose(|e| e.from == n(11) || e.to == n(12));
+        cluster.take(|e| e.from == n(11) || e.to == n(12));
         let now = cluster.now;
-        cluster.crash(11, 0);
+        cluster.crash(11);
         cluster.settle();
         for id in [12, 13, 14] {
             assert_eq!(
@@ -250,8 +254,8 @@ fn lost_messages_cost_time_and_nothing_else() {
         let mut cluster = Cluster::new(&[1, 2, 3], |builder| builder.acceptors(nodes(1..=3)));
         cluster.propose(1, value(8)).unwrap();
         let mut count = 0;
-        while !cluster.net.is_empty() {
-            let envelope = cluster.net.remove(0);
+        while !cluster.network.is_empty() {
+            let envelope = cluster.network.remove(0);
             if count != lost && count != lost + 1 {
                 cluster.deliver(envelope);
             }

@@ -10,8 +10,8 @@ use synod_paxos::Ballot;
 use synod_paxos::single::{Body, Event, Learning, Record, Rejected, Value};
 use synod_quorum::{Expr, Grid, PaxosQuorums, Quorum};
 
-use crate::cluster::{Cluster, ballot, n, nodes, value};
-use crate::solo::{Solo, accept, prepare, promise, refused, vote};
+use super::cluster::{Actions, Cluster, ballot, n, nodes, value};
+use super::solo::{Solo, accept, prepare, promise, refused, vote};
 
 fn three() -> Cluster {
     Cluster::new(&[1, 2, 3], |builder| builder.acceptors(nodes(1..=3)))
@@ -20,7 +20,7 @@ fn three() -> Cluster {
 /// Starts proposer 11 of the acceptors 1, 2 and 3.
 fn proposer(seed: u64) -> Solo {
     let mut solo = Solo::new(
-        crate::cluster::builder(n(11))
+        super::cluster::builder(n(11))
             .acceptors(nodes(1..=3))
             .proposers(nodes([11, 12]))
             .learners(nodes([11, 12]))
@@ -35,7 +35,7 @@ fn proposer(seed: u64) -> Solo {
 }
 
 fn propose(solo: &mut Solo, of: u64) -> Vec<Body> {
-    solo.decree.propose(solo.now, value(of)).unwrap();
+    solo.node.machine.propose(solo.node.now, value(of)).unwrap();
     solo.drain().into_iter().map(|(_, body)| body).collect()
 }
 
@@ -51,21 +51,15 @@ fn ballots(cluster: &Cluster) -> Vec<Ballot> {
 #[test]
 fn a_ballot_is_durable_before_it_is_spoken_of() {
     let mut cluster = three();
-    cluster.server(1).stalled = true;
+    cluster.stuck.push(n(1));
     cluster.propose(1, value(8)).unwrap();
     assert_eq!(cluster.sent, []);
-    assert!(
-        cluster
-            .server(1)
-            .writing
-            .as_ref()
-            .unwrap()
-            .1
-            .contains(&Record::Ballot(ballot(2, 1)))
-    );
+    let records = Vec::from_iter(cluster.node(1).writing[0].1.clone());
+    assert!(records.contains(&Record::Ballot(ballot(2, 1))));
     cluster.sync(n(1));
     assert_eq!(ballots(&cluster), [ballot(2, 1), ballot(2, 1)]);
-    cluster.crash(1, 0);
+    cluster.crash(1);
+    cluster.free(1);
     cluster.restart(1);
     cluster.propose(1, value(9)).unwrap();
     assert_eq!(ballots(&cluster)[2..], [ballot(4, 1), ballot(4, 1)]);
@@ -76,9 +70,9 @@ fn a_ballot_is_durable_before_it_is_spoken_of() {
 #[test]
 fn a_proposer_asks_its_own_acceptor_in_one_write() {
     let mut cluster = three();
-    cluster.server(1).stalled = true;
+    cluster.stuck.push(n(1));
     cluster.propose(1, value(8)).unwrap();
-    let records = cluster.server(1).writing.clone().unwrap().1;
+    let records = Vec::from_iter(cluster.node(1).writing[0].1.clone());
     let tail = &records[records.len() - 2..];
     assert_eq!(
         tail,
@@ -93,11 +87,11 @@ fn an_unknown_outcome_burns_the_ballot() {
     let mut cluster = three();
     cluster.propose(1, value(8)).unwrap();
     for _ in 0..2 {
-        cluster.round();
+        cluster.hop();
     }
     cluster.pass(|e| e.to == n(2) && matches!(e.message.body, Body::Accept { .. }));
-    cluster.lose(|_| true);
-    cluster.crash(1, 0);
+    cluster.take(|_| true);
+    cluster.crash(1);
     cluster.restart(1);
     cluster.propose(1, value(9)).unwrap();
     cluster.settle();
@@ -119,20 +113,20 @@ fn silence_is_asked_again_in_the_same_ballot() {
     let mut solo = proposer(1);
     assert_eq!(propose(&mut solo, 8), vec![prepare(2, 11); 3]);
     solo.hear(1, promise(2, 11, None));
-    let wake = solo.decree.deadline().unwrap();
-    assert_eq!(wake.at.since(solo.now), Duration::from_millis(200));
-    solo.decree.tick(solo.now);
+    let wake = solo.node.machine.deadline().unwrap();
+    assert_eq!(wake.at.since(solo.node.now), Duration::from_millis(200));
+    solo.node.machine.tick(solo.node.now);
     assert_eq!(solo.drain(), [], "not yet");
-    solo.now = wake.at;
-    solo.decree.tick(solo.now);
+    solo.node.now = wake.at;
+    solo.node.machine.tick(solo.node.now);
     assert_eq!(
         solo.drain(),
         [(n(2), prepare(2, 11)), (n(3), prepare(2, 11))]
     );
     let asked = solo.hear(2, promise(2, 11, None));
     assert_eq!(asked, [1, 2, 3].map(|id| (n(id), accept(2, 11, 8))));
-    solo.now = solo.decree.deadline().unwrap().at;
-    solo.decree.tick(solo.now);
+    solo.node.now = solo.node.machine.deadline().unwrap().at;
+    solo.node.machine.tick(solo.node.now);
     assert_eq!(solo.drain(), [1, 2, 3].map(|id| (n(id), accept(2, 11, 8))));
 }
 
@@ -143,11 +137,11 @@ fn the_last_vote_of_a_quorum_is_proposed() {
     propose(&mut solo, 8);
     solo.hear(1, refused((2, 11), (4, 12)));
     solo.hear(2, refused((2, 11), (4, 12)));
-    solo.now = solo.decree.deadline().unwrap().at;
-    solo.decree.tick(solo.now);
+    solo.node.now = solo.node.machine.deadline().unwrap().at;
+    solo.node.machine.tick(solo.node.now);
     solo.drain();
     assert_eq!(
-        solo.decree.ballot(),
+        solo.node.machine.ballot(),
         Some(ballot(6, 11)),
         "past what refused it"
     );
@@ -176,15 +170,15 @@ fn a_ballot_is_given_up_when_no_quorum_is_left() {
     let mut solo = proposer(1);
     propose(&mut solo, 8);
     solo.hear(1, refused((2, 11), (4, 12)));
-    assert_eq!(solo.decree.phase(), Some("preparing"));
-    let mut hopeful = solo.decree.clone();
+    assert_eq!(solo.node.machine.phase(), Some("preparing"));
+    let mut hopeful = solo.node.machine.clone();
     solo.hear(2, refused((2, 11), (6, 12)));
-    assert_eq!(solo.decree.phase(), Some("backing off"));
+    assert_eq!(solo.node.machine.phase(), Some("backing off"));
     let told = Event::Refused {
         ballot: ballot(2, 11),
         promised: ballot(6, 12),
     };
-    assert!(solo.events.contains(&told));
+    assert!(solo.node.events.contains(&told));
     hopeful.tick(hopeful.deadline().unwrap().at);
     assert_eq!(hopeful.phase(), Some("backing off"));
 }
@@ -198,14 +192,14 @@ fn refusals_are_waited_out_longer_each_time() {
         propose(&mut solo, 8);
         let mut waits = Vec::new();
         for _ in 0..12 {
-            let at = solo.decree.ballot().unwrap();
+            let at = solo.node.machine.ballot().unwrap();
             let higher = (at.round + 2, 12);
             solo.hear(1, refused((at.round, 11), higher));
             solo.hear(2, refused((at.round, 11), higher));
-            let wake = solo.decree.deadline().unwrap();
-            waits.push(wake.at.since(solo.now).as_nanos() as u64);
-            solo.now = wake.at;
-            solo.decree.tick(solo.now);
+            let wake = solo.node.machine.deadline().unwrap();
+            waits.push(wake.at.since(solo.node.now).as_nanos() as u64);
+            solo.node.now = wake.at;
+            solo.node.machine.tick(solo.node.now);
             solo.drain();
         }
         waits
@@ -239,7 +233,7 @@ fn a_duel_ends() {
             Event::Won(ticket) | Event::Lost { ticket, .. } => Some((id, *ticket)),
             _ => None,
         };
-        let all = cluster.servers.iter();
+        let all = cluster.nodes.iter();
         let all = all.flat_map(|(id, s)| s.events.iter().filter_map(move |e| settled(id.0, e)));
         let all: Vec<_> = all.collect();
         assert_eq!(all, [(1, Ticket(1)), (2, Ticket(1)), (3, Ticket(1))]);
@@ -269,14 +263,14 @@ fn the_distinguished_proposer_proposes_for_all() {
         Some(&value(2)),
         "the first that came"
     );
-    assert!(cluster.server(2).events.contains(&Event::Won(Ticket(1))));
+    assert!(cluster.node(2).events.contains(&Event::Won(Ticket(1))));
     assert!(matches!(
-        cluster.server(3).events[..],
+        cluster.node(3).events[..],
         [.., Event::Lost { .. }]
     ));
 
     let mut cluster = make();
-    cluster.crash(1, 0);
+    cluster.crash(1);
     cluster.propose(2, value(2)).unwrap();
     let start = cluster.now;
     cluster.run_until_learned(&[2, 3], Duration::from_secs(1));
@@ -291,7 +285,7 @@ fn the_distinguished_proposer_proposes_for_all() {
 /// The distinguished proposer accepts a repeated value only once.
 #[test]
 fn a_value_is_taken_on_once() {
-    let config = crate::cluster::builder(n(11))
+    let config = super::cluster::builder(n(11))
         .acceptors(nodes(1..=3))
         .proposers(nodes([11, 12]))
         .learners(nodes([11, 12]))
@@ -305,7 +299,7 @@ fn a_value_is_taken_on_once() {
     for of in [5, 6, 7, 8] {
         assert_eq!(solo.hear(12, body(of)), []);
     }
-    let busy = solo.decree.propose(solo.now, value(9));
+    let busy = solo.node.machine.propose(solo.node.now, value(9));
     assert_eq!(
         busy,
         Err(Rejected::Busy {
@@ -317,15 +311,15 @@ fn a_value_is_taken_on_once() {
 
 #[test]
 fn what_cannot_be_proposed_is_handed_back() {
-    let mut acceptor = Solo::acceptor(|builder| builder);
+    let mut acceptor = Solo::acceptor(|builder| builder).node;
     let now = acceptor.now;
-    let refused = acceptor.decree.propose(now, value(8));
+    let refused = acceptor.machine.propose(now, value(8));
     assert_eq!(refused, Err(Rejected::NotProposer(value(8))));
-    assert_eq!(acceptor.decree.learn(now), Err(Rejected::NotLearner));
+    assert_eq!(acceptor.machine.learn(now), Err(Rejected::NotLearner));
     let mut solo = proposer(1);
     let long = Value::new(1, 1, vec![0; (1 << 20) + 1].into());
     let (len, limit) = ((1 << 20) + 1, 1 << 20);
-    let refused = solo.decree.propose(now, long.clone());
+    let refused = solo.node.machine.propose(now, long.clone());
     assert_eq!(
         refused,
         Err(Rejected::TooLong {
@@ -347,12 +341,12 @@ fn a_late_proposal_is_settled_at_once() {
     cluster.propose(2, value(9)).unwrap();
     let to = value(8).id;
     let ticket = Ticket(2);
-    let told = &cluster.server(2).events;
+    let told = &cluster.node(2).events;
     assert_eq!(
         told[1..],
         [Event::Won(Ticket(1)), Event::Lost { ticket, to }]
     );
-    assert_eq!(cluster.net, []);
+    assert_eq!(cluster.network, []);
 }
 
 /// A learner asks for a ballot, not for a value. Without votes, the proposer proposes nothing.
@@ -364,8 +358,8 @@ fn a_ballot_that_was_asked_for_proposes_no_value_of_its_own() {
     assert_eq!(asked.len(), 3);
     solo.hear(1, promise(2, 11, None));
     assert_eq!(solo.hear(2, promise(2, 11, None)), []);
-    assert_eq!(solo.decree.phase(), Some("idle"));
-    assert_eq!(solo.decree.deadline(), None);
+    assert_eq!(solo.node.machine.phase(), Some("idle"));
+    assert_eq!(solo.node.machine.deadline(), None);
 }
 
 /// After the last round there is no ballot. The proposer stops without a panic.
@@ -375,10 +369,10 @@ fn there_is_no_ballot_behind_the_last() {
     propose(&mut solo, 8);
     solo.hear(1, refused((2, 11), (Ballot::LAST_ROUND, 12)));
     solo.hear(2, refused((2, 11), (Ballot::LAST_ROUND, 12)));
-    solo.now = solo.decree.deadline().unwrap().at;
-    solo.decree.tick(solo.now);
+    solo.node.now = solo.node.machine.deadline().unwrap().at;
+    solo.node.machine.tick(solo.node.now);
     assert_eq!(solo.drain(), []);
-    assert_eq!(solo.decree.deadline(), None);
+    assert_eq!(solo.node.machine.deadline(), None);
 }
 
 /// A decree of one node, with an arbitrary id.
@@ -386,15 +380,15 @@ fn there_is_no_ballot_behind_the_last() {
 fn one_node_is_a_decree() {
     for id in [1, 7_000_000, u64::MAX] {
         let mut solo = Solo::new(
-            crate::cluster::builder(n(id))
+            super::cluster::builder(n(id))
                 .acceptors(nodes([id]))
                 .build()
                 .unwrap(),
         );
-        let ticket = solo.decree.propose(solo.now, value(8)).unwrap();
+        let ticket = solo.node.machine.propose(solo.node.now, value(8)).unwrap();
         assert_eq!(solo.drain(), []);
-        assert_eq!(solo.decree.chosen(), Some(&value(8)));
-        let told = &solo.events[solo.events.len() - 2..];
+        assert_eq!(solo.node.machine.chosen(), Some(&value(8)));
+        let told = &solo.node.events[solo.node.events.len() - 2..];
         assert_eq!(told, [Event::Chosen(value(8)), Event::Won(ticket)]);
     }
 }
@@ -432,7 +426,7 @@ fn quorums_of_any_shape_decide() {
             builder.quorums(phases.clone()).learning(Learning::Everyone)
         });
         for id in members.iter().filter(|id| !alive.contains(id)) {
-            cluster.crash(*id, 0);
+            cluster.crash(*id);
         }
         cluster.link_all();
         cluster.propose(1, value(8)).unwrap();

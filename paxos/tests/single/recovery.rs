@@ -8,13 +8,14 @@ use synod_core::NodeId;
 use synod_paxos::single::planted::Bug;
 use synod_paxos::single::{Config, Pick, Vote};
 use synod_quorum::{NodeSet, PaxosQuorums, Quorum};
+use synod_testkit::cases;
 
-use crate::cluster::{ballot, n, nodes, value};
-use crate::solo::vote;
+use super::cluster::{ballot, n, nodes, value};
+use super::solo::vote;
 
 fn config(phases: &PaxosQuorums, bug: Option<Bug>) -> Config {
     let id = phases.members()[0];
-    let mut builder = crate::cluster::builder(id)
+    let mut builder = super::cluster::builder(id)
         .quorums(phases.clone())
         .distinguished(id);
     if let Some(bug) = bug {
@@ -133,7 +134,7 @@ fn systems() -> Vec<(&'static str, PaxosQuorums, u64)> {
 
 #[test]
 fn what_may_have_been_chosen_is_never_missed_and_never_two() {
-    for (name, phases, clients) in systems() {
+    for (name, phases, clients) in systems().into_iter().take(cases!(2, usize::MAX)) {
         let config = config(&phases, None);
         let (tried, fault) = try_all(&config, &of_clients(clients), true);
         println!("fast quorums of {name}, {clients} values: {tried} patterns");
@@ -224,7 +225,7 @@ fn broken_rules_are_found() {
             let (tried, fault) = try_all(&config(&phases, Some(bug)), &of_clients(clients), false);
             fault.map(|fault| format!("{name}, pattern {tried}: {fault}"))
         });
-        let faults: Vec<_> = faults.collect();
+        let faults: Vec<_> = faults.take(cases!(1, usize::MAX)).collect();
         println!("{bug:?}: {} systems, {:?}", faults.len(), faults.first());
         assert!(!faults.is_empty(), "{bug:?}");
     }
@@ -250,7 +251,7 @@ fn three_quarters_rounded_down_is_refused() {
         let fast = |need| Quorum::count(need, nodes(1..=all)).unwrap();
         assert!(PaxosQuorums::with_fast(&majority, &majority, &fast(down)).is_err());
         assert!(PaxosQuorums::with_fast(&majority, &majority, &fast(down + 1)).is_ok());
-        let built = crate::cluster::builder(n(1))
+        let built = super::cluster::builder(n(1))
             .fast_acceptors(nodes(1..=all))
             .distinguished(n(1))
             .build()

@@ -4,12 +4,13 @@ use synod_core::machine::StorageId;
 use synod_core::{Instant, Machine};
 use synod_paxos::Ballot;
 use synod_paxos::single::{Body, Decree, Event, Record, RestoreError};
+use synod_testkit::cluster::Effect;
 
-use crate::cluster::{Cluster, Said, ballot, n, nodes, value};
-use crate::solo::vote;
+use super::cluster::{Actions, Cluster, ballot, n, nodes, value};
+use super::solo::vote;
 
 fn start(records: impl IntoIterator<Item = Record>) -> Result<Decree, RestoreError> {
-    let config = crate::cluster::builder(n(1))
+    let config = super::cluster::builder(n(1))
         .acceptors(nodes(1..=3))
         .build()
         .unwrap();
@@ -85,12 +86,15 @@ fn every_prefix_of_a_write_is_a_start() {
                     Cluster::new(&[1, 2, 3], |builder| builder.acceptors(nodes(1..=3)));
                 cluster.propose(1, value(8)).unwrap();
                 for step in 0..after {
-                    cluster.server(victim).stalled = step + 1 == after;
+                    if step + 1 == after {
+                        cluster.stuck.push(n(victim));
+                    }
                     if !cluster.pass(|_| true) {
                         break;
                     }
                 }
-                cluster.crash(victim, kept);
+                cluster.crash_keeping(victim, kept);
+                cluster.free(victim);
                 cluster.restart(victim);
                 cluster.propose(2, value(9)).unwrap();
                 let limit = core::time::Duration::from_secs(10);
@@ -98,7 +102,7 @@ fn every_prefix_of_a_write_is_a_start() {
                     cluster.learn(id);
                 }
                 let chosen = cluster.run_until_learned(&[1, 2, 3], limit);
-                let phases = cluster.server(1).config.quorums().clone();
+                let phases = cluster.phases();
                 assert_eq!(
                     cluster.truth(&phases),
                     [chosen.id],
@@ -119,21 +123,21 @@ fn everything_said_was_stored_before() {
     cluster.settle();
     cluster.propose(1, value(8)).unwrap();
     cluster.propose(2, value(9)).unwrap();
-    cluster.net.reverse();
+    cluster.network.reverse();
     cluster.settle();
     cluster.run_until_learned(&[1, 2, 3, 4], core::time::Duration::from_secs(5));
     let (mut stored, mut checked) = (Vec::new(), 0);
-    for said in &cluster.said {
+    for (_, node, effect) in &cluster.history {
         let of = |node, holds: &dyn Fn(&Record) -> bool| {
             let mut all = stored.iter();
             all.any(|(owner, record)| *owner == node && holds(record))
         };
-        match said {
-            Said::Stored(node, records) => {
+        match effect {
+            Effect::Stored(records) => {
                 stored.extend(records.iter().cloned().map(|record| (*node, record)));
                 continue;
             }
-            Said::Sent(envelope) => {
+            Effect::Sent(envelope) => {
                 let at_least = |wanted: Ballot| {
                     of(envelope.from, &|record| match record {
                         Record::Promised(at) | Record::Voted { promised: at, .. } => *at >= wanted,
@@ -158,14 +162,14 @@ fn everything_said_was_stored_before() {
                     _ => continue,
                 }
             }
-            Said::Told(_, Event::Chosen(value)) => {
+            Effect::Told(Event::Chosen(value)) => {
                 let voters = stored.iter().filter(|(_, record)| {
                     matches!(record, Record::Voted { vote, .. } if vote.value == *value)
                 });
                 assert!(voters.count() >= 3);
             }
-            Said::Told(node, Event::Opened(ballot)) => assert_eq!(ballot.proposer, *node),
-            Said::Told(..) => continue,
+            Effect::Told(Event::Opened(ballot)) => assert_eq!(ballot.proposer, *node),
+            Effect::Begun(_) | Effect::Told(_) => continue,
         }
         checked += 1;
     }

@@ -1,23 +1,22 @@
 //! One node, whose peers are simulated by the test.
 
-use synod_core::machine::{Envelope, Link, LinkId, Output, StorageId};
-use synod_core::{Instant, Machine, NodeId};
-use synod_paxos::single::{Body, Config, ConfigBuilder, Decree, Event, Message, Record, Vote};
+use synod_core::machine::{Envelope, StorageId};
+use synod_core::{Instant, NodeId};
+use synod_paxos::single::{Body, Config, ConfigBuilder, Decree, Message, Record, Vote};
+use synod_sim::{Disk, Journal};
+use synod_testkit::cluster::Node;
 
-use crate::cluster::{ballot, n, nodes, value};
+use super::cluster::{Decrees, ballot, builder, n, nodes, value};
 
 pub(crate) struct Solo {
-    pub(crate) now: Instant,
-    pub(crate) config: Config,
-    pub(crate) decree: Decree,
-    pub(crate) disk: Vec<Record>,
-    pub(crate) events: Vec<Event>,
+    pub(crate) node: Node<Decrees>,
+    config: Config,
 }
 
 impl Solo {
     /// Starts node 1 of three acceptors. The nodes 11 and 12 propose and learn.
     pub(crate) fn acceptor(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
-        let builder = crate::cluster::builder(n(1))
+        let builder = builder(n(1))
             .acceptors(nodes(1..=3))
             .proposers(nodes([11, 12]))
             .learners(nodes([11, 12]));
@@ -25,75 +24,53 @@ impl Solo {
     }
 
     pub(crate) fn new(config: Config) -> Self {
-        let now = Instant::from_millis(1);
-        let mut solo = Self {
-            now,
-            decree: Decree::new(config.clone(), [], now).unwrap(),
-            config,
-            disk: Vec::new(),
-            events: Vec::new(),
-        };
-        solo.link();
-        solo.drain();
-        solo
+        Self::on(config, Journal::default(), Instant::from_millis(1))
     }
 
-    fn link(&mut self) {
-        for peer in (1..=20).map(NodeId).filter(|id| *id != self.config.id()) {
-            self.decree.link(self.now, peer, Link::Up(LinkId(1)));
-        }
+    fn on(config: Config, disk: Journal<Record>, now: Instant) -> Self {
+        let decree = Decree::new(config.clone(), disk.restored(0), now).unwrap();
+        let mut node = Node::from_parts(config.id(), decree, disk, now);
+        node.connect(1..=20);
+        node.settle();
+        node.sent.clear();
+        Self { node, config }
     }
 
+    /// Restarts the machine. The events of its earlier starts remain.
     pub(crate) fn restart(&mut self) {
-        let disk = self.disk.clone();
-        self.decree = Decree::new(self.config.clone(), disk, self.now).unwrap();
-        self.link();
-        self.drain();
+        let again = Self::on(self.config.clone(), self.node.disk.clone(), self.node.now);
+        let earlier = std::mem::replace(self, again).node.events;
+        self.node.events.splice(..0, earlier);
     }
 
+    /// Completes all writes, and returns the messages since the last call.
     pub(crate) fn drain(&mut self) -> Vec<(NodeId, Body)> {
-        let mut said = Vec::new();
-        while let Some(output) = self.decree.poll() {
-            match output {
-                Output::Send(envelope) => said.push((envelope.to, envelope.message.body)),
-                Output::Persist(write, records) => {
-                    self.disk.extend(records);
-                    self.decree.persisted(self.now, write);
-                }
-                Output::Load(_, never) => match never {},
-                Output::Event(event) => self.events.push(event),
-            }
-        }
-        self.decree.check();
-        said
+        self.node.settle();
+        let sent = self.node.sent.drain(..);
+        sent.map(|it| (it.to, it.message.body)).collect()
     }
 
     pub(crate) fn envelope(&self, from: u64, body: Body) -> Envelope<Message> {
-        Envelope {
-            from: n(from),
-            to: self.config.id(),
-            link: LinkId(1),
-            message: Message {
-                generation: StorageId(from),
-                body,
-            },
-        }
+        let generation = StorageId(from);
+        self.node.addressed(from, Message { generation, body })
     }
 
     /// Delivers a message from a peer, and returns the node's answers.
     pub(crate) fn hear(&mut self, from: u64, body: Body) -> Vec<(NodeId, Body)> {
-        let envelope = self.envelope(from, body);
-        self.decree.step(self.now, envelope);
+        self.node.deliver(self.envelope(from, body));
         self.drain()
     }
 
     /// Delivers a message from a peer, and checks that the node drops and counts it.
     pub(crate) fn drops(&mut self, from: u64, body: Body) {
-        let (before, dropped) = (self.decree.clone(), self.decree.dropped());
-        let said = self.hear(from, body.clone());
-        assert_eq!(said, [], "{body:?}");
-        assert_eq!(self.decree.dropped(), dropped + 1, "{body:?}");
-        assert_eq!(self.decree, before, "{body:?}");
+        let before = self.node.machine.clone();
+        assert_eq!(self.hear(from, body.clone()), [], "{body:?}");
+        assert_eq!(
+            self.node.machine.dropped(),
+            before.dropped() + 1,
+            "{body:?}"
+        );
+        assert_eq!(self.node.machine, before, "{body:?}");
     }
 }
 

@@ -6,8 +6,20 @@ use synod_core::{Change, LogIndex, NodeId, ReplicatedLog, Role};
 use synod_paxos::log::planted::Bug;
 use synod_paxos::log::{Body, Epoch, Message, PaxosEvent};
 
-use super::cluster::{Cluster, i, ms, n};
-use super::solo::{Solo, accept, accepted, b, page, votes};
+use super::cluster::{Actions, Cluster, i, ms, n};
+use super::solo::{Peers, Solo, accept, accepted, b, page, votes};
+
+/// Commits commands at node 1, in one batch.
+fn commit_many(cluster: &mut Cluster, count: u64) {
+    let now = cluster.now;
+    for k in 1..count {
+        cluster
+            .machine(1)
+            .propose(now, k.to_string().into())
+            .unwrap();
+    }
+    cluster.commit(n(1), "the last");
+}
 
 fn ids(of: &[u64]) -> Vec<NodeId> {
     of.iter().map(|id| n(*id)).collect()
@@ -15,8 +27,8 @@ fn ids(of: &[u64]) -> Vec<NodeId> {
 
 pub(super) fn change(cluster: &mut Cluster, at: NodeId, change: Change) -> Result<Ticket, String> {
     let now = cluster.now;
-    let ticket = cluster.log(at).reconfigure(now, change);
-    cluster.pump();
+    let ticket = cluster.machine(at).reconfigure(now, change);
+    cluster.settle();
     ticket.map_err(|rejected| rejected.refusal.to_string())
 }
 
@@ -46,7 +58,7 @@ fn agreed(cluster: &Cluster, of: &[u64]) {
 }
 
 fn epoch(cluster: &Cluster, id: u64) -> u64 {
-    let details = cluster.servers[&n(id)].details();
+    let details = cluster.node(id).details();
     let epochs = details.filter_map(|detail| match detail {
         PaxosEvent::Membership { epoch, .. } => Some(epoch.0),
         _ => None,
@@ -139,9 +151,7 @@ fn all_voters_are_replaced() {
     for id in [1, 2, 3] {
         cluster.run(ms(100));
         let left = PaxosEvent::LeftOut { index: i(5) };
-        let says = cluster.servers[&n(id)]
-            .details()
-            .any(|detail| *detail == left);
+        let says = cluster.node(id).details().any(|detail| *detail == left);
         assert!(says, "n{id} may go");
         cluster.crash(n(id));
     }
@@ -164,7 +174,7 @@ fn a_learner_is_taken_out() {
         change(&mut cluster, n(1), Change::RemoveLearner(n(4))).unwrap();
         cluster.run(ms(300));
         let left = |detail: &&PaxosEvent| matches!(detail, PaxosEvent::LeftOut { .. });
-        let said = cluster.servers[&n(4)].details().filter(left).count();
+        let said = cluster.node(4).details().filter(left).count();
         assert_eq!(said, times);
         change(&mut cluster, n(1), Change::AddLearner(n(4))).unwrap();
         cluster.run(ms(300));
@@ -250,9 +260,7 @@ fn voters_that_are_not_ready_are_refused() {
         not_ready,
         "it is down"
     );
-    for k in 0..1_200 {
-        cluster.commit(n(1), &k.to_string());
-    }
+    commit_many(&mut cluster, 1_200);
     // The node is up again, and catches up slowly.
     cluster.restart(n(4));
     cluster.stuck.push(n(4));
@@ -273,17 +281,15 @@ fn voters_that_are_not_ready_are_refused() {
 fn a_learner_with_a_new_disk_becomes_a_voter_once_it_has_the_log() {
     let mut cluster = four();
     take_in(&mut cluster, n(1), &[5]);
-    for k in 0..1_200 {
-        cluster.commit(n(1), &k.to_string());
-    }
+    commit_many(&mut cluster, 1_200);
     cluster.run(ms(100));
-    cluster.servers.remove(&n(5));
+    cluster.nodes.remove(&n(5));
     cluster.lose_unless(|envelope| match &envelope.message.body {
         Body::Accept(accept) => accept.entries.is_empty() || envelope.to != n(5),
         Body::Page(_) | Body::Piece(_) => envelope.to != n(5),
         _ => true,
     });
-    cluster.start(n(5), synod_core::replicated_log::MemoryLog::new(), 77);
+    cluster.join(n(5));
     cluster.run(ms(60));
     let refused = voters(&mut cluster, 1, &[1, 2, 3, 4, 5]).unwrap_err();
     assert!(
@@ -756,8 +762,8 @@ fn a_voter_comes_back_with_a_new_disk() {
     voters(&mut cluster, 1, &[1, 2, 4]).unwrap();
     cluster.run(ms(300));
     cluster.commit(n(1), "b");
-    cluster.servers.remove(&n(3));
-    cluster.start(n(3), synod_core::replicated_log::MemoryLog::new(), 77);
+    cluster.nodes.remove(&n(3));
+    cluster.join(n(3));
     take_in(&mut cluster, n(1), &[3]);
     voters(&mut cluster, 1, &[1, 3, 4]).unwrap();
     cluster.run(ms(300));
@@ -827,7 +833,7 @@ fn no_vote_of_an_epoch_is_on_a_disk_that_is_not_in_it() {
         cluster.commit(n(1), "b");
         cluster.run(ms(20));
         cluster.crash_keeping(n(3), kept);
-        let image = cluster.servers[&n(3)].image.clone();
+        let image = cluster.node(3).disk.clone();
         let behind = image.iter().any(|(index, ..)| index > i(3));
         cluster.stuck.clear();
         cluster.restart(n(3));
@@ -860,7 +866,7 @@ fn votes_behind_a_chosen_stop_sign_are_dropped() {
     let status = solo.status();
     assert_eq!((status.committed, status.last), (i(1), i(1)));
     solo.settle();
-    assert_eq!(solo.image.last(), i(1));
+    assert_eq!(solo.disk.last(), i(1));
     solo.take();
     solo.say_in(1, 2, b(6, 2), Body::Prepare { after: i(0) });
     solo.settle();
@@ -930,7 +936,7 @@ fn a_leader_of_an_earlier_epoch_gives_way() {
         Body::Page(page(0, 1, 1, &[stop_sign(1, b(4, 3))])),
     );
     solo.settle();
-    assert_eq!(super::cluster::outcome(&solo.events, ticket), "displaced");
+    assert_eq!(solo.outcome(ticket), "displaced");
     let mut solo = Solo::new(1, 3);
     solo.stand(&[2, 3]);
     let nothing = || super::solo::promise(page(0, 0, 0, &[]));
@@ -960,7 +966,7 @@ fn the_storages_of_a_configuration_survive_a_crash() {
     solo.say(2, ballot, accept(stop, 1, 1));
     let mut entered = 0;
     for record in std::mem::take(&mut solo.writing).remove(0).1 {
-        solo.image.apply(record).unwrap();
+        solo.disk.apply(record).unwrap();
         let mut restarted = solo.restarted(3);
         if restarted.status().committed == i(1) {
             entered += 1;
@@ -976,7 +982,7 @@ fn the_storages_of_a_configuration_survive_a_crash() {
 /// A node that has joined does not know the voters before the first configuration in the log.
 #[test]
 fn a_snapshot_without_voters_leaves_the_founding_ones() {
-    let meta = four().log(n(4)).describe(i(1)).unwrap();
+    let meta = four().machine(n(4)).describe(i(1)).unwrap();
     let (ballot, chunk) = (meta.stamp.into(), bytes::Bytes::new());
     let chunk = synod_paxos::log::SnapshotChunk {
         meta,

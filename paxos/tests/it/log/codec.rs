@@ -10,6 +10,7 @@ use synod_paxos::Ballot;
 use synod_paxos::log::{
     Accept, Body, Epoch, Membership, Message, ProposalId, SlotRange, SlotSet, SnapshotChunk, Votes,
 };
+use synod_testkit::formats;
 
 fn small() -> impl Strategy<Value = u64> {
     prop_oneof![8 => 0_u64..8, 1 => any::<u64>()]
@@ -346,33 +347,19 @@ proptest! {
 
     #[test]
     fn bytes_are_a_message_or_a_typed_error(input in prop::collection::vec(any::<u8>(), 0..200)) {
-        if let Ok(message) = Message::decode_all(input.clone().into()) {
-            prop_assert_eq!(message.to_bytes(), input, "a message has one encoding");
-        }
+        formats::assert_refused_or_canonical::<Message>(&input);
     }
 
     #[test]
     fn a_damaged_message_is_another_one_or_an_error(
-        message in message(), place in any::<prop::sample::Index>(), value in any::<u8>(), cut in any::<bool>(),
+        message in message(), place in any::<prop::sample::Index>(), value in any::<u8>(),
     ) {
-        let mut input = message.to_bytes().to_vec();
-        let place = place.index(input.len());
-        if cut {
-            input.truncate(place);
-            prop_assert!(Message::decode_all(input.into()).is_err());
-        } else {
-            input[place] = value;
-            if let Ok(other) = Message::decode_all(input.clone().into()) {
-                prop_assert_eq!(other.to_bytes(), input);
-            }
-        }
+        formats::assert_damage_is_noticed(&message, |len| place.index(len), value);
     }
 
     #[test]
     fn bytes_are_a_membership_or_a_typed_error(input in prop::collection::vec(any::<u8>(), 0..80)) {
-        if let Ok(membership) = Membership::decode_all(input.clone().into()) {
-            prop_assert_eq!(membership.to_bytes(), input, "a membership has one encoding");
-        }
+        formats::assert_refused_or_canonical::<Membership>(&input);
     }
 
     #[test]

@@ -4,8 +4,8 @@ use synod_core::machine::Output;
 use synod_core::replicated_log::LogLimits;
 use synod_core::{LogIndex, Machine, ReplicatedLog, Role};
 
-use super::cluster::{Cluster, i, ms, n};
-use super::solo::{Solo, accept, accepted, b, votes};
+use super::cluster::{Actions, Cluster, i, ms, n};
+use super::solo::{Peers, Solo, accept, accepted, b, votes};
 
 /// While a write is in progress, all new proposals are combined in the next one.
 #[test]
@@ -16,10 +16,10 @@ fn one_write_gathers_what_comes_meanwhile() {
     for k in 0..50 {
         cluster.propose(n(1), &k.to_string()).unwrap();
     }
-    assert_eq!(cluster.servers[&n(1)].writing.len(), 1);
+    assert_eq!(cluster.node(1).writing.len(), 1);
     cluster.sync(n(1));
-    cluster.pump();
-    let writing = &cluster.servers[&n(1)].writing;
+    cluster.settle();
+    let writing = &cluster.node(1).writing;
     assert_eq!(writing.len(), 1, "the rest together");
     assert!(!writing[0].1.is_empty());
     cluster.stuck.clear();
@@ -197,20 +197,20 @@ fn an_answer_that_storage_does_not_have_is_asked_for_again() {
         })
     });
     cluster.led_by(n(1));
-    cluster.idle = vec![n(2)];
+    cluster.node_mut(2).application.is_idle = true;
     for k in 0..5 {
         cluster.commit(n(1), &k.to_string());
     }
     cluster.run(ms(10));
-    cluster.idle.clear();
+    cluster.node_mut(2).application.is_idle = false;
     cluster.stuck = vec![n(2)];
     let now = cluster.now;
-    cluster.log(n(2)).applied(now, i(1));
-    cluster.pump();
-    let server = cluster.server(n(2));
+    cluster.machine(n(2)).applied(now, i(1));
+    cluster.settle();
+    let server = cluster.node_mut(2);
     let loads = std::mem::take(&mut server.loads);
     assert_eq!(loads.len(), 1);
-    server.log.loaded(now, loads[0].0, None);
+    server.machine.loaded(now, loads[0].0, None);
     cluster.stuck.clear();
     cluster.run(ms(1000));
     assert_eq!(cluster.commands(n(2)).len(), 5);
@@ -228,7 +228,7 @@ fn a_clone_does_the_same() {
             one.settle();
         }
     }
-    assert_eq!(solo.log, twin.log);
+    assert_eq!(solo.machine, twin.machine);
     assert_eq!(solo.take(), twin.take());
     assert_eq!(solo.events, twin.events);
 }
@@ -239,18 +239,18 @@ fn spurious_calls_do_nothing() {
     let mut solo = Solo::leading(|builder| builder);
     solo.settle();
     solo.take();
-    let before = solo.log.clone();
+    let before = solo.machine.clone();
     for _ in 0..3 {
-        solo.log.tick(solo.now);
-        solo.log
+        solo.machine.tick(solo.now);
+        solo.machine
             .loaded(solo.now, synod_core::machine::LoadId(99), None);
-        solo.log.applied(solo.now, LogIndex::START);
+        solo.machine.applied(solo.now, LogIndex::START);
     }
     let mut outputs = Vec::new();
-    while let Some(output) = solo.log.poll() {
+    while let Some(output) = solo.machine.poll() {
         outputs.push(matches!(output, Output::Event(_)));
     }
     assert_eq!(outputs, []);
-    assert_eq!(solo.log, before);
-    assert_eq!(solo.log.status().role, Role::Leader);
+    assert_eq!(solo.machine, before);
+    assert_eq!(solo.status().role, Role::Leader);
 }

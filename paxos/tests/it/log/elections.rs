@@ -5,8 +5,9 @@
 use std::time::Duration;
 
 use synod_core::{NodeId, Role};
+use synod_testkit::cases;
 
-use super::cluster::{Cluster, LONGEST_ROUND, ms, n};
+use super::cluster::{Actions, Cluster, LONGEST_ROUND, ms, n};
 
 const LIMIT: Duration = LONGEST_ROUND.saturating_mul(4);
 
@@ -42,8 +43,8 @@ fn recovers(cluster: &mut Cluster, story: &str) -> Duration {
     let rest = cluster.now;
     cluster.run(ms(3000));
     let ballots: Vec<_> = cluster
-        .ballots
-        .iter()
+        .ballots()
+        .into_iter()
         .filter(|(at, _)| *at > rest)
         .collect();
     assert!(
@@ -79,7 +80,10 @@ fn pairs(nodes: &[u64]) -> Vec<(NodeId, NodeId)> {
 /// lost its quorum, and the hub has one.
 #[test]
 fn quorum_loss() {
-    for (leader, hub) in [(1, 2), (5, 2), (2, 5), (3, 1), (4, 3)] {
+    for (leader, hub) in [(1, 2), (5, 2), (2, 5), (3, 1), (4, 3)]
+        .into_iter()
+        .take(cases!(1, 5))
+    {
         let before = five(leader);
         let others: Vec<u64> = (1..=5).filter(|id| *id != hub).collect();
         for how in CUTS {
@@ -113,10 +117,7 @@ fn any_cut_around_a_hub_leaves_progress() {
     let all = pairs(&[1, 3, 4, 5]);
     let mut longest = Duration::ZERO;
     // All cuts of the leader's three pairs, with a sample of the others that contains each of them.
-    for code in 0..4_usize.pow(6) {
-        if code % 7 != 0 {
-            continue;
-        }
+    for code in (0..4_usize.pow(6)).step_by(7 * cases!(101, 1)) {
         let mut cluster = before.clone();
         let mut rest = code;
         let mut story = format!("cut {code}:");
@@ -134,7 +135,7 @@ fn any_cut_around_a_hub_leaves_progress() {
 /// Figure 1b: the only node with a quorum lacks entries. It must fetch them and lead.
 #[test]
 fn constrained_election() {
-    for (leader, hub) in [(1, 2), (5, 3), (3, 5)] {
+    for (leader, hub) in [(1, 2), (5, 3), (3, 5)].into_iter().take(cases!(1, 3)) {
         let mut before = Cluster::new(5);
         before.led_by(n(leader));
         before.isolate(n(hub));
@@ -166,7 +167,10 @@ fn constrained_election() {
 /// may take over. Otherwise a ballot of A would be followed by one of C, and so on without end.
 #[test]
 fn chained() {
-    for (end, middle, leader) in [(1, 2, 3), (3, 2, 1), (1, 3, 2), (2, 1, 3), (3, 1, 2)] {
+    for (end, middle, leader) in [(1, 2, 3), (3, 2, 1), (1, 3, 2), (2, 1, 3), (3, 1, 2)]
+        .into_iter()
+        .take(cases!(1, 5))
+    {
         let mut before = Cluster::new(3);
         before.led_by(n(leader));
         before.run(ms(250));
@@ -185,7 +189,7 @@ fn chained() {
 /// In a chain of five nodes with any initial leader, only the middle three can have a quorum.
 #[test]
 fn a_chain_of_five_is_led_from_its_middle() {
-    for leader in 1..=5 {
+    for leader in 1..=cases!(1, 5) {
         let before = five(leader);
         for how in CUTS {
             let mut cluster = before.clone();
@@ -216,7 +220,7 @@ fn any_two_of_three_that_hear_each_other_go_on() {
         let mut before = Cluster::new(3);
         before.led_by(n(leader));
         before.run(ms(250));
-        for code in 0..64 {
+        for code in (0..64).step_by(cases!(11, 1)) {
             let ways = [HOW[code % 4], HOW[code / 4 % 4], HOW[code / 16]];
             if !ways.contains(&Cut::None) {
                 continue;
@@ -237,7 +241,7 @@ fn any_two_of_three_that_hear_each_other_go_on() {
 #[test]
 fn a_leader_that_dies_is_replaced() {
     for size in [3, 5] {
-        for leader in 1..=size {
+        for leader in 1..=cases!(1, size) {
             let mut cluster = Cluster::new(size);
             cluster.led_by(n(leader));
             cluster.run(ms(250));
@@ -251,7 +255,7 @@ fn a_leader_that_dies_is_replaced() {
 #[test]
 fn a_leader_that_falls_silent_is_replaced() {
     for size in [3, 5] {
-        for leader in 1..=size {
+        for leader in 1..=cases!(1, size) {
             let mut cluster = Cluster::new(size);
             cluster.led_by(n(leader));
             cluster.run(ms(250));

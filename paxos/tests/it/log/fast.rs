@@ -6,8 +6,9 @@ use synod_core::machine::{Rng, Ticket};
 use synod_core::replicated_log::LogEvent;
 use synod_core::{Change, NodeId, ReadLevel, Refusal, ReplicatedLog};
 use synod_paxos::log::{Body, ConfigBuilder, ConfigError, PaxosEvent};
+use synod_testkit::cases;
 
-use super::cluster::{Cluster, i, ms, n};
+use super::cluster::{Actions, Cluster, DELAY, i, ms, n};
 
 /// Starts a cluster in which node 1 leads and has opened slots.
 pub(super) fn open(size: u64) -> Cluster {
@@ -27,7 +28,7 @@ pub(super) fn open_with(
 
 /// Returns how often a node has opened slots.
 fn opened(cluster: &Cluster, id: NodeId) -> usize {
-    let events = cluster.servers[&id].events.iter();
+    let events = cluster.node(id).events.iter();
     let opened = |event: &&_| matches!(event, LogEvent::Detail(PaxosEvent::FastOpened { .. }));
     events.filter(opened).count()
 }
@@ -52,7 +53,7 @@ fn without_a_conflict_it_takes_two_message_delays() {
         for at in [1, 2, size] {
             let mut cluster = open(size);
             let ticket = cluster.propose(n(at), "a").unwrap();
-            cluster.run(2 * cluster.delay);
+            cluster.run(2 * DELAY);
             assert_eq!(cluster.outcome(n(at), ticket), "committed i1");
             all_have(&cluster, &["a"]);
         }
@@ -60,7 +61,7 @@ fn without_a_conflict_it_takes_two_message_delays() {
     let mut classic = Cluster::new(5);
     classic.led_by(n(1));
     let ticket = classic.propose(n(2), "a").unwrap();
-    classic.run(2 * classic.delay);
+    classic.run(2 * DELAY);
     assert_eq!(classic.outcome(n(2), ticket), "");
 }
 
@@ -88,10 +89,15 @@ fn many_commands_are_offered_together() {
     let texts: Vec<String> = (0..50).map(|k| format!("c{k}")).collect();
     let tickets: Vec<Ticket> = texts
         .iter()
-        .map(|text| cluster.log(n(3)).propose(now, text.clone().into()).unwrap())
+        .map(|text| {
+            cluster
+                .machine(n(3))
+                .propose(now, text.clone().into())
+                .unwrap()
+        })
         .collect();
     let before = cluster.count("Offer");
-    cluster.run(2 * cluster.delay);
+    cluster.run(2 * DELAY);
     assert_eq!(
         cluster.count("Offer") - before,
         4,
@@ -124,12 +130,12 @@ pub(super) fn collide(cluster: &mut Cluster) -> (Ticket, Ticket) {
 fn a_collision_is_recovered_without_a_timer() {
     let mut cluster = open(5);
     let (a, b) = collide(&mut cluster);
-    cluster.run(2 * cluster.delay);
+    cluster.run(2 * DELAY);
     assert_eq!(cluster.outcome(n(2), a) + &cluster.outcome(n(3), b), "");
     cluster.passes = None;
     // First two delays for the votes. Then the classic proposal, the commit message, and two delays
     // for the new offer.
-    cluster.run(6 * cluster.delay);
+    cluster.run(6 * DELAY);
     assert_eq!(cluster.outcome(n(3), b), "committed i1");
     assert_eq!(cluster.outcome(n(2), a), "committed i2");
     cluster.run(ms(200));
@@ -146,10 +152,10 @@ fn a_gap_that_a_lost_offer_leaves_is_filled() {
         !(offer && envelope.from == n(2) && envelope.to != n(3))
     });
     cluster.propose(n(2), "gone").unwrap();
-    cluster.run(cluster.delay);
+    cluster.run(DELAY);
     cluster.crash(n(2));
     let ticket = cluster.propose(n(3), "x").unwrap();
-    cluster.run(2 * cluster.delay);
+    cluster.run(2 * DELAY);
     assert_eq!(
         cluster.outcome(n(3), ticket),
         "",
@@ -177,7 +183,7 @@ fn a_gap_that_a_lost_offer_leaves_is_filled() {
 fn the_leader_dies_in_a_collision() {
     let mut cluster = open(5);
     let (a, b) = collide(&mut cluster);
-    cluster.run(cluster.delay);
+    cluster.run(DELAY);
     cluster.crash(n(1));
     cluster.passes = None;
     cluster.run(ms(2000));
@@ -203,7 +209,7 @@ fn what_is_chosen_and_unknown_survives() {
         !other && !matches!(envelope.message.body, Body::Voted(_))
     });
     let ticket = cluster.propose(n(2), "chosen").unwrap();
-    cluster.run(cluster.delay);
+    cluster.run(DELAY);
     cluster.crash(n(1));
     cluster.crash(n(2));
     cluster.passes = None;
@@ -220,7 +226,7 @@ fn too_few_voters_mean_classic_rounds() {
     let mut cluster = open(5);
     cluster.crash(n(4));
     let one = cluster.propose(n(2), "with four").unwrap();
-    cluster.run(2 * cluster.delay);
+    cluster.run(2 * DELAY);
     assert_eq!(cluster.outcome(n(2), one), "committed i1");
     cluster.crash(n(5));
     let two = cluster.propose(n(2), "with three").unwrap();
@@ -242,7 +248,7 @@ fn too_few_voters_mean_classic_rounds() {
     let leader = cluster.leader().unwrap();
     assert!(opened(&cluster, leader) > before, "it is fast again");
     let four = cluster.propose(n(5), "fast").unwrap();
-    cluster.run(2 * cluster.delay);
+    cluster.run(2 * DELAY);
     assert!(cluster.outcome(n(5), four).starts_with("committed"));
     all_have(&cluster, &["with four", "with three", "classic", "fast"]);
 }
@@ -284,7 +290,7 @@ fn too_many_collisions_mean_classic_rounds() {
 #[test]
 fn collided_commands_are_chosen_once() {
     let (mut committed, mut unknown) = (0, 0);
-    for seed in 0..40 {
+    for seed in 0..cases!(1, 40) {
         let size = [3, 4, 5][seed as usize % 3];
         let mut cluster = open(size);
         let mut rng = Rng::new(seed);
@@ -306,7 +312,7 @@ fn collided_commands_are_chosen_once() {
                 let now = cluster.now;
                 if let Some(leader) = cluster.leader() {
                     let to = n(rng.within(1, size));
-                    drop(cluster.log(leader).transfer(now, to));
+                    drop(cluster.machine(leader).transfer(now, to));
                 }
             }
         }
@@ -351,11 +357,11 @@ fn collided_commands_are_chosen_once() {
 fn a_read_sees_what_was_committed_before_it() {
     let mut cluster = open(5);
     cluster.propose(n(2), "a").unwrap();
-    cluster.run(2 * cluster.delay);
+    cluster.run(2 * DELAY);
     // Node 4 does not know that the entry is chosen.
     cluster.cut = vec![(n(2), n(4)), (n(3), n(4))];
     cluster.propose(n(2), "b").unwrap();
-    cluster.run(2 * cluster.delay);
+    cluster.run(2 * DELAY);
     assert_eq!(cluster.commands(n(2)), ["a", "b"]);
     let read = cluster.read(n(4), ReadLevel::Linearizable).unwrap();
     cluster.heal();
@@ -363,7 +369,7 @@ fn a_read_sees_what_was_committed_before_it() {
     assert_eq!(cluster.outcome(n(4), read), "read i2");
     assert_eq!(cluster.commands(n(4)), ["a", "b"]);
     let read = cluster.read(n(5), ReadLevel::Linearizable).unwrap();
-    cluster.run(2 * cluster.delay);
+    cluster.run(2 * DELAY);
     assert_eq!(cluster.outcome(n(5), read), "read i2");
 }
 
@@ -400,7 +406,7 @@ fn a_voter_that_comes_back_catches_up() {
     assert_eq!(cluster.commands(n(4)), cluster.commands(n(2)));
     cluster.crash(n(5));
     let ticket = cluster.propose(n(3), "needs node 4").unwrap();
-    cluster.run(2 * cluster.delay);
+    cluster.run(2 * DELAY);
     assert_eq!(cluster.outcome(n(3), ticket), "committed i21");
 }
 
@@ -415,7 +421,7 @@ fn a_vote_outlives_a_restart() {
         _ => true,
     });
     let ticket = cluster.propose(n(2), "a").unwrap();
-    cluster.run(2 * cluster.delay);
+    cluster.run(2 * DELAY);
     assert_eq!(
         cluster.outcome(n(2), ticket),
         "",
@@ -436,7 +442,7 @@ fn a_vote_outlives_a_restart() {
 fn what_lost_in_fast_rounds_goes_on_in_classic_ones() {
     let mut cluster = open(5);
     let (a, b) = collide(&mut cluster);
-    cluster.run(cluster.delay);
+    cluster.run(DELAY);
     // Two of the voters have failed, so only classic rounds can choose a value.
     cluster.crash(n(4));
     cluster.crash(n(5));
@@ -478,10 +484,13 @@ fn a_change_of_the_configuration_is_made_in_classic_rounds() {
     cluster.join(6);
     let now = cluster.now;
     let change = Change::AddLearner(n(6));
-    let ticket = cluster.log(n(1)).reconfigure(now, change.clone()).unwrap();
-    let again = cluster.log(n(1)).reconfigure(now, change).unwrap_err();
+    let ticket = cluster
+        .machine(n(1))
+        .reconfigure(now, change.clone())
+        .unwrap();
+    let again = cluster.machine(n(1)).reconfigure(now, change).unwrap_err();
     assert_eq!(again.refusal, Refusal::NotLeader, "it prepares a ballot");
-    cluster.run(8 * cluster.delay);
+    cluster.run(8 * DELAY);
     assert_eq!(cluster.status(n(1)).learners, [n(6)]);
     assert!(cluster.outcome(n(1), ticket).starts_with("committed"));
     cluster.run(ms(3000));
@@ -489,7 +498,7 @@ fn a_change_of_the_configuration_is_made_in_classic_rounds() {
     let leader = cluster.leader().unwrap();
     assert!(opened(&cluster, leader) > 0);
     let ticket = cluster.propose(n(2), "b").unwrap();
-    cluster.run(2 * cluster.delay);
+    cluster.run(2 * DELAY);
     assert!(cluster.outcome(n(2), ticket).starts_with("committed"));
     cluster.run(ms(200));
     assert_eq!(cluster.commands(n(6)), ["a", "b"]);
@@ -503,7 +512,7 @@ fn voters_change_out_of_fast_rounds() {
     cluster.commit(n(2), "a");
     let now = cluster.now;
     let change = Change::Voters((1..=4).map(n).collect());
-    let ticket = cluster.log(n(1)).reconfigure(now, change).unwrap();
+    let ticket = cluster.machine(n(1)).reconfigure(now, change).unwrap();
     cluster.run(ms(100));
     assert!(cluster.outcome(n(1), ticket).starts_with("committed"));
     assert_eq!(cluster.status(n(1)).voters, [n(1), n(2), n(3), n(4)]);
@@ -515,7 +524,7 @@ fn a_change_that_cannot_be_ends_no_fast_rounds() {
     let mut cluster = open(5);
     let (now, era) = (cluster.now, cluster.status(n(1)).era);
     let change = Change::RemoveLearner(n(6));
-    let refused = cluster.log(n(1)).reconfigure(now, change).unwrap_err();
+    let refused = cluster.machine(n(1)).reconfigure(now, change).unwrap_err();
     assert_eq!(refused.refusal.to_string(), "n6 is not a learner");
     cluster.run(ms(100));
     assert_eq!(cluster.status(n(1)).era, era);
@@ -528,7 +537,7 @@ fn a_change_that_waits_for_classic_rounds_is_given_up() {
     cluster.isolate(n(1));
     let now = cluster.now;
     let change = Change::Voters((1..=4).map(n).collect());
-    let ticket = cluster.log(n(1)).reconfigure(now, change).unwrap();
+    let ticket = cluster.machine(n(1)).reconfigure(now, change).unwrap();
     cluster.run(ms(1000));
     let outcome = cluster.outcome(n(1), ticket);
     assert_eq!(outcome, "refused: no answer came in time");

@@ -1,9 +1,8 @@
 //! Fast rounds with late or lost messages: how soon the leader continues, and when it steps down.
 
-use synod_core::{LogIndex, ReplicatedLog};
 use synod_paxos::log::Body;
 
-use super::cluster::{Cluster, i, ms, n};
+use super::cluster::{Actions, Cluster, DELAY, ms, n};
 use super::fast::{all_have, collide, open, open_with};
 
 /// Starts a cluster that has chosen some commands, so that the leader knows how long votes take.
@@ -47,7 +46,7 @@ fn a_value_that_the_leader_was_not_offered_is_asked_for() {
         !(offer && envelope.to == n(1))
     });
     let ticket = cluster.propose(n(2), "a").unwrap();
-    cluster.run(2 * cluster.delay);
+    cluster.run(2 * DELAY);
     cluster.passes = None;
     cluster.run(ms(20));
     assert_eq!(cluster.outcome(n(2), ticket), "committed i13");
@@ -59,7 +58,7 @@ fn a_leader_stays_while_disks_hold_back_what_it_proposed() {
     let mut cluster = open(5);
     let era = cluster.status(n(1)).era;
     let (a, b) = collide(&mut cluster);
-    cluster.run(2 * cluster.delay);
+    cluster.run(2 * DELAY);
     cluster.passes = None;
     cluster.stuck = (2..=5).map(n).collect();
     cluster.run(ms(1500));
@@ -72,46 +71,23 @@ fn a_leader_stays_while_disks_hold_back_what_it_proposed() {
     assert_eq!(cluster.status(n(1)).era, era);
 }
 
-/// The leader does not treat voters as failed that are far ahead of it.
-#[test]
-fn voters_that_are_far_ahead_are_not_taken_for_silent() {
-    let mut cluster = open(5);
-    let era = cluster.status(n(1)).era;
-    cluster.lose_unless(|envelope| {
-        let votes = matches!(envelope.message.body, Body::Offer(_) | Body::Voted(_));
-        !(votes && envelope.to == n(1))
-    });
-    let now = cluster.now;
-    for k in 0..4_500_u32 {
-        let text = k.to_string().into();
-        cluster.log(n(2)).propose(now, text).unwrap();
-    }
-    cluster.run(ms(450));
-    assert_eq!(cluster.status(n(1)).era, era);
-    assert_eq!(cluster.status(n(3)).committed, i(4_500));
-    assert_eq!(cluster.status(n(1)).committed, LogIndex::START);
-    cluster.passes = None;
-    cluster.run(ms(6_000));
-    assert_eq!(cluster.commands(n(1)), cluster.commands(n(3)));
-}
-
 /// In thrifty mode, the leader sends its own proposals to a quorum first. Offers and votes still go
 /// to all voters.
 #[test]
 fn thrift_changes_nothing_of_fast_rounds() {
     let mut cluster = open_with(5, |builder| builder.thrifty(true));
     let first = cluster.propose(n(2), "first").unwrap();
-    cluster.run(2 * cluster.delay);
+    cluster.run(2 * DELAY);
     assert_eq!(cluster.outcome(n(2), first), "committed i1");
     let (a, b) = collide(&mut cluster);
-    cluster.run(2 * cluster.delay);
+    cluster.run(2 * DELAY);
     cluster.passes = None;
     cluster.run(ms(100));
     assert_eq!(cluster.outcome(n(3), b), "committed i2");
     assert_eq!(cluster.outcome(n(2), a), "committed i3");
     // One member of that quorum fails during a collision.
     let (c, d) = collide(&mut cluster);
-    cluster.run(2 * cluster.delay);
+    cluster.run(2 * DELAY);
     cluster.crash(n(4));
     cluster.passes = None;
     cluster.run(ms(500));

@@ -7,7 +7,7 @@ use synod_paxos::Ballot;
 use synod_paxos::log::{Accept, Body, ProposalId, Votes};
 
 use super::cluster::i;
-use super::solo::{Solo, accept, b, votes};
+use super::solo::{Peers, Solo, accept, b, votes};
 
 const LEADER: Ballot = b(2, 2);
 const FAST: Stamp = Stamp { number: 3, node: 2 };
@@ -85,7 +85,7 @@ fn it_votes_once_in_a_slot() {
         "{again:?}"
     );
     assert!(!slots.contains(&(i(2), 8)), "{again:?}");
-    assert_eq!(solo.image.get(i(2)).unwrap().1, &named(7));
+    assert_eq!(solo.disk.get(i(2)).unwrap().1, &named(7));
 }
 
 /// A command with the proposal id of a blank would be counted as a blank, so an offer with one is
@@ -101,7 +101,7 @@ fn a_value_that_passes_for_a_blank_is_refused() {
     solo.say(3, LEADER, Body::Offer(Entries::new(i(2), FAST, [entry])));
     solo.settle();
     assert_eq!(said(&mut solo), []);
-    assert_eq!(solo.image.get(i(2)), None);
+    assert_eq!(solo.disk.get(i(2)), None);
 }
 
 /// A vote is sent when it is durable.
@@ -127,13 +127,13 @@ fn it_votes_only_in_open_slots_of_what_it_has_promised() {
     solo.take();
     solo.say(3, LEADER, offer(2, &[7]));
     solo.settle();
-    assert_eq!(solo.image.get(i(2)), None);
+    assert_eq!(solo.disk.get(i(2)), None);
     // Slot 1 is not open, and slot 2 is.
     let mut solo = following();
     solo.say(3, LEADER, offer(1, &[7, 8]));
     solo.settle();
-    assert_eq!(solo.image.get(i(1)), None);
-    assert_eq!(solo.image.get(i(2)).unwrap().1, &named(8));
+    assert_eq!(solo.disk.get(i(1)), None);
+    assert_eq!(solo.disk.get(i(2)).unwrap().1, &named(8));
     // The acceptor promises another ballot, which closes the open slots.
     solo.say(3, b(4, 3), Body::Prepare { after: i(0) });
     solo.settle();
@@ -141,7 +141,7 @@ fn it_votes_only_in_open_slots_of_what_it_has_promised() {
     let late = Entries::new(i(3), Stamp { number: 5, node: 3 }, [named(9)]);
     solo.say(4, b(4, 3), Body::Offer(late));
     solo.settle();
-    assert_eq!(solo.image.get(i(3)), None);
+    assert_eq!(solo.disk.get(i(3)), None);
     // Slots that are far ahead are not open either.
     let mut solo = following();
     solo.say(3, LEADER, offer(5_000, &[7]));
@@ -161,7 +161,7 @@ fn the_leaders_own_proposal_comes_after_fast_votes() {
     solo.say(3, LEADER, offer(2, &[7, 8]));
     solo.settle();
     for slot in [2, 3] {
-        assert_eq!(solo.image.get(i(slot)).unwrap().0, LEADER.stamp());
+        assert_eq!(solo.disk.get(i(slot)).unwrap().0, LEADER.stamp());
     }
 }
 
@@ -204,7 +204,7 @@ fn a_value_is_chosen_by_a_fast_quorum_of_different_voters() {
     solo.settle();
     assert_eq!(solo.status().committed, i(2));
     // Its own vote still has the fast ballot, in which it was cast.
-    assert_eq!(solo.image.get(i(2)).unwrap().0, FAST);
+    assert_eq!(solo.disk.get(i(2)).unwrap().0, FAST);
 }
 
 /// A voter that voted for another value stores the chosen one with the term of the leader's own
@@ -221,7 +221,7 @@ fn a_vote_that_was_not_cast_is_not_made_up() {
     }
     solo.settle();
     assert_eq!(solo.status().committed, i(2));
-    let (stamp, entry) = solo.image.get(i(2)).unwrap();
+    let (stamp, entry) = solo.disk.get(i(2)).unwrap();
     assert_eq!((stamp, entry), (LEADER.stamp(), &named(7)));
 }
 
@@ -233,7 +233,7 @@ fn a_restart_holds_no_fast_vote() {
     solo.say(2, LEADER, accept(votes(1, LEADER, &["one"]), 1, 1));
     solo.say(3, LEADER, offer(2, &[7]));
     solo.settle();
-    let mut again = Solo::on(1, 5, solo.image.clone(), |builder| builder.fast_rounds());
+    let mut again = Solo::on(1, 5, solo.disk.clone(), |builder| builder.fast_rounds());
     again.say(
         2,
         LEADER,

@@ -6,8 +6,8 @@ use synod_core::replicated_log::{LogLimits, SnapshotId, SnapshotMeta, Stamp};
 use synod_core::{LogIndex, NodeId, ReplicatedLog, Role};
 use synod_paxos::log::{Body, ConfigBuilder, PaxosEvent, SlotRange, SnapshotChunk};
 
-use super::cluster::{Cluster, i, ms, n};
-use super::solo::{Solo, accept, accepted, b, page, votes};
+use super::cluster::{Actions, Cluster, DELAY, i, ms, n};
+use super::solo::{Peers, Solo, accept, accepted, b, page, votes};
 
 fn asked(after: u64, staged: Option<(SnapshotId, u64)>) -> Body {
     Body::Fetch {
@@ -30,7 +30,7 @@ fn who_was_away_fetches_what_the_leader_does_not_push() {
     }
     // Node 2 starts to push after all of these slots.
     let now = cluster.now;
-    cluster.log(n(1)).transfer(now, n(2)).unwrap();
+    cluster.machine(n(1)).transfer(now, n(2)).unwrap();
     cluster.run(ms(100));
     assert_eq!(cluster.leader(), Some(n(2)));
     cluster.sent.clear();
@@ -38,12 +38,10 @@ fn who_was_away_fetches_what_the_leader_does_not_push() {
     cluster.run(ms(300));
     assert_eq!(cluster.commands(n(3)).len(), 30);
     assert!(cluster.count("Fetch") >= 1 && cluster.count("Page") >= 1);
-    let fetching = cluster.servers[&n(3)]
-        .details()
-        .find_map(|detail| match detail {
-            PaxosEvent::Fetching { after, from } => Some((*after, *from)),
-            _ => None,
-        });
+    let fetching = cluster.node(3).details().find_map(|detail| match detail {
+        PaxosEvent::Fetching { after, from } => Some((*after, *from)),
+        _ => None,
+    });
     assert_eq!(fetching, Some((i(0), n(2))));
 }
 
@@ -128,7 +126,7 @@ fn config() -> bytes::Bytes {
     let mut solo = Solo::new(1, 3);
     solo.say(2, b(2, 2), accept(votes(1, b(2, 2), &["a"]), 1, 1));
     solo.settle();
-    solo.log.describe(i(1)).unwrap().config
+    solo.machine.describe(i(1)).unwrap().config
 }
 
 fn piece(meta: &SnapshotMeta, offset: u64, chunk: &'static str) -> Body {
@@ -166,7 +164,7 @@ fn a_snapshot_comes_in_pieces_and_keeps_the_votes_behind_it() {
         "slot 9 is still voted for: {held:?}"
     );
     solo.say(2, ballot, accept(votes(10, ballot, &[]), 9, 9));
-    let contents = solo.image.snapshot_contents().unwrap();
+    let contents = solo.disk.snapshot_contents().unwrap();
     assert_eq!(&contents[..], b"abcdef");
     assert_eq!(solo.handed(), ["i"]);
     let mut again = solo.restarted(3);
@@ -203,7 +201,7 @@ fn pieces_of_two_sources_do_not_mix() {
     solo.say(3, ballot, piece(&other, 0, "xy"));
     solo.say(2, ballot, piece(&one, 3, "def"));
     solo.settle();
-    assert_eq!(&solo.image.snapshot_contents().unwrap()[..], b"abcdef");
+    assert_eq!(&solo.disk.snapshot_contents().unwrap()[..], b"abcdef");
 
     let mut solo = behind();
     solo.say(2, ballot, piece(&one, 0, "abc"));
@@ -212,13 +210,13 @@ fn pieces_of_two_sources_do_not_mix() {
     solo.say(2, ballot, piece(&one, 3, "def"));
     solo.say(3, ballot, piece(&other, 2, "z!"));
     solo.settle();
-    assert_eq!(&solo.image.snapshot_contents().unwrap()[..], b"xyz!");
+    assert_eq!(&solo.disk.snapshot_contents().unwrap()[..], b"xyz!");
 
     // If the link is gone, it may do so at once.
     let mut solo = behind();
     solo.say(2, ballot, piece(&one, 0, "abc"));
     synod_core::Machine::link(
-        &mut solo.log,
+        &mut solo.machine,
         solo.now,
         n(2),
         synod_core::machine::Link::Down,
@@ -238,7 +236,7 @@ fn a_snapshot_resumes_after_a_crash() {
     assert!(again.take_to(2).contains(&asked(0, Some((snapshot.id, 3)))));
     again.say(2, ballot, piece(&snapshot, 3, "def"));
     again.settle();
-    assert_eq!(&again.image.snapshot_contents().unwrap()[..], b"abcdef");
+    assert_eq!(&again.disk.snapshot_contents().unwrap()[..], b"abcdef");
 }
 
 /// A follower that lacks many entries gets a snapshot, over a link that breaks during the transfer.
@@ -268,7 +266,7 @@ fn a_follower_far_behind_gets_the_snapshot() {
     cluster.run(ms(1000));
     let status = cluster.status(n(3));
     assert_eq!((status.committed, status.snapshot), (i(20), i(18)));
-    let contents = cluster.servers[&n(3)].image.snapshot_contents().unwrap();
+    let contents = cluster.node(3).disk.snapshot_contents().unwrap();
     assert_eq!(&contents[..], b"the state at eighteen");
     assert_eq!(cluster.commands(n(3)), ["18", "19"]);
     cluster.crash(n(3));
@@ -291,7 +289,7 @@ fn compaction_is_bounded_by_what_is_applied_and_kept() {
         })
     });
     cluster.led_by(n(1));
-    cluster.idle = vec![n(2)];
+    cluster.node_mut(2).application.is_idle = true;
     for k in 0..10 {
         cluster.commit(n(1), &k.to_string());
     }
@@ -303,20 +301,20 @@ fn compaction_is_bounded_by_what_is_applied_and_kept() {
     assert_eq!(cluster.status(n(2)).applied, i(0));
     cluster.snapshot(n(2), i(8), b"eight");
     assert!(cluster.status(n(2)).compacted <= i(1));
-    cluster.idle.clear();
+    cluster.node_mut(2).application.is_idle = false;
     let now = cluster.now;
-    cluster.log(n(2)).applied(now, i(1));
+    cluster.machine(n(2)).applied(now, i(1));
     cluster.run(ms(10));
     assert_eq!(cluster.commands(n(2)).len(), 10, "nothing is missing");
     // An older snapshot changes nothing.
     cluster.snapshot(n(1), i(10), b"ten");
     assert_eq!(cluster.status(n(1)).compacted, i(7));
-    let old = cluster.log(n(1)).describe(i(9)).unwrap();
-    cluster.log(n(1)).compact(now, old);
+    let old = cluster.machine(n(1)).describe(i(9)).unwrap();
+    cluster.machine(n(1)).compact(now, old);
     assert_eq!(cluster.status(n(1)).snapshot, i(10));
-    assert_eq!(cluster.log(n(1)).describe(i(11)), None, "not chosen");
+    assert_eq!(cluster.machine(n(1)).describe(i(11)), None, "not chosen");
     assert_eq!(
-        cluster.log(n(1)).describe(i(0)),
+        cluster.machine(n(1)).describe(i(0)),
         None,
         "nothing to describe"
     );
@@ -392,11 +390,11 @@ fn a_state_machine_may_be_ahead_of_what_a_start_knows() {
         .voters([n(1), n(2), n(3)])
         .identities(synod_core::replication::IdentitySource::Silent);
     let config = config.build().unwrap();
-    let restored = solo.image.restored(usize::MAX);
+    let restored = solo.disk.restored(usize::MAX);
     let mut again = solo.clone();
     again.events.clear();
-    again.log = synod_paxos::log::MultiPaxos::new(config, restored, solo.now).unwrap();
-    again.log.applied(solo.now, i(2));
+    again.machine = synod_paxos::log::MultiPaxos::new(config, restored, solo.now).unwrap();
+    again.machine.applied(solo.now, i(2));
     assert_eq!(
         again.status().committed,
         i(2),
@@ -433,8 +431,8 @@ fn with_a_learner(configure: fn(ConfigBuilder) -> ConfigBuilder) -> Cluster {
     cluster.join(4);
     let now = cluster.now;
     let change = synod_core::Change::AddLearner(n(4));
-    cluster.log(n(1)).reconfigure(now, change).unwrap();
-    cluster.pump();
+    cluster.machine(n(1)).reconfigure(now, change).unwrap();
+    cluster.settle();
     // The leader pushes the entries that it has in memory. The learner has to fetch the others.
     cluster.lose_unless(|envelope| match &envelope.message.body {
         Body::Accept(accept) => envelope.to != n(4) || accept.entries.is_empty(),
@@ -447,7 +445,7 @@ fn with_a_learner(configure: fn(ConfigBuilder) -> ConfigBuilder) -> Cluster {
 /// number of pages.
 fn round_trips(cluster: &mut Cluster, id: NodeId) -> (u64, u64) {
     let asks = |detail: &PaxosEvent| matches!(detail, PaxosEvent::Fetching { .. });
-    while !cluster.servers[&id].details().any(asks) {
+    while !cluster.node(id).details().any(asks) {
         cluster.step_once();
     }
     let (start, pages) = (cluster.now, cluster.count("Page"));
@@ -460,7 +458,7 @@ fn round_trips(cluster: &mut Cluster, id: NodeId) -> (u64, u64) {
         cluster.step_once();
     }
     let took = cluster.now.since(start).as_micros();
-    let took = u64::try_from(took.div_ceil(2 * cluster.delay.as_micros())).unwrap();
+    let took = u64::try_from(took.div_ceil(2 * DELAY.as_micros())).unwrap();
     let pages = cluster.count("Page") - pages;
     assert!(pages >= 300 / PAGE, "{pages}");
     assert!(pages < 300 / PAGE + 12, "hardly any came twice: {pages}");
@@ -470,7 +468,7 @@ fn round_trips(cluster: &mut Cluster, id: NodeId) -> (u64, u64) {
 /// Makes node 2 the leader, which pushes no entries that were chosen before.
 fn led_by_2(cluster: &mut Cluster) {
     let now = cluster.now;
-    cluster.log(n(1)).transfer(now, n(2)).unwrap();
+    cluster.machine(n(1)).transfer(now, n(2)).unwrap();
     while cluster.leader() != Some(n(2)) {
         cluster.step_once();
     }
@@ -552,7 +550,7 @@ fn a_page_that_came_early_is_not_forgotten() {
 #[test]
 fn a_state_machine_ahead_of_its_log_stops_the_node() {
     let mut solo = Solo::new(1, 3);
-    solo.log.applied(solo.now, LogIndex(9));
+    solo.machine.applied(solo.now, LogIndex(9));
     solo.pump();
     assert_eq!(solo.stopped(), Some("a state machine belongs to its log"));
 }

@@ -11,18 +11,10 @@ use synod_paxos::log::{
     Accept, Body, Config, Epoch, Message, MultiPaxos, ProposalId, SlotRange, SlotSet,
     SnapshotChunk, Votes,
 };
+use synod_testkit::formats::{self, hex, u};
 
 use super::cluster::{i, n};
 use super::solo::b;
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-/// Returns a number of eight bytes in hex, the lowest first.
-fn u(value: u8) -> String {
-    format!("{value:02x}00000000000000")
-}
 
 /// A slot with a blank, and one with a command.
 const TWO: &str = "0200000001000000000001000000";
@@ -50,32 +42,8 @@ fn page_bytes() -> String {
 
 /// Returns a node's introduction and its bytes.
 fn introduction() -> (Body, String) {
-    let mut starts = synod_core::replication::StorageStarts::default();
-    starts.begin(5);
-    starts.begin(6);
-    let said = synod_core::replication::Introduction {
-        storage: StorageId(7),
-        starts,
-        cluster: Some(synod_core::replication::ClusterRecord {
-            key: synod_core::machine::ClusterKey(9),
-            proposed: Stamp { number: 3, node: 1 },
-            is_final: true,
-        }),
-        follows: None,
-        known: Some(synod_core::replication::KnownStorage {
-            storage: StorageId(8),
-            start: synod_core::replication::StorageStart {
-                number: 1,
-                token: 4,
-            },
-        }),
-    };
-    let starts = format!("{}02000000{}{}", u(2), u(5), u(6));
-    let cluster = format!("01{}{}{}0100", u(9), u(3), u(1));
-    let known = format!("01{}{}{}", u(8), u(1), u(4));
-    let command = format!("{}{starts}{cluster}{known}", u(7));
-    let bytes = format!("0c{}ffffffffffffffff0100000058000000{command}", u(0));
-    (Body::introduction(&said), bytes)
+    let (said, bytes) = formats::introduction();
+    (Body::introduction(&said), format!("0c{bytes}"))
 }
 
 fn answers() -> Vec<(Body, String)> {

@@ -5,15 +5,16 @@ use synod_core::replicated_log::LogLimits;
 use synod_core::{ReplicatedLog, Role};
 use synod_paxos::Ballot;
 use synod_paxos::log::{Body, PaxosEvent};
+use synod_testkit::cases;
 
-use super::cluster::{Cluster, LONGEST_ROUND, i, ms, n};
+use super::cluster::{Actions, Cluster, LONGEST_ROUND, i, ms, n};
 
 const LIMIT: core::time::Duration = LONGEST_ROUND.saturating_mul(4);
 
 #[test]
 fn the_first_election_takes_no_longer_than_any_other() {
     for size in [2, 3, 4, 5, 7] {
-        for seed in 0..20 {
+        for seed in 0..cases!(1, 20) {
             let mut cluster = Cluster::with(size, move |builder| {
                 let id = builder.clone().build().unwrap().id();
                 builder.seed(seed * 100 + id.0)
@@ -45,12 +46,13 @@ fn one_node_is_a_cluster() {
 #[test]
 fn ids_are_names_and_not_places() {
     let ids = [7, 40, 1000, u64::MAX - 1, u64::MAX];
-    let mut cluster = Cluster::of(&ids, |builder| {
+    let mut cluster = Cluster::off(ids, [], |builder| {
         builder.limits(LogLimits {
             retained_entries: 0,
             ..LogLimits::default()
         })
-    });
+    })
+    .started();
     let leader = cluster.elect();
     for k in 0..50 {
         cluster.commit(leader, &k.to_string());
@@ -86,7 +88,7 @@ fn a_stranded_voter_is_won_back() {
     while cluster.ballots_since(start) == 0 {
         cluster.run(ms(1));
     }
-    let high = cluster.ballots.last().unwrap().1;
+    let high = cluster.ballots().last().unwrap().1;
     let (stranded, other) = (high.proposer, n(5 - high.proposer.0));
     // Its promise is on its disk, and no message about it has arrived.
     cluster.crash_keeping(stranded, usize::MAX);
@@ -136,21 +138,14 @@ fn a_voter_far_above_is_won_back_at_once() {
         round: 1_000,
         proposer: n(2),
     };
-    let (now, status) = (cluster.now, cluster.status(n(2)));
+    let status = cluster.status(n(2));
     let message = synod_paxos::log::Message {
         generation: status.generation,
         ballot: high,
         epoch: synod_paxos::log::Epoch(0),
         body: Body::Prepare { after: i(0) },
     };
-    let envelope = synod_core::machine::Envelope {
-        from: n(2),
-        to: n(3),
-        link: synod_core::machine::LinkId(1),
-        message,
-    };
-    synod_core::Machine::step(cluster.log(n(3)), now, envelope);
-    cluster.pump();
+    cluster.forge(2, 3, message);
     assert_eq!(cluster.status(n(3)).era, 1_000);
     let start = cluster.now;
     while cluster.status(n(3)).leader.is_none() {
@@ -179,7 +174,11 @@ fn a_leader_that_restarts_does_not_lead_on() {
         assert!(size == 1 || status.role == Role::Follower);
         assert!(cluster.progress(LIMIT).is_some());
         let rise = |(at, ballot): &(_, Ballot)| *at < start || ballot.round > old;
-        assert!(cluster.ballots.iter().all(rise), "{:?}", cluster.ballots);
+        assert!(
+            cluster.ballots().iter().all(rise),
+            "{:?}",
+            cluster.ballots()
+        );
         let leader = cluster.leader().unwrap();
         assert!(cluster.status(leader).era > old);
     }
@@ -193,8 +192,8 @@ fn leadership_is_handed_over() {
     for to in [2, 3, 1] {
         let leader = cluster.leader().unwrap();
         let (now, start) = (cluster.now, cluster.now);
-        cluster.log(leader).transfer(now, n(to)).unwrap();
-        cluster.pump();
+        cluster.machine(leader).transfer(now, n(to)).unwrap();
+        cluster.settle();
         cluster.run(ms(6));
         assert_eq!(cluster.leader(), Some(n(to)));
         assert_eq!(cluster.status(leader).role, Role::Follower);
@@ -219,19 +218,17 @@ fn leadership_goes_to_one_that_is_behind() {
         cluster.commit(n(1), &k.to_string());
     }
     let now = cluster.now;
-    cluster.log(n(1)).transfer(now, n(3)).unwrap();
-    cluster.pump();
+    cluster.machine(n(1)).transfer(now, n(3)).unwrap();
+    cluster.settle();
     cluster.run(ms(10));
     assert_eq!(cluster.leader(), Some(n(3)));
     assert_eq!(cluster.commands(n(3)).len(), 10);
-    let recovered = cluster.servers[&n(3)]
-        .details()
-        .filter_map(|detail| match detail {
-            PaxosEvent::Recovered {
-                through, blanks, ..
-            } => Some((*through, *blanks)),
-            _ => None,
-        });
+    let recovered = cluster.node(3).details().filter_map(|detail| match detail {
+        PaxosEvent::Recovered {
+            through, blanks, ..
+        } => Some((*through, *blanks)),
+        _ => None,
+    });
     assert_eq!(
         recovered.last(),
         Some((i(10), 0)),
@@ -241,13 +238,13 @@ fn leadership_goes_to_one_that_is_behind() {
 
 #[test]
 fn leadership_goes_to_voters_and_from_the_leader() {
-    let mut cluster = Cluster::of(&[1, 2, 3, 4], |builder| {
+    let mut cluster = Cluster::with(4, |builder| {
         builder.voters([n(1), n(2), n(3)]).learners([n(4)])
     });
     cluster.led_by(n(1));
     let now = cluster.now;
     let mut ask = |at, to| {
-        let refused = cluster.log(n(at)).transfer(now, n(to));
+        let refused = cluster.machine(n(at)).transfer(now, n(to));
         refused.map_err(|rejected| rejected.to_string())
     };
     assert_eq!(ask(1, 1), Ok(()), "it leads already");
@@ -278,7 +275,7 @@ fn a_proposal_that_misses_a_hand_over_is_displaced_without_a_time_out() {
         sent.from != n(1) || !matches!(sent.message.body, Body::Accept(_) | Body::Promise(_))
     });
     let now = cluster.now;
-    cluster.log(n(1)).transfer(now, n(2)).unwrap();
+    cluster.machine(n(1)).transfer(now, n(2)).unwrap();
     let ticket = cluster.propose(n(1), "late").unwrap();
     cluster.run(ms(20));
     assert_eq!(cluster.leader(), Some(n(2)));

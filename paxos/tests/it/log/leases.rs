@@ -9,8 +9,8 @@ use synod_core::{Change, Instant, ReadLevel, ReplicatedLog, Role};
 use synod_paxos::log::{Body, Config, ConfigBuilder};
 
 use super::changes::stop_sign;
-use super::cluster::{Cluster, LONGEST_ROUND, i, ms, n, outcome};
-use super::solo::{Solo, accept, b, held, page, promise, votes};
+use super::cluster::{Actions, Cluster, LONGEST_ROUND, i, ms, n};
+use super::solo::{Peers, Solo, accept, b, held, page, promise, votes};
 
 /// The duration of a lease, and the maximum drift of clocks during it.
 const LEASE: Duration = ms(300);
@@ -126,7 +126,7 @@ fn a_leader_that_gives_its_lease_up_may_be_followed_at_once() {
 fn a_restart_waits_for_what_may_have_been_granted() {
     let solo = grantor();
     let restarted = |configure: fn(ConfigBuilder) -> ConfigBuilder| {
-        Solo::on(1, 3, solo.image.clone(), configure)
+        Solo::on(1, 3, solo.disk.clone(), configure)
     };
     let mut without = restarted(|builder| builder);
     assert_eq!(prepare(&mut without, 3, 8), 1);
@@ -163,7 +163,7 @@ fn a_lease_is_granted_once_the_promise_is_durable() {
     solo.say(2, second, accept(votes(2, second, &["b"]), 1, 1));
     solo.say(2, second, lease(1, LEASE));
     let mut granted = granted_to(&mut solo);
-    let mut crashed = Solo::on(1, 5, solo.image.clone(), ON);
+    let mut crashed = Solo::on(1, 5, solo.disk.clone(), ON);
     crashed.say(3, first, lease(7, LEASE));
     if prepare(&mut crashed, 3, 8) == 1 {
         assert_eq!(granted, [], "3 prepares while 2 holds a lease");
@@ -172,7 +172,7 @@ fn a_lease_is_granted_once_the_promise_is_durable() {
     solo.say(2, second, lease(2, LEASE));
     granted = granted_to(&mut solo);
     assert_eq!(granted, [2]);
-    let mut crashed = Solo::on(1, 5, solo.image.clone(), ON);
+    let mut crashed = Solo::on(1, 5, solo.disk.clone(), ON);
     crashed.say(3, first, lease(7, LEASE));
     assert_eq!(prepare(&mut crashed, 3, 8), 0);
 }
@@ -196,7 +196,7 @@ fn a_restart_waits_in_the_next_epoch_too() {
         solo.say_in(1, 3, b(8, 3), Body::Prepare { after: i(2) });
         promises(solo)
     };
-    let restarted = Solo::on(1, 3, solo.image.clone(), ON);
+    let restarted = Solo::on(1, 3, solo.disk.clone(), ON);
     assert_eq!(prepare(&mut enter(solo)), 1);
     let mut restarted = enter(restarted);
     assert_eq!(prepare(&mut restarted), 0);
@@ -261,7 +261,7 @@ fn questions(solo: &mut Solo) -> Vec<(u64, u64)> {
 }
 
 fn read(solo: &mut Solo) -> Ticket {
-    let ticket = solo.log.read(solo.now, ReadLevel::Lease).unwrap();
+    let ticket = solo.machine.read(solo.now, ReadLevel::Lease).unwrap();
     solo.pump();
     ticket
 }
@@ -270,7 +270,7 @@ fn read(solo: &mut Solo) -> Ticket {
 fn is_held(solo: &Solo) -> bool {
     let mut solo = solo.clone();
     let ticket = read(&mut solo);
-    !outcome(&solo.events, ticket).is_empty()
+    !solo.outcome(ticket).is_empty()
 }
 
 /// Advances the time to `after` this `start`.
@@ -355,7 +355,7 @@ fn no_read_is_served_by_lease_before_recovery() {
     let held = held(1, &[]);
     solo.say(2, ballot, Body::Accepted { held, round });
     let ticket = read(&mut solo);
-    assert_eq!(outcome(&solo.events, ticket), "read i1");
+    assert_eq!(solo.outcome(ticket), "read i1");
 }
 
 /// The voters of the old configuration may not know the leader of a new one.
@@ -365,7 +365,7 @@ fn no_read_is_served_by_lease_while_the_members_change() {
     solo.say(2, solo.ballot(), granted(round, LEASE));
     assert!(is_held(&solo));
     let change = Change::AddLearner(n(4));
-    solo.log.reconfigure(solo.now, change).unwrap();
+    solo.machine.reconfigure(solo.now, change).unwrap();
     solo.pump();
     assert!(!is_held(&solo));
 }
@@ -375,7 +375,7 @@ fn a_leader_gives_its_lease_up_before_it_hands_over() {
     let (mut solo, round, start) = leader();
     let ballot = solo.ballot();
     solo.say(2, ballot, granted(round, LEASE));
-    solo.log.transfer(solo.now, n(3)).unwrap();
+    solo.machine.transfer(solo.now, n(3)).unwrap();
     solo.pump();
     assert!(!is_held(&solo));
     let sent: Vec<_> = solo.take();
@@ -498,7 +498,7 @@ fn a_leader_that_is_left_out_holds_nobody_up() {
     let near = cluster.read(n(1), ReadLevel::Lease).unwrap();
     assert_eq!(cluster.outcome(n(1), near), "read i1");
     let (start, next) = (cluster.now, Change::Voters(vec![n(2), n(3)]));
-    cluster.log(n(1)).reconfigure(start, next).unwrap();
+    cluster.machine(n(1)).reconfigure(start, next).unwrap();
     let late = cluster.read(n(1), ReadLevel::Lease).unwrap();
     assert_eq!(cluster.outcome(n(1), late), "");
     while cluster.leader().is_none_or(|leader| leader == n(1)) {
@@ -548,7 +548,7 @@ fn leadership_is_handed_over_all_the_same() {
         cluster.led_by(n(1));
         cluster.run(ms(200));
         let now = cluster.now;
-        cluster.log(n(1)).transfer(now, n(2)).unwrap();
+        cluster.machine(n(1)).transfer(now, n(2)).unwrap();
         let start = cluster.now;
         while cluster.leader() != Some(n(2)) {
             cluster.run(ms(1));

@@ -6,8 +6,8 @@ use synod_core::replication::{ForwardOutcome, ForwardRefusal};
 use synod_core::{ReadLevel, ReplicatedLog, SessionToken};
 use synod_paxos::log::Body;
 
-use super::cluster::{Cluster, i, ms, n};
-use super::solo::{Solo, accepted};
+use super::cluster::{Actions, Cluster, i, ms, n};
+use super::solo::{Peers, Solo, accepted};
 
 #[test]
 fn a_command_has_a_longest_length() {
@@ -18,7 +18,7 @@ fn a_command_has_a_longest_length() {
         })
     });
     solo.propose("12345").unwrap();
-    let refused = solo.log.propose(solo.now, "123456".into()).unwrap_err();
+    let refused = solo.machine.propose(solo.now, "123456".into()).unwrap_err();
     assert_eq!(
         refused.to_string(),
         "the command has 6 bytes, the limit is 5 (the leader is n1)"
@@ -71,7 +71,7 @@ fn what_is_not_chosen_is_bounded() {
     let ballot = solo.ballot();
     let mut taken = 0;
     let refused = loop {
-        match solo.log.propose(solo.now, "0123456789".into()) {
+        match solo.machine.propose(solo.now, "0123456789".into()) {
             Ok(_) => taken += 1,
             Err(refused) => break refused,
         }
@@ -149,9 +149,9 @@ fn reads_that_wait_are_bounded() {
             })
         });
         for _ in 0..3 {
-            solo.log.read(solo.now, level).unwrap();
+            solo.machine.read(solo.now, level).unwrap();
         }
-        let refused = solo.log.read(solo.now, level).unwrap_err();
+        let refused = solo.machine.read(solo.now, level).unwrap_err();
         let text = "the pending reads would exceed the limit of 3 (the leader is n1)";
         assert_eq!(refused.to_string(), text);
     }
@@ -187,7 +187,7 @@ fn what_is_handed_out_is_bounded() {
         })
     });
     cluster.led_by(n(1));
-    cluster.idle = vec![n(2)];
+    cluster.node_mut(2).application.is_idle = true;
     for k in 0..200 {
         cluster.commit(n(1), &format!("command {k}"));
     }
@@ -200,9 +200,9 @@ fn what_is_handed_out_is_bounded() {
         "{}",
         cluster.status(n(2)).log_bytes
     );
-    cluster.idle.clear();
+    cluster.node_mut(2).application.is_idle = false;
     let now = cluster.now;
-    cluster.log(n(2)).applied(now, i(got as u64));
+    cluster.machine(n(2)).applied(now, i(got as u64));
     cluster.run(ms(100));
     assert_eq!(cluster.commands(n(2)).len(), 200);
 }

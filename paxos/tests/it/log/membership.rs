@@ -5,8 +5,8 @@ use synod_core::{Change, ReplicatedLog, Role};
 use synod_paxos::log::{Body, PaxosEvent};
 use synod_quorum::{PaxosQuorums, Quorum};
 
-use super::cluster::{Cluster, i, ms, n};
-use super::solo::{Solo, accept, b, votes};
+use super::cluster::{Actions, Cluster, i, ms, n};
+use super::solo::{Peers, Solo, accept, b, votes};
 
 fn change(
     cluster: &mut Cluster,
@@ -14,14 +14,14 @@ fn change(
     change: Change,
 ) -> Result<synod_core::machine::Ticket, String> {
     let now = cluster.now;
-    let ticket = cluster.log(n(at)).reconfigure(now, change);
-    cluster.pump();
+    let ticket = cluster.machine(n(at)).reconfigure(now, change);
+    cluster.settle();
     ticket.map_err(|rejected| rejected.refusal.to_string())
 }
 
 #[test]
 fn a_learner_gets_the_log_and_does_not_count() {
-    let mut cluster = Cluster::of(&[1, 2, 3, 4], |builder| {
+    let mut cluster = Cluster::with(4, |builder| {
         builder.voters([n(1), n(2), n(3)]).learners([n(4)])
     });
     cluster.led_by(n(1));
@@ -78,7 +78,7 @@ fn a_learner_joins_and_leaves() {
     cluster.crash(n(4));
     cluster.restart(n(4));
     let now = cluster.now;
-    cluster.log(n(1)).transfer(now, n(2)).unwrap();
+    cluster.machine(n(1)).transfer(now, n(2)).unwrap();
     cluster.run(ms(300));
     cluster.commit(n(2), "by another");
     cluster.run(ms(10));
@@ -95,7 +95,7 @@ fn a_learner_joins_and_leaves() {
 
 #[test]
 fn changes_that_make_no_sense_are_refused() {
-    let mut cluster = Cluster::of(&[1, 2, 3, 4], |builder| {
+    let mut cluster = Cluster::with(4, |builder| {
         builder.voters([n(1), n(2), n(3)]).learners([n(4)])
     });
     cluster.led_by(n(1));
@@ -261,19 +261,15 @@ fn a_node_that_has_lost_its_disk_stops() {
     cluster.commit(n(1), "a");
     cluster.run(ms(10));
     cluster.crash(n(2));
-    cluster.may_stop = true;
-    let life = cluster.servers[&n(2)].life + 1;
-    cluster.servers.remove(&n(2));
-    cluster.start(n(2), synod_core::replicated_log::MemoryLog::new(), life);
+    cluster.protocol.may_stop = true;
+    cluster.nodes.remove(&n(2));
+    cluster.join(n(2));
     cluster.run(ms(300));
     assert_eq!(cluster.status(n(2)).role, Role::Stopped);
-    let why = cluster.servers[&n(2)]
-        .events
-        .iter()
-        .find_map(|event| match event {
-            synod_core::replicated_log::LogEvent::Stopped(why) => Some(why.clone()),
-            _ => None,
-        });
+    let why = cluster.node(2).events.iter().find_map(|event| match event {
+        synod_core::replicated_log::LogEvent::Stopped(why) => Some(why.clone()),
+        _ => None,
+    });
     let why = why.unwrap();
     assert_eq!(why.rule, "a node keeps its storage");
     assert!(
@@ -282,7 +278,7 @@ fn a_node_that_has_lost_its_disk_stops() {
         why.evidence
     );
     let amnesia = |cluster: &Cluster, id| {
-        let mut details = cluster.servers[&id].details();
+        let mut details = cluster.node(id).details();
         details.any(|detail| matches!(detail, PaxosEvent::Amnesia { peer, .. } if *peer == n(2)))
     };
     assert!(amnesia(&cluster, n(1)) || amnesia(&cluster, n(3)));
@@ -318,12 +314,12 @@ fn a_stranger_does_not_vote() {
     };
     let nothing = || super::solo::promise(super::solo::page(0, 0, 0, &[]));
     solo.take();
-    synod_core::Machine::step(&mut solo.log, solo.now, message(77, nothing()));
+    synod_core::Machine::step(&mut solo.machine, solo.now, message(77, nothing()));
     solo.pump();
     assert_eq!(solo.status().role, Role::Candidate);
     let known = synod_core::machine::StorageId(2);
     assert_eq!(solo.take_to(2), [Body::Stranger { known }]);
-    synod_core::Machine::step(&mut solo.log, solo.now, message(2, nothing()));
+    synod_core::Machine::step(&mut solo.machine, solo.now, message(2, nothing()));
     assert_eq!(solo.status().role, Role::Leader);
 }
 
@@ -346,5 +342,5 @@ fn only_members_stop_a_node() {
     solo.settle();
     assert_eq!(solo.take(), []);
     assert_eq!(solo.handed(), before.handed());
-    assert_eq!(solo.log.status().role, Role::Stopped);
+    assert_eq!(solo.status().role, Role::Stopped);
 }

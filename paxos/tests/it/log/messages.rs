@@ -1,6 +1,9 @@
 //! The number of messages for each entry.
 
-use super::cluster::{Cluster, ms, n};
+use synod_core::Encode;
+use synod_testkit::cases;
+
+use super::cluster::{Actions, Cluster, ms, n};
 
 const KINDS: [&str; 6] = [
     "Accept",
@@ -80,7 +83,7 @@ fn a_forwarded_entry_costs_two_messages_more() {
     }
     println!(
         "3 nodes: {:?} for 100 entries through a follower",
-        cluster.sent
+        cluster.counts()
     );
     assert_eq!(cluster.count("Propose"), 100);
     assert_eq!(cluster.count("Proposed"), 100);
@@ -93,7 +96,7 @@ fn many_entries_at_once_cost_what_one_does() {
     let now = cluster.now;
     for k in 0..64 {
         let command = k.to_string().into();
-        synod_core::ReplicatedLog::propose(cluster.log(n(1)), now, command).unwrap();
+        synod_core::ReplicatedLog::propose(cluster.machine(n(1)), now, command).unwrap();
     }
     cluster.run(ms(10));
     let all = total(&cluster);
@@ -113,13 +116,13 @@ fn reads_that_come_together_share_a_round() {
     let level = synod_core::ReadLevel::Linearizable;
     let mut tickets = Vec::new();
     for _ in 0..50 {
-        tickets.push(synod_core::ReplicatedLog::read(cluster.log(n(1)), now, level).unwrap());
+        tickets.push(synod_core::ReplicatedLog::read(cluster.machine(n(1)), now, level).unwrap());
     }
     cluster.run(ms(10));
     for ticket in tickets {
         assert_eq!(cluster.outcome(n(1), ticket), "read i1");
     }
-    println!("3 nodes: {:?} for 50 reads at once", cluster.sent);
+    println!("3 nodes: {:?} for 50 reads at once", cluster.counts());
     assert!(total(&cluster) <= 4);
 }
 
@@ -131,12 +134,12 @@ fn an_idle_group_says_little() {
     cluster.run(ms(1000));
     cluster.sent.clear();
     cluster.run(ms(10_000));
-    println!("3 idle nodes: {:?} in 10 s", cluster.sent);
+    println!("3 idle nodes: {:?} in 10 s", cluster.counts());
     // A round takes 100 to 125 ms, and each of three nodes sends two requests in it.
     assert!(
         (480..=606).contains(&cluster.count("Ask")),
         "{:?}",
-        cluster.sent
+        cluster.counts()
     );
     assert_eq!(cluster.count("Ask"), cluster.count("Beat"));
     assert!(cluster.count("Accept of nothing") <= 402);
@@ -147,6 +150,7 @@ fn an_idle_group_says_little() {
 /// longer intervals. The bytes are those of messages, without the overhead of a transport.
 #[test]
 fn a_thrifty_leader_asks_no_more_than_a_quorum() {
+    let entries = cases!(100, 1_000);
     for (size, plain, thrifty) in [(3, 4.1, 2.2), (5, 8.1, 4.3)] {
         for (on, most) in [(false, plain), (true, thrifty)] {
             let mut cluster = Cluster::with(size, move |builder| {
@@ -157,8 +161,7 @@ fn a_thrifty_leader_asks_no_more_than_a_quorum() {
             });
             cluster.led_by_in(n(1), ms(95_000));
             cluster.sent.clear();
-            cluster.bytes.clear();
-            for _ in 0..1_000 {
+            for _ in 0..entries {
                 let ticket = cluster.propose(n(1), &"x".repeat(256)).unwrap();
                 while cluster.outcome(n(1), ticket).is_empty() {
                     cluster.step_once();
@@ -167,12 +170,13 @@ fn a_thrifty_leader_asks_no_more_than_a_quorum() {
             // The others get the remaining entries.
             cluster.run(ms(10_000));
             for id in cluster.ids() {
-                assert_eq!(cluster.commands(id).len(), 1_000);
+                assert_eq!(cluster.commands(id).len(), entries);
             }
-            let each = total(&cluster) as f64 / 1_000.0;
-            let bytes: u64 = cluster.bytes.values().sum();
+            let each = total(&cluster) as f64 / entries as f64;
+            let sent = cluster.sent.iter();
+            let bytes: usize = sent.map(|it| it.message.to_bytes().len()).sum();
             println!(
-                "{size} nodes, thrifty {on}: {each} messages, {bytes} bytes for 1,000 entries"
+                "{size} nodes, thrifty {on}: {each} messages, {bytes} bytes for {entries} entries"
             );
             assert!(each <= most, "{each}");
         }
@@ -199,7 +203,9 @@ fn quorum_reads_that_come_together_share_their_questions() {
         let read = |log: &mut synod_paxos::log::MultiPaxos| {
             synod_core::ReplicatedLog::read(log, now, level)
         };
-        let tickets: Vec<_> = (0..50).map(|_| read(cluster.log(n(2))).unwrap()).collect();
+        let tickets: Vec<_> = (0..50)
+            .map(|_| read(cluster.machine(n(2))).unwrap())
+            .collect();
         cluster.run(ms(2));
         for ticket in tickets {
             assert_eq!(cluster.outcome(n(2), ticket), "read i1", "one round trip");
@@ -207,8 +213,8 @@ fn quorum_reads_that_come_together_share_their_questions() {
         cluster.run(ms(10));
         println!(
             "{size} nodes: {:?} for 50 quorum reads at once",
-            cluster.sent
+            cluster.counts()
         );
-        assert_eq!(cluster.sent.values().sum::<u64>(), most);
+        assert_eq!(cluster.sent.len(), most);
     }
 }

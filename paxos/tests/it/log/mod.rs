@@ -2,7 +2,7 @@
 //! peers and disk.
 
 mod changes;
-mod cluster;
+pub(crate) mod cluster;
 mod codec;
 mod disks;
 mod elections;
@@ -24,6 +24,6 @@ mod recovery;
 mod refusals;
 mod slots;
 mod slow_links;
-mod solo;
+pub(crate) mod solo;
 mod thrifty;
 mod tickets;

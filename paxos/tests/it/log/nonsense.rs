@@ -8,10 +8,11 @@ use synod_core::replication::{ForwardOutcome, Round};
 use synod_core::{LogIndex, NodeId, ReadLevel, ReplicatedLog};
 use synod_paxos::Ballot;
 use synod_paxos::log::{Accept, Body, ConfigBuilder, SlotRange, SlotSet, SnapshotChunk};
+use synod_testkit::cases;
 
 use super::cluster::{i, ms, n};
 use super::codec::{any_body, ballot, some_config};
-use super::solo::{Solo, accept, accepted, b, held, page, promise, votes};
+use super::solo::{Peers, Solo, accept, accepted, b, held, page, promise, votes};
 
 const HUGE: u64 = u64::MAX;
 
@@ -230,7 +231,7 @@ fn messages_of_other_links_are_dropped() {
             link: synod_core::machine::LinkId(link),
             message: message.clone(),
         };
-        synod_core::Machine::step(&mut solo.log, solo.now, envelope);
+        synod_core::Machine::step(&mut solo.machine, solo.now, envelope);
     }
     solo.settle();
     assert_eq!(solo.status().dropped_messages, before + 3);
@@ -299,7 +300,7 @@ fn leads_with(payload: Bytes) -> Solo {
     solo.say(2, ballot, accept(entries, 0, 1));
     solo.settle();
     for _ in 0..9 {
-        solo.wake();
+        solo.wake_if_any();
         if !solo.writing.is_empty() {
             break;
         }
@@ -416,7 +417,7 @@ fn offered(solo: &Solo, body: Body) -> (Ballot, Body) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases!(40, 400), ..ProptestConfig::default() })]
     /// Arbitrary messages in any order cause no panic and break no invariant.
     #[test]
     fn nonsense_of_peers_breaks_no_machine(
@@ -452,22 +453,26 @@ proptest! {
             solo.say_in(epoch, from, ballot, body);
             match then % 12 {
                 0 => solo.wait(ms(60)),
-                1 => solo.wake(),
+                1 => solo.wake_if_any(),
                 2 => drop(solo.propose("command")),
                 3 => solo.load(),
-                4 => drop(solo.log.read(solo.now, ReadLevel::Linearizable)),
+                4 => drop(solo.machine.read(solo.now, ReadLevel::Linearizable)),
                 5 | 6 => solo.settle(),
                 7 => {
                     let chosen = solo.status().committed;
-                    if let Some(meta) = solo.log.describe(chosen) {
+                    if let Some(meta) = solo.machine.describe(chosen) {
                         solo.settle();
-                        solo.snapshot(meta);
+// A snapshot may have arrived meanwhile that covers the index.
+if solo.disk.snapshot().is_none_or(|it| it.index() < chosen) {
+solo.compact(meta, b"");
+solo.pump();
+}
                     }
                 }
-                8 => drop(solo.log.transfer(solo.now, NodeId(2))),
+                8 => drop(solo.machine.transfer(solo.now, NodeId(2))),
                 _ => {}
             }
-            solo.log.check();
+            solo.machine.check();
         }
         solo.settle();
         solo.load();

@@ -6,9 +6,10 @@ use std::time::Duration;
 use synod_core::machine::Rng;
 use synod_core::{NodeId, Role};
 use synod_paxos::log::{Body, ConfigBuilder};
+use synod_testkit::cases;
 
-use super::cluster::{Cluster, LONGEST_ROUND, ms, n};
-use super::solo::{Solo, b};
+use super::cluster::{Actions, Cluster, LONGEST_ROUND, ms, n};
+use super::solo::{Peers, Solo, b};
 
 /// Gives node `of` this priority, and all others priority 0.
 fn prefers(of: u64, priority: u32) -> impl Fn(ConfigBuilder) -> ConfigBuilder + 'static {
@@ -27,14 +28,14 @@ fn each(
 
 #[test]
 fn the_node_of_the_highest_priority_comes_to_lead() {
-    for preferred in 1..=5 {
+    for preferred in 1..=cases!(1, 5) {
         let mut cluster = Cluster::with(5, prefers(preferred, 3));
         cluster.run(ms(3_000));
         assert_eq!(cluster.leader(), Some(n(preferred)));
         // It stays the leader.
-        let ballots = cluster.ballots.len();
+        let ballots = cluster.ballots().len();
         cluster.run(ms(10_000));
-        assert_eq!(cluster.ballots.len(), ballots, "nobody else stands");
+        assert_eq!(cluster.ballots().len(), ballots, "nobody else stands");
     }
 }
 
@@ -151,7 +152,7 @@ fn a_lower_priority_waits_for_one_round() {
 #[test]
 fn partial_connectivity_is_survived_with_any_priorities() {
     let mut worst = Duration::ZERO;
-    for seed in 0..60 {
+    for seed in 0..cases!(3, 60) {
         let mut rng = Rng::new(seed);
         let of: Vec<u32> = (0..5).map(|_| rng.below(3) as u32).collect();
         let mut cluster = Cluster::with(5, each(move |id| of[id.0 as usize - 1]));

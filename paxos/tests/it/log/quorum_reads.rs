@@ -8,9 +8,9 @@ use synod_core::{NodeId, ReadLevel, Refusal, ReplicatedLog, Role};
 use synod_paxos::log::{Body, Config, ConfigBuilder, MultiPaxos};
 use synod_quorum::{PaxosQuorums, Quorum};
 
-use super::cluster::{Cluster, i, ms, n, outcome};
+use super::cluster::{Actions, Cluster, i, ms, n};
 use super::codec::some_config;
-use super::solo::{Solo, accept, b, page, votes};
+use super::solo::{Peers, Solo, accept, b, page, votes};
 
 const ON: fn(ConfigBuilder) -> ConfigBuilder = |builder| builder.quorum_reads(true);
 
@@ -25,7 +25,10 @@ fn follower(voters: u64) -> Solo {
 }
 
 fn read(solo: &mut Solo) -> Ticket {
-    let ticket = solo.log.read(solo.now, ReadLevel::Linearizable).unwrap();
+    let ticket = solo
+        .machine
+        .read(solo.now, ReadLevel::Linearizable)
+        .unwrap();
     solo.pump();
     ticket
 }
@@ -97,7 +100,7 @@ fn reads_need_no_leader() {
 
 #[test]
 fn a_learner_reads_by_a_quorum_of_the_voters() {
-    let mut cluster = Cluster::of(&[1, 2, 3, 4], |builder| {
+    let mut cluster = Cluster::with(4, |builder| {
         ON(builder.voters([1, 2, 3].map(NodeId)).learners([n(4)]))
     });
     cluster.led_by(n(1));
@@ -118,13 +121,13 @@ fn a_read_waits_for_the_last_slot_that_was_voted_in() {
     let ticket = read(&mut solo);
     let round = question(&mut solo);
     solo.say(3, b(2, 2), at(round, 3, 1));
-    assert_eq!(outcome(&solo.events, ticket), "", "3 has voted in slot 3");
+    assert_eq!(solo.outcome(ticket), "", "3 has voted in slot 3");
     let ballot = b(2, 2);
     solo.say(2, ballot, accept(votes(2, ballot, &["b", "c"]), 2, 1));
     solo.settle();
-    assert_eq!(outcome(&solo.events, ticket), "", "slot 3 is open");
+    assert_eq!(solo.outcome(ticket), "", "slot 3 is open");
     solo.say(2, ballot, accept(votes(4, ballot, &[]), 3, 1));
-    assert_eq!(outcome(&solo.events, ticket), "read i3");
+    assert_eq!(solo.outcome(ticket), "read i3");
 }
 
 /// This node's own vote counts, too: it may belong to a phase-2 quorum.
@@ -138,9 +141,9 @@ fn a_read_waits_for_what_the_reader_has_voted_for() {
     let ticket = read(&mut solo);
     let round = question(&mut solo);
     solo.say(3, ballot, at(round, 1, 1));
-    assert_eq!(outcome(&solo.events, ticket), "");
+    assert_eq!(solo.outcome(ticket), "");
     solo.say(2, ballot, accept(votes(3, ballot, &[]), 2, 1));
-    assert_eq!(outcome(&solo.events, ticket), "read i2");
+    assert_eq!(solo.outcome(ticket), "read i2");
 }
 
 /// Only answers of voters to this round and this start count, each voter once.
@@ -161,23 +164,19 @@ fn only_a_quorum_of_the_voters_places_a_read() {
     for other in [round.0 - 1, round.0 + 1] {
         solo.say(3, ballot, at((life, Round(other)), 1, 1));
     }
-    assert_eq!(outcome(&solo.events, ticket), "", "two of five");
+    assert_eq!(solo.outcome(ticket), "", "two of five");
     solo.say(3, ballot, at((life, round), 1, 1));
-    assert_eq!(outcome(&solo.events, ticket), "read i1");
-    assert_eq!(
-        outcome(&solo.events, first),
-        "",
-        "it came after the round began"
-    );
+    assert_eq!(solo.outcome(ticket), "read i1");
+    assert_eq!(solo.outcome(first), "", "it came after the round began");
     solo.say(4, ballot, at((life, round), 1, 1));
     solo.say(5, ballot, at((life, round), 1, 1));
-    assert_eq!(outcome(&solo.events, first), "", "and waits for the next");
+    assert_eq!(solo.outcome(first), "", "and waits for the next");
     let next = question(&mut solo);
     assert_eq!(next, (life, Round(round.0 + 1)));
     let round = next;
     solo.say(4, ballot, at(round, 1, 1));
     solo.say(5, ballot, at(round, 1, 1));
-    assert_eq!(outcome(&solo.events, first), "read i1");
+    assert_eq!(solo.outcome(first), "read i1");
 }
 
 /// The voters that answer must intersect every phase-2 quorum. If such a quorum has 2 of 5 voters,
@@ -193,10 +192,10 @@ fn flexible_quorums_need_a_quorum_of_phase_1() {
     let round = question(&mut solo);
     for peer in [2, 3] {
         solo.say(peer, b(0, peer), at(round, 0, 0));
-        assert_eq!(outcome(&solo.events, ticket), "", "up to {peer}");
+        assert_eq!(solo.outcome(ticket), "", "up to {peer}");
     }
     solo.say(5, b(0, 5), at(round, 0, 0));
-    assert_eq!(outcome(&solo.events, ticket), "read i0");
+    assert_eq!(solo.outcome(ticket), "read i0");
 }
 
 #[test]
@@ -204,7 +203,7 @@ fn reads_that_wait_share_a_round() {
     let mut solo = follower(3);
     let now = solo.now;
     let some = |solo: &mut Solo| {
-        let ask = |_| solo.log.read(now, ReadLevel::Linearizable).unwrap();
+        let ask = |_| solo.machine.read(now, ReadLevel::Linearizable).unwrap();
         (0..10).map(ask).collect::<Vec<_>>()
     };
     let first = some(&mut solo);
@@ -215,13 +214,13 @@ fn reads_that_wait_share_a_round() {
     assert_eq!(asked(&mut solo).0, [] as [u64; 0]);
     solo.say(2, b(2, 2), at(round, 1, 1));
     for ticket in first {
-        assert_eq!(outcome(&solo.events, ticket), "read i1");
+        assert_eq!(solo.outcome(ticket), "read i1");
     }
     let (whom, round) = asked(&mut solo);
     assert_eq!(whom, [2, 3], "one question to each for ten reads");
     solo.say(3, b(2, 2), at(round.unwrap(), 1, 1));
     for ticket in second {
-        assert_eq!(outcome(&solo.events, ticket), "read i1");
+        assert_eq!(solo.outcome(ticket), "read i1");
     }
 }
 
@@ -234,7 +233,7 @@ fn a_slot_that_stays_open_is_filled() {
     let ticket = read(&mut solo);
     let round = question(&mut solo);
     solo.say(3, ballot, at(round, 7, 1));
-    assert_eq!(outcome(&solo.events, ticket), "");
+    assert_eq!(solo.outcome(ticket), "");
     let mut filled = solo.clone();
     solo.wait(ms(50));
     let sent = solo.take();
@@ -249,13 +248,13 @@ fn a_slot_that_stays_open_is_filled() {
     });
     // The voter of slot 7 does not answer this time. The others are a quorum without it.
     solo.say(2, ballot, at(again.unwrap(), 1, 1));
-    assert_eq!(outcome(&solo.events, ticket), "read i1");
+    assert_eq!(solo.outcome(ticket), "read i1");
     // Alternatively, the leader has filled the slots.
     filled.wait(ms(50));
     let blanks = votes(2, ballot, &["", "", "", "", "", ""]);
     filled.say(2, ballot, accept(blanks, 7, 1));
     filled.settle();
-    assert_eq!(outcome(&filled.events, ticket), "read i7");
+    assert_eq!(filled.outcome(ticket), "read i7");
 }
 
 /// If a later round returns a higher slot, earlier reads do not wait for it.
@@ -271,10 +270,10 @@ fn each_read_waits_for_its_own_slot() {
     solo.say(3, ballot, at(round, 3, 1));
     solo.say(2, ballot, accept(votes(2, ballot, &["b", "c"]), 2, 1));
     solo.settle();
-    assert_eq!(outcome(&solo.events, first), "read i2");
-    assert_eq!(outcome(&solo.events, second), "");
+    assert_eq!(solo.outcome(first), "read i2");
+    assert_eq!(solo.outcome(second), "");
     solo.say(2, ballot, accept(votes(4, ballot, &[]), 3, 1));
-    assert_eq!(outcome(&solo.events, second), "read i3");
+    assert_eq!(solo.outcome(second), "read i3");
 }
 
 #[test]
@@ -357,7 +356,7 @@ fn a_read_without_a_quorum_is_refused_in_time() {
     assert_eq!(cluster.outcome(n(2), later), late);
     // No state is left: the node has no timer for reads.
     cluster.run(ms(400));
-    let wake = synod_core::Machine::deadline(cluster.log(n(2))).unwrap();
+    let wake = synod_core::Machine::deadline(cluster.machine(n(2))).unwrap();
     assert_eq!(wake.why, "the end of a round of the election");
 }
 
@@ -419,7 +418,7 @@ fn without_a_leader_the_reader_fetches_what_is_chosen() {
     let whole = page(0, 2, 2, &[votes(1, ballot, &["a", "b"])]);
     solo.say(3, ballot, Body::Page(whole));
     solo.settle();
-    assert_eq!(outcome(&solo.events, ticket), "read i2");
+    assert_eq!(solo.outcome(ticket), "read i2");
 }
 
 /// While a read waits, a configuration is chosen with voters that were not asked. The reader asks
@@ -438,10 +437,10 @@ fn a_read_asks_the_voters_of_the_configuration_at_its_slot() {
     let config = synod_core::replicated_log::Entries::new(i(2), ballot.stamp(), [config]);
     solo.say(2, ballot, accept(config, 2, 1));
     solo.settle();
-    assert_eq!(outcome(&solo.events, ticket), "", "slot 2 is chosen");
+    assert_eq!(solo.outcome(ticket), "", "slot 2 is chosen");
     let round = question(&mut solo);
     solo.say(3, ballot, at(round, 2, 2));
-    assert_eq!(outcome(&solo.events, ticket), "read i2");
+    assert_eq!(solo.outcome(ticket), "read i2");
 }
 
 #[test]
@@ -468,7 +467,7 @@ fn reads_outlive_elections() {
     cluster.heal();
     cluster.run(ms(800));
     assert_eq!(cluster.outcome(n(2), ticket), "read i1");
-    let events = &cluster.servers[&n(2)].events;
+    let events = &cluster.node(2).events;
     let reads = events
         .iter()
         .filter(|e| matches!(e, LogEvent::Read { .. } | LogEvent::Refused(..)));
@@ -498,9 +497,5 @@ fn a_node_does_not_answer_for_its_lost_disk() {
     let ticket = read(&mut solo);
     solo.wait(ms(5_000));
     let refused = LogEvent::Refused(ticket, Refusal::TimedOut);
-    assert!(
-        solo.events.contains(&refused),
-        "{}",
-        outcome(&solo.events, ticket)
-    );
+    assert!(solo.events.contains(&refused), "{}", solo.outcome(ticket));
 }

@@ -7,11 +7,14 @@ use synod_core::replication::{ForwardRefusal, Round};
 use synod_core::{ReadLevel, Refusal, ReplicatedLog, Role, SessionToken};
 use synod_paxos::log::Body;
 
-use super::cluster::{Cluster, i, ms, n, outcome};
-use super::solo::{Solo, accept, b, held, page, promise, votes};
+use super::cluster::{Actions, Cluster, i, ms, n};
+use super::solo::{Peers, Solo, accept, b, held, page, promise, votes};
 
 fn read(solo: &mut Solo) -> Ticket {
-    let ticket = solo.log.read(solo.now, ReadLevel::Linearizable).unwrap();
+    let ticket = solo
+        .machine
+        .read(solo.now, ReadLevel::Linearizable)
+        .unwrap();
     solo.pump();
     ticket
 }
@@ -85,17 +88,17 @@ fn a_read_at_a_follower_waits_for_what_it_must_see() {
     let mut other = solo.clone();
     solo.say(2, ballot, answer(Ok(i(2))));
     assert_eq!(
-        outcome(&solo.events, ticket),
+        solo.outcome(ticket),
         "",
         "slot 2 is not known to be chosen here"
     );
     solo.say(2, ballot, accept(votes(3, ballot, &[]), 2, 1));
-    assert_eq!(outcome(&solo.events, ticket), "read i2");
+    assert_eq!(solo.outcome(ticket), "read i2");
     solo.say(2, ballot, answer(Ok(i(2))));
-    assert_eq!(outcome(&solo.events, ticket), "read i2", "once");
+    assert_eq!(solo.outcome(ticket), "read i2", "once");
     other.say(2, ballot, answer(Err(ForwardRefusal::NotLeader)));
     assert_eq!(
-        outcome(&other.events, ticket),
+        other.outcome(ticket),
         "refused: this node is not the leader"
     );
 }
@@ -186,15 +189,11 @@ fn no_read_is_answered_before_recovery() {
     let asked = round(&mut solo);
     solo.say(2, ballot, confirmed(0, asked));
     solo.settle();
-    assert_eq!(
-        outcome(&solo.events, ticket),
-        "",
-        "it leads, and a may be chosen"
-    );
+    assert_eq!(solo.outcome(ticket), "", "it leads, and a may be chosen");
     solo.say(2, ballot, confirmed(1, asked));
-    assert_eq!(outcome(&solo.events, ticket), "", "and b");
+    assert_eq!(solo.outcome(ticket), "", "and b");
     solo.say(2, ballot, confirmed(2, asked));
-    assert_eq!(outcome(&solo.events, ticket), "read i2");
+    assert_eq!(solo.outcome(ticket), "read i2");
 }
 
 /// An answer to an earlier round does not confirm a later one, even if it is repeated.
@@ -205,7 +204,7 @@ fn an_old_answer_confirms_no_later_read() {
     let first = read(&mut solo);
     let one = round(&mut solo);
     solo.say(2, ballot, confirmed(0, one));
-    assert_eq!(outcome(&solo.events, first), "read i0");
+    assert_eq!(solo.outcome(first), "read i0");
     let second = read(&mut solo);
     let two = round(&mut solo);
     assert!(two > one);
@@ -215,18 +214,21 @@ fn an_old_answer_confirms_no_later_read() {
     for (peer, ballot) in [(9, ballot), (3, b(90, 3)), (3, b(0, 3))] {
         solo.say(peer, ballot, confirmed(0, two));
     }
-    assert_eq!(outcome(&solo.events, second), "");
+    assert_eq!(solo.outcome(second), "");
     solo.say(3, ballot, confirmed(0, two));
-    assert_eq!(outcome(&solo.events, second), "read i0");
+    assert_eq!(solo.outcome(second), "read i0");
 }
 
 #[test]
 fn an_answer_to_a_round_that_was_not_asked_confirms_nothing() {
     let mut solo = Solo::leading(|builder| builder);
     let ballot = solo.ballot();
-    let ticket = solo.log.read(solo.now, ReadLevel::Linearizable).unwrap();
+    let ticket = solo
+        .machine
+        .read(solo.now, ReadLevel::Linearizable)
+        .unwrap();
     solo.say(2, ballot, confirmed(0, 1));
-    assert_eq!(outcome(&solo.events, ticket), "");
+    assert_eq!(solo.outcome(ticket), "");
 }
 
 /// A read does not wait for slow disks, on the leader or on followers.
@@ -303,7 +305,7 @@ fn a_read_is_an_event_after_what_it_must_see() {
     cluster.run(ms(1));
     let ticket = cluster.read(n(2), ReadLevel::Linearizable).unwrap();
     cluster.run(ms(20));
-    let events = &cluster.servers[&n(2)].events;
+    let events = &cluster.node(2).events;
     let handed = events.iter().position(|event| match event {
         LogEvent::Committed(committed) => committed.entries.contains(i(1)),
         _ => false,

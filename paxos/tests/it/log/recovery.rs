@@ -5,8 +5,8 @@ use synod_core::replicated_log::{LogLimits, LogRecord};
 use synod_core::{ReplicatedLog, Role};
 use synod_paxos::log::{Body, PaxosEvent, SlotRange};
 
-use super::cluster::{Cluster, i, ms, n};
-use super::solo::{Solo, accept, accepted, accepts, b, held, page, promise, votes};
+use super::cluster::{Actions, Cluster, DELAY, i, ms, n};
+use super::solo::{Peers, Solo, accept, accepted, accepts, b, held, page, promise, votes};
 
 /// Returns node 1 of five as a candidate. It knows no chosen entries.
 fn candidate() -> Solo {
@@ -236,13 +236,13 @@ fn a_candidate_reads_its_own_votes_from_disk() {
         })
         .build()
         .unwrap();
-    let log = synod_paxos::log::MultiPaxos::new(config, old.image.restored(0), old.now).unwrap();
+    let log = synod_paxos::log::MultiPaxos::new(config, old.disk.restored(0), old.now).unwrap();
     assert_eq!(log.status().log_bytes, 0);
     let mut solo = old.clone();
-    solo.log = log;
+    solo.machine = log;
     for peer in [2, 3] {
         let up = synod_core::machine::Link::Up(synod_core::machine::LinkId(1));
-        synod_core::Machine::link(&mut solo.log, solo.now, n(peer), up);
+        synod_core::Machine::link(&mut solo.machine, solo.now, n(peer), up);
     }
     solo.stand(&[2, 3]);
     assert_eq!(solo.loads.len(), 1, "it reads");
@@ -290,7 +290,7 @@ fn promises_come_in_pages() {
         cluster.run(ms(700));
         let leader = cluster.leader().unwrap();
         if leader != n(3) {
-            cluster.log(leader).transfer(now, n(3)).unwrap();
+            cluster.machine(leader).transfer(now, n(3)).unwrap();
             cluster.run(ms(300));
         }
         for id in [n(2), n(3)] {
@@ -446,7 +446,7 @@ fn an_acceptor_may_have_compacted_what_the_candidate_lacks() {
     while cluster.leader() != Some(n(3)) {
         cluster.run(ms(1));
         if cluster.leader() == Some(n(2)) {
-            let _ = cluster.log(n(2)).transfer(now, n(3));
+            let _ = cluster.machine(n(2)).transfer(now, n(3));
         }
         assert!(cluster.now.since(start) < ms(2000), "node 3 does not lead");
     }
@@ -477,7 +477,7 @@ fn a_leader_that_falls_tells_of_what_it_took_on() {
     let mut solo = Solo::leading(|builder| builder);
     let ballot = solo.ballot();
     // The entry is accepted by the leader, but neither written nor sent yet.
-    solo.log.propose(solo.now, "x".into()).unwrap();
+    solo.machine.propose(solo.now, "x".into()).unwrap();
     solo.say(2, b(90, 2), Body::Prepare { after: i(0) });
     solo.settle();
     let expected = page(0, 0, 1, &[votes(1, ballot, &["x"])]);
@@ -506,7 +506,7 @@ fn a_write_of_an_old_ballot_makes_no_vote_of_a_new_one_durable() {
     assert!(early.iter().all(none), "{early:?}");
     solo.settle();
     assert!(solo.take_to(3).contains(&accepted(1, &[])));
-    let last = solo.image.iter().last().unwrap();
+    let last = solo.disk.iter().last().unwrap();
     assert_eq!(
         (last.1, &last.2.payload[..]),
         (b(4, 3).stamp(), &b"new"[..])
@@ -535,10 +535,10 @@ fn any_prefix_of_a_write_is_a_start() {
         let mut crashed = solo.clone();
         crashed.writing.clear();
         for record in &records[..keep] {
-            crashed.image.apply(record.clone()).unwrap();
+            crashed.disk.apply(record.clone()).unwrap();
         }
         let again = crashed.restarted(3);
-        let highest = crashed.image.iter().map(|(_, stamp, _)| stamp.number).max();
+        let highest = crashed.disk.iter().map(|(_, stamp, _)| stamp.number).max();
         assert!(again.status().era >= highest.unwrap_or(0));
     }
 }
@@ -563,13 +563,13 @@ fn a_long_open_suffix_is_found_in_fewer_round_trips_than_pages() {
     cluster.run(ms(20));
     cluster.crash(n(1));
     cluster.heal();
-    let (before, pages) = (cluster.ballots.len(), cluster.count("Page"));
+    let (before, pages) = (cluster.ballots().len(), cluster.count("Page"));
     while cluster.leader().is_none() {
         cluster.step_once();
     }
-    let (begun, _) = *cluster.ballots.last().unwrap();
-    assert_eq!(cluster.ballots.len(), before + 1);
-    let took = cluster.now.since(begun).as_micros() / (2 * cluster.delay.as_micros());
+    let (begun, _) = *cluster.ballots().last().unwrap();
+    assert_eq!(cluster.ballots().len(), before + 1);
+    let took = cluster.now.since(begun).as_micros() / (2 * DELAY.as_micros());
     let pages = cluster.count("Page") - pages + 1;
     println!("{pages} pages in {took} round trips");
     assert!(pages >= PAGES && took <= 10, "{pages} in {took}");

@@ -8,7 +8,7 @@ use synod_paxos::log::{Config, ConfigBuilder, MultiPaxos, RestoreError};
 use synod_quorum::{PaxosQuorums, Quorum};
 
 use super::cluster::{i, ms, n};
-use super::solo::{Solo, accept, b, votes};
+use super::solo::{Peers, Solo, accept, b, votes};
 
 fn refused(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> String {
     let builder = Config::builder(n(1)).voters([n(1), n(2), n(3)]);
@@ -101,7 +101,7 @@ fn image() -> MemoryLog {
     solo.say(2, b(2, 2), accept(votes(3, b(2, 2), &["c"]), 1, 1));
     solo.say(3, b(4, 3), synod_paxos::log::Body::Prepare { after: i(1) });
     solo.settle();
-    solo.image
+    solo.disk
 }
 
 fn error(restored: Restored) -> String {

@@ -6,8 +6,8 @@ use synod_core::replicated_log::LogLimits;
 use synod_core::replication::Round;
 use synod_paxos::log::{Accept, Body, PaxosEvent};
 
-use super::cluster::{Cluster, i, ms, n};
-use super::solo::{Solo, accept, accepted, accepts, b, page, votes};
+use super::cluster::{Actions, Cluster, i, ms, n};
+use super::solo::{Peers, Solo, accept, accepted, accepts, b, page, votes};
 
 fn commits(solo: &mut Solo, peer: u64) -> Vec<u64> {
     let told = |body: &Body| match body {
@@ -209,13 +209,13 @@ fn what_is_chosen_stays_chosen() {
     solo.settle();
     assert_eq!(solo.status().committed, i(3));
     assert_eq!(solo.handed(), ["a", "b", "c"]);
-    let before = solo.image.iter().count();
+    let before = solo.disk.iter().count();
     // A late message of an earlier ballot, for a slot that is chosen.
     solo.say(2, ballot, accept(votes(2, ballot, &["b"]), 1, 1));
     solo.say(3, b(4, 3), accept(votes(2, b(4, 3), &["X"]), 3, 4));
     solo.settle();
-    assert_eq!(solo.image.iter().count(), before);
-    assert_eq!(solo.image.get(i(2)).unwrap().1.payload, "b");
+    assert_eq!(solo.disk.iter().count(), before);
+    assert_eq!(solo.disk.get(i(2)).unwrap().1.payload, "b");
 }
 
 /// The commit index is sent with the next entries, or in a separate message if none follow soon.

@@ -1,74 +1,64 @@
 //! A single machine with simulated peers and disk.
 
-use std::time::Duration;
-
 use bytes::Bytes;
-use synod_core::machine::{
-    Batch, Envelope, Link, LinkId, LoadId, Output, StorageId, Ticket, WriteId,
-};
-use synod_core::replicated_log::{
-    Entries, Entry, LogDisposition, LogEvent, LogLoad, LogRecord, MemoryLog, SnapshotMeta,
-    SnapshotSource,
-};
+use synod_core::machine::StorageId;
+use synod_core::replicated_log::{Entries, Entry, LogEvent, MemoryLog};
 use synod_core::replication::Round;
-use synod_core::{Instant, LogIndex, Machine, NodeId, ReplicatedLog, Role, Status};
+use synod_core::{LogIndex, NodeId, Role};
 use synod_paxos::Ballot;
-use synod_paxos::log::{
-    Accept, Body, Config, ConfigBuilder, Epoch, Event, Message, MultiPaxos, PaxosEvent, SlotRange,
-    SlotSet,
-};
+use synod_paxos::log::{Accept, Body, ConfigBuilder, Epoch, Message, SlotRange, SlotSet};
+use synod_testkit::cluster::{LogNode, text};
 
-use super::cluster::{i, plant};
+use super::cluster::{PaxosLog, i};
 
-#[derive(Clone)]
-pub(crate) struct Solo {
-    pub(crate) log: MultiPaxos,
-    pub(crate) image: MemoryLog,
-    pub(crate) now: Instant,
-    pub(crate) writing: Vec<(WriteId, Batch<LogRecord>)>,
-    pub(crate) loads: Vec<(LoadId, LogLoad)>,
-    pub(crate) events: Vec<Event>,
-    sent: Vec<(NodeId, Message)>,
-}
+pub(crate) type Solo = LogNode<PaxosLog>;
 
-impl Solo {
-    pub(crate) fn new(id: u64, voters: u64) -> Self {
+/// The part of a node's peers.
+pub(crate) trait Peers: Sized {
+    fn new(id: u64, voters: u64) -> Self {
         Self::with(id, voters, |builder| builder)
     }
 
-    pub(crate) fn with(
-        id: u64,
-        voters: u64,
-        configure: impl Fn(ConfigBuilder) -> ConfigBuilder,
-    ) -> Self {
+    fn with(id: u64, voters: u64, configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
         Self::on(id, voters, MemoryLog::new(), configure)
     }
 
     /// Starts a machine with links to nodes 1 to 9, whose storage ids are known.
-    pub(crate) fn on(
+    fn on(
         id: u64,
         voters: u64,
-        image: MemoryLog,
+        disk: MemoryLog,
+        configure: impl Fn(ConfigBuilder) -> ConfigBuilder,
+    ) -> Self;
+    /// Returns node 1 of three as the leader of an empty log.
+    fn leading(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self;
+    /// Starts another machine from the durable state of this one.
+    fn restarted(&self, voters: u64) -> Self;
+    /// Starts an election: the others answer and know no leader, so the node asks them for
+    /// promises.
+    fn stand(&mut self, others: &[u64]);
+    /// Returns this node's ballot, if it has promised one of its own.
+    fn ballot(&self) -> Ballot;
+    /// Returns the delivered entries as text. A blank is an empty string.
+    fn handed(&self) -> Vec<String>;
+    /// Delivers a message of a peer that is in this epoch.
+    fn say_in(&mut self, epoch: u64, from: u64, ballot: Ballot, body: Body);
+
+    /// Delivers a message of a peer that has promised `ballot`. The peer's storage stays the same.
+    fn say(&mut self, from: u64, ballot: Ballot, body: Body) {
+        self.say_in(0, from, ballot, body);
+    }
+}
+
+impl Peers for Solo {
+    fn on(
+        id: u64,
+        voters: u64,
+        disk: MemoryLog,
         configure: impl Fn(ConfigBuilder) -> ConfigBuilder,
     ) -> Self {
-        let builder = Config::builder(NodeId(id))
-            .voters((1..=voters).map(NodeId))
-            .identities(synod_core::replication::IdentitySource::Silent);
-        let config = plant(configure(builder)).build().unwrap();
-        let now = Instant::from_millis(1);
-        let mut log = MultiPaxos::new(config, image.restored(usize::MAX), now).unwrap();
-        for peer in (1..=9).filter(|peer| *peer != id) {
-            log.link(now, NodeId(peer), Link::Up(LinkId(1)));
-        }
-        let mut solo = Self {
-            log,
-            image,
-            now,
-            writing: Vec::new(),
-            loads: Vec::new(),
-            events: Vec::new(),
-            sent: Vec::new(),
-        };
+        let mut solo = Self::alone(id, voters, disk, configure);
+        solo.connect(1..=9);
         let known = solo.status().generation;
         for peer in (1..=9).filter(|peer| *peer != id) {
             solo.say(peer, Ballot::START, Body::Stranger { known });
@@ -78,8 +68,7 @@ impl Solo {
         solo
     }
 
-    /// Returns node 1 of three as the leader of an empty log.
-    pub(crate) fn leading(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
+    fn leading(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
         let mut solo = Self::with(1, 3, configure);
         solo.stand(&[2, 3]);
         solo.say(2, solo.ballot(), promise(page(0, 0, 0, &[])));
@@ -89,199 +78,48 @@ impl Solo {
         solo
     }
 
-    /// Starts an election: the others answer and know no leader, so the node asks them for
-    /// promises.
-    pub(crate) fn stand(&mut self, others: &[u64]) {
+    fn restarted(&self, voters: u64) -> Self {
+        let disk = self.disk.clone();
+        Self::on(self.id.0, voters, disk, |builder| builder.seed(99))
+    }
+
+    fn stand(&mut self, others: &[u64]) {
         for _ in 0..8 {
             if self.status().role == Role::Candidate {
                 return self.settle();
             }
-            self.wake();
-            let rounds = self.take().into_iter().filter_map(|(to, body)| match body {
-                Body::Ask { round } if others.contains(&to) => Some((to, round)),
-                _ => None,
-            });
-            for (to, round) in rounds.collect::<Vec<_>>() {
-                self.say(to, Ballot::START, beat(to, round));
+            self.wake_if_any();
+            for (to, body) in self.take() {
+                if let Body::Ask { round } = body
+                    && others.contains(&to)
+                {
+                    self.say(to, Ballot::START, beat(to, round));
+                }
             }
         }
         panic!("it does not stand for election");
     }
 
-    pub(crate) fn status(&self) -> Status {
-        self.log.status()
+    fn ballot(&self) -> Ballot {
+        b(self.status().era, self.id.0)
     }
 
-    /// Returns this node's ballot, if it has promised one of its own.
-    pub(crate) fn ballot(&self) -> Ballot {
-        let status = self.status();
-        Ballot {
-            round: status.era,
-            proposer: status.node,
-        }
-    }
-
-    /// Delivers a message of a peer that has promised `ballot`. The peer's storage stays the same.
-    pub(crate) fn say(&mut self, from: u64, ballot: Ballot, body: Body) {
-        self.say_in(0, from, ballot, body);
-    }
-
-    /// Delivers a message of a peer that is in this epoch.
-    pub(crate) fn say_in(&mut self, epoch: u64, from: u64, ballot: Ballot, body: Body) {
-        let envelope = Envelope {
-            from: NodeId(from),
-            to: self.status().node,
-            link: LinkId(1),
-            message: Message {
-                generation: StorageId(from),
-                ballot,
-                epoch: Epoch(epoch),
-                body,
-            },
-        };
-        self.log.step(self.now, envelope);
-        self.pump();
-    }
-
-    /// Collects the outputs of the machine. The disk does nothing.
-    pub(crate) fn pump(&mut self) {
-        self.log.check();
-        while let Some(output) = self.log.poll() {
-            self.log.check();
-            match output {
-                Output::Send(envelope) => self.sent.push((envelope.to, envelope.message)),
-                Output::Persist(write, records) => self.writing.push((write, records)),
-                Output::Load(load, what) => self.loads.push((load, what)),
-                Output::Event(event) => {
-                    if let LogEvent::Committed(committed) = &event {
-                        self.log.applied(self.now, committed.last());
-                    }
-                    if let LogEvent::Restore(meta) = &event {
-                        self.log.applied(self.now, meta.index());
-                    }
-                    self.events.push(event);
-                }
-            }
-        }
-    }
-
-    /// Completes the first write in progress.
-    pub(crate) fn sync_one(&mut self) {
-        let (write, records) = self.writing.remove(0);
-        for record in records {
-            self.image.apply(record).unwrap();
-        }
-        self.log.persisted(self.now, write);
-        self.pump();
-    }
-
-    /// Completes all writes.
-    pub(crate) fn settle(&mut self) {
-        self.pump();
-        while !self.writing.is_empty() {
-            self.sync_one();
-        }
-    }
-
-    /// Answers the machine's loads.
-    pub(crate) fn load(&mut self) {
-        for (load, what) in std::mem::take(&mut self.loads) {
-            let answer = self.image.load(&what);
-            self.log.loaded(self.now, load, answer);
-            self.pump();
-        }
-    }
-
-    /// Takes a snapshot, like a driver.
-    pub(crate) fn snapshot(&mut self, meta: SnapshotMeta) {
-        // Skip this if an earlier snapshot covers the index.
-        if self
-            .image
-            .snapshot()
-            .is_some_and(|current| current.index() >= meta.index())
-        {
-            return;
-        }
-        let log = LogDisposition::Keep;
-        let activate = LogRecord::Activate {
-            meta: meta.clone(),
-            log,
-        };
-        let stage = LogRecord::Stage {
-            lane: SnapshotSource::Taken,
-            id: meta.id,
-            offset: 0,
-            chunk: Bytes::new(),
-        };
-        self.image.apply(stage).unwrap();
-        self.image.apply(activate).unwrap();
-        self.log.compact(self.now, meta);
-        self.pump();
-    }
-
-    pub(crate) fn wait(&mut self, time: Duration) {
-        self.now = self.now + time;
-        self.log.tick(self.now);
-        self.pump();
-    }
-
-    /// Advances the time to the machine's deadline, if it has one.
-    pub(crate) fn wake(&mut self) {
-        if let Some(wake) = self.log.deadline() {
-            self.now = self.now.max(wake.at);
-            self.log.tick(self.now);
-            self.pump();
-        }
-    }
-
-    /// Restarts the machine from its durable state, 10 ms later.
-    pub(crate) fn restarted(&self, voters: u64) -> Self {
-        let id = self.status().node.0;
-        Self::on(id, voters, self.image.clone(), |builder| builder.seed(99))
-    }
-
-    /// Returns the messages since the last call.
-    pub(crate) fn take(&mut self) -> Vec<(u64, Body)> {
-        let sent = std::mem::take(&mut self.sent);
-        sent.into_iter().map(|(to, m)| (to.0, m.body)).collect()
-    }
-
-    /// Returns the messages to one peer since the last call.
-    pub(crate) fn take_to(&mut self, peer: u64) -> Vec<Body> {
-        let sent = self.take().into_iter().filter(|(to, _)| *to == peer);
-        sent.map(|(_, body)| body).collect()
-    }
-
-    pub(crate) fn propose(&mut self, command: &str) -> Option<Ticket> {
-        let command = Bytes::copy_from_slice(command.as_bytes());
-        let ticket = self.log.propose(self.now, command).ok();
-        self.pump();
-        ticket
-    }
-
-    /// Returns the delivered entries as text. A blank is an empty string.
-    pub(crate) fn handed(&self) -> Vec<String> {
+    fn handed(&self) -> Vec<String> {
         let committed = self.events.iter().filter_map(|event| match event {
-            LogEvent::Committed(committed) => Some(committed),
+            LogEvent::Committed(committed) => Some(committed.iter()),
             _ => None,
         });
-        let text = |command: &Bytes| String::from_utf8_lossy(command).into_owned();
-        let entries = committed.flat_map(|c| c.iter().map(|(_, _, command, _)| text(command)));
-        entries.collect()
+        committed.flatten().map(|it| text(it.2)).collect()
     }
 
-    pub(crate) fn stopped(&self) -> Option<&'static str> {
-        self.events.iter().find_map(|event| match event {
-            LogEvent::Stopped(why) => Some(why.rule),
-            _ => None,
-        })
-    }
-
-    pub(crate) fn details(&self) -> impl Iterator<Item = &PaxosEvent> {
-        self.events.iter().filter_map(|event| match event {
-            LogEvent::Detail(detail) => Some(detail),
-            _ => None,
-        })
+    fn say_in(&mut self, epoch: u64, from: u64, ballot: Ballot, body: Body) {
+        let message = Message {
+            generation: StorageId(from),
+            ballot,
+            epoch: Epoch(epoch),
+            body,
+        };
+        self.deliver(self.addressed(from, message));
     }
 }
 
@@ -364,9 +202,8 @@ pub(crate) fn accepts(sent: &[(u64, Body)], to: u64) -> Vec<(u64, String)> {
         Body::Accept(accept) if *peer == to => Some(accept),
         _ => None,
     });
-    let text = |entry: &Entry| String::from_utf8_lossy(&entry.payload).into_owned();
     let entries = accepts.flat_map(|accept| accept.entries.iter());
     entries
-        .map(|(index, entry)| (index.0, text(entry)))
+        .map(|(index, entry)| (index.0, text(&entry.payload)))
         .collect()
 }

@@ -4,7 +4,7 @@
 use synod_core::{NodeId, ReadLevel};
 use synod_paxos::log::ConfigBuilder;
 
-use super::cluster::{Cluster, LONGEST_ROUND, i, ms, n};
+use super::cluster::{Actions, Cluster, LONGEST_ROUND, i, ms, n};
 
 const ON: fn(ConfigBuilder) -> ConfigBuilder = |builder| builder.thrifty(true);
 

@@ -7,8 +7,8 @@ use synod_core::replication::{ForwardOutcome, ForwardRefusal};
 use synod_core::{Refusal, ReplicatedLog, Role};
 use synod_paxos::log::Body;
 
-use super::cluster::{Cluster, i, ms, n, outcome};
-use super::solo::{Solo, accept, b, votes};
+use super::cluster::{Actions, Cluster, i, ms, n};
+use super::solo::{Peers, Solo, accept, b, votes};
 
 /// Returns a follower that has forwarded one proposal, with its start and the ticket as sent.
 fn forwarded(command: &str) -> (Solo, Ticket, u64, Ticket) {
@@ -90,7 +90,7 @@ fn equal_bytes_of_another_ballot_are_unknown() {
     solo.say(2, b(90, 2), accept(votes(1, b(90, 2), &["x"]), 1, 1));
     solo.settle();
     assert_eq!(solo.handed(), ["x"]);
-    assert_eq!(outcome(&solo.events, ticket), "unknown");
+    assert_eq!(solo.outcome(ticket), "unknown");
 }
 
 /// Other bytes displace the proposal, and so does the blank that fills a gap.
@@ -102,7 +102,7 @@ fn other_bytes_of_another_ballot_displace() {
         solo.settle();
         solo.say(2, b(90, 2), accept(votes(1, b(90, 2), &[other]), 1, 1));
         solo.settle();
-        assert_eq!(outcome(&solo.events, ticket), "displaced");
+        assert_eq!(solo.outcome(ticket), "displaced");
     }
 }
 
@@ -145,12 +145,12 @@ fn a_proposal_in_a_slot_that_nobody_fills_becomes_unknown() {
         solo.wait(ms(50));
         solo.say(2, b(90, 2), accept(votes(1, b(90, 2), &[]), 0, 1));
     }
-    assert_eq!(outcome(&solo.events, ticket), "");
+    assert_eq!(solo.outcome(ticket), "");
     solo.wait(ms(100));
-    assert_eq!(outcome(&solo.events, ticket), "unknown");
+    assert_eq!(solo.outcome(ticket), "unknown");
     solo.say(2, b(90, 2), accept(votes(1, b(90, 2), &["y"]), 1, 1));
     solo.settle();
-    assert_eq!(outcome(&solo.events, ticket), "unknown", "once");
+    assert_eq!(solo.outcome(ticket), "unknown", "once");
 }
 
 /// A snapshot that covers the slot does not show which entry was chosen there.
@@ -194,7 +194,7 @@ fn a_forwarded_proposal_is_settled_by_its_slot() {
     );
     solo.say(2, ballot, accept(votes(2, ballot, &["x"]), 2, 1));
     solo.settle();
-    assert_eq!(outcome(&solo.events, ticket), "committed i2");
+    assert_eq!(solo.outcome(ticket), "committed i2");
 
     let (mut solo, ticket, life, first) = forwarded("x");
     solo.say(
@@ -204,7 +204,7 @@ fn a_forwarded_proposal_is_settled_by_its_slot() {
     );
     solo.say(3, b(4, 3), accept(votes(2, b(4, 3), &["y"]), 2, 2));
     solo.settle();
-    let what = outcome(&solo.events, ticket);
+    let what = solo.outcome(ticket);
     assert_eq!(what, "unknown", "its bytes are not known here: {what}");
 
     // The answer arrives after the entry.
@@ -216,7 +216,7 @@ fn a_forwarded_proposal_is_settled_by_its_slot() {
         ballot,
         proposed(life, first, 1, ForwardOutcome::Accepted(i(2))),
     );
-    assert_eq!(outcome(&solo.events, ticket), "unknown");
+    assert_eq!(solo.outcome(ticket), "unknown");
 }
 
 #[test]
@@ -240,7 +240,7 @@ fn a_leaders_refusal_names_value_and_limit() {
             b(2, 2),
             proposed(life, first, 1, ForwardOutcome::Refused(denial)),
         );
-        let what = outcome(&solo.events, ticket);
+        let what = solo.outcome(ticket);
         assert!(
             what == text || denial == busy && what.ends_with("limit of 9"),
             "{what}"
@@ -252,32 +252,24 @@ fn a_leaders_refusal_names_value_and_limit() {
 fn what_was_forwarded_ends_with_the_leader() {
     let (mut solo, ticket, ..) = forwarded("x");
     solo.say(3, b(4, 3), accept(votes(2, b(4, 3), &[]), 1, 2));
-    assert_eq!(
-        outcome(&solo.events, ticket),
-        "unknown",
-        "it may have happened"
-    );
+    assert_eq!(solo.outcome(ticket), "unknown", "it may have happened");
 
     let (mut solo, ticket, ..) = forwarded("x");
     synod_core::Machine::link(
-        &mut solo.log,
+        &mut solo.machine,
         solo.now,
         n(2),
         synod_core::machine::Link::Down,
     );
     solo.pump();
-    assert_eq!(outcome(&solo.events, ticket), "unknown");
+    assert_eq!(solo.outcome(ticket), "unknown");
 
     let (mut solo, ticket, ..) = forwarded("x");
     for _ in 0..25 {
         solo.say(2, b(2, 2), accept(votes(2, b(2, 2), &[]), 1, 1));
         solo.wait(ms(100));
     }
-    assert_eq!(
-        outcome(&solo.events, ticket),
-        "unknown",
-        "no answer in two seconds"
-    );
+    assert_eq!(solo.outcome(ticket), "unknown", "no answer in two seconds");
 }
 
 #[test]
@@ -295,9 +287,9 @@ fn answers_to_others_settle_nothing() {
         proposed(life, Ticket(first.0 + 1), 1, ForwardOutcome::Unknown),
     );
     solo.say(2, ballot, proposed(life, first, 7, ForwardOutcome::Unknown));
-    assert_eq!(outcome(&solo.events, ticket), "");
+    assert_eq!(solo.outcome(ticket), "");
     solo.say(2, ballot, proposed(life, first, 1, ForwardOutcome::Unknown));
-    assert_eq!(outcome(&solo.events, ticket), "unknown");
+    assert_eq!(solo.outcome(ticket), "unknown");
 }
 
 /// A repeated message makes one entry.
@@ -415,5 +407,5 @@ fn what_is_committed_survives_all() {
             .collect();
         assert_eq!(cluster.commands(id), expected, "{id}");
     }
-    assert!(cluster.log(leader).describe(i(11)).is_some());
+    assert!(cluster.machine(leader).describe(i(11)).is_some());
 }
