@@ -13,16 +13,18 @@ use synod_core::machine::{
 use synod_core::{Instant, Machine, NodeId};
 use synod_sim::linear::{Register, RegisterOp, RegisterRet};
 use synod_sim::{
-    Campaign, Clients, Keyed, Latest, Service, Settled, ShrinkBudget, Simulation, Start,
-    SystemUnderTest, Workload,
+    Campaign, Clients, Keyed, Latest, Service, Settled, Simulation, Start, SystemUnderTest,
+    Workload,
 };
+use synod_testkit::cases;
 
 const RETRY: Duration = Duration::from_millis(100);
 /// The most concurrent operations of a node.
 const MOST: usize = 8;
 
 #[derive(Clone, Copy, PartialEq, Debug)]
-enum Bug {
+#[allow(dead_code, reason = "the program `long` plants them")]
+pub(crate) enum Bug {
     MajorityMinusOne,
     AckBeforeSync,
     NoWriteBack,
@@ -32,13 +34,13 @@ enum Bug {
 
 /// The value of a key with its timestamp. The highest timestamp wins.
 #[derive(Clone, Copy, PartialEq, PartialOrd, Debug, Default)]
-struct Value {
+pub(crate) struct Value {
     mark: (u64, u64),
     value: u64,
 }
 
 #[derive(Clone, PartialEq, Debug)]
-struct Put(u64, Value);
+pub(crate) struct Put(u64, Value);
 
 impl Keyed for Put {
     type Key = u64;
@@ -49,7 +51,7 @@ impl Keyed for Put {
 }
 
 #[derive(Clone, PartialEq, Debug)]
-enum Message {
+pub(crate) enum Message {
     Ask(Ticket, u64),
     Tell(Ticket, Value),
     Store(Ticket, u64, Value),
@@ -67,7 +69,7 @@ struct Op {
     heard: BTreeSet<NodeId>,
 }
 
-struct Abd {
+pub(crate) struct Abd {
     id: NodeId,
     others: Vec<NodeId>,
     seed: u64,
@@ -287,7 +289,7 @@ impl Machine for Abd {
 }
 
 #[derive(Clone, Copy)]
-struct OnAbd(Option<Bug>);
+pub(crate) struct OnAbd(Option<Bug>);
 
 impl SystemUnderTest for OnAbd {
     type Machine = Abd;
@@ -298,7 +300,7 @@ impl SystemUnderTest for OnAbd {
     }
 }
 
-struct Registers;
+pub(crate) struct Registers;
 
 impl Service<OnAbd> for Registers {
     type Model = Register<u64, u64>;
@@ -335,13 +337,13 @@ impl Service<OnAbd> for Registers {
     }
 }
 
-fn simulation(bug: Option<Bug>) -> Simulation<OnAbd, Clients<Registers>> {
+pub(crate) fn simulation(bug: Option<Bug>) -> Simulation<OnAbd, Clients<Registers>> {
     Simulation::new(OnAbd(bug), Clients(Registers))
 }
 
 #[test]
 fn no_seed_breaks_registers() {
-    let summary = Campaign::from_env("registers", 300).run(&simulation(None));
+    let summary = Campaign::from_env("registers", cases!(3, 300)).run(&simulation(None));
     println!("{summary}");
     assert!(summary.failure.is_none(), "see above");
     // A single repeated seed need not reach all rare events.
@@ -359,43 +361,4 @@ fn no_seed_breaks_registers() {
         ]);
         assert!(missed.is_empty(), "the simulator is blind: {missed:#?}");
     }
-}
-
-#[test]
-fn each_bug_planted_in_registers_is_found() {
-    for bug in [
-        Bug::MajorityMinusOne,
-        Bug::AckBeforeSync,
-        Bug::NoWriteBack,
-        Bug::MarkUsedTwice,
-    ] {
-        let campaign = Campaign::new("registers", 300).shrink(None);
-        let summary = campaign.run(&simulation(Some(bug)));
-        let (place, failure, _) = summary.failure.expect("it is found");
-        println!("{bug:?}: seed {}, {}", place + 1, failure.breach.rule);
-        assert_eq!(failure.breach.rule, "histories are linearizable");
-    }
-}
-
-#[test]
-fn a_seed_of_registers_repeats_itself_and_a_failure_becomes_small() {
-    let report = simulation(None).twice(1).expect("the runs are the same");
-    assert!(report.operations > 100);
-
-    let simulation = simulation(Some(Bug::MajorityMinusOne));
-    let found = Campaign::new("registers", 300).shrink(None);
-    let (_, failure, _) = found.run(&simulation).failure.expect("it is found");
-    let seed = failure.plan.seed;
-    let effort = ShrinkBudget {
-        runs: 300,
-        time: Duration::from_secs(60),
-    };
-    let shrunk = simulation.shrink(seed, effort).expect("the seed fails");
-    let (faults, asked) = shrunk.left();
-    println!("{faults}, {asked} of {:?}", shrunk.before);
-    assert!((faults + asked) * 4 <= shrunk.before.0 + shrunk.before.1);
-    let again = simulation.replay(seed, &shrunk.schedule, 60);
-    let again = again.expect_err("what is left still breaks it");
-    assert_eq!(again.breach.rule, failure.breach.rule);
-    assert!(again.trace.to_string().contains("BROKEN"));
 }

@@ -1,19 +1,11 @@
-//! Tests of the simulator: it must repeat its runs, and detect incorrect state machines.
+//! The simulator must repeat its runs.
 
-use core::sync::atomic::{AtomicU64, Ordering};
-
-use bytes::Bytes;
-use synod_core::machine::Rng;
 use synod_core::replicated_log::MemoryLog;
-use synod_core::{Chunks, LogIndex, StateMachine, StateMachineError};
 use synod_raft::{Config, Raft};
-use synod_sim::linear::{KvMap, KvOp, KvRet};
-use synod_sim::{
-    Application, Campaign, Kv, KvStore, LogUnderTest, Request, Simulation, Start, Summary,
-    SystemUnderTest, Workload,
-};
+use synod_sim::{Campaign, Kv, LogUnderTest, Simulation, Start, SystemUnderTest};
+use synod_testkit::cases;
 
-struct OnRaft;
+pub(crate) struct OnRaft;
 
 impl SystemUnderTest for OnRaft {
     type Machine = Raft;
@@ -32,121 +24,17 @@ impl SystemUnderTest for OnRaft {
 
 impl LogUnderTest for OnRaft {}
 
-/// The error of a state machine.
-#[derive(Clone, Copy, PartialEq)]
-enum Wrong {
-    /// The snapshot is empty.
-    Forgets,
-    /// The answers differ between nodes.
-    Guesses,
-    /// The answers to queries come from an older state.
-    Lags,
-}
-
-static GUESS: AtomicU64 = AtomicU64::new(0);
-
-struct BadStore {
-    store: KvStore,
-    before: KvStore,
-    wrong: Wrong,
-}
-
-impl StateMachine for BadStore {
-    fn apply(&mut self, index: LogIndex, command: &Bytes) -> Bytes {
-        self.before = self.store.clone();
-        let response = self.store.apply(index, command);
-        if self.wrong == Wrong::Guesses && response.len() == 1 {
-            let guess = GUESS.fetch_add(1, Ordering::Relaxed) % 2;
-            return Bytes::from(vec![guess as u8]);
-        }
-        response
-    }
-
-    fn query(&self, query: &Bytes) -> Bytes {
-        match self.wrong {
-            Wrong::Lags => self.before.query(query),
-            _ => self.store.query(query),
-        }
-    }
-
-    fn snapshot(&self) -> Result<Chunks, StateMachineError> {
-        match self.wrong {
-            Wrong::Forgets => Ok(Bytes::new().into()),
-            _ => self.store.snapshot(),
-        }
-    }
-
-    fn restore(&mut self, snapshot: Chunks) -> Result<(), StateMachineError> {
-        self.store.restore(snapshot)
-    }
-}
-
-struct Bad(Wrong);
-
-impl Application for Bad {
-    type Machine = BadStore;
-    type Model = KvMap;
-
-    fn machine(&self) -> BadStore {
-        BadStore {
-            store: KvStore::default(),
-            before: KvStore::default(),
-            wrong: self.0,
-        }
-    }
-
-    fn model(&self) -> KvMap {
-        KvMap
-    }
-
-    fn draw(&self, rng: &mut Rng, work: &Workload, unique: u64) -> KvOp {
-        Kv.draw(rng, work, unique)
-    }
-
-    fn request(&self, op: &KvOp) -> Request {
-        Kv.request(op)
-    }
-
-    fn answer(&self, op: &KvOp, response: &Bytes) -> KvRet {
-        Kv.answer(op, response)
-    }
-}
-
-fn found(wrong: Wrong) -> &'static str {
-    let campaign = Campaign::new("bad", 50).shrink(None);
-    let summary: Summary = campaign.run(&Simulation::new(OnRaft, Bad(wrong)));
-    let (_, failure, _) = summary.failure.expect("it is found");
-    failure.breach.rule
-}
-
-#[test]
-fn a_snapshot_that_forgets_is_found() {
-    let rule = found(Wrong::Forgets);
-    assert!(rule.starts_with("all state machines"), "{rule}");
-}
-
-#[test]
-fn a_state_machine_that_is_not_deterministic_is_found() {
-    assert_eq!(found(Wrong::Guesses), "all state machines answer alike");
-}
-
-#[test]
-fn stale_answers_are_found() {
-    assert_eq!(found(Wrong::Lags), "histories are linearizable");
-}
-
 #[test]
 fn a_seed_repeats_itself_and_a_trace_changes_nothing() {
     let simulation = Simulation::new(OnRaft, Kv);
-    for seed in 0..3 {
+    let mut hashes = Vec::new();
+    for seed in 0..cases!(1, 3) {
         let report = simulation.run(seed).unwrap();
         assert_eq!(report, simulation.traced(seed, 10).unwrap());
         assert!(report.events > 1_000 && report.committed > 0);
+        assert!(!hashes.contains(&report.hash), "seed {seed}");
+        hashes.push(report.hash);
     }
-    assert_ne!(
-        simulation.run(1).unwrap().hash,
-        simulation.run(2).unwrap().hash
-    );
 }
 
 #[test]

@@ -5,34 +5,22 @@ extern crate alloc;
 use alloc::collections::BTreeMap;
 use core::iter::Peekable;
 use core::str::Chars;
+use std::sync::LazyLock;
 
-use synod_core::replicated_log::MemoryLog;
-use synod_raft::{Config, Raft};
 use synod_sim::trace::{SHIVIZ_PARSER, Trace, What};
-use synod_sim::{Kv, LogUnderTest, Schedule, Simulation, Start, SystemUnderTest};
+use synod_sim::{Kv, Schedule, Simulation};
 
-struct OnRaft;
-
-impl SystemUnderTest for OnRaft {
-    type Machine = Raft;
-    type Disk = MemoryLog;
-
-    fn start(&self, start: Start<'_>) -> Raft {
-        let voters = start.voters.iter().copied();
-        let config = Config::builder(start.id)
-            .voters(voters)
-            .seed(start.seed)
-            .identities(synod_core::replication::IdentitySource::Seed);
-        let config = config.build().expect("these settings are valid");
-        Raft::new(config, start.restored, start.now).expect("the disk is readable")
-    }
-}
-
-impl LogUnderTest for OnRaft {}
+use crate::cluster::OnRaft;
 
 fn trace() -> Trace {
+    static TRACE: LazyLock<Trace> = LazyLock::new(find_trace);
+    TRACE.clone()
+}
+
+fn find_trace() -> Trace {
     let simulation = Simulation::new(OnRaft, Kv);
-    let mut seeds = (0..).map(|seed| simulation.watch(seed, &Schedule::all(), 3_000));
+    // The search begins at the first such seed, because a run takes a second.
+    let mut seeds = (3..).map(|seed| simulation.watch(seed, &Schedule::all(), 3_000));
     let telling = |trace: &Trace| {
         let crash = |step: &synod_sim::trace::Step| step.what == What::Crash;
         trace.nodes.len() >= 3 && trace.steps.iter().any(crash)

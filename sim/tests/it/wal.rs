@@ -141,7 +141,7 @@ impl LogUnderTest for OnWal {}
 
 #[test]
 fn the_write_ahead_log_keeps_what_it_promises() {
-    let campaign = Campaign::from_env("write-ahead", 30);
+    let campaign = Campaign::from_env("write-ahead", synod_testkit::cases!(1, 30));
     let summary = campaign.run(&Simulation::new(OnWal, Kv));
     println!("{summary}");
     assert!(summary.failure.is_none(), "see above");

@@ -1,21 +1,15 @@
 //! Lost disks, older copies of disks, and nodes of different clusters under one address list, for
 //! every replicated log. A node may take part only with the storage on which it made its promises.
-#![allow(
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    clippy::unwrap_used,
-    reason = "tests have std, and may panic"
-)]
+#![allow(clippy::std_instead_of_alloc, reason = "tests have std")]
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod cluster;
 
-use synod_core::Role;
 use synod_core::replicated_log::MemoryLog;
-use synod_paxos::log::MultiPaxos;
-use synod_raft::Raft;
-use synod_zab::Zab;
+use synod_core::{Change, ReplicatedLog, Role};
+use synod_testkit::cluster::{Log, n};
 
-use crate::cluster::{Cluster, Log, n};
+use self::cluster::{Cluster, MultiPaxos, Open, Raft, Zab};
 
 /// Defines a test for each log and each schedule.
 macro_rules! stories {
@@ -48,7 +42,7 @@ stories! {
 
 /// Returns a cluster with its leader and the two other nodes.
 fn formed<L: Log>(seed: u64) -> (Cluster<L>, [u64; 3]) {
-    let mut cluster = Cluster::new(3, seed);
+    let mut cluster = Cluster::new(3, 3, seed);
     let a = cluster.elect();
     cluster.run(500);
     let others = [a % 3 + 1, (a + 1) % 3 + 1];
@@ -83,7 +77,7 @@ fn followers_know_each_other_s_disks<L: Log>() {
 /// Nodes 4 and 5 have missed the founding, and meet only node 1, while there is no leader. Then node 1 returns with the
 /// disk that `replace` makes of an older copy. With its vote, the three would be a quorum without the write.
 fn late_founders_refuse<L: Log>(replace: fn(MemoryLog) -> MemoryLog) {
-    let mut cluster = Cluster::<L>::partly_started(3, 5, 1);
+    let mut cluster = Cluster::<L>::new(3, 5, 1);
     cluster.elect();
     cluster.run(500);
     cluster.crash(1);
@@ -230,7 +224,7 @@ fn clusters_that_are_mixed_up_go_on_by_themselves<L: Log>() {
 /// A node of an old cluster runs at an address that a new cluster uses for a node with the same id.
 fn one_peer_stops_no_healthy_node<L: Log>() {
     let (mut old, [_, b, _]) = formed::<L>(9);
-    let mut new = Cluster::<L>::new(0, 10);
+    let mut new = Cluster::<L>::new(0, 3, 10);
     let others: Vec<u64> = (1..=3).filter(|id| *id != b).collect();
     new.start(others[0], MemoryLog::new());
     new.adopt(b, old.take(b));
@@ -243,7 +237,7 @@ fn one_peer_stops_no_healthy_node<L: Log>() {
 /// the cluster without it, and admit the correct node once the address is corrected.
 fn a_new_cluster_does_not_take_over_an_old_key<L: Log>() {
     let (mut old, [_, b, _]) = formed::<L>(12);
-    let mut new = Cluster::<L>::new(0, 13);
+    let mut new = Cluster::<L>::new(0, 3, 13);
     new.adopt(b, old.take(b));
     let others = (1..=3).filter(|id| *id != b);
     others.for_each(|id| new.start(id, MemoryLog::new()));
@@ -258,14 +252,16 @@ fn a_new_cluster_does_not_take_over_an_old_key<L: Log>() {
 
 /// If a node could restart with a longer list of voters, it would continue its own cluster while
 /// the new nodes found another.
-fn a_restart_does_not_change_who_votes<L: Log>() {
-    let mut cluster = Cluster::<L>::new(1, 11);
+fn a_restart_does_not_change_who_votes<L: Open>() {
+    let mut cluster = Cluster::<L>::new(1, 1, 11);
     let alone = cluster.elect();
     cluster.write(alone);
     cluster.crash(1);
     let image = cluster.image(1);
-    let opened =
-        |voters: &[u64]| L::open(n(1), voters, 12, image.restored(usize::MAX), cluster.now);
+    let opened = |voters: &[u64]| {
+        let voters = voters.iter().copied().map(n).collect();
+        L::open(n(1), voters, 12, image.restored(usize::MAX), cluster.0.now)
+    };
     assert!(opened(&[1]).is_ok_and(|log| log.status().role != Role::Stopped));
     assert!(opened(&[]).is_ok());
     let Err(error) = opened(&[1, 2, 3]) else {
@@ -279,8 +275,9 @@ fn a_restart_does_not_change_who_votes<L: Log>() {
 
 /// Returns a new cluster of the node `fresh`, which has a link to the node `foreign` of `old`.
 fn linked_to_old<L: Log>(mut old: Cluster<L>, foreign: u64, fresh: u64) -> Cluster<L> {
-    let mut new = Cluster::new(0, 14);
-    (new.now, new.hung) = (old.now, old.hung);
+    let mut new = Cluster::new(0, 3, 14);
+    new.0.now = old.0.now;
+    new.0.stuck.clone_from(&old.0.stuck);
     new.start(fresh, MemoryLog::new());
     new.adopt(foreign, old.take(foreign));
     new
@@ -291,7 +288,7 @@ fn linked_to_old<L: Log>(mut old: Cluster<L>, foreign: u64, fresh: u64) -> Clust
 fn correct_the_address<L: Log>(mut new: Cluster<L>, foreign: u64, fresh: u64) {
     new.run(2_000);
     new.crash(foreign);
-    new.hung = None;
+    new.0.stuck.clear();
     new.start(foreign, MemoryLog::new());
     assert!(!new.told(fresh, "Amnesia"), "the correct node is refused");
     let third = 6 - foreign - fresh;
@@ -307,8 +304,8 @@ fn correct_the_address<L: Log>(mut new: Cluster<L>, foreign: u64, fresh: u64) {
 /// The leader of an old cluster gets a link to a voter of a new one during a write.
 fn a_busy_leader_introduces_itself_first<L: Log>() {
     let (mut old, [a, b, _]) = formed::<L>(15);
-    old.hung = Some(a);
-    old.propose(a);
+    old.0.stuck.push(n(a));
+    old.0.propose(a, "written").unwrap();
     old.run(1);
     correct_the_address(linked_to_old(old, a, b), a, b);
 }
@@ -327,7 +324,7 @@ fn with_a_stray_leader<L: Log>(has_key: bool) {
     let elected = |id| Some((id, Cluster::<L>::led_without_key(id)?));
     let (stray, mut new) = (1..=2).find_map(elected).unwrap();
 
-    let mut old = Cluster::<L>::new(0, 20);
+    let mut old = Cluster::<L>::new(0, 3, 20);
     let others = [stray % 3 + 1, (stray + 1) % 3 + 1];
     for id in others {
         old.start(id, MemoryLog::new());
@@ -336,7 +333,11 @@ fn with_a_stray_leader<L: Log>(has_key: bool) {
         let leader = old.elect();
         old.write(leader);
     }
+    // Its last write hangs for a time, and then completes.
+    old.0.stuck.push(n(stray));
     old.adopt(stray, new.take(stray));
+    old.run(2_000);
+    old.0.free(stray);
     old.run(2_000);
     for id in others {
         assert_eq!(old.stopped(id), None);
@@ -354,12 +355,12 @@ fn with_a_stray_leader<L: Log>(has_key: bool) {
 fn a_restarted_node_introduces_itself_first<L: Log>() {
     let (mut old, [a, b, c]) = formed::<L>(16);
     old.crash(a);
-    old.hung = Some(a);
+    old.0.stuck.push(n(a));
     old.restart(a);
     old.crash(c);
     old.restart(c);
     let mut new = linked_to_old(old, a, b);
-    new.end_write(a);
+    new.0.sync(a);
     correct_the_address(new, a, b);
 }
 
@@ -368,12 +369,12 @@ fn a_start_is_not_announced_before_it_is_durable<L: Log>() {
     let (mut cluster, [a, b, _]) = formed::<L>(17);
     cluster.write(a);
     cluster.run(11_000);
-    cluster.hung = Some(b);
+    cluster.0.stuck.push(n(b));
     cluster.write(a);
     let server = cluster.take(b);
     cluster.adopt(b, server);
     cluster.crash(b);
-    cluster.hung = None;
+    cluster.0.stuck.clear();
     cluster.restart(b);
     cluster.run(1_000);
     assert_eq!(cluster.stopped(b), None);
@@ -383,7 +384,9 @@ fn a_start_is_not_announced_before_it_is_durable<L: Log>() {
 /// Returns the cluster and the index of the write.
 fn with_a_restored_learner<L: Log>() -> (Cluster<L>, u64) {
     let (mut cluster, [a, ..]) = formed::<L>(18);
-    cluster.add_learner(a, 4);
+    cluster.start(4, MemoryLog::new());
+    cluster.0.reconfigure(a, Change::AddLearner(n(4))).unwrap();
+    cluster.run(1_000);
     cluster.crash(4);
     let copy = cluster.image(4);
     cluster.restart(4);
