@@ -588,6 +588,8 @@ impl Model {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(crate::CASES))]
+
     #[test]
     fn entries_come_in_order_and_reads_end_once(ops in vec(op(), 0..120)) {
         let (mut queue, mut model) = (ApplyQueue::new(LogIndex::START), Model::default());

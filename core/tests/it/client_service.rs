@@ -350,6 +350,8 @@ impl World {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(crate::CASES))]
+
     #[test]
     fn results_match_the_applied_commands(seed in any::<u64>(), clients in 1..6_u64) {
         let mut world = World::new(seed, MANY, clients);

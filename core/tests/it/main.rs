@@ -29,3 +29,6 @@ mod session;
 mod session_limits;
 mod session_order;
 mod strategies;
+
+/// The number of cases of the slower properties. The program `long` runs more.
+const CASES: u32 = 48;

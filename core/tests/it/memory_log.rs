@@ -177,6 +177,8 @@ fn flat(runs: &[Entries]) -> Vec<(u64, Stamp, Entry)> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(crate::CASES))]
+
     #[test]
     fn entries_match_those_in_a_map(
         ops in vec(op(), 0..60),

@@ -160,6 +160,8 @@ impl Model {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(crate::CASES))]
+
     #[test]
     fn no_output_precedes_the_write_that_it_depends_on(depth in 1..4_u64, ops in vec(op(), 0..80)) {
         let mut outbox = Box::new(depth);

@@ -240,6 +240,8 @@ impl History {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(crate::CASES))]
+
     #[test]
     fn nothing_is_applied_twice(seed in any::<u64>()) {
         if let Err(what) = History::new(seed, None).run(200) {
