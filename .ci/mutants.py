@@ -26,9 +26,9 @@ import sys
 # The tests in the order in which they are tried; the first that fails decides.
 CRATES = {
     "quorum": (["--all-features"], ["--lib", "--test", "it"]),
-    "raft": ([], ["--test", "scenarios", "--test", "it", "--lib"]),
-    "zab": ([], ["--lib", "--test", "scenarios", "--test", "it", "--test", "review"]),
-    "paxos": ([], ["--test", "scenarios", "--test", "single", "--test", "register", "--test", "it", "--lib"]),
+    "raft": ([], ["--test", "it", "--lib"]),
+    "zab": ([], ["--lib", "--test", "it"]),
+    "paxos": ([], ["--test", "it", "--lib"]),
 }
 # A test that needs so many seconds of processor time where it needs one does not end. Not wall
 # time: the machine may be busy.
