@@ -307,7 +307,10 @@ impl Quorum {
 
 fn rule(gates: Vec<Gate>) -> Rule {
     match &*gates {
-        [only] if let Some(count) = only.as_count() => Rule::Count(count),
+        [only] => match only.as_count() {
+            Some(count) => Rule::Count(count),
+            None => Rule::Gates(gates.into()),
+        },
         [old, new, both] if both.need == 2 && both.gates.len() == 2 && both.len() == 2 => {
             match (old.as_count(), new.as_count()) {
                 (Some(old), Some(new)) if both.weights.is_empty() => Rule::Joint(old, new),

@@ -5,13 +5,13 @@ use toml::Value;
 use crate::Tree;
 
 /// What no member says for itself.
-const INHERITED: &[&str] = &["version", "edition", "rust-version", "license"];
+const INHERITED: &[&str] = &["version", "edition", "license"];
 
 fn is_workspace(value: Option<&Value>) -> bool {
     value.and_then(|value| value.get("workspace")?.as_bool()) == Some(true)
 }
 
-/// One version, one edition, one toolchain, one licence, one set of lints.
+/// One version, one edition, one licence, one set of lints.
 pub(crate) fn inherited(tree: &Tree) -> Vec<String> {
     let mut complaints = Vec::new();
     for package in tree.members() {

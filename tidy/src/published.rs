@@ -72,7 +72,7 @@ pub(crate) fn metadata(tree: &Tree) -> Vec<String> {
         if description.is_none_or(|text| text.is_empty() || text.ends_with('.')) {
             complain("the description is missing or ends in a full stop".into());
         }
-        for key in ["authors", "readme"] {
+        for key in ["authors", "readme", "rust-version"] {
             if package.field(key).is_none() {
                 complain(format!("`{key}` is missing"));
             }

@@ -271,12 +271,12 @@ impl ApplyPipeline {
             match log.chunk_at(want.first) {
                 Some(run) if want.covers(run) => self.deliver_run(run, outbox, &mut unwrap),
                 Some(run) => {
-                    core::hint::cold_path();
+                    crate::machine::cold_path();
                     let part = want.cut(run.after(want.first.previous()));
                     self.deliver_run(&part, outbox, &mut unwrap);
                 }
                 None => {
-                    core::hint::cold_path();
+                    crate::machine::cold_path();
                     let load = LogLoad::Entries {
                         after: want.first.previous(),
                         through: stored,

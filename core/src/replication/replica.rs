@@ -221,7 +221,7 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
     #[inline]
     pub fn write_ended(&mut self, write: WriteId) {
         while let Some(envelope) = self.introductions.pop() {
-            core::hint::cold_path();
+            crate::machine::cold_path();
             // Safe while later writes run: the introduction names the identity in the first write.
             self.outbox.send_now(envelope);
         }

@@ -195,7 +195,7 @@ impl Peer {
             self.in_flight.pop_front();
         }
         if !acked.beyond().is_empty() {
-            core::hint::cold_path();
+            synod_core::machine::cold_path();
             self.in_flight.retain(|flight| {
                 let there = flight.has_come(acked);
                 gone += if there { flight.bytes } else { 0 };

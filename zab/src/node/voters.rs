@@ -141,7 +141,7 @@ impl Node {
         let Some(since) = under_way.filter(|since| *since <= commit) else {
             return false;
         };
-        core::hint::cold_path();
+        synod_core::machine::cold_path();
         // Stored: after a restart of all nodes, they would otherwise ask the old voters forever.
         self.settled = since;
         self.write_state();

@@ -24,7 +24,7 @@ pub fn drain_replica<T: ReplicatedLog, C, N, L>(
                     sink.event(machine, event);
                 }
                 OutputKind::Load => {
-                    core::hint::cold_path();
+                    crate::machine::cold_path();
                     let (id, load) = ready.take_load();
                     sink.load(machine, id, load);
                 }

@@ -36,7 +36,7 @@ impl MultiPaxos {
             }
             return counts;
         }
-        core::hint::cold_path();
+        synod_core::machine::cold_path();
         let audience = Audience::of(&message.body);
         if there > here {
             self.on_later_epoch(from, there);

@@ -100,27 +100,25 @@ pub(super) fn resend(node: &mut Node, role: &mut Role) {
         .fast
         .take_late_offers(node.replica.now, round, node.chosen());
     let stamp = node.promised.as_fast().stamp();
-    match (role, node.replica.leader) {
-        (Role::Leader(_) | Role::Follower(_), Some(_))
-            if let Some(open) = node.fast.first_open() =>
-        {
+    match (role, node.replica.leader, node.fast.first_open()) {
+        (Role::Leader(_) | Role::Follower(_), Some(_), Some(open)) => {
             late.retain(|(at, _)| *at >= open);
             for entries in runs(stamp, late, node.replica.limits.message_bytes) {
                 offer(node, &entries);
             }
         }
-        (Role::Leader(leader), _) => {
+        (Role::Leader(leader), ..) => {
             for (at, entry) in late {
                 leader.fill_with(node, at, &entry);
             }
         }
-        (Role::Follower(_), Some(leader)) => {
+        (Role::Follower(_), Some(leader), None) => {
             for entries in runs(stamp, late, node.replica.limits.message_bytes) {
                 // Safe before any write: an offer promises nothing.
                 node.send_now(leader, Body::Offer(entries));
             }
         }
-        (Role::Follower(_) | Role::Candidate(_), _) => {}
+        (Role::Follower(_) | Role::Candidate(_), ..) => {}
     }
 }
 
