@@ -4,7 +4,7 @@ use crate::Tree;
 
 /// What a newcomer types.
 const COMMANDS: [&str; 2] = [
-    "cargo run --release -p synod-kv -- demo",
+    "cargo run -p synod-kv -- demo",
     "cargo test --workspace",
 ];
 

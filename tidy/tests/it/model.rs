@@ -26,7 +26,7 @@ authors.workspace = true
 const README: &str = "# synod
 
 ```sh
-cargo run --release -p synod-kv -- demo
+cargo run -p synod-kv -- demo
 ```
 
 ```sh

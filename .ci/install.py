@@ -1,0 +1,56 @@
+#!/usr/bin/env python3
+"""Types the install lines of each page into an empty crate, and compiles the page's program there.
+
+    python3 .ci/install.py DIRECTORY PAGE...
+
+`SYNOD` is the git URL of this checkout, so the lines install its last commit.
+"""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent
+
+# The guide has no whole program. Its first blocks are items, and its last ones wait for a signal.
+GUIDE_MAIN = "#[tokio::main] async fn main() { _ = tokio::signal::ctrl_c().await; }"
+
+
+def blocks(page: Path, language: str) -> list[str]:
+    return re.findall(rf"^```{language}[^\n]*\n(.*?)^```", page.read_text(), re.MULTILINE | re.DOTALL)
+
+
+def program(page: Path) -> str:
+    code = blocks(page, "rust")
+    return "".join([*code[:2], GUIDE_MAIN]) if page.name == "guide.md" else code[0]
+
+
+def installs(page: Path, crate: Path) -> bool:
+    lines = next(block for block in blocks(page, "sh") if block.startswith("cargo add"))
+    subprocess.run(["cargo", "new", "--quiet", "--vcs=none", "--name=trial", crate], check=True)
+    # The tested versions of other crates, so that a release elsewhere does not decide this check.
+    shutil.copy(ROOT / "Cargo.lock", crate)
+    (crate / "src/main.rs").write_text(program(page))
+    typed = subprocess.run(
+        ["sh", "-ec", f"{lines}\ncargo check"],
+        cwd=crate,
+        env={**os.environ, "SYNOD": ROOT.as_uri()},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        check=False,
+    )
+    print(f"ok: {page}" if typed.returncode == 0 else f"failed: {page}\n{typed.stdout}", flush=True)
+    return typed.returncode == 0
+
+
+def main(directory: str, *pages: str) -> int:
+    results = [installs(Path(page), Path(directory, str(at))) for at, page in enumerate(pages)]
+    return 0 if results and all(results) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
