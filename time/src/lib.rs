@@ -32,4 +32,4 @@ pub use clock::{Clock, TimeSource};
 pub use instant::Instant;
 #[cfg(feature = "std")]
 pub use system::SystemClock;
-pub use timeout::{TimedOut, timeout};
+pub use timeout::{TimedOut, timeout, timeout_at};

@@ -5,7 +5,7 @@ use core::pin::pin;
 use core::task::Poll;
 use core::time::Duration;
 
-use crate::Clock;
+use crate::{Clock, Instant};
 
 /// Returns the output of `work`, or drops the work after `limit`, counted from the first poll.
 ///
@@ -33,21 +33,31 @@ pub async fn timeout<F: Future>(
     limit: Duration,
     work: F,
 ) -> Result<F::Output, TimedOut> {
-    let deadline = clock.now() + limit;
+    let output = timeout_at(clock, clock.now() + limit, work).await;
+    output.ok_or(TimedOut(limit))
+}
+
+/// Runs `work` as [`timeout`] does, and returns `None` at `deadline`. Use it for the end of a lease:
+/// a pause of the process between two readings of the clock would prolong a relative limit.
+pub async fn timeout_at<F: Future>(
+    clock: &(impl Clock + ?Sized),
+    deadline: Instant,
+    work: F,
+) -> Option<F::Output> {
     let mut work = pin!(work);
     // Work that is ready at once needs no timer.
     let mut timer = None;
     poll_fn(|context| {
         if let Poll::Ready(output) = work.as_mut().poll(context) {
-            return Poll::Ready(Ok(output));
+            return Poll::Ready(Some(output));
         }
         // The timer alone is not enough: in tokio it stays pending whenever busy work has used up
         // the budget of the task (`the_limit_ends_work_that_is_always_busy`).
         if clock.now() >= deadline {
-            return Poll::Ready(Err(TimedOut(limit)));
+            return Poll::Ready(None);
         }
         let timer = timer.get_or_insert_with(|| clock.sleep_until(deadline));
-        timer.as_mut().poll(context).map(|()| Err(TimedOut(limit)))
+        timer.as_mut().poll(context).map(|()| None)
     })
     .await
 }

@@ -16,7 +16,7 @@ use futures::channel::{mpsc, oneshot};
 use futures::future::{BoxFuture, Either, FutureExt as _, join_all, join3, select};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use synod_core::Machine as _;
-use synod_time::{Instant, timeout};
+use synod_time::{Instant, timeout_at};
 
 use super::branch;
 use super::error::Error;
@@ -200,7 +200,7 @@ async fn run_tasks(tenure: &Tenure) {
         };
         let has_news = tenure.until(|state| !state.jobs.is_empty() || deadline(&state.node) < at);
         let work = async { _ = select(pin!(all_tasks), pin!(has_news)).await };
-        _ = timeout(clock, at.since(clock.now()), work).await;
+        timeout_at(clock, at, work).await;
     }
 }
 

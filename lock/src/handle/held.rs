@@ -11,7 +11,7 @@ use std::sync::OnceLock;
 use futures::future::{self, BoxFuture, FutureExt as _};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use synod_core::io::Calls as _;
-use synod_time::timeout;
+use synod_time::timeout_at;
 
 use super::shared::Session;
 use crate::client::{Command, Event};
@@ -99,11 +99,11 @@ impl<S: Strength> Held<S> {
         });
         let clock = &*session.shared.clock;
         loop {
-            let left = match session.valid_until(*id) {
-                Ok(at) => at.since(clock.now()),
+            let deadline = match session.valid_until(*id) {
+                Ok(at) => at,
                 Err(lost) => return lost,
             };
-            if let Ok(lost) = timeout(clock, left, loss.clone()).await {
+            if let Some(lost) = timeout_at(clock, deadline, loss.clone()).await {
                 return lost;
             }
         }

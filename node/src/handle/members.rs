@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use synod_core::replicated_log::PeerStatus;
 use synod_core::{Change, Instant, LogIndex, NodeId, Refusal, Rejected, Role, Status};
-use synod_time::timeout;
+use synod_time::timeout_at;
 
 use super::request::Request;
 use super::successor::other_leader;
@@ -167,8 +167,7 @@ impl<'a> Reconfiguration<'a> {
     /// Takes steps until the goal is reached or the time has ended.
     async fn reach(mut self, goal: Goal) -> Result<(), MembershipError> {
         let clock = &*self.handle.shared.clock;
-        let left = (self.began + self.within).since(clock.now());
-        let outcome = timeout(clock, left, self.take_steps(goal)).await;
+        let outcome = timeout_at(clock, self.began + self.within, self.take_steps(goal)).await;
         outcome.unwrap_or(Err(self.obstacle))
     }
 

@@ -6,7 +6,7 @@ use core::sync::atomic::Ordering::{Relaxed, SeqCst};
 
 use futures::FutureExt as _;
 use futures::channel::oneshot;
-use synod_time::{Clock, Instant, TimeSource, timeout};
+use synod_time::{Clock, Instant, TimeSource, timeout_at};
 
 use super::counters::Counter;
 use super::error::LoadError;
@@ -104,19 +104,18 @@ impl<'a, K: Hash + Eq + Clone, V: Clone, C: TimeSource> Read<'a, K, V, C> {
                 Step::Wait(flight) => {
                     // The waiter has its own timer: the caller that loads may be blocked, or no longer polled.
                     let end = flight.deadline.min(self.deadline);
-                    let outcome = timeout(clock, end.since(clock.now()), flight.outcome).await;
-                    if let Ok(Ok(outcome)) = outcome
+                    let outcome = timeout_at(clock, end, flight.outcome).await;
+                    if let Some(Ok(outcome)) = outcome
                         && let Some(result) = self.share(flight.number, &outcome)
                     {
                         break result;
                     }
                 }
                 Step::Load(load) => {
-                    let loading = loader(key.clone());
-                    break match timeout(clock, load.deadline.since(clock.now()), loading).await {
-                        Ok(Ok(value)) => Ok(load.succeed(&key, value)),
-                        Ok(Err(error)) => Err(load.fail(error)),
-                        Err(_) => Err(timed_out),
+                    break match timeout_at(clock, load.deadline, loader(key.clone())).await {
+                        Some(Ok(value)) => Ok(load.succeed(&key, value)),
+                        Some(Err(error)) => Err(load.fail(error)),
+                        None => Err(timed_out),
                     };
                 }
             }

@@ -8,7 +8,7 @@ use core::time::Duration;
 use std::sync::Mutex;
 
 use futures::channel::oneshot;
-use synod_time::timeout;
+use synod_time::timeout_at;
 
 use super::error::{CallError, Refused};
 use super::limiter::{ConcurrencyLimiter, Permit, PermitExpired, Status};
@@ -203,14 +203,14 @@ impl Queued {
                 .bulkhead
                 .update(|state, now| (now, state.limiter.next_expiry()));
             let wake = expiry.map_or(self.until, |expiry| expiry.min(self.until));
-            match timeout(&**clock, wake.since(now), &mut self.granted).await {
-                Ok(granted) => {
+            match timeout_at(&**clock, wake, &mut self.granted).await {
+                Some(granted) => {
                     // The time-out starts when the caller runs. After a pause, the permit may belong to another caller.
                     let mut guard = granted.ok()?;
                     return guard.renew().is_ok().then_some(guard);
                 }
-                Err(_) if now >= self.until => return None,
-                Err(_) => {}
+                None if now >= self.until => return None,
+                None => {}
             }
         }
     }

@@ -7,7 +7,7 @@ use core::future::poll_fn;
 use core::pin::pin;
 use core::time::Duration;
 
-use synod_time::timeout;
+use synod_time::timeout_at;
 
 use super::value::Deadline;
 use crate::Clock;
@@ -77,8 +77,8 @@ impl Scope {
             let _restore = Restore(CURRENT.replace(Some(self.clone())));
             work.as_mut().poll(context)
         });
-        let output = timeout(&*self.clock, self.remaining(), scoped).await;
-        output.map_err(|_| DeadlineExceeded::Interrupted)
+        let output = timeout_at(&*self.clock, self.deadline.instant(), scoped).await;
+        output.ok_or(DeadlineExceeded::Interrupted)
     }
 }
 
