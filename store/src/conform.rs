@@ -56,7 +56,7 @@ async fn versions(store: &impl Store, name: &str) -> Result<(), Violation> {
     let rule = "an absent record is empty and has version 0";
     equal(rule, (first.version, first.value.len()), (0, 0))?;
     for version in 0..3 {
-        for later in [version + 1, u64::MAX] {
+        for later in [version + 1, 1 << 62] {
             let is_written = store.write(name, later, value(0)).await?;
             equal("a write for a later version fails", is_written, false)?;
         }

@@ -4,7 +4,8 @@
 
 mod access;
 mod interface;
+mod shared;
 
 pub(crate) use access::{Access, Change, check_name};
 pub use interface::{Record, Store};
-pub use synod_store::{FileStore, MemoryStore};
+pub use shared::{FileStore, MemoryStore};

@@ -69,8 +69,14 @@ impl<S: LockStore> Versioned<S> {
         self.has_clock
             .store(record.now.is_some(), Ordering::Relaxed);
         let unusable = |why: &dyn core::fmt::Display| {
+            // To empty a record of ids or of XA would repeat ids, or lose decisions.
+            let advice = if name.starts_with("id/") || name.starts_with("xa/") {
+                "it belongs to ids or XA in the same store, so leave it alone and use another name"
+            } else {
+                "upgrade this client, or empty the value and raise the version"
+            };
             ServerError::Unusable(format!(
-                "the record of {name:?} is unreadable ({why}): upgrade this client, or empty the value and raise the version"
+                "the record of {name:?} is unreadable ({why}): {advice}"
             ))
         };
         let version = record

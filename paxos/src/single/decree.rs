@@ -210,6 +210,8 @@ impl Decree {
     }
 }
 
+/// A proposal waits for as long as no value is chosen, so limit the wait. After [`Event::Fenced`], it
+/// may never end.
 impl Ticketed for Decree {
     fn ticket(reply: &Self::Reply) -> Option<Ticket> {
         reply.as_ref().ok().copied().flatten()
