@@ -6,8 +6,12 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 pub mod cluster;
+pub mod explore;
 pub mod formats;
+pub mod hunt;
+pub mod invariant;
 pub mod seeds;
+pub mod settings;
 pub mod transcript;
 
 /// Selects `few` in a crate's test program `it`, and `all` in its program `long`, for a test that

@@ -8,7 +8,7 @@
 
 use std::env;
 
-use synod_sim::{Campaign, Summary};
+use synod_sim::{Campaign, ScenarioFactory, Simulation, Summary, SystemUnderTest};
 
 /// The base if the environment names none.
 pub const DEFAULT_BASE: &str = "synod";
@@ -61,5 +61,17 @@ pub fn assert_passed(summary: &Summary, rare: &[(&'static str, u64)]) {
     if summary.seeds >= ENOUGH_FOR_RARE_EVENTS {
         let missed = summary.missed(rare);
         assert!(missed.is_empty(), "the simulator is blind: {missed:#?}");
+    }
+}
+
+/// Asserts that these seeds pass. Quick tests name their seeds, so that their time is known.
+pub fn assert_each_passes<S: SystemUnderTest, A: ScenarioFactory<S>>(
+    simulation: &Simulation<S, A>,
+    seeds: &[u64],
+) {
+    for seed in seeds {
+        if let Err(failure) = simulation.run(*seed) {
+            panic!("{failure}");
+        }
     }
 }

@@ -1,6 +1,5 @@
 //! Sagas and TCC.
 
-mod exploration;
 mod input;
 mod operations;
 mod participants;

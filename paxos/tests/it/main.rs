@@ -15,5 +15,6 @@ mod log;
 mod register;
 mod released_api;
 mod scenarios;
+mod sim;
 #[path = "../single/mod.rs"]
 mod single;

@@ -1,4 +1,5 @@
-//! The long tests. `cargo long-tests -p synod-paxos` runs them.
+//! The long tests of Paxos: exhaustive exploration, and campaigns in the simulator of `synod-sim`.
+//! `cargo long-tests -p synod-paxos` runs them.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![allow(clippy::print_stdout, reason = "a test says what it has seen")]
 #![allow(
@@ -7,4 +8,12 @@
     reason = "tests have std"
 )]
 
+#[path = "../it/sim/cluster.rs"]
+mod cluster;
+mod explore;
+#[path = "../it/sim/observer.rs"]
+mod observer;
+mod planted;
+mod seeds;
 mod sweeps;
+mod topologies;

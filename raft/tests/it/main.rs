@@ -38,6 +38,7 @@ mod regressions;
 mod released_api;
 mod replication;
 mod scenarios;
+mod sim;
 mod slow_links;
 mod snapshot_flow;
 mod snapshots;

@@ -34,6 +34,7 @@ mod released_api;
 mod restart;
 mod scenarios;
 mod settings;
+mod sim;
 mod slow_links;
 mod solo;
 mod storage_identity;

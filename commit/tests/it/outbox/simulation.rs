@@ -10,7 +10,7 @@ use synod_commit::outbox::{
     Request, Resolution, Response, SendError, SendId, StoreError, Topic,
 };
 use synod_core::machine::Rng;
-use synod_sim::Campaign;
+use synod_testkit::seeds;
 
 use super::checker::{Checked, Checker, Stored};
 
@@ -69,7 +69,7 @@ struct World {
 #[test]
 fn c7_no_fault_loses_a_message_or_breaks_the_order_of_a_key() {
     let mut reached = BTreeSet::new();
-    for seed in seeds(60) {
+    for seed in seeds::fresh(60) {
         let mut world = World::new(seed, [10_000, 40_000, 120_000][seed as usize % 3]);
         assert_eq!(world.run(), Ok(()), "seed {seed}");
         reached.append(&mut world.reached);
@@ -93,7 +93,7 @@ fn c7_no_fault_loses_a_message_or_breaks_the_order_of_a_key() {
 
 #[test]
 fn relays_send_each_message_once_without_faults() {
-    for seed in seeds(10) {
+    for seed in seeds::fresh(10) {
         let mut world = World::new(seed, 0);
         assert_eq!(world.run(), Ok(()), "seed {seed}");
         world.reached.remove("stop");
@@ -120,12 +120,6 @@ fn planted_bugs_are_found() {
             "{bug:?}"
         );
     }
-}
-
-fn seeds(default: u64) -> impl Iterator<Item = u64> {
-    let count = std::env::var("SYNOD_SEEDS").map_or(default, |count| count.parse().unwrap());
-    let campaign = Campaign::from_env("outbox", count);
-    (0..count).map(move |number| campaign.seed(number))
 }
 
 impl World {

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -15,6 +14,7 @@ use synod_commit::saga::store::{Change, SagaStore as _, State};
 use synod_commit::saga::*;
 use synod_core::Decode as _;
 use synod_core::machine::Rng;
+use synod_testkit::seeds;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
@@ -278,15 +278,14 @@ fn simulate(seed: u64, flaw: Option<Flaw>) -> Result<Process, String> {
 
 #[test]
 fn c6_sagas_end_all_or_nothing_under_faults() {
-    let base = std::env::var("SYNOD_SEED_BASE").unwrap_or_default();
-    let seeds = std::env::var("SYNOD_SEEDS").map_or(100, |seeds| seeds.parse().unwrap());
     let mut coverage = BTreeSet::new();
-    for number in 0..seeds.max(100_u64) {
-        let seed = BuildHasherDefault::<DefaultHasher>::new().hash_one((&base, number));
+    let seeds = Vec::from_iter(seeds::fresh(100));
+    for seed in seeds.iter().copied() {
         let run = simulate(seed, None).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
         coverage.append(&mut run.world().coverage);
     }
-    assert_eq!(coverage.len(), 14, "{coverage:?}");
+    // Fewer seeds, as in a replay, need not reach every situation.
+    assert!(coverage.len() == 14 || seeds.len() < 100, "{coverage:?}");
 }
 
 /// seata#1180: after a restart, no component took up a rollback that was under way.

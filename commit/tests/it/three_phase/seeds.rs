@@ -7,6 +7,7 @@ use synod_commit::three_phase::{Command, Event, Message, Record, Site};
 use synod_core::machine::{Envelope, Link, LinkId, Output, Rng, WriteId};
 use synod_core::{Instant, Machine, NodeId};
 use synod_sim::Campaign;
+use synod_testkit::seeds;
 
 use crate::protocol::cases::{BOUND, sites};
 
@@ -246,10 +247,8 @@ impl Run {
 
 /// A seed of this simulation takes a hundredth of the time of one in `synod-sim`.
 fn seeds() -> impl Iterator<Item = u64> {
-    let count = std::env::var("SYNOD_SEEDS").map_or(20, |count| count.parse().unwrap());
-    let base = std::env::var("SYNOD_SEED_BASE").unwrap_or_default();
-    let campaign = Campaign::new(&base, 0);
-    (0..100 * count).map(move |place| campaign.seed(place))
+    let campaign = Campaign::new(&seeds::base(), 0);
+    (0..100 * seeds::count(20)).map(move |place| campaign.seed(place))
 }
 
 #[test]

@@ -10,7 +10,7 @@ use super::site::{Fault, Process, SECOND, Site};
 
 /// A broken promise of a server, which the checks must notice.
 #[derive(Clone, Copy, PartialEq, Debug)]
-enum Bug {
+pub(super) enum Bug {
     DecisionIsNotDurable,
     EarlierHolderIsNotFenced,
     BranchIsTakenForFinished,
@@ -126,7 +126,7 @@ async fn run(seed: u64, bug: Option<Bug>) -> Result<[usize; 3], String> {
     Ok(counts)
 }
 
-fn simulate(seed: u64, bug: Option<Bug>) -> Result<[usize; 3], String> {
+pub(super) fn simulate(seed: u64, bug: Option<Bug>) -> Result<[usize; 3], String> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
@@ -134,31 +134,14 @@ fn simulate(seed: u64, bug: Option<Bug>) -> Result<[usize; 3], String> {
     runtime.unwrap().block_on(run(seed, bug))
 }
 
-#[test]
-fn each_transaction_is_all_or_nothing_as_reported_and_all_locks_are_released() {
-    let (seeds, mut totals) = (
-        std::env::var("SYNOD_SEEDS").map_or(8, |seeds| seeds.parse().unwrap()),
-        [0; 3],
-    );
+/// Asserts that so many seeds pass, and that each kind of outcome occurs in them.
+#[allow(clippy::print_stdout, reason = "a campaign says what it has seen")]
+pub(super) fn assert_seeds_pass(seeds: u64) {
+    let mut totals = [0; 3];
     for seed in 0..seeds {
         let counts = simulate(seed, None).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
         totals = [0, 1, 2].map(|kind| totals[kind] + counts[kind]);
     }
     println!("committed, rolled back, in doubt: {totals:?}");
     assert!(totals.iter().all(|total| *total > 0));
-}
-
-#[test]
-fn servers_that_break_their_promises_are_noticed() {
-    for bug in [
-        Bug::DecisionIsNotDurable,
-        Bug::EarlierHolderIsNotFenced,
-        Bug::BranchIsTakenForFinished,
-        Bug::BranchIsNotListed,
-    ] {
-        let breaks_atomicity = |seed| {
-            simulate(seed, Some(bug)).is_err_and(|error| error.contains("the parties have it"))
-        };
-        assert!((0..200).any(breaks_atomicity), "{bug:?}");
-    }
 }

@@ -1,0 +1,31 @@
+//! The campaign of the transaction manager, and its planted bugs.
+
+#[path = "../it/xa/simulation.rs"]
+mod simulation;
+#[allow(dead_code, reason = "the quick tests use the rest")]
+#[path = "../it/xa/site.rs"]
+mod site;
+
+use synod_testkit::seeds;
+
+use simulation::{Bug, assert_seeds_pass, simulate};
+
+#[test]
+fn each_transaction_is_all_or_nothing_as_reported_and_all_locks_are_released() {
+    assert_seeds_pass(seeds::count(8));
+}
+
+#[test]
+fn servers_that_break_their_promises_are_noticed() {
+    for bug in [
+        Bug::DecisionIsNotDurable,
+        Bug::EarlierHolderIsNotFenced,
+        Bug::BranchIsTakenForFinished,
+        Bug::BranchIsNotListed,
+    ] {
+        let breaks_atomicity = |seed| {
+            simulate(seed, Some(bug)).is_err_and(|error| error.contains("the parties have it"))
+        };
+        assert!((0..200).any(breaks_atomicity), "{bug:?}");
+    }
+}

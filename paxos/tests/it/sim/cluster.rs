@@ -1,0 +1,224 @@
+//! Multi-Paxos as a cluster of the simulator.
+
+use core::time::Duration;
+
+use synod_core::machine::{Rng, mix};
+use synod_core::replicated_log::{LogEvent, LogLimits, MemoryLog};
+use synod_core::{GroupId, ReadLevel};
+use synod_paxos::log::planted::Bug;
+use synod_paxos::log::{Config, ConfigBuilder, Message, MultiPaxos, PaxosEvent};
+use synod_sim::check::Observer;
+use synod_sim::{
+    Bounds, Budget, Fault, Framed, Kv, LogUnderTest, Plan, Simulation, Start, SystemUnderTest, Wire,
+};
+use synod_testkit::settings::{self, Draw};
+
+use super::observer::Ballots;
+
+/// The encoding of messages on the links.
+static WIRE: Framed = Framed(GroupId(1));
+
+/// Multi-Paxos in classic or fast rounds, optionally with a planted bug.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Cluster {
+    pub(crate) bug: Option<Bug>,
+    pub(crate) fast: bool,
+    /// A change to the plan of every seed.
+    pub(crate) focus: Option<fn(&mut Plan)>,
+}
+
+impl Cluster {
+    /// Returns a cluster with fast rounds.
+    pub(crate) fn fast() -> Self {
+        Self {
+            fast: true,
+            ..Self::default()
+        }
+    }
+
+    /// Returns a cluster that loses disks while its voters change.
+    pub(crate) fn losing_disks() -> Self {
+        Self {
+            focus: Some(Plan::lose_disks_while_voters_change),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) const fn simulation(self) -> Simulation<Self, Kv> {
+        Simulation::new(self, Kv)
+    }
+}
+
+impl SystemUnderTest for Cluster {
+    type Machine = MultiPaxos;
+    type Disk = MemoryLog;
+
+    fn start(&self, start: Start<'_>) -> MultiPaxos {
+        let mut builder = Config::builder(start.id)
+            .seed(start.seed)
+            .identities(synod_core::replication::IdentitySource::Seed);
+        if start.voters.contains(&start.id) {
+            builder = builder.voters(start.voters.iter().copied());
+        }
+        let settings = Settings::draw(start.plan);
+        let builder = match settings.priorities {
+            true => builder.priority((mix(start.world, start.id.0) % 3) as u32),
+            false => builder,
+        };
+        let builder = settings.give(builder);
+        let builder = if self.fast {
+            builder.fast_rounds()
+        } else {
+            builder
+        };
+        let builder = match self.bug {
+            Some(bug) => builder.danger_plant(bug),
+            None => builder,
+        };
+        let config = builder.build().expect("all drawn settings are valid");
+        MultiPaxos::new(config, start.restored, start.now)
+            .expect("what was durable can be restored")
+    }
+
+    /// With one or two voters, fast rounds do not differ from classic ones.
+    fn sizes(&self) -> &[usize] {
+        if self.fast {
+            &[3, 3, 4, 4, 4, 5, 5, 5, 5, 6]
+        } else {
+            &[1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 5, 5, 6, 7]
+        }
+    }
+
+    /// A planted bug may break the machine's own checks, but the simulator must find it by its
+    /// effects.
+    fn check(&self, log: &MultiPaxos) {
+        if self.bug.is_none() {
+            log.check();
+        }
+    }
+
+    fn notices_older_copies(&self) -> bool {
+        true
+    }
+
+    fn budget(&self, voters: usize) -> Budget {
+        settings::budget(voters)
+    }
+
+    fn adjust_plan(&self, plan: &mut Plan) {
+        if let Some(focus) = self.focus {
+            focus(plan);
+        }
+    }
+
+    fn bounds(&self, plan: &Plan) -> Bounds {
+        let mut bounds = settings::bounds(&Settings::draw(plan).limits);
+        // In fast rounds, each voter also accepts its own offers.
+        if self.fast {
+            bounds.uncommitted_bytes = usize::MAX;
+        }
+        bounds
+    }
+
+    fn wire(&self) -> Option<&dyn Wire<Message>> {
+        Some(&WIRE)
+    }
+
+    fn mark(&self, event: &LogEvent<PaxosEvent>) -> Option<&'static str> {
+        let LogEvent::Detail(detail) = event else {
+            return None;
+        };
+        match detail {
+            PaxosEvent::Preparing { .. } => Some("paxos: phases 1"),
+            PaxosEvent::Recovered { blanks: 0, .. } => Some("paxos: leaders"),
+            PaxosEvent::Recovered { .. } => Some("paxos: leaders that filled gaps"),
+            PaxosEvent::FastOpened { .. } => Some("paxos: slots opened"),
+            PaxosEvent::Collided { .. } => Some("paxos: slots recovered"),
+            PaxosEvent::Fetching { .. } => Some("paxos: followers that asked for more"),
+            PaxosEvent::SnapshotInstalled { .. } => Some("paxos: snapshots installed"),
+            PaxosEvent::Compacted { .. } => Some("paxos: logs compacted"),
+            PaxosEvent::Membership { epoch, .. } if epoch.0 > 0 => {
+                Some("paxos: later epochs entered")
+            }
+            PaxosEvent::LeftOut { .. } => Some("paxos: nodes left out"),
+            _ => None,
+        }
+    }
+}
+
+impl LogUnderTest for Cluster {
+    fn observers(&self) -> Vec<Box<dyn Observer>> {
+        vec![Box::new(Ballots::default())]
+    }
+
+    fn strict_level(&self, plan: &Plan, rng: &mut Rng) -> ReadLevel {
+        if Settings::draw(plan).lease.is_some() && rng.chance(600_000) {
+            ReadLevel::Lease
+        } else {
+            ReadLevel::Linearizable
+        }
+    }
+}
+
+/// The settings of one run, which all nodes and starts share.
+struct Settings {
+    round: u64,
+    heartbeat: u64,
+    commit_delay: u64,
+    request_timeout: u64,
+    forwards: bool,
+    quorum_reads: bool,
+    thrifty: bool,
+    /// Whether nodes have different priorities.
+    priorities: bool,
+    /// The duration of leases in ms, and the maximum drift of clocks in µs.
+    lease: Option<(u64, u64)>,
+    limits: LogLimits,
+}
+
+impl Settings {
+    fn draw(plan: &Plan) -> Self {
+        let mut draw = Draw::new(plan, 0x7061_786f);
+        let (round, heartbeat) = draw.one_of(&[(60, 20), (100, 50), (250, 100)]);
+        // A node that lacks entries requests one page at a time, and waits for its disk before the
+        // next request.
+        let page = 800 * plan.demand() / draw.round_trips_per_second().max(1);
+        let mut drawn = Self {
+            round,
+            heartbeat,
+            commit_delay: draw.one_of(&[0, 500, 20_000]),
+            request_timeout: draw.one_of(&[100, 500, 2_000]),
+            forwards: draw.one_of(&[false, true, true, true]),
+            limits: draw.limits(page as usize),
+            quorum_reads: draw.one_of(&[false, true]),
+            thrifty: draw.one_of(&[false, false, true]),
+            priorities: draw.one_of(&[false, true]),
+            lease: None,
+        };
+        let length = draw.one_of(&[0, 0, 3 * heartbeat, 400, 1_500]);
+        // Leases cannot be used with clocks that jump.
+        if length > 0 && !plan.faults.kinds.contains(&Fault::Jump) {
+            // One clock may be too fast and another one too slow by this much.
+            let drift = 2 * length * plan.drift_ppm / 1_000 + 1_000;
+            drawn.lease = Some((length, drift));
+        }
+        drawn
+    }
+
+    fn give(self, builder: ConfigBuilder) -> ConfigBuilder {
+        let ms = Duration::from_millis;
+        let builder = match self.lease {
+            Some((length, drift)) => builder.leader_lease(ms(length), Duration::from_micros(drift)),
+            None => builder,
+        };
+        builder
+            .election_round(ms(self.round))
+            .heartbeat_interval(ms(self.heartbeat))
+            .commit_delay(Duration::from_micros(self.commit_delay))
+            .request_timeout(ms(self.request_timeout))
+            .forward_proposals(self.forwards)
+            .quorum_reads(self.quorum_reads)
+            .thrifty(self.thrifty)
+            .limits(self.limits)
+    }
+}

@@ -1,0 +1,239 @@
+//! Starts Raft nodes in the simulator.
+
+use core::time::Duration;
+
+use synod_core::machine::{Envelope, Rng};
+use synod_core::replicated_log::{LogEvent, LogLimits, MemoryLog};
+use synod_core::replication::IdentitySource;
+use synod_core::{GroupId, NodeId, ReadLevel, Role};
+use synod_raft::{Body, Config, ConfigBuilder, Message, Raft, RaftEvent};
+use synod_sim::check::{Observer, RaftSafety};
+use synod_sim::{
+    Bounds, Budget, DurationRange, Framed, Kv, LogUnderTest, Plan, Simulation, Start,
+    SystemUnderTest, Wire,
+};
+use synod_testkit::settings::{self, Draw};
+
+use super::electable::Electable;
+use super::options::{Options, strain_leases};
+
+/// The codec of messages.
+static WIRE: Framed = Framed(GroupId(1));
+
+/// A Raft cluster, possibly with a planted bug.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Cluster {
+    pub(crate) bug: Option<synod_raft::planted::Bug>,
+    pub(crate) change_bug: Option<synod_raft::planted::ChangeBug>,
+    pub(crate) lease_bug: Option<synod_raft::planted::LeaseBug>,
+    /// Whether each seed draws [`Options`].
+    pub(crate) has_options: bool,
+    /// Whether idle nodes stop their timers.
+    pub(crate) quiesces: bool,
+    /// A change to the plan of every seed.
+    pub(crate) focus: Option<fn(&mut Plan)>,
+}
+
+impl Cluster {
+    /// Returns a cluster with options. Half of the seeds change the voters and lose disks, a
+    /// quarter strains leases, and a quarter keeps its plan.
+    pub(crate) fn with_options() -> Self {
+        let focus = |plan: &mut Plan| match plan.seed >> 8 & 3 {
+            0 => {}
+            1 => strain_leases(plan),
+            _ => plan.lose_disks_while_voters_change(),
+        };
+        Self {
+            has_options: true,
+            focus: Some(focus),
+            ..Self::default()
+        }
+    }
+
+    /// Returns a cluster that is often idle, and then stops its timers.
+    pub(crate) fn quiescent() -> Self {
+        let focus = |plan: &mut Plan| {
+            plan.work.clients = 2;
+            plan.think = DurationRange::millis(300, 4_000);
+        };
+        Self {
+            quiesces: true,
+            focus: Some(focus),
+            ..Self::with_options()
+        }
+    }
+
+    /// Returns a cluster that loses disks while its voters change.
+    pub(crate) fn losing_disks() -> Self {
+        Self {
+            focus: Some(Plan::lose_disks_while_voters_change),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) const fn simulation(self) -> Simulation<Self, Kv> {
+        Simulation::new(self, Kv)
+    }
+
+    fn options(&self, plan: &Plan) -> Option<Options> {
+        self.has_options.then(|| Options::draw(plan))
+    }
+}
+
+impl SystemUnderTest for Cluster {
+    type Machine = Raft;
+    type Disk = MemoryLog;
+
+    fn start(&self, start: Start<'_>) -> Raft {
+        let mut builder = Config::builder(start.id)
+            .seed(start.seed)
+            .identities(IdentitySource::Seed);
+        if start.voters.contains(&start.id) {
+            builder = builder.voters(start.voters.iter().copied());
+        }
+        let settings = Settings::draw(start.plan);
+        if let Some(options) = self.options(start.plan) {
+            builder = options.give(builder, &start, Duration::from_millis(settings.shortest));
+        }
+        if self.quiesces {
+            builder = builder.quiesce_after(Duration::from_millis(settings.longest));
+        }
+        if let Some(bug) = self.lease_bug {
+            builder = builder.danger_plant_lease(bug);
+        }
+        let builder = settings.give(builder);
+        let builder = match self.bug {
+            Some(bug) => builder.danger_plant(bug),
+            None => builder,
+        };
+        let builder = match self.change_bug {
+            Some(bug) => builder.danger_plant_change(bug),
+            None => builder,
+        };
+        let config = builder.build().expect("all drawn settings are valid");
+        Raft::new(config, start.restored, start.now).expect("what was durable can be restored")
+    }
+
+    fn check(&self, log: &Raft) {
+        log.check();
+    }
+
+    fn notices_older_copies(&self) -> bool {
+        true
+    }
+
+    fn budget(&self, voters: usize) -> Budget {
+        settings::budget(voters)
+    }
+
+    fn adjust_plan(&self, plan: &mut Plan) {
+        if let Some(focus) = self.focus {
+            focus(plan);
+        }
+    }
+
+    fn bounds(&self, plan: &Plan) -> Bounds {
+        settings::bounds(&Settings::draw(plan).limits)
+    }
+
+    fn wire(&self) -> Option<&dyn Wire<Message>> {
+        Some(&WIRE)
+    }
+
+    fn vow(&self, envelope: &Envelope<Message>) -> Option<(u64, NodeId)> {
+        let term = envelope.message.term.0;
+        match envelope.message.body {
+            Body::Vote { pre: false, .. } => Some((term, envelope.from)),
+            Body::Voted {
+                pre: false,
+                candidacy,
+                granted: true,
+            } => Some((candidacy.0, envelope.to)),
+            _ => None,
+        }
+    }
+
+    fn mark(&self, event: &LogEvent<RaftEvent>) -> Option<&'static str> {
+        if matches!(event, LogEvent::Role(change) if change.role == Role::Witness) {
+            return Some("raft: witnesses that follow");
+        }
+        let LogEvent::Detail(detail) = event else {
+            return None;
+        };
+        match detail {
+            RaftEvent::Election { pre: true, .. } => Some("raft: pre-votes"),
+            RaftEvent::Election { pre: false, .. } => Some("raft: elections"),
+            RaftEvent::SnapshotOffered { .. } => Some("raft: snapshots offered"),
+            RaftEvent::SnapshotInstalled { .. } => Some("raft: snapshots installed"),
+            RaftEvent::SnapshotDelegated { .. } => Some("raft: snapshots delegated"),
+            RaftEvent::Quiesced => Some("raft: quiescent leaders"),
+            RaftEvent::Truncated { .. } => Some("raft: logs truncated"),
+            RaftEvent::TransferTimedOut { .. } => Some("raft: transfers timed out"),
+            RaftEvent::Compacted { .. } => Some("raft: logs compacted"),
+            _ => None,
+        }
+    }
+}
+
+impl LogUnderTest for Cluster {
+    fn observers(&self) -> Vec<Box<dyn Observer>> {
+        vec![Box::new(RaftSafety::new()), Box::new(Electable::default())]
+    }
+
+    fn strict_level(&self, plan: &Plan, rng: &mut Rng) -> ReadLevel {
+        let has_leases = self.options(plan).is_some_and(|options| options.has_leases);
+        if has_leases && rng.chance(900_000) {
+            ReadLevel::Lease
+        } else {
+            ReadLevel::Linearizable
+        }
+    }
+
+    fn max_staleness(&self, _: &Plan, rng: &mut Rng) -> Option<Duration> {
+        (self.has_options && rng.chance(700_000)).then(|| Duration::from_millis(1 << rng.below(12)))
+    }
+
+    fn is_witness(&self, plan: &Plan, id: NodeId) -> bool {
+        self.options(plan)
+            .is_some_and(|options| options.is_witness(plan, id))
+    }
+}
+
+/// The settings of all nodes and starts of a run.
+struct Settings {
+    shortest: u64,
+    longest: u64,
+    heartbeat: u64,
+    commit_delay: u64,
+    request_timeout: u64,
+    forwards: bool,
+    limits: LogLimits,
+}
+
+impl Settings {
+    fn draw(plan: &Plan) -> Self {
+        let mut draw = Draw::new(plan, 0x7261_6674);
+        let (shortest, heartbeat) = draw.one_of(&[(150, 20), (300, 50), (500, 100)]);
+        Self {
+            shortest,
+            // With a narrow range of time-outs, split votes are frequent.
+            longest: shortest * draw.one_of(&[5, 8, 8, 20]) / 4,
+            heartbeat,
+            commit_delay: draw.one_of(&[0, 500, 20_000]),
+            request_timeout: draw.one_of(&[100, 500, 2_000]),
+            forwards: draw.one_of(&[false, true, true, true]),
+            limits: draw.limits(0),
+        }
+    }
+
+    fn give(self, builder: ConfigBuilder) -> ConfigBuilder {
+        let ms = Duration::from_millis;
+        builder
+            .election_timeout(ms(self.shortest)..=ms(self.longest))
+            .heartbeat_interval(ms(self.heartbeat))
+            .commit_delay(Duration::from_micros(self.commit_delay))
+            .request_timeout(ms(self.request_timeout))
+            .forward_proposals(self.forwards)
+            .limits(self.limits)
+    }
+}

@@ -1,0 +1,62 @@
+//! The two tests of an explorer: the machine is safe, and the search finds planted bugs.
+
+use core::fmt::Debug;
+
+use synod_sim::test_shard;
+
+use super::search::{Limits, Report, Space, search};
+use crate::invariant::NO_PANIC;
+
+/// The start of a search, and the bounds of its space.
+pub trait Setup {
+    /// The explored space.
+    type Space: Space;
+    /// A bug that can be planted in the machine.
+    type Bug: Copy + PartialEq + Debug;
+
+    /// Returns the name for printed tables.
+    fn name(&self) -> String;
+
+    /// Creates the space and its first state. A script that leads to this state runs with `bug`,
+    /// which must not cause a violation before the search.
+    fn start(&self, bug: Option<Self::Bug>) -> (Self::Space, <Self::Space as Space>::State);
+}
+
+/// Asserts that the machine violates no invariant, from one in three of the setups
+/// ([`test_shard`]). Each search sees `states` states, unless the environment sets other
+/// [limits](Limits::from_env).
+pub fn assert_safe<S: Setup>(setups: &[S], states: usize) {
+    println!("| setup | {} |", Report::COLUMNS);
+    for setup in test_shard(3, setups) {
+        let report = run(setup, None, Limits::from_env(states));
+        println!("| {} | {report} |", setup.name());
+        report.assert_no_violation(&setup.name());
+    }
+}
+
+/// Asserts that the search finds each bug from its setup within `states` states, and that the
+/// machine without the bug passes a search of twice as many states as that took.
+///
+/// A bug must violate an invariant of the test. Only those in `may_panic` may fail an assertion of
+/// the machine instead.
+pub fn assert_bugs_found<S: Setup>(table: &[(S::Bug, S)], states: usize, may_panic: &[S::Bug]) {
+    println!("| planted bug | setup | {} | caught as |", Report::COLUMNS);
+    let mut missed = Vec::new();
+    for (bug, setup) in table {
+        let report = run(setup, Some(*bug), Limits::states(states));
+        let violation = report.failure.as_ref().map(|(violation, _)| violation);
+        let rule = violation.map_or("missed", |violation| violation.rule);
+        println!("| {bug:?} | {} | {report} | {rule} |", setup.name());
+        if violation.is_none() || rule == NO_PANIC && !may_panic.contains(bug) {
+            missed.push((bug, violation.cloned()));
+            continue;
+        }
+        run(setup, None, Limits::states(2 * report.distinct)).assert_no_violation(&setup.name());
+    }
+    assert!(missed.is_empty(), "no invariant finds {missed:?}");
+}
+
+fn run<S: Setup>(setup: &S, bug: Option<S::Bug>, limits: Limits) -> Report {
+    let (mut space, start) = setup.start(bug);
+    search(&mut space, &start, limits)
+}

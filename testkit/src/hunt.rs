@@ -1,0 +1,116 @@
+//! The hunt for planted bugs in the simulator, which shows that its checks can fail.
+
+use core::fmt::Debug;
+use core::time::Duration;
+use std::env;
+
+use synod_sim::{
+    Campaign, Failure, ScenarioFactory, ShrinkBudget, Simulation, SystemUnderTest, test_shard,
+};
+
+use crate::invariant::Violation;
+use crate::seeds;
+
+/// The number of seeds within which the simulator must find a bug. A campaign ends at its first
+/// find, so the margin for rare bugs costs no time.
+pub const BUDGET: u64 = 2_000;
+
+/// A simulation with a planted bug, and the same simulation without it.
+#[derive(Debug)]
+pub struct Hunt<S, A> {
+    name: String,
+    planted: Simulation<S, A>,
+    clean: Simulation<S, A>,
+}
+
+impl<S: SystemUnderTest, A: ScenarioFactory<S>> Hunt<S, A> {
+    /// Creates the hunt for `bug`. `simulation` plants the bug that it gets, if any.
+    pub fn new<B: Debug>(bug: B, simulation: impl Fn(Option<B>) -> Simulation<S, A>) -> Self {
+        Self {
+            name: format!("{bug:?}"),
+            planted: simulation(Some(bug)),
+            clean: simulation(None),
+        }
+    }
+
+    /// Asserts that a seed of `campaign` fails, and passes without the bug. Prints the number of
+    /// seeds that it took, and returns the violation.
+    pub fn find(&self, campaign: Campaign) -> Violation {
+        let (seeds, failure) = self.first_failure(campaign);
+        println!("| {} | {seeds} | {} |", self.name, failure.breach.rule);
+        failure.breach
+    }
+
+    /// Finds the bug within `budget` fresh seeds, as [`find`](Self::find) does. `SYNOD_BASES`
+    /// repeats the hunt on this number of bases. Prints the median and the maximum of the seeds,
+    /// and returns the violation on each base.
+    pub fn find_on_fresh_seeds(&self, budget: u64) -> Vec<Violation> {
+        let bases = crate::number_from_env("SYNOD_BASES").unwrap_or(1);
+        let on_base = |number| self.first_failure(Campaign::new(&base(number), budget));
+        let (mut seeds, failures): (Vec<_>, Vec<_>) = (0..bases).map(on_base).unzip();
+        seeds.sort_unstable();
+        let mut rules = Vec::from_iter(failures.iter().map(|failure| failure.breach.rule));
+        rules.sort_unstable();
+        rules.dedup();
+        let (median, most) = (seeds[seeds.len() / 2], seeds[seeds.len() - 1]);
+        let rules = rules.join("; ");
+        println!("| {} | {median}, {most} | {rules} |", self.name);
+        failures.into_iter().map(|it| it.breach).collect()
+    }
+
+    /// Asserts that the shrinker reduces a failure to a much smaller one that violates the same
+    /// invariant. Some failures stay large within its budget, since each removed incident changes
+    /// all later events. One of five is enough.
+    pub fn assert_shrinks(&self) {
+        let is_small = (0..5).any(|number| self.shrinks(&base(number)));
+        assert!(is_small, "{} stays large on each of 5 seeds", self.name);
+    }
+
+    /// Finds a failure, reduces it, and repeats the reduced run. Returns whether it became small.
+    fn shrinks(&self, base: &str) -> bool {
+        let (_, failure) = self.first_failure(Campaign::new(base, BUDGET));
+        let seed = failure.plan.seed;
+        let effort = ShrinkBudget {
+            runs: 200,
+            time: Duration::from_secs(30),
+        };
+        let shrunk = self.planted.shrink(seed, effort).expect("the seed fails");
+        let (faults, operations) = shrunk.left();
+        println!(
+            "{}: {faults} of {} faults and {operations} of {} operations, {} runs",
+            failure.breach.rule, shrunk.before.0, shrunk.before.1, shrunk.runs
+        );
+        let again = self.planted.replay(seed, &shrunk.schedule, 0);
+        let again = again.expect_err("the reduced run fails, too");
+        assert_eq!(again.breach.rule, failure.breach.rule);
+        let left = faults + operations;
+        left * 4 <= shrunk.before.0 + shrunk.before.1 || left <= 20
+    }
+
+    /// Returns the number of seeds up to the first failure, and that failure.
+    fn first_failure(&self, campaign: Campaign) -> (u64, Box<Failure>) {
+        let summary = campaign.shrink(None).run(&self.planted);
+        let Some((earlier, failure, _)) = summary.failure else {
+            panic!("{} is not found in {} seeds", self.name, summary.seeds);
+        };
+        let clean = self.clean.run(failure.plan.seed);
+        assert!(clean.is_ok(), "without {}: {clean:?}", self.name);
+        (earlier + 1, failure)
+    }
+}
+
+/// Returns the bug that `SYNOD_BUG` names, or else one of `parts` shards of the bugs.
+pub fn selected<B: Debug>(parts: usize, bugs: impl IntoIterator<Item = B>) -> Vec<B> {
+    let Ok(name) = env::var("SYNOD_BUG") else {
+        return test_shard(parts, bugs);
+    };
+    Vec::from_iter(bugs.into_iter().filter(|bug| format!("{bug:?}") == name))
+}
+
+/// Returns one of several bases of fresh seeds.
+fn base(number: u64) -> String {
+    match number {
+        0 => seeds::base(),
+        _ => format!("{}{number}", seeds::base()),
+    }
+}
