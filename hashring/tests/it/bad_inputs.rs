@@ -17,7 +17,7 @@ use synod_hashring::{
 type New = fn(&mut dyn Iterator<Item = Node>) -> Result<Box<dyn Placement>, PlacementError>;
 
 /// Every rule with its constructor.
-const RULES: [(&str, New); 9] = [
+pub(crate) const RULES: [(&str, New); 9] = [
     ("anchor", |nodes| Ok(Box::new(Anchor::new(nodes)?))),
     ("jump", |nodes| Ok(Box::new(Jump::new(nodes)?))),
     ("ketama", |nodes| {
@@ -43,22 +43,6 @@ fn an_endless_list_of_nodes_is_refused() {
         let nodes = MAX_NODES + 1;
         let expected = PlacementError::TooManyNodes { nodes };
         assert_eq!(error, Some(expected), "{name}");
-    }
-}
-
-/// The maximum number of nodes with the maximum weight would need a table of at least 10 billion
-/// entries.
-#[test]
-fn weights_that_need_a_huge_table_are_refused() {
-    for (name, new) in RULES {
-        let heaviest = |id| Node::new(NodeId(id)).with_weight(MAX_WEIGHT);
-        let result = new(&mut (0..MAX_NODES as u64).map(heaviest));
-        // This rule has no table.
-        let fits = name == "rendezvous";
-        match result {
-            Ok(_) => assert!(fits, "{name}"),
-            Err(error) => assert!(matches!(error, PlacementError::Size { .. }), "{name}"),
-        }
     }
 }
 

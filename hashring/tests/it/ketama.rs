@@ -1,46 +1,16 @@
 //! The ring of libketama, compared with published results of other programs.
 
-use core::fmt::Write as _;
-
 use synod_hashring::{
-    Ketama, KetamaFlavor, KeyHash, Layout, Node, NodeId, Placement, PlacementError, Plan,
+    Ketama, KetamaFlavor, KeyHash, Node, NodeId, Placement, PlacementError, Plan,
 };
 
 /// The servers of `ketama.servers` in libketama, which the tests of libmemcached also use.
 const WEIGHTS: [u32; 8] = [600, 300, 200, 350, 1000, 800, 950, 100];
 
-fn ring(flavor: KetamaFlavor, name: impl Fn(usize) -> String) -> Ketama {
+pub(crate) fn ring(flavor: KetamaFlavor, name: impl Fn(usize) -> String) -> Ketama {
     let node = |(id, weight)| Node::new(NodeId(id)).with_weight(weight);
     let nodes = (1..).zip(WEIGHTS).map(node);
     Ketama::new(flavor, (1..).map(name).zip(nodes)).unwrap()
-}
-
-/// The output of `libketama/ketama_test.c` in github.com/RJ/ketama has the checksum in `test.sh`.
-/// The output is an empty line, then the hash, the point and the server of a million keys.
-#[test]
-fn a_million_keys_match_libketama() {
-    let ring = ring(KetamaFlavor::Libketama, |i| format!("10.0.1.{i}:11211"));
-    let upper = |hash: KeyHash| hash.0 >> 32;
-    let range = |key| (&ring, 1).around(&key).0;
-    let mut printed = md5::Context::new();
-    printed.consume("\n");
-    let mut line = String::new();
-    for key in 0..1_000_000 {
-        line.clear();
-        write!(line, "{key}").unwrap();
-        let hash = Ketama::key(line.as_bytes());
-        let server = ring.server(line.as_bytes()).to_owned();
-        // The point of a key is the end of its range. After the last point, it is the first one.
-        let mut point = range(hash).last();
-        if point == KeyHash(u64::MAX) {
-            point = range(KeyHash(0)).last();
-        }
-        line.clear();
-        writeln!(line, "{} {} {server}", upper(hash), upper(point)).unwrap();
-        printed.consume(&line);
-    }
-    let sum = format!("{:x}", printed.finalize());
-    assert_eq!(sum, "5672b131391f5aa2b280936aec1eea74");
 }
 
 /// The first entries of `ketama_test_cases` and `ketama_test_cases_spy` in

@@ -23,5 +23,7 @@ mod properties;
 mod released_api;
 mod replicas;
 mod routing;
+#[allow(dead_code, reason = "the long tests use the rest")]
 mod rules;
+mod sim;
 mod slots;

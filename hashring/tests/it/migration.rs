@@ -1,4 +1,4 @@
-//! The order of the tasks of a migration. The simulation in `tests/sim` checks that no data is
+//! The order of the tasks of a migration. The simulation in `tests/it/sim` checks that no data is
 //! lost.
 
 use core::time::Duration;

@@ -108,7 +108,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(16))]
+    #![proptest_config(ProptestConfig::with_cases(synod_testkit::cases!(1, 16)))]
 
     /// The same is true for slots over a rule with this property.
     #[test]

@@ -4,7 +4,6 @@ mod ejection;
 mod hashes;
 mod pool;
 mod properties;
-mod queueing;
 mod response;
 mod round_robin;
 mod shares;

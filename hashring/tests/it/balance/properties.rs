@@ -130,6 +130,8 @@ impl World {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(synod_testkit::cases!(16, 256)))]
+
     #[test]
     fn the_chosen_node_is_a_candidate(steps in steps(), seed: u64, panic_below in 0..=100_u32) {
         for policy in &mut policies(seed) {

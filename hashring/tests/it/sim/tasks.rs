@@ -8,8 +8,8 @@ use synod_sim::Kind;
 use synod_sim::check::InvariantViolation;
 use synod_sim::trace::{What, Who};
 
-use crate::cluster::{COORDINATOR, Item, MAP, SimContext, World};
-use crate::store::{Value, all};
+use super::cluster::{COORDINATOR, Item, MAP, SimContext, World};
+use super::store::{Value, all};
 
 /// A task on its way between participants.
 #[derive(Clone)]

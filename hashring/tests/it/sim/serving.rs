@@ -5,9 +5,9 @@ use synod_hashring::metadata::MapUpdate;
 use synod_hashring::migration::TaskToken;
 use synod_sim::trace::{What, Who};
 
-use crate::client::{Reply, Request};
-use crate::cluster::{Item, MILLI, SimContext, World};
-use crate::store::{Done, Passed};
+use super::client::{Reply, Request};
+use super::cluster::{Item, MILLI, SimContext, World};
+use super::store::{Done, Passed};
 
 impl World {
     pub(crate) fn request(&mut self, stage: &mut SimContext<'_>, place: usize, request: Request) {

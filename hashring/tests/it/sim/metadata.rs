@@ -9,11 +9,9 @@ use synod_hashring::metadata::{Change, Command, MapUpdate, Member, Query, Respon
 use synod_hashring::{HashRange, KeyHash, NodeId, Replicas};
 use synod_raft::{Config, Raft};
 use synod_sim::linear::Model;
-use synod_sim::{
-    Application, Campaign, LogUnderTest, Request, Simulation, Start, SystemUnderTest, Workload,
-};
+use synod_sim::{Application, LogUnderTest, Request, Start, SystemUnderTest, Workload};
 
-struct OnRaft;
+pub(crate) struct OnRaft;
 
 impl SystemUnderTest for OnRaft {
     type Machine = Raft;
@@ -32,19 +30,19 @@ impl SystemUnderTest for OnRaft {
 impl LogUnderTest for OnRaft {}
 
 #[derive(Clone, PartialEq, Debug)]
-enum Op {
+pub(crate) enum Op {
     Change(Command),
     Ask(Query),
 }
 
 #[derive(Clone, PartialEq, Debug)]
-enum Ret {
+pub(crate) enum Ret {
     Changed(Response),
     MapUpdate(MapUpdate),
 }
 
 /// The sequential model of the map.
-struct OneMap;
+pub(crate) struct OneMap;
 
 impl Model for OneMap {
     type Op = Op;
@@ -68,7 +66,7 @@ impl Model for OneMap {
     }
 }
 
-struct Maps;
+pub(crate) struct Maps;
 
 impl Application for Maps {
     type Machine = ShardMap;
@@ -116,12 +114,4 @@ impl Application for Maps {
             Op::Ask(_) => Ret::MapUpdate(MapUpdate::decode_all(response.clone()).unwrap()),
         }
     }
-}
-
-#[test]
-fn all_nodes_have_the_same_map() {
-    let campaign = Campaign::from_env(crate::BASE, 20);
-    let summary = campaign.run(&Simulation::new(OnRaft, Maps));
-    println!("{summary}");
-    assert!(summary.failure.is_none(), "{summary}");
 }

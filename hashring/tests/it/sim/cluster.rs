@@ -12,10 +12,10 @@ use synod_sim::history::History;
 use synod_sim::linear::{Checker, Register, RegisterOp, RegisterRet, Verdict};
 use synod_sim::{Kind, NetworkPlan, Scenario, ScenarioFactory};
 
-use crate::client::{Client, Reply, Request};
-use crate::coordinator::{Coordinator, Order, catch_up};
-use crate::store::{Mistake, Passed, Store};
-use crate::tasks::Parcel;
+use super::client::{Client, Reply, Request};
+use super::coordinator::{Coordinator, Order, catch_up};
+use super::store::{Mistake, Passed, Store};
+use super::tasks::Parcel;
 
 pub(crate) type SimContext<'a> = synod_sim::SimContext<'a, Coordinator, Item>;
 

@@ -10,8 +10,8 @@ use synod_hashring::metadata::MapUpdate;
 use synod_hashring::migration::{Answer, CatchUp, FencedTasks, Task, TaskToken};
 use synod_hashring::{HashRange, KeyHash, NodeId, OwnershipGuard, Reason, Refusal};
 
-use crate::client::{Reply, Request};
-use crate::coordinator::{LINE, VALUE};
+use super::client::{Reply, Request};
+use super::coordinator::{LINE, VALUE};
 
 /// A typical mistake in the implementation of a store.
 #[derive(Clone, Copy, PartialEq, Debug)]

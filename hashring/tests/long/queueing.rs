@@ -1,6 +1,6 @@
 //! The results of the simulation in the example `policies`.
 
-#[path = "../../../examples/policies/queue.rs"]
+#[path = "../../examples/policies/queue.rs"]
 mod queue;
 
 use queue::{nodes, policies, simulate};

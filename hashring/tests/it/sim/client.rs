@@ -7,7 +7,7 @@ use synod_sim::Kind;
 use synod_sim::history::{ClientId, OpId};
 use synod_sim::linear::{RegisterOp, RegisterRet};
 
-use crate::cluster::{CLIENTS, Item, MAP, MILLI, SimContext, World};
+use super::cluster::{CLIENTS, Item, MAP, MILLI, SimContext, World};
 
 /// The number of keys.
 pub(crate) const KEYS: u64 = 12;
