@@ -10,6 +10,7 @@ pub mod explore;
 pub mod formats;
 pub mod hunt;
 pub mod invariant;
+pub mod recording;
 pub mod seeds;
 pub mod settings;
 pub mod transcript;

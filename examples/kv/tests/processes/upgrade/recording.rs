@@ -5,16 +5,16 @@
 //! | `file PATH BYTES` | a file of a data directory |
 //! | `leader MS BYTES`, `follower MS BYTES` | a greeting or frame, sent so many ms after the connection began |
 //!
-//! BYTES are words of hexadecimal digits, and `+N` for N zeros.
+//! `synod_testkit::recording` has the form of BYTES.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
 use synod_core::{NodeId, frame};
+use synod_testkit::recording::{format_words, pack, parse_words, unpack};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 /// The ends of the recorded connection.
@@ -34,7 +34,8 @@ pub(super) const AFTER: &str = "after";
 /// Data directories, and the traffic of one connection.
 #[derive(Default)]
 pub(super) struct Recording {
-    files: BTreeMap<PathBuf, Bytes>,
+    /// The lines of the files.
+    files: String,
     pub(super) traffic: Vec<Packet>,
 }
 
@@ -49,18 +50,14 @@ impl Recording {
     pub(super) fn load(protocol: &str) -> Self {
         let mut recording = Self::default();
         for line in fs::read_to_string(path(protocol)).unwrap().lines() {
-            match line.split(' ').collect::<Vec<_>>()[..] {
+            match line.splitn(3, ' ').collect::<Vec<_>>()[..] {
                 ["#", ..] => {}
-                ["file", path, ref words @ ..] => {
-                    drop(recording.files.insert(path.into(), parse(words)))
-                }
-                [from @ ("leader" | "follower"), at, ref words @ ..] => {
-                    recording.traffic.push(Packet {
-                        from: if from == "leader" { LEADER } else { FOLLOWER },
-                        at: Duration::from_millis(at.parse().unwrap()),
-                        bytes: parse(words),
-                    })
-                }
+                ["file", ..] => recording.files += &format!("{line}\n"),
+                [from @ ("leader" | "follower"), at, words] => recording.traffic.push(Packet {
+                    from: if from == "leader" { LEADER } else { FOLLOWER },
+                    at: Duration::from_millis(at.parse().unwrap()),
+                    bytes: parse_words(words),
+                }),
                 _ => panic!("not a line of a recording: {line}"),
             }
         }
@@ -71,39 +68,27 @@ impl Recording {
         let mut text = String::from(
             "# Written by `cargo test -p synod-kv --test processes -- --record RELEASED-PROGRAM`\n",
         );
-        for (path, bytes) in &self.files {
-            text += &format!("file {}{}\n", path.display(), words(bytes));
-        }
+        text += &self.files;
         for Packet { from, at, bytes } in &self.traffic {
             let from = if *from == LEADER {
                 "leader"
             } else {
                 "follower"
             };
-            text += &format!("{from} {}{}\n", at.as_millis(), words(bytes));
+            text += &format!("{from} {}{}\n", at.as_millis(), format_words(bytes));
         }
         fs::write(path(protocol), text).unwrap();
     }
 
     /// Adds the data directory of a node to [`BEFORE`] or [`AFTER`].
     pub(super) fn pack(&mut self, stage: &str, data: &Path) {
-        for entry in fs::read_dir(data).unwrap() {
-            let path = entry.unwrap().path();
-            let bytes = Bytes::from(fs::read(&path).unwrap());
-            let name = path.strip_prefix(data.parent().unwrap()).unwrap();
-            self.files.insert(Path::new(stage).join(name), bytes);
-        }
+        let node = data.file_name().unwrap().display();
+        self.files += &pack(&format!("{stage}/{node}"), data);
     }
 
     /// Writes the data directories of [`BEFORE`] or [`AFTER`] into `dir`.
     pub(super) fn unpack(&self, stage: &str, dir: &Path) {
-        for (path, bytes) in &self.files {
-            if let Ok(path) = path.strip_prefix(stage) {
-                let path = dir.join(path);
-                fs::create_dir_all(path.parent().unwrap()).unwrap();
-                fs::write(path, bytes).unwrap();
-            }
-        }
+        unpack(&self.files, stage, dir);
     }
 }
 
@@ -112,32 +97,6 @@ fn path(protocol: &str) -> String {
         "{}/tests/released/{protocol}.txt",
         env!("CARGO_MANIFEST_DIR")
     )
-}
-
-/// Formats bytes as words, each after a blank.
-fn words(bytes: &Bytes) -> String {
-    let (mut text, mut blank) = (String::new(), " ");
-    for run in bytes.chunk_by(|a, b| (*a == 0) == (*b == 0)) {
-        if run[0] == 0 && run.len() >= 4 {
-            text += &format!(" +{}", run.len());
-            blank = " ";
-        } else {
-            text += &format!("{blank}{:x}", bytes.slice_ref(run));
-            blank = "";
-        }
-    }
-    text
-}
-
-fn parse(words: &[&str]) -> Bytes {
-    let parts = words.iter().map(|word| {
-        let byte = |at| u8::from_str_radix(&word[at..at + 2], 16).unwrap();
-        match word.strip_prefix('+') {
-            Some(zeros) => vec![0; zeros.parse().unwrap()],
-            None => (0..word.len()).step_by(2).map(byte).collect(),
-        }
-    });
-    parts.collect::<Vec<_>>().concat().into()
 }
 
 pub(super) fn is_greeting(packet: &[u8]) -> bool {
