@@ -7,11 +7,20 @@ use synod_commit::xa::{
 };
 use synod_commit::{KeyValue, KeyValueBranch, NodeStorage};
 use synod_core::io::StorageError;
+use synod_core::machine::Batch;
 use synod_core::mem::MemStorage;
-use synod_core::replicated_log::{Entries, Entry, LogRecord, Stamp};
-use synod_core::{LogIndex, Storage as _};
+use synod_core::{NodeId, Storage as _};
 use synod_lock::LockStore as _;
 use synod_node::wal::{Wal, WalConfig};
+use synod_testkit::recording::unpack;
+use tempfile::TempDir;
+
+/// The directories that a release has written. The recording says what they contain.
+const RELEASED: &str = include_str!("../released/4cfb0ae/storages.txt");
+
+fn wal(directory: &TempDir) -> Wal {
+    Wal::open(directory.path(), WalConfig::default()).unwrap().0
+}
 
 fn xid(sequence: u64) -> Xid {
     format!("synod-0000000000000007-0-1-{sequence:x}:orders/stock")
@@ -33,11 +42,7 @@ async fn written(
 #[tokio::test]
 async fn values_prepared_branches_and_their_locks_survive_restarts_and_snapshots() {
     let directory = tempfile::tempdir().unwrap();
-    let open = async || {
-        KeyValue::open(Wal::open(directory.path(), WalConfig::default()).unwrap().0)
-            .await
-            .unwrap()
-    };
+    let open = async || KeyValue::open(wal(&directory)).await.unwrap();
     let party = open().await;
     assert_eq!(
         written(&party, 1, "early", "1").await.prepare().await,
@@ -53,16 +58,7 @@ async fn values_prepared_branches_and_their_locks_survive_restarts_and_snapshots
         Vote::Yes
     );
     drop((written(&party, 10, "lost", "10").await, party));
-    assert!(
-        Wal::open(directory.path(), WalConfig::default())
-            .unwrap()
-            .0
-            .restore()
-            .await
-            .unwrap()
-            .snapshot
-            .is_some()
-    );
+    assert!(wal(&directory).restore().await.unwrap().snapshot.is_some());
 
     let party = open().await;
     assert_eq!(
@@ -151,49 +147,55 @@ async fn a_full_disk_and_an_oversized_branch_vote_no() {
 }
 
 #[tokio::test]
-async fn a_storage_in_format_1_is_read_and_one_of_another_kind_is_refused() {
-    let records = [
-        &b"\x01\x01\0\0\0\x01\0\0\0a\x01\x01\0\0\0x"[..],
-        b"\x02\x29\0\0\0synod-0000000000000007-0-1-1:orders/stock\x01\0\0\0\x01\0\0\0a\0",
-        b"\x04\x01\0\0\0r\x05\0\0\0\0\0\0\0\x01\0\0\0v",
-        b"\x03\x29\0\0\0synod-0000000000000007-0-1-1:orders/stock\x01",
-    ];
-    for (count, value) in [(3, Some("x".into())), (4, None)] {
-        let storage = MemStorage::new();
-        let entries = Entries::new(
-            LogIndex(1),
-            Stamp::of(1),
-            records[..count]
-                .iter()
-                .map(|record| Entry::command((*record).into())),
-        );
-        storage
-            .write(
-                [
-                    LogRecord::State("synod-commit key-value 1".into()),
-                    LogRecord::Put(entries),
-                ]
-                .into_iter()
-                .collect(),
-            )
-            .await
-            .unwrap();
-        let party = KeyValue::open(storage.clone()).await.unwrap();
-        assert_eq!(
-            (
-                party.get("a").await.unwrap(),
-                party.read("r").await.unwrap().version
-            ),
-            (value, 5)
-        );
-        assert!(
-            NodeStorage::open(storage)
-                .await
-                .unwrap_err()
-                .to_string()
-                .contains("choose another directory")
-        );
+async fn a_released_key_value_is_continued_and_refused_as_another_kind() {
+    let directory = tempfile::tempdir().unwrap();
+    unpack(RELEASED, "key-value", directory.path());
+    let refusal = NodeStorage::open(wal(&directory)).await.unwrap_err();
+    assert!(refusal.to_string().contains("choose another directory"));
+
+    let party = KeyValue::open(wal(&directory)).await.unwrap();
+    assert_eq!(party.get("doomed").await.unwrap().unwrap(), "1");
+    assert_eq!(party.get("prepared").await.unwrap(), None);
+    for prepared in [2, 5] {
+        let completion = party.finish(&xid(prepared), Decision::Commit).await;
+        assert_eq!(completion, Completion::Done);
     }
+    assert_eq!(party.write("late", 2, "3".into()).await, Ok(true));
+    drop(party);
+
+    let party = KeyValue::open(wal(&directory)).await.unwrap();
+    for (key, value) in [("early", "1"), ("late", "2"), ("prepared", "2")] {
+        assert_eq!(party.get(key).await.unwrap().unwrap(), value);
+    }
+    for key in ["deleted", "doomed"] {
+        assert_eq!(party.get(key).await.unwrap(), None);
+    }
+    assert!(party.get("zeros").await.unwrap().unwrap() == vec![0; 900_000]);
+    assert_eq!(party.read("early").await.unwrap().value, "1");
+    assert_eq!(party.read("late").await.unwrap().version, 3);
+}
+
+#[tokio::test]
+async fn a_released_node_storage_is_continued() {
+    let directory = tempfile::tempdir().unwrap();
+    unpack(RELEASED, "node", directory.path());
+    let id = |sequence| xid(sequence).transaction();
+    let storage = NodeStorage::open(wal(&directory)).await.unwrap();
+    let new = Record::Resolved(id(4), Decision::Abort);
+    storage
+        .write(Batch::from_iter([new.clone()]))
+        .await
+        .unwrap();
+    drop(storage);
+
+    let storage = NodeStorage::open(wal(&directory)).await.unwrap();
+    let expected = Saved::from_iter([
+        Record::Started(id(1)),
+        Record::Committed(id(2), [NodeId(1), NodeId(2)].into()),
+        Record::Finished(id(3), Some(Decision::Commit)),
+        new,
+    ]);
+    assert_eq!(storage.restore().await.unwrap(), expected);
 }
 
 #[tokio::test]

@@ -9,14 +9,14 @@ use synod::{
 
 use crate::support::{Counters, PATIENCE, Site, assert_says};
 
-const PROTOCOLS: [Protocol; 4] = [
+pub(crate) const PROTOCOLS: [Protocol; 4] = [
     Protocol::Raft,
     Protocol::MultiPaxos,
     Protocol::FastPaxos,
     Protocol::Zab,
 ];
 
-fn admin(site: &Site) -> Admin {
+pub(crate) fn admin(site: &Site) -> Admin {
     ClientBuilder::new("orders", &site.servers)
         .build_admin()
         .unwrap()
@@ -38,7 +38,7 @@ async fn start(site: &Site, protocol: Protocol, id: u64) -> Server<Counters> {
     builder.start(Counters::default()).await.unwrap()
 }
 
-async fn assert_members(admin: &Admin, voters: &[u64], learners: &[u64]) {
+pub(crate) async fn assert_members(admin: &Admin, voters: &[u64], learners: &[u64]) {
     let status = admin.leader().await.unwrap();
     let ids = |nodes: Vec<NodeId>| Vec::from_iter(nodes.iter().map(|node| node.0));
     assert_eq!(

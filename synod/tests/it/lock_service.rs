@@ -65,7 +65,7 @@ async fn remote(site: &Site) -> LogLocks {
         .unwrap()
 }
 
-fn open(backend: LogLocks) -> Locks {
+pub(crate) fn open(backend: LogLocks) -> Locks {
     let mut config = lock::Config::default();
     config.request_timeout = PATIENCE;
     let (locks, renewals) = lock::open_with(backend, TokioClock::new(), config).unwrap();

@@ -14,6 +14,7 @@ mod journal;
 mod limit_service;
 mod lock_register;
 mod lock_service;
+mod released;
 mod start;
 mod store;
 mod support;

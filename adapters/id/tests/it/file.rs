@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use synod_id::{FileStore, MemoryStore, Worker};
+use synod_id::{FileStore, Layout, MemoryStore, Segments, TokioClock, Worker};
+use synod_testkit::recording::unpack;
 use tempfile::tempdir;
 
 use crate::support::{Wall, check_store, real_time, small};
@@ -10,6 +11,7 @@ use crate::support::{Wall, check_store, real_time, small};
 crate::tests! { real_time:
     the_stores_write_conditionally,
     a_restart_with_a_slow_clock_repeats_nothing,
+    a_released_file_repeats_nothing,
 }
 
 async fn the_stores_write_conditionally() {
@@ -36,4 +38,18 @@ async fn a_restart_with_a_slow_clock_repeats_nothing() {
         fs::write(directory.path().join("synod-ids.new"), "torn").unwrap();
         wall.step(-60_000);
     }
+}
+
+async fn a_released_file_repeats_nothing() {
+    let directory = tempdir().unwrap();
+    let recording = include_str!("../released/4cfb0ae/file.txt");
+    unpack(recording, "ids", directory.path());
+    let store = FileStore::open(&directory).unwrap();
+    // Ten seconds before the recorded reservation, so the clock alone would lead into it.
+    let seats = Wall::new().ahead(590_000).seats(&store).worker(Worker(1));
+    let (ids, _refills) = seats.take("orders", Layout::BIGINT).await.unwrap();
+    assert!(ids.reservation().from.as_millis() >= 1_800_000_630_000);
+    let segments = Segments::new(store, TokioClock::new());
+    let (tickets, _refills) = segments.take("tickets").await.unwrap();
+    assert_eq!(tickets.next().map(u64::from), Ok(1001));
 }

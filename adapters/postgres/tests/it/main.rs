@@ -14,6 +14,7 @@ mod faults;
 mod fences;
 mod outbox;
 mod pooler;
+mod released;
 mod saga;
 mod setups;
 mod support;
@@ -69,6 +70,7 @@ fn main() -> ExitCode {
         outbox::setups::any_name_and_text_stays_data,
         outbox::setups::the_format_of_the_tables_is_pinned,
         pooler::locks_and_fences_work_in_transaction_mode,
+        released::all_tables_are_continued,
         saga::c6_transfers_end_all_or_nothing_through_kills,
         saga::the_store_agrees_with_the_store_in_memory,
         saga::a_start_commits_with_its_transaction,

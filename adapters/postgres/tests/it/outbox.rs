@@ -5,4 +5,4 @@ pub(crate) mod faults;
 pub(crate) mod load;
 pub(crate) mod model;
 pub(crate) mod setups;
-mod support;
+pub(crate) mod support;

@@ -71,7 +71,7 @@ fn connect(redis: &Redis) -> Reconnecting {
     Reconnecting::new(redis::Client::open(redis.url()).unwrap())
 }
 
-fn in_virtual_time(
+pub(crate) fn in_virtual_time(
     redis: &Redis,
     clock: &ManualClock,
     planted: (&'static str, &'static str),
@@ -83,7 +83,7 @@ fn in_virtual_time(
     })
 }
 
-fn limiter(store: impl Store, quota: Quota, outage: Outage) -> Distributed {
+pub(crate) fn limiter(store: impl Store, quota: Quota, outage: Outage) -> Distributed {
     Distributed::new("api", store, quota, outage, TokioClock::new())
         .unwrap()
         .timeout(Duration::from_secs(30))

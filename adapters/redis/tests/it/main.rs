@@ -10,6 +10,7 @@ mod faults;
 mod limits;
 mod process;
 mod refusals;
+mod released;
 mod rules;
 mod support;
 mod transcripts;
@@ -47,6 +48,8 @@ fn main() -> ExitCode {
         refusals::a_holder_renews_and_releases_on_a_full_server,
         refusals::a_foreign_key_is_named_and_left_unchanged,
         refusals::a_long_ttl_a_missing_database_and_a_wrong_login_end_the_wait,
+        released::a_holder_keeps_its_lock_and_tokens_grow,
+        released::limiters_keep_their_usage,
         rules::both_connections_conform_with_the_documented_acl,
         rules::the_script_answers_and_wakes_as_the_reference_does,
         rules::a_release_wakes_one_waiter_and_skips_dead_clients,

@@ -11,21 +11,21 @@ use tokio_postgres::Client;
 
 pub(super) use crate::support::*;
 
-pub(super) type Store = PostgresOutbox<Arc<Client>>;
+pub(crate) type Store = PostgresOutbox<Arc<Client>>;
 
 /// Creates the default tables, and returns a connection for transactions and a store.
-pub(super) async fn install(server: &TestServer) -> (Client, Store) {
+pub(crate) async fn install(server: &TestServer) -> (Client, Store) {
     let (db, outbox) = (Arc::new(connect(server).await), Outbox::default());
     outbox.create(db.clone()).await.unwrap();
     inbox().create(db.clone()).await.unwrap();
     (connect(server).await, outbox.store(db))
 }
 
-pub(super) fn inbox() -> Inbox {
+pub(crate) fn inbox() -> Inbox {
     Inbox::new("billing").unwrap()
 }
 
-pub(super) async fn add(db: &mut Client, key: &str, payload: impl AsRef<[u8]>) -> MessageId {
+pub(crate) async fn add(db: &mut Client, key: &str, payload: impl AsRef<[u8]>) -> MessageId {
     let tx = db.transaction().await.unwrap();
     let id = Outbox::default().add(&tx, key, payload).await.unwrap();
     tx.commit().await.unwrap();
@@ -43,7 +43,7 @@ pub(super) fn request(settlements: Vec<Settlement>, max_keys: usize) -> Request 
 }
 
 /// Claims all due keys and acknowledges their messages, until no key is due.
-pub(super) async fn drain(store: &impl OutboxStore) -> Vec<Message> {
+pub(crate) async fn drain(store: &impl OutboxStore) -> Vec<Message> {
     let (mut sent, mut settlements) = (Vec::new(), Vec::new());
     loop {
         let request = request(std::mem::take(&mut settlements), 100);
@@ -80,7 +80,7 @@ pub(super) async fn fail(store: &impl OutboxStore, reason: &str, verdict: Verdic
     report
 }
 
-pub(super) fn payloads(messages: &[Message]) -> Vec<&str> {
+pub(crate) fn payloads(messages: &[Message]) -> Vec<&str> {
     let text = |payload| str::from_utf8(payload).unwrap();
     Vec::from_iter(messages.iter().map(|message| text(&message.payload)))
 }

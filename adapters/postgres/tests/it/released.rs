@@ -1,0 +1,125 @@
+//! A database that a release has written, with its functions. The dump says what it contains.
+
+use bytes::Bytes;
+use synod_commit::saga::{self, Call, Saga, Step, StepError};
+use synod_commit::xa::{self, Party};
+use synod_id::{Layout, Seats, Segments, UnixTime, Worker};
+use synod_lock::{Fence, Token, TokioClock};
+use synod_postgres::outbox::{Arrival, OutboxStore as _, Resolution};
+use synod_postgres::saga::{Barrier, PostgresSagas, SagaTable};
+use synod_postgres::{Connector, FenceError, LockTables, PostgresXa, TestServer};
+use tokio_postgres::{Config, NoTls};
+
+use crate::outbox::support::{add, drain, inbox, install, payloads};
+use crate::support::*;
+
+pub(crate) async fn all_tables_are_continued(server: &mut TestServer) {
+    execute(server, "DROP SCHEMA public CASCADE; CREATE SCHEMA public").await;
+    execute(server, include_str!("../released/4cfb0ae/database.sql")).await;
+    // An application runs its migrations at each start.
+    execute(server, &LockTables::default().schema()).await;
+    execute(server, &SagaTable::default().schema()).await;
+    execute(server, &Barrier::default().schema()).await;
+    locks(server).await;
+    ids(server).await;
+    outbox(server).await;
+    saga(server).await;
+    xa(server).await;
+}
+
+async fn locks(server: &TestServer) {
+    let mut db = connect(server).await;
+    let stale = pass(&mut db, &Fence::new("abandoned", Token(1), true)).await;
+    assert!(matches!(stale, Err(FenceError::Stale(_))), "{stale:?}");
+    let locks = open(store(&config(server)));
+    let held = locks.try_acquire("abandoned", LONG).await.unwrap();
+    assert_eq!(held.fence().token(), Token(4));
+    pass(&mut db, held.fence()).await.unwrap();
+    held.release().await.unwrap();
+    assert_says(
+        locks.try_acquire("held", LONG).await.unwrap_err(),
+        "released",
+    );
+}
+
+async fn ids(server: &TestServer) {
+    let store = || store(&config(server));
+    // Ten seconds before the recorded reservation, so the clock alone would lead into it.
+    let wall = || UnixTime::from_millis(1_800_000_590_000);
+    let seats = Seats::new(store(), TokioClock::new()).wall_clock(wall);
+    let seats = seats.worker(Worker(1));
+    let (ids, _refills) = seats.take("orders", Layout::BIGINT).await.unwrap();
+    assert!(ids.reservation().from.as_millis() >= 1_800_000_630_000);
+    let segments = Segments::new(store(), TokioClock::new());
+    let (tickets, _refills) = segments.take("tickets").await.unwrap();
+    assert_eq!(tickets.next().map(u64::from), Ok(1001));
+}
+
+async fn outbox(server: &TestServer) {
+    let (mut db, store) = install(server).await;
+    add(&mut db, "a", "new").await;
+    let sent = drain(&store).await;
+    assert_eq!(payloads(&sent), ["failed", "unfetched", "new"]);
+    assert_eq!(sent[0].id.0, 0x735f_9788_3c21_431b_a5a4_365d_33f9_9c9b);
+    assert_eq!(sent[0].headers, [("origin".into(), "released".into())]);
+    let dead = store.dead_letters("default", None).await.unwrap().remove(0);
+    assert_eq!(&*dead.reason, "refused");
+    let retried = store.resolve("default", dead.message.number, Resolution::Retry);
+    assert!(retried.await.unwrap());
+    assert_eq!(payloads(&drain(&store).await), ["dead", "stopped"]);
+
+    let tx = db.transaction().await.unwrap();
+    assert_ne!(inbox().record(&tx, "seen").await.unwrap(), Arrival::First);
+    assert_eq!(inbox().record(&tx, "new").await.unwrap(), Arrival::First);
+    tx.commit().await.unwrap();
+}
+
+/// Answers with the verdict of the barrier, and the result that the barrier has.
+async fn enter(config: Config, call: Call) -> Result<Bytes, StepError> {
+    let mut db = try_connect(&config).await?;
+    let tx = db.transaction().await?;
+    let entry = Barrier::default()
+        .enter(&tx, &call.key(), call.phase())
+        .await?;
+    tx.commit().await?;
+    Ok(format!("{:?} {}", entry.verdict, entry.result.escape_ascii()).into())
+}
+
+async fn saga(server: &TestServer) {
+    let order = Saga::builder("order", config(server))
+        .step(Step::pivot("reserve", enter))
+        .step(Step::retriable("charge", enter))
+        .step(Step::retriable("ship", enter));
+    let order = order.build().unwrap();
+    let store = PostgresSagas::new(Connector::new(config(server), NoTls).timeout(LONG));
+    let (sagas, runner) = saga::open(store, TokioClock::new(), [&order]).unwrap();
+    tokio::spawn(runner.run());
+    assert_eq!(sagas.wait("1", LONG).await, Ok(saga::Outcome::Completed));
+    let instance = sagas.status("1").await.unwrap().instance.unwrap();
+    assert_eq!(instance.input(), "a lamp");
+    let results = ["reserve", "charge", "ship"].map(|step| instance.result(step).unwrap());
+    assert_eq!(results, ["receipt", "Repeated receipt", "Run "]);
+}
+
+async fn xa(server: &TestServer) {
+    let [a, b] = ["a", "b"].map(|name| Party::new(name, PostgresXa::new(config(server), NoTls)));
+    let builder = xa::Builder::new("bank", store(&config(server))).seat(0);
+    let opened = builder.party(&a).party(&b).open(TokioClock::new());
+    let (manager, driver) = opened.await.unwrap();
+    tokio::spawn(driver.run());
+    let mut tx = manager.begin().unwrap();
+    for party in [&a, &b] {
+        let branch = tx.on(party).await.unwrap();
+        branch
+            .execute("INSERT INTO transfers VALUES (3)", &[])
+            .await
+            .unwrap();
+    }
+    assert!(matches!(tx.commit().await, xa::Outcome::Committed(())));
+    let db = connect(server).await;
+    until(async || count(&db, "pg_prepared_xacts").await == 0).await;
+    for (number, rows) in [(1, 2), (2, 0), (3, 2)] {
+        let transfers = format!("transfers WHERE number = {number}");
+        assert_eq!(count(&db, &transfers).await, rows, "{transfers}");
+    }
+}

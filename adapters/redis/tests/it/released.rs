@@ -1,0 +1,76 @@
+//! The keys that a release has written. The recording says what they contain.
+
+use std::time::Duration;
+
+use synod_core::mem::ManualClock;
+use synod_limit::distributed::Outage;
+use synod_limit::{self as limit, Quota};
+use synod_lock::protocol::{Operation, Outcome};
+use synod_lock::{Token, TokioClock};
+
+use crate::limits::{in_virtual_time, limiter};
+use crate::process::Redis;
+use crate::support::{Direct, LONG, backend, owner, release};
+
+const PERIOD: Duration = Duration::from_hours(100 * 24);
+
+const QUOTAS: [Quota; 5] = [
+    Quota::token_bucket(10, PERIOD),
+    Quota::leaky_queue(10, PERIOD, 10),
+    Quota::fixed_window(10, PERIOD),
+    Quota::sliding_window(10, PERIOD),
+    Quota::sliding_log(10, PERIOD),
+];
+
+async fn restore() -> Redis {
+    let redis = Redis::start().await;
+    let mut client = redis::Client::open(redis.url()).unwrap();
+    let keys = include_str!("../released/4cfb0ae/keys.lua");
+    redis::cmd("EVAL")
+        .arg(keys)
+        .arg(0)
+        .exec(&mut client)
+        .unwrap();
+    redis
+}
+
+pub(crate) async fn a_holder_keeps_its_lock_and_tokens_grow() {
+    let redis = restore().await;
+    // The keys have the id of another server, as after a restart.
+    let servers = backend(&redis.url(), LONG);
+    servers.end_quarantine(TokioClock::new()).await.unwrap();
+    let server = Direct::new(&redis.url());
+    assert_eq!(server.take(owner(2, 0)).await, Ok(None));
+
+    let mut holder = owner(1, 0);
+    holder.claim.0 = 0;
+    let token = Token(7_258_118_402_860_702);
+    let renewal = Operation::Renew { token, ttl: LONG };
+    assert_eq!(server.ask(holder, renewal).await, Outcome::Granted(token));
+    server.ask(holder, release()).await;
+    // The clock is earlier than the recorded token, so only the stored counter can exceed it.
+    let next = Token(token.0 + 1);
+    assert_eq!(server.take(owner(2, 1)).await, Ok(Some(next)));
+}
+
+pub(crate) async fn limiters_keep_their_usage() {
+    let redis = restore().await;
+    // Usage ends with time, so the script runs a minute after the recording.
+    let clock = ManualClock::new();
+    clock.advance(Duration::from_secs(7_258_118_460));
+    for key in redis.query::<Vec<String>>("KEYS synod:limit:*") {
+        redis.run(&format!("HSET expiries {key} {}", u64::MAX));
+    }
+    let one_more = limit::Operation::Reserve {
+        units: 1,
+        within: PERIOD,
+    };
+    for quota in QUOTAS {
+        let store = in_virtual_time(&redis, &clock, ("", ""));
+        let limiter = limiter(store, quota, Outage::Refuse);
+        for remaining in [6, 5] {
+            let allowance = limiter.apply("ada", one_more).await.unwrap();
+            assert_eq!(allowance.remaining, remaining, "{quota:?}");
+        }
+    }
+}
