@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 pub mod cluster;
+pub mod coverage;
 pub mod explore;
 pub mod formats;
 pub mod hunt;

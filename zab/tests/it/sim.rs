@@ -2,7 +2,7 @@
 
 mod cluster;
 mod observer;
-mod stored;
+pub(crate) mod stored;
 
 use synod_testkit::seeds::assert_each_passes;
 

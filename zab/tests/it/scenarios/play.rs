@@ -10,8 +10,9 @@ use synod_testkit::transcript::{self, Done, Leaders, Names, Play, number, or_not
 use synod_zab::planted::Bug;
 use synod_zab::{Body, ConfigBuilder, Event, Message};
 
-use super::words::{self, State, entries, entry};
+use super::words::{self, entries, entry};
 use crate::cluster::{Cluster, ZabLog};
+use crate::sim::stored::State;
 
 pub(super) type Stage = transcript::Stage<ZabPlay>;
 
@@ -122,8 +123,8 @@ impl Play for ZabPlay {
             ),
             "applied" => or_nothing(node.state().into_iter().map(|(_, command)| command)),
             "committed" => status.committed.0.to_string(),
-            "accepted" => state.map_or(0, |state| state.accepted).to_string(),
-            "entered" => state.map_or(0, |state| state.current).to_string(),
+            "accepted" => state.map_or(0, |state| state.accepted.0).to_string(),
+            "entered" => state.map_or(0, |state| state.current.0).to_string(),
             "told" => or_nothing(stage.play.told.get(&id).cloned()),
             "voters" => stage.names.list(&status.voters),
             "leads" | "is" if !node.up => "down".into(),

@@ -1,31 +1,11 @@
 //! The text of messages, records, events and entries in the transcripts.
 
-use bytes::Bytes;
-use synod_core::machine::StorageId;
+use synod_core::LogIndex;
 use synod_core::replicated_log::{Entries, Entry, EntryKind, LogPosition, LogRecord, Stamp};
-use synod_core::{Decode, LogIndex, NodeId};
 use synod_testkit::transcript::Names;
 use synod_zab::{Body, ForwardOutcome, Message, PeerState, ZabEvent, Zxid};
 
-/// The part of the stored state after the version, the node id and the storage id.
-pub(super) struct State {
-    pub(super) accepted: u64,
-    pub(super) current: u64,
-    settled: LogIndex,
-}
-
-impl State {
-    pub(super) fn read(bytes: &Bytes) -> Option<Self> {
-        let mut rest = bytes.slice(2..);
-        NodeId::decode(&mut rest).ok()?;
-        StorageId::decode(&mut rest).ok()?;
-        Some(Self {
-            accepted: Decode::decode(&mut rest).ok()?,
-            current: Decode::decode(&mut rest).ok()?,
-            settled: Decode::decode(&mut rest).ok()?,
-        })
-    }
-}
+use crate::sim::stored::State;
 
 /// Describes a message. The first word is its kind.
 pub(super) fn message(names: &Names, message: &Message) -> String {
@@ -100,7 +80,7 @@ pub(super) fn record(record: &LogRecord) -> Option<String> {
                 LogIndex::START => String::new(),
                 at => format!(", voters of {} in force", at.0),
             };
-            let (accepted, current) = (state.accepted, state.current);
+            let (accepted, current) = (state.accepted.0, state.current.0);
             format!("accepted epoch {accepted}, history of epoch {current}{settled}")
         }
         LogRecord::Put(run) => entries(run),

@@ -14,7 +14,7 @@ pub(crate) struct State {
     /// The epoch that the node follows.
     pub(crate) current: Epoch,
     /// The last configuration that the node knows to be committed.
-    settled: LogIndex,
+    pub(crate) settled: LogIndex,
 }
 
 impl State {
