@@ -16,9 +16,11 @@ const QUIET: Duration = Duration::from_secs(10);
 
 /// The reports of one background task, from its start until this value is dropped.
 ///
-/// Every attempt is counted, but an outage does not flood the log: a task writes at most one line in
-/// 10 s about its failures, and one for each kind of incident. Each line has the `count` since the
-/// last one. The text of a cause is escaped, so it cannot forge a line.
+/// Every attempt is counted, but an outage does not flood the log: a task writes at most one line
+/// in 10 s about its failures, and one for each kind of incident. Each line has the `count` since
+/// the last one. The text of a cause is escaped, so it cannot forge a line.
+///
+/// Pass the time of one clock as `now` to all calls.
 pub struct Task {
     task: &'static str,
     name: String,
@@ -33,6 +35,7 @@ struct State {
     has_warned: bool,
     failures: Throttle,
     incidents: BTreeMap<&'static str, Throttle>,
+    is_needed: Option<Box<dyn Fn() -> bool + Send>>,
 }
 
 impl Task {
@@ -50,6 +53,14 @@ impl Task {
             series,
             state: Mutex::default(),
         }
+    }
+
+    /// Makes the drop a warning if `is_needed` holds then, for example because handles are left.
+    /// A panic, an abort and a forgotten `spawn` all end in that drop.
+    #[must_use = "dropping a task reports its end"]
+    pub fn needed_while(self, is_needed: impl Fn() -> bool + Send + 'static) -> Self {
+        self.state().is_needed = Some(Box::new(is_needed));
+        self
     }
 
     /// Reports an attempt that has succeeded.
@@ -101,6 +112,11 @@ impl Task {
         }
     }
 
+    /// Reports that the work has ended by itself, so that the drop is not a warning.
+    pub fn finished(&self) {
+        self.state().is_needed = None;
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -109,10 +125,17 @@ impl Task {
 impl Drop for Task {
     fn drop(&mut self) {
         self.series.record(Change::Ended);
-        if self.state().is_failing {
+        let state = self.state();
+        if state.is_failing {
             self.series.record(Change::StoppedFailing);
         }
-        tracing::info!(target: TARGET, task = self.task, name = self.name, "ended");
+        if state.is_needed.as_ref().is_some_and(|holds| holds()) {
+            // Not an error, because a runtime that shuts down also drops its tasks.
+            self.series.record(Change::Incident("dropped"));
+            tracing::warn!(target: TARGET, task = self.task, name = self.name, "dropped while needed");
+        } else {
+            tracing::debug!(target: TARGET, task = self.task, name = self.name, "ended");
+        }
     }
 }
 

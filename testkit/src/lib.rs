@@ -5,6 +5,8 @@
 #![allow(clippy::std_instead_of_core, reason = "tests have std")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+#[cfg(feature = "capture")]
+pub mod capture;
 pub mod cluster;
 pub mod coverage;
 pub mod explore;

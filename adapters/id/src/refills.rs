@@ -1,13 +1,14 @@
 //! The task that reserves ahead of a generator, and the generator's link to it.
 
 use alloc::boxed::Box;
-use alloc::sync::Arc;
+use alloc::sync::{Arc, Weak};
 use core::fmt;
 use core::time::Duration;
 use std::sync::Mutex;
 
 use futures::StreamExt as _;
 use futures::channel::mpsc;
+use synod_monitor::Task;
 use synod_time::{Backoff, Clock, timeout};
 
 use crate::error::{Error, ReserveError};
@@ -23,13 +24,17 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// The work of a [`Refills`].
 #[async_trait::async_trait]
 pub(crate) trait Job: Send + 'static {
+    fn name(&self) -> &str;
+
     fn is_due(&self) -> bool;
 
     /// Stores a reservation, and then gives it to the generator.
     async fn refill(&mut self) -> Result<(), ReserveError>;
 
     /// Frees what the generator has not used. It is called after the last id.
-    async fn release(&mut self) {}
+    async fn release(&mut self) -> Result<(), ReserveError> {
+        Ok(())
+    }
 }
 
 /// The task that does all I/O of a generator. Without it, the generator stops at the end of its reservation.
@@ -37,7 +42,8 @@ pub(crate) trait Job: Send + 'static {
 pub struct Refills {
     job: Box<dyn Job>,
     wakeups: mpsc::Receiver<()>,
-    failure: Arc<Mutex<Option<ReserveError>>>,
+    failure: Weak<Mutex<Option<ReserveError>>>,
+    task: Task,
     clock: Arc<dyn Clock>,
 }
 
@@ -49,10 +55,13 @@ impl Refills {
             failure: Arc::default(),
             clock: Arc::clone(clock),
         };
+        let generator = Arc::downgrade(&link.failure);
         let refills = Self {
+            task: Task::start("id_refills", job.name())
+                .needed_while(move || generator.strong_count() > 0),
             job: Box::new(job),
             wakeups,
-            failure: Arc::clone(&link.failure),
+            failure: Arc::downgrade(&link.failure),
             clock: Arc::clone(clock),
         };
         (link, refills)
@@ -65,9 +74,13 @@ impl Refills {
         loop {
             let mut idle = MAX_PAUSE;
             if self.job.is_due() {
-                let failure = self.job.refill().await.err();
+                let result = self.job.refill().await;
+                self.task.attempted(self.clock.now(), &result);
+                let failure = result.err();
                 failures = failure.as_ref().map_or(0, |_| failures.saturating_add(1));
-                *lock(&self.failure) = failure;
+                if let Some(shared) = self.failure.upgrade() {
+                    *lock(&shared) = failure;
+                }
                 // Wake-ups do not shorten this pause, or each failed `next` would cause a request.
                 let pause = Backoff::new(MIN_PAUSE, MAX_PAUSE).delay(failures, random());
                 self.clock.sleep_until(self.clock.now() + pause).await;
@@ -77,7 +90,10 @@ impl Refills {
                 break;
             }
         }
-        self.job.release().await;
+        if let Err(error) = self.job.release().await {
+            let cause = format_args!("the worker number is free only after its lease: {error}");
+            self.task.failed(self.clock.now(), cause);
+        }
     }
 }
 

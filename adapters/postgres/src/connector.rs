@@ -12,7 +12,8 @@ use async_trait::async_trait;
 use futures::channel::{mpsc, oneshot};
 use futures::future::{self, FutureExt as _, Shared};
 use futures::stream::{BoxStream, StreamExt as _};
-use synod_time::{TokioClock, timeout};
+use synod_monitor::Task;
+use synod_time::{Clock as _, TokioClock, timeout};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_postgres::config::{Host, TargetSessionAttrs};
@@ -43,12 +44,15 @@ struct Settings<T> {
     tls: T,
     timeout: Duration,
     listens: bool,
+    clock: TokioClock,
 }
 
 #[derive(Default)]
 struct State {
     link: Option<Link>,
     listeners: Listeners,
+    /// The task of the subscriptions, if there are any. Callers report their own statements.
+    task: Option<Arc<Task>>,
 }
 
 /// A connection, or an attempt to open one. Dropping it fails its statements.
@@ -76,6 +80,7 @@ impl<T> Connector<T> {
                 tls,
                 timeout: Duration::from_secs(5),
                 listens: true,
+                clock: TokioClock::new(),
             },
             state: Mutex::default(),
         }
@@ -109,7 +114,11 @@ where
 {
     async fn fetch(&self, sql: &str, params: &[Param<'_>]) -> Result<Rows, SqlError> {
         let (id, client) = {
-            let State { link, listeners } = &mut *self.state();
+            let State {
+                link,
+                listeners,
+                task,
+            } = &mut *self.state();
             link.take_if(|link| link.task.is_finished());
             let is_silent = |link: &mut Link| {
                 link.silent_since
@@ -118,7 +127,8 @@ where
             if let Some(silent) = link.take_if(is_silent) {
                 self.settings.cancel(silent);
             }
-            let link = link.get_or_insert_with(|| self.settings.open(listeners.clone()));
+            let link =
+                link.get_or_insert_with(|| self.settings.open(listeners.clone(), task.clone()));
             link.silent_since.get_or_insert_with(Instant::now);
             (link.task.id(), link.client.clone())
         };
@@ -158,6 +168,8 @@ where
             let mut state = self.state();
             state.listeners.retain(|_, sender| !sender.is_closed());
             state.listeners.insert(channel.into(), sender);
+            let start = || Task::start("postgres_listen", address(&self.settings.config)).into();
+            state.task.get_or_insert_with(start);
             // A connection subscribes when it opens.
             state.link = None;
             payloads.boxed()
@@ -170,29 +182,29 @@ where
     T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: TlsConnect<Socket, Future: Send> + Send>,
     T: Clone + Send + Sync + 'static,
 {
-    fn open(&self, listeners: Listeners) -> Link {
+    fn open(&self, listeners: Listeners, task: Option<Arc<Task>>) -> Link {
         let (ready, client) = oneshot::channel();
         Link {
             client: client.shared(),
-            task: tokio::spawn(self.clone().run(listeners, ready)),
+            task: tokio::spawn(self.clone().run(listeners, task, ready)),
             silent_since: None,
         }
     }
 
-    async fn run(self, mut listeners: Listeners, ready: oneshot::Sender<Connected>) {
-        let connected = match timeout(
-            &TokioClock::new(),
-            self.timeout,
-            self.config.connect(self.tls),
-        )
-        .await
-        {
-            Ok(result) => result.map_err(|error| connect_error(error.into())),
-            Err(_) => Err(SqlError::NotSent(format!(
-                "no connection within {:?}",
-                self.timeout
-            ))),
-        };
+    async fn run(
+        self,
+        mut listeners: Listeners,
+        task: Option<Arc<Task>>,
+        ready: oneshot::Sender<Connected>,
+    ) {
+        let connected =
+            match timeout(&self.clock, self.timeout, self.config.connect(self.tls)).await {
+                Ok(result) => result.map_err(|error| connect_error(error.into())),
+                Err(_) => Err(SqlError::NotSent(format!(
+                    "no connection within {:?}",
+                    self.timeout
+                ))),
+            };
         let (client, mut connection) = match connected {
             Ok(parts) => parts,
             Err(error) => return drop(ready.send(Err(error))),
@@ -202,9 +214,15 @@ where
                 .keys()
                 .map(|channel| format!("LISTEN {};", quote_identifier(channel))),
         );
+        let report = |result: Result<(), SqlError>| {
+            if let Some(task) = &task {
+                task.attempted(self.clock.now(), &result);
+            }
+        };
         // Subscribe before the first statement, which may cause a notification.
         let subscribe = async {
-            let _listeners_also_poll = client.batch_execute(&listen).await;
+            // After a failure, the listeners still poll.
+            report(client.batch_execute(&listen).await.map_err(SqlError::from));
             drop(ready.send(Ok(Arc::new(client))));
             future::pending::<()>().await;
         };
@@ -216,6 +234,7 @@ where
                     let _may_be_full = listener.try_send(notification.payload().into());
                 }
             }
+            report(Err(SqlError::NotSent("the connection was lost".into())));
         };
         future::select(pin!(subscribe), pin!(deliver)).await;
     }

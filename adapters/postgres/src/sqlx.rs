@@ -5,8 +5,9 @@ use core::time::Duration;
 use ::sqlx::postgres::{PgListener, PgPoolOptions};
 use ::sqlx::{AssertSqlSafe, Connection as _, Error, PgConnection, PgPool, Postgres};
 use async_trait::async_trait;
-use futures::future;
 use futures::stream::{self, BoxStream, StreamExt as _};
+use synod_monitor::Task;
+use synod_time::{Clock as _, TokioClock};
 
 use crate::error::SqlError;
 use crate::fence::FenceError;
@@ -33,23 +34,18 @@ impl Database for PgPool {
         let own = PgPoolOptions::new()
             .max_connections(1)
             .connect_lazy_with((*self.connect_options()).clone());
-        let sessions =
-            stream::repeat((own, channel.to_owned())).then(|(pool, channel)| async move {
-                loop {
-                    match subscribe(&pool, &channel).await {
-                        Ok(listener) => return listener.into_stream(),
-                        Err(_callers_also_poll) => tokio::time::sleep(LISTEN_RETRY).await,
-                    }
-                }
-            });
-        let payloads = sessions.flat_map(|session| {
-            session.scan((), |(), received| {
-                future::ready(
-                    received
-                        .ok()
-                        .map(|notification| notification.payload().into()),
-                )
-            })
+        let options = self.connect_options();
+        // After an unescaped `@` in a URL, the rest of the password may be a part of the host.
+        let host = options.get_host().rsplit('@').next().unwrap_or_default();
+        let subscription = Subscription {
+            pool: own,
+            channel: channel.into(),
+            listener: None,
+            task: Task::start("postgres_listen", format!("{host}:{}", options.get_port())),
+            clock: TokioClock::new(),
+        };
+        let payloads = stream::unfold(subscription, |mut subscription| async {
+            Some((subscription.next().await, subscription))
         });
         Some(payloads.boxed())
     }
@@ -111,8 +107,43 @@ async fn fetch(
     Ok(query.fetch_all(connection).await?)
 }
 
+/// A subscription that renews itself. Its callers also poll, so it may miss notifications.
+struct Subscription {
+    pool: PgPool,
+    channel: String,
+    listener: Option<PgListener>,
+    task: Task,
+    clock: TokioClock,
+}
+
+impl Subscription {
+    async fn next(&mut self) -> String {
+        loop {
+            let Some(listener) = &mut self.listener else {
+                let subscribed = subscribe(&self.pool, &self.channel).await;
+                self.task.attempted(self.clock.now(), &subscribed);
+                self.listener = subscribed.ok();
+                if self.listener.is_none() {
+                    tokio::time::sleep(LISTEN_RETRY).await;
+                }
+                continue;
+            };
+            match listener.try_recv().await {
+                Ok(Some(notification)) => return notification.payload().into(),
+                Ok(None) => self
+                    .task
+                    .failed(self.clock.now(), "the connection was lost"),
+                Err(error) => self.task.failed(self.clock.now(), error),
+            }
+            self.listener = None;
+        }
+    }
+}
+
 async fn subscribe(pool: &PgPool, channel: &str) -> Result<PgListener, Error> {
     let mut listener = PgListener::connect_with(pool).await?;
+    // Its own attempts to reconnect would hide an outage.
+    listener.eager_reconnect(false);
     listener.listen(channel).await?;
     Ok(listener)
 }

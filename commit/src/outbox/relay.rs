@@ -14,11 +14,12 @@ use core::time::Duration;
 use futures::future::{Fuse, FutureExt as _};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use synod_core::machine::entropy;
-use synod_time::{Clock, timeout};
+use synod_monitor::Task;
+use synod_time::{Clock, Instant, timeout};
 
 use super::config::RelayConfig;
 use super::error::{Problem, SendError, StoreError};
-use super::exchange::{Request, Response};
+use super::exchange::{Request, Response, Verdict};
 use super::machine::{Action, RelayMachine, SendId};
 use super::message::Message;
 use super::store::OutboxStore;
@@ -57,7 +58,7 @@ where
         self
     }
 
-    /// Sets the function that logs failed sends and requests. Default: none.
+    /// Sets a function that gets each failed send and request. `tracing` is told in any case.
     pub fn on_problem(mut self, report: impl FnMut(Problem) + Send + 'static) -> Self {
         self.report = Box::new(report);
         self
@@ -81,6 +82,9 @@ where
     ///
     /// Those of [`run`](Self::run), and the failure of the last request.
     pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> Result<(), StoreError> {
+        let name = &self.config.subscription;
+        let relay = Task::start("outbox_relay", name).needed_while(|| true);
+        let sender = Task::start("outbox_sends", name);
         let no_entropy = || StoreError::Unusable("a relay needs random numbers".into());
         let mut machine = RelayMachine::new(self.config, entropy().ok_or_else(no_entropy)?);
         let (store, clock, send) = (&self.store, &*self.clock, &self.send);
@@ -98,6 +102,7 @@ where
                 has_progressed = true;
             }
             if let Poll::Ready(answer) = exchange.poll_unpin(cx) {
+                relay.attempted(clock.now(), &answer);
                 machine.exchanged(clock.now(), answer);
             }
             while let Some(action) = machine.poll(clock.now()) {
@@ -109,12 +114,24 @@ where
                     Action::Send(id, message, timeout) => {
                         sends.push(attempt(send, clock, id, message, timeout));
                     }
-                    Action::Report(problem) => (self.report)(problem),
-                    Action::Finish(result) => return Poll::Ready(result),
+                    Action::Report(problem) => {
+                        report(&sender, clock.now(), &problem);
+                        (self.report)(problem);
+                    }
+                    Action::Finish(result) => {
+                        if let Err(error) = &result {
+                            relay.incident(clock.now(), "stopped", error);
+                        }
+                        relay.finished();
+                        return Poll::Ready(result);
+                    }
                 }
             }
             // The new sends start here, right after the machine has checked their claims.
             while let Poll::Ready(Some((id, result))) = sends.poll_next_unpin(cx) {
+                if result.is_ok() {
+                    sender.succeeded();
+                }
                 machine.sent(id, result);
                 has_progressed = true;
             }
@@ -130,6 +147,18 @@ where
             Poll::Pending
         })
         .await
+    }
+}
+
+/// Reports why a message was not sent.
+fn report(sender: &Task, now: Instant, problem: &Problem) {
+    match problem {
+        Problem::Send { failure, .. } if matches!(failure.verdict, Verdict::DeadLetter(_)) => {
+            sender.incident(now, "dead_letter", problem);
+        }
+        Problem::Send { .. } | Problem::LateClaims => sender.failed(now, problem),
+        // The task of the relay has reported the answer.
+        Problem::Store(_) => {}
     }
 }
 

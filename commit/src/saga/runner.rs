@@ -9,11 +9,13 @@ use core::fmt;
 use core::panic::AssertUnwindSafe;
 use core::sync::atomic::{AtomicBool, Ordering};
 use core::time::Duration;
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 use futures::future::{self, BoxFuture, FutureExt as _, join_all};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use synod_core::Encode as _;
+use synod_monitor::Task;
 use synod_time::timeout;
 
 use super::definition::{Call, Saga};
@@ -35,6 +37,9 @@ pub struct Runner {
     fingerprints: Vec<u64>,
     on_event: Box<dyn Fn(Event) + Send + Sync>,
     is_stopping: AtomicBool,
+    /// The tasks start with the run, because a process that only starts sagas drops its runner.
+    task: LazyLock<Task>,
+    steps: LazyLock<Task>,
 }
 
 /// An incident for the log.
@@ -80,10 +85,13 @@ impl Runner {
             fingerprints,
             on_event: Box::new(drop),
             is_stopping: AtomicBool::new(false),
+            task: LazyLock::new(|| Task::start("saga_runner", "").needed_while(|| true)),
+            steps: LazyLock::new(|| Task::start("saga_steps", "")),
         })
     }
 
-    /// Sets the function that gets the events. It must not block or panic. Default: events are dropped.
+    /// Sets a function that gets the events. It must not block or panic. `tracing` is told in any
+    /// case.
     pub fn on_event(mut self, log: impl Fn(Event) + Send + Sync + 'static) -> Self {
         self.on_event = Box::new(log);
         self
@@ -96,6 +104,7 @@ impl Runner {
 
     /// Runs until `stop` completes, then waits for the open calls, and leaves its sagas to other runners without a delay.
     pub async fn run_until(self, stop: impl Future<Output = ()> + Send) {
+        let task = &*self.task;
         let (shared, config) = (&*self.shared, &self.shared.config);
         let timer = |time, end| shared.sleep(time).map(|()| end).boxed();
         let signal = || shared.signal.raised().map(|()| Completion::Signal).boxed();
@@ -135,7 +144,7 @@ impl Runner {
             }
             if self.is_stopping.load(Ordering::Relaxed) {
                 if running == 0 && requested.is_none() {
-                    return;
+                    return task.finished();
                 }
             } else if may_be_due && requested.is_none() && running < config.concurrency {
                 let limit = config.concurrency - running;
@@ -153,10 +162,12 @@ impl Runner {
     async fn claim(&self, limit: usize) -> Vec<Row> {
         let lease = self.lease(Duration::ZERO);
         let request = self.shared.store.claim(&self.fingerprints, limit, lease);
-        self.shared.write(request).await.unwrap_or_else(|error| {
-            (self.on_event)(Event::Store(error));
-            Vec::new()
-        })
+        let rows = self.shared.write(request).await;
+        rows.inspect(|_| self.task.succeeded())
+            .unwrap_or_else(|error| {
+                self.report(Event::Store(error));
+                Vec::new()
+            })
     }
 
     /// Works on a saga until it waits, is parked, ends or is lost. Returns its backoff.
@@ -196,6 +207,12 @@ impl Runner {
             });
             let answers = join_all(calls.map(|call| self.call(saga, call))).await;
             for (step, answer) in steps.into_iter().zip(answers) {
+                if let Err(StepError::Unknown(why)) = &answer {
+                    let cause = format_args!("a step of the saga {id:?} has failed: {why}");
+                    self.steps.failed(self.shared.clock.now(), cause);
+                } else {
+                    self.steps.succeeded();
+                }
                 Arc::make_mut(&mut instance).answer(step, answer);
             }
         }
@@ -239,7 +256,7 @@ impl Runner {
         };
         self.write(id, version, change).await?;
         let id = id.into();
-        (self.on_event)(Event::Parked { id, reason });
+        self.report(Event::Parked { id, reason });
         None
     }
 
@@ -252,15 +269,27 @@ impl Runner {
             // The version lets at most one attempt take effect.
             let request = self.shared.store.update(id, version, &change);
             match self.shared.write(request).await {
-                Ok(Some(version)) => return Some(version),
+                Ok(Some(version)) => {
+                    self.task.succeeded();
+                    return Some(version);
+                }
                 Ok(None) => {
-                    (self.on_event)(Event::Fenced(id.into()));
+                    self.report(Event::Fenced(id.into()));
                     break;
                 }
-                Err(error) => (self.on_event)(Event::Store(error)),
+                Err(error) => self.report(Event::Store(error)),
             }
         }
         None
+    }
+
+    fn report(&self, event: Event) {
+        let now = self.shared.clock.now();
+        match &event {
+            Event::Parked { .. } => self.task.incident(now, "parked", &event),
+            Event::Fenced(_) | Event::Store(_) => self.task.failed(now, &event),
+        }
+        (self.on_event)(event);
     }
 }
 

@@ -14,7 +14,6 @@ use super::status::Incident;
 use super::tenure::{Job, Tenure, Work};
 use super::xid::Xid;
 use crate::protocol::{Decision, Message, OnePhase, Vote};
-use crate::sync::lock;
 
 pub(super) async fn run(
     tenure: &Tenure,
@@ -129,10 +128,10 @@ impl Task<'_> {
                 None => setup.limited(resource.finish(self.xid, decision)).await,
             };
             let error = match completion {
-                Ok(Completion::Done) => return,
+                Ok(Completion::Done) => return setup.completions.succeeded(),
                 Ok(Completion::Heuristic(heuristic)) => {
                     match self.forget(decision, heuristic).await {
-                        Ok(()) => return,
+                        Ok(()) => return setup.completions.succeeded(),
                         Err(error) => error.to_string(),
                     }
                 }
@@ -146,7 +145,7 @@ impl Task<'_> {
                 state
                     .branches
                     .get_mut(self.xid)
-                    .map(|entry| entry.last_error = Some(error))
+                    .map(|entry| entry.last_error = Some(error.clone()))
             });
             if setup
                 .recover(self.party)
@@ -156,8 +155,10 @@ impl Task<'_> {
                 if decision == Decision::Commit && !may_have_finished {
                     self.report(decision, Heuristic::Hazard).await;
                 }
-                return;
+                return setup.completions.succeeded();
             }
+            let cause = format!("the {decision} of {} has failed: {error}", self.xid);
+            setup.completions.failed(setup.clock().now(), cause);
             setup.sleep(backoff.ceiling(attempts)).await;
         }
     }
@@ -181,12 +182,11 @@ impl Task<'_> {
             "the decision was {decision}, but the branch of {} was {heuristic} without the manager",
             self.party.name
         );
-        let synced = self
-            .tenure
-            .record(Incident::new(self.xid.transaction, &text));
+        let incident = Incident::new(self.xid.transaction, &text);
+        let synced = self.tenure.record(incident.clone());
         // A holder that wakes after its successor has committed also finds its branch gone, but cannot write.
         if synced.await.is_ok() {
-            lock(&self.tenure.setup.metrics).incidents += 1;
+            self.tenure.setup.report("heuristic", &incident);
         }
     }
 }

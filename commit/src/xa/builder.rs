@@ -13,6 +13,7 @@ use futures::channel::oneshot;
 use futures::future::join_all;
 use synod_core::NodeId;
 use synod_lock::{Linearizable, LockStore};
+use synod_monitor::Task;
 use synod_time::Clock;
 
 use super::driver::{Driver, take_free_seat};
@@ -166,6 +167,8 @@ impl Builder {
         })
         .await?;
         let setup = Arc::new(Setup {
+            writes: Task::start("xa_log", &log.stores.name),
+            completions: Task::start("xa_completions", &log.stores.name),
             log,
             parties,
             retired,
@@ -198,14 +201,12 @@ impl Builder {
             }
         };
         let (alive, closed) = oneshot::channel();
-        let (shared, driver) = Driver::new(tenure, holder, closed);
-        Ok((
-            Manager {
-                shared,
-                alive: Arc::new(alive),
-            },
-            driver,
-        ))
+        let alive = Arc::new(alive);
+        let handles = Arc::downgrade(&alive);
+        let task = Task::start("xa_driver", &setup.log.stores.name);
+        let task = task.needed_while(move || handles.strong_count() > 0);
+        let (shared, driver) = Driver::new(tenure, holder, closed, task);
+        Ok((Manager { shared, alive }, driver))
     }
 
     fn check(&self, label: &str) -> Result<(), InvalidSetting> {

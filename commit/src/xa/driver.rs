@@ -16,6 +16,7 @@ use futures::channel::{mpsc, oneshot};
 use futures::future::{BoxFuture, Either, FutureExt as _, join_all, join3, select};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use synod_core::Machine as _;
+use synod_monitor::Task;
 use synod_time::{Instant, timeout_at};
 
 use super::branch;
@@ -24,6 +25,7 @@ use super::party::AnyParty;
 use super::register::{Failure, Holder, Reading};
 use super::seat::{MAX_SKIPPED, SEATS, Seat};
 use super::setup::Setup;
+use super::status::BranchState;
 use super::tenure::Tenure;
 use super::xid::Xid;
 use crate::protocol::Node;
@@ -82,6 +84,7 @@ pub struct Driver {
     holder: Holder,
     /// Completes when all handles and transactions are dropped.
     closed: oneshot::Receiver<()>,
+    task: Task,
     _stop: Stop,
 }
 
@@ -93,6 +96,7 @@ impl Driver {
         own: Arc<Tenure>,
         holder: Holder,
         closed: oneshot::Receiver<()>,
+        task: Task,
     ) -> (Arc<Shared>, Self) {
         let shared = Arc::new(Shared {
             setup: Arc::clone(&own.setup),
@@ -108,6 +112,7 @@ impl Driver {
                 shared,
                 holder,
                 closed,
+                task,
             },
         )
     }
@@ -119,6 +124,7 @@ impl Driver {
             shared,
             holder,
             closed,
+            task,
             _stop,
         } = self;
         let (setup, closed) = (&shared.setup, closed.map(drop).shared());
@@ -131,38 +137,50 @@ impl Driver {
                     .map(|party| keep_scanning(&shared, party)),
             );
             let adopted = taken.buffer_unordered(usize::MAX).collect::<()>();
-            join3(scans, keep_watching(&shared, adoptions), adopted).await;
+            join3(scans, keep_watching(&shared, &task, adoptions), adopted).await;
         };
         let give_up = async {
             closed.clone().await;
             setup.sleep(setup.config.vote_timeout).await;
         };
-        let own = keep_seat(&shared, holder, closed.clone());
+        let own = keep_seat(&shared, &task, holder, closed.clone());
         select(Box::pin(own), select(Box::pin(recovery), Box::pin(give_up))).await;
     }
 }
 
 /// Holds the seat of this process, and takes another when it is lost.
-async fn keep_seat(shared: &Shared, mut holder: Holder, closed: impl Future<Output = ()> + Clone) {
+async fn keep_seat(
+    shared: &Shared,
+    task: &Task,
+    mut holder: Holder,
+    closed: impl Future<Output = ()> + Clone,
+) {
+    let setup = &shared.setup;
     loop {
-        hold(&shared.own(), holder, closed.clone()).await;
+        if !hold(&shared.own(), holder, closed.clone()).await {
+            task.incident(setup.clock().now(), "lost_seat", Error::SeatLost);
+        }
         holder = loop {
             if closed.clone().now_or_never().is_some() {
                 return;
             }
-            match take_free_seat(&shared.setup).await {
+            match take_free_seat(setup).await {
                 Ok((tenure, holder)) => {
                     *lock(&shared.own) = tenure;
                     break holder;
                 }
-                Err(_) => shared.setup.sleep(shared.setup.lease / 4).await,
+                Err(error) => {
+                    setup.writes.failed(setup.clock().now(), error);
+                    setup.sleep(setup.lease / 4).await;
+                }
             }
         };
     }
 }
 
 /// Runs a tenure until its seat is lost, or until `release` has completed and nothing is unfinished.
-async fn hold(tenure: &Tenure, mut holder: Holder, release: impl Future<Output = ()>) {
+/// Returns whether it has finished.
+async fn hold(tenure: &Tenure, mut holder: Holder, release: impl Future<Output = ()>) -> bool {
     let is_finished = {
         let finished = async {
             release.await;
@@ -182,6 +200,7 @@ async fn hold(tenure: &Tenure, mut holder: Holder, release: impl Future<Output =
         tenure.inspect(|state| state.seat.holder = None);
         let _the_lease_ends_anyway = tenure.write(&mut holder).await;
     }
+    is_finished
 }
 
 /// Runs the tasks of the branches, and the timers of the machine. It never returns.
@@ -244,8 +263,17 @@ fn is_free(reading: &Reading, seat: &Seat) -> bool {
 /// Each party is scanned by itself, so one that hangs does not keep the locks in the others.
 async fn keep_scanning(shared: &Shared, party: &AnyParty) {
     let setup = &shared.setup;
+    let name = format!("{}/{}", setup.log.stores.name, party.name);
+    let task = Task::start("xa_recovery", name);
     loop {
         let result = setup.scan(party).await;
+        task.attempted(setup.clock().now(), &result);
+        for (xid, _) in result.iter().flatten() {
+            if xid.transaction.log != setup.log.id {
+                let cause = format_args!("{xid}: {}", BranchState::Orphaned);
+                task.incident(setup.clock().now(), "orphan", cause);
+            }
+        }
         {
             let mut scans = lock(&shared.scans);
             let scan = scans.entry(Arc::clone(&party.name)).or_default();
@@ -278,6 +306,7 @@ async fn keep_scanning(shared: &Shared, party: &AnyParty) {
 /// also writes a free seat again whose stores differ, or `ask` could not answer for it.
 async fn keep_watching(
     shared: &Arc<Shared>,
+    task: &Task,
     adoptions: mpsc::UnboundedSender<BoxFuture<'static, ()>>,
 ) {
     let setup = &shared.setup;
@@ -331,10 +360,15 @@ async fn keep_watching(
             } else {
                 began.since(*since) >= lease
             };
-            if is_due
-                && shared.tenure(number).is_none()
-                && let Ok((tenure, holder)) = Tenure::take(setup, number, reading.promised()).await
-            {
+            if is_due && shared.tenure(number).is_none() {
+                let (tenure, holder) = match Tenure::take(setup, number, reading.promised()).await {
+                    Ok(taken) => taken,
+                    Err(Failure::Fenced) => continue,
+                    Err(Failure::Unavailable(error)) => {
+                        errors.insert(error);
+                        continue;
+                    }
+                };
                 branches.for_each(|xid| tenure.inquire(xid));
                 lock(&shared.adopted).insert(number, Arc::clone(&tenure));
                 let _the_receiver_lives_as_long = adoptions.unbounded_send(Box::pin(finish_seat(
@@ -344,6 +378,7 @@ async fn keep_watching(
                 )));
             }
         }
+        task.attempted(setup.clock().now(), &errors.first().map_or(Ok(()), Err));
         *lock(&shared.log_errors) = errors.into_iter().collect();
         setup.sleep(setup.lease / 4).await;
     }

@@ -15,7 +15,6 @@ use super::status::{BranchState, BranchStatus, Incident, SeatStatus, Status};
 use super::xid::Xid;
 use crate::error::InvalidSetting;
 use crate::protocol::{Decision, TransactionId};
-use crate::sync::lock;
 
 /// The unused seats after which a status looks no further. Only fixed seats leave gaps.
 const MAX_GAP: u64 = 16;
@@ -144,19 +143,19 @@ pub(super) async fn resolve(
             .into()
         }));
     }
-    let synced = shared.own().record(Incident::new(
+    let incident = Incident::new(
         id,
         &format!(
             "{} has requested a manual {decision}: {reason}",
             setup.label
         ),
-    ));
+    );
     setup
-        .limited(synced)
+        .limited(shared.own().record(incident.clone()))
         .await
         .map_err(Error::Log)?
         .map_err(|_| Error::SeatLost)?;
-    lock(&setup.metrics).incidents += 1;
+    setup.report("manual_decision", &incident);
     for BranchStatus { xid, .. } in &branches {
         let party = setup
             .party(&xid.party)

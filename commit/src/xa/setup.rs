@@ -10,6 +10,7 @@ use core::time::Duration;
 use std::sync::Mutex;
 
 use futures::future::{FutureExt as _, join_all};
+use synod_monitor::Task;
 use synod_time::{Clock, Instant, timeout};
 
 use super::error::Error;
@@ -17,7 +18,7 @@ use super::party::AnyParty;
 use super::register::Log;
 use super::resource::{PreparedBranch, ResourceError};
 use super::seat::Seat;
-use super::status::Metrics;
+use super::status::{Incident, Metrics};
 use super::xid::Xid;
 use crate::protocol::{Config, TransactionId};
 use crate::sync::lock;
@@ -30,6 +31,10 @@ pub(super) struct Setup {
     pub(super) label: String,
     pub(super) lease: Duration,
     pub(super) metrics: Mutex<Metrics>,
+    /// The writes to the log, and the incidents that it records.
+    pub(super) writes: Task,
+    /// The requests of the second phase.
+    pub(super) completions: Task,
     /// The time since which each branch of the last scan is known to be prepared.
     pub(super) sightings: Mutex<BTreeMap<Xid, Instant>>,
 }
@@ -41,6 +46,12 @@ impl Setup {
 
     pub(super) async fn sleep(&self, time: Duration) {
         self.clock().sleep_until(self.clock().now() + time).await;
+    }
+
+    pub(super) fn report(&self, kind: &'static str, incident: &Incident) {
+        lock(&self.metrics).incidents += 1;
+        let cause = format_args!("{}: {}", incident.transaction, incident.text);
+        self.writes.incident(self.clock().now(), kind, cause);
     }
 
     pub(super) fn party(&self, name: &str) -> Option<&Arc<AnyParty>> {

@@ -219,7 +219,12 @@ impl Tenure {
             }
             (state.seat.to_bytes(), state.write, state.syncs.len())
         });
-        self.setup.log.write(holder, value).await?;
+        let written = self.setup.log.write(holder, value).await;
+        if let Err(Failure::Unavailable(error)) = &written {
+            self.setup.writes.failed(self.setup.clock().now(), error);
+        }
+        written?;
+        self.setup.writes.succeeded();
         self.update(|state| {
             state
                 .obstacle
@@ -358,11 +363,10 @@ impl State {
             (None, Some(party)) => self.add_job(party, xid, None),
             (None, None) => {
                 if setup.is_retired(&xid.party) {
-                    lock(&setup.metrics).incidents += 1;
-                    self.add_incident(Incident::new(
-                        id,
-                        &format!("the retired party {} may lack this {decision}", xid.party),
-                    ));
+                    let text = format!("the retired party {} may lack this {decision}", xid.party);
+                    let incident = Incident::new(id, &text);
+                    setup.report("retired_party", &incident);
+                    self.add_incident(incident);
                     self.step(&xid, Message::Done(id));
                 }
                 return;

@@ -289,6 +289,11 @@ impl Claim {
         if let Some(ticket) = self.loss_ticket.take() {
             context.emit(Event::Lost(ticket, lost.clone()));
         }
+        if let Some(losses) = &mut context.losses
+            && !matches!(lost, Lost::Released | Lost::Recalled)
+        {
+            losses.push((self.request.name.clone(), lost.clone()));
+        }
         let linger = (holding.since + self.request.min_hold).since(context.now);
         let how = Release {
             linger,

@@ -12,7 +12,7 @@ use synod_time::TimedOut;
 
 use super::config::Config;
 use super::message::{Call, Event, Message};
-use crate::error::ServerError;
+use crate::error::{Lost, ServerError};
 use crate::protocol::{ClaimId, ClientId, Operation, Outcome, Owner, Request, Terms, Waiting};
 use crate::request::LockRequest;
 
@@ -38,6 +38,8 @@ pub(super) struct Context {
     pub(super) outputs: VecDeque<ClientOutput>,
     /// The last number of a ticket, an owner or a round.
     pub(super) serial: u64,
+    /// The lost locks that the driver has not taken yet. `None` if it does not ask for them.
+    pub(super) losses: Option<Vec<(Arc<str>, Lost)>>,
 }
 
 impl Context {

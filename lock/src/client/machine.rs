@@ -65,6 +65,7 @@ impl LockClient {
                 now: Instant::START,
                 outputs: VecDeque::new(),
                 serial: 0,
+                losses: None,
             },
             claims: BTreeMap::new(),
             timers: Timers::default(),
@@ -85,6 +86,13 @@ impl LockClient {
             Some(Phase::Queued | Phase::Asking(_) | Phase::PausedUntil(_) | Phase::Ended)
             | None => Err(Lost::Released),
         }
+    }
+
+    /// Returns the locks that were lost since the last call. An [`Event::Lost`] tells only a holder
+    /// that waits for it.
+    #[cfg(feature = "std")]
+    pub(crate) fn take_losses(&mut self) -> alloc::vec::Vec<(Arc<str>, Lost)> {
+        core::mem::take(self.context.losses.get_or_insert_default())
     }
 
     fn acquire(&mut self, id: ClaimId, request: LockRequest, ticket: Ticket) -> Result<(), Error> {

@@ -12,6 +12,7 @@ use futures::channel::mpsc;
 use futures::task::AtomicWaker;
 use synod_core::machine::{Link, entropy};
 use synod_core::{Clock, Machine as _, NodeId};
+use synod_monitor::Task;
 
 use super::acquire::Acquire;
 use super::held::HeldAll;
@@ -82,13 +83,15 @@ pub fn open_with<B: Backend>(
         jobs: sender,
         claims: 0.into(),
     });
+    let handles = Arc::downgrade(&session);
+    let task = Task::start("lock_renewals", "").needed_while(move || handles.strong_count() > 0);
     Ok((
         Locks {
             session,
             label: process_label(),
             strength: PhantomData,
         },
-        Renewals { shared, jobs },
+        Renewals { shared, jobs, task },
     ))
 }
 

@@ -16,6 +16,7 @@ use futures::stream::{
 use synod_core::io::Ticketed as _;
 use synod_core::machine::{Envelope, LinkId, Output};
 use synod_core::{Instant, Machine as _, NodeId};
+use synod_monitor::Task;
 use synod_time::timeout;
 
 use super::shared::{Job, Running, Shared};
@@ -40,6 +41,7 @@ const LATE_TIMEOUTS: u32 = 3;
 pub struct Renewals {
     pub(super) shared: Arc<Shared>,
     pub(super) jobs: mpsc::UnboundedReceiver<Job>,
+    pub(super) task: Task,
 }
 
 impl Renewals {
@@ -50,6 +52,10 @@ impl Renewals {
         let shared = Arc::clone(&self.shared);
         let mut driver = Driver {
             shared: &shared,
+            task: &self.task,
+            servers: (1..=shared.servers.len())
+                .map(|number| Task::start("lock_server", number))
+                .collect(),
             wakeups: stream::select_all(
                 shared
                     .servers
@@ -107,6 +113,9 @@ impl Drop for Renewals {
 
 struct Driver<'a> {
     shared: &'a Shared,
+    task: &'a Task,
+    /// One task for each server, because a majority hides the failure of the others from callers.
+    servers: Vec<Task>,
     wakeups: SelectAll<BoxStream<'static, Owner>>,
     /// Two for each server.
     lanes: Vec<Lane>,
@@ -150,6 +159,11 @@ impl Driver<'_> {
 
     /// Returns the deadline of the machine.
     fn run_machine(&mut self) -> Option<Instant> {
+        for (server, message) in &self.inputs {
+            if let Message::Reply(_, result) = message {
+                self.servers[*server].attempted(self.shared.clock.now(), result);
+            }
+        }
         let mut running = lock(&self.shared.running);
         let (Running { machine, callers }, now) = (running.as_mut()?, self.shared.clock.now());
         for (server, message) in self.inputs.drain(..) {
@@ -188,8 +202,13 @@ impl Driver<'_> {
             }
         }
         let deadline = machine.deadline().map(|wake| wake.at);
+        let losses = machine.take_losses();
         // A waker may drop its task, and a guard in that task takes the mutex.
         drop(running);
+        for (name, lost) in losses {
+            let cause = format_args!("{name:?}: {lost}");
+            self.task.incident(now, "lost_lock", cause);
+        }
         for (caller, event) in ended {
             let _caller_may_be_gone = caller.send(event);
         }

@@ -4,6 +4,7 @@ use std::future::poll_fn;
 use std::task::Poll;
 
 use synod_lock::{Error, Lost, TokioClock};
+use synod_testkit::capture::Capture;
 use tokio::time::{sleep, timeout};
 
 use crate::support::{Network, TTL, client, memory, ms};
@@ -108,10 +109,12 @@ async fn a_release_is_repeated_until_the_server_returns_or_the_lease_is_over() {
 
 #[tokio::test(start_paused = true)]
 async fn a_dropped_driver_ends_all_calls() {
+    let capture = Capture::start();
     let (locks, renewals) = synod_lock::open(memory(), TokioClock::new());
     tokio::spawn(timeout(ms(100), renewals.run()));
     let held = locks.acquire("a", TTL).await.unwrap();
     let (lost, waiter) = tokio::join!(held.lost(), locks.acquire("a", TTL).into_future());
     assert_eq!((lost, waiter.unwrap_err()), (Lost::Stopped, Error::Stopped));
     assert_eq!(locks.status("a").await, Err(Error::Stopped));
+    capture.assert_lines(&[r#"dropped while needed task="lock_renewals""#]);
 }

@@ -5,6 +5,7 @@ use std::future::pending;
 use futures::FutureExt as _;
 use synod_core::mem::ManualClock;
 use synod_lock::{Error, HighWater, Lost, MemoryLocks, Mode, ServerError, TokioClock};
+use synod_testkit::capture::Capture;
 use tokio::time::{Instant, sleep};
 
 use crate::support::{Network, TTL, client, memory, ms};
@@ -37,6 +38,7 @@ async fn l3_the_holder_stops_before_the_server_grants_again() {
 
 #[tokio::test(start_paused = true)]
 async fn l4_a_failed_renewal_is_a_loss_only_at_the_deadline() {
+    let capture = Capture::start();
     let network = Network::new(1);
     let held = client(&network).acquire("a", TTL).await.unwrap();
     network.path(0).is_down = true;
@@ -53,6 +55,9 @@ async fn l4_a_failed_renewal_is_a_loss_only_at_the_deadline() {
             deadline
         )
     );
+    sleep(ms(1)).await;
+    capture.assert_outage("lock_server");
+    capture.assert_lines(&[r#"kind="lost_lock" count=1 cause="\"a\": the lock may be lost"#]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -112,6 +117,7 @@ async fn l8_a_restarted_client_does_not_own_its_earlier_lease() {
 
 #[tokio::test(start_paused = true)]
 async fn l9_a_writer_waits_for_the_approval_or_the_expiry_of_each_reader() {
+    let capture = Capture::start();
     for (is_cut_off, wait) in [(false, ms(0)..ms(10)), (true, TTL - ms(10)..TTL + ms(10))] {
         let network = Network::new(1);
         let near = network
@@ -132,6 +138,8 @@ async fn l9_a_writer_waits_for_the_approval_or_the_expiry_of_each_reader() {
         assert_eq!(near.remaining(), Err(Lost::Recalled));
         assert!(far.remaining().is_err() && wait.contains(&began.elapsed()));
     }
+    // Neither a recall nor a release is a loss. Only the reader that was cut off has one.
+    assert_eq!(capture.count("lost_lock"), 1);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Locks on a majority of five servers.
 
 use synod_lock::{Error, Lost, ServerError};
+use synod_testkit::capture::Capture;
 use tokio::time::{Instant, sleep};
 
 use crate::support::{Network, TTL, client, memory, ms};
@@ -49,6 +50,7 @@ async fn a_renewal_takes_servers_that_have_become_free() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_majority_of_failures_is_an_outage() {
+    let capture = Capture::start();
     let network = Network::new(5);
     let locks = client(&network);
     let _held = locks.acquire("a", TTL).await.unwrap();
@@ -58,6 +60,8 @@ async fn only_a_majority_of_failures_is_an_outage() {
         Err(Error::Held { .. })
     ));
     assert_eq!(locks.status("a").await.unwrap().len(), 1);
+    let failing = |name| capture.gauge(&format!("synod_task_failing,task=lock_server,name={name}"));
+    assert_eq!([1, 2, 3].map(failing), [1.0, 1.0, 0.0]);
     network.path(2).is_down = true;
     assert!(matches!(
         locks.try_acquire("a", TTL).await,

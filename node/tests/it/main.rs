@@ -50,6 +50,7 @@ mod stream_tls;
 mod stream_trace;
 mod tls_messages;
 mod tls_trust;
+mod trace;
 mod wal_conform;
 mod wal_crash;
 mod wal_disk;

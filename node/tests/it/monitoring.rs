@@ -1,17 +1,13 @@
 //! Tests of reports and of the `metrics` feature, in virtual time.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use metrics::{
-    Counter, Gauge, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder, SharedString, Unit,
-};
 use synod_core::mem::{MemNetwork, MemStorage};
 use synod_core::{NodeId, ReadLevel};
 use synod_node::{ApplyOn, Config, Handle};
 use synod_raft::Message;
+use synod_testkit::capture::Capture;
 use tokio::time::sleep;
 
 use crate::cluster::{SOON, raft, start_on};
@@ -97,64 +93,22 @@ async fn a_report_has_links_elections_and_the_error_of_a_snapshot() {
     assert!(alone.metrics.elections > led.metrics.elections);
 }
 
-/// A recorder with one number for each name. That of a histogram is its count.
-#[derive(Default)]
-struct Series(Mutex<BTreeMap<String, Arc<AtomicU64>>>);
-
-impl Series {
-    fn named(&self, name: &str) -> Arc<AtomicU64> {
-        Arc::clone(self.0.lock().unwrap().entry(name.into()).or_default())
+#[tokio::test(start_paused = true)]
+async fn the_documented_series_are_exported_by_an_idle_node_and_survive_a_restart() {
+    let capture = Capture::start();
+    for total in [2, 4] {
+        let (node, _) = start(&MemNetwork::new(8), 1, &[1], Ledger::default()).await;
+        node.propose("a".into()).await.unwrap();
+        node.propose("b".into()).await.unwrap();
+        sleep(Duration::from_millis(101)).await;
+        assert_eq!(capture.counter("synod_proposals_total"), total);
+        assert_eq!(capture.counter("synod_commit_duration_seconds"), total);
+        assert_eq!(capture.gauge("synod_is_leader"), 1.0);
+        node.shutdown().await;
+        assert_eq!(capture.gauge("synod_is_leader"), 0.0);
     }
-}
-
-struct Count(Arc<AtomicU64>);
-
-impl HistogramFn for Count {
-    fn record(&self, _: f64) {
-        self.0.fetch_add(1, Relaxed);
-    }
-}
-
-impl Recorder for Series {
-    fn describe_counter(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
-    fn describe_gauge(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
-    fn describe_histogram(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
-
-    fn register_counter(&self, key: &Key, _: &Metadata<'_>) -> Counter {
-        Counter::from_arc(self.named(key.name()))
-    }
-
-    fn register_gauge(&self, key: &Key, _: &Metadata<'_>) -> Gauge {
-        Gauge::from_arc(self.named(key.name()))
-    }
-
-    fn register_histogram(&self, key: &Key, _: &Metadata<'_>) -> Histogram {
-        Histogram::from_arc(Arc::new(Count(self.named(key.name()))))
-    }
-}
-
-#[test]
-fn the_documented_series_are_exported_by_an_idle_node_and_survive_a_restart() {
-    let series = Series::default();
-    let value = |name| series.named(name).load(Relaxed);
-    let story = async {
-        for total in [2, 4] {
-            let (node, _) = start(&MemNetwork::new(8), 1, &[1], Ledger::default()).await;
-            node.propose("a".into()).await.unwrap();
-            node.propose("b".into()).await.unwrap();
-            sleep(Duration::from_millis(101)).await;
-            assert_eq!(value("synod_proposals_total"), total);
-            assert_eq!(value("synod_commit_duration_seconds"), total);
-            assert_eq!(value("synod_is_leader"), 1_f64.to_bits());
-            node.shutdown().await;
-            assert_eq!(value("synod_is_leader"), 0_f64.to_bits());
-        }
-    };
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_time().start_paused(true).build().unwrap();
-    metrics::with_local_recorder(&series, || runtime.block_on(story));
     let page = std::fs::read_to_string("../docs/monitoring.md").unwrap();
-    let documented = page.split('`').filter(|word| word.starts_with("synod_"));
-    let exported = BTreeSet::from_iter(series.0.into_inner().unwrap().into_keys());
-    assert_eq!(exported, documented.map(String::from).collect());
+    let is_of_node = |word: &&str| word.starts_with("synod_") && !word.starts_with("synod_task_");
+    let documented = page.split('`').filter(is_of_node).map(String::from);
+    assert_eq!(BTreeSet::from_iter(capture.names()), documented.collect());
 }

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use synod_core::Clock as _;
+use synod_monitor::Task;
 use synod_node::stream::{BoxStream, Network, Security};
 
 use super::Endpoint;
@@ -31,8 +33,11 @@ pub(crate) async fn accept(
 ) {
     let runtime = &endpoint.runtime;
     let mut connections = Connections::new(limit());
+    let task = Task::start("client_listener", endpoint.node.node().0);
     loop {
-        let Ok(incoming) = network.accept().await else {
+        let accepted = network.accept().await;
+        task.attempted(runtime.now(), &accepted);
+        let Ok(incoming) = accepted else {
             // The error may pass, such as a lack of file descriptors.
             runtime.sleep(Duration::from_millis(50)).await;
             continue;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use synod_core::ReadLevel;
+use synod_core::{Clock as _, ReadLevel};
+use synod_monitor::Task;
 
 use super::state::LimitState;
 use super::store::LogLimits;
@@ -31,16 +32,19 @@ impl LimitService {
         let (node, client) = (server.node().clone(), server.client());
         let ticker = LogLimits::new(client.clone(), runtime.clone());
         runtime.clone().spawn(async move {
+            let task = Task::start("limit_ticks", node.node().0);
+            let mut tick = Ok(());
             while let Ok(status) = node.status().await {
-                if status.leader == Some(node.node())
-                    && client
-                        .query_at(&(), ReadLevel::Stale)
-                        .await
-                        .is_ok_and(|records| records > 0)
-                    && let Err(error) = ticker.submit(None).await
-                {
-                    tracing::debug!(%error, "a tick of the table of limits has failed");
-                }
+                // Only while the node runs, because its shutdown also fails a tick.
+                task.attempted(runtime.now(), &tick);
+                // A query that fails must not stop the time of the table.
+                let is_due = status.leader == Some(node.node())
+                    && client.query_at(&(), ReadLevel::Stale).await != Ok(0);
+                tick = if is_due {
+                    ticker.submit(None).await.map(drop)
+                } else {
+                    Ok(())
+                };
                 runtime.sleep(TICK).await;
             }
         });

@@ -1,7 +1,9 @@
 //! The lock server.
 
+use synod_core::Clock as _;
 use synod_lock::backend::Wakeups;
 use synod_lock::replicated::{LockMachine, LogLocks, TICK, Ticker};
+use synod_monitor::Task;
 
 use super::log::Log;
 use crate::error::StartError;
@@ -37,12 +39,16 @@ impl LockService {
             Ticker::new(service.log(), runtime.clone()),
         );
         runtime.clone().spawn(async move {
+            let task = Task::start("lock_ticks", node.node().0);
+            let mut tick = Ok(());
             while let Ok(status) = node.status().await {
-                if status.leader == Some(node.node())
-                    && let Err(error) = ticker.tick().await
-                {
-                    tracing::debug!(%error, "a tick of the lock table has failed");
-                }
+                // Only while the node runs, because its shutdown also fails a tick.
+                task.attempted(runtime.now(), &tick);
+                tick = if status.leader == Some(node.node()) {
+                    ticker.tick().await
+                } else {
+                    Ok(())
+                };
                 runtime.sleep(TICK).await;
             }
         });

@@ -8,8 +8,9 @@ use synod::encoding::{decode, encode};
 use synod::limit::distributed::{Distributed, Outage, Request, Verdict};
 use synod::limit::{Clock, LimitService, LimitState, LogLimits, Operation, Quota, TokioClock};
 use synod_core::mem::ManualClock;
+use synod_testkit::capture::Capture;
 
-use crate::support::{Counters, PATIENCE, Site, assert_says};
+use crate::support::{Counters, PATIENCE, Site, assert_says, outlast_the_follower};
 
 async fn limiter(site: &Site, quota: Quota, clock: impl Clock + 'static) -> Distributed {
     let store = LogLimits::new(site.client().await, clock);
@@ -88,6 +89,17 @@ async fn the_leader_advances_the_time_for_clients_that_make_one_request() {
     })
     .await;
     until(async || services[0].server().client().query(&()).await == Ok(0)).await;
+}
+
+#[tokio::test]
+async fn a_leader_without_a_quorum_reports_its_ticks() {
+    let capture = Capture::start();
+    let site = Site::new(2);
+    let services = start(&site, true).await;
+    let limiter = limiter(&site, Quota::per_hour(1), TokioClock::new()).await;
+    limiter.check("ada").await.unwrap();
+    outlast_the_follower([0, 1].map(|n| services[n].server().node())).await;
+    capture.assert_outage("limit_ticks");
 }
 
 #[tokio::test]

@@ -12,10 +12,11 @@ use synod::lock::replicated::LogLocks;
 use synod::lock::{self, Error, LockService, Locks, Mode, Token, conform};
 use synod::node::clock::TokioClock;
 use synod::{ClientBuilder, Protocol, ServerBuilder};
+use synod_testkit::capture::Capture;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 
-use crate::support::{PATIENCE, Site, assert_says};
+use crate::support::{PATIENCE, Site, assert_says, outlast_the_follower};
 
 const PROTOCOLS: [Protocol; 3] = [Protocol::Raft, Protocol::MultiPaxos, Protocol::Zab];
 const LONG: Duration = Duration::from_secs(600);
@@ -202,6 +203,16 @@ async fn a_client_on_its_own_thread_does_not_need_the_runtime_that_created_it() 
     let held = futures::executor::block_on(locks.acquire("a", LONG).within(PATIENCE).into_future());
     drop((held.unwrap(), locks));
     thread.join().unwrap();
+}
+
+#[tokio::test]
+async fn a_leader_without_a_quorum_reports_its_ticks() {
+    let capture = Capture::start();
+    let site = Site::new(2);
+    let start = |id| LockService::start(site.node(id).found(true));
+    let (a, b) = tokio::try_join!(start(1), start(2)).unwrap();
+    outlast_the_follower([a.server().node(), b.server().node()]).await;
+    capture.assert_outage("lock_ticks");
 }
 
 #[tokio::test]

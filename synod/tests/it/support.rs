@@ -97,6 +97,15 @@ impl Site {
     }
 }
 
+/// Stops the follower of two nodes, and lets all time-outs of the leader pass in virtual time.
+pub(crate) async fn outlast_the_follower(nodes: [&synod::node::Handle; 2]) {
+    let led = nodes[0].wait_for_status(|status| status.leader.is_some(), PATIENCE);
+    let first_leads = led.await.unwrap().leader == Some(nodes[0].node());
+    nodes[usize::from(first_leads)].shutdown().await;
+    tokio::time::pause();
+    tokio::time::sleep(PATIENCE).await;
+}
+
 /// Asserts that `result` is an error with this text in it.
 #[track_caller]
 pub(crate) fn assert_says<T>(result: Result<T, impl std::fmt::Display>, text: &str) {

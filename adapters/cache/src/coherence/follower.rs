@@ -12,6 +12,7 @@ use std::sync::{PoisonError, RwLock};
 
 use futures::channel::oneshot;
 use futures::future::select;
+use synod_monitor::Task;
 use synod_time::{Clock, Instant, timeout};
 
 use super::changes::{Changes, Version};
@@ -48,14 +49,15 @@ pub(super) struct Node<K, V, C, L> {
 /// The side of the handles. The follower ends when this is dropped.
 pub(super) struct Owner<K, V, C, L> {
     pub(super) node: Arc<Node<K, V, C, L>>,
-    follower: oneshot::Sender<Infallible>,
+    follower: Arc<oneshot::Sender<Infallible>>,
 }
 
 impl<K: Hash + Eq + Clone, V: Clone, C: Clock, L> Owner<K, V, C, L> {
     /// Returns the owner, and a future that runs `follow` as long as the owner exists.
     pub(super) fn new<F: Future<Output = ()>>(
         cache: Cache<K, V, C>,
-        follow: impl FnOnce(Arc<Node<K, V, C, L>>) -> F,
+        name: &'static str,
+        follow: impl FnOnce(Arc<Node<K, V, C, L>>, Task) -> F,
     ) -> (Arc<Self>, impl Future<Output = ()>) {
         let progress = RwLock::new(Progress {
             lease: None,
@@ -64,7 +66,11 @@ impl<K: Hash + Eq + Clone, V: Clone, C: Clock, L> Owner<K, V, C, L> {
         });
         let node = Arc::new(Node { cache, progress });
         let (follower, dropped) = oneshot::channel();
-        let follow = follow(Arc::clone(&node));
+        let follower = Arc::new(follower);
+        let owner = Arc::downgrade(&follower);
+        let task = Task::start("cache_follower", name);
+        let task = task.needed_while(move || owner.strong_count() > 0);
+        let follow = follow(Arc::clone(&node), task);
         (Arc::new(Self { node, follower }), async {
             _ = select(dropped, pin!(follow)).await
         })
@@ -94,6 +100,7 @@ impl<K: Hash + Eq + Clone, V: Clone, C: Clock, L> Node<K, V, C, L> {
     /// Asks the source for its changes, and invalidates them. Returns the latest version, or records the failure.
     pub(super) async fn catch_up<E: Display, F>(
         &self,
+        task: &Task,
         limit: Duration,
         ask: impl FnOnce(Option<Version>) -> F,
     ) -> Option<Version>
@@ -109,7 +116,7 @@ impl<K: Hash + Eq + Clone, V: Clone, C: Clock, L> Node<K, V, C, L> {
             .and_then(|answer| {
                 answer.map_err(|error| format!("the change log has failed: {error}"))
             })
-            .map_err(|error| self.fail(error))
+            .map_err(|error| self.fail(task, error))
             .ok()?;
         match known.and_then(|known| changes.all_after(known)) {
             Some(keys) => keys.iter().for_each(|key| self.cache.invalidate(key)),
@@ -122,10 +129,11 @@ impl<K: Hash + Eq + Clone, V: Clone, C: Clock, L> Node<K, V, C, L> {
     }
 
     /// Sets the lease. Call it only after the invalidations that the lease stands for.
-    pub(super) fn set_lease(&self, lease: Option<L>) {
+    pub(super) fn set_lease(&self, task: &Task, lease: L) {
+        task.succeeded();
         let _earlier = self.write(|progress| {
-            progress.error.take_if(|_| lease.is_some());
-            core::mem::replace(&mut progress.lease, lease)
+            progress.error = None;
+            progress.lease.replace(lease)
         });
     }
 
@@ -134,7 +142,8 @@ impl<K: Hash + Eq + Clone, V: Clone, C: Clock, L> Node<K, V, C, L> {
         self.read(|progress| progress.lease.as_ref().is_some_and(is_valid))
     }
 
-    pub(super) fn fail(&self, error: String) {
+    pub(super) fn fail(&self, task: &Task, error: String) {
+        task.failed(self.cache.clock().now(), &error);
         self.write(|progress| progress.error = Some(error));
     }
 

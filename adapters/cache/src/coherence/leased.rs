@@ -12,6 +12,7 @@ use core::time::Duration;
 
 use futures::future::{Either, FutureExt as _, select};
 use synod_lock::{Acquire, Error, Fence, Held, Linearizable, Locks, Lost, Mode, Strength};
+use synod_monitor::Task;
 use synod_time::Clock;
 
 use super::changes::{Changes, Version};
@@ -155,7 +156,9 @@ impl<K: Hash + Eq + Clone, V: Clone, C: Clock, S: Strength> Leased<K, V, C, S> {
         {
             return Err(InvalidSetting(error.to_string()));
         }
-        let (owner, follower) = Owner::new(cache, move |node| follow(node, reader, lease, log));
+        let (owner, follower) = Owner::new(cache, "leased", move |node, task| {
+            follow(node, task, reader, lease, log)
+        });
         Ok((Self { owner, writer }, follower))
     }
 
@@ -169,6 +172,7 @@ impl<K: Hash + Eq + Clone, V: Clone, C: Clock, S: Strength> Leased<K, V, C, S> {
 /// Acquires the lease again and again, and drops what the node has missed in between.
 async fn follow<K: Hash + Eq + Clone, V: Clone, C: Clock, S: Strength, E: Display, F>(
     node: Arc<Node<K, V, C, Held<S>>>,
+    task: Task,
     reader: Acquire<S>,
     lease: Duration,
     mut log: Option<impl FnMut(Option<Version>, Fence<S>) -> F>,
@@ -180,7 +184,7 @@ async fn follow<K: Hash + Eq + Clone, V: Clone, C: Clock, S: Strength, E: Displa
         let held = match reader.clone().within(lease).await {
             Ok(held) => held,
             Err(error) => {
-                node.fail(format!("the lease was not granted: {error}"));
+                node.fail(&task, format!("the lease was not granted: {error}"));
                 if error == Error::Stopped {
                     return;
                 }
@@ -189,19 +193,19 @@ async fn follow<K: Hash + Eq + Clone, V: Clone, C: Clock, S: Strength, E: Displa
             }
         };
         if planted!(ServesBeforeCatchingUp) {
-            node.set_lease(Some(held.clone()));
+            node.set_lease(&task, held.clone());
         }
         let serve = async {
             let Some(log) = &mut log else {
                 node.cache.invalidate_all();
-                node.set_lease(Some(held.clone()));
+                node.set_lease(&task, held.clone());
                 return core::future::pending::<()>().await;
             };
             loop {
                 let ask = |known| log(known, held.fence().clone());
                 let mut pause = lease / 10;
-                if node.catch_up(lease, ask).await.is_some() {
-                    node.set_lease(Some(held.clone()));
+                if node.catch_up(&task, lease, ask).await.is_some() {
+                    node.set_lease(&task, held.clone());
                     pause = lease;
                 }
                 clock.sleep_until(clock.now() + pause).await;
@@ -211,7 +215,7 @@ async fn follow<K: Hash + Eq + Clone, V: Clone, C: Clock, S: Strength, E: Displa
         if let Either::Left((lost, _)) = select(pin!(held.lost()), pin!(serve)).await
             && lost != Lost::Recalled
         {
-            node.fail(lost.to_string());
+            node.fail(&task, lost.to_string());
         }
     }
 }

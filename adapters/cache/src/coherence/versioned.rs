@@ -66,17 +66,17 @@ impl<K: Hash + Eq + Clone, V: Clone, C: Clock> Versioned<K, V, C> {
                 "interval ({interval:?}) must be at most a third of lease ({lease:?})"
             )));
         }
-        let (owner, follower) = Owner::new(cache, move |node| async move {
+        let (owner, follower) = Owner::new(cache, "versioned", move |node, task| async move {
             let clock = node.cache.clock();
             loop {
                 // The lease counts from the question: a delayed answer says nothing about the writes since then.
                 let mut asked = clock.now();
-                if let Some(version) = node.catch_up(lease / 2, &mut changes).await {
+                if let Some(version) = node.catch_up(&task, lease / 2, &mut changes).await {
                     if planted!(LeaseCountsFromAnswer) {
                         asked = clock.now();
                     }
                     let end = asked + (lease - lease / 100);
-                    node.set_lease(Some(Lease { version, end }));
+                    node.set_lease(&task, Lease { version, end });
                 }
                 clock.sleep_until(asked + interval).await;
             }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::future::{FutureExt as _, join, join_all};
 use synod_cache::{Cache, Changes, Leased, Polling, TokioClock, Versioned, WriteError};
 use synod_lock::MemoryLocks;
+use synod_testkit::capture::Capture;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::sim::cluster::{Form, LEASE, Link, Node};
@@ -74,6 +75,7 @@ async fn bad_settings_name_the_value_and_the_rule() {
 #[tokio::test(start_paused = true)]
 async fn a_node_that_is_cut_off_serves_nothing_beyond_its_lease_and_drops_what_it_missed() {
     for form in FORMS {
+        let capture = Capture::start();
         let (a, b, link) = pair(form).await;
         link.path().is_cut = true;
         let began = Instant::now();
@@ -95,6 +97,7 @@ async fn a_node_that_is_cut_off_serves_nothing_beyond_its_lease_and_drops_what_i
         let kept = Some(0).filter(|_| form != Form::Lease);
         assert_eq!((b.cache().get(&0), b.cache().get(&1)), (None, kept));
         assert_eq!(read(&b, 0).await, 1);
+        capture.assert_outage("cache_follower");
     }
 }
 
@@ -217,6 +220,7 @@ async fn the_error_of_a_write_tells_not_begun_from_unknown() {
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_ends_with_its_cache_and_a_cache_without_it_stays_coherent() {
+    let capture = Capture::start();
     for form in FORMS {
         let [link] = Link::cluster(0);
         let ((a, follower), (b, dropped)) = (Node::start(form, &link), Node::start(form, &link));
@@ -233,6 +237,7 @@ async fn a_follower_ends_with_its_cache_and_a_cache_without_it_stays_coherent() 
         drop(a);
         timeout(ms(1), follower).await.unwrap().unwrap();
     }
+    assert_eq!(capture.count("dropped while needed"), 3);
 }
 
 #[tokio::test(start_paused = true)]

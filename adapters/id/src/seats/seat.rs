@@ -140,6 +140,10 @@ impl Seat {
 
 #[async_trait::async_trait]
 impl Job for Seat {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
     fn is_due(&self) -> bool {
         let now = (self.settings.wall_clock)();
         self.settings.is_due(&lock(&self.generator), now)
@@ -162,9 +166,9 @@ impl Job for Seat {
         })?)
     }
 
-    async fn release(&mut self) {
+    async fn release(&mut self) -> Result<(), ReserveError> {
         let Some((worker, confirmed)) = &self.held else {
-            return;
+            return Ok(());
         };
         let mut unused = lock(&self.generator).unused_from();
         if is_planted!(ReleaseAtClock) {
@@ -179,6 +183,6 @@ impl Job for Seat {
                 None => Change::Keep(()),
             })
         };
-        let _the_lease_ends_anyway = self.update(*worker, shorten).await;
+        self.update(*worker, shorten).await
     }
 }

@@ -90,6 +90,10 @@ impl Supply {
 
 #[async_trait::async_trait]
 impl Job for Supply {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
     fn is_due(&self) -> bool {
         lock(&self.buffer).is_due()
     }

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use futures::future::join_all;
 use synod_id::{Error, Fields, Id, Layout, ReserveError, StoreError, UnixTime, Worker, planted};
+use synod_testkit::capture::Capture;
 use tokio::time::{Instant, sleep};
 
 use crate::support::{
@@ -286,6 +287,7 @@ async fn ids_need_no_requests() {
 }
 
 async fn an_outage_shorter_than_the_reservation_stops_no_id() {
+    let capture = Capture::start();
     for fault in [Fault::Down, Fault::Silent, Fault::LostAnswers] {
         let (store, mut issued) = (TestStore::default(), Issued::default());
         let ids = running(Wall::new().seats(&store).take("orders", small(0)).await);
@@ -296,6 +298,7 @@ async fn an_outage_shorter_than_the_reservation_stops_no_id() {
         store.state().fault = Fault::None;
         issued.run(&[&ids], 30).await;
     }
+    capture.assert_outage("id_refills");
 }
 
 async fn an_unconfirmed_refill_is_not_used_and_keeps_the_worker_number() {
@@ -312,6 +315,7 @@ async fn an_unconfirmed_refill_is_not_used_and_keeps_the_worker_number() {
 }
 
 async fn every_wait_for_the_store_ends() {
+    let capture = Capture::start();
     let (store, start) = (TestStore::default(), Instant::now());
     let seats = Wall::new().seats(&store);
     store.state().fault = Fault::Conflicts;
@@ -327,6 +331,7 @@ async fn every_wait_for_the_store_ends() {
     drop(ids);
     refills.run().await;
     assert!(start.elapsed() < 25 * SECOND);
+    capture.assert_lines(&["free only after its lease", "message=ended"]);
 }
 
 async fn a_holder_repairs_a_lost_or_restored_store() {
@@ -414,6 +419,7 @@ async fn a_batch_waits_for_the_rate_of_the_layout() {
 }
 
 async fn missing_refills_are_named() {
+    let capture = Capture::start();
     let seats = Wall::new().seats(&TestStore::default());
     let (ids, refills) = seats.take("orders", small(0)).await.unwrap();
     sleep(30 * SECOND).await;
@@ -422,6 +428,7 @@ async fn missing_refills_are_named() {
     let start = Instant::now();
     assert_fails(ids.next_within(60 * SECOND).await, "spawn their `run()`");
     assert_eq!(Instant::now(), start);
+    capture.assert_lines(&[r#"dropped while needed task="id_refills""#]);
 }
 
 async fn bad_settings_are_refused_before_any_request() {

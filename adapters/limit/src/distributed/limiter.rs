@@ -7,6 +7,7 @@ use core::fmt;
 use core::time::Duration;
 use std::sync::Mutex;
 
+use synod_monitor::Task;
 use synod_time::{Clock, Instant, timeout};
 
 use super::request::{Error, Request, StoreError, Verdict};
@@ -53,6 +54,7 @@ pub struct Distributed {
     timeout: Duration,
     pub(crate) clock: Box<dyn Clock>,
     state: Mutex<State>,
+    task: Task,
 }
 
 struct State {
@@ -119,6 +121,7 @@ impl Distributed {
             timeout: Duration::from_millis(500),
             clock: Box::new(clock),
             state: Mutex::new(state),
+            task: Task::start("limit_store", name),
         })
     }
 
@@ -197,7 +200,9 @@ impl Distributed {
         lock(&self.state).admit(self.clock.now())?;
         let verdict = timeout(&*self.clock, self.timeout, self.store.decide(&request)).await;
         let verdict = verdict.unwrap_or_else(|late| Err(StoreError::Unknown(late.to_string())));
-        lock(&self.state).observe(self.clock.now(), &verdict);
+        let now = self.clock.now();
+        self.task.attempted(now, &verdict);
+        lock(&self.state).observe(now, &verdict);
         Ok(Result::from(verdict?)?)
     }
 

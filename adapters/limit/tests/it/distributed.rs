@@ -10,6 +10,7 @@ use synod_limit::distributed::{
     Distributed, Error, MemoryStore, Outage, Request, Share, Store, StoreError, Table, Verdict,
 };
 use synod_limit::{Basis, Bucket, Clock, Decision, Operation, Policy, Quota, Rule};
+use synod_testkit::capture::Capture;
 
 use crate::bucket::{WORST_CASES, peak};
 use crate::harness::{Task, assert_says, at, at_once, ms};
@@ -154,6 +155,7 @@ fn the_application_chooses_the_answer_during_an_outage() {
 
 #[test]
 fn a_hung_store_delays_three_requests_and_then_one_a_second() {
+    let capture = Capture::start();
     let remote = Remote::new();
     let limiter = remote.limiter(Quota::per_second(100), Outage::Refuse);
     *remote.latency.lock().unwrap() = Duration::MAX;
@@ -176,6 +178,7 @@ fn a_hung_store_delays_three_requests_and_then_one_a_second() {
         [(); 2].map(|()| basis(&limiter, "ada")),
         [Some(Basis::Quota); 2]
     );
+    capture.assert_outage("limit_store");
 }
 
 #[test]

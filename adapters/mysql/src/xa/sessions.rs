@@ -10,7 +10,8 @@ use futures::FutureExt as _;
 use mysql_async::prelude::{FromValue, Queryable as _};
 use mysql_async::{Conn, DriverError, Error, Opts, OptsBuilder, Row};
 use synod_commit::xa::{Completion, Decision, ResourceError, Xid};
-use synod_time::{TokioClock, timeout};
+use synod_monitor::Task;
+use synod_time::{Clock as _, TokioClock, timeout};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 
@@ -38,6 +39,8 @@ pub(super) struct Sessions {
     pub(super) address: String,
     opts: Opts,
     idle: Mutex<Vec<(Instant, Conn)>>,
+    kills: Task,
+    clock: TokioClock,
 }
 
 /// The answers to several statements.
@@ -57,6 +60,8 @@ impl Sessions {
             String::from,
         );
         Self {
+            kills: Task::start("mysql_kill", &address),
+            clock: TokioClock::new(),
             address,
             // The driver would switch to the local socket with the path that the server reports, which may be another server's.
             opts: OptsBuilder::from_opts(opts).prefer_socket(false).into(),
@@ -163,6 +168,21 @@ impl Sessions {
         Ok(conn)
     }
 
+    /// Repeats the kill of a branch's connection until the server has answered.
+    async fn kill(&self, xid: &Xid) {
+        loop {
+            let error = match self.take("DO 0").await {
+                Ok((mut conn, _)) => match kill_owner(&mut conn, xid).await {
+                    Ok(_) => return self.keep(conn),
+                    Err(error) => self.error(&error),
+                },
+                Err(error) => error,
+            };
+            self.kills.failed(self.clock.now(), error);
+            sleep(KILL_INTERVAL).await;
+        }
+    }
+
     fn idle(&self) -> MutexGuard<'_, Vec<(Instant, Conn)>> {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         idle.retain(|(since, _)| since.elapsed() < MAX_IDLE_TIME);
@@ -198,17 +218,18 @@ impl Drop for KillOnDrop {
         let Some((sessions, xid, runtime)) = self.0.take() else {
             return;
         };
-        let kill = async move {
-            loop {
-                if let Ok((mut conn, _)) = sessions.take("DO 0").await
-                    && kill_owner(&mut conn, &xid).await.is_ok()
-                {
-                    return sessions.keep(conn);
-                }
-                sleep(KILL_INTERVAL).await;
+        runtime.spawn(async move {
+            let Sessions { kills, clock, .. } = &*sessions;
+            if timeout(clock, KILL_TIMEOUT, sessions.kill(&xid))
+                .await
+                .is_ok()
+            {
+                kills.succeeded();
+            } else {
+                let cause = format!("the dropped branch {xid} may still hold its locks");
+                kills.incident(clock.now(), "gave_up", cause);
             }
-        };
-        runtime.spawn(async { timeout(&TokioClock::new(), KILL_TIMEOUT, kill).await });
+        });
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::future::{join_all, try_join_all};
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, OptsBuilder};
+use synod_testkit::capture::Capture;
 use tokio::time::timeout;
 
 use crate::support::*;
@@ -256,6 +257,25 @@ pub(crate) async fn an_interrupted_commit_is_unknown(stock: &mut Stock) {
         Completion::Done
     );
     assert_eq!((stock.balance().await, stock.count("notes").await), (1, 0));
+}
+
+pub(crate) async fn a_kill_that_fails_is_reported(stock: &mut Stock) {
+    let capture = Capture::start();
+    let (_, mut branch) = stock.branch(&[ADD]).await;
+    let mut endless = Box::pin(branch.execute("DO sleep(3600)", ()));
+    timeout(Duration::from_millis(100), &mut endless)
+        .await
+        .unwrap_err();
+    stock.server.kill().unwrap();
+    drop(endless);
+    while capture.count("message=failed") == 0 {
+        pause().await;
+    }
+    stock.crash(&[]).await;
+    // A slow restart outlasts the attempts.
+    while capture.count("message=recovered") + capture.count("gave_up") == 0 {
+        pause().await;
+    }
 }
 
 pub(crate) async fn a_paused_server_keeps_no_locks_of_a_dropped_branch(stock: &mut Stock) {

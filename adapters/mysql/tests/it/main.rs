@@ -40,6 +40,7 @@ fn main() -> ExitCode {
         faults::a_dropped_statement_is_killed_and_votes_no,
         faults::a_drop_at_any_await_leaves_all_or_nothing,
         faults::an_interrupted_commit_is_unknown,
+        faults::a_kill_that_fails_is_reported,
         faults::a_paused_server_keeps_no_locks_of_a_dropped_branch,
         faults::votes_and_commits_survive_a_kill,
         faults::votes_and_commits_survive_a_kill_with_the_binary_log,

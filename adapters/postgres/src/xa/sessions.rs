@@ -9,7 +9,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use futures::channel::oneshot;
 use futures::future::{self, BoxFuture, FutureExt as _};
 use synod_commit::xa::{Completion, Decision, ResourceError, Xid};
-use synod_time::{TokioClock, timeout};
+use synod_monitor::Task;
+use synod_time::{Clock as _, TokioClock, timeout};
 use tokio::time::Instant;
 use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::error::SqlState;
@@ -67,9 +68,13 @@ impl Sessions {
         if config.get_application_name().is_none() {
             config.application_name("synod-xa");
         }
+        let task = Arc::new(Task::start("postgres_cancel", address(&config)));
+        let clock = TokioClock::new();
         Self {
             address: address(&config),
-            connect: Box::new(move || Session::open(config.clone(), tls.clone()).boxed()),
+            connect: Box::new(move || {
+                Session::open(config.clone(), tls.clone(), Arc::clone(&task), clock).boxed()
+            }),
             connect_timeout: each.saturating_mul(hosts.clamp(1, 16) as u32),
             idle: Mutex::default(),
         }
@@ -171,7 +176,12 @@ impl Sessions {
 }
 
 impl Session {
-    async fn open<T>(config: Config, tls: T) -> Result<Self, Error>
+    async fn open<T>(
+        config: Config,
+        tls: T,
+        task: Arc<Task>,
+        clock: TokioClock,
+    ) -> Result<Self, Error>
     where
         T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: TlsConnect<Socket, Future: Send>>,
         T: MakeTlsConnect<Socket, TlsConnect: Send> + Clone + Send + Sync + 'static,
@@ -201,12 +211,15 @@ impl Session {
                     .await
                     .is_err()
                 {
-                    let _is_repeated = token.cancel_query(tls.clone()).await;
+                    let sent = token.cancel_query(tls.clone()).await;
+                    task.attempted(clock.now(), &sent.map_err(|error| describe(&error)));
                 }
             };
-            if dropped.await.is_ok() {
-                let _closes_anyway =
-                    timeout(&TokioClock::new(), CANCEL_TIMEOUT, cancel_until_idle).await;
+            if dropped.await.is_ok()
+                && let Err(late) = timeout(&clock, CANCEL_TIMEOUT, cancel_until_idle).await
+            {
+                let cause = format!("a dropped branch may still hold its locks: {late}");
+                task.incident(clock.now(), "gave_up", cause);
             }
         };
         tokio::spawn(async {

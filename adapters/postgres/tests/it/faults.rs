@@ -7,6 +7,7 @@ use futures::future::join_all;
 use synod_lock::protocol::Owner;
 use synod_lock::{Fence, LockStore as _, Locks, TokioClock};
 use synod_postgres::{Connector, FenceError, FenceExt as _, LockTables, PostgresLocks, TestServer};
+use synod_testkit::capture::Capture;
 use tokio::time::{sleep, timeout};
 use tokio_postgres::{Client, Config, NoTls};
 
@@ -120,6 +121,7 @@ pub(crate) async fn a_blocked_executor_loses_no_lock(server: &mut TestServer) {
 }
 
 pub(crate) async fn wakeups_arrive_after_a_reconnection(server: &mut TestServer) {
+    let capture = Capture::start();
     let (waiter, mut owner) = (store(&config(server)), Owner::default());
     let mut wakeups = waiter.wakeups(owner.client).unwrap();
     for _ in 0..2 {
@@ -129,6 +131,7 @@ pub(crate) async fn wakeups_arrive_after_a_reconnection(server: &mut TestServer)
         assert_eq!(wakeups.next().await, Some(owner));
         execute(server, DISCONNECT).await;
     }
+    capture.assert_outage("postgres_listen");
 }
 
 pub(crate) async fn a_silent_session_is_replaced_and_ended(server: &mut TestServer) {

@@ -10,6 +10,7 @@ use synod_core::Clock;
 use synod_lock::backend::LockServer;
 use synod_lock::protocol::{ClientId, Operation, Outcome, Owner, Request, Terms, Waiting};
 use synod_lock::{Mode, ServerError};
+use synod_monitor::Task;
 use synod_time::timeout;
 
 use super::reply;
@@ -162,19 +163,25 @@ impl Server {
     }
 
     /// Retries until it has a subscription. Returns `None` if the connection offers none.
-    async fn subscribe(&self, client: ClientId) -> Option<Messages> {
+    async fn subscribe(&self, client: ClientId, task: &Task) -> Option<Messages> {
         let channel = format!("{}:{client}", self.server_key);
         let mut is_retry = self.is_subscribed.swap(false, Ordering::Relaxed);
+        if is_retry {
+            task.failed(self.clock.now(), "the connection was lost");
+        }
         loop {
             if core::mem::replace(&mut is_retry, true) {
                 self.clock.sleep_until(self.clock.now() + RESUBSCRIBE).await;
             }
             // The server may have restarted. Its quarantine then begins now, and not at the next acquisition.
-            if matches!(
-                self.administer("check").await,
-                Ok(()) | Err(ServerError::Unusable(_))
-            ) && let Ok(messages) = self.limited(self.connection.subscribe(&channel)).await
-            {
+            let subscribed = match self.administer("check").await {
+                Ok(()) | Err(ServerError::Unusable(_)) => {
+                    self.limited(self.connection.subscribe(&channel)).await
+                }
+                Err(error) => Err(error),
+            };
+            task.attempted(self.clock.now(), &subscribed);
+            if let Ok(messages) = subscribed {
                 self.is_subscribed
                     .store(messages.is_some(), Ordering::Relaxed);
                 return messages;
@@ -239,8 +246,9 @@ impl LockServer for Server {
     }
 
     fn wakeups(&self, client: ClientId) -> BoxStream<'static, Owner> {
-        stream::unfold(self.clone(), move |server| async move {
-            Some((server.subscribe(client).await?, server))
+        let task = Task::start("redis_subscription", self.connection.address());
+        stream::unfold((self.clone(), task), move |(server, task)| async move {
+            Some((server.subscribe(client, &task).await?, (server, task)))
         })
         .flatten()
         .filter_map(|payload| core::future::ready(String::from_utf8_lossy(&payload).parse().ok()))

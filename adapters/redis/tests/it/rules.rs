@@ -14,6 +14,7 @@ use synod_lock::server::LockState;
 use synod_lock::{Lost, Mode, Token, TokioClock, conform};
 use synod_redis::driver::Existing;
 use synod_redis::{LockSettings, RedisLocks};
+use synod_testkit::capture::Capture;
 
 use crate::process::Redis;
 use crate::support::{Direct, LONG, acquire, backend, deploy, open, owner, release, until, urls};
@@ -244,6 +245,7 @@ pub(crate) async fn a_new_claim_yields_once_to_a_woken_waiter() {
 }
 
 pub(crate) async fn wakeups_resume_after_a_lost_connection() {
+    let capture = Capture::start();
     let [redis] = deploy().await;
     let mut wakeups = Direct::new(&redis.url()).0.wakeups(owner(1, 0).client);
     for serial in 0..2 {
@@ -257,6 +259,7 @@ pub(crate) async fn wakeups_resume_after_a_lost_connection() {
         redis.run("CLIENT KILL TYPE pubsub");
         redis.run("CLIENT KILL TYPE normal");
     }
+    capture.assert_outage("redis_subscription");
 }
 
 pub(crate) async fn recalls_and_breaks_reach_a_holder_on_several_servers() {

@@ -14,6 +14,7 @@ use synod_commit::outbox::{
     AfterDeadLetter, DeadLetter, MemoryOutbox, Message, OutboxStore, Relay, RelayConfig,
     RelayConfigBuilder, Request, Resolution, Response, SendError, Status, StoreError,
 };
+use synod_testkit::capture::Capture;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
@@ -118,6 +119,7 @@ async fn relays_share_a_subscription_and_each_subscription_gets_all() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failing_message_backs_off_and_delays_only_its_key() {
+    let capture = Capture::start();
     let (outbox, log) = (outbox(&["a1", "a2", "b1"]), Log::default());
     let attempts = Mutex::new(Vec::new());
     let config = RelayConfig::builder()
@@ -150,10 +152,12 @@ async fn a_failing_message_backs_off_and_delays_only_its_key() {
         BTreeSet::from_iter(&waits).len() > 10,
         "no jitter: {waits:?}"
     );
+    capture.assert_outage("outbox_sends");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_dead_letter_stops_its_key_or_not_and_has_a_way_back() {
+    let capture = Capture::start();
     for (policy, resolution, before, after) in [
         (
             AfterDeadLetter::StopKey,
@@ -206,6 +210,7 @@ async fn a_dead_letter_stops_its_key_or_not_and_has_a_way_back() {
         };
         relay.run_until(test).await.unwrap();
     }
+    assert_eq!(capture.count(r#"kind="dead_letter""#), 4);
 }
 
 #[tokio::test(start_paused = true)]
@@ -254,6 +259,7 @@ async fn a_stopped_relay_hands_over_at_once_without_duplicates() {
 
 #[tokio::test(start_paused = true)]
 async fn a_relay_that_is_dropped_at_any_await_loses_nothing() {
+    let capture = Capture::start();
     for polls in 1.. {
         let (store, log) = (Remote::new(&["a1", "a2", "a3"]), Log::default());
         let first = relay(&store, RelayConfig::builder(), async |message| {
@@ -289,10 +295,12 @@ async fn a_relay_that_is_dropped_at_any_await_loses_nothing() {
             return assert!(polls > 8);
         }
     }
+    capture.assert_lines(&[r#"dropped while needed task="outbox_relay""#]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_a_mistake_at_the_start_ends_a_relay() {
+    let capture = Capture::start();
     let (store, log, problems) = (Remote::new(&["a1"]), Log::default(), Log::default());
     let set_error = |error| *store.error.lock().unwrap() = error;
     let mistake = StoreError::Unusable("no table".into());
@@ -319,6 +327,9 @@ async fn only_a_mistake_at_the_start_ends_a_relay() {
     let reported = problems.clone();
     let relay = new().on_problem(move |problem| reported.push(problem));
     assert_eq!(relay.run_until(test).await, Ok(()));
+    capture.assert_lines(&[r#"kind="stopped" count=1 cause="no table""#]);
+    capture.assert_outage("outbox_relay");
+    assert_eq!(capture.count("dropped while needed"), 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,5 +1,6 @@
 //! Starts, deployments, and the work of operators.
 
+use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,6 +9,7 @@ use synod_commit::TokioClock;
 use synod_commit::saga::Role::{Compensable, Pivot, Retriable};
 use synod_commit::saga::store::{Change, SagaStore as _, State};
 use synod_commit::saga::*;
+use synod_testkit::capture::Capture;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::support::*;
@@ -54,6 +56,7 @@ fn c6_the_backoff_doubles_up_to_its_limit() {
 
 #[tokio::test(start_paused = true)]
 async fn c6_a_failing_compensation_is_parked_until_an_operator_acts() {
+    let capture = Capture::start();
     let harness = Harness::new();
     let (sagas, saga) = (&harness.sagas, || harness.script(TWO, "b! -b?"));
     harness.run(saga()).await.unwrap_err();
@@ -95,6 +98,7 @@ async fn c6_a_failing_compensation_is_parked_until_an_operator_acts() {
     assert!(retry.age >= DAY && retry.note == "the service is back");
     assert_eq!(resolution.change, "resolved the compensation of b as done");
     assert_says(sagas.retry("id", "").await.unwrap_err(), "compensated");
+    capture.assert_lines(&[r#"kind="parked""#]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -216,6 +220,33 @@ impl Hook for Slow {
         sleep(self.0).await;
         request.then(|answer| sleep(self.0).map(|()| answer)).await
     }
+}
+
+/// A store that refuses one request, after this many others.
+struct FailsAfter(AtomicI32);
+
+#[async_trait::async_trait]
+impl Hook for FailsAfter {
+    async fn around<T: Send>(
+        &self,
+        _: &'static str,
+        request: BoxFuture<'_, Result<T, Error>>,
+    ) -> Result<T, Error> {
+        match self.0.fetch_sub(1, Ordering::Relaxed) {
+            0 => Err(Error::Unavailable("down".into())),
+            _ => request.await,
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_runner_reports_an_outage_and_its_drop() {
+    let capture = Capture::start();
+    let store = Hooked(Harness::new().store, FailsAfter(0.into()));
+    let (_, runner) = open(store, TokioClock::new(), []).unwrap();
+    timeout(SECOND, runner.run()).await.unwrap_err();
+    capture.assert_outage("saga_runner");
+    capture.assert_lines(&[r#"dropped while needed task="saga_runner""#]);
 }
 
 #[tokio::test(start_paused = true)]

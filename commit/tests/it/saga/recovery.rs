@@ -9,6 +9,7 @@ use synod_commit::TokioClock;
 use synod_commit::saga::Role::{Compensable, Pivot, Retriable, Tcc};
 use synod_commit::saga::barrier::{State, Verdict};
 use synod_commit::saga::*;
+use synod_testkit::capture::Capture;
 use tokio::sync::Barrier;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -20,6 +21,7 @@ const ALL: &[&[Role]] = &[&[Compensable], &[Tcc, Compensable], &[Pivot], &[Retri
 
 #[tokio::test(start_paused = true)]
 async fn each_role_recovers_in_its_direction() {
+    let capture = Capture::start();
     let parked = "parked for";
     for (script, calls, end) in [
         ("", "a b c d +b e", "Completed"),
@@ -41,6 +43,7 @@ async fn each_role_recovers_in_its_direction() {
         let text = outcome.map_or_else(|error| error.to_string(), |end| format!("{end:?}"));
         assert_says(text, end);
     }
+    capture.assert_outage("saga_steps");
 }
 
 #[tokio::test(start_paused = true)]

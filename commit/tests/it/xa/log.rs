@@ -6,6 +6,7 @@ use futures::future::join_all;
 use synod_commit::TokioClock;
 use synod_commit::xa::{Answer, Decision, Outcome};
 use synod_lock::LockStore as _;
+use synod_testkit::capture::Capture;
 use tokio::time::{sleep, timeout};
 
 use super::recovery::half_committed;
@@ -186,6 +187,7 @@ async fn a_log_in_format_1_is_finished() {
 
 #[tokio::test(start_paused = true)]
 async fn an_outage_of_the_log_costs_no_live_process_its_seat() {
+    let capture = Capture::start();
     let site = Site::new(1).await;
     let processes = join_all((0..5).map(|_| site.start())).await;
     let starts = || {
@@ -203,6 +205,8 @@ async fn an_outage_of_the_log_costs_no_live_process_its_seat() {
     site.stores[0].fail("write", Fault::Late(1));
     sleep(RECOVERY).await;
     assert_eq!(starts(), before);
+    capture.assert_outage("xa_log");
+    capture.assert_outage("xa_driver");
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,6 +1,7 @@
 //! Alerts, the status, and manual decisions.
 
 use synod_commit::xa::{BranchState, Decision, Heuristic, Outcome, ResourceManager as _};
+use synod_testkit::capture::Capture;
 use tokio::time::sleep;
 
 use super::recovery::half_committed;
@@ -8,6 +9,7 @@ use super::site::{Fault, Process, RECOVERY, SECOND, Site, assert_rolled_back, as
 
 #[tokio::test(start_paused = true)]
 async fn a_stuck_branch_has_an_age_a_holder_and_a_reason() {
+    let capture = Capture::start();
     let site = Site::new(1).await;
     let (process, other) = (half_committed(&site).await, site.start().await);
     sleep(100 * SECOND).await;
@@ -45,10 +47,13 @@ async fn a_stuck_branch_has_an_age_a_holder_and_a_reason() {
     site.servers[1].heal();
     sleep(RECOVERY).await;
     assert_eq!(other.manager.metrics(), Default::default());
+    capture.assert_outage("xa_recovery");
+    capture.assert_outage("xa_completions");
 }
 
 #[tokio::test(start_paused = true)]
 async fn after_the_loss_of_the_log_nothing_is_presumed_and_an_operator_decides() {
+    let capture = Capture::start();
     let site = Site::new(1).await;
     let earlier = half_committed(&site).await;
     site.stores[0].wipe().await;
@@ -88,10 +93,12 @@ async fn after_the_loss_of_the_log_nothing_is_presumed_and_an_operator_decides()
         site.start().await.manager.status().await,
         "console has requested a manual commit: the ledger has it",
     );
+    capture.assert_lines(&[r#"kind="orphan""#, r#"kind="manual_decision""#]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_heuristic_outcome_is_durable_before_its_party_forgets_it() {
+    let capture = Capture::start();
     let site = Site::new(1).await;
     let process = site.start().await;
     site.servers[1].state().heuristic = Some(Heuristic::RolledBack);
@@ -126,6 +133,7 @@ async fn a_heuristic_outcome_is_durable_before_its_party_forgets_it() {
         process.manager.status().await,
         "the decision was commit, but the branch of stock was rolled back without the manager",
     );
+    capture.assert_lines(&[r#"kind="heuristic""#]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -145,6 +153,7 @@ async fn a_branch_that_has_vanished_before_its_commit_is_an_incident() {
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_waits_for_a_missing_party_until_that_is_retired() {
+    let capture = Capture::start();
     let site = Site::new(1).await;
     drop(half_committed(&site).await);
     let without_stock = || site.log("orders").party(&site.parties[0]).seat(0);
@@ -159,6 +168,7 @@ async fn a_commit_waits_for_a_missing_party_until_that_is_retired() {
     let status = process.manager.status().await;
     assert_eq!(status.seats[0].commits, []);
     assert_says(status, "the retired party stock may lack this commit");
+    capture.assert_lines(&[r#"kind="retired_party""#]);
 }
 
 #[tokio::test(start_paused = true)]

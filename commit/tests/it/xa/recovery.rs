@@ -1,6 +1,7 @@
 //! Processes that crash, pause and stop.
 
 use synod_commit::xa::{Answer, Branch as _, Outcome, ResourceManager as _, Xid};
+use synod_testkit::capture::Capture;
 use tokio::time::{sleep, timeout};
 
 use super::site::{Fault, Process, RECOVERY, SECOND, Site, assert_rolled_back, assert_says};
@@ -84,6 +85,7 @@ async fn a_stuck_transaction_prevents_neither_a_start_nor_other_commits() {
 
 #[tokio::test(start_paused = true)]
 async fn a_paused_process_cannot_commit_what_its_successor_has_rolled_back() {
+    let capture = Capture::start();
     let site = Site::new(1).await;
     let (paused, _successor) = (site.start().await, site.start().await);
     site.servers[1].fail("prepare", Fault::Late(1));
@@ -112,6 +114,7 @@ async fn a_paused_process_cannot_commit_what_its_successor_has_rolled_back() {
         Outcome::Committed(()),
         "it has another seat"
     );
+    capture.assert_lines(&[r#"kind="lost_seat""#]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -173,6 +176,7 @@ async fn a_branch_that_appears_after_its_seat_was_freed_is_rolled_back() {
 
 #[tokio::test(start_paused = true)]
 async fn a_clean_stop_finishes_its_commits_and_frees_its_seat() {
+    let capture = Capture::start();
     let site = Site::new(1).await;
     let process = half_committed(&site).await;
     site.servers[1].heal();
@@ -180,6 +184,7 @@ async fn a_clean_stop_finishes_its_commits_and_frees_its_seat() {
     assert_eq!(site.has("a").await, [true; 2]);
     let id = site.start().await.manager.begin().unwrap().id();
     assert_eq!((id.coordinator.0, id.start), (0, 2));
+    assert_eq!(capture.count("lost_seat"), 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,6 +6,7 @@ use std::future::pending;
 use futures::future::join_all;
 use synod_commit::TokioClock;
 use synod_commit::xa::{Answer, Cause, DoubtId, Error, Outcome, Party};
+use synod_testkit::capture::Capture;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::site::{Fault, Process, RECOVERY, SECOND, Site, assert_rolled_back, assert_says};
@@ -254,6 +255,7 @@ async fn the_lost_answer_of_a_single_party_is_in_doubt_unless_it_has_two_phases(
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_ends_even_if_the_driver_never_runs() {
+    let capture = Capture::start();
     let site = Site::new(1).await;
     let (manager, driver) = site.builder().open(TokioClock::new()).await.unwrap();
     let began = Instant::now();
@@ -261,6 +263,7 @@ async fn a_commit_ends_even_if_the_driver_never_runs() {
     assert!(began.elapsed() < 31 * SECOND);
     drop(driver);
     assert_eq!(manager.begin().unwrap_err(), Error::Stopped);
+    capture.assert_lines(&[r#"dropped while needed task="xa_driver""#]);
 }
 
 #[tokio::test(start_paused = true)]

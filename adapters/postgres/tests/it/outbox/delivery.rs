@@ -6,6 +6,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use sqlx::postgres::PgPoolOptions;
 use synod_postgres::outbox::{Arrival, Inbox, Outbox, OutboxStore as _, SendError};
 use synod_postgres::{Connector, Database as _, TestServer};
+use synod_testkit::capture::Capture;
 use tokio::join;
 use tokio::sync::oneshot;
 use tokio_postgres::{Client, NoTls};
@@ -137,6 +138,7 @@ pub(crate) async fn a_dropped_add_is_rolled_back_with_its_transaction(server: &m
 }
 
 pub(crate) async fn sqlx_produces_relays_and_consumes(server: &mut TestServer) {
+    let capture = Capture::start();
     // The listener of a relay must leave the only connection to the others.
     let pool = PgPoolOptions::new()
         .max_connections(1)
@@ -169,6 +171,7 @@ pub(crate) async fn sqlx_produces_relays_and_consumes(server: &mut TestServer) {
         let session = format!("pg_stat_activity WHERE pid = {pid}");
         until(async || count(&db, &session).await == 0).await;
     }
+    capture.assert_outage("postgres_listen");
 
     let relay = outbox.relay(pool.clone(), async move |message| {
         let mut tx = pool.begin().await?;
