@@ -146,6 +146,17 @@ pub enum ClientError {
     Refused(String),
 }
 
+impl ClientError {
+    /// Returns whether the request may have taken effect, or may still.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Unknown | Self::ResponseLost => true,
+            Self::TimedOut | Self::Refused(_) => false,
+        }
+    }
+}
+
 /// The client has too many requests. This one was not accepted.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, thiserror::Error)]
 #[error("{limit} requests wait already")]

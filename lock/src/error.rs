@@ -44,6 +44,16 @@ pub enum Error {
     Stopped,
 }
 
+impl Error {
+    /// Returns `true`, because no error proves that the servers are unchanged. A minority may have
+    /// executed the request, a release continues in the background, a waiter has recalled read
+    /// leases, and `acquire_all` and `once` can fail after a grant.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        true
+    }
+}
+
 /// The failure of one request to one server. The text names the server and the cause, and no password.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, thiserror::Error)]
 pub enum ServerError {
@@ -56,6 +66,17 @@ pub enum ServerError {
     /// The request has had no effect, and an operator must act. The text says how.
     #[error("the lock server cannot be used: {0}")]
     Unusable(String),
+}
+
+impl ServerError {
+    /// Returns whether the request may have taken effect, or may still.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Unknown(_) => true,
+            Self::Unreachable(_) | Self::Unusable(_) => false,
+        }
+    }
 }
 
 impl From<StoreError> for ServerError {

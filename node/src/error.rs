@@ -28,6 +28,17 @@ pub enum ProposeError {
     Stopped,
 }
 
+impl ProposeError {
+    /// Returns whether the command may have taken effect, or may still.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Unknown => true,
+            Self::Rejected(_) | Self::Displaced | Self::Refused(_) | Self::Stopped => false,
+        }
+    }
+}
+
 /// The error of a read. A read changes nothing, so it can always be repeated.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -44,6 +55,14 @@ pub enum ReadError {
     /// This node has stopped.
     #[error("this node has stopped")]
     Stopped,
+}
+
+impl ReadError {
+    /// Returns `false`, because a read changes nothing.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        false
+    }
 }
 
 impl From<Rejected> for ProposeError {
@@ -111,6 +130,13 @@ pub enum MembershipError {
 }
 
 impl MembershipError {
+    /// Returns `true`, because each error can follow a step of the same call. Even the errors about
+    /// the role of a node do, if another operator changes the members meanwhile.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        true
+    }
+
     /// Returns whether the same call may succeed later, on the node that leads then. The
     /// caller must limit its attempts, because the cause may last.
     #[must_use]
@@ -151,6 +177,18 @@ pub enum TransferError {
         /// The given time.
         within: Duration,
     },
+}
+
+impl TransferError {
+    /// Returns whether the transfer may have taken effect, or may still. A node can stop after it
+    /// has begun to step down.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Stopped | Self::TimedOut { .. } => true,
+            Self::Rejected(_) | Self::NoSuccessor => false,
+        }
+    }
 }
 
 /// The error of a snapshot. The node continues without it.

@@ -96,6 +96,25 @@ pub enum ReserveError {
     Stopped,
 }
 
+impl ReserveError {
+    /// Returns whether the call may have changed the store, or may still. `Seats::take` stores the
+    /// layout of a new name first, so all its later errors count, also a store that is unreachable.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Clock(_) | Self::Store(_) | Self::NoWorker { .. } | Self::Unreadable { .. } => {
+                true
+            }
+            Self::Invalid(_)
+            | Self::OtherLayout { .. }
+            | Self::NoCounter { .. }
+            | Self::CounterWentBack { .. }
+            | Self::CounterEnded { .. }
+            | Self::Stopped => false,
+        }
+    }
+}
+
 /// An argument or a setting that breaks a rule. The text names the value and the rule.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{0}")]

@@ -3,6 +3,7 @@
 use synod_lock::ServerError;
 
 pub(crate) const READ_ONLY: &str = "25006";
+pub(crate) const LOCK_NOT_AVAILABLE: &str = "55P03";
 
 /// The remedies that depend on the tables of a statement.
 pub(crate) struct Advice {
@@ -44,6 +45,19 @@ pub enum SqlError {
 }
 
 impl SqlError {
+    /// Returns whether the statement may have taken effect, or may still. Only some answers prove a
+    /// rollback: a pooler, or a server that shuts down, can send an error after the commit.
+    #[must_use]
+    pub fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Server { code, .. } => {
+                !(code == LOCK_NOT_AVAILABLE || self.is_conflict() || self.needs_operator())
+            }
+            Self::NotSent(_) => false,
+            Self::Unknown(_) => true,
+        }
+    }
+
     /// Returns whether the server has rolled back for a serialization failure or a deadlock. The transaction can be repeated.
     #[must_use]
     pub fn is_conflict(&self) -> bool {
@@ -80,16 +94,24 @@ impl SqlError {
         }
     }
 
-    /// An answer does not prove a rollback: a pooler, or a server that shuts down, can send an error after the commit.
+    /// Returns the error of a purge whose earlier statements have deleted `rows`.
+    #[cfg(feature = "commit")]
+    pub(crate) fn after_deleting(self, rows: u64) -> Self {
+        if rows == 0 || self.may_have_effect() {
+            return self;
+        }
+        Self::Unknown(format!("after the deletion of {rows} rows: {self}"))
+    }
+
     pub(crate) fn of_write(self) -> ServerError {
-        if self.code() == Some("55P03") {
+        if self.code() == Some(LOCK_NOT_AVAILABLE) {
             ServerError::Unreachable(format!(
                 "{self}: end the transaction that has locked the row of this lock"
             ))
-        } else if self.needs_operator() || matches!(self, Self::NotSent(_)) {
-            self.of_read()
-        } else {
+        } else if self.may_have_effect() {
             ServerError::Unknown(self.to_string())
+        } else {
+            self.of_read()
         }
     }
 }

@@ -44,6 +44,17 @@ pub enum FenceError {
     Sql(SqlError),
 }
 
+impl FenceError {
+    /// Returns whether the check may have taken effect, or may still.
+    #[must_use]
+    pub fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Sql(error) => error.may_have_effect(),
+            Self::Stale(_) => false,
+        }
+    }
+}
+
 impl From<SqlError> for FenceError {
     fn from(error: SqlError) -> Self {
         Self::Sql(error)

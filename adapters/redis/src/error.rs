@@ -15,6 +15,18 @@ pub enum CommandError {
     Refused(String),
 }
 
+impl CommandError {
+    /// Returns whether the command may have taken effect, or may still. An error reply proves
+    /// nothing, because Redis does not roll back a script that fails.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::NoReply(_) | Self::Refused(_) => true,
+            Self::NotSent(_) => false,
+        }
+    }
+}
+
 /// A setting or a list of servers that breaks a rule. The text names both.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{0}")]

@@ -37,6 +37,19 @@ pub enum StoreError {
 }
 
 impl StoreError {
+    /// Returns whether the request may have taken effect, or may still.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Unknown(_) => true,
+            Self::Invalid(_)
+            | Self::UnknownSubscription(_)
+            | Self::Full(_)
+            | Self::Unusable(_)
+            | Self::Unavailable(_) => false,
+        }
+    }
+
     /// Returns whether the same request can succeed later without an operator.
     #[must_use]
     pub const fn is_transient(&self) -> bool {

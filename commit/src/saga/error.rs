@@ -6,7 +6,7 @@ use alloc::string::String;
 use super::status::Status;
 use crate::InvalidSetting;
 
-/// The failure of a request about a saga. Only [`Unknown`](Self::Unknown) may have had an effect.
+/// The failure of a request about a saga.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -31,4 +31,20 @@ pub enum Error {
     /// An operator must act.
     #[error("the store of sagas cannot be used: {0}")]
     Unusable(String),
+}
+
+impl Error {
+    /// Returns whether the request may have taken effect, or may still. A store is also unusable if
+    /// its answer to a write is unreadable.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Unknown(_) | Self::Unusable(_) => true,
+            Self::Invalid(_)
+            | Self::IdInUse(_)
+            | Self::NotFound(_)
+            | Self::Unfinished(_)
+            | Self::Unavailable(_) => false,
+        }
+    }
 }

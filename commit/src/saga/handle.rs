@@ -186,7 +186,12 @@ impl Sagas {
         let (shared, mut total) = (&self.shared, 0);
         loop {
             let request = shared.store.purge(older_than, PURGE_ROWS);
-            let removed = shared.write(request).await?;
+            let removed = shared.write(request).await.map_err(|error| {
+                if total == 0 || error.may_have_effect() {
+                    return error;
+                }
+                Error::Unknown(format!("after the removal of {total} sagas: {error}"))
+            })?;
             total += removed;
             if removed < PURGE_ROWS {
                 return Ok(total);

@@ -31,3 +31,15 @@ pub enum Error {
     #[error("the driver of the transaction manager was dropped: spawn `run()`")]
     Stopped,
 }
+
+impl Error {
+    /// Returns whether the call may have changed the log or a party, or may still. `open` can fail
+    /// after a write to the log, and `resolve` after it has finished a branch.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Invalid(_) | Self::Party(..) | Self::Log(_) | Self::SeatLost => true,
+            Self::Full(_) | Self::Stopped => false,
+        }
+    }
+}

@@ -115,3 +115,11 @@ pub enum ResourceError {
     #[error("{0}")]
     Unusable(String),
 }
+
+impl ResourceError {
+    /// Returns `true`, because neither variant says how far the request has got.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        true
+    }
+}

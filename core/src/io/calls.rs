@@ -46,3 +46,15 @@ pub enum NoEvent<R> {
     #[error("the driver ended during the call")]
     Unknown,
 }
+
+impl<R> NoEvent<R> {
+    /// Returns whether the command may have taken effect, or may still. Only the machine knows that
+    /// of a reply, so it counts as an effect.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Replied(_) | Self::Unknown => true,
+            Self::Busy(_) | Self::Stopped => false,
+        }
+    }
+}

@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use synod_core::Instant;
 
-use super::context::{Context, Reply, acquire, has_no_effect};
+use super::context::{Context, Reply, acquire};
 use crate::error::{Error, Lost, ServerError};
 use crate::fence::Token;
 use crate::protocol::{Outcome, Owner, Waiting};
@@ -76,7 +76,7 @@ impl Attempt {
     /// Returns the servers at which the attempt has had no effect because they have failed.
     pub(super) fn unreached(&self) -> impl Iterator<Item = usize> {
         (0..self.answers.len()).filter(|server| {
-            matches!(&self.answers[*server], Some(Err(Error::Server(error))) if has_no_effect(error))
+            matches!(&self.answers[*server], Some(Err(Error::Server(error))) if !error.may_have_effect())
         })
     }
 

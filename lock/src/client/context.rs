@@ -125,13 +125,6 @@ impl Context {
     }
 }
 
-pub(super) const fn has_no_effect(error: &ServerError) -> bool {
-    matches!(
-        error,
-        ServerError::Unreachable(_) | ServerError::Unusable(_)
-    )
-}
-
 pub(super) fn acquire(request: &LockRequest, waiting: Waiting) -> Operation {
     Operation::Acquire(Terms {
         mode: request.mode,

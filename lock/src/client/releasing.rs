@@ -9,7 +9,7 @@ use core::time::Duration;
 use synod_core::Instant;
 use synod_core::machine::{Backoff, Ticket};
 
-use super::context::{Context, Reply, has_no_effect};
+use super::context::{Context, Reply};
 use super::message::Event;
 use super::timers::Timers;
 use crate::error::ServerError;
@@ -127,7 +127,7 @@ impl Releases {
         let request = &reply.call.request;
         let terms = match (&request.operation, &reply.result) {
             (Operation::Release(_), _) => return self.on_released(context, reply),
-            (Operation::Acquire(_), Err(error)) if is_retry && has_no_effect(error) => {
+            (Operation::Acquire(_), Err(error)) if is_retry && !error.may_have_effect() => {
                 return self.on_unreached(context, request.owner, reply.server);
             }
             (Operation::Acquire(terms), Ok(Outcome::Granted(_))) => terms,

@@ -68,6 +68,12 @@ async fn only_a_majority_of_failures_is_an_outage() {
         Err(Error::Server(ServerError::Unreachable(_)))
     ));
     locks.status("a").await.unwrap_err();
+    // The error is that of an unreachable server, but the two others have ended the lease.
+    let owner = network.direct(4).status("a").await.unwrap()[0].owner;
+    let error = locks.break_lock("a", owner, "why").await.unwrap_err();
+    assert!(matches!(&error, Error::Server(cause) if !cause.may_have_effect()));
+    assert!(error.may_have_effect());
+    assert_eq!(network.direct(4).leader("a").await, Ok(None));
 }
 
 #[tokio::test(start_paused = true)]

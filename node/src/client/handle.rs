@@ -50,6 +50,17 @@ pub enum ClientCallError {
     Closed,
 }
 
+impl ClientCallError {
+    /// Returns whether the request may have taken effect, or may still.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Failed(error) => error.may_have_effect(),
+            Self::Full(_) | Self::FullBytes(_) | Self::Closed => false,
+        }
+    }
+}
+
 pub(super) type RequestResult = Result<ClientReply, ClientCallError>;
 
 pub(super) enum Request {

@@ -88,6 +88,17 @@ pub enum AskError {
     Broken,
 }
 
+impl AskError {
+    /// Returns whether the request may have taken effect, or may still.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Broken => true,
+            Self::Undelivered => false,
+        }
+    }
+}
+
 /// A transport to nodes in the same process, by their handles.
 #[derive(Clone, Debug)]
 pub struct Local(pub Vec<Handle>);

@@ -98,6 +98,17 @@ pub enum CallError {
     Unknown,
 }
 
+impl CallError {
+    /// Returns whether the command may have taken effect, or may still.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Unknown => true,
+            Self::Busy(_) | Self::Stopped => false,
+        }
+    }
+}
+
 impl<M: Machine> MachineHandle<M> {
     pub(super) const fn new(shared: Arc<Shared<M>>) -> Self {
         Self(shared)

@@ -110,10 +110,9 @@ async fn the_next_leader_completes_the_replacement_of_a_leader() {
 async fn an_absent_replacement_stays_a_learner_until_it_runs() {
     let (mut cluster, leader, [a, b]) = Cluster::three().await;
     let began = Instant::now();
-    assert_eq!(
-        leader.replace_voter(a, NEW, SOON).await,
-        Err(MembershipError::NotCaughtUp(NEW))
-    );
+    let error = leader.replace_voter(a, NEW, SOON).await.unwrap_err();
+    assert_eq!(error, MembershipError::NotCaughtUp(NEW));
+    assert!(error.may_have_effect());
     assert!(began.elapsed() < SOON + AT_ONCE);
     cluster.assert_members(&[leader.node(), a, b], &[NEW]).await;
     cluster.start(NEW, &[]).await;

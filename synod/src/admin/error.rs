@@ -75,6 +75,28 @@ pub enum AdminError {
 }
 
 impl AdminError {
+    /// Returns whether the call may have taken effect, or may still. A refusal, or a search for the
+    /// leader that fails, can follow earlier steps. In [`Uninformed`](crate::Uninformed), the
+    /// answer is about that one member.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::UnlistedLeader(_)
+            | Self::Unreachable { .. }
+            | Self::AllFailed(_)
+            | Self::NoLeader
+            | Self::Refused { .. }
+            | Self::TimedOut(_)
+            | Self::Backup(_) => true,
+            Self::Address(_)
+            | Self::NotAVoter { .. }
+            | Self::NotAMember(_)
+            | Self::AlreadyAVoter(_)
+            | Self::Unlisted(_)
+            | Self::WrongNode { .. } => false,
+        }
+    }
+
     /// Describes a response that is not a success.
     pub(super) fn refused(node: NodeId, response: Response) -> Self {
         Self::Refused {

@@ -42,6 +42,17 @@ pub enum WriteError {
     Unknown(Lost),
 }
 
+impl WriteError {
+    /// Returns whether the work may have changed the source, or may still.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Unknown(_) => true,
+            Self::NotBegun(_) => false,
+        }
+    }
+}
+
 type NoLog<K, S> = fn(Option<Version>, Fence<S>) -> Pending<Result<Changes<K>, Infallible>>;
 
 impl<K: Hash + Eq + Clone, V: Clone, C: Clock, S: Strength> Leased<K, V, C, S> {

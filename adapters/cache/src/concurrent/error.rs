@@ -19,3 +19,14 @@ pub enum LoadError<E> {
     #[error("{0} loads are running, which is the limit `max_loads`")]
     Busy(usize),
 }
+
+impl<E> LoadError<E> {
+    /// Returns whether the loader may have been called.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Failed(_) | Self::TimedOut(_) => true,
+            Self::Busy(_) => false,
+        }
+    }
+}

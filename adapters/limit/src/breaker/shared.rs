@@ -170,3 +170,14 @@ pub enum CallError<E> {
     #[error(transparent)]
     Failed(E),
 }
+
+impl<E> CallError<E> {
+    /// Returns whether the call was started. Only its own error can tell more.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Failed(_) => true,
+            Self::Refused(_) => false,
+        }
+    }
+}

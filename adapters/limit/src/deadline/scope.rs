@@ -99,6 +99,17 @@ pub enum DeadlineExceeded {
     Interrupted,
 }
 
+impl DeadlineExceeded {
+    /// Returns whether the work may have taken effect, or may still.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Interrupted => true,
+            Self::NotStarted => false,
+        }
+    }
+}
+
 /// A guard that restores the enclosing scope after a poll. Without it, a panic would leave a deadline to the thread's other tasks.
 struct Restore(Option<Scope>);
 

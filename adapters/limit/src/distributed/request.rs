@@ -127,6 +127,17 @@ pub enum StoreError {
     Unusable(String),
 }
 
+impl StoreError {
+    /// Returns whether the request may have taken effect, or may still.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Unknown(_) => true,
+            Self::Unreachable(_) | Self::Unusable(_) => false,
+        }
+    }
+}
+
 /// The reason why a distributed limiter has not granted a request.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -142,6 +153,19 @@ pub enum Error {
         "a key with the name of its limiter has {0} bytes, and must have at most {MAX_KEY_BYTES}: pass a hash of it"
     )]
     KeyTooLong(usize),
+}
+
+impl Error {
+    /// Returns whether the store may have counted the request, or may still. A refusal can be that
+    /// of the local quota, after a request whose answer was lost.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Store(error) => error.may_have_effect(),
+            Self::Refused(_) => true,
+            Self::KeyTooLong(_) => false,
+        }
+    }
 }
 
 #[cfg(feature = "serde")]

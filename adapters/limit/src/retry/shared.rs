@@ -137,6 +137,14 @@ pub struct RetryError<E> {
     pub may_have_executed: bool,
 }
 
+impl<E> RetryError<E> {
+    /// Returns whether the call may have taken effect, or may still. It covers all attempts.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        self.may_have_executed
+    }
+}
+
 impl<E: fmt::Display> fmt::Display for RetryError<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let effect = match self.may_have_executed {

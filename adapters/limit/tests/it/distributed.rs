@@ -154,6 +154,16 @@ fn the_application_chooses_the_answer_during_an_outage() {
 }
 
 #[test]
+fn a_refusal_of_the_local_quota_may_follow_a_request_that_was_counted() {
+    let remote = Remote::new();
+    *remote.failure.lock().unwrap() = Some(StoreError::Unknown("reset".into()));
+    let limiter = remote.limiter(Quota::per_second(9), Outage::Local(Quota::per_second(1)));
+    at_once(limiter.check("ada")).unwrap();
+    let error = at_once(limiter.check("ada")).unwrap_err();
+    assert!(matches!(error, Error::Refused(_)) && error.may_have_effect());
+}
+
+#[test]
 fn a_hung_store_delays_three_requests_and_then_one_a_second() {
     let capture = Capture::start();
     let remote = Remote::new();

@@ -15,6 +15,16 @@ pub enum StatementError {
 }
 
 impl StatementError {
+    /// Returns whether the statement may have been executed. Its branch is rolled back in any case,
+    /// but a sequence, for example, is not.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Driver(_) => true,
+            Self::Refused(_) => false,
+        }
+    }
+
     /// Returns the server's error number, such as 1213 for a deadlock, if the server has answered.
     #[must_use]
     pub const fn code(&self) -> Option<u16> {

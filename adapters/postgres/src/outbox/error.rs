@@ -3,7 +3,7 @@
 use synod_commit::InvalidSetting;
 use synod_commit::outbox::StoreError;
 
-use crate::error::{Advice, READ_ONLY, SqlError};
+use crate::error::{Advice, LOCK_NOT_AVAILABLE, READ_ONLY, SqlError};
 
 const ADVICE: Advice = Advice {
     missing: "run `create` or the SQL of `schema` of the `Outbox` or `Inbox`, or correct the search_path",
@@ -29,6 +29,15 @@ pub enum OutboxError {
 }
 
 impl OutboxError {
+    /// Returns whether the call may have taken effect, or may still.
+    #[must_use]
+    pub fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Sql(error) => error.may_have_effect(),
+            Self::Invalid(_) => false,
+        }
+    }
+
     /// Returns whether the transaction can be repeated, as [`SqlError::is_conflict`] does.
     #[must_use]
     pub fn is_conflict(&self) -> bool {
@@ -48,15 +57,13 @@ pub(super) fn store_error(error: &SqlError, subscription: &str) -> StoreError {
         Some(NO_SUBSCRIPTION) => StoreError::UnknownSubscription(subscription.into()),
         Some(TOO_MANY_SUBSCRIPTIONS) => StoreError::Full(text),
         Some(OTHER_FORMAT) => StoreError::Unusable(text),
-        Some("55P03") => StoreError::Unavailable(format!(
+        Some(LOCK_NOT_AVAILABLE) => StoreError::Unavailable(format!(
             "{text}: end the transaction that has locked the row of this topic"
         )),
         // A relay that starts during a failover must outlast it.
         Some(READ_ONLY) => StoreError::Unavailable(text),
         _ if error.needs_operator() => StoreError::Unusable(text),
-        _ if error.is_conflict() || matches!(error, SqlError::NotSent(_)) => {
-            StoreError::Unavailable(text)
-        }
-        _ => StoreError::Unknown(text),
+        _ if error.may_have_effect() => StoreError::Unknown(text),
+        _ => StoreError::Unavailable(text),
     }
 }

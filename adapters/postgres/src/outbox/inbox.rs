@@ -124,7 +124,8 @@ impl Inbox {
         let params = [Param::Text(&self.consumer), Param::Text(&age)];
         let mut total = 0;
         loop {
-            let deleted = database.fetch(&sql, &params).await?.len();
+            let rows = database.fetch(&sql, &params).await;
+            let deleted = rows.map_err(|error| error.after_deleting(total))?.len();
             total += deleted as u64;
             if deleted < BATCH {
                 return Ok(total);

@@ -200,7 +200,10 @@ impl Barrier {
         );
         let mut total = 0;
         loop {
-            let removed = database.fetch(&sql, &params).await?.len();
+            let rows = database.fetch(&sql, &params).await;
+            let removed = rows
+                .map_err(|error| error.after_deleting(total as u64))?
+                .len();
             total += removed;
             if removed < PURGE_ROWS {
                 return Ok(total);
@@ -234,6 +237,16 @@ impl Barrier {
 }
 
 impl BarrierError {
+    /// Returns whether the call may have written in the transaction. `enter` writes the row of its
+    /// key before it knows the earlier state.
+    #[must_use]
+    pub fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Sql(error) => error.may_have_effect(),
+            Self::OutOfOrder(_) | Self::Invalid(_) => true,
+        }
+    }
+
     /// Returns a refusal for a call that is out of order, and an unknown outcome for any other error. A pivot needs it to
     /// repeat its refusal.
     #[must_use]

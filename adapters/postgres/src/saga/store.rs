@@ -9,14 +9,13 @@ use synod_commit::saga::store::{Change, NewSaga, Row, SagaStore, State};
 
 use super::sql::{ADVICE, CLOCK, DURABLY, ROW, bigint, decode_number, decode_rows, micros};
 use super::table::{SagaTable, insert_params};
-use crate::error::{READ_ONLY, SqlError};
+use crate::error::{LOCK_NOT_AVAILABLE, READ_ONLY, SqlError};
 use crate::sql::{Database, Param, Rows};
 
 /// The executions of a statement that meets serialization failures.
 const ATTEMPTS: usize = 8;
 /// A condition that is true. Without its time-out, one locked row would stall all sagas on the connection.
 const LIMIT_LOCK_WAIT: &str = "set_config('lock_timeout', '1s', true) IS NOT NULL";
-const LOCK_NOT_AVAILABLE: &str = "55P03";
 
 /// A store for [`synod_commit::saga::open`]. Leases and backoffs end by the clock of the database.
 #[derive(Clone)]
@@ -144,7 +143,6 @@ impl<D: Database> SagaStore for PostgresSagas<D> {
     }
 }
 
-/// Other answers do not prove a rollback: a pooler, or a server that shuts down, can send an error after the commit.
 fn classify(error: &SqlError) -> Error {
     let text = error.explain(&ADVICE);
     match error.code() {
@@ -154,10 +152,8 @@ fn classify(error: &SqlError) -> Error {
         // A failover ends without an operator, so `wait` must continue.
         Some(READ_ONLY) => Error::Unavailable(text),
         _ if error.needs_operator() => Error::Unusable(text),
-        _ if error.is_conflict() || matches!(error, SqlError::NotSent(_)) => {
-            Error::Unavailable(text)
-        }
-        _ => Error::Unknown(text),
+        _ if error.may_have_effect() => Error::Unknown(text),
+        _ => Error::Unavailable(text),
     }
 }
 

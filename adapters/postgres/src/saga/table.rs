@@ -39,6 +39,17 @@ pub enum StartError {
     Sql(SqlError),
 }
 
+impl StartError {
+    /// Returns whether the call may have written in the transaction.
+    #[must_use]
+    pub fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Sql(error) => error.may_have_effect(),
+            Self::Saga(_) => false,
+        }
+    }
+}
+
 impl SagaTable {
     /// Names the table, as `table` or `schema.table`.
     ///

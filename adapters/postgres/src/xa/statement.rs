@@ -19,6 +19,16 @@ pub enum StatementError {
 }
 
 impl StatementError {
+    /// Returns whether the statement may have been executed. Its branch is rolled back in any case,
+    /// but a sequence, for example, is not.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Driver(_) => true,
+            Self::Refused(_) => false,
+        }
+    }
+
     /// Returns the SQLSTATE, if the server has answered.
     #[must_use]
     pub fn code(&self) -> Option<&SqlState> {

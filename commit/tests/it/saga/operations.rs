@@ -178,18 +178,24 @@ async fn an_unreadable_row_is_parked_unchanged_and_stops_no_other() {
 
 #[tokio::test(start_paused = true)]
 async fn lists_have_pages_and_a_purge_has_no_limit() {
-    let Harness { sagas, .. } = Harness::new();
+    let Harness { sagas, store, .. } = Harness::new();
     let plan = plan(ONE);
-    for id in 1000..2001 {
+    for id in 1000..3001 {
         sagas.start(&plan, &id.to_string(), "").await.unwrap();
     }
     let page = sagas.list(Some("1099")).await.unwrap();
     assert_eq!((&*page[0].id, page.len()), ("1100", 100));
-    for id in 1000..2001 {
+    for id in 1000..3001 {
         sagas.abort(&id.to_string(), "").await.unwrap();
     }
     assert_eq!(sagas.purge(SECOND).await, Ok(0));
     sleep(SECOND).await;
+    for earlier_batches in [0, 1] {
+        let store = Hooked(store.clone(), FailsAfter(earlier_batches.into()));
+        let (failing, _) = open(store, TokioClock::new(), []).unwrap();
+        let error = failing.purge(SECOND).await.unwrap_err();
+        assert_eq!(error.may_have_effect(), earlier_batches > 0, "{error}");
+    }
     assert_eq!(sagas.purge(SECOND).await, Ok(1001));
     let gone = Error::NotFound("1000".into());
     assert_eq!(sagas.wait("1000", DAY).await, Err(gone));

@@ -109,7 +109,7 @@ impl Recorder {
                     inner.acknowledged.push(now);
                 }
             }
-            Err(ClientError::Unknown | ClientError::ResponseLost) => {
+            Err(error) if error.may_have_effect() => {
                 inner.history.unknown(id);
                 inner.unknown += u64::from(write);
             }
