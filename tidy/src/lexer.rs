@@ -31,7 +31,10 @@ impl Lexer<'_> {
         } else if rest.starts_with('\'') && is_char(rest) {
             self.blank(quoted(rest, '\''));
         } else {
-            let len = rest.chars().next().map_or(1, char::len_utf8);
+            // Only these bytes can begin a comment, a string or a character.
+            let may_begin = |byte: u8| matches!(byte, b'/' | b'"' | b'\'' | b'r' | b'b' | b'c');
+            let plain = rest.bytes().skip(1).position(may_begin);
+            let len = plain.map_or(rest.len(), |plain| plain + 1);
             self.code.push_str(&rest[..len]);
             self.rest = &rest[len..];
         }

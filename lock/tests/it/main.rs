@@ -11,5 +11,7 @@ mod formats;
 mod holding;
 mod majority;
 mod requests;
+#[allow(dead_code, reason = "the long tests plant the bugs")]
+mod sim;
 mod stores;
 mod support;

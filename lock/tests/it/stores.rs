@@ -208,7 +208,8 @@ async fn a_foreign_record_is_reported_and_kept() {
 #[tokio::test(start_paused = true)]
 async fn holders_exclude_each_other_with_lost_and_late_messages() {
     let mut losses = 0;
-    for seed in 0..30 {
+    let seeds = synod_testkit::cases!(6, 30);
+    for seed in 0..seeds {
         let store = Store::new((seed % 2 == 0).then_some(HOUR));
         store.state().rng = Rng::new(seed);
         store.state().faults_per_million = 150_000;
@@ -240,7 +241,7 @@ async fn holders_exclude_each_other_with_lost_and_late_messages() {
         }));
         losses += counts.await.into_iter().sum::<u32>();
     }
-    assert!(losses > 30, "{losses} holders were replaced");
+    assert!(u64::from(losses) > seeds, "{losses} holders were replaced");
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,6 +6,7 @@ use synod_core::replicated_log::MemoryLog;
 use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_node::wal::{Engine, PlantedBug};
 use synod_sim::test_shard;
+use synod_testkit::cases;
 
 use crate::wal_support::{Dump, Progress, Workload, open, prefix};
 
@@ -186,9 +187,9 @@ fn tell_long(seed: u64) -> Result<(), (Story, String)> {
     told.map_err(|error| (story, error))
 }
 
-/// Each commit tests one of these logs, and `SYNOD_SHARD=all` tests every one.
+/// The quick tests take one of these logs, and the long ones all.
 fn all_well(seeds: core::ops::Range<u64>, fault: Fault) {
-    for seed in test_shard(4, seeds) {
+    for seed in test_shard(cases!(4, 1), seeds) {
         if let Err((story, error)) = tell_all(seed, fault, None) {
             panic!("{story:?}: {error}");
         }
@@ -254,14 +255,14 @@ pub(crate) fn tell_starts(
 
 #[test]
 fn a_crash_at_any_operation_of_the_start_after_a_crash_loses_nothing() {
-    let cut = tell_starts(60, 8, None).unwrap();
+    let cut = tell_starts(60, cases!(2, 8), None).unwrap();
     println!("{cut} starts cut short");
-    assert!(cut > 1000, "{cut}");
+    assert!(cut > cases!(100, 1000), "{cut}");
 }
 
 #[test]
 fn a_long_log_survives_any_end() {
-    for seed in 40..60 {
+    for seed in 40..cases!(44, 60) {
         if let Err((story, error)) = tell_long(seed) {
             panic!("{story:?}: {error}");
         }

@@ -10,6 +10,7 @@ use synod_core::{Encode, GroupId, LogIndex};
 use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_node::wal::{PlantedBug, Reader};
 use synod_sim::test_shard;
+use synod_testkit::cases;
 
 use crate::wal_crash::Story;
 use crate::wal_support::{Dump, Progress, Workload, open, open_new_segment, prefix};
@@ -108,10 +109,9 @@ pub(crate) fn flip_all(seed: u64, plant: Option<PlantedBug>) -> Result<(), (Stor
     Ok(())
 }
 
-/// Each commit tests one of three logs, and `SYNOD_SHARD=all` tests every one.
 #[test]
 fn a_flipped_bit_changes_nothing_or_is_named() {
-    for seed in test_shard(3, 0..6) {
+    for seed in test_shard(cases!(6, 1), 0..6) {
         if let Err((story, error)) = flip_all(seed, None) {
             panic!("{story:?}: {error}");
         }
@@ -121,7 +121,7 @@ fn a_flipped_bit_changes_nothing_or_is_named() {
 /// Without the watermark, the log itself has the evidence for all batches except for the last.
 #[test]
 fn without_the_watermark_only_the_last_batch_can_pass_for_torn() {
-    for seed in 0..4 {
+    for seed in 0..cases!(1, 4) {
         let workload = Workload::random(seed, 25);
         let files = SimFiles::new(seed);
         let (mut engine, _) = open(&files, None).unwrap();
@@ -195,7 +195,7 @@ fn a_lost_file_is_named() {
 
 #[test]
 fn a_cut_file_is_named() {
-    for seed in 0..4 {
+    for seed in 0..cases!(1, 4) {
         let workload = Workload::random(seed, 25);
         let files = SimFiles::new(seed);
         let (mut engine, _) = open(&files, None).unwrap();

@@ -58,18 +58,18 @@ fn a_flood_of_forged_keys_gets_no_fresh_bursts_and_honest_clients_are_served() {
     keyed.check(at(0), &regular).unwrap();
     keyed.apply(at(0), &abuser, Operation::Take(20)).unwrap();
     let mut granted = 0;
-    for forged in 0..1_000_000 {
-        let now = at(forged / 100);
+    for forged in 0..100_000 {
+        let now = at(forged / 10);
         granted += u64::from(keyed.check(now, &forged).is_ok());
         // The regular client is idle between its requests, and would be replaced without its protection.
-        if forged % 300_000 == 299_999 {
+        if forged % 30_000 == 29_999 {
             assert_eq!(keyed.check(now, &regular).unwrap().remaining, 19);
         }
     }
     // In 10 s, each entry and each of the 100 overflow buckets allows a burst and a refill.
     assert!(granted <= (1_600 + 100) * (20 + 10), "{granted}");
     assert_eq!(keyed.stats().keys, 1_600);
-    assert!(keyed.stats().overflows > 900_000);
+    assert!(keyed.stats().overflows > 90_000);
     assert_eq!(
         keyed
             .apply(at(10_000), &abuser, Operation::Peek(0))

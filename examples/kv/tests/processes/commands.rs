@@ -9,7 +9,7 @@ use crate::trial::Settings;
 use crate::upgrade;
 
 const USAGE: &str = "\
-cargo test -p synod-kv --test processes -- COMMAND
+cargo test -p synod-kv --test long_processes -- COMMAND
 
   --upgrade PROGRAM   upgrade a cluster of the released program under load
   --record PROGRAM    record the released program in tests/released

@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use crate::scenario::Context;
+use super::scenario::Context;
 
 pub(crate) type Rule = &'static str;
 

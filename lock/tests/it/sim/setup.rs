@@ -9,8 +9,8 @@ use synod_lock::protocol::ClientId;
 use synod_lock::{Config, LockRequest, Mode};
 use synod_sim::{DurationRange, Fault, Journal, Plan, Start, SystemUnderTest};
 
-use crate::node::Node;
-use crate::rules::{Bug, Rule};
+use super::node::Node;
+use super::rules::{Bug, Rule};
 
 pub(crate) const MILLI: u64 = 1_000_000;
 pub(crate) const SECOND: u64 = 1_000 * MILLI;

@@ -7,8 +7,8 @@ use synod_core::Instant;
 use synod_lock::protocol::{ClaimId, Operation, Outcome, Owner, Request, Waiting};
 use synod_lock::{Mode, Token};
 
-use crate::rules::{LEASES, ORDER, ensure};
-use crate::scenario::Context;
+use super::rules::{LEASES, ORDER, ensure};
+use super::scenario::Context;
 
 #[derive(Default)]
 pub(crate) struct Ledger {

@@ -7,7 +7,7 @@ use synod_core::machine::{Envelope, Link, LinkId, LoadId, Output, Wake, WriteId}
 use synod_core::{Instant, Machine, NodeId};
 use synod_lock::client::{Call, Event, LockClient, Message};
 
-use crate::rules::Bug;
+use super::rules::Bug;
 
 type NodeOutput = Output<Message, Infallible, NodeEvent, Infallible>;
 

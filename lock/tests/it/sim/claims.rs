@@ -9,12 +9,12 @@ use synod_lock::protocol::{ClaimId, Operation};
 use synod_lock::{Error, LockRequest, Lost, Mode};
 use synod_sim::Fault;
 
-use crate::ledger::are_compatible;
-use crate::resource::Write;
-use crate::rules::{BELIEFS, CAUSE, CLEANUP, DEADLINE, MIN_HOLD, ORDER, RATE, SILENCE, ensure};
-use crate::scenario::Context;
-use crate::server::Server;
-use crate::setup::{SETTLED, Setup};
+use super::ledger::are_compatible;
+use super::resource::Write;
+use super::rules::{BELIEFS, CAUSE, CLEANUP, DEADLINE, MIN_HOLD, ORDER, RATE, SILENCE, ensure};
+use super::scenario::Context;
+use super::server::Server;
+use super::setup::{SETTLED, Setup};
 
 /// The most rounds of requests for one claim in a second.
 const MAX_ROUNDS: u32 = 300;

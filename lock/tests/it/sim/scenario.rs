@@ -10,12 +10,12 @@ use synod_lock::protocol::{ClaimId, Operation, Outcome, Owner, Request};
 use synod_lock::{Fence, Mode, ServerError, Token};
 use synod_sim::{Fault, Kind, Plan, Scenario, ScenarioFactory, SimContext};
 
-use crate::claims::Claim;
-use crate::node::NodeEvent;
-use crate::resource::{Resource, Write};
-use crate::rules::{Bug, LOSS, RECOVERY, TICKETS, ensure};
-use crate::server::Server;
-use crate::setup::{CLOSING, Locks, MILLI, Setup, delay};
+use super::claims::Claim;
+use super::node::NodeEvent;
+use super::resource::{Resource, Write};
+use super::rules::{Bug, LOSS, RECOVERY, TICKETS, ensure};
+use super::server::Server;
+use super::setup::{CLOSING, Locks, MILLI, Setup, delay};
 
 const TASKS_PER_CLIENT: usize = 2;
 

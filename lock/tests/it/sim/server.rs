@@ -10,10 +10,10 @@ use synod_lock::protocol::{LeaseInfo, LeaseState, Operation, Outcome, Owner, Req
 use synod_lock::server::{Applied, LockTable};
 use synod_lock::{Mode, Token};
 
-use crate::ledger::Ledger;
-use crate::rules::{Bug, WAKE, ensure};
-use crate::scenario::Context;
-use crate::setup::{LONGEST_TTL, MILLI, SECOND, Setup, delay};
+use super::ledger::Ledger;
+use super::rules::{Bug, WAKE, ensure};
+use super::scenario::Context;
+use super::setup::{LONGEST_TTL, MILLI, SECOND, Setup, delay};
 
 pub(crate) struct Server {
     pub(crate) ledgers: BTreeMap<Arc<str>, Ledger>,

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use synod_lock::{Fence, HighWater};
 
-use crate::rules::{CURRENT, STALE, ensure};
-use crate::scenario::Context;
+use super::rules::{CURRENT, STALE, ensure};
+use super::scenario::Context;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Write {

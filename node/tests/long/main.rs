@@ -1,0 +1,22 @@
+//! Searches for crashes and damage that the write-ahead log does not survive, and for planted bugs.
+//! `cargo long-tests -p synod-node` runs them.
+#![allow(
+    clippy::unwrap_used,
+    clippy::std_instead_of_core,
+    clippy::std_instead_of_alloc,
+    clippy::print_stdout,
+    reason = "tests fail loudly, and a test has std"
+)]
+
+#[path = "../it/wal_crash.rs"]
+mod wal_crash;
+mod wal_explore;
+mod wal_planted_bugs;
+mod wal_restarts;
+#[path = "../it/wal_rot.rs"]
+mod wal_rot;
+#[path = "../it/wal_segments.rs"]
+mod wal_segments;
+#[allow(dead_code, reason = "other modules of `it` use the rest")]
+#[path = "../it/wal_support.rs"]
+mod wal_support;
