@@ -2,8 +2,6 @@
 //!
 //! `cargo bench -p synod-commit --bench protocols`
 #![allow(
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
     clippy::unwrap_used,
     dead_code,
     missing_docs,

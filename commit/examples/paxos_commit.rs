@@ -1,10 +1,5 @@
 //! The coordinator dies after it has asked for the votes. Paxos Commit finishes the transaction, and two-phase commit blocks.
-#![allow(
-    clippy::print_stdout,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "an example has std, and shows what happens"
-)]
+#![allow(clippy::print_stdout, reason = "an example shows what happens")]
 
 use std::collections::BTreeMap;
 use std::error::Error;

@@ -8,6 +8,7 @@
 //! - [`protocol`] has two-phase commit and Paxos Commit as state machines.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
+#![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
 extern crate alloc;
 #[cfg(feature = "std")]

@@ -6,11 +6,7 @@
 //!
 //! `cargo run -p synod-core --example own_machine`
 
-#![allow(
-    clippy::print_stdout,
-    clippy::std_instead_of_alloc,
-    reason = "an example has std, and shows what it does"
-)]
+#![allow(clippy::print_stdout, reason = "an example shows what it does")]
 
 use core::convert::Infallible;
 use core::time::Duration;

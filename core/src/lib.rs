@@ -10,6 +10,7 @@
 //!   [`mem`] has both in memory.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
+#![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
 extern crate alloc;
 #[cfg(any(test, feature = "std"))]

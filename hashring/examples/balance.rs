@@ -3,7 +3,6 @@
 //! `cargo run --release -p synod-hashring --example balance`
 
 #![allow(clippy::print_stdout)] // an example shows its results
-#![allow(clippy::std_instead_of_alloc)]
 
 use std::alloc::System;
 use std::collections::BTreeSet;

@@ -6,7 +6,6 @@
 //! messages, so the stores do not need `FencedTasks`. Stores on a network do.
 
 #![allow(clippy::print_stdout, reason = "an example shows its results")]
-#![allow(clippy::std_instead_of_alloc, reason = "examples have std")]
 
 use core::error::Error;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -1,9 +1,5 @@
 //! A job under a lock that the processes of one machine share, in the directory of the argument.
-#![allow(
-    clippy::print_stdout,
-    clippy::std_instead_of_core,
-    reason = "an example"
-)]
+#![allow(clippy::print_stdout, reason = "an example")]
 
 use std::time::Duration;
 

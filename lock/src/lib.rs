@@ -7,6 +7,7 @@
 //! - For a store of your own, implement [`LockStore`] and run [`conform`] on it.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
+#![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
 extern crate alloc;
 #[cfg(any(test, feature = "std"))]

@@ -1,12 +1,6 @@
 //! The latency and throughput of the byte-stream transport over TCP on loopback.
 
-#![allow(
-    missing_docs,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    clippy::unwrap_used,
-    reason = "a benchmark"
-)]
+#![allow(missing_docs, clippy::unwrap_used, reason = "a benchmark")]
 
 use std::sync::Arc;
 

@@ -5,8 +5,6 @@
 #![allow(
     clippy::unwrap_used,
     clippy::print_stdout,
-    clippy::std_instead_of_core,
-    clippy::std_instead_of_alloc,
     missing_docs,
     reason = "a benchmark fails loudly and says what it found"
 )]

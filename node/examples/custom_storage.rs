@@ -3,12 +3,7 @@
 //! Run it with `cargo run -p synod-node --example custom_storage`. It puts the journal through the
 //! conformance suite, then runs a node on it, crashes the node, and starts it again.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "an example has std and tells what it does"
-)]
+#![allow(clippy::print_stdout, reason = "an example tells what it does")]
 
 use std::error::Error;
 use std::fs::{File, OpenOptions};

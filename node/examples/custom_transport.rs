@@ -3,12 +3,7 @@
 //! Run it with `cargo run -p synod-node --example custom_transport`. It puts the mailboxes through
 //! the conformance suite, then runs three nodes on them and breaks their links again and again.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "an example has std and tells what it does"
-)]
+#![allow(clippy::print_stdout, reason = "an example tells what it does")]
 
 use std::collections::{BTreeMap, VecDeque};
 use std::error::Error;

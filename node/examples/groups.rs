@@ -3,12 +3,7 @@
 //!
 //! Run it with `cargo run -p synod-node --example groups`.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "an example has std and tells what it does"
-)]
+#![allow(clippy::print_stdout, reason = "an example tells what it does")]
 
 use std::error::Error;
 use std::sync::Arc;

@@ -3,7 +3,6 @@
 //!
 //! Run it with `cargo run -p synod-node --example kv`.
 #![allow(clippy::print_stdout, reason = "an example tells what it does")]
-#![allow(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
 use std::collections::BTreeMap;
 use std::time::Duration;

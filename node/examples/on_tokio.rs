@@ -3,12 +3,7 @@
 //! The service itself is in `examples/service/mod.rs` and runs on any runtime; this is all that is
 //! different on tokio. Run it with `cargo run -p synod-node --example on_tokio`.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "an example has std and tells what it does"
-)]
+#![allow(clippy::print_stdout, reason = "an example tells what it does")]
 
 mod service;
 

@@ -3,12 +3,7 @@
 //! `cargo run -p synod-node --example tls` shows accepted and rejected peers, and the replacement
 //! of certificates while the nodes run.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "an example has std and tells what it does"
-)]
+#![allow(clippy::print_stdout, reason = "an example tells what it does")]
 
 use std::error::Error;
 use std::sync::Arc;

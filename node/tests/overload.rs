@@ -3,10 +3,8 @@
 //! process.
 #![allow(
     clippy::print_stdout,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
     clippy::unwrap_used,
-    reason = "tests have std, and a panic is how they fail"
+    reason = "a panic is how they fail"
 )]
 
 mod cluster;

@@ -1,11 +1,6 @@
 //! Tests of the memory limits of the transport, measured at the allocator. They are a test binary
 //! of their own, because the allocator counts for the whole process.
-#![allow(
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    clippy::unwrap_used,
-    reason = "tests have std, and a panic is how they fail"
-)]
+#![allow(clippy::unwrap_used, reason = "a panic is how they fail")]
 
 use std::alloc::System;
 use std::io::Write;

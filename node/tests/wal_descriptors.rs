@@ -1,12 +1,7 @@
 //! A test of a log in a process without free file descriptors. It is a test binary of its own,
 //! because it uses all of them.
 #![cfg(unix)]
-#![allow(
-    clippy::unwrap_used,
-    clippy::std_instead_of_core,
-    clippy::std_instead_of_alloc,
-    reason = "tests fail loudly, and a test has std"
-)]
+#![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 
 use std::env;
 use std::fs::File;

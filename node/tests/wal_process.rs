@@ -6,10 +6,8 @@
 //! kills more often.
 #![allow(
     clippy::unwrap_used,
-    clippy::std_instead_of_core,
-    clippy::std_instead_of_alloc,
     clippy::print_stdout,
-    reason = "tests fail loudly, and a test has std"
+    reason = "tests fail loudly"
 )]
 
 use std::io::{BufRead, BufReader, Write};

@@ -2,12 +2,7 @@
 //! clients propose at the same time. One wins, and the other learns which value was chosen.
 //!
 //! `cargo run -p synod-paxos --example single`
-#![allow(
-    clippy::print_stdout,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "an example has std, and shows what it does"
-)]
+#![allow(clippy::print_stdout, reason = "an example shows what it does")]
 
 use std::{collections::VecDeque, error::Error};
 

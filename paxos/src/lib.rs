@@ -8,6 +8,7 @@
 //! - The loop calls the methods of [`Machine`](synod_core::Machine) on each of them.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
+#![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
 extern crate alloc;
 #[cfg(test)]

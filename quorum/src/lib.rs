@@ -7,6 +7,7 @@
 //! - [`Tally`] counts answers, and [`ReadWriteQuorums::plan`] calculates load and capacity.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
+#![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
 extern crate alloc;
 #[cfg(test)]

@@ -2,11 +2,6 @@
 //! are moved without encoding. An entry counts once the leader delivers it.
 #![allow(missing_docs, reason = "criterion's macros make undocumented items")]
 #![allow(clippy::unwrap_used, reason = "a bench that cannot go on fails")]
-#![allow(
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "a bench has std"
-)]
 
 use std::collections::VecDeque;
 use std::hint::black_box;

@@ -1,12 +1,7 @@
 //! Three Raft nodes on one page, with a network and disks in memory, and without a runtime.
 //!
 //! `cargo run -p synod-raft --example by_hand`
-#![allow(
-    clippy::print_stdout,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "an example has std, and shows what it does"
-)]
+#![allow(clippy::print_stdout, reason = "an example shows what it does")]
 
 use std::{collections::VecDeque, error::Error, time::Duration};
 

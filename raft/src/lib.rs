@@ -8,6 +8,7 @@
 //! - [`Message`] is what peers exchange, and [`Event`] what the application learns.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
+#![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
 extern crate alloc;
 #[cfg(test)]

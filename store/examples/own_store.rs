@@ -1,10 +1,5 @@
 //! A store of your own: two methods, and the conformance suite.
-#![allow(
-    clippy::print_stdout,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "an example"
-)]
+#![allow(clippy::print_stdout, reason = "an example")]
 
 use std::collections::HashMap;
 

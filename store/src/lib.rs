@@ -2,6 +2,7 @@
 //!
 //! Start with [`Store`], or with [`conform::check`] for a store of your own.
 #![no_std]
+#![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 extern crate alloc;

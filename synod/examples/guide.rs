@@ -1,12 +1,6 @@
 //! The code of `docs/guide.md` and `docs/backup.md`, with all nodes in one process. `tidy` checks
 //! that these pages quote this file.
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "an application"
-)]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "an application")]
 
 mod support;
 

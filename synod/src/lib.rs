@@ -7,11 +7,6 @@
 //! - [`Admin`] changes the members and takes backups.
 //! - [`lock`] and [`limit`] are complete services.
 #![cfg_attr(docsrs, feature(doc_cfg))]
-#![allow(
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "this crate opens sockets and files"
-)]
 
 #[cfg(not(any(feature = "tokio", feature = "smol")))]
 compile_error!("synod needs a runtime: enable its feature `tokio` or `smol`");

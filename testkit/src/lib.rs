@@ -1,8 +1,6 @@
 //! The parts that the tests of several crates share. This crate is not published, and knows no
 //! protocol.
 #![allow(clippy::print_stdout, reason = "a test says what it has seen")]
-#![allow(clippy::std_instead_of_alloc, reason = "tests have std")]
-#![allow(clippy::std_instead_of_core, reason = "tests have std")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 #[cfg(feature = "capture")]

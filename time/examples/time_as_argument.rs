@@ -6,7 +6,7 @@ use core::time::Duration;
 use synod_time::{Instant, SystemClock, TimeSource as _};
 
 fn has_expired(created: Instant, now: Instant) -> bool {
-    now.since(created) >= Duration::from_hours(24)
+    now.since(created) >= Duration::from_secs(24 * 3600)
 }
 
 fn main() {
@@ -15,6 +15,6 @@ fn main() {
     println!("expired now: {}", has_expired(created, clock.read()));
     println!(
         "expired tomorrow: {}",
-        has_expired(created, created + Duration::from_hours(24))
+        has_expired(created, created + Duration::from_secs(24 * 3600))
     );
 }

@@ -1,12 +1,7 @@
 //! A cluster of three ZAB nodes without a runtime. The example drives the nodes, with a network and disks in memory.
 //!
 //! `cargo run -p synod-zab --example zab_by_hand`
-#![allow(
-    clippy::print_stdout,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "the example has std and prints its steps"
-)]
+#![allow(clippy::print_stdout, reason = "the example prints its steps")]
 
 use std::{collections::VecDeque, error::Error, time::Duration};
 

@@ -5,12 +5,7 @@
 //! The database and the lock server are in memory, and time is virtual. In production, `Database` is a few SQL statements,
 //! and `synod_lock::open` takes a store such as that of `synod-postgres` in place of `Link`.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "an example"
-)]
+#![allow(clippy::print_stdout, reason = "an example")]
 
 use std::collections::HashMap;
 use std::error::Error;

@@ -8,6 +8,7 @@
 //! - [`Generator`] is the plain value for `no_std`.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
+#![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
 extern crate alloc;
 #[cfg(feature = "std")]

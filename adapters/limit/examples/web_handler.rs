@@ -1,10 +1,5 @@
 //! An axum handler behind a limit for each client and a circuit breaker. The program calls its own server and prints the answers.
-#![allow(
-    clippy::print_stdout,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "an example prints, and has std"
-)]
+#![allow(clippy::print_stdout, reason = "an example prints")]
 
 use std::error::Error;
 use std::net::SocketAddr;

@@ -8,6 +8,7 @@
 //! - [`breaker`], [`retry`], [`deadline`] and [`concurrency`] protect the calls to a dependency.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
+#![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
 extern crate alloc;
 #[cfg(feature = "std")]

@@ -1,10 +1,5 @@
 //! Tests of the public interface.
-#![allow(
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    clippy::unwrap_used,
-    reason = "tests have std, and a panic is how they fail"
-)]
+#![allow(clippy::unwrap_used, reason = "a panic is how they fail")]
 
 mod apply_queue;
 mod broken_storage;

@@ -1,10 +1,5 @@
 //! The slower properties of `tests/it` with more cases. `cargo long-tests -p synod-core` runs them.
-#![allow(
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    clippy::unwrap_used,
-    reason = "tests have std, and a panic is how they fail"
-)]
+#![allow(clippy::unwrap_used, reason = "a panic is how they fail")]
 
 #[path = "../it/apply_queue.rs"]
 mod apply_queue;

@@ -1,9 +1,4 @@
 #![doc = include_str!("../README.md")]
-#![allow(
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "a program has std"
-)]
 
 mod api;
 mod demo;

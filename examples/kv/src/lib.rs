@@ -13,12 +13,6 @@
 //! | `report`, `health`, `status`, `top` | monitoring |
 //! | `backup`, `offline`, `dump` | backups, recovery and the inspection of logs |
 //! | `demo`, `seed` | the demonstration |
-#![allow(
-    clippy::alloc_instead_of_core,
-    clippy::std_instead_of_core,
-    clippy::std_instead_of_alloc,
-    reason = "a program has std"
-)]
 
 mod args;
 mod backup;

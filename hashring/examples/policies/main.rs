@@ -4,7 +4,6 @@
 //! `cargo run --release -p synod-hashring --example policies`
 
 #![allow(clippy::print_stdout)] // an example shows its results
-#![allow(clippy::std_instead_of_alloc)]
 
 mod queue;
 

@@ -1,7 +1,7 @@
 //! All integration tests of the public interface: one crate, one module per feature.
 
 // tests run on std, and helpers of tests fail like tests
-#![allow(clippy::std_instead_of_alloc, clippy::unwrap_used)]
+#![allow(clippy::unwrap_used, reason = "an example")]
 
 mod bad_inputs;
 mod balance;

@@ -1,12 +1,7 @@
 //! Campaigns, large inputs, and all cases of the properties of which `tests/it` runs a few.
 //! `cargo long-tests -p synod-hashring` runs them.
 #![allow(clippy::print_stdout, reason = "a test says what it has seen")]
-#![allow(
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    clippy::unwrap_used,
-    reason = "tests have std, and helpers of tests fail like tests"
-)]
+#![allow(clippy::unwrap_used, reason = "helpers of tests fail like tests")]
 
 #[path = "../it/bad_inputs.rs"]
 mod bad_inputs;

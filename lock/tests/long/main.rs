@@ -1,11 +1,6 @@
 //! A campaign in the simulator, and its planted bugs. `cargo long-tests -p synod-lock` runs them.
 #![allow(clippy::print_stdout, reason = "a test says what it has seen")]
-#![allow(
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    clippy::unwrap_used,
-    reason = "tests have std, and helpers of tests fail like tests"
-)]
+#![allow(clippy::unwrap_used, reason = "helpers of tests fail like tests")]
 
 #[path = "../it/sim/mod.rs"]
 mod sim;

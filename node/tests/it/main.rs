@@ -1,10 +1,8 @@
 //! Tests of synod-node: one module per feature.
 #![allow(
     clippy::unwrap_used,
-    clippy::std_instead_of_core,
-    clippy::std_instead_of_alloc,
     clippy::print_stdout,
-    reason = "tests fail loudly, and a test has std"
+    reason = "tests fail loudly"
 )]
 
 mod backup;

@@ -2,12 +2,7 @@
 //! first version is imported here, and the central ones are used as its examples used them.
 
 #![allow(deprecated)]
-#![allow(
-    clippy::unwrap_used,
-    clippy::std_instead_of_core,
-    clippy::std_instead_of_alloc,
-    reason = "tests fail loudly, and a test has std"
-)]
+#![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 
 use std::io;
 use std::sync::Arc;

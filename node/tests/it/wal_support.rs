@@ -85,6 +85,7 @@ impl Workload {
     }
 
     /// Makes a workload of these batches.
+    #[allow(dead_code, reason = "only the long tests use it")]
     pub(crate) fn of(batches: Vec<Vec<LogRecord>>) -> Self {
         let mut images = vec![MemoryLog::new()];
         for record in batches.iter().flatten() {

@@ -2,10 +2,8 @@
 //! `cargo long-tests -p synod-node` runs them.
 #![allow(
     clippy::unwrap_used,
-    clippy::std_instead_of_core,
-    clippy::std_instead_of_alloc,
     clippy::print_stdout,
-    reason = "tests fail loudly, and a test has std"
+    reason = "tests fail loudly"
 )]
 
 #[path = "../it/wal_crash.rs"]

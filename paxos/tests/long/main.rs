@@ -2,11 +2,6 @@
 //! `cargo long-tests -p synod-paxos` runs them.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![allow(clippy::print_stdout, reason = "a test says what it has seen")]
-#![allow(
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "tests have std"
-)]
 
 #[path = "../it/sim/cluster.rs"]
 mod cluster;

@@ -1,12 +1,7 @@
 //! Runs five nodes under seeded faults and changes of the voters, and prints a trace for `raft/spec/Trace.tla`.
 //!
 //! `cargo run -p synod-raft --example tla_trace -- [SEED [PLANTED_BUG]]`
-#![allow(
-    clippy::print_stdout,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "an example has std, and the trace is its output"
-)]
+#![allow(clippy::print_stdout, reason = "the trace is its output")]
 
 mod traced;
 mod values;

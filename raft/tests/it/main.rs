@@ -1,11 +1,6 @@
 //! Tests of Raft on a small cluster whose network, disks and clock each test controls.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![allow(clippy::print_stdout, reason = "a test says how to repeat it")]
-#![allow(
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "tests have std"
-)]
 
 mod basics;
 mod bounded_reads;

@@ -1,6 +1,5 @@
 //! Lost disks, older copies of disks, and nodes of different clusters under one address list, for
 //! every replicated log. A node may take part only with the storage on which it made its promises.
-#![allow(clippy::std_instead_of_alloc, reason = "tests have std")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod cluster;

@@ -1,10 +1,5 @@
 //! Servers and clients in one process, on real directories and loopback TCP.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-#![allow(
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "tests have std"
-)]
 
 mod admin;
 mod clients;

@@ -1,5 +1,4 @@
 //! The time-out and the back-off.
-#![allow(clippy::std_instead_of_core, reason = "tests have std")]
 
 use std::future::{pending, ready};
 use std::time::Duration;
@@ -17,14 +16,15 @@ async fn the_limit_ends_work_that_waits() {
     assert_eq!(clock.now(), Instant::START + LIMIT);
 }
 
+async fn busy() {
+    loop {
+        consume_budget().await;
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_limit_ends_work_that_is_always_busy() {
-    let busy = async {
-        loop {
-            consume_budget().await;
-        }
-    };
-    let task = tokio::spawn(async { timeout(&TokioClock::new(), LIMIT, busy).await.map(|()| ()) });
+    let task = tokio::spawn(async { timeout(&TokioClock::new(), LIMIT, busy()).await });
     yield_now().await;
     tokio::time::advance(LIMIT).await;
     for _ in 0..10 {

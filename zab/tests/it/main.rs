@@ -1,10 +1,5 @@
 //! Tests of ZAB on small clusters. The network, the disks and the clock are in memory.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-#![allow(
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "tests have std"
-)]
 
 mod ask_all;
 mod broadcast;

@@ -1,12 +1,6 @@
 //! The tests of `synod-cache`. A name that begins with `f1` to `f7` tests that rule of `tests/README.md`.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    clippy::std_instead_of_core,
-    clippy::std_instead_of_alloc,
-    reason = "tests"
-)]
+#![allow(clippy::print_stdout, clippy::unwrap_used, reason = "tests")]
 
 mod coherence;
 mod concurrent;

@@ -10,7 +10,7 @@ use synod_cache::planted::{BUG, Bug};
 use synod_cache::{Cause, Instant, Policy, TimeSource};
 
 pub(crate) const POLICIES: [Policy; 4] = [Policy::Fifo, Policy::Lru, Policy::Lfu, Policy::S3Fifo];
-pub(crate) const CENTURY: Duration = Duration::from_hours(100 * 365 * 24);
+pub(crate) const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 pub(crate) const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)

@@ -2,12 +2,7 @@
 //!
 //! `id_service NODE PEERS DIRECTORY HTTP_ADDRESS [--found]` runs one node. Without arguments, the program starts three on this
 //! machine, kills the leader, starts it again, and checks that no id repeats.
-#![allow(
-    clippy::print_stdout,
-    clippy::std_instead_of_alloc,
-    clippy::std_instead_of_core,
-    reason = "an application"
-)]
+#![allow(clippy::print_stdout, reason = "an application")]
 
 mod demo;
 

@@ -1,10 +1,5 @@
 //! All tests. They have a harness of their own, so that those of PostgreSQL are reported as ignored without a server.
-#![allow(
-    clippy::unwrap_used,
-    clippy::std_instead_of_core,
-    clippy::std_instead_of_alloc,
-    reason = "tests fail loudly, and a test has std"
-)]
+#![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 
 mod cancellation;
 mod file;

@@ -1,10 +1,8 @@
 //! Tests against a real server. They share it, so they run one at a time, and restore its settings.
 #![allow(
     clippy::unwrap_used,
-    clippy::std_instead_of_core,
-    clippy::std_instead_of_alloc,
     clippy::needless_pass_by_ref_mut,
-    reason = "tests fail loudly, have std, and have one signature"
+    reason = "tests fail loudly, and have one signature"
 )]
 
 mod faults;

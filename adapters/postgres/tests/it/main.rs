@@ -1,10 +1,5 @@
 //! Tests against a real server. They share its data directory, so they run one at a time, and restore its settings.
-#![allow(
-    clippy::unwrap_used,
-    clippy::std_instead_of_core,
-    clippy::std_instead_of_alloc,
-    reason = "tests fail loudly, and a test has std"
-)]
+#![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 #![allow(
     clippy::needless_pass_by_ref_mut,
     reason = "all tests have one signature"

@@ -1,10 +1,5 @@
 //! Tests with real servers, which each test starts on free loopback ports.
-#![allow(
-    clippy::unwrap_used,
-    clippy::std_instead_of_core,
-    clippy::std_instead_of_alloc,
-    reason = "tests fail loudly, and a test has std"
-)]
+#![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 
 mod faults;
 mod limits;

@@ -1,10 +1,5 @@
 //! The transaction manager on a real PostgreSQL and a real MariaDB.
-#![allow(
-    clippy::unwrap_used,
-    clippy::std_instead_of_core,
-    clippy::std_instead_of_alloc,
-    reason = "tests fail loudly, and a test has std"
-)]
+#![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 
 extern crate alloc;
 

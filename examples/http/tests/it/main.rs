@@ -1,9 +1,5 @@
 //! Tests with three real processes: the API over HTTP, and the page in Chromium.
-#![allow(
-    clippy::unwrap_used,
-    clippy::std_instead_of_core,
-    reason = "tests fail loudly, and a test has std"
-)]
+#![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 
 mod api;
 mod browser;

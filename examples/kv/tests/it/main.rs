@@ -1,10 +1,5 @@
 //! Tests of the program from the outside: the real binary, real processes, loopback.
-#![allow(
-    clippy::unwrap_used,
-    clippy::std_instead_of_core,
-    clippy::std_instead_of_alloc,
-    reason = "tests fail loudly, and a test has std"
-)]
+#![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 
 mod command_line;
 mod demo;

@@ -16,12 +16,7 @@
 //! | `disaster`, `limits`, `names`, `replace`, `slow`, `snapshots`, `storages`, `tls`, `upgrade`, `witness` | trials with a schedule of their own |
 //! | `operator` | the steps that such trials share |
 //! | `commands`, `measure` | commands that are not tests |
-#![allow(
-    clippy::unwrap_used,
-    clippy::std_instead_of_core,
-    clippy::std_instead_of_alloc,
-    reason = "tests fail loudly, and a test has std"
-)]
+#![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 
 mod cluster;
 mod commands;
