@@ -46,11 +46,14 @@ impl<S: LockStore> Store for AsStore<S> {
     type Strength = S::Strength;
 
     async fn read(&self, name: &str) -> Result<Record, StoreError> {
-        Ok(self.0.read(name).await?)
+        self.0.read(name).await.map_err(ServerError::into_store)
     }
 
     async fn write(&self, name: &str, expected: u64, value: Bytes) -> Result<bool, StoreError> {
-        Ok(self.0.write(name, expected, value).await?)
+        self.0
+            .write(name, expected, value)
+            .await
+            .map_err(ServerError::into_store)
     }
 }
 

@@ -77,30 +77,30 @@ impl ServerError {
             Self::Unreachable(_) | Self::Unusable(_) => false,
         }
     }
-}
 
-impl From<StoreError> for ServerError {
-    fn from(error: StoreError) -> Self {
+    // Not `From`: with a second source, earlier programs could not infer the error of a `?`.
+
+    /// Converts the error of a [`Store`](synod_store::Store) to the variant of the same name.
+    #[must_use]
+    pub fn from_store(error: StoreError) -> Self {
         match error {
             StoreError::Unreachable(why) => Self::Unreachable(why),
             StoreError::Unknown(why) => Self::Unknown(why),
             StoreError::Unusable(why) => Self::Unusable(why),
         }
     }
-}
 
-impl From<ServerError> for StoreError {
-    fn from(error: ServerError) -> Self {
-        match error {
-            ServerError::Unreachable(why) => Self::Unreachable(why),
-            ServerError::Unknown(why) => Self::Unknown(why),
-            ServerError::Unusable(why) => Self::Unusable(why),
+    /// Converts this error to the variant of the same name of a [`Store`](synod_store::Store).
+    #[must_use]
+    pub fn into_store(self) -> StoreError {
+        match self {
+            Self::Unreachable(why) => StoreError::Unreachable(why),
+            Self::Unknown(why) => StoreError::Unknown(why),
+            Self::Unusable(why) => StoreError::Unusable(why),
         }
     }
-}
 
-impl From<TimedOut> for ServerError {
-    fn from(late: TimedOut) -> Self {
+    pub(crate) fn timed_out(late: TimedOut) -> Self {
         Self::Unknown(late.to_string())
     }
 }

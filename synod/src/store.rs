@@ -36,5 +36,7 @@
 mod client;
 mod records;
 
+#[cfg(feature = "lock")]
+pub(crate) use client::store_error;
 pub use records::Records;
 pub use synod_store::*;

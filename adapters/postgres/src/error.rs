@@ -1,6 +1,6 @@
 //! The errors of statements, and their remedies.
 
-use synod_lock::ServerError;
+use synod_store::StoreError;
 
 pub(crate) const READ_ONLY: &str = "25006";
 pub(crate) const LOCK_NOT_AVAILABLE: &str = "55P03";
@@ -86,11 +86,11 @@ impl SqlError {
             .is_some_and(|code| remedy(code, &GENERAL).is_some())
     }
 
-    pub(crate) fn of_read(self) -> ServerError {
+    pub(crate) fn of_read(self) -> StoreError {
         if self.needs_operator() {
-            ServerError::Unusable(self.explain(&LOCKS))
+            StoreError::Unusable(self.explain(&LOCKS))
         } else {
-            ServerError::Unreachable(self.to_string())
+            StoreError::Unreachable(self.to_string())
         }
     }
 
@@ -103,13 +103,13 @@ impl SqlError {
         Self::Unknown(format!("after the deletion of {rows} rows: {self}"))
     }
 
-    pub(crate) fn of_write(self) -> ServerError {
+    pub(crate) fn of_write(self) -> StoreError {
         if self.code() == Some(LOCK_NOT_AVAILABLE) {
-            ServerError::Unreachable(format!(
+            StoreError::Unreachable(format!(
                 "{self}: end the transaction that has locked the row of this lock"
             ))
         } else if self.may_have_effect() {
-            ServerError::Unknown(self.to_string())
+            StoreError::Unknown(self.to_string())
         } else {
             self.of_read()
         }

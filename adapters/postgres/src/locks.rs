@@ -148,7 +148,7 @@ impl<D: Database, S: Strength> Store for PostgresLocks<D, S> {
         match self.fetch(&sql, &params).await {
             Ok(rows) => Ok(!rows.is_empty()),
             Err(error) if error.is_conflict() => Ok(false),
-            Err(error) => Err(error.of_write().into()),
+            Err(error) => Err(error.of_write()),
         }
     }
 

@@ -52,15 +52,21 @@ impl<S: Store> LockStore for S {
     type Strength = S::Strength;
 
     async fn read(&self, name: &str) -> Result<Record, ServerError> {
-        Ok(Store::read(self, name).await?)
+        Store::read(self, name)
+            .await
+            .map_err(ServerError::from_store)
     }
 
     async fn write(&self, name: &str, expected: u64, value: Bytes) -> Result<bool, ServerError> {
-        Ok(Store::write(self, name, expected, value).await?)
+        Store::write(self, name, expected, value)
+            .await
+            .map_err(ServerError::from_store)
     }
 
     async fn names(&self, after: &str, limit: usize) -> Result<Vec<Arc<str>>, ServerError> {
-        Ok(Store::names(self, after, limit).await?)
+        Store::names(self, after, limit)
+            .await
+            .map_err(ServerError::from_store)
     }
 
     async fn wake(&self, owner: Owner) {

@@ -81,7 +81,7 @@ impl Context {
     }
 
     pub(super) fn timed_out(&self, ttl: Duration) -> ServerError {
-        TimedOut(self.timeout(ttl)).into()
+        ServerError::timed_out(TimedOut(self.timeout(ttl)))
     }
 
     /// Returns a pause that doubles with each failure, and differs between clients.

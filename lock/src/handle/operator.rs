@@ -124,7 +124,11 @@ impl<S: Strength> Locks<S> {
                 shared.request_timeout,
                 ask(Arc::clone(server)),
             );
-            async move { timeout(&*clock, limit, request).await? }
+            async move {
+                timeout(&*clock, limit, request)
+                    .await
+                    .map_err(ServerError::timed_out)?
+            }
         }));
         let (sender, results) = futures::channel::oneshot::channel();
         let job = requests.map(|results| drop(sender.send(results)));

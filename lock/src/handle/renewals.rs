@@ -227,7 +227,7 @@ impl Driver<'_> {
                     let limit = shared.request_timeout.saturating_mul(LATE_TIMEOUTS);
                     let answer = shared.servers[server].execute(&call.request);
                     let result = timeout(&*shared.clock, limit, answer).await;
-                    let result = result.unwrap_or_else(|late| Err(late.into()));
+                    let result = result.unwrap_or_else(|late| Err(ServerError::timed_out(late)));
                     (index, Message::Reply(call, result))
                 }
                 .boxed(),

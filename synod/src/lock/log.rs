@@ -10,10 +10,10 @@ use synod_lock::ServerError;
 use synod_lock::backend::{LockServer as _, Wakeups};
 use synod_lock::protocol::{ClientId, Owner};
 use synod_lock::replicated::{LockLog, LogLocks, watch_wakeups};
-use synod_store::StoreError;
 
 use crate::client::{ClientBuilder, RawClient};
 use crate::error::{RequestError, StartError};
+use crate::store::store_error;
 
 /// How long a request is retried. By default, a lock client waits longer than this for a late grant, in order to release it.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -88,5 +88,5 @@ impl LockLog for Log {
 }
 
 fn classify(error: RequestError) -> ServerError {
-    StoreError::from(error).into()
+    ServerError::from_store(store_error(error))
 }

@@ -14,8 +14,8 @@ impl Store for Client<Records> {
     type Strength = Linearizable;
 
     async fn read(&self, name: &str) -> Result<Record, StoreError> {
-        let name = name.into();
-        match self.query(&Query::ReadRecord { name }).await? {
+        let query = Query::ReadRecord { name: name.into() };
+        match self.query(&query).await.map_err(store_error)? {
             Answer::Record(Versioned(version, value)) => Ok(Record {
                 version,
                 value,
@@ -31,7 +31,7 @@ impl Store for Client<Records> {
             expected,
             value,
         };
-        match self.submit(command).await? {
+        match self.submit(command).await.map_err(store_error)? {
             Response::Written => Ok(true),
             Response::Conflict => Ok(false),
             Response::Full => Err(StoreError::Unusable(format!(
@@ -43,7 +43,8 @@ impl Store for Client<Records> {
 
     async fn names(&self, after: &str, limit: usize) -> Result<Vec<Arc<str>>, StoreError> {
         let after = after.into();
-        match self.query(&Query::ListRecords { after, limit }).await? {
+        let query = Query::ListRecords { after, limit };
+        match self.query(&query).await.map_err(store_error)? {
             Answer::Names(names) => Ok(names.into_iter().map(Arc::from).collect()),
             Answer::Record(_) => Err(other_answer()),
         }
@@ -54,15 +55,13 @@ fn other_answer() -> StoreError {
     StoreError::Unusable("the answer does not fit the query: is this cluster a store?".into())
 }
 
-impl From<RequestError> for StoreError {
-    fn from(error: RequestError) -> Self {
-        let why = error.to_string();
-        match error {
-            RequestError::Unavailable { .. } | RequestError::Overloaded(_) => {
-                Self::Unreachable(why)
-            }
-            RequestError::Unknown { .. } | RequestError::ResultLost(_) => Self::Unknown(why),
-            RequestError::Refused(_) | RequestError::Stopped(_) => Self::Unusable(why),
+pub(crate) fn store_error(error: RequestError) -> StoreError {
+    let why = error.to_string();
+    match error {
+        RequestError::Unavailable { .. } | RequestError::Overloaded(_) => {
+            StoreError::Unreachable(why)
         }
+        RequestError::Unknown { .. } | RequestError::ResultLost(_) => StoreError::Unknown(why),
+        RequestError::Refused(_) | RequestError::Stopped(_) => StoreError::Unusable(why),
     }
 }

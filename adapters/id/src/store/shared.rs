@@ -6,6 +6,8 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+#[cfg(not(feature = "lock"))]
+use core::convert::identity as store_error;
 use std::path::Path;
 
 // Every `synod_store::Store` is a `LockStore`, so the feature `lock` only adds implementations.
@@ -63,7 +65,8 @@ macro_rules! store {
         #[async_trait::async_trait]
         impl<$($generics)*> Store for $type {
             async fn read(&self, key: &str) -> Result<Record, StoreError> {
-                let record = Shared::read(&(*self)$(.$field)?, key).await?;
+                let record = Shared::read(&(*self)$(.$field)?, key).await;
+                let record = record.map_err(store_error)?;
                 Ok(Record {
                     version: record.version,
                     value: record.value.into(),
@@ -71,7 +74,8 @@ macro_rules! store {
             }
 
             async fn write(&self, key: &str, expected: u64, value: Vec<u8>) -> Result<bool, StoreError> {
-                Ok(Shared::write(&(*self)$(.$field)?, key, expected, value.into()).await?)
+                let written = Shared::write(&(*self)$(.$field)?, key, expected, value.into()).await;
+                written.map_err(store_error)
             }
         }
     };
@@ -82,3 +86,8 @@ store!([] FileStore, 0);
 // A `BestEffort` store may lose writes, and so is not a `Store`.
 #[cfg(feature = "store")]
 store!([S: Shared<Strength = synod_store::Linearizable>] S);
+
+#[cfg(feature = "lock")]
+fn store_error(error: synod_lock::ServerError) -> StoreError {
+    error.into_store()
+}
