@@ -35,4 +35,4 @@ pub use synod_time::{Clock, Instant};
 
 /// The storage of a [`Node`](protocol::Node), for the driver of `synod-node`.
 #[cfg(feature = "std")]
-pub type NodeStorage = synod_core::io::Journal<protocol::Record>;
+pub type NodeStorage = synod_core::journal::Journal<protocol::Record>;

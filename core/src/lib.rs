@@ -22,6 +22,7 @@ pub mod codec;
 pub mod conform;
 pub mod frame;
 pub mod io;
+pub mod journal;
 pub mod machine;
 #[cfg(feature = "std")]
 pub mod mem;

@@ -11,7 +11,7 @@ const CORE: &[&[&str]] = &[
     &["codec", "frame"],
     &["replicated_log"],
     &["session", "state_machine", "client", "io", "replication"],
-    &["mem", "conform"],
+    &["journal", "mem", "conform"],
     &["released"],
 ];
 

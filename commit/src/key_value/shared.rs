@@ -5,7 +5,8 @@ use alloc::vec::Vec;
 use std::sync::Mutex;
 
 use futures::future::{self, BoxFuture, FutureExt as _};
-use synod_core::io::{Journal, Journaled as _, StorageError};
+use synod_core::io::StorageError;
+use synod_core::journal::{Journal, Journaled as _};
 use synod_core::{LogStorage, Storage as _};
 
 use super::state::{Record, State};

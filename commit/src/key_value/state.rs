@@ -5,7 +5,7 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
-use synod_core::io::Journaled;
+use synod_core::journal::Journaled;
 use synod_core::{Decode, DecodeError, Encode};
 
 use crate::protocol::Decision;

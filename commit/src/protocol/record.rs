@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
 use synod_core::NodeId;
-use synod_core::io::Journaled;
+use synod_core::journal::Journaled;
 
 use super::id::{Horizon, TransactionId};
 use super::message::{Ballot, Decision, Parties};

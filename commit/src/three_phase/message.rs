@@ -1,7 +1,7 @@
 //! Messages and records, and their bytes: the format version and a tag.
 
 use bytes::{Bytes, BytesMut};
-use synod_core::io::Journaled;
+use synod_core::journal::Journaled;
 use synod_core::{Decode, DecodeError, Encode};
 
 use crate::protocol::Decision;

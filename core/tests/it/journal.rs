@@ -3,7 +3,8 @@
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt as _;
 use futures::executor::block_on;
-use synod_core::io::{Journal, Journaled, StorageError};
+use synod_core::io::StorageError;
+use synod_core::journal::{Journal, Journaled};
 use synod_core::mem::MemStorage;
 use synod_core::{Decode, DecodeError, Encode, Storage as _};
 

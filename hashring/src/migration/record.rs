@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use synod_core::io::Journaled;
+use synod_core::journal::Journaled;
 use synod_core::{Decode, DecodeError, Encode};
 
 use super::{CatchUp, End, MAX_CURSOR, Step};

@@ -108,11 +108,12 @@ impl Default for Limits {
 /// }
 /// ```
 ///
-/// A [`Journal`](synod_core::io::Journal) keeps the records of a machine that is not a log, here of
+/// A [`Journal`](synod_core::journal::Journal) keeps the records of a machine that is not a log, here of
 /// CASPaxos, in a write-ahead log:
 ///
 /// ```
-/// use synod_core::io::{Calls, Journal};
+/// use synod_core::io::Calls;
+/// use synod_core::journal::Journal;
 /// use synod_core::{Clock, NodeId, Storage, mem::MemNetwork};
 /// use synod_node::wal::{Wal, WalConfig};
 /// use synod_node::{Driver, Environment, Limits, clock::TokioClock};

@@ -5,7 +5,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use synod_core::NodeId;
-use synod_core::io::Journaled;
+use synod_core::journal::Journaled;
 use synod_core::machine::StorageId;
 
 use crate::Ballot;

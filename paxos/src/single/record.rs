@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::mem::discriminant;
 
 use synod_core::NodeId;
-use synod_core::io::Journaled;
+use synod_core::journal::Journaled;
 use synod_core::machine::StorageId;
 
 use super::{RestoreError, Value};

@@ -30,7 +30,7 @@ const FORMAT: u8 = 1;
 /// ```
 ///
 /// - The lock `NAME` is the register `lock/NAME`. It keeps the last token, so never delete it.
-/// - The storage of the driver is a [`Journal`](synod_core::io::Journal) on the write-ahead log.
+/// - The storage of the driver is a [`Journal`](synod_core::journal::Journal) on the write-ahead log.
 /// - The store has [no clock](Record::now). A waiter replaces a failed holder after watching it for its time-to-live, and
 ///   [`Locks::once`](synod_lock::Locks::once) is refused.
 /// - Waiters poll, names cannot be listed, and each change takes two reads and a write. Prefer a

@@ -4,7 +4,8 @@ use std::convert::Infallible;
 use std::path::Path;
 
 use bytes::Bytes;
-use synod::core::io::{Calls, Journal, Journaled};
+use synod::core::io::Calls;
+use synod::core::journal::{Journal, Journaled};
 use synod::core::mem::MemNetwork;
 use synod::core::{Instant, Machine, NodeId, Storage as _};
 use synod::lock::RegisterLocks;

@@ -14,7 +14,7 @@ use std::sync::Mutex;
 use bytes::{Bytes, BytesMut};
 
 use super::journaled::Journaled;
-use super::storage::{LogStorage, Storage, StorageError};
+use crate::io::{LogStorage, Storage, StorageError};
 use crate::machine::{Batch, LogIndex, StorageId};
 use crate::replicated_log::{
     Entries, Entry, LogDisposition, LogLoad, LogLoaded, LogRecord, SnapshotId, SnapshotMeta,

@@ -3,7 +3,7 @@
 use crate::codec::{Decode, Encode};
 
 /// The record of a machine whose durable state is a fold of its records. A `Journal` of such
-/// records is the [`Storage`](super::Storage) of the machine.
+/// records is the [`Storage`](crate::Storage) of the machine.
 pub trait Journaled: Encode + Decode + Send + 'static {
     /// The text that marks a storage of these records, with the version of their format. A journal
     /// refuses a storage with another text.
