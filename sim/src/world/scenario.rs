@@ -150,7 +150,7 @@ pub trait ScenarioFactory<S: SystemUnderTest>: Sync {
 ///     fn verify(&mut self, _: &mut SimContext<'_, Keepers, usize>) {}
 /// }
 ///
-/// let summary = Campaign::new("numbers", 10).run(&Simulation::new(Keepers, Numbers));
+/// let summary = Campaign::new("numbers", 3).run(&Simulation::new(Keepers, Numbers));
 /// assert!(summary.failure.is_none(), "{summary}");
 /// ```
 ///

@@ -223,22 +223,27 @@ fn healthy(rates: &Rates) {
     assert!(share(rates.given_up) >= 20, "{rates:?}");
 }
 
+/// Returns a twentieth of `all` cases, or all of them with `SYNOD_SHARD=all`.
+fn cases(all: usize) -> usize {
+    crate::test_shard(20, 0..all).len()
+}
+
 #[test]
 fn agrees_with_the_brute_force_on_registers() {
-    let rates =
-        sweep(&Registers::new(0), 1, 100_000, SMALL).unwrap_or_else(|fault| panic!("{fault}"));
+    let rates = sweep(&Registers::new(0), 1, cases(100_000), SMALL)
+        .unwrap_or_else(|fault| panic!("{fault}"));
     healthy(&rates);
 }
 
 #[test]
 fn agrees_with_the_brute_force_on_distinct_values() {
-    let rates = sweep(&Registers::new(0), 5, 30_000, DISTINCT);
+    let rates = sweep(&Registers::new(0), 5, cases(60_000), DISTINCT);
     healthy(&rates.unwrap_or_else(|fault| panic!("{fault}")));
 }
 
 #[test]
 fn agrees_with_the_brute_force_on_maps() {
-    let rates = sweep(&KvMap, 2, 30_000, SMALL).unwrap_or_else(|fault| panic!("{fault}"));
+    let rates = sweep(&KvMap, 2, cases(60_000), SMALL).unwrap_or_else(|fault| panic!("{fault}"));
     healthy(&rates);
 }
 
