@@ -20,7 +20,8 @@ const QUIET: Duration = Duration::from_secs(10);
 /// in 10 s about its failures, and one for each kind of incident. Each line has the `count` since
 /// the last one. The text of a cause is escaped, so it cannot forge a line.
 ///
-/// Pass the time of one clock as `now` to all calls.
+/// Pass the time of one clock as `now` to all calls. A subscriber may block, panic or call back, so
+/// hold no mutex during a call or the drop, and wake the callers that wait for the work first.
 pub struct Task {
     task: &'static str,
     name: String,
@@ -70,7 +71,9 @@ impl Task {
         if std::mem::take(&mut state.is_failing) {
             self.series.record(Change::StoppedFailing);
         }
-        if std::mem::take(&mut state.has_warned) {
+        let has_warned = std::mem::take(&mut state.has_warned);
+        drop(state);
+        if has_warned {
             tracing::info!(target: TARGET, task = self.task, name = self.name, "recovered");
         }
     }
@@ -84,6 +87,7 @@ impl Task {
         }
         if let Some(count) = state.failures.admit(now) {
             state.has_warned = true;
+            drop(state);
             let cause = cause.to_string();
             tracing::warn!(target: TARGET, task = self.task, name = self.name, count, cause, "failed");
         }
@@ -125,11 +129,11 @@ impl Task {
 impl Drop for Task {
     fn drop(&mut self) {
         self.series.record(Change::Ended);
-        let state = self.state();
+        let state = std::mem::take(&mut *self.state());
         if state.is_failing {
             self.series.record(Change::StoppedFailing);
         }
-        if state.is_needed.as_ref().is_some_and(|holds| holds()) {
+        if state.is_needed.is_some_and(|holds| holds()) {
             // Not an error, because a runtime that shuts down also drops its tasks.
             self.series.record(Change::Incident("dropped"));
             tracing::warn!(target: TARGET, task = self.task, name = self.name, "dropped while needed");

@@ -1,6 +1,6 @@
 //! The lines of `tracing` and the series of `metrics` that one test causes.
 
-use core::cell::RefCell;
+use core::cell::{OnceCell, RefCell};
 use core::fmt::{Debug, Write as _};
 use core::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::collections::BTreeMap;
@@ -14,14 +14,18 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::subscriber::Interest;
 use tracing::{Event, Metadata};
 
+type OnLine = Box<dyn Fn(&str)>;
+
 thread_local! {
     static CURRENT: RefCell<Weak<Capture>> = const { RefCell::new(Weak::new()) };
 }
 
 /// The reports of this thread. A line has the form `WARN synod::task message=failed task="a"`, and
 /// a series the form `synod_task_up,task=a,name=b`.
-#[derive(Debug, Default)]
+#[derive(Default)]
+#[allow(missing_debug_implementations, reason = "it has a closure")]
 pub struct Capture {
+    on_line: OnceCell<OnLine>,
     lines: RefCell<Vec<String>>,
     series: RefCell<BTreeMap<String, Arc<AtomicU64>>>,
 }
@@ -39,6 +43,11 @@ impl Capture {
         let capture = Rc::default();
         CURRENT.set(Rc::downgrade(&capture));
         capture
+    }
+
+    /// Calls `hook` inside the subscriber, with each further line.
+    pub fn on_line(&self, hook: impl Fn(&str) + 'static) {
+        assert!(self.on_line.set(Box::new(hook)).is_ok(), "a second hook");
     }
 
     /// Returns the number of lines that contain `text`.
@@ -118,7 +127,10 @@ impl tracing::Subscriber for Sink {
     fn event(&self, event: &Event<'_>) {
         let mut line = format!("{} {}", event.metadata().level(), event.metadata().target());
         event.record(&mut fields(&mut line));
-        current().inspect(|capture| capture.lines.borrow_mut().push(line));
+        if let Some(capture) = current() {
+            capture.on_line.get().inspect(|hook| hook(&line));
+            capture.lines.borrow_mut().push(line);
+        }
     }
 
     fn record(&self, _: &Id, _: &Record<'_>) {}

@@ -7,7 +7,10 @@ use synod_time::Instant;
 #[test]
 fn an_outage_is_one_line_in_ten_seconds_and_one_for_the_recovery() {
     let capture = Capture::start();
-    let task = Task::start("a", "b");
+    let task = std::rc::Rc::new(Task::start("a", "b"));
+    // This call would deadlock in a line that is written under the mutex.
+    let same = task.clone();
+    capture.on_line(move |_| same.finished());
     task.succeeded();
     for second in 0..25 {
         task.failed(Instant::from_millis(1000 * second), "down\nERROR forged");

@@ -130,11 +130,11 @@ impl<K: Hash + Eq + Clone, V: Clone, C: Clock, L> Node<K, V, C, L> {
 
     /// Sets the lease. Call it only after the invalidations that the lease stands for.
     pub(super) fn set_lease(&self, task: &Task, lease: L) {
-        task.succeeded();
         let _earlier = self.write(|progress| {
             progress.error = None;
             progress.lease.replace(lease)
         });
+        task.succeeded();
     }
 
     /// Returns whether the node has a lease for which `is_valid` holds.

@@ -201,8 +201,8 @@ impl Distributed {
         let verdict = timeout(&*self.clock, self.timeout, self.store.decide(&request)).await;
         let verdict = verdict.unwrap_or_else(|late| Err(StoreError::Unknown(late.to_string())));
         let now = self.clock.now();
-        self.task.attempted(now, &verdict);
         lock(&self.state).observe(now, &verdict);
+        self.task.attempted(now, &verdict);
         Ok(Result::from(verdict?)?)
     }
 
