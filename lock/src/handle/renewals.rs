@@ -22,7 +22,7 @@ use synod_time::timeout;
 use super::shared::{Job, Running, Shared};
 use crate::backend::sync::lock;
 use crate::client::{Call, LockClient, Message};
-use crate::error::ServerError;
+use crate::error::{Lost, ServerError};
 use crate::protocol::{Operation, Owner};
 
 /// The id of the client. The id of a server is its position in the list.
@@ -56,6 +56,8 @@ impl Renewals {
             servers: (1..=shared.servers.len())
                 .map(|number| Task::start("lock_server", number))
                 .collect(),
+            attempts: Vec::new(),
+            losses: Vec::new(),
             wakeups: stream::select_all(
                 shared
                     .servers
@@ -116,6 +118,8 @@ struct Driver<'a> {
     task: &'a Task,
     /// One task for each server, because a majority hides the failure of the others from callers.
     servers: Vec<Task>,
+    attempts: Vec<(usize, Result<(), ServerError>)>,
+    losses: Vec<(Arc<str>, Lost)>,
     wakeups: SelectAll<BoxStream<'static, Owner>>,
     /// Two for each server.
     lanes: Vec<Lane>,
@@ -141,6 +145,7 @@ impl Driver<'_> {
             self.send(lane);
         }
         self.poll_inputs(cx);
+        self.report();
         if self.poll_alarm(cx, deadline) || !self.inputs.is_empty() {
             cx.waker().wake_by_ref();
         }
@@ -159,14 +164,13 @@ impl Driver<'_> {
 
     /// Returns the deadline of the machine.
     fn run_machine(&mut self) -> Option<Instant> {
-        for (server, message) in &self.inputs {
-            if let Message::Reply(_, result) = message {
-                self.servers[*server].attempted(self.shared.clock.now(), result);
-            }
-        }
         let mut running = lock(&self.shared.running);
         let (Running { machine, callers }, now) = (running.as_mut()?, self.shared.clock.now());
         for (server, message) in self.inputs.drain(..) {
+            if let Message::Reply(_, result) = &message {
+                let result = result.as_ref().map(drop).map_err(Clone::clone);
+                self.attempts.push((server, result));
+            }
             machine.step(
                 now,
                 Envelope {
@@ -202,13 +206,9 @@ impl Driver<'_> {
             }
         }
         let deadline = machine.deadline().map(|wake| wake.at);
-        let losses = machine.take_losses();
+        self.losses = machine.take_losses();
         // A waker may drop its task, and a guard in that task takes the mutex.
         drop(running);
-        for (name, lost) in losses {
-            let cause = format_args!("{name:?}: {lost}");
-            self.task.incident(now, "lost_lock", cause);
-        }
         for (caller, event) in ended {
             let _caller_may_be_gone = caller.send(event);
         }
@@ -240,6 +240,19 @@ impl Driver<'_> {
                 "{MAX_IN_FLIGHT} earlier requests have no answer yet"
             ));
             self.inputs.push((server, Message::Reply(call, Err(error))));
+        }
+    }
+
+    /// Reports after the work of a turn, or a slow subscriber would make timely renewals late, and
+    /// keep a holder working without its lock.
+    fn report(&mut self) {
+        for (server, result) in self.attempts.drain(..) {
+            self.servers[server].attempted(self.shared.clock.now(), &result);
+        }
+        for (name, lost) in self.losses.drain(..) {
+            let cause = format_args!("{name:?}: {lost}");
+            self.task
+                .incident(self.shared.clock.now(), "lost_lock", cause);
         }
     }
 

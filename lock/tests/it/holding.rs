@@ -61,6 +61,16 @@ async fn l4_a_failed_renewal_is_a_loss_only_at_the_deadline() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_subscriber_that_panics_does_not_hide_a_loss_from_the_holder() {
+    let capture = Capture::start();
+    capture.on_line(|line| assert!(!line.contains("lost_lock")));
+    let network = Network::new(1);
+    let held = client(&network).acquire("a", TTL).await.unwrap();
+    network.path(0).server = memory();
+    assert_eq!(held.lost().await, Lost::Revoked);
+}
+
+#[tokio::test(start_paused = true)]
 async fn l5_retries_and_clones_keep_their_token() {
     let network = Network::new(1);
     network.path(0).loses_replies = true;
