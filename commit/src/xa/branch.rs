@@ -183,10 +183,7 @@ impl Task<'_> {
             self.party.name
         );
         let incident = Incident::new(self.xid.transaction, &text);
-        let synced = self.tenure.record(incident.clone());
         // A holder that wakes after its successor has committed also finds its branch gone, but cannot write.
-        if synced.await.is_ok() {
-            self.tenure.setup.report("heuristic", &incident);
-        }
+        _ = self.tenure.record("heuristic", incident).await;
     }
 }

@@ -62,18 +62,13 @@ impl Shared {
         own.or_else(|| lock(&self.adopted).get(&seat).cloned())
     }
 
-    /// Returns the branches of this log that the last scans have found.
-    fn prepared(&self) -> Vec<Xid> {
+    /// Returns the branches that the last scans have found: those of this log, and the others.
+    fn prepared(&self) -> (Vec<Xid>, Vec<Xid>) {
         let scans = lock(&self.scans);
-        let all = scans
-            .values()
-            .flat_map(|scan| &scan.branches)
-            .map(|(xid, _)| xid);
-        all.filter(|xid| {
+        let all = scans.values().flat_map(|scan| &scan.branches);
+        all.map(|(xid, _)| xid.clone()).partition(|xid| {
             xid.transaction.log == self.setup.log.id && xid.transaction.coordinator.0 < SEATS
         })
-        .cloned()
-        .collect()
     }
 }
 
@@ -268,12 +263,6 @@ async fn keep_scanning(shared: &Shared, party: &AnyParty) {
     loop {
         let result = setup.scan(party).await;
         task.attempted(setup.clock().now(), &result);
-        for (xid, _) in result.iter().flatten() {
-            if xid.transaction.log != setup.log.id {
-                let cause = format_args!("{xid}: {}", BranchState::Orphaned);
-                task.incident(setup.clock().now(), "orphan", cause);
-            }
-        }
         {
             let mut scans = lock(&shared.scans);
             let scan = scans.entry(Arc::clone(&party.name)).or_default();
@@ -289,11 +278,8 @@ async fn keep_scanning(shared: &Shared, party: &AnyParty) {
                 Err(error) => scan.error = Some(error),
             }
         }
-        for xid in shared
-            .prepared()
-            .iter()
-            .filter(|xid| xid.party == party.name)
-        {
+        let (prepared, _) = shared.prepared();
+        for xid in prepared.iter().filter(|xid| xid.party == party.name) {
             if let Some(tenure) = shared.tenure(xid.transaction.coordinator.0) {
                 tenure.inquire(xid);
             }
@@ -312,7 +298,8 @@ async fn keep_watching(
     let setup = &shared.setup;
     let (mut used, mut sightings) = (0, BTreeMap::new());
     loop {
-        let prepared = shared.prepared();
+        // Before the reads, which then find each start that has prepared one of these branches.
+        let (prepared, mut orphans) = shared.prepared();
         let numbers = BTreeSet::from_iter(
             (0..SEATS.min(used + MAX_SKIPPED + 1))
                 .chain(prepared.iter().map(|xid| xid.transaction.coordinator.0)),
@@ -345,16 +332,18 @@ async fn keep_watching(
             if *seen != version {
                 (*seen, *since) = (version, now);
             }
-            let branches = prepared.iter().filter(|xid| {
-                xid.transaction.coordinator.0 == number && xid.transaction.start <= seat.start()
-            });
+            let (branches, later): (Vec<_>, Vec<_>) = prepared
+                .iter()
+                .filter(|xid| xid.transaction.coordinator.0 == number)
+                .partition(|xid| xid.transaction.start <= seat.start());
+            orphans.extend(later.into_iter().cloned());
             let lease = if seat.holder.is_some() {
                 seat.lease
             } else {
                 setup.lease
             };
             let is_due = if is_free(&reading, &seat) {
-                branches.clone().next().is_some()
+                !branches.is_empty()
                     || setup.can_close_any(&seat)
                     || !reading.is_chosen(setup.log.stores.majority())
             } else {
@@ -369,7 +358,7 @@ async fn keep_watching(
                         continue;
                     }
                 };
-                branches.for_each(|xid| tenure.inquire(xid));
+                branches.into_iter().for_each(|xid| tenure.inquire(xid));
                 lock(&shared.adopted).insert(number, Arc::clone(&tenure));
                 let _the_receiver_lives_as_long = adoptions.unbounded_send(Box::pin(finish_seat(
                     Arc::clone(shared),
@@ -379,6 +368,10 @@ async fn keep_watching(
             }
         }
         task.attempted(setup.clock().now(), &errors.first().map_or(Ok(()), Err));
+        for xid in orphans {
+            let cause = format_args!("{xid}: {}", BranchState::Orphaned);
+            task.incident(setup.clock().now(), "orphan", cause);
+        }
         *lock(&shared.log_errors) = errors.into_iter().collect();
         setup.sleep(setup.lease / 4).await;
     }

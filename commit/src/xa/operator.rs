@@ -151,11 +151,10 @@ pub(super) async fn resolve(
         ),
     );
     setup
-        .limited(shared.own().record(incident.clone()))
+        .limited(shared.own().record("manual_decision", incident))
         .await
         .map_err(Error::Log)?
         .map_err(|_| Error::SeatLost)?;
-    setup.report("manual_decision", &incident);
     for BranchStatus { xid, .. } in &branches {
         let party = setup
             .party(&xid.party)

@@ -18,7 +18,7 @@ use super::party::AnyParty;
 use super::register::Log;
 use super::resource::{PreparedBranch, ResourceError};
 use super::seat::Seat;
-use super::status::{Incident, Metrics};
+use super::status::Metrics;
 use super::xid::Xid;
 use crate::protocol::{Config, TransactionId};
 use crate::sync::lock;
@@ -46,12 +46,6 @@ impl Setup {
 
     pub(super) async fn sleep(&self, time: Duration) {
         self.clock().sleep_until(self.clock().now() + time).await;
-    }
-
-    pub(super) fn report(&self, kind: &'static str, incident: &Incident) {
-        lock(&self.metrics).incidents += 1;
-        let cause = format_args!("{}: {}", incident.transaction, incident.text);
-        self.writes.incident(self.clock().now(), kind, cause);
     }
 
     pub(super) fn party(&self, name: &str) -> Option<&Arc<AnyParty>> {

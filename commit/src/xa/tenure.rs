@@ -50,6 +50,9 @@ pub(super) struct State {
     write: Option<WriteId>,
     /// The tasks that wait until the log has the seat as it is now.
     syncs: Vec<oneshot::Sender<()>>,
+    /// The incidents that the log does not have yet, with their kinds. A holder that has lost its
+    /// seat cannot write, so it reports none.
+    unwritten: Vec<(&'static str, Incident)>,
     history_ends: Instant,
     /// The reason why no commit should begin.
     pub(super) obstacle: Option<Error>,
@@ -125,6 +128,7 @@ impl Tenure {
             seat,
             write: None,
             syncs: Vec::new(),
+            unwritten: Vec::new(),
             history_ends: now + RETENTION,
             obstacle: None,
             callers: BTreeMap::new(),
@@ -213,19 +217,26 @@ impl Tenure {
     }
 
     pub(super) async fn write(&self, holder: &mut Holder) -> Result<(), Failure> {
-        let (value, write, syncs) = self.inspect(|state| {
+        let (value, write, syncs, incidents) = self.inspect(|state| {
             if state.history_ends <= state.now {
                 state.seat.forget_history();
             }
-            (state.seat.to_bytes(), state.write, state.syncs.len())
+            let incidents = state.unwritten.clone();
+            (
+                state.seat.to_bytes(),
+                state.write,
+                state.syncs.len(),
+                incidents,
+            )
         });
         let written = self.setup.log.write(holder, value).await;
         if let Err(Failure::Unavailable(error)) = &written {
             self.setup.writes.failed(self.setup.clock().now(), error);
         }
         written?;
-        self.setup.writes.succeeded();
+        lock(&self.setup.metrics).incidents += incidents.len() as u64;
         self.update(|state| {
+            state.unwritten.drain(..incidents.len());
             state
                 .obstacle
                 .take_if(|obstacle| matches!(obstacle, Error::Log(_)));
@@ -238,14 +249,21 @@ impl Tenure {
                 state.node.persisted(state.now, write);
             }
         });
+        self.setup.writes.succeeded();
+        for (kind, Incident { transaction, text }) in incidents {
+            let cause = format_args!("{transaction}: {text}");
+            self.setup
+                .writes
+                .incident(self.setup.clock().now(), kind, cause);
+        }
         Ok(())
     }
 
     /// Records an incident. The receiver completes when the log has it.
-    pub(super) fn record(&self, incident: Incident) -> oneshot::Receiver<()> {
+    pub(super) fn record(&self, kind: &'static str, incident: Incident) -> oneshot::Receiver<()> {
         let (sync, synced) = oneshot::channel();
         self.update(|state| {
-            state.add_incident(incident);
+            state.add_incident(kind, incident);
             state.syncs.push(sync);
         });
         synced
@@ -364,9 +382,7 @@ impl State {
             (None, None) => {
                 if setup.is_retired(&xid.party) {
                     let text = format!("the retired party {} may lack this {decision}", xid.party);
-                    let incident = Incident::new(id, &text);
-                    setup.report("retired_party", &incident);
-                    self.add_incident(incident);
+                    self.add_incident("retired_party", Incident::new(id, &text));
                     self.step(&xid, Message::Done(id));
                 }
                 return;
@@ -407,8 +423,9 @@ impl State {
         report(setup, sender, outcome);
     }
 
-    fn add_incident(&mut self, incident: Incident) {
-        self.seat.add_incident(incident);
+    fn add_incident(&mut self, kind: &'static str, incident: Incident) {
+        self.seat.add_incident(incident.clone());
+        self.unwritten.push((kind, incident));
         self.history_ends = self.now + RETENTION;
     }
 }

@@ -164,11 +164,32 @@ async fn a_commit_waits_for_a_missing_party_until_that_is_retired() {
     let process = Process::start(without_stock().retired_party("stock"))
         .await
         .unwrap();
+    site.stores[0].fail("write", Fault::Down);
+    sleep(SECOND).await;
+    assert_eq!(capture.count("retired_party"), 0, "the log lacks it");
+    site.stores[0].heal();
     sleep(RECOVERY).await;
     let status = process.manager.status().await;
     assert_eq!(status.seats[0].commits, []);
     assert_says(status, "the retired party stock may lack this commit");
-    capture.assert_lines(&[r#"kind="retired_party""#]);
+    assert_eq!(capture.count(r#"kind="retired_party""#), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_branch_of_a_start_that_the_log_lacks_is_an_incident() {
+    let capture = Capture::start();
+    let site = Site::new(1).await;
+    let process = half_committed(&site).await;
+    sleep(RECOVERY).await;
+    assert_eq!(capture.count("orphan"), 0);
+    let log = process.manager.begin().unwrap().id().log;
+    let xid = format!("synod-{log:016x}-0-9-1:orders/ledger");
+    let branch = site.servers[0].data().start(&xid.parse().unwrap()).await;
+    let mut branch = branch.unwrap();
+    branch.put("b", "").unwrap();
+    synod_commit::xa::Branch::prepare(&mut branch).await;
+    sleep(RECOVERY).await;
+    capture.assert_lines(&[&format!(r#"kind="orphan" count=1 cause="{xid}"#)]);
 }
 
 #[tokio::test(start_paused = true)]
