@@ -25,7 +25,7 @@ pub enum StoreError {
     /// The store has reached the limit that the text names. Nothing has happened.
     #[error("{0}")]
     Full(String),
-    /// The store needs an operator, and the text says what to do. Nothing has happened.
+    /// The store needs an operator, and the text says what to do.
     #[error("{0}")]
     Unusable(String),
     /// The store is unreachable or busy. Nothing has happened.
@@ -37,15 +37,15 @@ pub enum StoreError {
 }
 
 impl StoreError {
-    /// Returns whether the request may have taken effect, or may still.
+    /// Returns whether the request may have taken effect, or may still. A store is also unusable if
+    /// its answer to a write is unreadable.
     #[must_use]
     pub const fn may_have_effect(&self) -> bool {
         match self {
-            Self::Unknown(_) => true,
+            Self::Unknown(_) | Self::Unusable(_) => true,
             Self::Invalid(_)
             | Self::UnknownSubscription(_)
             | Self::Full(_)
-            | Self::Unusable(_)
             | Self::Unavailable(_) => false,
         }
     }

@@ -8,7 +8,7 @@ use synod_postgres::outbox::{
     AfterDeadLetter, Arrival, Inbox, Outbox, OutboxError, OutboxStore as _, RelayConfig, SendError,
     StoreError,
 };
-use synod_postgres::{Connector, SqlError, TestServer};
+use synod_postgres::{Connector, Database, Param, Rows, SqlError, TestServer};
 use tokio_postgres::{Client, Config, NoTls};
 
 use super::support::*;
@@ -105,6 +105,16 @@ async fn refusal_of_add(db: &mut Client, key: &str) -> OutboxError {
     Outbox::default().add(&tx, key, "").await.unwrap_err()
 }
 
+/// A database that executes its statements, and returns an unreadable row.
+struct Garbled(Client);
+
+#[async_trait::async_trait]
+impl Database for Garbled {
+    async fn fetch(&self, sql: &str, params: &[Param<'_>]) -> Result<Rows, SqlError> {
+        self.0.fetch(sql, params).await.map(|_| vec![Vec::new()])
+    }
+}
+
 pub(crate) async fn mistakes_name_their_remedy(server: &mut TestServer) {
     let (mut db, direct) = (connect(server).await, config(server));
     let create = async || Outbox::default().create(connect(server).await).await;
@@ -168,6 +178,10 @@ GRANT SELECT ON synod_outbox_status TO relay;";
         store.subscribe("65").await,
         Err(StoreError::Full(_))
     ));
+    let garbled = Outbox::default().store(Garbled(db));
+    let error = garbled.unsubscribe("64").await.unwrap_err();
+    assert!(matches!(error, StoreError::Unusable(_)) && error.may_have_effect());
+    assert_eq!(store.subscribe("65").await, Ok(()));
 }
 
 pub(crate) async fn any_name_and_text_stays_data(server: &mut TestServer) {
