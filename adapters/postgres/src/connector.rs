@@ -1,7 +1,7 @@
 //! A connection that opens on demand, on the runtime that uses it.
 
 use alloc::collections::BTreeMap;
-use alloc::sync::Arc;
+use alloc::sync::{Arc, Weak};
 use core::fmt;
 use core::future::poll_fn;
 use core::pin::pin;
@@ -26,7 +26,8 @@ use crate::sql::{Database, Param, Rows, quote_identifier};
 /// The most notifications that wait on one channel. Later ones are dropped.
 const MAX_NOTIFICATIONS: usize = 65_536;
 
-type Listeners = BTreeMap<String, mpsc::Sender<String>>;
+/// The sender of each channel, and its task, which ends with the stream of the payloads.
+type Listeners = BTreeMap<String, (mpsc::Sender<String>, Weak<Task>)>;
 type Connected = Result<Arc<Client>, SqlError>;
 
 /// One connection to the primary, which opens with the first statement and again after a failure. A clone has its own.
@@ -51,8 +52,6 @@ struct Settings<T> {
 struct State {
     link: Option<Link>,
     listeners: Listeners,
-    /// The task of the subscriptions, if there are any. Callers report their own statements.
-    task: Option<Arc<Task>>,
 }
 
 /// A connection, or an attempt to open one. Dropping it fails its statements.
@@ -114,11 +113,7 @@ where
 {
     async fn fetch(&self, sql: &str, params: &[Param<'_>]) -> Result<Rows, SqlError> {
         let (id, client) = {
-            let State {
-                link,
-                listeners,
-                task,
-            } = &mut *self.state();
+            let State { link, listeners } = &mut *self.state();
             link.take_if(|link| link.task.is_finished());
             let is_silent = |link: &mut Link| {
                 link.silent_since
@@ -127,8 +122,7 @@ where
             if let Some(silent) = link.take_if(is_silent) {
                 self.settings.cancel(silent);
             }
-            let link =
-                link.get_or_insert_with(|| self.settings.open(listeners.clone(), task.clone()));
+            let link = link.get_or_insert_with(|| self.settings.open(listeners.clone()));
             link.silent_since.get_or_insert_with(Instant::now);
             (link.task.id(), link.client.clone())
         };
@@ -165,11 +159,13 @@ where
     fn listen(&self, channel: &str) -> Option<BoxStream<'static, String>> {
         self.settings.listens.then(|| {
             let (sender, payloads) = mpsc::channel(MAX_NOTIFICATIONS);
+            let task = Task::start("postgres_listen", address(&self.settings.config));
+            let task = Arc::new(task);
+            let listener = (sender, Arc::downgrade(&task));
+            let payloads = payloads.inspect(move |_| _ = &task);
             let mut state = self.state();
-            state.listeners.retain(|_, sender| !sender.is_closed());
-            state.listeners.insert(channel.into(), sender);
-            let start = || Task::start("postgres_listen", address(&self.settings.config)).into();
-            state.task.get_or_insert_with(start);
+            state.listeners.retain(|_, (sender, _)| !sender.is_closed());
+            state.listeners.insert(channel.into(), listener);
             // A connection subscribes when it opens.
             state.link = None;
             payloads.boxed()
@@ -182,21 +178,22 @@ where
     T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: TlsConnect<Socket, Future: Send> + Send>,
     T: Clone + Send + Sync + 'static,
 {
-    fn open(&self, listeners: Listeners, task: Option<Arc<Task>>) -> Link {
+    fn open(&self, listeners: Listeners) -> Link {
         let (ready, client) = oneshot::channel();
         Link {
             client: client.shared(),
-            task: tokio::spawn(self.clone().run(listeners, task, ready)),
+            task: tokio::spawn(self.clone().run(listeners, ready)),
             silent_since: None,
         }
     }
 
-    async fn run(
-        self,
-        mut listeners: Listeners,
-        task: Option<Arc<Task>>,
-        ready: oneshot::Sender<Connected>,
-    ) {
+    async fn run(self, mut listeners: Listeners, ready: oneshot::Sender<Connected>) {
+        let tasks = Vec::from_iter(listeners.values().map(|(_, task)| task.clone()));
+        let report = |result: Result<(), SqlError>| {
+            for task in tasks.iter().filter_map(Weak::upgrade) {
+                task.attempted(self.clock.now(), &result);
+            }
+        };
         let connected =
             match timeout(&self.clock, self.timeout, self.config.connect(self.tls)).await {
                 Ok(result) => result.map_err(|error| connect_error(error.into())),
@@ -207,34 +204,37 @@ where
             };
         let (client, mut connection) = match connected {
             Ok(parts) => parts,
-            Err(error) => return drop(ready.send(Err(error))),
+            Err(error) => {
+                drop(ready.send(Err(error.clone())));
+                return report(Err(error));
+            }
         };
         let listen = String::from_iter(
             listeners
                 .keys()
                 .map(|channel| format!("LISTEN {};", quote_identifier(channel))),
         );
-        let report = |result: Result<(), SqlError>| {
-            if let Some(task) = &task {
-                task.attempted(self.clock.now(), &result);
-            }
-        };
         // Subscribe before the first statement, which may cause a notification.
         let subscribe = async {
             // After a failure, the listeners still poll.
-            report(client.batch_execute(&listen).await.map_err(SqlError::from));
+            let subscribed = client.batch_execute(&listen).await;
             drop(ready.send(Ok(Arc::new(client))));
+            report(subscribed.map_err(SqlError::from));
             future::pending::<()>().await;
         };
         let deliver = async {
-            while let Some(Ok(message)) = poll_fn(|cx| connection.poll_message(cx)).await {
-                if let AsyncMessage::Notification(notification) = message
-                    && let Some(listener) = listeners.get_mut(notification.channel())
-                {
-                    let _may_be_full = listener.try_send(notification.payload().into());
+            // The messages end without an error only after this connector has dropped the client.
+            while let Some(message) = poll_fn(|cx| connection.poll_message(cx)).await {
+                match message {
+                    Ok(AsyncMessage::Notification(notification)) => {
+                        if let Some((sender, _)) = listeners.get_mut(notification.channel()) {
+                            let _may_be_full = sender.try_send(notification.payload().into());
+                        }
+                    }
+                    Ok(_) => {}
+                    Err(error) => return report(Err(error.into())),
                 }
             }
-            report(Err(SqlError::NotSent("the connection was lost".into())));
         };
         future::select(pin!(subscribe), pin!(deliver)).await;
     }

@@ -52,7 +52,8 @@ pub(super) struct Session {
     pub(super) client: Arc<Client>,
     /// Tells the connection's task at the drop that it may cancel.
     cancel: Option<oneshot::Sender<()>>,
-    is_ending: bool,
+    /// An idle session has no statement to cancel, and its connection may have died unnoticed.
+    may_cancel: bool,
 }
 
 impl Sessions {
@@ -86,10 +87,11 @@ impl Sessions {
         sql: &str,
     ) -> Result<(Session, Vec<SimpleQueryRow>), ResourceError> {
         let kept = self.idle().pop();
-        if let Some((_, session)) = kept
-            && let Ok(rows) = session.rows(sql).await
-        {
-            return Ok((session, rows));
+        if let Some((_, mut session)) = kept {
+            session.may_cancel = true;
+            if let Ok(rows) = session.rows(sql).await {
+                return Ok((session, rows));
+            }
         }
         let session =
             match timeout(&TokioClock::new(), self.connect_timeout, (self.connect)()).await {
@@ -104,7 +106,8 @@ impl Sessions {
     }
 
     /// Keeps a session that has no transaction and no state.
-    pub(super) fn keep(&self, session: Session) {
+    pub(super) fn keep(&self, mut session: Session) {
+        session.may_cancel = false;
         let mut idle = self.idle();
         if idle.len() < MAX_IDLE {
             idle.push((Instant::now(), session));
@@ -114,10 +117,9 @@ impl Sessions {
     /// Sends the last statement of a transaction, resets the session in the same round trip, and keeps it.
     pub(super) async fn end(&self, mut session: Session, sql: &str) -> Result<(), Error> {
         // Cancelling a commit that waits for a synchronous standby would make it visible before it is replicated.
-        session.is_ending = true;
+        session.may_cancel = false;
         let (result, reset) =
             future::join(session.client.batch_execute(sql), session.reset()).await;
-        session.is_ending = false;
         if result.is_ok() && reset.is_ok() {
             self.keep(session);
         }
@@ -191,7 +193,7 @@ impl Session {
         let session = Self {
             client: Arc::clone(&client),
             cancel: Some(cancel),
-            is_ending: false,
+            may_cancel: true,
         };
         let serve = async move {
             while let Some(Ok(message)) = poll_fn(|cx| connection.poll_message(cx)).await {
@@ -247,7 +249,7 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        if let Some(cancel) = self.cancel.take().filter(|_| !self.is_ending) {
+        if let Some(cancel) = self.cancel.take().filter(|_| self.may_cancel) {
             let _may_be_closed = cancel.send(());
         }
     }

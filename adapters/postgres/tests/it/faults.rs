@@ -124,6 +124,10 @@ pub(crate) async fn wakeups_arrive_after_a_reconnection(server: &mut TestServer)
     let capture = Capture::start();
     let (waiter, mut owner) = (store(&config(server)), Owner::default());
     let mut wakeups = waiter.wakeups(owner.client).unwrap();
+    server.kill().unwrap();
+    waiter.read("a").await.unwrap_err();
+    assert_eq!(capture.gauge("synod_task_failing"), 1.0);
+    server.restart(&[]).unwrap();
     for _ in 0..2 {
         until(async || waiter.read("a").await.is_ok()).await;
         owner.serial += 1;
@@ -132,6 +136,8 @@ pub(crate) async fn wakeups_arrive_after_a_reconnection(server: &mut TestServer)
         execute(server, DISCONNECT).await;
     }
     capture.assert_outage("postgres_listen");
+    drop(wakeups);
+    assert_eq!(capture.gauge("synod_task_up"), 0.0);
 }
 
 pub(crate) async fn a_silent_session_is_replaced_and_ended(server: &mut TestServer) {

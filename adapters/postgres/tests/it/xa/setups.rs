@@ -98,6 +98,7 @@ pub(crate) async fn the_login_role_owns_a_branch(server: &mut TestServer) {
 }
 
 pub(crate) async fn a_session_is_reused_without_its_state(server: &mut TestServer) {
+    let capture = synod_testkit::capture::Capture::start();
     let bank = Bank::create(server).await;
     let state =
         "SELECT pg_backend_pid(), concat_ws(' ', current_user, current_setting('search_path'),
@@ -128,6 +129,13 @@ pub(crate) async fn a_session_is_reused_without_its_state(server: &mut TestServe
     }
     let kept = "pg_stat_activity WHERE application_name = 'synod-xa'";
     until(async || count(&bank.db, kept).await == 16).await;
+
+    // An idle session holds no locks, so its drop needs no answer.
+    server.pause().unwrap();
+    drop(bank);
+    until(async || capture.gauge("synod_task_up,task=postgres_cancel") == 0.0).await;
+    server.resume().unwrap();
+    assert_eq!(capture.count("gave_up"), 0);
 }
 
 pub(crate) async fn recovery_lists_only_its_own_branches(server: &mut TestServer) {
