@@ -114,12 +114,24 @@ impl RedLock {
     ///
     /// # Errors
     ///
-    /// The error of the first server that has failed, or has not answered within 5 s. The call can be repeated.
+    /// The error of the first server that has failed, or has not answered within 5 s. It becomes
+    /// [`ServerError::Unknown`] if any server may have ended its quarantine. The call can be repeated.
     pub async fn end_quarantine(self, clock: impl Clock + 'static) -> Result<(), ServerError> {
         let calls = self
             .servers(Arc::new(clock))
             .map(async |server| server.end_quarantine().await);
-        join_all(calls).await.into_iter().collect()
+        let results = join_all(calls).await.into_iter();
+        let count = results.len();
+        let errors = Vec::from_iter(results.filter_map(Result::err));
+        let is_unchanged =
+            errors.len() == count && !errors.iter().any(ServerError::may_have_effect);
+        match errors.into_iter().next() {
+            Some(ServerError::Unreachable(why) | ServerError::Unusable(why)) if !is_unchanged => {
+                let text = format!("{why}; other servers may have ended their quarantine");
+                Err(ServerError::Unknown(text))
+            }
+            first => first.map_or(Ok(()), Err),
+        }
     }
 
     fn servers(self, clock: Arc<dyn Clock>) -> impl Iterator<Item = Server> {

@@ -71,7 +71,8 @@ impl Server {
     }
 
     pub(super) async fn end_quarantine(&self) -> Result<(), ServerError> {
-        self.administer("end quarantine").await
+        self.administer("end quarantine").await?;
+        self.roster.check().map_err(ServerError::Unknown)
     }
 
     /// Runs an operation that concerns no lock.
@@ -80,7 +81,7 @@ impl Server {
             .limited(LOCK.run(&*self.connection, &[&self.server_key], &[operation]))
             .await?;
         self.roster.record(self.position, &id);
-        self.roster.check().map_err(ServerError::Unusable)
+        Ok(())
     }
 
     async fn acquire(
@@ -92,6 +93,7 @@ impl Server {
         if self.roster.check().is_err() {
             // The address may lead to another server by now.
             self.administer("check").await?;
+            self.roster.check().map_err(ServerError::Unusable)?;
         }
         let mode = match terms.mode {
             Mode::Exclusive => "exclusive",

@@ -48,10 +48,9 @@ pub(crate) async fn two_addresses_of_one_server_are_refused() {
     let twice = open(backend(&format!("{} {alias}", servers[0].url()), LONG));
     assert_says(twice.acquire("first", LONG).await, "are one server");
     let list = format!("{} {alias}?db=1", urls(&servers));
-    assert_says(
-        backend(&list, LONG).end_quarantine(TokioClock::new()).await,
-        "are one server",
-    );
+    let ended = backend(&list, LONG).end_quarantine(TokioClock::new()).await;
+    assert!(ended.as_ref().unwrap_err().may_have_effect());
+    assert_says(ended, "are one server");
     // Three distinct servers may answer first.
     let locks = open(backend(&list, LONG));
     until(async || locks.acquire("job", LONG).await.is_err()).await;
@@ -95,6 +94,14 @@ pub(crate) async fn a_server_that_becomes_unfit_is_refused_until_it_is_repaired(
         until(async || locks.try_acquire("job", LONG).await.is_err()).await;
         assert_says(locks.acquire("job", LONG).await, expected);
         redis.run(repair);
+    }
+    redis.run("CONFIG SET maxmemory-policy volatile-lru");
+    for (list, may_have_effect) in [
+        (redis.url(), false),
+        (format!("{} {}", redis.url(), primary.url()), true),
+    ] {
+        let ended = backend(&list, LONG).end_quarantine(TokioClock::new()).await;
+        assert_eq!(ended.unwrap_err().may_have_effect(), may_have_effect);
     }
 }
 
