@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Types the install lines of each page into an empty crate, and compiles the page's program there.
 
     python3 .ci/install.py DIRECTORY PAGE...
