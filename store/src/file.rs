@@ -40,7 +40,10 @@ type Job = Box<dyn FnOnce(&Path) + Send>;
 ///
 /// Each request reads the whole file and each write replaces it, so it suits a few hundred records.
 /// A write that would grow it beyond 16 MiB is refused. A thread does the I/O, and ends with the
-/// last clone.
+/// last clone. At most 256 requests wait for it.
+///
+/// A writer locks the directory and `synod-ids.lock`, and writes `synod-ids.new` first. Both files
+/// may remain, and need no cleanup. `synod-ids` must not be a symbolic link; the directory may be.
 #[derive(Clone, Debug)]
 pub struct FileStore(SyncSender<Job>);
 
@@ -71,7 +74,12 @@ impl FileStore {
         job: impl FnOnce(&Path) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
         let (reply, result) = oneshot::channel();
-        let job = Box::new(move |directory: &Path| drop(reply.send(job(directory))));
+        let job = Box::new(move |directory: &Path| {
+            // After a stall of the disk, requests that were given up would delay the others.
+            if !reply.is_canceled() {
+                drop(reply.send(job(directory)));
+            }
+        });
         self.0.try_send(job).map_err(|_| {
             StoreError::Unreachable(format!("{MAX_QUEUED} requests wait for the file {FILE}"))
         })?;
@@ -120,11 +128,42 @@ impl Store for FileStore {
     }
 }
 
-/// Excludes other writers until the result is dropped. The file of the records cannot serve, because writes replace it.
-fn lock_directory(directory: &Path) -> Result<File, StoreError> {
+/// Excludes other writers until the result is dropped. The file of the records cannot serve,
+/// because writes replace it.
+fn lock_directory(directory: &Path) -> Result<(Option<File>, File), StoreError> {
+    let lock = |file: File| file.lock().map(|()| file);
+    // An operator may remove a lock file that is held. Other systems cannot open a directory.
+    let outer = cfg!(unix).then(|| File::open(directory).and_then(lock));
+    let outer = outer
+        .transpose()
+        .map_err(|error| unusable(directory, &error))?;
+    // Version 0.1.0 locks only the file.
     let path = sibling(directory, "lock");
-    let locked = File::create(&path).and_then(|file| file.lock().map(|()| file));
-    locked.map_err(|error| unusable(&path, &error))
+    let inner = match create(directory, &path) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => File::create(&path),
+        created => created,
+    };
+    let inner = inner
+        .and_then(lock)
+        .map_err(|error| unusable(&path, &error))?;
+    Ok((outer, inner))
+}
+
+/// Creates a file with the owner and mode of the records, or else the owner of the directory, so
+/// that one write by root does not lock out a service.
+fn create(directory: &Path, path: &Path) -> io::Result<File> {
+    let file = File::create_new(path)?;
+    let records = fs::metadata(directory.join(FILE));
+    // Both changes may be refused, to another user than root or by the file system.
+    if let Ok(records) = &records {
+        file.set_permissions(records.permissions()).ok();
+    }
+    #[cfg(unix)]
+    if let Ok(model) = records.or_else(|_| fs::metadata(directory)) {
+        use std::os::unix::fs::{MetadataExt as _, fchown};
+        fchown(&file, Some(model.uid()), Some(model.gid())).ok();
+    }
+    Ok(file)
 }
 
 /// Returns records that no power loss can undo. Another process may have renamed the file, and not
@@ -137,6 +176,12 @@ fn load_durable(directory: &Path) -> Result<Table, StoreError> {
 
 fn load(directory: &Path) -> Result<Table, StoreError> {
     let path = directory.join(FILE);
+    // A write would replace the link, and leave the old versions to all who read its target.
+    if path.is_symlink() {
+        return Err(StoreError::Unusable(format!(
+            "{path:?} must not be a symbolic link: open the directory of its target"
+        )));
+    }
     match fs::read(&path) {
         Ok(bytes) => decode(&bytes).ok_or_else(|| {
             StoreError::Unusable(format!(
@@ -150,7 +195,9 @@ fn load(directory: &Path) -> Result<Table, StoreError> {
 
 fn save(directory: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     let new = sibling(directory, "new");
-    let written = File::create(&new)
+    // A crash may have left the file, with any owner. If it remains, `create` names the cause.
+    fs::remove_file(&new).ok();
+    let written = create(directory, &new)
         .and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
     written.map_err(|error| unusable(&new, &error))?;
     let path = directory.join(FILE);
@@ -172,7 +219,8 @@ fn sibling(directory: &Path, extension: &str) -> PathBuf {
 
 fn unusable(path: &Path, error: &io::Error) -> StoreError {
     StoreError::Unusable(format!(
-        "{path:?}: {error}; the directory must exist, be writable and have space"
+        "{path:?}: {error}; the directory must exist, be writable and have space, and this user \
+         must have access to its files {FILE}*"
     ))
 }
 

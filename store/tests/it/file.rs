@@ -78,3 +78,42 @@ async fn a_write_beyond_the_limit_is_refused() {
     assert_fails(store.write("k", 0, large).await, "may have 16777216");
     assert_eq!(store.write("k", 0, "small".into()).await, Ok(true));
 }
+
+#[cfg(unix)]
+#[tokio::test]
+async fn writers_exclude_each_other_while_the_lock_file_is_removed() {
+    let directory = tempdir().unwrap();
+    let count = async || {
+        let store = FileStore::open(&directory).unwrap();
+        let mut written = 0;
+        for _ in 0..100 {
+            let version = store.read("k").await.unwrap().version;
+            fs::remove_file(directory.path().join("synod-ids.lock")).ok();
+            written += u64::from(store.write("k", version, "v".into()).await.unwrap());
+        }
+        written
+    };
+    let (first, second, third) = tokio::join!(count(), count(), count());
+    let record = FileStore::open(&directory).unwrap().read("k").await;
+    assert_eq!(record.unwrap().version, first + second + third);
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn a_write_keeps_the_mode_and_refuses_a_link() {
+    use std::os::unix::fs::{PermissionsExt as _, symlink};
+
+    let directory = tempdir().unwrap();
+    let store = FileStore::open(&directory).unwrap();
+    let path = directory.path().join("synod-ids");
+    store.write("k", 0, "1".into()).await.unwrap();
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
+    fs::write(path.with_extension("new"), "left by a crash").unwrap();
+    assert_eq!(store.write("k", 1, "2".into()).await, Ok(true));
+    assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o640);
+
+    fs::remove_file(&path).unwrap();
+    symlink("missing/synod-ids", &path).unwrap();
+    assert_fails(store.read("k").await, "symbolic link");
+    assert_fails(store.write("k", 0, "1".into()).await, "symbolic link");
+}
