@@ -4,6 +4,7 @@ use synod_store::StoreError;
 
 pub(crate) const READ_ONLY: &str = "25006";
 pub(crate) const LOCK_NOT_AVAILABLE: &str = "55P03";
+const PROGRAM_LIMIT_EXCEEDED: &str = "54000";
 
 /// The remedies that depend on the tables of a statement.
 pub(crate) struct Advice {
@@ -108,6 +109,8 @@ impl SqlError {
             StoreError::Unreachable(format!(
                 "{self}: end the transaction that has locked the row of this lock"
             ))
+        } else if self.code() == Some(PROGRAM_LIMIT_EXCEEDED) {
+            StoreError::Unusable(format!("{self}: names of up to 2,000 bytes always fit"))
         } else if self.may_have_effect() {
             StoreError::Unknown(self.to_string())
         } else {

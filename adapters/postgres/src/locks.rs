@@ -129,6 +129,10 @@ impl<D: Database, S: Strength> Store for PostgresLocks<D, S> {
                 "the name of a record must not be empty".into(),
             ));
         }
+        if expected >= i64::MAX.cast_unsigned() {
+            // No record has such a version, and the server could not add 1 to it.
+            return Ok(false);
+        }
         // Both settings end with the statement's transaction. Without the time-out, one locked row would stall the connection.
         let sql = format!(
             "INSERT INTO {} AS stored (name, version, value)

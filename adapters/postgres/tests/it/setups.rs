@@ -141,6 +141,15 @@ pub(crate) async fn mistakes_name_their_remedy(server: &mut TestServer) {
     assert_unusable(reader.clone(), "INSERT and UPDATE").await;
     execute(server, "GRANT INSERT, UPDATE ON synod_locks TO reader").await;
     assert_eq!(reader.write("b", 0, "".into()).await, Ok(true));
+    assert_eq!(reader.write("b", u64::MAX / 2, "".into()).await, Ok(false));
+    let incompressible: String = (1..500_u64)
+        .map(|n| n.wrapping_pow(41).to_string())
+        .collect();
+    let refusal = reader
+        .write(&incompressible, 0, "".into())
+        .await
+        .unwrap_err();
+    assert!(!refusal.may_have_effect(), "{refusal}");
 
     for (mistake, remedy) in [
         (
