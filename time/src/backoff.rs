@@ -23,7 +23,8 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// Creates a back-off whose ceiling begins at `first`, and doubles up to `max`.
+    /// Creates a back-off whose ceiling begins at `first`, and doubles up to `max`. If either is
+    /// zero, there is no pause.
     #[must_use]
     pub const fn new(first: Duration, max: Duration) -> Self {
         Self { first, max }
@@ -54,6 +55,7 @@ impl Backoff {
 
     /// Returns a pause from `floor` to the [ceiling](Self::ceiling). The wider range suits
     /// competitors, of which one should come first. With a floor of zero, this is *full jitter*.
+    /// A floor above the ceiling is the result.
     #[must_use]
     pub fn delay_from(self, floor: Duration, earlier: u32, random: u64) -> Duration {
         floor + below(self.ceiling(earlier).saturating_sub(floor), random)

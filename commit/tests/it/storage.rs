@@ -152,6 +152,7 @@ async fn a_released_key_value_is_continued_and_refused_as_another_kind() {
     unpack(RELEASED, "key-value", directory.path());
     let refusal = NodeStorage::open(wal(&directory)).await.unwrap_err();
     assert!(refusal.to_string().contains("choose another directory"));
+    assert!(!refusal.to_string().contains("a replicated log"));
 
     let party = KeyValue::open(wal(&directory)).await.unwrap();
     assert_eq!(party.get("doomed").await.unwrap().unwrap(), "1");

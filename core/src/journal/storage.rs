@@ -65,10 +65,13 @@ impl<R: Journaled> Journal<R> {
                 let kind = LogRecord::State(R::KIND.into());
                 storage.write([kind].into_iter().collect()).await?;
             }
-            Some(_) | None => {
+            other => {
+                let found = other.as_deref().and_then(|kind| str::from_utf8(kind).ok());
+                let found = found.filter(|kind| !kind.contains(char::is_control));
                 return Err(unreadable(&format!(
-                    "it must be empty or have the kind {:?}: choose another directory",
-                    R::KIND
+                    "it must be empty or have the kind {:?}, and has {:?}: choose another directory",
+                    R::KIND,
+                    found.unwrap_or("a replicated log")
                 )));
             }
         }

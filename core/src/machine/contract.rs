@@ -66,6 +66,16 @@ pub trait Machine {
         let _ = bytes;
     }
 
+    /// Returns the cause, if an event says that the machine has stopped for good. The driver
+    /// reports it, since the application may discard events. Default: `None`.
+    fn stop_cause(event: &Self::Event) -> Option<&dyn core::error::Error>
+    where
+        Self: Sized,
+    {
+        let _ = event;
+        None
+    }
+
     /// Fires all timers that are due. Calling it early or twice does nothing.
     fn tick(&mut self, now: Instant);
 

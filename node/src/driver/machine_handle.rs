@@ -388,6 +388,10 @@ where
     }
 
     fn on_event(&mut self, _: &mut M, _: Instant, event: M::Event) -> Result<(), NodeError> {
+        #[cfg(feature = "tracing")]
+        if let Some(why) = M::stop_cause(&event) {
+            tracing::error!(target: crate::TRACE_TARGET, %why, "stopped");
+        }
         let Some(event) = self.tickets.on_event(event) else {
             return Ok(());
         };

@@ -109,7 +109,8 @@ impl Default for Limits {
 /// ```
 ///
 /// A [`Journal`](synod_core::journal::Journal) keeps the records of a machine that is not a log, here of
-/// CASPaxos, in a write-ahead log:
+/// CASPaxos, in a write-ahead log. `Wal::open` creates a missing directory, so check that the volume
+/// is mounted: a majority of empty directories is a new cluster.
 ///
 /// ```
 /// use synod_core::io::Calls;
@@ -177,7 +178,9 @@ where
     }
 
     /// Runs the machine until [`MachineHandle::shutdown`] or a failure. Dropping the future stops
-    /// the machine as a crash would.
+    /// the machine as a crash would. A machine that [stops itself](Machine::stop_cause) says so by
+    /// an event, and refuses all further commands. With the feature `tracing`, that and a failure
+    /// are lines of the level `error`.
     ///
     /// # Errors
     ///
@@ -188,7 +191,12 @@ where
             transport,
             clock,
         } = &self.environment;
-        run(self.machine, self.app, (storage, transport, clock)).await
+        let ended = run(self.machine, self.app, (storage, transport, clock)).await;
+        #[cfg(feature = "tracing")]
+        if let Err(why) = &ended {
+            tracing::error!(target: crate::TRACE_TARGET, %why, "ended");
+        }
+        ended
     }
 }
 

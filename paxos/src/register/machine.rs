@@ -483,6 +483,10 @@ impl Machine for CasPaxos {
         self.node.outbox.poll()
     }
 
+    fn stop_cause(event: &Event) -> Option<&dyn core::error::Error> {
+        event.stop_cause()
+    }
+
     fn deadline(&self) -> Option<Wake> {
         if self.node.stopped {
             return None;

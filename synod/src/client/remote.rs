@@ -8,8 +8,9 @@ use std::task::Poll;
 
 use futures::channel::{mpsc, oneshot};
 use futures::{FutureExt as _, StreamExt as _};
-use synod_core::NodeId;
 use synod_core::client::{ClientResponse, RequestId};
+use synod_core::{Clock as _, NodeId};
+use synod_monitor::Task;
 use synod_node::client::AskError;
 
 use super::dialler::Dialler;
@@ -24,12 +25,19 @@ type Queue = mpsc::UnboundedReceiver<(Call, Reply)>;
 /// The connections of a client. Each is opened on demand, and closed when this value is dropped.
 pub(crate) struct Remote {
     pub(super) dialler: Arc<Dialler>,
+    /// The reports for each server. A caller with a short time-out never sees the client's own error.
+    tasks: BTreeMap<NodeId, Arc<Task>>,
     queues: Mutex<BTreeMap<NodeId, mpsc::UnboundedSender<(Call, Reply)>>>,
 }
 
 impl Remote {
     pub(super) fn new(dialler: Dialler) -> Self {
+        let start = |address| Arc::new(Task::start("client_connection", address));
+        let servers = dialler.servers.iter();
         Self {
+            tasks: servers
+                .map(|(node, address)| (*node, start(address)))
+                .collect(),
             dialler: Arc::new(dialler),
             queues: Mutex::default(),
         }
@@ -47,13 +55,13 @@ impl Remote {
     }
 
     fn enqueue(&self, to: NodeId, call: (Call, Reply)) -> Result<(), AskError> {
+        let task = self.tasks.get(&to).ok_or(AskError::Undelivered)?;
         let mut queues = lock(&self.queues);
         queues.retain(|_, queue| !queue.is_closed());
         let queue = queues.entry(to).or_insert_with(|| {
             let (sender, queue) = mpsc::unbounded();
-            self.dialler
-                .runtime
-                .spawn(run(Arc::clone(&self.dialler), to, queue));
+            let connection = run(Arc::clone(&self.dialler), Arc::clone(task), to, queue);
+            self.dialler.runtime.spawn(connection);
             sender
         });
         queue
@@ -63,8 +71,10 @@ impl Remote {
 }
 
 /// Runs one connection, and then fails the calls that it has not sent.
-async fn run(dialler: Arc<Dialler>, to: NodeId, mut queue: Queue) {
-    if let Ok(framed) = dialler.connect(to).await
+async fn run(dialler: Arc<Dialler>, task: Arc<Task>, to: NodeId, mut queue: Queue) {
+    let connected = dialler.connect(to).await;
+    task.attempted(dialler.runtime.now(), &connected);
+    if let Ok(framed) = connected
         && let Err(error) = exchange(framed, &mut queue, &dialler.runtime).await
     {
         dialler.reachability.failed(to, error);

@@ -141,6 +141,7 @@ async fn a_wrong_address_is_named_with_its_fault() {
         Client::<Counters>::connect("orders", &site.servers).await,
         "node 1 at 127.0.0.1",
     );
+    let capture = synod_testkit::capture::Capture::start();
     let early = ClientBuilder::new("orders", &site.servers)
         .build::<Counters>()
         .unwrap();
@@ -151,6 +152,7 @@ async fn a_wrong_address_is_named_with_its_fault() {
     assert!(!unsent.unwrap_err().may_have_effect());
     let _servers = site.found(|builder| builder).await;
     assert_eq!(early.submit("a".into()).await, Ok(1));
+    capture.assert_lines(&["failed task=\"client_connection\""]);
     assert_says(
         Client::<Counters>::connect("billing", &site.servers).await,
         "this is node 1 of the cluster \"orders\"",

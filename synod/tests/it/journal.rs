@@ -15,6 +15,7 @@ use synod::node::{Driver, Environment, Limits, MachineHandle};
 use synod::paxos::register::{self, CasPaxos};
 use synod::paxos::single::{self, Decree};
 use synod::store::Store as _;
+use synod_testkit::capture::Capture;
 use tokio::task::JoinSet;
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -51,15 +52,32 @@ where
     result
 }
 
+fn registers(id: NodeId, restored: <register::Record as Journaled>::State) -> CasPaxos {
+    let config = register::Config::builder(id).acceptors(NODES).build();
+    CasPaxos::new(config.unwrap(), restored, Instant::START).unwrap()
+}
+
+#[tokio::test]
+async fn a_node_that_has_lost_its_disk_reports_its_stop() {
+    let root = tempfile::tempdir().unwrap();
+    let write = async |node| RegisterLocks::new(node).write("k", 0, "1".into()).await;
+    assert_eq!(
+        with_nodes(root.path(), &NODES[..2], registers, write).await,
+        Ok(true)
+    );
+    std::fs::remove_dir_all(root.path().join(NODES[0].to_string())).unwrap();
+    let capture = Capture::start();
+    with_nodes(root.path(), &NODES[..2], registers, write)
+        .await
+        .unwrap_err();
+    capture.assert_lines(&["stopped why="]);
+}
+
 #[tokio::test]
 async fn registers_survive_snapshots_and_the_restart_of_all_nodes() {
     let root = tempfile::tempdir().unwrap();
-    let machine = |id, restored| {
-        let config = register::Config::builder(id).acceptors(NODES).build();
-        CasPaxos::new(config.unwrap(), restored, Instant::START).unwrap()
-    };
     let value = |version: u64| Bytes::from(vec![version as u8; 60_000]);
-    with_nodes(root.path(), &NODES, machine, async |node| {
+    with_nodes(root.path(), &NODES, registers, async |node| {
         let store = RegisterLocks::new(node);
         assert_eq!(store.write("early", 0, "1".into()).await, Ok(true));
         for version in 0..80 {
@@ -74,7 +92,7 @@ async fn registers_survive_snapshots_and_the_restart_of_all_nodes() {
     assert!(wal.restore().await.unwrap().snapshot.is_some());
     drop(wal);
 
-    with_nodes(root.path(), &NODES[1..], machine, async |node| {
+    with_nodes(root.path(), &NODES[1..], registers, async |node| {
         let store = RegisterLocks::new(node);
         assert_eq!(store.read("early").await.unwrap().value, "1");
         assert!(store.read("large").await.unwrap().value == value(79));
