@@ -11,10 +11,13 @@ pub mod explore;
 pub mod formats;
 pub mod hunt;
 pub mod invariant;
+pub mod process;
 pub mod recording;
 pub mod seeds;
 pub mod settings;
 pub mod transcript;
+#[cfg(feature = "trials")]
+pub mod trials;
 
 /// Selects `few` in a crate's test program `it`, and `all` in its program `long`, for a test that
 /// is a module of both.

@@ -2,34 +2,25 @@
 #![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 
 use core::time::Duration;
-use std::process::{Child, Command, ExitCode, Stdio};
+use std::process::{Command, ExitCode, Stdio};
 use std::time::Instant;
 use std::{io, thread};
 
-use libtest_mimic::{Arguments, Completion, Trial};
 use rustix::process::{Pid, Signal, kill_process};
 use synod_postgres::TestServer;
+use synod_testkit::process::Process;
+use synod_testkit::trials;
 
 fn main() -> ExitCode {
     let with_server = |name, test: fn()| {
-        Trial::ignorable_test(format!("postgres::{name}"), move || {
-            Ok(
-                TestServer::programs().map_or_else(Completion::ignored_with, |_| {
-                    test();
-                    Completion::Completed
-                }),
-            )
-        })
+        let name = format!("postgres::{name}");
+        trials::needing(name, TestServer::programs, move |_| test())
     };
-    let trials = vec![
+    trials::run(vec![
         with_server("the_job_moves_on_and_the_late_write_is_refused", demo),
         with_server("an_operator_sees_and_breaks_a_lock", operator),
-        Trial::test("bad_arguments_are_explained", || {
-            bad_arguments();
-            Ok(())
-        }),
-    ];
-    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+        trials::plain("bad_arguments_are_explained", bad_arguments),
+    ])
 }
 
 fn demo() {
@@ -47,7 +38,7 @@ fn operator() {
     expect(url, "status", 0, "no locks");
 
     // No lease expires during the test, so the worker learns of the break by a notification.
-    let mut worker = Worker(
+    let mut worker = Process(
         command(url, "work café --ttl 3600")
             .stdout(Stdio::piped())
             .spawn()
@@ -85,14 +76,6 @@ fn bad_arguments() {
     expect("", "break report", 2, "NAME OWNER REASON");
     expect("", "break report me hangs", 2, "CLIENT-CLAIM-SERIAL");
     assert!(!expect("password=a hunter2=b", "status", 2, "DATABASE_URL").contains("hunter2"));
-}
-
-struct Worker(Child);
-
-impl Drop for Worker {
-    fn drop(&mut self) {
-        drop(self.0.kill().and_then(|()| self.0.wait()));
-    }
 }
 
 /// Waits for a holder, and returns its owner.

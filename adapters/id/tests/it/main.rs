@@ -16,12 +16,10 @@ mod text;
 
 use std::process::ExitCode;
 
-use libtest_mimic::{Arguments, Trial};
-
 /// Lists the tests of a module. A test that is missing here is dead code, which the lints refuse.
 macro_rules! tests {
     ($run:path: $($test:ident,)*) => {
-        pub(crate) fn trials() -> Vec<libtest_mimic::Trial> {
+        pub(crate) fn trials() -> Vec<synod_testkit::trials::Trial> {
             let module = module_path!().trim_start_matches("it::");
             vec![$($run(format!("{module}::{}", stringify!($test)), $test)),*]
         }
@@ -43,6 +41,5 @@ fn main() -> ExitCode {
         sources::trials(),
         text::trials(),
     ];
-    let trials: Vec<Trial> = modules.into_iter().flatten().collect();
-    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+    synod_testkit::trials::run(modules.into_iter().flatten().collect())
 }

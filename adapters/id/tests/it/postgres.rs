@@ -4,9 +4,9 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use futures::future::join_all;
-use libtest_mimic::{Completion, Trial};
 use synod_id::{Layout, Seats, Segments, TokioClock};
 use synod_postgres::{Connector, LockTables, PostgresLocks, TestServer};
+use synod_testkit::trials::{self, Trial};
 use tokio_postgres::NoTls;
 
 use crate::support::{Issued, Wall, assert_fails, block_on, check_store, running, small};
@@ -18,13 +18,8 @@ crate::tests! { with_server:
 const LONG: Duration = Duration::from_secs(60);
 
 fn with_server<F: Future<Output = ()> + 'static>(name: String, test: fn(TestServer) -> F) -> Trial {
-    Trial::ignorable_test(name, move || {
-        if let Err(missing) = TestServer::programs() {
-            return Ok(Completion::ignored_with(missing));
-        }
-        block_on(Box::pin(test(TestServer::start()?)));
-        Ok(Completion::Completed)
-    })
+    let run = move |_| block_on(Box::pin(test(TestServer::start().unwrap())));
+    trials::needing(name, TestServer::programs, run)
 }
 
 async fn ids_stay_unique_through_a_kill_and_a_data_loss(mut server: TestServer) {

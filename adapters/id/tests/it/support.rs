@@ -6,11 +6,12 @@ use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use libtest_mimic::Trial;
 use synod_id::store::Record;
 use synod_id::{
     Id, Layout, Refills, ReserveError, Seats, Snowflake, Store, StoreError, TokioClock, UnixTime,
 };
+use synod_testkit::trials::Trial;
+pub(crate) use synod_testkit::trials::plain;
 use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep};
 
@@ -30,28 +31,12 @@ pub(crate) fn small(worker_bits: u32) -> Layout {
     .unwrap()
 }
 
-pub(crate) fn plain(name: String, test: fn()) -> Trial {
-    Trial::test(name, move || {
-        test();
-        Ok(())
-    })
+pub(crate) fn virtual_time(name: String, test: impl AsyncFnOnce() + Send + 'static) -> Trial {
+    plain(name, || block_on_virtual(Box::pin(test())))
 }
 
-pub(crate) fn virtual_time<F: Future<Output = ()> + 'static>(
-    name: String,
-    test: fn() -> F,
-) -> Trial {
-    Trial::test(name, move || {
-        block_on_virtual(Box::pin(test()));
-        Ok(())
-    })
-}
-
-pub(crate) fn real_time<F: Future<Output = ()> + 'static>(name: String, test: fn() -> F) -> Trial {
-    Trial::test(name, move || {
-        block_on(Box::pin(test()));
-        Ok(())
-    })
+pub(crate) fn real_time(name: String, test: impl AsyncFnOnce() + Send + 'static) -> Trial {
+    plain(name, || block_on(Box::pin(test())))
 }
 
 // The futures are boxed so that the runtime is compiled once.

@@ -1,4 +1,4 @@
-//! Tests against a real server. They share it, so they run one at a time, and restore its settings.
+//! Tests against real servers. A later test reuses a server, so each test restores its settings.
 #![allow(
     clippy::unwrap_used,
     clippy::needless_pass_by_ref_mut,
@@ -11,23 +11,16 @@ mod support;
 mod votes;
 
 use std::process::ExitCode;
-use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::Arc;
 
-use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use synod_mysql::TestServer;
+use synod_testkit::trials::{self, Pool, Trial};
 
 use crate::support::Stock;
 
-/// The server of the last test that has passed.
-static SERVER: Mutex<Option<TestServer>> = Mutex::new(None);
-
-macro_rules! trials {
-    ($($test:path,)*) => { vec![$(Trial::ignorable_test(concat!("mariadb::", stringify!($test)), || run($test))),*] };
-}
-
 fn main() -> ExitCode {
-    let trials = trials![
+    let pool = Arc::default();
+    let trials = synod_testkit::trials![|name, test| trial(name, Arc::clone(&pool), test);
         faults::the_server_loses_a_commit_after_a_reset,
         faults::the_server_loses_a_commit_during_a_close,
         faults::a_successor_takes_over_from_a_stopped_coordinator,
@@ -57,25 +50,19 @@ fn main() -> ExitCode {
         votes::only_a_branch_without_writes_votes_read_only,
         votes::a_table_that_cannot_roll_back_is_refused,
     ];
-    let conclusion = libtest_mimic::run(&Arguments::from_args(), trials);
-    drop(SERVER.lock().map(|mut server| server.take()));
-    conclusion.exit_code()
+    trials::run(trials)
 }
 
-fn run(test: impl AsyncFnOnce(&mut Stock)) -> Result<Completion, Failed> {
-    if let Err(missing) = TestServer::program() {
-        return Ok(Completion::ignored_with(missing));
-    }
-    let mut shared = SERVER.lock().unwrap_or_else(PoisonError::into_inner);
-    SERVER.clear_poison();
-    let server = shared.take().map_or_else(TestServer::start, Ok)?;
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let work = async {
+fn trial(
+    name: &str,
+    pool: Arc<Pool<TestServer>>,
+    test: impl AsyncFnOnce(&mut Stock) + Send + 'static,
+) -> Trial {
+    let test = async |server| {
         let mut stock = Stock::create(server).await;
         test(&mut stock).await;
         stock.server
     };
-    let limited = async { tokio::time::timeout(Duration::from_secs(90), work).await };
-    *shared = Some(runtime.enable_all().build()?.block_on(limited)?);
-    Ok(Completion::Completed)
+    let run = move |_| pool.lend(|| TestServer::start().unwrap(), test);
+    trials::needing(format!("mariadb::{name}"), TestServer::program, run)
 }

@@ -1,4 +1,4 @@
-//! Tests against a real server. They share its data directory, so they run one at a time, and restore its settings.
+//! Tests against real servers. A later test reuses a server, so each test restores its settings.
 #![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 #![allow(
     clippy::needless_pass_by_ref_mut,
@@ -16,22 +16,18 @@ mod support;
 mod xa;
 
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::Arc;
 
-use libtest_mimic::{Arguments, Completion, Trial};
 use synod_postgres::{LockTables, TestServer};
+use synod_testkit::trials::{self, Pool, Trial};
 
 const RESET: &str =
     "DROP SCHEMA public CASCADE; CREATE SCHEMA public; GRANT USAGE ON SCHEMA public TO public;
     CREATE TABLE steps (number bigint, token bigint);";
 
 fn main() -> ExitCode {
-    let server = Arc::default();
-    macro_rules! trials {
-        ($($test:path,)*) => { vec![$(trial(stringify!($test), Arc::clone(&server), $test)),*] };
-    }
-    let trials = trials![
+    let pool = Arc::default();
+    let trials = synod_testkit::trials![|name, test| trial(name, Arc::clone(&pool), test);
         faults::holders_exclude_each_other_through_kills_and_pauses,
         faults::a_grant_survives_a_kill_without_synchronous_commit,
         faults::tokens_grow_again_after_a_restore,
@@ -100,39 +96,31 @@ fn main() -> ExitCode {
         xa::votes::a_serialization_failure_is_a_rollback,
         xa::votes::a_stale_fence_votes_no,
     ];
-    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+    trials::run(trials)
 }
 
 fn trial(
     name: &'static str,
-    shared: Arc<Mutex<Option<TestServer>>>,
+    pool: Arc<Pool<TestServer>>,
     test: impl AsyncFnOnce(&mut TestServer) + Send + 'static,
 ) -> Trial {
-    Trial::ignorable_test(format!("postgres::{name}"), move || {
-        if let Err(missing) = TestServer::programs() {
-            return Ok(Completion::ignored_with(missing));
-        }
-        if name.starts_with("pooler") && support::program("pgbouncer").is_none() {
-            return Ok(Completion::ignored_with("pgbouncer is not installed"));
-        }
-        if name.contains("_dump_") && support::program("pg_dump").is_none() {
-            return Ok(Completion::ignored_with("pg_dump is not installed"));
-        }
-        // A test that fails drops the server, and the next one gets a new one.
-        let mut shared = shared.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut server = shared.take().map_or_else(TestServer::start, Ok)?;
-        tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?
-            .block_on(async {
-                support::execute(
-                    &server,
-                    &format!("{RESET}{}", LockTables::default().schema()),
-                )
-                .await;
-                tokio::time::timeout(Duration::from_secs(90), test(&mut server)).await
-            })?;
-        *shared = Some(server);
-        Ok(Completion::Completed)
-    })
+    let test = async |mut server| {
+        let reset = format!("{RESET}{}", LockTables::default().schema());
+        support::execute(&server, &reset).await;
+        test(&mut server).await;
+        server
+    };
+    let run = move |()| pool.lend(|| TestServer::start().unwrap(), test);
+    trials::needing(format!("postgres::{name}"), || find_programs(name), run)
+}
+
+fn find_programs(test: &str) -> Result<(), Box<dyn std::error::Error>> {
+    TestServer::programs()?;
+    if test.starts_with("pooler") {
+        support::program("pgbouncer").ok_or("pgbouncer is not installed")?;
+    }
+    if test.contains("_dump_") {
+        support::program("pg_dump").ok_or("pg_dump is not installed")?;
+    }
+    Ok(())
 }

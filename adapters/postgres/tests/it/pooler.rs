@@ -2,25 +2,17 @@
 
 use std::fs;
 use std::net::TcpListener;
-use std::process::Child;
 
 use synod_lock::{TokioClock, conform};
 use synod_postgres::{Connector, PostgresLocks, TestServer};
+use synod_testkit::process::Process;
 use tokio_postgres::{Config, NoTls};
 
 use crate::faults::{assert_progress, contend};
 use crate::outbox::load::Load;
 use crate::support::*;
 
-struct Pooler(Child);
-
-impl Drop for Pooler {
-    fn drop(&mut self) {
-        drop(self.0.kill().and_then(|()| self.0.wait()));
-    }
-}
-
-async fn start(server: &TestServer) -> (Pooler, Config) {
+async fn start(server: &TestServer) -> (Process, Config) {
     let direct = config(server);
     let port = TcpListener::bind("127.0.0.1:0")
         .unwrap()
@@ -43,7 +35,7 @@ async fn start(server: &TestServer) -> (Pooler, Config) {
         direct.get_password().unwrap().escape_ascii(),
     );
     fs::write(server.directory().join("pooler.ini"), settings).unwrap();
-    let pooler = Pooler(
+    let pooler = Process(
         server
             .command(program("pgbouncer").unwrap())
             .args(["-q", "pooler.ini"])

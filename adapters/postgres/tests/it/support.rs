@@ -7,6 +7,7 @@ use std::time::Duration;
 use synod_lock::backend::Backend;
 use synod_lock::{Fence, Locks, TokioClock};
 use synod_postgres::{Connector, FenceError, FenceExt as _, PostgresLocks, SqlError, TestServer};
+pub(crate) use synod_testkit::trials::until;
 use tokio_postgres::{Client, Config, NoTls};
 
 /// Longer than any test may take.
@@ -62,12 +63,6 @@ pub(crate) async fn pass(db: &mut Client, fence: &Fence) -> Result<(), FenceErro
     let result = fence.check(&tx).await;
     tx.commit().await.unwrap();
     result
-}
-
-pub(crate) async fn until(mut condition: impl AsyncFnMut() -> bool) {
-    while !condition().await {
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
 }
 
 #[track_caller]

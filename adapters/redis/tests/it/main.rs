@@ -11,18 +11,11 @@ mod support;
 mod transcripts;
 
 use std::process::{Command, ExitCode};
-use std::time::Duration;
 
-use libtest_mimic::{Arguments, Completion, Trial};
-
-macro_rules! trials {
-    ($($module:ident::$test:ident,)*) => {
-        vec![$(trial(concat!("redis::", stringify!($module), "::", stringify!($test)), $module::$test)),*]
-    };
-}
+use synod_testkit::trials::{self, Trial};
 
 fn main() -> ExitCode {
-    let trials = trials![
+    let trials = synod_testkit::trials![trial;
         faults::five_servers_exclude_through_kills_and_stops,
         faults::a_stopped_majority_ends_the_work_and_late_grants_are_released,
         faults::a_server_that_may_have_lost_a_lease_stays_out_for_max_ttl,
@@ -59,20 +52,13 @@ fn main() -> ExitCode {
         rules::names_are_paged_within_their_prefix,
         transcripts::the_schedules_of_the_readme_happen,
     ];
-    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+    trials::run(trials)
 }
 
 fn trial(name: &str, test: impl AsyncFnOnce() + Send + 'static) -> Trial {
-    Trial::ignorable_test(name, || {
-        if let Err(error) = Command::new("redis-server").arg("--version").output() {
-            return Ok(Completion::ignored_with(format!(
-                "install redis-server: {error}"
-            )));
-        }
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
-        runtime.block_on(async { tokio::time::timeout(Duration::from_secs(90), test()).await })?;
-        Ok(Completion::Completed)
-    })
+    let find = || {
+        let version = Command::new("redis-server").arg("--version").output();
+        version.map_err(|error| format!("install redis-server: {error}"))
+    };
+    trials::needing(format!("redis::{name}"), find, |_| trials::block_on(test()))
 }

@@ -3,11 +3,12 @@
 use std::fs::{self, File};
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::Duration;
 
 use redis::FromRedisValue;
 use rustix::process::{Pid, Signal, kill_process};
+use synod_testkit::process::Process;
 use tempfile::TempDir;
 
 pub(crate) struct Redis {
@@ -15,8 +16,6 @@ pub(crate) struct Redis {
     dir: TempDir,
     pub(crate) port: u16,
 }
-
-struct Process(Child);
 
 impl Redis {
     pub(crate) async fn start() -> Self {
@@ -103,10 +102,4 @@ async fn spawn(dir: &Path, port: u16) -> Option<Process> {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     None
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ended = self.0.kill().and_then(|()| self.0.wait());
-    }
 }

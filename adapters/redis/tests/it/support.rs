@@ -12,6 +12,7 @@ use synod_lock::protocol::{
 };
 use synod_lock::{BestEffort, Config, Locks, Mode, ServerError, Token, TokioClock};
 use synod_redis::{LockSettings, RedLock};
+pub(crate) use synod_testkit::trials::until;
 
 use crate::process::Redis;
 
@@ -50,12 +51,6 @@ pub(crate) fn open(backend: impl Backend<Strength = BestEffort>) -> Locks<BestEf
     let (locks, renewals) = synod_lock::open_with(backend, TokioClock::new(), patient()).unwrap();
     tokio::spawn(renewals.run());
     locks
-}
-
-pub(crate) async fn until(mut condition: impl AsyncFnMut() -> bool) {
-    while !condition().await {
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
 }
 
 #[track_caller]

@@ -11,34 +11,29 @@ mod steps;
 
 use std::process::{Command, ExitCode};
 
-use libtest_mimic::{Arguments, Completion, Trial};
+use synod_testkit::trials::{self, Trial};
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 fn main() -> ExitCode {
-    let trials = vec![
+    trials::run(vec![
         trial("the_total_never_changes", || demo(&["demo"], 6)),
         trial("the_log_can_be_on_a_synod_cluster", || {
             demo(&["demo", "--store"], 9)
         }),
         trial("a_kill_at_any_step_is_all_or_nothing", steps::run),
-        Trial::test("the_readme_has_these_excerpts", || {
-            excerpts::the_readme_has_these_excerpts();
-            Ok(())
-        }),
-    ];
-    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+        trials::plain(
+            "the_readme_has_these_excerpts",
+            excerpts::the_readme_has_these_excerpts,
+        ),
+    ])
 }
 
 fn trial(name: &str, test: fn()) -> Trial {
-    Trial::ignorable_test(format!("mariadb::and_postgres::{name}"), move || {
-        let programs =
-            synod_postgres::TestServer::programs().and_then(|_| synod_mysql::TestServer::program());
-        Ok(programs.map_or_else(Completion::ignored_with, |_| {
-            test();
-            Completion::Completed
-        }))
-    })
+    let find =
+        || synod_postgres::TestServer::programs().and_then(|_| synod_mysql::TestServer::program());
+    let name = format!("mariadb::and_postgres::{name}");
+    trials::needing(name, find, move |_| test())
 }
 
 fn demo(arguments: &[&str], audits: u32) {
