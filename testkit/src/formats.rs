@@ -2,16 +2,24 @@
 
 use std::fmt::Debug;
 
-use synod_core::machine::{ClusterKey, StorageId};
-use synod_core::replicated_log::Stamp;
+use bytes::Bytes;
+use synod_core::machine::{ClusterKey, Output, StorageId};
+use synod_core::replicated_log::{LogRecord, MemoryLog, Restored, Stamp};
 use synod_core::replication::{
-    ClusterRecord, Introduction, KnownStorage, StorageStart, StorageStarts,
+    ClusterRecord, ForwardOutcome, ForwardRefusal, Introduction, KnownStorage, StorageStart,
+    StorageStarts,
 };
-use synod_core::{Decode, Encode};
+use synod_core::{Decode, Encode, LogIndex, ReplicatedLog};
 
 /// Returns bytes in hex.
 pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Returns the bytes of a text in hex.
+pub fn unhex(text: &str) -> Bytes {
+    let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
+    (0..text.len()).step_by(2).map(byte).collect()
 }
 
 /// Returns a number of eight bytes in hex, in little-endian order.
@@ -47,6 +55,43 @@ pub fn introduction() -> (Introduction, String) {
     let command = format!("{}{starts}{cluster}{known}", u(7));
     let bytes = format!("{}ffffffffffffffff0100000058000000{command}", u(0));
     (said, bytes)
+}
+
+/// Returns the message that `answer` makes of each outcome of a forwarded proposal, with its bytes.
+/// They begin with `head`.
+pub fn outcomes<B>(head: &str, answer: impl Fn(ForwardOutcome) -> B) -> Vec<(B, String)> {
+    use ForwardOutcome::{Accepted, Refused, Unknown};
+    use ForwardRefusal::{Busy, ChangeUnderWay, NotLeader, TooLarge};
+    let too_large = TooLarge { len: 10, limit: 9 };
+    let outcomes = [
+        (Accepted(LogIndex(4)), "010400000000000000"),
+        (Refused(NotLeader), "0201"),
+        (Refused(Busy { limit: 9 }), "020209000000"),
+        (Refused(too_large), "02030a00000009000000"),
+        (Refused(ChangeUnderWay(LogIndex(9))), "02040900000000000000"),
+        (Unknown, "03"),
+    ];
+    let golden = |(outcome, bytes)| (answer(outcome), format!("{head}{bytes}"));
+    outcomes.map(golden).into()
+}
+
+/// Returns the state that a log writes first on an empty disk.
+pub fn first_state(mut log: impl ReplicatedLog) -> Bytes {
+    while let Some(output) = log.poll() {
+        if let Output::Persist(_, records) = output
+            && let Some(LogRecord::State(state)) = records.into_iter().next()
+        {
+            return state;
+        }
+    }
+    panic!("a fresh node writes its state");
+}
+
+/// Returns the contents of a disk that has only this state.
+pub fn only_state(state: impl Into<Bytes>) -> Restored {
+    let mut restored = MemoryLog::new().restored(0);
+    restored.state = Some(state.into());
+    restored
 }
 
 /// Checks that `input` is refused, or is the only encoding of its value.

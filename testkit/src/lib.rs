@@ -13,6 +13,7 @@ pub mod hunt;
 pub mod invariant;
 pub mod process;
 pub mod recording;
+pub mod records;
 pub mod seeds;
 pub mod settings;
 pub mod transcript;
@@ -27,6 +28,19 @@ macro_rules! cases {
         match env!("CARGO_CRATE_NAME").as_bytes() {
             b"long" => $all,
             _ => $few,
+        }
+    };
+}
+
+/// Returns a closure that gives the builder of a log these limits, and the defaults of all others.
+#[macro_export]
+macro_rules! with_limits {
+    ($($limit:ident $(: $value:expr)?),+ $(,)?) => {
+        move |builder| {
+            builder.limits(::synod_core::replicated_log::LogLimits {
+                $($limit $(: $value)?,)+
+                ..Default::default()
+            })
         }
     };
 }

@@ -1,9 +1,9 @@
 //! Regression tests of the log: one node, with simulated peers, disk and clock. Each test fails
 //! without its fix.
 
-use synod_core::machine::{Link, LinkId, LoadId, StorageId};
+use synod_core::machine::{Link, LinkId, LoadId};
 use synod_core::replicated_log::{
-    Entries, Entry, LogEvent, LogLoad, LogRecord, MemoryLog, SnapshotId, SnapshotMeta,
+    Entries, Entry, LogEvent, LogLoad, LogRecord, MemoryLog, SnapshotMeta,
 };
 use synod_core::replication::Round;
 use synod_core::{Instant, Machine, ReplicatedLog, Role};
@@ -12,6 +12,7 @@ use synod_paxos::log::{
     Accept, Body, Config, ConfigBuilder, Event, MultiPaxos, SlotRange, SnapshotChunk,
 };
 use synod_testkit::cluster::{i as at, n};
+use synod_testkit::records::snapshot_id;
 
 use crate::log::solo::{Peers, Solo};
 
@@ -128,10 +129,7 @@ impl Rig {
     fn piece(&mut self, from: Ballot, index: u64, offset: u64, chunk: &str, size: u64) {
         let config = self.image_config();
         let meta = SnapshotMeta {
-            id: SnapshotId {
-                origin: StorageId(from.proposer.0),
-                index: at(index),
-            },
+            id: snapshot_id(from.proposer.0, index),
             stamp: from.stamp(),
             config,
             size,

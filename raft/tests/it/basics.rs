@@ -1,7 +1,7 @@
 //! Normal operation: elections, proposals, reads, a restart and a snapshot.
 
-use synod_core::replicated_log::LogLimits;
 use synod_core::{LogIndex, ReadLevel, Role};
+use synod_testkit::with_limits;
 
 use crate::cluster::{Cluster, ms, n};
 
@@ -65,13 +65,10 @@ fn a_follower_forwards_proposals_and_reads() {
 
 #[test]
 fn a_follower_that_needs_compacted_entries_gets_the_snapshot() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 2,
-            snapshot_chunk_bytes: 4,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(
+        3,
+        with_limits!(retained_entries: 2, snapshot_chunk_bytes: 4),
+    );
     let leader = cluster.elect();
     let late = n(leader.0 % 3 + 1);
     cluster.isolate(late);

@@ -7,9 +7,12 @@ use synod_core::machine::{Output, Ticket};
 use synod_core::replicated_log::{Entry, LogEvent, LogLimits};
 use synod_core::{LogIndex, Machine, ReadLevel, Refusal, ReplicatedLog, Role};
 use synod_raft::{Body, ConfigBuilder, ForwardOutcome, ForwardRefusal};
+use synod_testkit::with_limits;
 
 use crate::cluster::{ms, n};
-use crate::solo::{Peers, Solo, acks, append, appended, appends, at, proposed, vote, voted};
+use crate::solo::{
+    Peers, Solo, acks, append, appended, appends, at, conflict, following, proposed, vote, voted,
+};
 
 const NANO: Duration = Duration::from_nanos(1);
 
@@ -20,23 +23,9 @@ fn ten() -> Bytes {
     Bytes::from_static(b"0123456789")
 }
 
-/// A follower of node 2 in term 1, with one committed entry.
-fn following(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Solo {
-    let mut solo = Solo::with(1, 3, configure);
-    solo.say(2, 1, append(at(0, 0), 1, 1, 1));
-    solo.settle();
-    solo.take();
-    solo
-}
-
 /// A follower of node 2 in term 1, whose log ends at `last` and begins after a snapshot at i5.
 fn compacted(last: u64) -> Solo {
-    let mut solo = Solo::with(1, 3, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::with(1, 3, with_limits!(retained_entries: 0));
     solo.say(2, 1, append(at(0, 0), 1, last, 5));
     solo.settle();
     compact(&mut solo, 5);
@@ -81,11 +70,7 @@ fn an_append_at_the_base_must_match_its_term() {
     let mut solo = compacted(5);
     solo.say(3, 2, append(at(5, 2), 2, 1, 5));
     solo.settle();
-    let refusal = Body::Conflict {
-        asked: LogIndex(5),
-        hint: at(5, 1),
-        round: synod_raft::Round(0),
-    };
+    let refusal = conflict(5, at(5, 1));
     assert_eq!(solo.take(), [(3, refusal)]);
     assert_eq!(solo.status().last, LogIndex(5));
     solo.say(3, 2, append(at(5, 1), 2, 1, 5));
@@ -162,12 +147,7 @@ fn forwarded(solo: &mut Solo) -> Vec<(u64, u64, usize)> {
 
 #[test]
 fn forwarded_commands_share_a_message_up_to_its_limit() {
-    let mut solo = following(|builder| {
-        builder.limits(LogLimits {
-            message_bytes: 2 * TEN,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = following(with_limits!(message_bytes: 2 * TEN));
     let mut tickets = Vec::new();
     for _ in 0..7 {
         tickets.push(solo.machine.propose(solo.now, ten()).unwrap());
@@ -331,12 +311,7 @@ fn requests_are_refused_while_the_leader_has_no_link() {
 fn unapplied_entries_stay_within_their_limit() {
     let x = 1 + Entry::OVERHEAD;
     for (limit, expected) in [(x, 1), (x + 1, 2), (2 * x, 2), (2 * x + 1, 3)] {
-        let mut solo = Solo::with(1, 1, |builder| {
-            builder.limits(LogLimits {
-                unapplied_bytes: limit,
-                ..LogLimits::default()
-            })
-        });
+        let mut solo = Solo::with(1, 1, with_limits!(unapplied_bytes: limit));
         solo.wake();
         solo.settle();
         for _ in 0..10 {
@@ -379,14 +354,9 @@ fn a_state_machine_as_new_as_the_snapshot_is_not_restored() {
 
 #[test]
 fn a_full_window_of_bytes_delays_the_next_append() {
-    let mut solo = Solo::leading(|b| {
-        b.limits(LogLimits {
-            message_bytes: 2 * TEN,
-            in_flight_messages: 100,
-            in_flight_bytes: 2 * TEN,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::leading(
+        with_limits!(message_bytes: 2 * TEN, in_flight_messages: 100, in_flight_bytes: 2 * TEN),
+    );
     for count in 1..=3 {
         solo.machine.propose(solo.now, ten()).unwrap();
         solo.settle();
@@ -404,13 +374,7 @@ fn a_full_window_of_bytes_delays_the_next_append() {
 /// A heartbeat does not count among the messages in flight.
 #[test]
 fn heartbeats_do_not_fill_the_window() {
-    let mut solo = Solo::leading(|builder| {
-        builder.limits(LogLimits {
-            in_flight_messages: 1,
-            in_flight_bytes: 1 << 20,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::leading(with_limits!(in_flight_messages: 1, in_flight_bytes: 1 << 20));
     solo.wait(ms(50));
     solo.wait(ms(50));
     assert!(!appends(&solo.take(), 3).is_empty());
@@ -463,11 +427,7 @@ fn a_late_refusal_of_matching_entries_starts_no_probe() {
     solo.settle();
     solo.say(2, 1, appended(3, 0));
     solo.take();
-    let conflict = |asked| Body::Conflict {
-        asked: LogIndex(asked),
-        hint: at(1, 1),
-        round: synod_raft::Round(0),
-    };
+    let conflict = |asked| conflict(asked, at(1, 1));
     solo.say(2, 1, conflict(3));
     assert_eq!(solo.status().peers[0].state, "replicate");
     solo.say(2, 1, conflict(4));
@@ -522,12 +482,7 @@ fn the_longest_heartbeat_interval_is_half_the_shortest_time_out() {
 /// An answered read frees its part of the limit.
 #[test]
 fn an_answered_read_frees_its_part_of_the_limit() {
-    let mut solo = following(|builder| {
-        builder.limits(LogLimits {
-            pending_reads: 1,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = following(with_limits!(pending_reads: 1));
     for _ in 0..3 {
         solo.machine.read(solo.now, ReadLevel::Stale).unwrap();
         solo.machine.read(solo.now, ReadLevel::Stale).unwrap_err();
@@ -538,12 +493,7 @@ fn an_answered_read_frees_its_part_of_the_limit() {
 /// A refused read frees its part of the limit.
 #[test]
 fn a_refused_read_frees_its_part_of_the_limit() {
-    let mut solo = following(|builder| {
-        builder.limits(LogLimits {
-            pending_reads: 1,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = following(with_limits!(pending_reads: 1));
     let level = ReadLevel::Linearizable;
     solo.machine.read(solo.now, level).unwrap();
     let busy = solo.machine.read(solo.now, level).unwrap_err();

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use synod_core::machine::{Rng, Ticket};
-use synod_core::replicated_log::{LogEvent, LogLimits};
+use synod_core::replicated_log::LogEvent;
 use synod_core::{LogIndex, NodeId, ReadLevel, ReplicatedLog, Role};
-use synod_testkit::cases;
+use synod_testkit::{cases, with_limits};
 
 use super::cluster::{Cluster, ms, n};
 
@@ -34,19 +34,10 @@ impl RandomSchedule {
     fn new(seed: u64) -> Self {
         let mut rng = Rng::new(seed);
         let size = [1, 2, 3, 3, 3, 4, 5][rng.below(7) as usize];
-        let cluster = Cluster::with(size, |builder| {
-            builder.limits(LogLimits {
-                retained_entries: 3,
-                snapshot_chunk_bytes: 3,
-                log_bytes: 400,
-                message_bytes: 200,
-                in_flight_messages: 4,
-                in_flight_bytes: 1000,
-                unapplied_bytes: 300,
-                uncommitted_bytes: 1 << 21,
-                ..LogLimits::default()
-            })
-        });
+        let cluster = Cluster::with(
+            size,
+            with_limits!(retained_entries: 3, snapshot_chunk_bytes: 3, log_bytes: 400, message_bytes: 200, in_flight_messages: 4, in_flight_bytes: 1000, unapplied_bytes: 300, uncommitted_bytes: 1 << 21),
+        );
         Self {
             cluster,
             rng,

@@ -1,25 +1,18 @@
 //! Exchanges between a leader and its peers end, bring every peer up to date, and accumulate nothing.
 
 use synod_core::machine::{Link, LinkId};
-use synod_core::replicated_log::{LogLimits, LogLoad, SnapshotMeta};
+use synod_core::replicated_log::{LogLoad, SnapshotMeta};
 use synod_core::{LogIndex, Machine, ReadLevel, ReplicatedLog};
-use synod_raft::{Body, Round};
+use synod_testkit::with_limits;
 
 use crate::cluster::{ms, n};
-use crate::replication::conflict;
-use crate::solo::{Peers, Solo, append, appended, appends, at, vote};
+use crate::solo::{Peers, Solo, append, appended, appends, at, conflict, got, vote};
 
 const STATE: &[u8] = b"sixteen bytes...";
 
 /// A leader whose log begins at i5. Node 3 has one entry, and its link is new.
 fn ahead_of_three() -> (Solo, SnapshotMeta) {
-    let mut solo = Solo::leading(|builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            snapshot_chunk_bytes: 4,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::leading(with_limits!(retained_entries: 0, snapshot_chunk_bytes: 4));
     solo.machine.link(solo.now, n(3), Link::Up(LinkId(1)));
     solo.pump();
     assert_eq!(
@@ -70,11 +63,7 @@ fn reads_do_not_delay_the_snapshot() {
 #[test]
 fn a_late_answer_to_a_chunk_does_not_restart_the_snapshot() {
     let (mut solo, meta) = ahead_of_three();
-    let got = |offset| Body::SnapshotGot {
-        id: meta.id,
-        offset,
-        round: Round(0),
-    };
+    let got = |offset| got(meta.id, offset);
     let wanted = |solo: &Solo| match solo.loads[..] {
         [(_, LogLoad::Snapshot { offset, .. })] => Some(offset),
         _ => None,

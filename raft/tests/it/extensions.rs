@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_core::machine::{StorageId, Ticket};
-use synod_core::replicated_log::{SnapshotId, SnapshotMeta, Stamp};
+use synod_core::replicated_log::{SnapshotId, SnapshotMeta};
 use synod_core::{Encode, Instant, LogIndex, ReplicatedLog};
 use synod_raft::{Body, Extension, Message, Profile, Round, Term};
+use synod_testkit::records::snapshot_meta;
 
 use crate::cluster::n;
 use crate::solo::{Peers, Solo, acks, append, at};
@@ -17,12 +18,7 @@ const ID: SnapshotId = SnapshotId {
 };
 
 fn chunk(change: fn(&mut SnapshotMeta)) -> Extension {
-    let mut meta = SnapshotMeta {
-        id: ID,
-        stamp: Stamp::of(1),
-        config: Bytes::new(),
-        size: 9,
-    };
+    let mut meta = snapshot_meta(ID, Bytes::new(), 9);
     change(&mut meta);
     Extension::Chunk {
         meta,

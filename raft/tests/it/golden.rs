@@ -1,13 +1,11 @@
 //! The bytes of format version 1. If a test here fails, the format has changed.
 
 use bytes::Bytes;
-use synod_core::machine::{Output, StorageId, Ticket};
-use synod_core::replicated_log::{Entries, Entry, LogRecord, SnapshotId, SnapshotMeta, Stamp};
+use synod_core::machine::{StorageId, Ticket};
+use synod_core::replicated_log::{Entries, Entry, MemoryLog, SnapshotId, SnapshotMeta, Stamp};
 use synod_core::replication::IdentitySource;
-use synod_core::{Decode, Encode, LogIndex, Machine, ReplicatedLog as _};
-use synod_raft::{
-    Append, Body, Config, ForwardOutcome, ForwardRefusal, Message, Raft, Round, SnapshotChunk, Term,
-};
+use synod_core::{Decode, Encode, LogIndex, ReplicatedLog as _};
+use synod_raft::{Append, Body, Config, ForwardRefusal, Message, Raft, Round, SnapshotChunk, Term};
 use synod_testkit::formats::{self, hex, u};
 
 use crate::cluster::n;
@@ -45,7 +43,7 @@ fn bodies() -> Vec<(Body, String)> {
     let entries = [Entry::blank(), Entry::command("x".into())];
     let head = format!("09{}{}02000000", u(5), u(6));
     let answer = format!("0b{}{}", u(5), u(6));
-    vec![
+    let mut bodies = vec![
         (vote(true, at(4, 3)), format!("0101{}{}", u(3), u(4))),
         (vote(false, at(4, 3)), format!("0100{}{}", u(3), u(4))),
         (voted(true, 3, false), format!("0201{}00", u(3))),
@@ -108,26 +106,6 @@ fn bodies() -> Vec<(Body, String)> {
             },
             format!("08{}{}02000000010000007800000000", u(5), u(6)),
         ),
-        (
-            proposed(ForwardOutcome::Accepted(LogIndex(4))),
-            format!("{head}01{}", u(4)),
-        ),
-        (
-            proposed(ForwardOutcome::Refused(ForwardRefusal::NotLeader)),
-            format!("{head}0201"),
-        ),
-        (
-            proposed(ForwardOutcome::Refused(ForwardRefusal::Busy { limit: 9 })),
-            format!("{head}020209000000"),
-        ),
-        (
-            proposed(ForwardOutcome::Refused(ForwardRefusal::TooLarge {
-                len: 10,
-                limit: 9,
-            })),
-            format!("{head}02030a00000009000000"),
-        ),
-        (proposed(ForwardOutcome::Unknown), format!("{head}03")),
         (Body::Read { life, ticket }, format!("0a{}{}", u(5), u(6))),
         (read_at(Ok(LogIndex(4))), format!("{answer}01{}00", u(4))),
         (
@@ -141,7 +119,9 @@ fn bodies() -> Vec<(Body, String)> {
             format!("0c{}", u(7)),
         ),
         introduction(),
-    ]
+    ];
+    bodies.extend(formats::outcomes(&head, proposed));
+    bodies
 }
 
 #[test]
@@ -170,16 +150,8 @@ fn state() -> Bytes {
         .seed(42)
         .identities(IdentitySource::Seed);
     let config = config.build().unwrap();
-    let empty = synod_core::replicated_log::MemoryLog::new().restored(0);
-    let mut raft = Raft::new(config, empty, synod_core::Instant::START).unwrap();
-    while let Some(output) = raft.poll() {
-        if let Output::Persist(_, records) = output
-            && let Some(LogRecord::State(state)) = records.into_iter().next()
-        {
-            return state;
-        }
-    }
-    panic!("a fresh node writes its state");
+    let empty = MemoryLog::new().restored(0);
+    formats::first_state(Raft::new(config, empty, synod_core::Instant::START).unwrap())
 }
 
 #[test]
@@ -210,12 +182,7 @@ const IDENTITY: &str = "0100000000000000010000007a1074ae06d0672f0000000000";
 
 #[test]
 fn a_state_of_version_1_is_read() {
-    let old: Vec<u8> = (0..STATE.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(&STATE[at..at + 2], 16).unwrap())
-        .collect();
-    let mut restored = synod_core::replicated_log::MemoryLog::new().restored(0);
-    restored.state = Some([&[1][..], &old].concat().into());
+    let restored = formats::only_state(formats::unhex(&format!("01{STATE}")));
     let config = Config::builder(n(1)).build().unwrap();
     let raft = Raft::new(config, restored, synod_core::Instant::START).unwrap();
     assert_eq!(raft.status().voters, [n(1), n(2), n(3)]);
@@ -225,8 +192,7 @@ fn a_state_of_version_1_is_read() {
 fn the_state_of_another_protocol_is_refused_by_name() {
     let mut bytes = state().to_vec();
     bytes[1] = 3;
-    let mut restored = synod_core::replicated_log::MemoryLog::new().restored(0);
-    restored.state = Some(bytes.into());
+    let restored = formats::only_state(bytes);
     let config = Config::builder(n(1)).voters([n(1)]).build().unwrap();
     let error = Raft::new(config, restored, synod_core::Instant::START).unwrap_err();
     assert_eq!(
@@ -239,8 +205,7 @@ fn the_state_of_another_protocol_is_refused_by_name() {
 fn another_version_of_the_state_is_refused_by_name() {
     let mut bytes = state().to_vec();
     bytes[0] = 3;
-    let mut restored = synod_core::replicated_log::MemoryLog::new().restored(0);
-    restored.state = Some(bytes.into());
+    let restored = formats::only_state(bytes);
     let config = Config::builder(n(1)).voters([n(1)]).build().unwrap();
     let error = Raft::new(config, restored, synod_core::Instant::START).unwrap_err();
     assert_eq!(

@@ -2,31 +2,28 @@
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use synod_core::machine::{StorageId, Ticket};
+use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entries, LogLimits, Stamp};
 use synod_core::{LogIndex, ReadLevel, ReplicatedLog};
 use synod_raft::{Body, ConfigBuilder, ForwardOutcome, Term};
+use synod_testkit::records::{snapshot_id, snapshot_meta};
 
 use crate::cluster::{ms, n};
 use crate::codec::any_body;
-use crate::solo::{Peers, Solo, append, appended, at, proposed, voted};
+use crate::solo::{Peers, Solo, append, appended, at, conflict, proposed, voted};
 
 #[test]
 fn impossible_messages_change_no_state() {
     let huge = u64::MAX;
-    let meta = synod_core::replicated_log::SnapshotMeta {
-        id: synod_core::replicated_log::SnapshotId {
-            origin: StorageId(2),
-            index: LogIndex(huge),
-        },
-        stamp: Stamp::of(1),
-        config: Solo::leading(|b| b)
+    let meta = snapshot_meta(
+        snapshot_id(2, huge),
+        Solo::leading(|b| b)
             .machine
             .describe(LogIndex(1))
             .unwrap()
             .config,
-        size: 0,
-    };
+        0,
+    );
     let chunk = synod_raft::SnapshotChunk {
         meta,
         offset: 0,
@@ -52,11 +49,7 @@ fn impossible_messages_change_no_state() {
         },
         voted(true, huge, true),
         appended(huge, huge),
-        Body::Conflict {
-            asked: LogIndex(huge),
-            hint: at(huge, huge),
-            round: synod_raft::Round(0),
-        },
+        conflict(huge, at(huge, huge)),
         Body::Snapshot(Box::new(chunk)),
         far(1),
         far(huge),

@@ -1,12 +1,13 @@
 //! Messages that are late, for another receiver or for an earlier attempt change nothing, and the sender learns why.
 
 use synod_core::machine::{Link, LinkId, Ticket};
-use synod_core::replicated_log::{LogEvent, LogLimits};
+use synod_core::replicated_log::LogEvent;
 use synod_core::{LogIndex, Machine, ReadLevel, ReplicatedLog, Role};
-use synod_raft::{Body, ForwardOutcome, ForwardRefusal, Position, Round, Term};
+use synod_raft::{Body, ForwardOutcome, ForwardRefusal, Position, Term};
+use synod_testkit::with_limits;
 
 use crate::cluster::{ms, n};
-use crate::solo::{Peers, Solo, append, appended, at, proposed, vote, voted};
+use crate::solo::{Peers, Solo, append, appended, at, conflict, got, proposed, vote, voted};
 
 #[test]
 fn answers_of_an_earlier_term_are_ignored() {
@@ -15,11 +16,7 @@ fn answers_of_an_earlier_term_are_ignored() {
     solo.settle();
     solo.win(&[3]);
     solo.take();
-    let conflict = Body::Conflict {
-        asked: LogIndex(5),
-        hint: at(2, 1),
-        round: Round(0),
-    };
+    let conflict = conflict(5, at(2, 1));
     let before = solo.status();
     for old in [appended(5, 0), conflict, voted(false, 2, true)] {
         let dropped = solo.status().dropped_messages;
@@ -210,12 +207,7 @@ fn a_configuration_counts_as_uncommitted() {
 
 #[test]
 fn a_leader_limits_forwarded_reads() {
-    let mut solo = Solo::leading(|builder| {
-        builder.limits(LogLimits {
-            pending_reads: 2,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::leading(with_limits!(pending_reads: 2));
     for ticket in 1..=3 {
         let ticket = Ticket(ticket);
         solo.say(2, 1, Body::Read { life: 5, ticket });
@@ -300,28 +292,12 @@ fn a_snapshot_chunk_is_sent_at_its_own_offset() {
     solo.machine.link(solo.now, n(3), Link::Up(LinkId(1)));
     solo.pump();
     let hint: Position = at(0, 0);
-    solo.say(
-        3,
-        1,
-        Body::Conflict {
-            asked: LogIndex(5),
-            hint,
-            round: Round(0),
-        },
-    );
+    solo.say(3, 1, conflict(5, hint));
     assert_eq!(solo.loads.len(), 1);
     let id = solo.machine.describe(LogIndex(5)).unwrap().id;
     solo.take();
     // An old answer arrives while the first chunk is loaded.
-    solo.say(
-        3,
-        1,
-        Body::SnapshotGot {
-            id,
-            offset: 8,
-            round: Round(0),
-        },
-    );
+    solo.say(3, 1, got(id, 8));
     for _ in 0..5 {
         solo.load();
         solo.wait(ms(50));
@@ -343,15 +319,7 @@ fn an_answer_about_a_replaced_snapshot_counts() {
     let old = solo.machine.describe(LogIndex(5)).unwrap().id;
     solo.machine.link(solo.now, n(3), Link::Up(LinkId(1)));
     solo.pump();
-    solo.say(
-        3,
-        1,
-        Body::Conflict {
-            asked: LogIndex(5),
-            hint: at(0, 0),
-            round: Round(0),
-        },
-    );
+    solo.say(3, 1, conflict(5, at(0, 0)));
     solo.load();
     solo.propose("y");
     solo.settle();
@@ -359,15 +327,7 @@ fn an_answer_about_a_replaced_snapshot_counts() {
     solo.settle();
     crate::bounds::compact(&mut solo, 6);
     assert_eq!(solo.loads, []);
-    solo.say(
-        3,
-        1,
-        Body::SnapshotGot {
-            id: old,
-            offset: 8,
-            round: Round(0),
-        },
-    );
+    solo.say(3, 1, got(old, 8));
     let what = solo.loads.first().map(|(_, what)| what.clone());
     assert!(
         matches!(what, Some(synod_core::replicated_log::LogLoad::Snapshot { id, offset: 8, .. }) if id == old),
@@ -381,15 +341,7 @@ fn an_unanswered_snapshot_chunk_is_sent_again() {
     let mut solo = crate::outputs::leader_after_snapshot();
     solo.machine.link(solo.now, n(3), Link::Up(LinkId(1)));
     solo.pump();
-    solo.say(
-        3,
-        1,
-        Body::Conflict {
-            asked: LogIndex(5),
-            hint: at(0, 0),
-            round: Round(0),
-        },
-    );
+    solo.say(3, 1, conflict(5, at(0, 0)));
     let start = solo.now;
     solo.load();
     let mut again = Vec::new();

@@ -15,8 +15,7 @@ fn leased(builder: ConfigBuilder) -> ConfigBuilder {
 
 /// Whether a node answers a read without a message from a peer.
 fn serves(solo: &mut Solo) -> bool {
-    let asked = solo.machine.read(solo.now, ReadLevel::Lease).unwrap();
-    solo.pump();
+    let asked = solo.read(ReadLevel::Lease);
     matches!(solo.events.last(), Some(LogEvent::Read { ticket, .. }) if *ticket == asked)
 }
 

@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_core::machine::{StorageId, Ticket};
-use synod_core::replicated_log::{LogEvent, LogLimits, LogRecord, MemoryLog, Restored, Stamp};
+use synod_core::machine::Ticket;
+use synod_core::replicated_log::{LogEvent, LogRecord, MemoryLog, Restored, Stamp};
 use synod_core::{LogIndex, Machine, NodeId, ReadLevel, Refusal, ReplicatedLog, Role};
 use synod_raft::{
     Body, Config, ConfigBuilder, ConfigError, ForwardOutcome, ForwardRefusal, Raft, RestoreError,
 };
+use synod_testkit::records::snapshot_id;
+use synod_testkit::with_limits;
 
 use crate::cluster::{Cluster, ms, n};
 use crate::solo::{Peers, Solo, append, appended, at, proposed};
@@ -43,13 +45,7 @@ fn outcomes(solo: &Solo, ticket: Ticket) -> Vec<String> {
 
 #[test]
 fn a_leader_without_a_quorum_limits_proposals_and_steps_down() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            uncommitted_bytes: 1000,
-            command_bytes: 100,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(uncommitted_bytes: 1000, command_bytes: 100));
     let leader = cluster.elect();
     cluster.run(ms(10));
     cluster.isolate(leader);
@@ -187,13 +183,7 @@ fn a_forwarded_command_is_appended_once() {
 
 #[test]
 fn refusals_name_the_rule_and_return_the_command() {
-    let mut solo = Solo::leading(|builder| {
-        builder.limits(LogLimits {
-            command_bytes: 3,
-            pending_reads: 1,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::leading(with_limits!(command_bytes: 3, pending_reads: 1));
     let rejected = solo.machine.propose(solo.now, "1234".into()).unwrap_err();
     assert_eq!(rejected.refusal, Refusal::TooLarge { len: 4, limit: 3 });
     assert_eq!(
@@ -237,39 +227,19 @@ fn every_invalid_setting_is_named_with_both_values() {
             "election_timeout_max (300ms) must be greater than election_timeout_min (300ms)",
         ),
         (
-            |b| {
-                b.limits(LogLimits {
-                    pending_reads: 0,
-                    ..LogLimits::default()
-                })
-            },
+            with_limits!(pending_reads: 0),
             "pending_reads (0) must be at least 1",
         ),
         (
-            |b| {
-                b.limits(LogLimits {
-                    writes_in_flight: 0,
-                    ..LogLimits::default()
-                })
-            },
+            with_limits!(writes_in_flight: 0),
             "writes_in_flight (0) must be at least 1",
         ),
         (
-            |b| {
-                b.limits(LogLimits {
-                    message_bytes: 9 << 20,
-                    ..LogLimits::default()
-                })
-            },
+            with_limits!(message_bytes: 9 << 20),
             "message_bytes (9437184) must not be greater than in_flight_bytes (8388608)",
         ),
         (
-            |b| {
-                b.limits(LogLimits {
-                    command_bytes: 65 << 20,
-                    ..LogLimits::default()
-                })
-            },
+            with_limits!(command_bytes: 65 << 20),
             "command_bytes (68157440) must not be greater than uncommitted_bytes (67108864)",
         ),
         (
@@ -346,10 +316,7 @@ fn a_start_on_the_disk_of_another_node_is_refused() {
     );
     let mut bad = good;
     bad.snapshot = Some(synod_core::replicated_log::SnapshotMeta {
-        id: synod_core::replicated_log::SnapshotId {
-            origin: StorageId(1),
-            index: LogIndex(2),
-        },
+        id: snapshot_id(1, 2),
         stamp: Stamp::of(8),
         config: Bytes::new(),
         size: 0,

@@ -1,9 +1,10 @@
 //! Changes of the membership (dissertation §4).
 
-use synod_core::replicated_log::{Entries, Entry, EntryKind, LogEvent, LogLimits};
+use synod_core::replicated_log::{Entries, Entry, EntryKind, LogEvent};
 use synod_core::replication::IdentitySource;
 use synod_core::{Change, Encode, LogIndex, Machine, NodeId, Refusal, ReplicatedLog, Role};
 use synod_raft::{Append, Body, Config, RaftEvent, Round, Term};
+use synod_testkit::with_limits;
 
 use crate::cluster::{Cluster, add, ms, n};
 use crate::solo::{Peers, Solo, append, appended, at};
@@ -140,12 +141,7 @@ fn a_configuration_is_in_force_when_appended_and_until_truncated() {
 
 #[test]
 fn a_restart_finds_the_configuration_in_the_log_and_in_the_snapshot() {
-    let mut solo = Solo::with(1, 1, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::with(1, 1, with_limits!(retained_entries: 0));
     solo.wake();
     solo.settle();
     solo.machine

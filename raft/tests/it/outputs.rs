@@ -7,23 +7,16 @@ use synod_core::machine::{Link, LinkId, Output, Ticket};
 use synod_core::replicated_log::{Entries, Entry, LogEvent, LogLimits, LogLoad, LogRecord, Stamp};
 use synod_core::{Change, LogIndex, Machine, ReadLevel, ReplicatedLog};
 use synod_raft::{Append, Body, Config, ForwardOutcome, Raft, Round, Term};
+use synod_testkit::with_limits;
 
 use crate::cluster::{ms, n};
-use crate::solo::{Peers, Solo, acks, append, appended, appends, at, proposed, vote};
+use crate::solo::{Peers, Solo, acks, append, appended, appends, at, conflict, proposed, vote};
 
 /// The weight of a command of ten bytes.
 const TEN: usize = 10 + Entry::OVERHEAD;
 
 fn ten() -> Bytes {
     Bytes::from_static(b"0123456789")
-}
-
-fn conflict(asked: u64, hint: synod_raft::Position) -> Body {
-    Body::Conflict {
-        asked: LogIndex(asked),
-        hint,
-        round: Round(0),
-    }
 }
 
 /// The tickets of the reads that were answered.
@@ -37,12 +30,7 @@ fn answered(solo: &Solo) -> Vec<Ticket> {
 
 #[test]
 fn appends_stay_within_their_limit() {
-    let mut solo = Solo::leading(|builder| {
-        builder.limits(LogLimits {
-            message_bytes: 2 * TEN,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::leading(with_limits!(message_bytes: 2 * TEN));
     for _ in 0..5 {
         solo.machine.propose(solo.now, ten()).unwrap();
     }
@@ -53,12 +41,7 @@ fn appends_stay_within_their_limit() {
 /// A peer that lacks many small appends gets them in large ones, each as long as the limit allows.
 #[test]
 fn small_appends_are_combined_for_a_late_peer() {
-    let mut solo = Solo::leading(|builder| {
-        builder.limits(LogLimits {
-            message_bytes: 3 * TEN,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::leading(with_limits!(message_bytes: 3 * TEN));
     for _ in 0..8 {
         solo.machine.propose(solo.now, ten()).unwrap();
         solo.settle();
@@ -74,12 +57,7 @@ fn small_appends_are_combined_for_a_late_peer() {
 #[test]
 fn the_rest_of_a_split_append_is_sent_next() {
     let limit = 2 * TEN + Entry::OVERHEAD;
-    let mut solo = Solo::leading(|builder| {
-        builder.limits(LogLimits {
-            message_bytes: limit,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::leading(with_limits!(message_bytes: limit));
     for run in [&[10, 10, 10][..], &[0]] {
         for &length in run {
             let command = ten().slice(..length);
@@ -182,16 +160,8 @@ fn reads_of_one_round_are_answered_together() {
 #[test]
 fn reads_of_two_rounds_are_answered_one_after_the_other() {
     let mut solo = Solo::leading(|builder| builder);
-    let first = solo
-        .machine
-        .read(solo.now, ReadLevel::Linearizable)
-        .unwrap();
-    solo.pump();
-    let second = solo
-        .machine
-        .read(solo.now, ReadLevel::Linearizable)
-        .unwrap();
-    solo.pump();
+    let first = solo.read(ReadLevel::Linearizable);
+    let second = solo.read(ReadLevel::Linearizable);
     solo.say(2, 1, appended(1, 1));
     assert_eq!(answered(&solo), [first]);
     solo.say(2, 1, appended(1, 2));
@@ -201,14 +171,11 @@ fn reads_of_two_rounds_are_answered_one_after_the_other() {
 /// Entries that have left memory are loaded in parts, each requested as soon as the one before it has arrived.
 #[test]
 fn entries_are_loaded_without_pauses() {
-    let mut solo = Solo::with(1, 1, |builder| {
-        builder.limits(LogLimits {
-            log_bytes: 1,
-            unapplied_bytes: 1,
-            message_bytes: 1,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::with(
+        1,
+        1,
+        with_limits!(log_bytes: 1, unapplied_bytes: 1, message_bytes: 1),
+    );
     solo.wake();
     solo.settle();
     for _ in 0..5 {
@@ -235,12 +202,7 @@ fn entries_are_loaded_without_pauses() {
 #[test]
 fn entries_stay_in_memory_up_to_the_exact_limit() {
     for (limit, kept) in [(3 * TEN, 3), (3 * TEN - 1, 2)] {
-        let mut solo = Solo::leading(|builder| {
-            builder.limits(LogLimits {
-                log_bytes: limit,
-                ..LogLimits::default()
-            })
-        });
+        let mut solo = Solo::leading(with_limits!(log_bytes: limit));
         for count in 0..3 {
             solo.machine.propose(solo.now, ten()).unwrap();
             solo.settle();
@@ -408,13 +370,7 @@ fn messages_that_contradict_their_term_are_dropped() {
 
 /// Creates the leader of three nodes, whose log begins after a snapshot at i5.
 pub(crate) fn leader_after_snapshot() -> Solo {
-    let mut solo = Solo::leading(|builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            snapshot_chunk_bytes: 4,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::leading(with_limits!(retained_entries: 0, snapshot_chunk_bytes: 4));
     for k in 0..4 {
         solo.propose(&format!("c{k}"));
         solo.settle();

@@ -9,15 +9,6 @@ use synod_raft::{Body, ForwardRefusal};
 use crate::cluster::{Cluster, ms, n};
 use crate::solo::{Peers, Solo, append, appended, at};
 
-fn read(solo: &mut Solo) -> Ticket {
-    let ticket = solo
-        .machine
-        .read(solo.now, ReadLevel::Linearizable)
-        .unwrap();
-    solo.pump();
-    ticket
-}
-
 /// Returns the outcome of a read.
 fn answer(solo: &Solo, ticket: Ticket) -> Option<Result<u64, Refusal>> {
     use synod_core::replicated_log::LogEvent;
@@ -44,7 +35,7 @@ fn round(solo: &mut Solo) -> u64 {
 fn a_new_leader_answers_no_read_before_its_term_has_committed() {
     let mut solo = Solo::new(1, 3);
     solo.win(&[2]);
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Linearizable);
     let asked = round(&mut solo);
     solo.say(2, 1, appended(0, asked));
     assert_eq!(
@@ -59,7 +50,7 @@ fn a_new_leader_answers_no_read_before_its_term_has_committed() {
 #[test]
 fn reads_are_refused_when_the_leader_steps_down() {
     let mut solo = Solo::leading(|builder| builder);
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Linearizable);
     solo.say(3, 9, append(at(1, 1), 9, 0, 0));
     assert_eq!(answer(&solo, ticket), Some(Err(Refusal::NotLeader)));
 }
@@ -69,11 +60,11 @@ fn a_delayed_or_repeated_answer_confirms_no_later_read() {
     // The schedule of etcd-io/etcd #20418. A read is answered while a second answer to its round is still in flight.
     // The leader is then partitioned, and another one commits. A new read arrives, and then the old answer.
     let mut solo = Solo::leading(|builder| builder);
-    let first = read(&mut solo);
+    let first = solo.read(ReadLevel::Linearizable);
     let asked = round(&mut solo);
     solo.say(2, 1, appended(1, asked));
     assert_eq!(answer(&solo, first), Some(Ok(1)));
-    let second = read(&mut solo);
+    let second = solo.read(ReadLevel::Linearizable);
     let later = round(&mut solo);
     assert!(later > asked);
     for _ in 0..3 {
@@ -103,7 +94,7 @@ fn an_answer_to_a_round_that_has_not_begun_confirms_nothing() {
 #[test]
 fn learners_and_non_members_confirm_nothing() {
     let mut solo = Solo::leading(|builder| builder.learners([NodeId(7)]));
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Linearizable);
     let asked = round(&mut solo);
     for peer in [7, 8] {
         solo.say(peer, 1, appended(1, asked));
@@ -157,7 +148,7 @@ fn an_election_without_a_time_out_makes_no_read_stale() {
     // The second schedule: another leader is elected while the old one still gets answers, as after a transfer of the
     // leadership. The old leader needs a confirmation, and no voter gives it any more.
     let mut solo = Solo::leading(|builder| builder);
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Linearizable);
     let asked = round(&mut solo);
     let lease = solo.machine.read(solo.now, ReadLevel::Lease).unwrap_err();
     assert!(matches!(lease.refusal, Refusal::Unsupported(_)));
@@ -175,7 +166,7 @@ fn a_single_node_waits_for_its_own_disk() {
     while solo.role() != Role::Leader {
         solo.sync_one();
     }
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Linearizable);
     assert_eq!(
         answer(&solo, ticket),
         None,
@@ -204,7 +195,7 @@ fn after_a_restart_a_read_waits_for_the_new_term() {
     );
     again.wake();
     again.settle();
-    let ticket = read(&mut again);
+    let ticket = again.read(ReadLevel::Linearizable);
     again.settle();
     assert_eq!(
         answer(&again, ticket),
@@ -245,7 +236,7 @@ fn a_forwarded_read_is_answered_at_the_follower() {
     solo.say(2, 1, append(at(0, 0), 1, 1, 0));
     solo.settle();
     solo.take();
-    let one = read(&mut solo);
+    let one = solo.read(ReadLevel::Linearizable);
     let Some((2, Body::Read { life, ticket })) = solo.take().pop() else {
         panic!("the question goes to the leader");
     };
@@ -275,7 +266,7 @@ fn a_forwarded_read_is_answered_at_the_follower() {
     );
     solo.say(2, 1, append(at(1, 1), 1, 0, 1));
     assert_eq!(answer(&solo, one), Some(Ok(1)));
-    let two = read(&mut solo);
+    let two = solo.read(ReadLevel::Linearizable);
     solo.say(3, 2, append(at(1, 1), 2, 0, 1));
     assert_eq!(
         answer(&solo, two),
@@ -357,7 +348,7 @@ fn a_leader_that_is_a_quorum_by_itself_answers_alone() {
         (solo.role(), solo.status().committed),
         (Role::Leader, LogIndex(1))
     );
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Linearizable);
     solo.settle();
     assert_eq!(answer(&solo, ticket), Some(Ok(1)));
     assert!(solo.machine.deadline().is_some());

@@ -1,7 +1,8 @@
 //! Schedules that the simulator has found. Each fails without its fix.
 
-use synod_core::replicated_log::{LogEvent, LogLimits, MemoryLog};
+use synod_core::replicated_log::{LogEvent, MemoryLog};
 use synod_core::{LogIndex, Machine, ReadLevel, Role};
+use synod_testkit::with_limits;
 
 use crate::cluster::{Cluster, ms, n};
 
@@ -30,12 +31,7 @@ fn a_proposal_beyond_the_end_of_the_new_log_is_displaced() {
 /// snapshot.
 #[test]
 fn a_restart_with_no_entries_after_the_snapshot_restores_it() {
-    let mut cluster = Cluster::with(1, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(1, with_limits!(retained_entries: 0));
     cluster.run(ms(1));
     cluster.propose(n(1), "a").unwrap();
     cluster.settle();
@@ -52,14 +48,10 @@ fn a_restart_with_no_entries_after_the_snapshot_restores_it() {
 /// time, it may send nothing more. Heartbeats find out that the follower has the entries.
 #[test]
 fn a_lost_acknowledgement_of_compacted_entries_is_recovered() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            in_flight_messages: 1,
-            in_flight_bytes: 1 << 20,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(
+        3,
+        with_limits!(retained_entries: 0, in_flight_messages: 1, in_flight_bytes: 1 << 20),
+    );
     let leader = cluster.elect();
     let late = n(leader.0 % 3 + 1);
     cluster.run(ms(100));
@@ -80,13 +72,7 @@ fn a_lost_acknowledgement_of_compacted_entries_is_recovered() {
 /// Entries are read back for a follower, and the leader compacts them before the load has ended.
 #[test]
 fn entries_may_be_compacted_while_they_are_loaded() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            log_bytes: 1,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(retained_entries: 0, log_bytes: 1));
     let leader = cluster.elect();
     let late = n(leader.0 % 3 + 1);
     cluster.isolate(late);
@@ -132,12 +118,17 @@ fn entries_may_be_compacted_while_they_are_loaded() {
 /// The follower gets the snapshot, not entries after one that the leader cannot name.
 #[test]
 fn a_partly_compacted_run_is_not_sent_from_its_start() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            ..LogLimits::default()
-        })
-    });
+    catch_up_after_a_snapshot_within_a_run(LogIndex(4));
+}
+
+/// The run begins at the start of the log: the first entry that the follower needs is the last one that is compacted.
+#[test]
+fn a_run_that_begins_at_the_base_is_not_sent_from_its_start() {
+    catch_up_after_a_snapshot_within_a_run(LogIndex(2));
+}
+
+fn catch_up_after_a_snapshot_within_a_run(through: LogIndex) {
+    let mut cluster = Cluster::with(3, with_limits!(retained_entries: 0));
     let leader = cluster.elect();
     let late = n(leader.0 % 3 + 1);
     cluster.run(ms(100));
@@ -147,46 +138,13 @@ fn a_partly_compacted_run_is_not_sent_from_its_start() {
         cluster.propose(leader, &format!("c{k}")).unwrap();
     }
     cluster.settle();
-    cluster.snapshot(leader, LogIndex(4), b"the state at four");
+    cluster.snapshot(leader, through, b"the state");
     cluster.crash(late);
     cluster.heal();
     cluster.restart(late);
     cluster.run(ms(1000));
     let status = cluster.status(late);
-    assert_eq!(
-        (status.snapshot, status.committed),
-        (LogIndex(4), LogIndex(5))
-    );
-}
-
-/// The run begins at the start of the log: the first entry that the follower needs is the last one that is compacted.
-#[test]
-fn a_run_that_begins_at_the_base_is_not_sent_from_its_start() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            ..LogLimits::default()
-        })
-    });
-    let leader = cluster.elect();
-    let late = n(leader.0 % 3 + 1);
-    cluster.run(ms(100));
-    cluster.isolate(late);
-    // One run: i2 to i5. The first entry is compacted.
-    for k in 0..4 {
-        cluster.propose(leader, &format!("c{k}")).unwrap();
-    }
-    cluster.settle();
-    cluster.snapshot(leader, LogIndex(2), b"the state at two");
-    cluster.crash(late);
-    cluster.heal();
-    cluster.restart(late);
-    cluster.run(ms(1000));
-    let status = cluster.status(late);
-    assert_eq!(
-        (status.snapshot, status.committed),
-        (LogIndex(2), LogIndex(5))
-    );
+    assert_eq!((status.snapshot, status.committed), (through, LogIndex(5)));
 }
 
 /// A node that crashes before the first write of its storage is durable has told no peer the id of the storage. It

@@ -2,20 +2,12 @@
 
 use proptest::prelude::*;
 use synod_core::machine::{Link, LinkId};
-use synod_core::replicated_log::{LogLimits, LogLoad};
+use synod_core::replicated_log::LogLoad;
 use synod_core::{LogIndex, Machine, NodeId, Refusal, ReplicatedLog, Role};
-use synod_raft::{Body, Round};
+use synod_testkit::with_limits;
 
 use crate::cluster::{Cluster, ms, n};
-use crate::solo::{Peers, Solo, acks, append, appended, appends, at};
-
-pub(crate) fn conflict(asked: u64, hint: synod_raft::Position) -> Body {
-    Body::Conflict {
-        asked: LogIndex(asked),
-        hint,
-        round: Round(0),
-    }
-}
+use crate::solo::{Peers, Solo, acks, append, appended, appends, at, conflict};
 
 #[test]
 fn a_shorter_or_repeated_append_removes_no_entries() {
@@ -70,12 +62,7 @@ fn a_write_of_replaced_entries_does_not_make_the_new_ones_durable() {
 
 #[test]
 fn writes_may_finish_in_any_order() {
-    let mut solo = Solo::with(1, 3, |builder| {
-        builder.limits(LogLimits {
-            writes_in_flight: 3,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::with(1, 3, with_limits!(writes_in_flight: 3));
     for k in 0..3 {
         solo.say(2, 1, append(at(k, k.min(1)), 1, 1, 0));
     }
@@ -178,13 +165,7 @@ fn a_probe_is_one_message_per_heartbeat() {
 
 #[test]
 fn a_full_window_still_lets_the_commit_through() {
-    let mut solo = Solo::leading(|builder| {
-        builder.limits(LogLimits {
-            in_flight_messages: 1,
-            in_flight_bytes: 1 << 20,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::leading(with_limits!(in_flight_messages: 1, in_flight_bytes: 1 << 20));
     solo.propose("a");
     solo.propose("b");
     solo.settle();
@@ -279,13 +260,11 @@ fn a_long_divergent_tail_is_replaced_in_a_few_messages() {
 
 #[test]
 fn the_opening_entry_ignores_a_full_limit() {
-    let mut solo = Solo::with(1, 3, |builder| {
-        builder.limits(LogLimits {
-            uncommitted_bytes: 100,
-            command_bytes: 50,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::with(
+        1,
+        3,
+        with_limits!(uncommitted_bytes: 100, command_bytes: 50),
+    );
     solo.say(2, 1, append(at(0, 0), 1, 20, 0));
     solo.settle();
     solo.win(&[2]);
@@ -317,12 +296,7 @@ fn a_follower_commits_only_entries_that_it_has_compared() {
 
 #[test]
 fn entries_that_the_storage_has_lost_are_not_skipped() {
-    let mut solo = Solo::leading(|builder| {
-        builder.limits(LogLimits {
-            log_bytes: 1,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::leading(with_limits!(log_bytes: 1));
     for k in 0..5 {
         solo.propose(&format!("c{k}"));
         solo.settle();
@@ -355,12 +329,7 @@ fn entries_that_the_storage_has_lost_are_not_skipped() {
 
 #[test]
 fn a_slow_state_machine_costs_bounded_memory() {
-    let mut solo = Solo::with(1, 1, |builder| {
-        builder.limits(LogLimits {
-            unapplied_bytes: 1,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::with(1, 1, with_limits!(unapplied_bytes: 1));
     solo.wake();
     solo.settle();
     assert_eq!(solo.role(), Role::Leader);

@@ -1,16 +1,14 @@
 //! Snapshots that replace a log, and interrupted transfers (Raft §7).
 
 use bytes::Bytes;
-use synod_core::machine::StorageId;
-use synod_core::replicated_log::{
-    LogEvent, LogLimits, LogLoad, LogRecord, SnapshotId, SnapshotMeta, Stamp,
-};
+use synod_core::replicated_log::{LogEvent, LogLimits, LogLoad, LogRecord, SnapshotMeta, Stamp};
 use synod_core::{Change, LogIndex, Machine, NodeId, ReplicatedLog};
 use synod_raft::{Body, ConfigBuilder, Round, SnapshotChunk};
+use synod_testkit::records::snapshot_id;
+use synod_testkit::with_limits;
 
 use crate::cluster::{Cluster, ms, n};
-use crate::replication::conflict;
-use crate::solo::{Peers, Solo, acks, append, appended, appends, at};
+use crate::solo::{Peers, Solo, acks, append, appended, appends, at, conflict, got};
 
 const STATE: &[u8] = b"the whole state";
 
@@ -19,10 +17,7 @@ pub(crate) fn meta(index: u64, term: u64) -> SnapshotMeta {
     let known = Solo::leading(|builder| builder);
     let config = known.machine.describe(LogIndex(1)).unwrap().config;
     SnapshotMeta {
-        id: SnapshotId {
-            origin: StorageId(2),
-            index: LogIndex(index),
-        },
+        id: snapshot_id(2, index),
         stamp: Stamp::of(term),
         config,
         size: STATE.len() as u64,
@@ -36,14 +31,6 @@ pub(crate) fn chunk(meta: &SnapshotMeta, from: usize, to: usize) -> Body {
         chunk: Bytes::from_static(&STATE[from..to]),
         round: Round(0),
     }))
-}
-
-fn got(meta: &SnapshotMeta, offset: u64) -> Body {
-    Body::SnapshotGot {
-        id: meta.id,
-        offset,
-        round: Round(0),
-    }
 }
 
 fn restores(solo: &Solo) -> usize {
@@ -126,11 +113,11 @@ fn chunks_out_of_order_are_answered_with_the_next_offset() {
     let meta = meta(5, 1);
     solo.say(2, 1, chunk(&meta, 5, 10));
     solo.settle();
-    assert_eq!(solo.take(), [(2, got(&meta, 0))]);
+    assert_eq!(solo.take(), [(2, got(meta.id, 0))]);
     solo.say(2, 1, chunk(&meta, 0, 5));
     solo.say(2, 1, chunk(&meta, 0, 5));
     solo.settle();
-    assert!(solo.take().iter().all(|(_, body)| *body == got(&meta, 5)));
+    assert!(solo.take().iter().all(|(_, body)| *body == got(meta.id, 5)));
     solo.say(2, 1, chunk(&meta, 5, 10));
     solo.say(2, 1, chunk(&meta, 10, 15));
     solo.settle();
@@ -192,7 +179,7 @@ fn a_transfer_continues_after_a_crash() {
     let mut again = Solo::on(1, 3, solo.disk, |builder| builder);
     again.say(2, 1, chunk(&meta, 0, 10));
     again.settle();
-    assert_eq!(again.take(), [(2, got(&meta, 10))]);
+    assert_eq!(again.take(), [(2, got(meta.id, 10))]);
     again.say(2, 1, chunk(&meta, 10, 15));
     again.settle();
     assert_eq!(acks(&again.take()), [5]);
@@ -237,13 +224,7 @@ fn a_crash_during_an_installation_leaves_the_old_log_or_the_snapshot() {
 
 #[test]
 fn an_idle_leader_with_an_empty_log_sends_its_snapshot() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            log_bytes: 1,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(retained_entries: 0, log_bytes: 1));
     let leader = cluster.elect();
     let late = n(leader.0 % 3 + 1);
     cluster.isolate(late);
@@ -265,14 +246,10 @@ fn an_idle_leader_with_an_empty_log_sends_its_snapshot() {
 
 #[test]
 fn a_leader_sends_one_chunk_at_a_time_and_repeats_lost_ones() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            log_bytes: 1,
-            snapshot_chunk_bytes: 4,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(
+        3,
+        with_limits!(retained_entries: 0, log_bytes: 1, snapshot_chunk_bytes: 4),
+    );
     let leader = cluster.elect();
     let late = n(leader.0 % 3 + 1);
     cluster.isolate(late);
@@ -335,12 +312,7 @@ fn a_snapshot_with_an_unreadable_configuration_stops_the_node() {
 
 #[test]
 fn the_log_is_compacted_only_up_to_delivered_entries() {
-    let mut solo = Solo::with(1, 3, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::with(1, 3, with_limits!(retained_entries: 0));
     solo.say(2, 1, append(at(0, 0), 1, 9, 4));
     solo.settle();
     assert_eq!(solo.machine.describe(LogIndex(5)), None, "not committed");

@@ -1,7 +1,7 @@
 //! A single node: the test takes the part of its peers and of its disk.
 
 use synod_core::machine::{StorageId, Ticket};
-use synod_core::replicated_log::{Entries, Entry, MemoryLog};
+use synod_core::replicated_log::{Entries, Entry, MemoryLog, SnapshotId};
 use synod_core::{LogIndex, Role};
 use synod_raft::{Append, Body, ConfigBuilder, ForwardOutcome, Message, Position, Round, Term};
 use synod_testkit::cluster::LogNode;
@@ -104,6 +104,15 @@ impl Peers for Solo {
     }
 }
 
+/// A follower of node 2 in term 1, with one committed entry.
+pub(crate) fn following(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Solo {
+    let mut solo = Solo::with(1, 3, configure);
+    solo.say(2, 1, append(at(0, 0), 1, 1, 1));
+    solo.settle();
+    solo.take();
+    solo
+}
+
 /// A position: index and term.
 pub(crate) fn at(index: u64, term: u64) -> Position {
     Position {
@@ -129,6 +138,19 @@ pub(crate) fn appended(matched: u64, round: u64) -> Body {
         matched: LogIndex(matched),
         round: Round(round),
     }
+}
+
+pub(crate) fn conflict(asked: u64, hint: Position) -> Body {
+    Body::Conflict {
+        asked: LogIndex(asked),
+        hint,
+        round: Round(0),
+    }
+}
+
+pub(crate) fn got(id: SnapshotId, offset: u64) -> Body {
+    let round = Round(0);
+    Body::SnapshotGot { id, offset, round }
 }
 
 /// An append of `count` entries of `term` after `before`.

@@ -1,13 +1,14 @@
 //! A ticket resolves exactly once, and correctly (contract rule 6).
 
 use bytes::Bytes;
-use synod_core::machine::{Link, LinkId, StorageId, Ticket};
-use synod_core::replicated_log::{LogEvent, SnapshotId, SnapshotMeta, Stamp};
+use synod_core::machine::{Link, LinkId, Ticket};
+use synod_core::replicated_log::{LogEvent, SnapshotMeta, Stamp};
 use synod_core::{Change, LogIndex, Machine, ReplicatedLog};
 use synod_raft::{Body, ForwardOutcome, ForwardRefusal, Round, SnapshotChunk};
+use synod_testkit::records::snapshot_id;
 
 use crate::cluster::{ms, n};
-use crate::solo::{Peers, Solo, append, appended, at, proposed};
+use crate::solo::{Peers, Solo, append, appended, at, following, proposed};
 
 /// Returns every outcome that was reported for a ticket.
 fn fates(solo: &Solo, ticket: Ticket) -> Vec<&'static str> {
@@ -33,21 +34,12 @@ fn forwarded(solo: &mut Solo) -> (u64, Ticket) {
     solo.take().iter().find_map(of).expect("forwarded")
 }
 
-/// A follower of node 2 in term 1, with one committed entry.
-fn following() -> Solo {
-    let mut solo = Solo::new(1, 3);
-    solo.say(2, 1, append(at(0, 0), 1, 1, 1));
-    solo.settle();
-    solo.take();
-    solo
-}
-
 /// Two proposals cannot have the same index. If a leader answers so, this node neither hangs nor reports two outcomes
 /// for one entry.
 #[test]
 fn two_proposals_at_one_index_do_not_hang_the_node() {
     for (a, b) in [(2, 2), (2, 3), (3, 2)] {
-        let mut solo = following();
+        let mut solo = following(|builder| builder);
         let mut tickets = Vec::new();
         for index in [a, b] {
             let commands = ["x", "y"].map(|c| Bytes::from_static(c.as_bytes()));
@@ -73,10 +65,7 @@ fn two_proposals_at_one_index_do_not_hang_the_node() {
 pub(crate) fn snapshot(index: u64, term: u64) -> Body {
     let known = Solo::leading(|builder| builder);
     let meta = SnapshotMeta {
-        id: SnapshotId {
-            origin: StorageId(3),
-            index: LogIndex(index),
-        },
+        id: snapshot_id(3, index),
         stamp: Stamp::of(term),
         config: known.machine.describe(LogIndex(1)).unwrap().config,
         size: 5,
@@ -94,7 +83,7 @@ pub(crate) fn snapshot(index: u64, term: u64) -> Body {
 /// further commit.
 #[test]
 fn proposals_after_a_snapshot_of_a_later_term_are_displaced() {
-    let mut solo = following();
+    let mut solo = following(|builder| builder);
     let mut tickets = Vec::new();
     for index in [3, 9] {
         tickets.push(solo.propose("lost").unwrap());
@@ -117,7 +106,7 @@ fn proposals_after_a_snapshot_of_a_later_term_are_displaced() {
 /// The leader was elected again, and this node learned of it earlier than of the answer from the first term.
 #[test]
 fn a_late_answer_of_an_earlier_term_displaces_the_proposal() {
-    let mut solo = following();
+    let mut solo = following(|builder| builder);
     let ticket = solo.propose("lost").unwrap();
     let (life, first) = forwarded(&mut solo);
     solo.say(2, 3, append(at(1, 1), 3, 1, 2));
@@ -188,7 +177,7 @@ fn a_repeated_proposal_of_a_removed_learner_has_an_unknown_outcome() {
 
 /// A follower that has forwarded the commands `a`, `b` and `c` one by one, with their tickets.
 fn three_forwarded() -> (Solo, u64, [Ticket; 3]) {
-    let mut solo = following();
+    let mut solo = following(|builder| builder);
     let mut life = 0;
     let tickets = ["a", "b", "c"].map(|command| {
         let ticket = solo.propose(command).unwrap();
@@ -244,7 +233,7 @@ fn each_proposal_is_committed_at_its_own_index() {
 /// Proposals at adjacent indices and of different terms have separate outcomes.
 #[test]
 fn adjacent_proposals_of_two_terms_have_separate_outcomes() {
-    let mut solo = following();
+    let mut solo = following(|builder| builder);
     let old = solo.propose("old").unwrap();
     let (life, first) = forwarded(&mut solo);
     let outcome = ForwardOutcome::Accepted(LogIndex(2));
@@ -267,7 +256,7 @@ fn adjacent_proposals_of_two_terms_have_separate_outcomes() {
 #[test]
 fn an_answer_after_the_commit_resolves_the_ticket_as_unknown() {
     for index in [1, 2] {
-        let mut solo = following();
+        let mut solo = following(|builder| builder);
         let ticket = solo.propose("x").unwrap();
         let (life, first) = forwarded(&mut solo);
         solo.say(2, 1, append(at(1, 1), 1, 1, 2));

@@ -4,14 +4,15 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use synod_core::machine::{Link, LinkId, Output, StorageId, Ticket};
-use synod_core::replicated_log::{LogEvent, LogLimits, LogLoad, SnapshotMeta};
+use synod_core::replicated_log::{LogEvent, LogLoad};
 use synod_core::{
     Change, Instant, LogIndex, Machine, ReadLevel, Refusal, ReplicatedLog, Role, SessionToken,
 };
 use synod_raft::{Body, Event, RaftEvent};
+use synod_testkit::with_limits;
 
 use crate::cluster::{Cluster, ms, n};
-use crate::solo::{Peers, Solo, append, appended, at};
+use crate::solo::{Peers, Solo, append, appended, at, conflict, got};
 
 /// The default of `request_timeout`.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -88,12 +89,7 @@ fn a_follower_does_not_answer_in_a_term_that_is_not_durable() {
 
 #[test]
 fn a_read_of_an_index_that_is_never_committed_times_out() {
-    let mut solo = Solo::with(1, 3, |builder| {
-        builder.limits(LogLimits {
-            pending_reads: 2,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::with(1, 3, with_limits!(pending_reads: 2));
     solo.say(2, 1, append(at(0, 0), 1, 3, 3));
     solo.settle();
     let far = ReadLevel::Session(SessionToken(LogIndex(1 << 40)));
@@ -291,13 +287,7 @@ fn a_removed_learner_gets_nothing_on_a_new_link() {
 /// If the storage lacks entries that the state machine needs, they are requested again later, not at once.
 #[test]
 fn a_storage_without_the_entries_is_asked_once_per_heartbeat() {
-    let mut solo = Solo::with(1, 1, |builder| {
-        builder.limits(LogLimits {
-            log_bytes: 1,
-            unapplied_bytes: 1,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::with(1, 1, with_limits!(log_bytes: 1, unapplied_bytes: 1));
     solo.wake();
     solo.settle();
     for k in 0..10 {
@@ -379,24 +369,10 @@ fn only_members_can_report_a_replaced_storage() {
     assert_eq!(solo.stopped(), Some("a node keeps its storage"));
 }
 
-fn got(meta: &SnapshotMeta, offset: u64) -> Body {
-    Body::SnapshotGot {
-        id: meta.id,
-        offset,
-        round: synod_raft::Round(0),
-    }
-}
-
 /// A repeated answer starts no second transfer, and an offset beyond the end causes no load.
 #[test]
 fn a_repeated_answer_starts_no_second_snapshot_transfer() {
-    let mut solo = Solo::leading(|builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            snapshot_chunk_bytes: 4,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::leading(with_limits!(retained_entries: 0, snapshot_chunk_bytes: 4));
     for k in 0..4 {
         solo.propose(&format!("c{k}"));
         solo.settle();
@@ -409,30 +385,22 @@ fn a_repeated_answer_starts_no_second_snapshot_transfer() {
     solo.machine.link(solo.now, n(3), Link::Down);
     solo.machine.link(solo.now, n(3), Link::Up(LinkId(1)));
     solo.pump();
-    solo.say(
-        3,
-        1,
-        Body::Conflict {
-            asked: LogIndex(5),
-            hint: at(0, 0),
-            round: synod_raft::Round(0),
-        },
-    );
+    solo.say(3, 1, conflict(5, at(0, 0)));
     let offered =
         |event: &Event| matches!(event, LogEvent::Detail(RaftEvent::SnapshotOffered { .. }));
     assert!(solo.events.iter().any(offered));
     assert_eq!(solo.loads.len(), 1);
     solo.load();
-    solo.say(3, 1, got(&meta, 4));
+    solo.say(3, 1, got(meta.id, 4));
     assert_eq!(solo.loads.len(), 1, "the second piece");
     solo.load();
     for _ in 0..3 {
-        solo.say(3, 1, got(&meta, 4));
+        solo.say(3, 1, got(meta.id, 4));
         assert_eq!(solo.loads, [], "it is under way");
     }
-    solo.say(3, 1, got(&meta, 17));
+    solo.say(3, 1, got(meta.id, 17));
     assert_eq!(solo.loads, [], "beyond the end");
-    solo.say(3, 1, got(&meta, 8));
+    solo.say(3, 1, got(meta.id, 8));
     assert_eq!(solo.loads.len(), 1, "the third piece");
 }
 
@@ -457,11 +425,7 @@ fn a_follower_with_a_slow_disk_refuses_appends_at_once() {
     solo.take();
     solo.say(2, 1, append(at(1, 1), 1, 1, 0));
     solo.say(2, 1, append(at(5, 1), 1, 0, 0));
-    let refusal = Body::Conflict {
-        asked: LogIndex(5),
-        hint: at(2, 1),
-        round: synod_raft::Round(0),
-    };
+    let refusal = conflict(5, at(2, 1));
     assert_eq!(solo.take(), [(2, refusal)]);
 }
 
@@ -499,11 +463,6 @@ fn a_hung_disk_accumulates_no_answers() {
 #[test]
 fn a_peer_without_its_acknowledged_entries_is_probed_once_per_heartbeat() {
     let mut solo = Solo::leading(|builder| builder);
-    let conflict = |asked, hint| Body::Conflict {
-        asked: LogIndex(asked),
-        hint,
-        round: synod_raft::Round(0),
-    };
     solo.machine.link(solo.now, n(2), Link::Up(LinkId(1)));
     solo.pump();
     assert_eq!(
@@ -519,12 +478,7 @@ fn a_peer_without_its_acknowledged_entries_is_probed_once_per_heartbeat() {
     assert_eq!(asks(&mut solo, 2), 1);
 
     // The peer refuses every append, and never names a lower index.
-    let mut solo = Solo::with(1, 3, |builder| {
-        builder.limits(LogLimits {
-            message_bytes: 1,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::with(1, 3, with_limits!(message_bytes: 1));
     solo.say(2, 1, append(at(0, 0), 1, 5, 0));
     solo.settle();
     solo.win(&[2, 3]);

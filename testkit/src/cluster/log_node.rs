@@ -5,7 +5,7 @@ use synod_core::machine::Ticket;
 use synod_core::replicated_log::{
     FailStop, LogDisposition, LogEvent, LogRecord, MemoryLog, SnapshotMeta, SnapshotSource,
 };
-use synod_core::{Instant, LogIndex, NodeId, ReplicatedLog, Status};
+use synod_core::{Instant, LogIndex, NodeId, ReadLevel, ReplicatedLog, Status};
 
 use super::log::{Log, LogStart, Logs, text};
 use super::node::Node;
@@ -41,6 +41,13 @@ impl<L: Log> LogNode<L> {
         let ticket = self.machine.propose(self.now, command.to_owned().into());
         self.pump();
         ticket.ok()
+    }
+
+    /// Starts a read on a node that runs alone and must accept it.
+    pub fn read(&mut self, level: ReadLevel) -> Ticket {
+        let ticket = self.machine.read(self.now, level).unwrap();
+        self.pump();
+        ticket
     }
 
     /// Returns the messages since the last call, each with its receiver.

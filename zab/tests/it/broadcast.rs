@@ -1,7 +1,7 @@
 //! Proposals: acknowledgement, commit and limits.
 
 use synod_core::Refusal;
-use synod_core::replicated_log::LogLimits;
+use synod_testkit::with_limits;
 use synod_zab::Body;
 
 use crate::cluster::{Actions, Cluster, i, ms, n};
@@ -80,13 +80,7 @@ fn refusal(rejected: Result<synod_core::machine::Ticket, synod_core::Rejected>) 
 
 #[test]
 fn a_leader_refuses_proposals_beyond_its_limits() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            command_bytes: 10,
-            uncommitted_bytes: 100,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(command_bytes: 10, uncommitted_bytes: 100));
     cluster.elect();
     let long = refusal(cluster.propose(3, "01234567890"));
     assert_eq!(long, Refusal::TooLarge { len: 11, limit: 10 });
@@ -114,13 +108,7 @@ fn a_leader_refuses_proposals_beyond_its_limits() {
 
 #[test]
 fn messages_in_flight_are_limited() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            message_bytes: 1,
-            in_flight_messages: 2,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(message_bytes: 1, in_flight_messages: 2));
     cluster.elect();
     cluster.stuck = vec![n(1)];
     let before = cluster.sent.len();
@@ -143,12 +131,7 @@ fn messages_in_flight_are_limited() {
 
 #[test]
 fn evicted_entries_are_loaded_for_a_follower() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            log_bytes: 1,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(log_bytes: 1));
     cluster.elect();
     cluster.crash(1);
     cluster.commit(3, "a b c d");

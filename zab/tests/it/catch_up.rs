@@ -1,7 +1,8 @@
 //! Followers that lack entries: loads from storage, and snapshot transfers.
 
 use synod_core::LogIndex;
-use synod_core::replicated_log::{LogLimits, LogLoad, LogLoaded, LogPosition, SnapshotId};
+use synod_core::replicated_log::{LogLoad, LogLoaded, LogPosition, SnapshotId};
+use synod_testkit::with_limits;
 use synod_zab::{Body, Epoch, Session};
 
 use crate::cluster::ms;
@@ -12,14 +13,8 @@ const SESSION: Session = Session(1);
 /// A leader that keeps little of its log in memory. It has seven entries, of which five are committed, and a snapshot
 /// of ten bytes that covers the first `covered`.
 fn leading(covered: u64) -> (Solo, SnapshotId) {
-    let mut solo = Solo::leading(|builder| {
-        builder.limits(LogLimits {
-            log_bytes: 1,
-            retained_entries: 0,
-            snapshot_chunk_bytes: 4,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo =
+        Solo::leading(with_limits!(log_bytes: 1, retained_entries: 0, snapshot_chunk_bytes: 4));
     for k in 1..=7 {
         solo.propose("x");
         solo.settle();

@@ -2,27 +2,17 @@
 
 use synod_core::Role;
 use synod_quorum::{Quorum, RaftQuorums};
-use synod_zab::{Body, ElectionKind, Epoch, Notification, PeerState, Vote};
+use synod_zab::{Body, ElectionKind, Epoch, Vote};
 
-use crate::cluster::{Actions, Cluster, i, ms, n};
+use crate::cluster::{Actions, Cluster, ms, n};
+use crate::solo::{at, looking};
 
 fn vote(epoch: u64, last: (u64, u64), leader: u64) -> Vote {
     Vote {
         epoch: Epoch(epoch),
-        last: synod_core::replicated_log::LogPosition {
-            stamp: Epoch(last.0).stamp(i(0)),
-            index: i(last.1),
-        },
+        last: at(last.1, last.0, 0),
         leader: n(leader),
     }
-}
-
-fn looking(vote: Vote) -> Body {
-    Body::Vote(Notification {
-        round: 1,
-        vote: Some(vote),
-        standing: PeerState::Looking,
-    })
 }
 
 /// Returns the last vote among the messages of a node.
@@ -79,12 +69,12 @@ pub(crate) fn votes_are_compared_by_epoch_then_by_log_then_by_id() {
         vote(2, (1, 1), 2),
     ];
     for (from, vote) in (2..).zip(better).take(4) {
-        let said = cluster.say(from, 1, looking(vote));
+        let said = cluster.say(from, 1, looking(1, vote));
         assert_eq!(choice(&said), Some(vote));
     }
     let mut cluster = heard();
     for (from, vote) in (2..).zip(better.into_iter().rev()).take(4) {
-        let said = cluster.say(from, 1, looking(vote));
+        let said = cluster.say(from, 1, looking(1, vote));
         assert_eq!(
             choice(&said),
             Some(better[4]),
@@ -97,10 +87,10 @@ pub(crate) fn votes_are_compared_by_epoch_then_by_log_then_by_id() {
 fn an_election_waits_for_better_votes_after_a_quorum_agrees() {
     let mut cluster = Cluster::alone(1, 5, |builder| builder);
     let (good, better) = (vote(0, (0, 0), 3), vote(1, (1, 1), 4));
-    let mut said = cluster.say(2, 1, looking(good));
-    said.extend(cluster.say(3, 1, looking(good)));
+    let mut said = cluster.say(2, 1, looking(1, good));
+    said.extend(cluster.say(3, 1, looking(1, good)));
     cluster.run(ms(150));
-    said.extend(cluster.say(4, 1, looking(better)));
+    said.extend(cluster.say(4, 1, looking(1, better)));
     let before = cluster.sent.len();
     cluster.run(ms(500));
     said.extend(cluster.said(1, before));
@@ -110,8 +100,8 @@ fn an_election_waits_for_better_votes_after_a_quorum_agrees() {
         "a better vote has ended the agreement after 150 ms"
     );
     let before = cluster.sent.len();
-    cluster.say(2, 1, looking(better));
-    cluster.say(3, 1, looking(better));
+    cluster.say(2, 1, looking(1, better));
+    cluster.say(3, 1, looking(1, better));
     cluster.run(ms(200));
     assert_eq!(
         joined(&cluster.said(1, before)),
@@ -124,7 +114,7 @@ fn an_election_waits_for_better_votes_after_a_quorum_agrees() {
 fn a_vote_for_an_unreachable_node_is_withdrawn_at_once() {
     let mut cluster = Cluster::alone(1, 5, |builder| builder);
     let best = vote(0, (0, 0), 4);
-    assert_eq!(choice(&cluster.say(4, 1, looking(best))), Some(best));
+    assert_eq!(choice(&cluster.say(4, 1, looking(1, best))), Some(best));
     let before = cluster.sent.len();
     cluster.disconnect(n(1), n(4));
     cluster.settle();
@@ -140,8 +130,8 @@ fn a_vote_for_an_unreachable_node_is_withdrawn_at_once() {
 fn an_election_ends_at_once_when_all_voters_agree() {
     let mut cluster = Cluster::alone(1, 3, |builder| builder);
     let best = vote(0, (0, 0), 3);
-    cluster.say(2, 1, looking(best));
-    assert_eq!(joined(&cluster.say(3, 1, looking(best))), Some(3));
+    cluster.say(2, 1, looking(1, best));
+    assert_eq!(joined(&cluster.say(3, 1, looking(1, best))), Some(3));
 }
 
 /// The latecomer's log may even be longer. The leader stays, and no committed entry is dropped.

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use synod_core::machine::{LinkId, StorageId};
-use synod_core::replicated_log::{
-    Entries, LogLimits, LogPosition, SnapshotId, SnapshotMeta, Stamp,
-};
+use synod_core::machine::LinkId;
+use synod_core::replicated_log::{Entries, LogLimits, LogPosition, SnapshotMeta, Stamp};
 use synod_core::{LogIndex, Machine, NodeId, ReadLevel, Refusal, ReplicatedLog, Role};
 use synod_quorum::{Membership, RaftQuorums};
+use synod_testkit::records::snapshot_id;
 use synod_zab::{Body, ConfigBuilder, Epoch, PeerState, Session, SnapshotChunk};
 
 use crate::cluster::ms;
@@ -357,10 +356,7 @@ fn session_ids_are_unique_between_two_nodes() {
 fn snapshot() -> SnapshotMeta {
     let voters = RaftQuorums::majority([1, 2, 3].map(NodeId)).unwrap();
     SnapshotMeta {
-        id: SnapshotId {
-            origin: StorageId(3),
-            index: LogIndex(5),
-        },
+        id: snapshot_id(3, 5),
         stamp: Epoch(1).stamp(LogIndex(0)),
         config: Membership::new(voters, []).unwrap().to_bytes(),
         size: 8,

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use synod_core::ReplicatedLog;
-use synod_core::replicated_log::LogLimits;
+use synod_testkit::with_limits;
 
 use crate::cluster::{Cluster, ms};
 
@@ -32,14 +32,10 @@ fn an_epoch_that_has_no_room_for_a_message_is_renewed() {
 /// stay in memory, so it must not accept more and more of them.
 #[test]
 fn a_leader_whose_disk_hangs_takes_on_no_more_than_its_limit() {
-    let mut cluster = Cluster::with(3, |config| {
-        config.limits(LogLimits {
-            uncommitted_bytes: 10_000,
-            command_bytes: 1_000,
-            log_bytes: 10_000,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(
+        3,
+        with_limits!(uncommitted_bytes: 10_000, command_bytes: 1_000, log_bytes: 10_000),
+    );
     cluster.run(ms(1_000));
     let leader = cluster.leader().unwrap();
     cluster.stuck.push(leader);

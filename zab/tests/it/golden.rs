@@ -1,15 +1,15 @@
 //! The encoding of format version 1. If a test here fails, the format has changed.
 
 use bytes::Bytes;
-use synod_core::machine::{Output, StorageId, Ticket};
+use synod_core::machine::{StorageId, Ticket};
 use synod_core::replicated_log::{
-    Entries, Entry, LogPosition, LogRecord, MemoryLog, SnapshotId, SnapshotMeta,
+    Entries, Entry, LogPosition, MemoryLog, SnapshotId, SnapshotMeta,
 };
-use synod_core::{Decode, Encode, Machine, ReplicatedLog as _};
+use synod_core::{Decode, Encode, ReplicatedLog as _};
 use synod_testkit::formats::{self, hex, u};
 use synod_zab::{
-    Body, Config, Epoch, ForwardOutcome, ForwardRefusal, History, Membership, Message,
-    Notification, PeerState, Proposal, Round, Session, SnapshotChunk, Vote, Zab,
+    Body, Config, Epoch, ForwardRefusal, History, Membership, Message, Notification, PeerState,
+    Proposal, Round, Session, SnapshotChunk, Vote, Zab,
 };
 
 use crate::cluster::{i, n};
@@ -182,7 +182,7 @@ fn service() -> Vec<(Body, String)> {
     let head = format!("10{}02000000", us([5, 6]));
     let answer = format!("12{}", us([5, 6]));
     let known = StorageId(7);
-    vec![
+    let mut bodies = vec![
         (
             Body::Propose(proposal),
             format!(
@@ -196,26 +196,6 @@ fn service() -> Vec<(Body, String)> {
             request,
             format!("0f{}02000000010000007800000000", us([5, 6])),
         ),
-        (
-            requested(ForwardOutcome::Accepted(i(4))),
-            format!("{head}01{}", u(4)),
-        ),
-        (
-            requested(ForwardOutcome::Refused(ForwardRefusal::NotLeader)),
-            format!("{head}0201"),
-        ),
-        (
-            requested(ForwardOutcome::Refused(ForwardRefusal::Busy { limit: 9 })),
-            format!("{head}020209000000"),
-        ),
-        (
-            requested(ForwardOutcome::Refused(ForwardRefusal::TooLarge {
-                len: 10,
-                limit: 9,
-            })),
-            format!("{head}02030a00000009000000"),
-        ),
-        (requested(ForwardOutcome::Unknown), format!("{head}03")),
         (Body::Read { session, ticket }, format!("11{}", us([5, 6]))),
         (read_at(Ok(i(4))), format!("{answer}01{}00", u(4))),
         (
@@ -224,7 +204,9 @@ fn service() -> Vec<(Body, String)> {
         ),
         (Body::Stranger { known }, format!("13{}", u(7))),
         introduction(),
-    ]
+    ];
+    bodies.extend(formats::outcomes(&head, requested));
+    bodies
 }
 
 #[test]
@@ -250,15 +232,7 @@ fn state() -> Bytes {
         .identities(synod_core::replication::IdentitySource::Seed);
     let config = config.build().unwrap();
     let empty = MemoryLog::new().restored(0);
-    let mut zab = Zab::new(config, empty, synod_core::Instant::START).unwrap();
-    while let Some(output) = zab.poll() {
-        if let Output::Persist(_, records) = output
-            && let Some(LogRecord::State(state)) = records.into_iter().next()
-        {
-            return state;
-        }
-    }
-    panic!("a fresh node writes its state");
+    formats::first_state(Zab::new(config, empty, synod_core::Instant::START).unwrap())
 }
 
 #[test]
@@ -288,10 +262,7 @@ const IDENTITY: &str = "0100000000000000010000007a1074ae06d0672f0000000000";
 
 #[test]
 fn a_state_of_version_1_is_read() {
-    let pairs = (0..STATE.len()).step_by(2);
-    let old = pairs.map(|at| u8::from_str_radix(&STATE[at..at + 2], 16).unwrap());
-    let mut restored = MemoryLog::new().restored(0);
-    restored.state = Some(std::iter::once(1).chain(old).collect());
+    let restored = formats::only_state(formats::unhex(&format!("01{STATE}")));
     let config = Config::builder(n(1)).build().unwrap();
     let log = Zab::new(config, restored, synod_core::Instant::START).unwrap();
     assert_eq!(log.status().voters, [n(1), n(2), n(3)]);

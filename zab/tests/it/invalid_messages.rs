@@ -1,12 +1,13 @@
 //! Messages that no correct node would send.
 
 use proptest::prelude::*;
-use synod_core::replicated_log::LogLimits;
+use synod_core::replicated_log::{LogLimits, LogPosition};
 use synod_core::{Machine, NodeId, ReadLevel};
-use synod_zab::{Body, ConfigBuilder, Notification, PeerState, Session, Vote};
+use synod_zab::{Body, ConfigBuilder, Session};
 
 use crate::cluster::{Actions, Cluster, ms, n};
 use crate::codec::any_body;
+use crate::solo::{history, looking, vote};
 
 fn small(builder: ConfigBuilder) -> ConfigBuilder {
     builder.limits(LogLimits {
@@ -27,18 +28,8 @@ fn among(part: u8) -> Cluster {
         1 | 2 => 3,
         _ => 2,
     };
-    let vote = Vote {
-        epoch: synod_zab::Epoch(0),
-        last: synod_core::replicated_log::LogPosition::default(),
-        leader: n(leader),
-    };
-    let heard = Notification {
-        round: 1,
-        vote: Some(vote),
-        standing: PeerState::Looking,
-    };
-    cluster.say(1, 2, Body::Vote(heard));
-    cluster.say(3, 2, Body::Vote(heard));
+    cluster.say(1, 2, looking(1, vote(leader)));
+    cluster.say(3, 2, looking(1, vote(leader)));
     match part {
         2 => follow(&mut cluster),
         4 => establish(&mut cluster),
@@ -51,7 +42,7 @@ fn among(part: u8) -> Cluster {
 fn follow(cluster: &mut Cluster) {
     let session = joined(cluster).expect("the node has joined the leader");
     let epoch = synod_zab::Epoch(1);
-    let to = synod_core::replicated_log::LogPosition::default();
+    let to = LogPosition::default();
     let new_epoch = Body::NewEpoch {
         session,
         epoch,
@@ -80,17 +71,7 @@ fn establish(cluster: &mut Cluster) {
     let session = Session(1);
     let accepted = synod_zab::Epoch(0);
     cluster.say(1, 2, Body::Join { session, accepted });
-    let history = synod_zab::History {
-        session,
-        epoch: synod_zab::Epoch(1),
-        current: Some(synod_zab::Epoch(0)),
-        last: synod_core::replicated_log::LogPosition::default(),
-        commit: synod_core::LogIndex(0),
-        ends: vec![synod_core::replicated_log::LogPosition::default()],
-        more: false,
-        staged: None,
-    };
-    cluster.say(1, 2, Body::AckEpoch(Box::new(history)));
+    cluster.say(1, 2, history(session, 1, &[LogPosition::START]));
     cluster.say(1, 2, Body::AckLeader { session });
     assert_eq!(cluster.leader(), Some(n(2)));
 }

@@ -397,14 +397,6 @@ fn a_follower_that_leaves_is_removed() {
 #[test]
 fn a_read_is_confirmed_by_a_round_that_began_after_it() {
     let mut solo = Solo::leading(|builder| builder);
-    let read = |solo: &mut Solo| {
-        let ticket = solo
-            .machine
-            .read(solo.now, ReadLevel::Linearizable)
-            .unwrap();
-        solo.pump();
-        ticket
-    };
     let answered = |solo: &Solo| -> Vec<Ticket> {
         let of = |event: &_| match event {
             LogEvent::Read { ticket, .. } => Some(*ticket),
@@ -413,9 +405,9 @@ fn a_read_is_confirmed_by_a_round_that_began_after_it() {
         solo.events.iter().filter_map(of).collect()
     };
     solo.take();
-    let first = read(&mut solo);
+    let first = solo.read(ReadLevel::Linearizable);
     assert_eq!(proposals(&solo.take(), 2).len(), 1);
-    let second = read(&mut solo);
+    let second = solo.read(ReadLevel::Linearizable);
     assert_eq!(proposals(&solo.take(), 2).len(), 1);
     solo.admit(1, 7);
     assert_eq!(

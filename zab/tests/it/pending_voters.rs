@@ -1,8 +1,9 @@
 //! The voters that count while a change of the voters is pending.
 
-use synod_core::replicated_log::{LogEvent, LogLimits, MemoryLog};
+use synod_core::replicated_log::{LogEvent, MemoryLog};
 use synod_core::replication::IdentitySource;
 use synod_core::{Change, LogIndex, Machine, NodeId, ReadLevel, ReplicatedLog, Role};
+use synod_testkit::with_limits;
 
 use crate::cluster::{Actions, Cluster, ms, n};
 
@@ -292,12 +293,7 @@ fn a_later_voter_draws_no_second_cluster_key() {
 /// a node with a new disk needs a new id (`docs/operations.md`).
 #[test]
 fn a_snapshot_does_not_excuse_another_storage() {
-    let mut cluster = Cluster::observed(3, 1, |config| {
-        config.limits(LogLimits {
-            retained_entries: 0,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::observed(3, 1, with_limits!(retained_entries: 0));
     let leader = with_a_learner_that_came_back(&mut cluster);
     let node = cluster.node_mut(leader);
     node.snapshot(node.application.last, b"s");

@@ -1,7 +1,7 @@
 //! Reads at each level, on the leader and on followers.
 
-use synod_core::replicated_log::LogLimits;
 use synod_core::{ReadLevel, Refusal, SessionToken};
+use synod_testkit::with_limits;
 
 use crate::cluster::{Actions, Cluster, i, ms, n};
 
@@ -77,12 +77,7 @@ fn a_session_reads_its_own_writes() {
 
 #[test]
 fn reads_without_a_possible_answer_are_refused() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            pending_reads: 2,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(pending_reads: 2));
     let refusal = |cluster: &mut Cluster, id, level| cluster.read(id, level).unwrap_err().refusal;
     let nobody = refusal(&mut cluster, 1, ReadLevel::Linearizable);
     assert_eq!(nobody, Refusal::NoLeader);

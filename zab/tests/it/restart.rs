@@ -1,9 +1,9 @@
 //! The start of a node: refused configurations, and storages that do not belong to the node.
 
 use bytes::Bytes;
-use synod_core::machine::StorageId;
-use synod_core::replicated_log::{LogEvent, MemoryLog, Restored, SnapshotId};
+use synod_core::replicated_log::{LogEvent, MemoryLog, Restored};
 use synod_core::{Instant, LogIndex, ReplicatedLog};
+use synod_testkit::records::snapshot_id;
 use synod_zab::{Config, ConfigError, Zab, ZabEvent};
 
 use crate::cluster::{Actions, Cluster, i, ms, n};
@@ -103,10 +103,7 @@ fn a_snapshot_that_does_not_fit_the_log_is_refused() {
     cluster.compact(3, 2);
     let mut other = cluster.node(3).disk.restored(usize::MAX);
     let snapshot = other.snapshot.as_mut().unwrap();
-    snapshot.id = SnapshotId {
-        origin: StorageId(1),
-        index: LogIndex(9),
-    };
+    snapshot.id = snapshot_id(1, 9);
     assert!(error(3, other).contains("does not end at an entry"));
 }
 

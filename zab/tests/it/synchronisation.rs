@@ -1,13 +1,13 @@
 //! Discovery and synchronisation: the epochs that nodes accept, and the way in which a follower receives its leader's
 //! log.
 
-use synod_core::replicated_log::{Entries, Entry, LogEvent, LogLimits, LogPosition, Stamp};
+use synod_core::replicated_log::{Entries, Entry, LogEvent, LogPosition, Stamp};
 use synod_core::{LogIndex, Role};
-use synod_zab::{
-    Body, Epoch, History, Notification, PeerState, Proposal, Round, Session, Vote, ZabEvent,
-};
+use synod_testkit::with_limits;
+use synod_zab::{Body, Epoch, History, PeerState, Proposal, Round, Session, ZabEvent};
 
 use crate::cluster::{Actions, Cluster, i, ms, n};
+use crate::solo::{at, history, looking, standing, vote};
 
 /// Returns the ways in which `id` was synchronised after the first `before` messages: `DIFF`, `TRUNC` or `SNAP`.
 fn modes(cluster: &Cluster, id: u64, before: usize) -> Vec<String> {
@@ -127,13 +127,10 @@ fn pieces(cluster: &Cluster, id: u64, before: usize) -> Vec<u64> {
 
 #[test]
 fn an_interrupted_snapshot_transfer_continues() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            snapshot_chunk_bytes: 4,
-            retained_entries: 0,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(
+        3,
+        with_limits!(snapshot_chunk_bytes: 4, retained_entries: 0),
+    );
     cluster.elect();
     cluster.crash(1);
     cluster.commit(3, "a b c d e f");
@@ -168,18 +165,8 @@ fn an_interrupted_snapshot_transfer_continues() {
 /// Lets node 1 follow node 3, which the test plays, and returns the session.
 fn follow(cluster: &mut Cluster) -> Session {
     let before = cluster.sent.len();
-    let vote = Vote {
-        epoch: Epoch(0),
-        last: LogPosition::default(),
-        leader: n(3),
-    };
-    for (from, standing) in [(2, PeerState::Following), (3, PeerState::Leading)] {
-        let heard = Notification {
-            round: 1,
-            vote: Some(vote),
-            standing,
-        };
-        cluster.say(from, 1, Body::Vote(heard));
+    for (from, state) in [(2, PeerState::Following), (3, PeerState::Leading)] {
+        cluster.say(from, 1, standing(1, vote(3), state));
     }
     let said = cluster.said(1, before);
     let session = said.iter().find_map(|(to, body)| match body {
@@ -319,18 +306,8 @@ fn a_follower_without_the_initial_history_does_not_acknowledge() {
 #[test]
 pub(crate) fn a_leader_resigns_if_a_voter_has_a_longer_history() {
     let mut cluster = Cluster::alone(3, 3, |builder| builder);
-    let vote = Vote {
-        epoch: Epoch(0),
-        last: LogPosition::default(),
-        leader: n(3),
-    };
-    let heard = Notification {
-        round: 1,
-        vote: Some(vote),
-        standing: PeerState::Looking,
-    };
-    cluster.say(1, 3, Body::Vote(heard));
-    cluster.say(2, 3, Body::Vote(heard));
+    cluster.say(1, 3, looking(1, vote(3)));
+    cluster.say(2, 3, looking(1, vote(3)));
     let session = Session(1);
     let join = Body::Join {
         session,
@@ -341,21 +318,8 @@ pub(crate) fn a_leader_resigns_if_a_voter_has_a_longer_history() {
         said.contains(&(n(1), new_epoch(session, 5, None))),
         "{said:?}"
     );
-    let last = LogPosition {
-        stamp: Epoch(4).stamp(i(0)),
-        index: i(1),
-    };
-    let history = History {
-        session,
-        epoch: Epoch(5),
-        current: Some(Epoch(4)),
-        last,
-        commit: i(0),
-        ends: vec![last, LogPosition::default()],
-        more: false,
-        staged: None,
-    };
-    let said = cluster.say(1, 3, Body::AckEpoch(Box::new(history)));
+    let ends = [at(1, 4, 0), LogPosition::START];
+    let said = cluster.say(1, 3, history(session, 5, &ends));
     assert!(said.contains(&(n(1), Body::Leave { session })), "{said:?}");
     assert_eq!(cluster.status(3).role, Role::Candidate);
 }

@@ -3,10 +3,9 @@
 //! the old ones forever.
 
 use synod_core::machine::Rng;
-use synod_core::replicated_log::LogLimits;
 use synod_core::{LogIndex, NodeId, Role};
-use synod_testkit::cases;
 use synod_testkit::cluster::Action;
+use synod_testkit::{cases, with_limits};
 
 use super::cluster::{Actions, Cluster, ms, n};
 
@@ -61,12 +60,7 @@ fn a_leader_that_hands_over_knows_it_after_a_crash() {
 /// before it does, and follows no node with a shorter log.
 #[test]
 fn who_has_the_longest_log_hears_from_others_that_it_may_lead() {
-    let mut cluster = Cluster::observed(3, 2, |config| {
-        config.limits(LogLimits {
-            in_flight_messages: 1,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::observed(3, 2, with_limits!(in_flight_messages: 1));
     let since = hand_over(&mut cluster, [3, 4, 5]);
     // Both have the change and no later entry. The leader sends 4 the entry that tells of the
     // commit, and 5 that entry and another one in one message.

@@ -4,6 +4,7 @@
 use synod_core::replicated_log::{LogEvent, LogLimits};
 use synod_core::{ReadLevel, Role};
 use synod_testkit::cluster::Protocol;
+use synod_testkit::with_limits;
 use synod_zab::{Body, ZabEvent};
 
 use crate::cluster::{Actions, Cluster, i, ms, n};
@@ -211,12 +212,7 @@ fn zk4925_a_synchronised_follower_can_synchronise_others() {
 /// does not count for the entries that have replaced its own.
 #[test]
 fn zk4712_writes_of_an_earlier_role_do_not_count() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            writes_in_flight: 4,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(writes_in_flight: 4));
     cluster.elect();
     cluster.commit(3, "a");
     cluster.disconnect(n(3), n(1));

@@ -1,13 +1,14 @@
 //! Changes of the voters: stop-signs, and crashes at each step of a change.
 
 use synod_core::machine::{Envelope, Ticket};
-use synod_core::replicated_log::{Entries, Entry, EntryKind, LogLimits};
+use synod_core::replicated_log::{Entries, Entry, EntryKind};
 use synod_core::{Change, LogIndex, NodeId, ReplicatedLog, Role};
 use synod_paxos::log::planted::Bug;
 use synod_paxos::log::{Body, Epoch, Message, PaxosEvent};
+use synod_testkit::with_limits;
 
 use super::cluster::{Actions, Cluster, i, ms, n};
-use super::solo::{Peers, Solo, accept, accepted, b, page, votes};
+use super::solo::{Peers, Solo, accept, accepted, b, fetch, page, votes};
 
 /// Commits commands at node 1, in one batch.
 fn commit_many(cluster: &mut Cluster, count: u64) {
@@ -777,12 +778,7 @@ fn a_voter_comes_back_with_a_new_disk() {
 #[test]
 fn a_node_enters_several_epochs_at_once() {
     for snapshot in [false, true] {
-        let mut cluster = Cluster::with(3, |builder| {
-            builder.limits(LogLimits {
-                retained_entries: 0,
-                ..LogLimits::default()
-            })
-        });
+        let mut cluster = Cluster::with(3, with_limits!(retained_entries: 0));
         cluster.led_by(n(1));
         cluster.commit(n(1), "a");
         take_in(&mut cluster, n(1), &[4]);
@@ -880,12 +876,6 @@ fn votes_behind_a_chosen_stop_sign_are_dropped() {
 /// later one is asked for the chosen entries.
 #[test]
 fn what_is_of_another_epoch_does_not_count() {
-    let fetch = Body::Fetch {
-        after: i(0),
-        through: None,
-        votes: false,
-        staged: None,
-    };
     for prepares in [true, false] {
         let later = b(8, 2);
         let body = if prepares {
@@ -898,7 +888,7 @@ fn what_is_of_another_epoch_does_not_count() {
         solo.settle();
         assert_eq!(
             solo.take_to(2),
-            std::slice::from_ref(&fetch),
+            std::slice::from_ref(&fetch(0)),
             "it is behind"
         );
         assert_eq!((solo.status().era, solo.status().last), (0, i(0)));

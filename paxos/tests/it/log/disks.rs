@@ -1,8 +1,8 @@
 //! Disks that are slow, fail, or lose a part of a write.
 
 use synod_core::machine::Output;
-use synod_core::replicated_log::LogLimits;
 use synod_core::{LogIndex, Machine, ReplicatedLog, Role};
+use synod_testkit::with_limits;
 
 use super::cluster::{Actions, Cluster, i, ms, n};
 use super::solo::{Peers, Solo, accept, accepted, b, votes};
@@ -80,14 +80,10 @@ fn a_leader_with_a_hanging_disk_chooses_with_the_others() {
 #[test]
 fn a_leader_with_a_hanging_disk_takes_on_no_more_than_its_limit() {
     for at in [1, 2] {
-        let mut cluster = Cluster::with(3, |builder| {
-            builder.limits(LogLimits {
-                command_bytes: 1_000,
-                uncommitted_bytes: 10_000,
-                log_bytes: 10_000,
-                ..LogLimits::default()
-            })
-        });
+        let mut cluster = Cluster::with(
+            3,
+            with_limits!(command_bytes: 1_000, uncommitted_bytes: 10_000, log_bytes: 10_000),
+        );
         cluster.led_by(n(1));
         cluster.stuck = vec![n(1)];
         let command = "x".repeat(900);
@@ -109,13 +105,8 @@ fn a_leader_with_a_hanging_disk_takes_on_no_more_than_its_limit() {
 fn a_torn_write_loses_nothing_that_was_chosen() {
     for keep in 0..8 {
         for who in 1..=3 {
-            let mut cluster = Cluster::with(3, |builder| {
-                builder.limits(LogLimits {
-                    message_bytes: 40,
-                    writes_in_flight: 4,
-                    ..LogLimits::default()
-                })
-            });
+            let mut cluster =
+                Cluster::with(3, with_limits!(message_bytes: 40, writes_in_flight: 4));
             cluster.led_by(n(1));
             cluster.commit(n(1), "chosen");
             cluster.stuck = vec![n(who)];
@@ -189,13 +180,7 @@ fn a_machine_whose_disk_fails_is_dropped() {
 /// other effects.
 #[test]
 fn an_answer_that_storage_does_not_have_is_asked_for_again() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            log_bytes: 1,
-            unapplied_bytes: 1,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(log_bytes: 1, unapplied_bytes: 1));
     cluster.led_by(n(1));
     cluster.node_mut(2).application.is_idle = true;
     for k in 0..5 {

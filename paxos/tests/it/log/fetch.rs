@@ -1,10 +1,11 @@
 //! Missing entries: how nodes fetch chosen slots and snapshots in chunks, and which entries a node
 //! may remove.
 
-use synod_core::machine::StorageId;
 use synod_core::replicated_log::{LogLimits, SnapshotId, SnapshotMeta, Stamp};
 use synod_core::{LogIndex, NodeId, ReplicatedLog, Role};
 use synod_paxos::log::{Body, ConfigBuilder, PaxosEvent, SlotRange, SnapshotChunk};
+use synod_testkit::records::snapshot_id;
+use synod_testkit::with_limits;
 
 use super::cluster::{Actions, Cluster, DELAY, i, ms, n};
 use super::solo::{Peers, Solo, accept, accepted, b, page, votes};
@@ -48,13 +49,7 @@ fn who_was_away_fetches_what_the_leader_does_not_push() {
 /// Entries that are no longer in the leader's memory are read from its disk.
 #[test]
 fn what_is_on_disk_only_is_read_for_who_asks() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            log_bytes: 100,
-            message_bytes: 100,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(log_bytes: 100, message_bytes: 100));
     cluster.led_by(n(1));
     cluster.isolate(n(3));
     for k in 0..60 {
@@ -111,10 +106,7 @@ fn a_page_with_a_hole_is_not_taken() {
 
 fn meta(origin: u64, index: u64, size: u64) -> SnapshotMeta {
     SnapshotMeta {
-        id: SnapshotId {
-            origin: StorageId(origin),
-            index: LogIndex(index),
-        },
+        id: snapshot_id(origin, index),
         stamp: Stamp { number: 2, node: 2 },
         config: config(),
         size,
@@ -242,13 +234,10 @@ fn a_snapshot_resumes_after_a_crash() {
 /// A follower that lacks many entries gets a snapshot, over a link that breaks during the transfer.
 #[test]
 fn a_follower_far_behind_gets_the_snapshot() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 2,
-            snapshot_chunk_bytes: 3,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(
+        3,
+        with_limits!(retained_entries: 2, snapshot_chunk_bytes: 3),
+    );
     cluster.led_by(n(1));
     cluster.isolate(n(3));
     for k in 0..20 {
@@ -281,13 +270,7 @@ fn a_follower_far_behind_gets_the_snapshot() {
 /// keeps the configured number of entries before the snapshot.
 #[test]
 fn compaction_is_bounded_by_what_is_applied_and_kept() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 3,
-            unapplied_bytes: 1,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(retained_entries: 3, unapplied_bytes: 1));
     cluster.led_by(n(1));
     cluster.node_mut(2).application.is_idle = true;
     for k in 0..10 {
@@ -323,12 +306,7 @@ fn compaction_is_bounded_by_what_is_applied_and_kept() {
 /// A node restarts from a snapshot and the entries after it.
 #[test]
 fn a_compacted_log_is_a_start() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(retained_entries: 0));
     cluster.led_by(n(1));
     for k in 0..10 {
         cluster.commit(n(1), &k.to_string());
@@ -356,12 +334,7 @@ fn a_compacted_log_is_a_start() {
 /// Entries that a snapshot covers are not delivered again, even if they are still in the log.
 #[test]
 fn what_a_snapshot_covers_is_not_handed_out_after_it() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 5,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(retained_entries: 5));
     cluster.led_by(n(1));
     for k in 0..10 {
         cluster.commit(n(1), &k.to_string());

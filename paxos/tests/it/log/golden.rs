@@ -1,12 +1,12 @@
 //! The bytes of format version 1. A change here is a change of the format.
 
 use bytes::Bytes;
-use synod_core::machine::{Output, StorageId, Ticket};
+use synod_core::machine::{StorageId, Ticket};
 use synod_core::replicated_log::{
-    Entries, Entry, EntryKind, LogRecord, SnapshotId, SnapshotMeta, Stamp,
+    Entries, Entry, EntryKind, MemoryLog, SnapshotId, SnapshotMeta, Stamp,
 };
-use synod_core::replication::{ForwardOutcome, ForwardRefusal, Round};
-use synod_core::{Decode, Encode, LogIndex, Machine, ReplicatedLog as _};
+use synod_core::replication::{ForwardRefusal, Round};
+use synod_core::{Decode, Encode, LogIndex, ReplicatedLog as _};
 use synod_paxos::log::{
     Accept, Body, Config, Epoch, Message, MultiPaxos, ProposalId, SlotRange, SlotSet,
     SnapshotChunk, Votes,
@@ -61,7 +61,7 @@ fn answers() -> Vec<(Body, String)> {
     };
     let head = format!("0d{}{}02000000", u(5), u(6));
     let answer = format!("0f{}{}", u(5), u(6));
-    vec![
+    let mut bodies = vec![
         (
             Body::Propose {
                 life,
@@ -70,32 +70,6 @@ fn answers() -> Vec<(Body, String)> {
             },
             format!("0c{}{}02000000010000007800000000", u(5), u(6)),
         ),
-        (
-            proposed(ForwardOutcome::Accepted(i(4))),
-            format!("{head}01{}", u(4)),
-        ),
-        (
-            proposed(ForwardOutcome::Refused(ForwardRefusal::NotLeader)),
-            format!("{head}0201"),
-        ),
-        (
-            proposed(ForwardOutcome::Refused(ForwardRefusal::Busy { limit: 9 })),
-            format!("{head}020209000000"),
-        ),
-        (
-            proposed(ForwardOutcome::Refused(ForwardRefusal::TooLarge {
-                len: 10,
-                limit: 9,
-            })),
-            format!("{head}02030a00000009000000"),
-        ),
-        (
-            proposed(ForwardOutcome::Refused(ForwardRefusal::ChangeUnderWay(i(
-                9,
-            )))),
-            format!("{head}0204{}", u(9)),
-        ),
-        (proposed(ForwardOutcome::Unknown), format!("{head}03")),
         (Body::Read { life, ticket }, format!("0e{}{}", u(5), u(6))),
         (read_at(Ok(i(4))), format!("{answer}01{}", u(4))),
         (
@@ -140,7 +114,9 @@ fn answers() -> Vec<(Body, String)> {
             format!("15{}{}", u(6), u(8)),
         ),
         introduction(),
-    ]
+    ];
+    bodies.extend(formats::outcomes(&head, proposed));
+    bodies
 }
 
 fn bodies() -> Vec<(Body, String)> {
@@ -361,16 +337,8 @@ fn state() -> Bytes {
         .seed(42)
         .identities(synod_core::replication::IdentitySource::Seed);
     let config = config.build().unwrap();
-    let empty = synod_core::replicated_log::MemoryLog::new().restored(0);
-    let mut log = MultiPaxos::new(config, empty, synod_core::Instant::START).unwrap();
-    while let Some(output) = log.poll() {
-        if let Output::Persist(_, records) = output
-            && let Some(LogRecord::State(state)) = records.into_iter().next()
-        {
-            return state;
-        }
-    }
-    panic!("a fresh node writes its state");
+    let empty = MemoryLog::new().restored(0);
+    formats::first_state(MultiPaxos::new(config, empty, synod_core::Instant::START).unwrap())
 }
 
 #[test]
@@ -401,8 +369,7 @@ const STATE: &str = "\
 fn another_version_of_the_state_is_refused_by_name() {
     let mut bytes = state().to_vec();
     bytes[0] = 3;
-    let mut restored = synod_core::replicated_log::MemoryLog::new().restored(0);
-    restored.state = Some(bytes.into());
+    let restored = formats::only_state(bytes);
     let config = Config::builder(n(1)).voters([n(1)]).build().unwrap();
     let error = MultiPaxos::new(config, restored, synod_core::Instant::START).unwrap_err();
     assert_eq!(
@@ -416,10 +383,7 @@ const IDENTITY: &str = "0100000000000000010000007a1074ae06d0672f0000000000";
 
 #[test]
 fn a_state_of_version_1_is_read() {
-    let pairs = (0..STATE.len()).step_by(2);
-    let old = pairs.map(|at| u8::from_str_radix(&STATE[at..at + 2], 16).unwrap());
-    let mut restored = synod_core::replicated_log::MemoryLog::new().restored(0);
-    restored.state = Some(std::iter::once(1).chain(old).collect());
+    let restored = formats::only_state(formats::unhex(&format!("01{STATE}")));
     let config = Config::builder(n(1)).build().unwrap();
     let log = MultiPaxos::new(config, restored, synod_core::Instant::START).unwrap();
     assert_eq!(log.status().voters, [n(1), n(2), n(3)]);

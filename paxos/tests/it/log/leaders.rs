@@ -1,11 +1,10 @@
 //! Leaders: the first election, voters with a higher promise, restarts, transfers, and unusual
 //! clusters.
 
-use synod_core::replicated_log::LogLimits;
 use synod_core::{ReplicatedLog, Role};
 use synod_paxos::Ballot;
 use synod_paxos::log::{Body, PaxosEvent};
-use synod_testkit::cases;
+use synod_testkit::{cases, with_limits};
 
 use super::cluster::{Actions, Cluster, LONGEST_ROUND, i, ms, n};
 
@@ -46,13 +45,7 @@ fn one_node_is_a_cluster() {
 #[test]
 fn ids_are_names_and_not_places() {
     let ids = [7, 40, 1000, u64::MAX - 1, u64::MAX];
-    let mut cluster = Cluster::off(ids, [], |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            ..LogLimits::default()
-        })
-    })
-    .started();
+    let mut cluster = Cluster::off(ids, [], with_limits!(retained_entries: 0)).started();
     let leader = cluster.elect();
     for k in 0..50 {
         cluster.commit(leader, &k.to_string());

@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use synod_core::machine::Ticket;
 use synod_core::replication::Round;
 use synod_core::{Change, Instant, ReadLevel, ReplicatedLog, Role};
 use synod_paxos::log::{Body, Config, ConfigBuilder};
@@ -260,16 +259,10 @@ fn questions(solo: &mut Solo) -> Vec<(u64, u64)> {
     solo.take().into_iter().filter_map(ask).collect()
 }
 
-fn read(solo: &mut Solo) -> Ticket {
-    let ticket = solo.machine.read(solo.now, ReadLevel::Lease).unwrap();
-    solo.pump();
-    ticket
-}
-
 /// Whether a read is answered at once.
 fn is_held(solo: &Solo) -> bool {
     let mut solo = solo.clone();
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Lease);
     !solo.outcome(ticket).is_empty()
 }
 
@@ -354,7 +347,7 @@ fn no_read_is_served_by_lease_before_recovery() {
     let round = Round(0);
     let held = held(1, &[]);
     solo.say(2, ballot, Body::Accepted { held, round });
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Lease);
     assert_eq!(solo.outcome(ticket), "read i1");
 }
 

@@ -5,18 +5,14 @@ use synod_core::replicated_log::LogLimits;
 use synod_core::replication::{ForwardOutcome, ForwardRefusal};
 use synod_core::{ReadLevel, ReplicatedLog, SessionToken};
 use synod_paxos::log::Body;
+use synod_testkit::with_limits;
 
 use super::cluster::{Actions, Cluster, i, ms, n};
 use super::solo::{Peers, Solo, accepted};
 
 #[test]
 fn a_command_has_a_longest_length() {
-    let mut solo = Solo::leading(|builder| {
-        builder.limits(LogLimits {
-            command_bytes: 5,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::leading(with_limits!(command_bytes: 5));
     solo.propose("12345").unwrap();
     let refused = solo.machine.propose(solo.now, "123456".into()).unwrap_err();
     assert_eq!(
@@ -25,12 +21,7 @@ fn a_command_has_a_longest_length() {
     );
     assert_eq!(refused.command.unwrap(), "123456");
     // A follower refuses it as well, before it sends anything.
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            command_bytes: 5,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(command_bytes: 5));
     cluster.led_by(n(1));
     let refused = cluster.propose(n(2), "123456").unwrap_err();
     assert_eq!(
@@ -103,13 +94,7 @@ fn what_is_not_chosen_is_bounded() {
 /// A follower has the same limit for the proposals that it forwards.
 #[test]
 fn what_is_passed_on_is_bounded() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            command_bytes: 10,
-            uncommitted_bytes: 200,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(command_bytes: 10, uncommitted_bytes: 200));
     cluster.led_by(n(1));
     cluster.part(n(1), n(2));
     let mut taken = Vec::new();
@@ -142,12 +127,7 @@ fn reads_that_wait_are_bounded() {
         ReadLevel::Linearizable,
         ReadLevel::Session(SessionToken(i(99))),
     ] {
-        let mut solo = Solo::leading(|builder| {
-            builder.limits(LogLimits {
-                pending_reads: 3,
-                ..LogLimits::default()
-            })
-        });
+        let mut solo = Solo::leading(with_limits!(pending_reads: 3));
         for _ in 0..3 {
             solo.machine.read(solo.now, level).unwrap();
         }
@@ -155,12 +135,7 @@ fn reads_that_wait_are_bounded() {
         let text = "the pending reads would exceed the limit of 3 (the leader is n1)";
         assert_eq!(refused.to_string(), text);
     }
-    let mut solo = Solo::leading(|builder| {
-        builder.limits(LogLimits {
-            pending_reads: 3,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::leading(with_limits!(pending_reads: 3));
     let ballot = solo.ballot();
     for ticket in 0..4 {
         let read = Body::Read {
@@ -179,13 +154,7 @@ fn reads_that_wait_are_bounded() {
 /// it has not applied do not stay in memory.
 #[test]
 fn what_is_handed_out_is_bounded() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            unapplied_bytes: 300,
-            log_bytes: 300,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(unapplied_bytes: 300, log_bytes: 300));
     cluster.led_by(n(1));
     cluster.node_mut(2).application.is_idle = true;
     for k in 0..200 {

@@ -1,9 +1,9 @@
 //! The members of a cluster: learners, quorum systems, and nodes with another disk.
 
-use synod_core::replicated_log::LogLimits;
 use synod_core::{Change, ReplicatedLog, Role};
 use synod_paxos::log::{Body, PaxosEvent};
 use synod_quorum::{PaxosQuorums, Quorum};
+use synod_testkit::with_limits;
 
 use super::cluster::{Actions, Cluster, i, ms, n};
 use super::solo::{Peers, Solo, accept, b, votes};
@@ -46,12 +46,7 @@ fn a_learner_gets_the_log_and_does_not_count() {
 /// removed, it is informed.
 #[test]
 fn a_learner_joins_and_leaves() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(retained_entries: 0));
     cluster.led_by(n(1));
     for k in 0..10 {
         cluster.commit(n(1), &k.to_string());

@@ -3,12 +3,13 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use synod_core::machine::{StorageId, Ticket};
-use synod_core::replicated_log::{Entries, LogLimits, SnapshotId, SnapshotMeta, Stamp};
+use synod_core::replicated_log::{Entries, LogLimits, SnapshotMeta, Stamp};
 use synod_core::replication::{ForwardOutcome, Round};
 use synod_core::{LogIndex, NodeId, ReadLevel, ReplicatedLog};
 use synod_paxos::Ballot;
 use synod_paxos::log::{Accept, Body, ConfigBuilder, SlotRange, SlotSet, SnapshotChunk};
 use synod_testkit::cases;
+use synod_testkit::records::{config_entry, snapshot_id, snapshot_meta};
 
 use super::cluster::{i, ms, n};
 use super::codec::{any_body, ballot, some_config};
@@ -17,15 +18,7 @@ use super::solo::{Peers, Solo, accept, accepted, b, held, page, promise, votes};
 const HUGE: u64 = u64::MAX;
 
 fn made_up() -> Vec<Body> {
-    let meta = SnapshotMeta {
-        id: SnapshotId {
-            origin: StorageId(2),
-            index: LogIndex(HUGE),
-        },
-        stamp: Stamp::of(1),
-        config: some_config(),
-        size: 0,
-    };
+    let meta = snapshot_meta(snapshot_id(2, HUGE), some_config(), 0);
     let piece = |meta: SnapshotMeta, offset| {
         Body::Piece(Box::new(SnapshotChunk {
             meta,
@@ -34,10 +27,7 @@ fn made_up() -> Vec<Body> {
         }))
     };
     let low = SnapshotMeta {
-        id: SnapshotId {
-            origin: StorageId(2),
-            index: LogIndex(8),
-        },
+        id: snapshot_id(2, 8),
         ..meta.clone()
     };
     let far = |slot| {
@@ -271,10 +261,7 @@ fn nobody_holds_what_was_not_sent() {
 fn a_configuration_that_cannot_be_read_stops_the_node() {
     let mut solo = Solo::new(1, 3);
     let ballot = b(2, 2);
-    let entry = synod_core::replicated_log::Entry {
-        kind: synod_core::replicated_log::EntryKind::Config,
-        payload: "nonsense".into(),
-    };
+    let entry = config_entry("nonsense".into());
     solo.say(
         2,
         ballot,
@@ -292,10 +279,7 @@ fn a_configuration_that_cannot_be_read_stops_the_node() {
 fn leads_with(payload: Bytes) -> Solo {
     let mut solo = Solo::new(1, 1);
     let ballot = b(2, 2);
-    let entry = synod_core::replicated_log::Entry {
-        kind: synod_core::replicated_log::EntryKind::Config,
-        payload,
-    };
+    let entry = config_entry(payload);
     let entries = Entries::new(i(1), ballot.stamp(), [entry]);
     solo.say(2, ballot, accept(entries, 0, 1));
     solo.settle();

@@ -1,16 +1,16 @@
 //! Paxos quorum reads: which voters are asked, for which slot a read waits, and what happens if no
 //! leader would choose an entry for that slot.
 
-use synod_core::machine::Ticket;
 use synod_core::replicated_log::LogEvent;
 use synod_core::replication::Round;
 use synod_core::{NodeId, ReadLevel, Refusal, ReplicatedLog, Role};
 use synod_paxos::log::{Body, Config, ConfigBuilder, MultiPaxos};
 use synod_quorum::{PaxosQuorums, Quorum};
+use synod_testkit::records::config_entry;
 
 use super::cluster::{Actions, Cluster, i, ms, n};
 use super::codec::some_config;
-use super::solo::{Peers, Solo, accept, b, page, votes};
+use super::solo::{Peers, Solo, accept, b, fetch, page, votes};
 
 const ON: fn(ConfigBuilder) -> ConfigBuilder = |builder| builder.quorum_reads(true);
 
@@ -22,15 +22,6 @@ fn follower(voters: u64) -> Solo {
     solo.settle();
     solo.take();
     solo
-}
-
-fn read(solo: &mut Solo) -> Ticket {
-    let ticket = solo
-        .machine
-        .read(solo.now, ReadLevel::Linearizable)
-        .unwrap();
-    solo.pump();
-    ticket
 }
 
 /// Returns the voters that were asked since the last call, with the start and round of the request.
@@ -118,7 +109,7 @@ fn a_learner_reads_by_a_quorum_of_the_voters() {
 #[test]
 fn a_read_waits_for_the_last_slot_that_was_voted_in() {
     let mut solo = follower(3);
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Linearizable);
     let round = question(&mut solo);
     solo.say(3, b(2, 2), at(round, 3, 1));
     assert_eq!(solo.outcome(ticket), "", "3 has voted in slot 3");
@@ -138,7 +129,7 @@ fn a_read_waits_for_what_the_reader_has_voted_for() {
     solo.say(2, ballot, accept(votes(2, ballot, &["b"]), 1, 1));
     solo.settle();
     solo.take();
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Linearizable);
     let round = question(&mut solo);
     solo.say(3, ballot, at(round, 1, 1));
     assert_eq!(solo.outcome(ticket), "");
@@ -150,11 +141,11 @@ fn a_read_waits_for_what_the_reader_has_voted_for() {
 #[test]
 fn only_a_quorum_of_the_voters_places_a_read() {
     let mut solo = follower(5);
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Linearizable);
     let (whom, what) = asked(&mut solo);
     assert_eq!(whom, [2, 3, 4, 5]);
     let (life, round) = what.unwrap();
-    let first = read(&mut solo);
+    let first = solo.read(ReadLevel::Linearizable);
     assert_eq!(asked(&mut solo).0, [] as [u64; 0], "one round at a time");
     let ballot = b(2, 2);
     solo.say(2, ballot, at((life, round), 1, 1));
@@ -188,7 +179,7 @@ fn flexible_quorums_need_a_quorum_of_phase_1() {
     let two = Quorum::count(2, all()).unwrap();
     let phases = PaxosQuorums::new(&one, &two).unwrap();
     let mut solo = Solo::with(1, 5, |builder| ON(builder.quorums(phases.clone())));
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Linearizable);
     let round = question(&mut solo);
     for peer in [2, 3] {
         solo.say(peer, b(0, peer), at(round, 0, 0));
@@ -230,7 +221,7 @@ fn reads_that_wait_share_a_round() {
 fn a_slot_that_stays_open_is_filled() {
     let mut solo = follower(3);
     let ballot = b(2, 2);
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Linearizable);
     let round = question(&mut solo);
     solo.say(3, ballot, at(round, 7, 1));
     assert_eq!(solo.outcome(ticket), "");
@@ -262,10 +253,10 @@ fn a_slot_that_stays_open_is_filled() {
 fn each_read_waits_for_its_own_slot() {
     let mut solo = follower(3);
     let ballot = b(2, 2);
-    let first = read(&mut solo);
+    let first = solo.read(ReadLevel::Linearizable);
     let round = question(&mut solo);
     solo.say(3, ballot, at(round, 2, 1));
-    let second = read(&mut solo);
+    let second = solo.read(ReadLevel::Linearizable);
     let round = question(&mut solo);
     solo.say(3, ballot, at(round, 3, 1));
     solo.say(2, ballot, accept(votes(2, ballot, &["b", "c"]), 2, 1));
@@ -403,18 +394,12 @@ fn a_restart_names_every_durable_vote() {
 #[test]
 fn without_a_leader_the_reader_fetches_what_is_chosen() {
     let mut solo = Solo::with(1, 3, ON);
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Linearizable);
     let round = question(&mut solo);
     let ballot = b(2, 2);
     solo.say(3, ballot, at(round, 2, 2));
     let fetches = solo.take_to(3);
-    let fetch = Body::Fetch {
-        after: i(0),
-        through: None,
-        votes: false,
-        staged: None,
-    };
-    assert!(fetches.contains(&fetch), "{fetches:?}");
+    assert!(fetches.contains(&fetch(0)), "{fetches:?}");
     let whole = page(0, 2, 2, &[votes(1, ballot, &["a", "b"])]);
     solo.say(3, ballot, Body::Page(whole));
     solo.settle();
@@ -427,13 +412,10 @@ fn without_a_leader_the_reader_fetches_what_is_chosen() {
 fn a_read_asks_the_voters_of_the_configuration_at_its_slot() {
     let mut solo = follower(3);
     let ballot = b(2, 2);
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Linearizable);
     let round = question(&mut solo);
     solo.say(3, ballot, at(round, 2, 1));
-    let config = synod_core::replicated_log::Entry {
-        kind: synod_core::replicated_log::EntryKind::Config,
-        payload: some_config(),
-    };
+    let config = config_entry(some_config());
     let config = synod_core::replicated_log::Entries::new(i(2), ballot.stamp(), [config]);
     solo.say(2, ballot, accept(config, 2, 1));
     solo.settle();
@@ -494,7 +476,7 @@ fn a_node_does_not_answer_for_its_lost_disk() {
     solo.say(2, ballot, Body::Page(page(0, 1, 1, &[config])));
     solo.settle();
     assert_eq!(solo.status().voters, [n(3)]);
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Linearizable);
     solo.wait(ms(5_000));
     let refused = LogEvent::Refused(ticket, Refusal::TimedOut);
     assert!(solo.events.contains(&refused), "{}", solo.outcome(ticket));

@@ -1,7 +1,6 @@
 //! Reads at each level: linearizable ones on leaders and followers, and the schedules in which they
 //! could be stale.
 
-use synod_core::machine::Ticket;
 use synod_core::replicated_log::LogEvent;
 use synod_core::replication::{ForwardRefusal, Round};
 use synod_core::{ReadLevel, Refusal, ReplicatedLog, Role, SessionToken};
@@ -9,15 +8,6 @@ use synod_paxos::log::Body;
 
 use super::cluster::{Actions, Cluster, i, ms, n};
 use super::solo::{Peers, Solo, accept, b, held, page, promise, votes};
-
-fn read(solo: &mut Solo) -> Ticket {
-    let ticket = solo
-        .machine
-        .read(solo.now, ReadLevel::Linearizable)
-        .unwrap();
-    solo.pump();
-    ticket
-}
 
 /// Returns the latest round that a peer was asked to confirm.
 fn round(solo: &mut Solo) -> u64 {
@@ -69,7 +59,7 @@ fn a_read_at_a_follower_waits_for_what_it_must_see() {
     solo.say(2, ballot, accept(votes(1, ballot, &["a", "b"]), 1, 1));
     solo.settle();
     solo.take();
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Linearizable);
     let sent = solo.take_to(2);
     let [
         Body::Read {
@@ -185,7 +175,7 @@ fn no_read_is_answered_before_recovery() {
         promise(page(0, 0, 2, &[votes(1, b(0, 2), &["a", "b"])])),
     );
     assert_eq!(solo.status().role, Role::Leader);
-    let ticket = read(&mut solo);
+    let ticket = solo.read(ReadLevel::Linearizable);
     let asked = round(&mut solo);
     solo.say(2, ballot, confirmed(0, asked));
     solo.settle();
@@ -201,11 +191,11 @@ fn no_read_is_answered_before_recovery() {
 fn an_old_answer_confirms_no_later_read() {
     let mut solo = Solo::leading(|builder| builder);
     let ballot = solo.ballot();
-    let first = read(&mut solo);
+    let first = solo.read(ReadLevel::Linearizable);
     let one = round(&mut solo);
     solo.say(2, ballot, confirmed(0, one));
     assert_eq!(solo.outcome(first), "read i0");
-    let second = read(&mut solo);
+    let second = solo.read(ReadLevel::Linearizable);
     let two = round(&mut solo);
     assert!(two > one);
     for peer in [2, 3, 2, 3] {

@@ -4,6 +4,7 @@
 use synod_core::replicated_log::{LogLimits, LogRecord};
 use synod_core::{ReplicatedLog, Role};
 use synod_paxos::log::{Body, PaxosEvent, SlotRange};
+use synod_testkit::with_limits;
 
 use super::cluster::{Actions, Cluster, DELAY, i, ms, n};
 use super::solo::{Peers, Solo, accept, accepted, accepts, b, held, page, promise, votes};
@@ -214,13 +215,7 @@ fn a_quorum_is_of_distinct_voters_in_one_ballot() {
 /// The candidate's own votes count like any other. In this test there are no others.
 #[test]
 fn a_candidate_reads_its_own_votes_from_disk() {
-    let mut old = Solo::with(1, 3, |b| {
-        b.limits(LogLimits {
-            log_bytes: 1,
-            message_bytes: 60,
-            ..LogLimits::default()
-        })
-    });
+    let mut old = Solo::with(1, 3, with_limits!(log_bytes: 1, message_bytes: 60));
     for slot in 1..=6 {
         old.say(2, b(2, 2), accept(votes(slot, b(2, 2), &["vote"]), 0, 1));
         old.settle();
@@ -263,12 +258,7 @@ fn a_candidate_reads_its_own_votes_from_disk() {
 #[test]
 fn promises_come_in_pages() {
     for limit in [1, 40, 100, 1000] {
-        let mut cluster = Cluster::with(3, move |builder| {
-            builder.limits(LogLimits {
-                message_bytes: limit,
-                ..LogLimits::default()
-            })
-        });
+        let mut cluster = Cluster::with(3, with_limits!(message_bytes: limit));
         cluster.led_by(n(1));
         cluster.run(ms(300));
         // Node 2 receives all messages, but its answers are lost, so nothing is chosen.
@@ -418,13 +408,10 @@ fn votes_that_no_quorum_tells_of_are_overwritten() {
 /// If an acceptor has compacted entries that the candidate lacks, it sends its snapshot instead.
 #[test]
 fn an_acceptor_may_have_compacted_what_the_candidate_lacks() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            snapshot_chunk_bytes: 5,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(
+        3,
+        with_limits!(retained_entries: 0, snapshot_chunk_bytes: 5),
+    );
     cluster.led_by(n(1));
     cluster.commit(n(1), "first");
     cluster.run(ms(200));
@@ -488,12 +475,7 @@ fn a_leader_that_falls_tells_of_what_it_took_on() {
 /// A completed write of an old ballot does not make a vote of the new one durable.
 #[test]
 fn a_write_of_an_old_ballot_makes_no_vote_of_a_new_one_durable() {
-    let mut solo = Solo::with(1, 3, |builder| {
-        builder.limits(LogLimits {
-            writes_in_flight: 8,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::with(1, 3, with_limits!(writes_in_flight: 8));
     solo.say(2, b(2, 2), accept(votes(1, b(2, 2), &["old"]), 0, 1));
     assert_eq!(solo.writing.len(), 1);
     solo.say(3, b(4, 3), accept(votes(1, b(4, 3), &["new"]), 0, 1));
@@ -516,12 +498,7 @@ fn a_write_of_an_old_ballot_makes_no_vote_of_a_new_one_durable() {
 /// A node can restart from any prefix of its writes.
 #[test]
 fn any_prefix_of_a_write_is_a_start() {
-    let mut solo = Solo::with(1, 3, |builder| {
-        builder.limits(LogLimits {
-            writes_in_flight: 8,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::with(1, 3, with_limits!(writes_in_flight: 8));
     solo.say(2, b(2, 2), accept(votes(1, b(2, 2), &["a", "b"]), 1, 1));
     solo.say(3, b(4, 3), accept(votes(2, b(4, 3), &["c"]), 1, 2));
     solo.say(2, b(6, 2), Body::Prepare { after: i(0) });
@@ -549,12 +526,7 @@ fn any_prefix_of_a_write_is_a_start() {
 fn a_long_open_suffix_is_found_in_fewer_round_trips_than_pages() {
     const PAGES: u64 = 25;
     let weight = synod_core::replicated_log::Entry::command("command 123".into()).weight();
-    let mut cluster = Cluster::with(3, move |builder| {
-        builder.limits(LogLimits {
-            message_bytes: 10 * weight,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(message_bytes: 10 * weight));
     cluster.led_by(n(1));
     cluster.lose_unless(|envelope| !matches!(envelope.message.body, Body::Accepted { .. }));
     for k in 0..10 * PAGES {

@@ -1,11 +1,11 @@
 //! The error messages of refused configurations and restarts.
 
 use synod_core::Instant;
-use synod_core::replicated_log::{
-    Entries, Entry, EntryKind, LogLimits, LogRecord, MemoryLog, Restored, Stamp,
-};
+use synod_core::replicated_log::{Entries, LogRecord, MemoryLog, Restored, Stamp};
 use synod_paxos::log::{Config, ConfigBuilder, MultiPaxos, RestoreError};
 use synod_quorum::{PaxosQuorums, Quorum};
+use synod_testkit::records::config_entry;
+use synod_testkit::with_limits;
 
 use super::cluster::{i, ms, n};
 use super::solo::{Peers, Solo, accept, b, votes};
@@ -26,18 +26,11 @@ fn each_rule_of_the_settings_has_its_words() {
         "election_round (100ms) must be at least the heartbeat_interval (0ns), which must not be 0"
     );
     assert_eq!(
-        refused(|b| b.limits(LogLimits {
-            message_bytes: 9 << 20,
-            ..LogLimits::default()
-        })),
+        refused(with_limits!(message_bytes: 9 << 20)),
         "message_bytes (9437184) must not be greater than in_flight_bytes (8388608)"
     );
     assert_eq!(
-        refused(|b| b.limits(LogLimits {
-            command_bytes: 100,
-            uncommitted_bytes: 99,
-            ..LogLimits::default()
-        })),
+        refused(with_limits!(command_bytes: 100, uncommitted_bytes: 99)),
         "command_bytes (100) must not be greater than uncommitted_bytes (99)"
     );
 }
@@ -165,10 +158,7 @@ fn each_damage_has_its_words() {
 #[test]
 fn a_damaged_configuration_has_its_words() {
     let mut image = image();
-    let entry = Entry {
-        kind: EntryKind::Config,
-        payload: "x".into(),
-    };
+    let entry = config_entry("x".into());
     let put = Entries::new(i(1), Stamp { number: 2, node: 2 }, [entry]);
     image.apply(LogRecord::Put(put)).unwrap();
     let text = error(image.restored(usize::MAX));

@@ -2,12 +2,12 @@
 //! count when they are durable.
 
 use synod_core::Role;
-use synod_core::replicated_log::LogLimits;
 use synod_core::replication::Round;
 use synod_paxos::log::{Accept, Body, PaxosEvent};
+use synod_testkit::with_limits;
 
 use super::cluster::{Actions, Cluster, i, ms, n};
-use super::solo::{Peers, Solo, accept, accepted, accepts, b, page, votes};
+use super::solo::{Peers, Solo, accept, accepted, accepts, b, fetch, page, votes};
 
 fn commits(solo: &mut Solo, peer: u64) -> Vec<u64> {
     let told = |body: &Body| match body {
@@ -175,13 +175,7 @@ fn an_old_vote_is_not_what_is_chosen() {
         "slot 1 is chosen, and what is in it is not known here"
     );
     let sent = solo.take_to(3);
-    let fetch = Body::Fetch {
-        after: i(0),
-        through: None,
-        votes: false,
-        staged: None,
-    };
-    assert!(sent.contains(&fetch), "{sent:?}");
+    assert!(sent.contains(&fetch(0)), "{sent:?}");
     let answer = page(0, 2, 2, &[votes(1, b(4, 3), &["right", "new"])]);
     solo.say(3, b(4, 3), Body::Page(answer));
     solo.settle();
@@ -246,12 +240,7 @@ fn commits_ride_on_the_next_entries() {
 #[test]
 fn a_lost_accept_is_made_up_for() {
     for lost in 1..=10 {
-        let mut cluster = Cluster::with(3, |builder| {
-            builder.limits(LogLimits {
-                message_bytes: 1,
-                ..LogLimits::default()
-            })
-        });
+        let mut cluster = Cluster::with(3, with_limits!(message_bytes: 1));
         cluster.led_by(n(1));
         cluster.run(ms(300));
         cluster.lose_unless(move |envelope| match &envelope.message.body {
@@ -281,13 +270,7 @@ fn a_lost_accept_is_made_up_for() {
 /// The leader limits the entries in flight to each follower.
 #[test]
 fn the_window_of_a_follower_is_bounded() {
-    let mut solo = Solo::leading(|builder| {
-        builder.limits(LogLimits {
-            in_flight_messages: 3,
-            in_flight_bytes: 1 << 20,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo = Solo::leading(with_limits!(in_flight_messages: 3, in_flight_bytes: 1 << 20));
     let ballot = solo.ballot();
     for k in 0..10 {
         solo.propose(&k.to_string());
@@ -307,14 +290,8 @@ fn the_window_of_a_follower_is_bounded() {
     assert_eq!(messages(2), 1);
     assert_eq!(solo.status().committed, i(2));
 
-    let mut solo = Solo::leading(|builder| {
-        builder.limits(LogLimits {
-            message_bytes: 40,
-            in_flight_messages: 9,
-            in_flight_bytes: 60,
-            ..LogLimits::default()
-        })
-    });
+    let mut solo =
+        Solo::leading(with_limits!(message_bytes: 40, in_flight_messages: 9, in_flight_bytes: 60));
     for k in 0..10 {
         solo.propose(&k.to_string());
         solo.settle();
@@ -327,14 +304,10 @@ fn the_window_of_a_follower_is_bounded() {
 /// omitted ranges again.
 #[test]
 fn every_second_slot_lost_is_made_up_for() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            message_bytes: 1,
-            in_flight_messages: 500,
-            in_flight_bytes: 1 << 20,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(
+        3,
+        with_limits!(message_bytes: 1, in_flight_messages: 500, in_flight_bytes: 1 << 20),
+    );
     cluster.led_by(n(1));
     cluster.run(ms(300));
     cluster.lose_unless(|envelope| match &envelope.message.body {

@@ -180,6 +180,16 @@ pub(crate) fn accept(entries: Entries, chosen: u64, pushed: u64) -> Body {
     })
 }
 
+/// Returns a request for all chosen entries after the slot `after`.
+pub(crate) fn fetch(after: u64) -> Body {
+    Body::Fetch {
+        after: i(after),
+        through: None,
+        votes: false,
+        staged: None,
+    }
+}
+
 /// Returns the set of all slots up to `through` and these ranges.
 pub(crate) fn held(through: u64, beyond: &[(u64, u64)]) -> SlotSet {
     let mut cover = SlotSet::up_to(LogIndex(through));

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use synod_core::machine::Ticket;
-use synod_core::replicated_log::LogLimits;
 use synod_core::replication::{ForwardOutcome, ForwardRefusal};
 use synod_core::{Refusal, ReplicatedLog, Role};
 use synod_paxos::log::Body;
+use synod_testkit::with_limits;
 
 use super::cluster::{Actions, Cluster, i, ms, n};
 use super::solo::{Peers, Solo, accept, b, votes};
@@ -156,12 +156,7 @@ fn a_proposal_in_a_slot_that_nobody_fills_becomes_unknown() {
 /// A snapshot that covers the slot does not show which entry was chosen there.
 #[test]
 fn a_proposal_below_a_snapshot_becomes_unknown() {
-    let mut cluster = Cluster::with(3, |builder| {
-        builder.limits(LogLimits {
-            retained_entries: 0,
-            ..LogLimits::default()
-        })
-    });
+    let mut cluster = Cluster::with(3, with_limits!(retained_entries: 0));
     cluster.led_by(n(1));
     cluster.commit(n(1), "a");
     cluster.isolate(n(1));
