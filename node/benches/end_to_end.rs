@@ -74,12 +74,7 @@ impl Cluster {
             wals.push(wal.clone());
             nodes.push(start(wire, raft, wal, Count(0), Config::default()).await);
         }
-        introduce(
-            nodes
-                .iter()
-                .map(|node| (node.id(), &node.wire))
-                .collect::<Vec<_>>(),
-        );
+        introduce(&nodes);
         let leader = leader(&nodes).await;
         Self {
             disks,

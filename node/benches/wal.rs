@@ -9,6 +9,9 @@
     reason = "a benchmark fails loudly and says what it found"
 )]
 
+#[path = "../tests/it/wal_hooks.rs"]
+mod wal_hooks;
+
 use std::fs::File as StdFile;
 use std::io;
 use std::sync::Arc;
@@ -20,8 +23,10 @@ use futures::executor::block_on;
 use synod_core::machine::Batch;
 use synod_core::replicated_log::{Entries, Entry, LogRecord, Stamp};
 use synod_core::{LogIndex, Storage};
-use synod_node::wal::{Directory, DirectoryLock, Engine, File, OsDirectory, Wal, WalConfig};
+use synod_node::wal::{Directory, Engine, File, OsDirectory, Wal, WalConfig};
 use tempfile::TempDir;
+
+use crate::wal_hooks::{Hooked, Hooks};
 
 /// A new directory is begun after this many bytes, so that a long run does not fill the disk.
 const FULL: u64 = 1 << 30;
@@ -30,57 +35,16 @@ fn directory() -> TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
 }
 
-/// A directory whose syncs do nothing, to measure the work of the log itself.
-#[derive(Debug)]
-struct Unsynced(OsDirectory);
+/// Hooks that skip all syncs, to measure the work of the log itself.
+#[derive(Clone, Debug)]
+struct Unsynced;
 
-#[derive(Debug)]
-struct UnsyncedFile(Arc<dyn File>);
-
-impl Directory for Unsynced {
-    fn place(&self, name: &str) -> String {
-        self.0.place(name)
-    }
-    fn list(&self) -> io::Result<Vec<String>> {
-        self.0.list()
-    }
-    fn create(&self, name: &str) -> io::Result<Arc<dyn File>> {
-        Ok(Arc::new(UnsyncedFile(self.0.create(name)?)))
-    }
-    fn open(&self, name: &str) -> io::Result<Arc<dyn File>> {
-        Ok(Arc::new(UnsyncedFile(self.0.open(name)?)))
-    }
-    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.0.rename(from, to)
-    }
-    fn remove(&self, name: &str) -> io::Result<()> {
-        self.0.remove(name)
-    }
-    fn sync_dir(&self) -> io::Result<()> {
+impl Hooks for Unsynced {
+    fn sync_file(&self, _: &dyn File) -> io::Result<()> {
         Ok(())
     }
-    fn lock(&self, name: &str) -> io::Result<Option<DirectoryLock>> {
-        self.0.lock(name)
-    }
-    fn random(&self) -> u64 {
-        self.0.random()
-    }
-}
 
-impl File for UnsyncedFile {
-    fn size(&self) -> io::Result<u64> {
-        self.0.size()
-    }
-    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.0.read_at(buffer, offset)
-    }
-    fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.0.write_at(bytes, offset)
-    }
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.set_len(len)
-    }
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_dir(&self, _: &dyn Directory) -> io::Result<()> {
         Ok(())
     }
 }
@@ -89,7 +53,7 @@ fn files(path: &TempDir, sync: bool) -> Arc<dyn Directory> {
     let disk = OsDirectory::new(path.path()).unwrap();
     match sync {
         true => Arc::new(disk),
-        false => Arc::new(Unsynced(disk)),
+        false => Arc::new(Hooked(disk, Unsynced)),
     }
 }
 

@@ -375,12 +375,7 @@ async fn overloaded(limits: Option<Limits>, payload: usize, time: Duration) -> S
     for id in VOTERS.into_iter().filter(|id| *id != DEAD) {
         nodes.push(one(&disks, id, limits).await);
     }
-    introduce(
-        nodes
-            .iter()
-            .map(|node| (node.id(), &node.wire))
-            .collect::<Vec<_>>(),
-    );
+    introduce(&nodes);
     for node in &nodes {
         // A port without a listener.
         let entered = node.wire.transport.set_peer(NodeId(DEAD), "127.0.0.1:1");

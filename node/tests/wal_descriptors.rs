@@ -8,13 +8,13 @@ use std::fs::File;
 use std::process::Command;
 
 use futures::executor::block_on;
-use synod_core::machine::{Batch, StorageId};
+use synod_core::machine::Batch;
 use synod_core::replicated_log::{
-    Entries, Entry, LogDisposition, LogLoad, LogLoaded, LogRecord, SnapshotId, SnapshotMeta,
-    SnapshotSource, Stamp,
+    Entries, Entry, LogLoad, LogLoaded, LogRecord, SnapshotSource, Stamp,
 };
 use synod_core::{LogIndex, Storage};
 use synod_node::wal::{Wal, WalConfig};
+use synod_testkit::records::{snapshot_id, whole_snapshot};
 
 /// The environment variable of the process with few descriptors.
 const INSIDE: &str = "SYNOD_FEW_DESCRIPTORS";
@@ -69,26 +69,9 @@ fn put(index: u64) -> LogRecord {
 
 /// Takes a snapshot and deletes the log up to 20 entries before it.
 fn snapshot(index: u64) -> Batch<LogRecord> {
-    let id = SnapshotId {
-        origin: StorageId(1),
-        index: LogIndex(index),
-    };
+    let id = snapshot_id(1, index);
     let stamp = Stamp::of(1);
-    let mut batch = Batch::from(LogRecord::Stage {
-        lane: SnapshotSource::Taken,
-        id,
-        offset: 0,
-        chunk: "contents".into(),
-    });
-    batch.push(LogRecord::Activate {
-        meta: SnapshotMeta {
-            id,
-            stamp,
-            config: "members".into(),
-            size: 8,
-        },
-        log: LogDisposition::Keep,
-    });
+    let mut batch = Batch::from_iter(whole_snapshot(SnapshotSource::Taken, id, "contents"));
     if index > 20 {
         let through = LogIndex(index - 20);
         batch.push(LogRecord::Compact { through, stamp });

@@ -3,6 +3,9 @@
 //! process.
 #![allow(clippy::unwrap_used, reason = "a panic is how they fail")]
 
+#[path = "it/wal_hooks.rs"]
+mod wal_hooks;
+
 use std::alloc::System;
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,12 +15,15 @@ use bytes::Bytes;
 use futures::executor::block_on;
 use futures::future::poll_immediate;
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
-use synod_core::machine::{Batch, StorageId};
+use synod_core::machine::Batch;
 use synod_core::replicated_log::{
-    Entries, Entry, LogLoad, LogLoaded, LogRecord, SnapshotId, SnapshotSource, Stamp,
+    Entries, Entry, LogLoad, LogLoaded, LogRecord, SnapshotSource, Stamp,
 };
 use synod_core::{LogIndex, Storage};
-use synod_node::wal::{Directory, DirectoryLock, File, OsDirectory, Wal, WalConfig};
+use synod_node::wal::{File, OsDirectory, Wal, WalConfig};
+use synod_testkit::records::{snapshot_id, stage};
+
+use crate::wal_hooks::{Hooked, Hooks};
 
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
@@ -29,7 +35,7 @@ fn live() -> usize {
     stats.bytes_allocated - stats.bytes_deallocated
 }
 
-/// A directory that samples the allocator at every operation, and can delay syncs.
+/// Hooks that sample the allocator at every read and write, and can delay syncs.
 #[derive(Clone, Debug, Default)]
 struct Watch {
     before: Arc<AtomicUsize>,
@@ -59,92 +65,21 @@ impl Watch {
         *self.held.0.lock().unwrap() = hold;
         self.held.1.notify_all();
     }
+}
 
-    fn sync(&self) {
+impl Hooks for Watch {
+    fn before_read(&self) {
+        self.look();
+    }
+
+    fn before_write(&self) {
+        self.look();
+    }
+
+    fn sync_file(&self, file: &dyn File) -> io::Result<()> {
         let held = self.held.0.lock().unwrap();
         drop(self.held.1.wait_while(held, |held| *held).unwrap());
-    }
-}
-
-#[derive(Debug)]
-struct Watched {
-    disk: OsDirectory,
-    watch: Watch,
-}
-
-impl Watched {
-    fn file(&self, file: Arc<dyn File>) -> Arc<dyn File> {
-        let watch = self.watch.clone();
-        Arc::new(WatchedFile { file, watch })
-    }
-}
-
-impl Directory for Watched {
-    fn place(&self, name: &str) -> String {
-        self.disk.place(name)
-    }
-
-    fn list(&self) -> io::Result<Vec<String>> {
-        self.disk.list()
-    }
-
-    fn create(&self, name: &str) -> io::Result<Arc<dyn File>> {
-        self.disk.create(name).map(|file| self.file(file))
-    }
-
-    fn open(&self, name: &str) -> io::Result<Arc<dyn File>> {
-        self.disk.open(name).map(|file| self.file(file))
-    }
-
-    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.disk.rename(from, to)
-    }
-
-    fn remove(&self, name: &str) -> io::Result<()> {
-        self.disk.remove(name)
-    }
-
-    fn sync_dir(&self) -> io::Result<()> {
-        self.disk.sync_dir()
-    }
-
-    fn lock(&self, name: &str) -> io::Result<Option<DirectoryLock>> {
-        self.disk.lock(name)
-    }
-
-    fn random(&self) -> u64 {
-        self.disk.random()
-    }
-}
-
-#[derive(Debug)]
-struct WatchedFile {
-    file: Arc<dyn File>,
-    watch: Watch,
-}
-
-impl File for WatchedFile {
-    fn size(&self) -> io::Result<u64> {
-        self.file.size()
-    }
-
-    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.watch.look();
-        self.file.read_at(buffer, offset)
-    }
-
-    fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.watch.look();
-        self.file.write_at(bytes, offset)
-    }
-
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.file.set_len(len)
-    }
-
-    fn sync_data(&self) -> io::Result<()> {
-        self.watch.sync();
-        self.file.sync_data()
+        file.sync_data()
     }
 }
 
@@ -155,8 +90,7 @@ fn live_bytes_stay_within_the_documented_limits() {
     let watch = Watch::default();
     let open = || {
         let disk = OsDirectory::new(directory.path()).unwrap();
-        let watch = watch.clone();
-        let files = Arc::new(Watched { disk, watch });
+        let files = Arc::new(Hooked(disk, watch.clone()));
         Wal::open_on(files, WalConfig::default()).unwrap().0
     };
     let wal = open();
@@ -212,15 +146,12 @@ fn a_long_snapshot(wal: &Wal, watch: &Watch) {
     let chunk = Bytes::from(vec![7; 32 * MIB]);
     watch.begin();
     for offset in [0, 32 * MIB as u64] {
-        let piece = LogRecord::Stage {
-            lane: SnapshotSource::Received,
-            id: SnapshotId {
-                origin: StorageId(1),
-                index: LogIndex(1024),
-            },
+        let piece = stage(
+            SnapshotSource::Received,
+            snapshot_id(1, 1024),
             offset,
-            chunk: chunk.clone(),
-        };
+            chunk.clone(),
+        );
         block_on(wal.write(Batch::from(piece))).unwrap();
     }
     let most = watch.most();

@@ -13,7 +13,7 @@
 use std::io::{BufRead, BufReader, Write};
 use std::ops::RangeInclusive;
 use std::path::Path;
-use std::process::{Child, ChildStdout, Command, ExitCode, Stdio};
+use std::process::{ChildStdout, Command, ExitCode, Output, Stdio};
 use std::time::Duration;
 use std::{env, thread};
 
@@ -28,6 +28,9 @@ use synod_core::replicated_log::{
 };
 use synod_core::{LogIndex, Storage};
 use synod_node::wal::{Wal, WalConfig};
+use synod_testkit::process::Process;
+use synod_testkit::records::stage;
+use synod_testkit::trials;
 use tempfile::TempDir;
 
 /// The argument for the process that writes.
@@ -45,18 +48,21 @@ fn main() -> ExitCode {
         }
         return ExitCode::SUCCESS;
     }
-    harness::run(
-        &args,
-        &[
-            ("a_kill_at_any_moment_loses_nothing_acknowledged", kills),
-            ("a_writer_that_acknowledges_early_is_caught", kill_a_liar),
-            (
-                "a_limit_on_files_ends_the_log_and_loses_nothing",
-                file_limit,
-            ),
-            ("a_full_disk_ends_the_log_and_loses_nothing", full_disk),
-        ],
-    )
+    let test =
+        |name, test: fn() -> Result<(), String>| trials::plain(name, move || test().unwrap());
+    trials::run_in_sequence(vec![
+        test("a_kill_at_any_moment_loses_nothing_acknowledged", kills),
+        test("a_writer_that_acknowledges_early_is_caught", kill_a_liar),
+        test(
+            "a_limit_on_files_ends_the_log_and_loses_nothing",
+            file_limit,
+        ),
+        trials::needing(
+            "a_full_disk_ends_the_log_and_loses_nothing",
+            full_disk,
+            |output| assert!(output.status.success(), "{output:?}"),
+        ),
+    ])
 }
 
 /// Returns the settings of the log: small segments, so that there are many.
@@ -174,12 +180,7 @@ fn snapshot(index: LogIndex, batch: &mut Batch<LogRecord>) {
     for chunk in whole.chunks(9000).map(Bytes::copy_from_slice).chain(pieces) {
         let len = chunk.len() as u64;
         let lane = SnapshotSource::Taken;
-        batch.push(LogRecord::Stage {
-            lane,
-            id,
-            offset,
-            chunk,
-        });
+        batch.push(stage(lane, id, offset, chunk));
         offset += len;
     }
     let meta = SnapshotMeta {
@@ -224,21 +225,10 @@ impl Said {
     }
 }
 
-/// A process that is killed at the end of its test.
-struct Writer(Child);
-
-impl Drop for Writer {
-    fn drop(&mut self) {
-        // It may have ended by itself.
-        drop(self.0.kill());
-        drop(self.0.wait());
-    }
-}
-
-fn start(command: &mut Command) -> (Writer, BufReader<ChildStdout>) {
+fn start(command: &mut Command) -> (Process, BufReader<ChildStdout>) {
     let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
     let said = BufReader::new(child.stdout.take().unwrap());
-    (Writer(child), said)
+    (Process(child), said)
 }
 
 fn writer_command(role: &str, directory: &Path, seed: u64) -> Command {
@@ -385,8 +375,9 @@ fn run_until_full(command: &mut Command) -> Said {
     said
 }
 
-/// Runs on a file system of 100 KiB, which is mounted only for this test.
-fn full_disk() -> Result<(), String> {
+/// Runs on a file system of 100 KiB, which is mounted only for this test. Fails if the
+/// machine does not permit the mount.
+fn full_disk() -> Result<Output, String> {
     let directory = scratch();
     let mut why = String::new();
     // This needs root, or root in a user namespace.
@@ -395,23 +386,17 @@ fn full_disk() -> Result<(), String> {
         let mut command = Command::new("unshare");
         command.args(namespace).arg("--");
         command.arg(writer.get_program()).args(writer.get_args());
-        let output = match command.output() {
-            Ok(output) => output,
-            Err(error) => return Err(harness::ignored(&format!("no unshare: {error}"))),
-        };
-        if output.status.success() {
-            return Ok(());
+        let output = command
+            .output()
+            .map_err(|error| format!("no unshare: {error}"))?;
+        if output.status.success() || String::from_utf8_lossy(&output.stdout).contains(MOUNTED) {
+            return Ok(output);
         }
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        if String::from_utf8_lossy(&output.stdout).contains(MOUNTED) {
-            return Err(said);
-        }
-        why = said;
+        why = String::from_utf8_lossy(&output.stderr)
+            .trim()
+            .replace('\n', "; ");
     }
-    Err(harness::ignored(&format!(
-        "cannot mount a tmpfs: {}",
-        why.trim()
-    )))
+    Err(format!("cannot mount a tmpfs: {why}"))
 }
 
 /// The line that the process prints when its file system is mounted.
@@ -448,67 +433,4 @@ fn mounted(directory: &Path) {
 
 fn scratch() -> TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
-}
-
-/// The features of the standard harness that cargo and CI use.
-mod harness {
-    use std::panic;
-    use std::process::ExitCode;
-    use std::time::Instant;
-
-    /// `Err` has the failure, or by [`ignored`] the reason why the machine does not permit the
-    /// test.
-    type Test = fn() -> Result<(), String>;
-
-    const IGNORED: &str = "ignored, ";
-
-    pub(crate) fn ignored(why: &str) -> String {
-        format!("{IGNORED}{}", why.replace('\n', "; "))
-    }
-
-    pub(crate) fn run(args: &[String], tests: &[(&str, Test)]) -> ExitCode {
-        let has = |flag: &str| args.iter().any(|arg| arg == flag);
-        let filters: Vec<&String> = args.iter().filter(|arg| !arg.starts_with('-')).collect();
-        let wanted = |name: &str| {
-            filters.is_empty()
-                || filters.iter().any(|filter| match has("--exact") {
-                    true => name == filter.as_str(),
-                    false => name.contains(filter.as_str()),
-                })
-        };
-        let chosen: Vec<_> = tests.iter().filter(|(name, _)| wanted(name)).collect();
-        if has("--list") {
-            chosen.iter().for_each(|(name, _)| println!("{name}: test"));
-            return ExitCode::SUCCESS;
-        }
-        let begun = Instant::now();
-        let [mut passed, mut failed, mut ignored] = [0; 3];
-        println!("\nrunning {} tests", chosen.len());
-        for (name, test) in &chosen {
-            let outcome = panic::catch_unwind(test);
-            let outcome = outcome.unwrap_or_else(|_| Err("it panicked".into()));
-            match outcome {
-                Ok(()) => {
-                    passed += 1;
-                    println!("test {name} ... ok");
-                }
-                Err(why) if why.starts_with(IGNORED) => {
-                    ignored += 1;
-                    println!("test {name} ... {why}");
-                }
-                Err(why) => {
-                    failed += 1;
-                    println!("test {name} ... FAILED\n{why}");
-                }
-            }
-        }
-        let result = if failed == 0 { "ok" } else { "FAILED" };
-        let out = tests.len() - chosen.len();
-        let took = begun.elapsed().as_secs_f64();
-        println!(
-            "\ntest result: {result}. {passed} passed; {failed} failed; {ignored} ignored; \
-             0 measured; {out} filtered out; finished in {took:.2}s\n"
-        );
-        ExitCode::from(u8::from(failed > 0))
-    }
 }

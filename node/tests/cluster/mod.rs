@@ -122,7 +122,12 @@ pub(crate) async fn start_on<S: LogStorage + 'static, T: Transport<Message> + 's
 }
 
 /// Gives all nodes the addresses of all others.
-pub(crate) fn introduce<'a>(wires: impl IntoIterator<Item = (u64, &'a Wire)> + Clone) {
+pub(crate) fn introduce(nodes: &[Live]) {
+    introduce_wires(nodes.iter().map(|node| (node.id(), &node.wire)));
+}
+
+/// Like [`introduce`], for transports whose nodes need not run yet.
+pub(crate) fn introduce_wires<'a>(wires: impl IntoIterator<Item = (u64, &'a Wire)> + Clone) {
     for (id, wire) in wires.clone() {
         for (peer, other) in wires.clone() {
             if peer != id {

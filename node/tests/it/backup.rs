@@ -15,6 +15,7 @@ use synod_node::backup::{self, BackupError, BackupKind, RestoreOptions, Survivor
 use synod_node::wal::Wal;
 use synod_paxos::log::MultiPaxos;
 use synod_raft::Raft;
+use synod_testkit::records::stage;
 use synod_zab::Zab;
 use tokio::time::timeout;
 
@@ -279,12 +280,7 @@ async fn a_survivor_names_outdated_votes_and_needs_no_partly_received_snapshot()
             Stamp::of(2),
             [Entry::command("old".into())],
         )),
-        LogRecord::Stage {
-            lane: SnapshotSource::Received,
-            id,
-            offset: 0,
-            chunk: "part".into(),
-        },
+        stage(SnapshotSource::Received, id, 0, "part"),
     ];
     log.write(records.into_iter().collect()).await.unwrap();
     drop(log);

@@ -9,13 +9,14 @@ use synod_core::machine::{Envelope, Link, LoadId, Output, StorageId, Ticket, Wak
 use synod_core::mem::{ManualClock, MemNetwork, MemStorage};
 use synod_core::replicated_log::{
     Committed, Entries, Entry, FailStop, LogCommand, LogDisposition, LogEvent, LogLoad, LogLoaded,
-    LogRecord, MemoryLog, SnapshotId, SnapshotMeta, SnapshotSource, Stamp,
+    LogRecord, MemoryLog, SnapshotMeta, SnapshotSource, Stamp,
 };
 use synod_core::{
     Change, Instant, LogIndex, Machine, NodeId, ReadLevel, Refusal, Rejected, ReplicatedLog, Role,
     StateMachineError, Status,
 };
 use synod_node::{ApplyOn, Config, Environment, Handle, Node, NodeError, ProposeError, ReadError};
+use synod_testkit::records::{snapshot_id, snapshot_meta, stage};
 
 use crate::driver_support::{Ledger, Rt, Running, counted, spawn, text};
 
@@ -253,27 +254,14 @@ fn what_is_applied_is_not_applied_again() {
 }
 
 fn meta(index: u64, contents: &str) -> SnapshotMeta {
-    SnapshotMeta {
-        id: SnapshotId {
-            origin: StorageId(1),
-            index: LogIndex(index),
-        },
-        stamp: Stamp::of(1),
-        config: Bytes::new(),
-        size: contents.len() as u64,
-    }
+    snapshot_meta(snapshot_id(1, index), Bytes::new(), contents.len() as u64)
 }
 
 /// Returns a storage with a snapshot.
 fn disk(index: u64, contents: &'static str) -> (MemStorage, SnapshotMeta) {
     let meta = meta(index, contents);
     let mut image = MemoryLog::new();
-    let stage = LogRecord::Stage {
-        lane: SnapshotSource::Received,
-        id: meta.id,
-        offset: 0,
-        chunk: contents.into(),
-    };
+    let stage = stage(SnapshotSource::Received, meta.id, 0, contents);
     image.apply(stage).unwrap();
     let activate = LogRecord::Activate {
         meta: meta.clone(),

@@ -54,6 +54,7 @@ mod wal_crash;
 mod wal_disk;
 mod wal_exact;
 mod wal_files;
+mod wal_hooks;
 mod wal_inspect;
 mod wal_loads;
 mod wal_rot;

@@ -10,7 +10,7 @@ use synod_node::stream::TokioTcp;
 use synod_node::{Config, ProposeError};
 use tokio::time::timeout;
 
-use crate::cluster::{Live, SOON, Wire, introduce, leader, raft, start, start_on};
+use crate::cluster::{Live, SOON, Wire, introduce_wires, leader, raft, start, start_on};
 use crate::driver_support::Ledger;
 
 async fn three(max_frame: usize) -> (Vec<Live>, Vec<MemStorage>) {
@@ -18,7 +18,7 @@ async fn three(max_frame: usize) -> (Vec<Live>, Vec<MemStorage>) {
     for id in 1..=3 {
         wires.push(Wire::start(id, |config| config.max_frame(max_frame)).await);
     }
-    introduce((1..=3).zip(&wires));
+    introduce_wires((1..=3).zip(&wires));
     let storages: Vec<_> = (1..=3).map(|_| MemStorage::new()).collect();
     let mut nodes = Vec::new();
     for (id, wire) in (1..=3).zip(wires) {
@@ -92,7 +92,7 @@ async fn is_free(address: &str) {
 #[tokio::test]
 async fn a_closed_transport_frees_its_port_although_its_handle_is_kept() {
     let wires = [Wire::start(1, |c| c).await, Wire::start(2, |c| c).await];
-    introduce((1..=2).zip(&wires));
+    introduce_wires((1..=2).zip(&wires));
     // A peer that does not answer is being dialled. The attempt must not keep the port.
     let [one, two] = wires;
     one.transport.close();

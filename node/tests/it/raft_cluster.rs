@@ -9,7 +9,9 @@ use synod_core::{Change, LogIndex, NodeId, ReadLevel, Role};
 use synod_node::wal::WalConfig;
 use synod_node::{Config, NodeError, ProposeError};
 
-use crate::cluster::{Disks, Live, SOON, Wire, introduce, leader, raft, start, start_on};
+use crate::cluster::{
+    Disks, Live, SOON, Wire, introduce, introduce_wires, leader, raft, start, start_on,
+};
 use crate::driver_support::{Ledger, counted};
 
 const VOTERS: [u64; 3] = [1, 2, 3];
@@ -28,12 +30,7 @@ async fn three() -> Three {
         nodes.push(one(&disks, id, ledger.clone()).await);
         ledgers.push(ledger);
     }
-    introduce(
-        nodes
-            .iter()
-            .map(|node| (node.id(), &node.wire))
-            .collect::<Vec<_>>(),
-    );
+    introduce(&nodes);
     Three {
         disks,
         nodes,
@@ -86,12 +83,7 @@ async fn the_service_outlives_its_leader_and_the_leader_catches_up() {
     // The node starts from its disk with an empty state machine.
     let ledger = Ledger::default();
     nodes.push(one(&disks, id, ledger.clone()).await);
-    introduce(
-        nodes
-            .iter()
-            .map(|node| (node.id(), &node.wire))
-            .collect::<Vec<_>>(),
-    );
+    introduce(&nodes);
     let committed = nodes[second].status().await.committed;
     let back = nodes.last().unwrap();
     let caught_up = back
@@ -123,12 +115,7 @@ async fn a_whole_cluster_comes_back_from_its_disks() {
     for id in VOTERS {
         nodes.push(one(&disks, id, Ledger::default()).await);
     }
-    introduce(
-        nodes
-            .iter()
-            .map(|node| (node.id(), &node.wire))
-            .collect::<Vec<_>>(),
-    );
+    introduce(&nodes);
     leader(&nodes).await;
     for node in &nodes {
         let read = node.handle.read(Bytes::new(), ReadLevel::Linearizable);
@@ -244,7 +231,7 @@ async fn a_learner_that_comes_late_catches_up_by_snapshot() {
     let ledger = Ledger::default();
     let storage = disks.open(2, WalConfig::default());
     let new = start(wire, settings, storage, ledger.clone(), config).await;
-    introduce([(1, &old.wire), (2, &new.wire)]);
+    introduce_wires([(1, &old.wire), (2, &new.wire)]);
     let change = Change::AddLearner(NodeId(2));
     let index = old.handle.reconfigure(change).await.unwrap();
     let there = new

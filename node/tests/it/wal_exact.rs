@@ -7,14 +7,14 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_core::frame::{read_frame, write_frame};
 use synod_core::io::StorageError;
-use synod_core::machine::{Batch, StorageId};
+use synod_core::machine::Batch;
 use synod_core::replicated_log::{
-    Entries, Entry, LogDisposition, LogLoad, LogLoaded, LogRecord, SnapshotId, SnapshotMeta,
-    SnapshotSource, Stamp,
+    Entries, Entry, LogDisposition, LogLoad, LogLoaded, LogRecord, SnapshotSource, Stamp,
 };
 use synod_core::{Encode, GroupId, LogIndex};
 use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_node::wal::{Engine, OpenReport, WalConfig};
+use synod_testkit::records::{snapshot_id, snapshot_meta, stage};
 
 use crate::wal_support::open;
 
@@ -364,20 +364,13 @@ fn what_is_left_of_a_log_without_segments_is_refused() {
     assert_eq!(damage(open(&files, None)), (format!("sim/{SNAPSHOT}"), 0));
 }
 
-fn id(index: u64) -> SnapshotId {
-    SnapshotId {
-        origin: StorageId(1),
-        index: LogIndex(index),
-    }
-}
-
 fn staged(index: u64, offset: u64, chunk: impl Into<Bytes>) -> LogRecord {
-    LogRecord::Stage {
-        lane: SnapshotSource::Received,
-        id: id(index),
+    stage(
+        SnapshotSource::Received,
+        snapshot_id(1, index),
         offset,
-        chunk: chunk.into(),
-    }
+        chunk,
+    )
 }
 
 /// Damage that happens while the log is open is reported when the bytes are read, with the present
@@ -579,12 +572,7 @@ fn a_start_checks_the_contents_of_a_snapshot_only_while_it_is_received() {
     });
     assert_eq!(reads, 1 + 2 * 3);
     let (mut engine, _) = opened.unwrap();
-    let meta = SnapshotMeta {
-        id: id(9),
-        stamp: Stamp::of(1),
-        config: Bytes::new(),
-        size: contents.len() as u64,
-    };
+    let meta = snapshot_meta(snapshot_id(1, 9), Bytes::new(), contents.len() as u64);
     let log = LogDisposition::Keep;
     write(&mut engine, [LogRecord::Activate { meta, log }]);
     drop(engine);
@@ -605,7 +593,7 @@ fn a_start_checks_the_contents_of_a_snapshot_only_while_it_is_received() {
         (600 << 10, 10),
     ] {
         let load = LogLoad::Snapshot {
-            id: id(9),
+            id: snapshot_id(1, 9),
             offset: offset as u64,
             max_bytes,
         };
@@ -631,12 +619,7 @@ fn a_start_checks_the_contents_of_a_snapshot_only_while_it_is_received() {
 fn a_piece_of_another_group_is_refused_when_it_is_read() {
     let files = SimFiles::new(1);
     let (mut engine, _) = open(&files, None).unwrap();
-    let meta = SnapshotMeta {
-        id: id(9),
-        stamp: Stamp::of(1),
-        config: Bytes::new(),
-        size: 3,
-    };
+    let meta = snapshot_meta(snapshot_id(1, 9), Bytes::new(), 3);
     let log = LogDisposition::Keep;
     let batch = [staged(9, 0, "abc"), LogRecord::Activate { meta, log }];
     write(&mut engine, batch);
@@ -647,7 +630,7 @@ fn a_piece_of_another_group_is_refused_when_it_is_read() {
         out.extend_from_slice(&bytes[piece.start + 17..piece.end]);
     });
     let load = LogLoad::Snapshot {
-        id: id(9),
+        id: snapshot_id(1, 9),
         offset: 0,
         max_bytes: 3,
     };

@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use synod_core::LogIndex;
 use synod_core::io::StorageError;
-use synod_core::machine::{Rng, StorageId};
+use synod_core::machine::Rng;
 use synod_core::replicated_log::{
-    Entries, Entry, LogDisposition, LogRecord, SnapshotId, SnapshotMeta, SnapshotSource, Stamp,
+    Entries, Entry, LogDisposition, LogRecord, SnapshotMeta, SnapshotSource, Stamp,
 };
 use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_node::wal::{self, Engine, Inspection, OsDirectory, WalConfig};
+use synod_testkit::records::{snapshot_id, stage};
 
 use crate::wal_support::{Workload, config, flat, open};
 
@@ -69,10 +70,7 @@ fn damage_in_a_record_or_a_snapshot_is_named_with_its_file_and_offset() {
     let (mut engine, _) = Engine::open(directory, config(None)).unwrap();
     let (stamp, entry) = (Stamp::of(1), Entry::command("needle".into()));
     let put = |first| LogRecord::Put(Entries::new(LogIndex(first), stamp, vec![entry.clone(); 3]));
-    let id = SnapshotId {
-        origin: StorageId(1),
-        index: LogIndex(1),
-    };
+    let id = snapshot_id(1, 1);
     let meta = SnapshotMeta {
         id,
         stamp,
@@ -82,12 +80,7 @@ fn damage_in_a_record_or_a_snapshot_is_named_with_its_file_and_offset() {
     let records = [
         put(1),
         put(7),
-        LogRecord::Stage {
-            lane: SnapshotSource::Taken,
-            id,
-            offset: 0,
-            chunk: "needle".into(),
-        },
+        stage(SnapshotSource::Taken, id, 0, "needle"),
         LogRecord::Activate {
             meta,
             log: LogDisposition::Keep,

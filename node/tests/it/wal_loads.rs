@@ -2,9 +2,10 @@
 
 use synod_core::LogIndex;
 use synod_core::machine::{Rng, mix};
-use synod_core::replicated_log::{LogLoad, LogLoaded, MemoryLog, SnapshotId};
+use synod_core::replicated_log::{LogLoad, LogLoaded, MemoryLog};
 use synod_node::wal::Reader;
 use synod_node::wal::sim_files::SimFiles;
+use synod_testkit::records::snapshot_id;
 
 use crate::wal_support::{Dump, Workload, flat_answer, open};
 
@@ -24,13 +25,7 @@ fn entries(rng: &mut Rng, image: &MemoryLog) -> LogLoad {
 
 fn piece(rng: &mut Rng, image: &MemoryLog) -> LogLoad {
     let meta = image.snapshot();
-    let id = meta.map_or(
-        SnapshotId {
-            origin: synod_core::machine::StorageId(0),
-            index: LogIndex(1),
-        },
-        |meta| meta.id,
-    );
+    let id = meta.map_or(snapshot_id(0, 1), |meta| meta.id);
     LogLoad::Snapshot {
         id,
         offset: rng.below(meta.map_or(1, |meta| meta.size) + 3),

@@ -1,12 +1,13 @@
 //! Tests of segments: obsolete ones are deleted, and their live contents are kept.
 
 use synod_core::LogIndex;
-use synod_core::machine::{Batch, StorageId};
+use synod_core::machine::Batch;
 use synod_core::replicated_log::{
-    Entries, Entry, LogDisposition, LogRecord, SnapshotId, SnapshotMeta, SnapshotSource, Stamp,
+    Entries, Entry, LogDisposition, LogRecord, SnapshotSource, Stamp,
 };
 use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_node::wal::{Engine, PlantedBug};
+use synod_testkit::records::{snapshot_id, snapshot_meta, stage, whole_snapshot};
 
 use crate::wal_support::{Dump, open};
 
@@ -17,32 +18,13 @@ fn put(index: u64, len: usize) -> LogRecord {
 
 /// Stages and activates a snapshot, and compacts the log through `index`.
 fn snapshot(index: u64) -> Batch<LogRecord> {
-    let id = SnapshotId {
-        origin: StorageId(1),
-        index: LogIndex(index),
-    };
-    let records = [
-        LogRecord::Stage {
-            lane: SnapshotSource::Received,
-            id,
-            offset: 0,
-            chunk: "contents".into(),
-        },
-        LogRecord::Activate {
-            meta: SnapshotMeta {
-                id,
-                stamp: Stamp::of(1),
-                config: "members".into(),
-                size: 8,
-            },
-            log: LogDisposition::Keep,
-        },
-        LogRecord::Compact {
-            through: LogIndex(index),
-            stamp: Stamp::of(1),
-        },
-    ];
-    records.into_iter().collect()
+    let id = snapshot_id(1, index);
+    let mut batch = Batch::from_iter(whole_snapshot(SnapshotSource::Received, id, "contents"));
+    batch.push(LogRecord::Compact {
+        through: LogIndex(index),
+        stamp: Stamp::of(1),
+    });
+    batch
 }
 
 fn segments(files: &SimFiles) -> usize {
@@ -131,28 +113,15 @@ fn a_batch_longer_than_a_segment_is_written_whole() {
 fn staging_resumes_where_it_was_durable() {
     let files = SimFiles::new(1);
     let (mut engine, _) = open(&files, None).unwrap();
-    let id = SnapshotId {
-        origin: StorageId(3),
-        index: LogIndex(5),
-    };
-    let stage = |offset, chunk: &'static str| LogRecord::Stage {
-        lane: SnapshotSource::Received,
-        id,
-        offset,
-        chunk: chunk.into(),
-    };
+    let id = snapshot_id(3, 5);
+    let stage = |offset, chunk| stage(SnapshotSource::Received, id, offset, chunk);
     write(&mut engine, stage(0, "abc"));
     write(&mut engine, stage(3, "de"));
     let files = files.kill();
     let (mut engine, _) = open(&files, None).unwrap();
     assert_eq!(engine.restored().unwrap().staged, Some((id, 5)));
     write(&mut engine, stage(5, "f"));
-    let meta = SnapshotMeta {
-        id,
-        stamp: Stamp::of(1),
-        config: "".into(),
-        size: 6,
-    };
+    let meta = snapshot_meta(id, "", 6);
     write(
         &mut engine,
         LogRecord::Activate {
@@ -182,15 +151,7 @@ fn what_the_contract_forbids_is_refused_and_not_written() {
         LogRecord::Truncate {
             from: LogIndex::START,
         },
-        LogRecord::Stage {
-            lane: SnapshotSource::Received,
-            id: SnapshotId {
-                origin: StorageId(1),
-                index: LogIndex(1),
-            },
-            offset: 7,
-            chunk: "x".into(),
-        },
+        stage(SnapshotSource::Received, snapshot_id(1, 1), 7, "x"),
         LogRecord::Compact {
             through: LogIndex(1),
             stamp: Stamp::of(1),
@@ -208,46 +169,29 @@ fn what_the_contract_forbids_is_refused_and_not_written() {
     }
 }
 
-fn staged(lane: SnapshotSource, id: SnapshotId, offset: u64, chunk: &'static str) -> LogRecord {
-    LogRecord::Stage {
-        lane,
-        id,
-        offset,
-        chunk: chunk.into(),
-    }
-}
-
 /// A start discards a snapshot that was being taken, and all later starts must do the same.
 /// Otherwise they would look for the same snapshot, received later, in the deleted file.
 #[test]
 fn what_was_taken_in_an_earlier_life_is_forgotten_for_good() {
-    let id = SnapshotId {
-        origin: StorageId(1),
-        index: LogIndex(4),
-    };
-    let meta = SnapshotMeta {
-        id,
-        stamp: Stamp::of(1),
-        config: "members".into(),
-        size: 5,
-    };
+    let id = snapshot_id(1, 4);
+    let meta = snapshot_meta(id, "members", 5);
     // The last batch is proven durable, or the next start must write it again.
     for lost_sync in [false, true] {
         let mut files = SimFiles::new(1);
         let (mut engine, _) = open(&files, None).unwrap();
         write(&mut engine, put(1, 10));
-        write(&mut engine, staged(SnapshotSource::Received, id, 0, "ab"));
+        write(&mut engine, stage(SnapshotSource::Received, id, 0, "ab"));
         if lost_sync {
             // Fails the last operation of this write: create, write, write, sync, sync the name,
             // write, sync.
             files.fault_at(files.operations() + 6, Fault::Fail);
         }
-        let taken = staged(SnapshotSource::Taken, id, 0, "taken");
+        let taken = stage(SnapshotSource::Taken, id, 0, "taken");
         assert_eq!(engine.write(taken.into()).is_err(), lost_sync);
 
         files = files.kill();
         let (mut engine, _) = open(&files, None).unwrap();
-        write(&mut engine, staged(SnapshotSource::Received, id, 2, "cde"));
+        write(&mut engine, stage(SnapshotSource::Received, id, 2, "cde"));
         let log = LogDisposition::Keep;
         let meta = meta.clone();
         write(&mut engine, LogRecord::Activate { meta, log });

@@ -7,14 +7,14 @@ use std::ops::Range;
 
 use synod_core::LogIndex;
 use synod_core::io::StorageError;
-use synod_core::machine::{Batch, StorageId};
+use synod_core::machine::Batch;
 use synod_core::replicated_log::{
-    Entries, Entry, LogDisposition, LogRecord, MemoryLog, SnapshotId, SnapshotMeta, SnapshotSource,
-    Stamp,
+    Entries, Entry, LogDisposition, LogRecord, MemoryLog, SnapshotSource, Stamp,
 };
 use synod_node::wal::sim_files::{Moment, SimFiles};
 use synod_node::wal::{Engine, PlantedBug};
 use synod_sim::test_shard;
+use synod_testkit::records::{self, snapshot_id, snapshot_meta};
 
 use crate::wal_rot::{Outcome, look, names};
 use crate::wal_support::{Dump, Progress, SEGMENT, Workload, open, open_new_segment, prefix};
@@ -329,29 +329,12 @@ fn state(state: &'static str) -> LogRecord {
     LogRecord::State(state.into())
 }
 
-fn id(index: u64) -> SnapshotId {
-    SnapshotId {
-        origin: StorageId(index),
-        index: LogIndex(index),
-    }
-}
-
 fn stage(lane: SnapshotSource, index: u64, offset: u64, chunk: &'static str) -> LogRecord {
-    LogRecord::Stage {
-        lane,
-        id: id(index),
-        offset,
-        chunk: chunk.into(),
-    }
+    records::stage(lane, snapshot_id(index, index), offset, chunk)
 }
 
 fn activate(index: u64, size: u64, log: LogDisposition) -> LogRecord {
-    let meta = SnapshotMeta {
-        id: id(index),
-        stamp: Stamp::of(1),
-        config: "members".into(),
-        size,
-    };
+    let meta = snapshot_meta(snapshot_id(index, index), "members", size);
     LogRecord::Activate { meta, log }
 }
 

@@ -2,9 +2,10 @@
 //! and not with the starts.
 
 use synod_core::LogIndex;
-use synod_core::machine::{Rng, StorageId};
-use synod_core::replicated_log::{Entries, Entry, LogRecord, SnapshotId, SnapshotSource, Stamp};
+use synod_core::machine::Rng;
+use synod_core::replicated_log::{Entries, Entry, LogRecord, SnapshotSource, Stamp};
 use synod_node::wal::sim_files::{Fault, SimFiles};
+use synod_testkit::records::{snapshot_id, stage};
 
 use crate::wal_support::{Dump, Progress, SEGMENT, Workload, open, prefix};
 
@@ -55,15 +56,7 @@ fn hundreds_of_starts_use_files_in_proportion_to_their_records() {
 
 #[test]
 fn crashes_during_snapshots_use_files_in_proportion_to_their_records() {
-    crash_loop((1..100).map(|_| LogRecord::Stage {
-        lane: SnapshotSource::Taken,
-        id: SnapshotId {
-            origin: StorageId(1),
-            index: LogIndex(1),
-        },
-        offset: 0,
-        chunk: "contents".into(),
-    }));
+    crash_loop((1..100).map(|_| stage(SnapshotSource::Taken, snapshot_id(1, 1), 0, "contents")));
 }
 
 /// A log of two records whose process has ended because the sync of the second one failed.
