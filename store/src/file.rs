@@ -10,6 +10,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use std::fs::{self, File};
+use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -42,8 +43,9 @@ type Job = Box<dyn FnOnce(&Path) + Send>;
 /// A write that would grow it beyond 16 MiB is refused. A thread does the I/O, and ends with the
 /// last clone. At most 256 requests wait for it.
 ///
-/// A writer locks the directory and `synod-ids.lock`, and writes `synod-ids.new` first. Both files
-/// may remain, and need no cleanup. `synod-ids` must not be a symbolic link; the directory may be.
+/// Writers take turns by the file `synod-ids.lock`, which needs no cleanup. A write keeps the mode of
+/// `synod-ids`, and its owner and group as far as the user may set them. It must not be a symbolic
+/// link; the directory may be.
 #[derive(Clone, Debug)]
 pub struct FileStore(SyncSender<Job>);
 
@@ -101,11 +103,13 @@ impl Store for FileStore {
     async fn write(&self, name: &str, expected: u64, value: Bytes) -> Result<bool, StoreError> {
         let name = String::from(name);
         self.call(move |directory| {
-            let _lock = lock_directory(directory)?;
-            let mut table = load_durable(directory)?;
+            let _lock = take_turn(directory)?;
+            let draft = Draft::begin(directory)?;
+            let mut table = load(directory)?;
             let earlier = table.read(&name);
             let grows = earlier.version == 0 || value.len() > earlier.value.len();
             if !table.write(&name, expected, value) {
+                sync_directory(directory).map_err(|error| unusable(directory, &error))?;
                 return Ok(false);
             }
             let bytes = encode(&table);
@@ -116,7 +120,7 @@ impl Store for FileStore {
                     bytes.len()
                 )));
             }
-            save(directory, &bytes).map(|()| true)
+            draft.commit(directory, &bytes).map(|()| true)
         })
         .await
     }
@@ -128,40 +132,87 @@ impl Store for FileStore {
     }
 }
 
-/// Excludes other writers until the result is dropped. The file of the records cannot serve,
+/// Makes other writers wait until the result is dropped. The file of the records cannot serve,
 /// because writes replace it.
-fn lock_directory(directory: &Path) -> Result<(Option<File>, File), StoreError> {
-    let lock = |file: File| file.lock().map(|()| file);
-    // An operator may remove a lock file that is held. Other systems cannot open a directory.
-    let outer = cfg!(unix).then(|| File::open(directory).and_then(lock));
-    let outer = outer
-        .transpose()
-        .map_err(|error| unusable(directory, &error))?;
-    // Version 0.1.0 locks only the file.
-    let path = sibling(directory, "lock");
-    let inner = match create(directory, &path) {
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => File::create(&path),
-        created => created,
-    };
-    let inner = inner
-        .and_then(lock)
-        .map_err(|error| unusable(&path, &error))?;
-    Ok((outer, inner))
+fn take_turn(directory: &Path) -> Result<File, StoreError> {
+    let path = directory.join(FILE).with_extension("lock");
+    // The file of another user may only be readable, which suffices for a lock.
+    let opened = create(directory, &path)
+        .or_else(|_| File::create(&path))
+        .or_else(|error| File::open(&path).or(Err(error)));
+    let locked = opened.and_then(|file| file.lock().map(|()| file));
+    locked.map_err(|error| unusable(&path, &error))
 }
 
-/// Creates a file with the owner and mode of the records, or else the owner of the directory, so
-/// that one write by root does not lock out a service.
+/// The file that will replace the records. It is removed when it is dropped.
+///
+/// If an operator removes the lock file, two writers run at once. So each writer creates its draft,
+/// removes all others, and only then reads the records. The draft of an earlier writer is then
+/// either gone, which fails its rename, or is the file that the later writer reads.
+struct Draft {
+    file: File,
+    path: PathBuf,
+}
+
+impl Draft {
+    fn begin(directory: &Path) -> Result<Self, StoreError> {
+        let prefix = format!("{FILE}.new");
+        let path = directory.join(format!("{prefix}{:x}", RandomState::new().hash_one(0)));
+        let file = create(directory, &path).map_err(|error| unusable(&path, &error))?;
+        let draft = Self { file, path };
+        let unlisted = |error| unusable(directory, &error);
+        for entry in fs::read_dir(directory).map_err(unlisted)? {
+            let entry = entry.map_err(unlisted)?;
+            if entry.file_name().to_string_lossy().starts_with(&prefix)
+                && entry.path() != draft.path
+                && let Err(error) = fs::remove_file(entry.path())
+                && error.kind() != io::ErrorKind::NotFound
+            {
+                return Err(unusable(&entry.path(), &error));
+            }
+        }
+        Ok(draft)
+    }
+
+    fn commit(mut self, directory: &Path, bytes: &[u8]) -> Result<(), StoreError> {
+        let path = directory.join(FILE);
+        if let Ok(records) = path.metadata() {
+            // Some file systems have no modes.
+            self.file.set_permissions(records.permissions()).ok();
+        }
+        let written = self
+            .file
+            .write_all(bytes)
+            .and_then(|()| self.file.sync_all());
+        written.map_err(|error| unusable(&self.path, &error))?;
+        match fs::rename(&self.path, &path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(StoreError::Unreachable(
+                format!("another writer of {path:?} has not waited: do not remove {FILE}.lock"),
+            )),
+            renamed => renamed
+                .and_then(|()| sync_directory(directory))
+                .map_err(|error| StoreError::Unknown(format!("{path:?}: {error}"))),
+        }
+    }
+}
+
+impl Drop for Draft {
+    fn drop(&mut self) {
+        // After a commit there is no such file, and after a failure the next writer removes it.
+        fs::remove_file(&self.path).ok();
+    }
+}
+
+/// Creates a file with the owner and group of the records, or else of the directory, so that a
+/// write by another user does not lock out a service.
 fn create(directory: &Path, path: &Path) -> io::Result<File> {
     let file = File::create_new(path)?;
-    let records = fs::metadata(directory.join(FILE));
-    // Both changes may be refused, to another user than root or by the file system.
-    if let Ok(records) = &records {
-        file.set_permissions(records.permissions()).ok();
-    }
     #[cfg(unix)]
-    if let Ok(model) = records.or_else(|_| fs::metadata(directory)) {
+    if let Ok(model) = (directory.join(FILE).metadata()).or_else(|_| directory.metadata()) {
         use std::os::unix::fs::{MetadataExt as _, fchown};
-        fchown(&file, Some(model.uid()), Some(model.gid())).ok();
+        // Each member may set the group, and only root the owner.
+        fchown(&file, None, Some(model.gid())).ok();
+        fchown(&file, Some(model.uid()), None).ok();
     }
     Ok(file)
 }
@@ -179,7 +230,7 @@ fn load(directory: &Path) -> Result<Table, StoreError> {
     // A write would replace the link, and leave the old versions to all who read its target.
     if path.is_symlink() {
         return Err(StoreError::Unusable(format!(
-            "{path:?} must not be a symbolic link: open the directory of its target"
+            "{path:?} must not be a symbolic link: replace it with its target, under the name {FILE}"
         )));
     }
     match fs::read(&path) {
@@ -193,28 +244,12 @@ fn load(directory: &Path) -> Result<Table, StoreError> {
     }
 }
 
-fn save(directory: &Path, bytes: &[u8]) -> Result<(), StoreError> {
-    let new = sibling(directory, "new");
-    // A crash may have left the file, with any owner. If it remains, `create` names the cause.
-    fs::remove_file(&new).ok();
-    let written = create(directory, &new)
-        .and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
-    written.map_err(|error| unusable(&new, &error))?;
-    let path = directory.join(FILE);
-    let renamed = fs::rename(&new, &path).and_then(|()| sync_directory(directory));
-    renamed.map_err(|error| StoreError::Unknown(format!("{path:?}: {error}")))
-}
-
 fn sync_directory(directory: &Path) -> io::Result<()> {
     // Other systems cannot sync a directory.
     if cfg!(unix) {
         File::open(directory)?.sync_all()?;
     }
     Ok(())
-}
-
-fn sibling(directory: &Path, extension: &str) -> PathBuf {
-    directory.join(FILE).with_extension(extension)
 }
 
 fn unusable(path: &Path, error: &io::Error) -> StoreError {

@@ -89,13 +89,20 @@ async fn writers_exclude_each_other_while_the_lock_file_is_removed() {
         for _ in 0..100 {
             let version = store.read("k").await.unwrap().version;
             fs::remove_file(directory.path().join("synod-ids.lock")).ok();
-            written += u64::from(store.write("k", version, "v".into()).await.unwrap());
+            match store.write("k", version, "v".into()).await {
+                Ok(is_written) => written += u64::from(is_written),
+                overtaken => assert_fails(overtaken, "has not waited"),
+            }
         }
         written
     };
     let (first, second, third) = tokio::join!(count(), count(), count());
     let record = FileStore::open(&directory).unwrap().read("k").await;
     assert_eq!(record.unwrap().version, first + second + third);
+    assert!(
+        fs::read_dir(&directory).unwrap().count() <= 2,
+        "a draft is left"
+    );
 }
 
 #[cfg(unix)]
