@@ -110,7 +110,8 @@ impl SqlError {
                 "{self}: end the transaction that has locked the row of this lock"
             ))
         } else if self.code() == Some(PROGRAM_LIMIT_EXCEEDED) {
-            StoreError::Unusable(format!("{self}: names of up to 2,000 bytes always fit"))
+            // The name is too long for the index, or the transaction ids are used up.
+            StoreError::Unusable(self.to_string())
         } else if self.may_have_effect() {
             StoreError::Unknown(self.to_string())
         } else {

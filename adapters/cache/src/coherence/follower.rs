@@ -143,8 +143,8 @@ impl<K: Hash + Eq + Clone, V: Clone, C: Clock, L> Node<K, V, C, L> {
     }
 
     pub(super) fn fail(&self, task: &Task, error: String) {
-        task.failed(self.cache.clock().now(), &error);
-        self.write(|progress| progress.error = Some(error));
+        self.write(|progress| progress.error = Some(error.clone()));
+        task.failed(self.cache.clock().now(), error);
     }
 
     fn read<T>(&self, read: impl FnOnce(&Progress<L>) -> T) -> T {
