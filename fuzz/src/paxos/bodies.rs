@@ -1,15 +1,18 @@
 //! Messages that no correct peer would send.
 
-use super::config;
 use arbitrary::{Result, Unstructured};
 use bytes::Bytes;
 use synod_core::machine::{Output, StorageId, Ticket};
-use synod_core::replicated_log::{Entries, Entry, MemoryLog, SnapshotId, SnapshotMeta};
-use synod_core::replication::{ForwardOutcome, ForwardRefusal, Round};
+use synod_core::replicated_log::{Entries, Entry, EntryKind, MemoryLog};
 use synod_core::{Encode, Instant, LogIndex, Machine, NodeId};
 use synod_paxos::Ballot;
 use synod_paxos::log::{
     Accept, Body, MultiPaxos, ProposalId, SlotRange, SlotSet, SnapshotChunk, Votes,
+};
+
+use super::config;
+use crate::draw::{
+    decodable, few, index, maybe, meta, number, outcome, payload, read_index, round, staged,
 };
 
 pub(super) fn body(script: &mut Unstructured<'_>, of: Ballot) -> Result<Body> {
@@ -46,19 +49,13 @@ pub(super) fn body(script: &mut Unstructured<'_>, of: Ballot) -> Result<Body> {
         },
         10 => Body::Fetch {
             after: index(script)?,
-            through: match script.arbitrary()? {
-                true => Some(index(script)?),
-                false => None,
-            },
+            through: maybe(script, index)?,
             votes: script.arbitrary()?,
-            staged: match script.arbitrary()? {
-                true => Some((snapshot_id(script)?, number(script)?)),
-                false => None,
-            },
+            staged: maybe(script, staged)?,
         },
         11 => Body::Page(page(script)?),
         12 => Body::Piece(Box::new(SnapshotChunk {
-            meta: meta(script)?,
+            meta: meta(script, |script| Ok(ballot(script)?.stamp()), config_bytes)?,
             offset: number(script)?,
             chunk: payload(script)?,
         })),
@@ -124,8 +121,7 @@ fn forwarded(script: &mut Unstructured<'_>) -> Result<Body> {
     let ticket = Ticket(number(script)?);
     Ok(match script.int_in_range(0..=3)? {
         0 => {
-            let count = script.int_in_range(0..=3)?;
-            let commands = (0..count).map(|_| payload(script)).collect::<Result<_>>()?;
+            let commands = few(script, payload)?;
             Body::Propose {
                 life,
                 first: ticket,
@@ -136,45 +132,35 @@ fn forwarded(script: &mut Unstructured<'_>) -> Result<Body> {
             life,
             first: ticket,
             count: u32::from(script.arbitrary::<u8>()?),
-            outcome: match script.int_in_range(0..=2)? {
-                0 => ForwardOutcome::Accepted(index(script)?),
-                1 => ForwardOutcome::Refused(denial(script)?),
-                _ => ForwardOutcome::Unknown,
-            },
+            outcome: outcome(script)?,
         },
         2 => Body::Read { life, ticket },
         _ => Body::ReadAt {
             life,
             ticket,
-            index: match script.arbitrary()? {
-                true => Ok(index(script)?),
-                false => Err(denial(script)?),
-            },
+            index: read_index(script)?,
         },
     })
 }
 
 fn entries(script: &mut Unstructured<'_>, of: Ballot) -> Result<Entries> {
-    let count: u64 = script.int_in_range(0..=3)?;
-    let mut entries = Vec::new();
-    for _ in 0..count {
-        entries.push(match script.int_in_range(0..=4)? {
+    let entries = few(script, |script| {
+        Ok(match script.int_in_range(0..=4)? {
             0 => Entry::blank(),
             1 => Entry {
-                kind: synod_core::replicated_log::EntryKind::Config,
+                kind: EntryKind::Config,
                 payload: config_bytes(script)?,
             },
             2 => Entry {
-                kind: synod_core::replicated_log::EntryKind::Named,
+                kind: EntryKind::Named,
                 payload: [&payload(script)?[..], &name(script)?.to_bytes()]
                     .concat()
                     .into(),
             },
             _ => Entry::command(payload(script)?),
-        });
-    }
-    // As the decoder lets them through.
-    let first = LogIndex(number(script)?.clamp(1, u64::MAX - count));
+        })
+    })?;
+    let first = decodable(index(script)?, &entries);
     let stamp = match script.int_in_range(0..=3)? {
         0 => ballot(script)?.stamp(),
         _ => of.stamp(),
@@ -248,58 +234,10 @@ pub(super) fn config_bytes(script: &mut Unstructured<'_>) -> Result<Bytes> {
     }
 }
 
-fn meta(script: &mut Unstructured<'_>) -> Result<SnapshotMeta> {
-    Ok(SnapshotMeta {
-        id: snapshot_id(script)?,
-        stamp: ballot(script)?.stamp(),
-        config: config_bytes(script)?,
-        size: u64::from(script.int_in_range(0..=8_u8)?),
-    })
-}
-
-fn snapshot_id(script: &mut Unstructured<'_>) -> Result<SnapshotId> {
-    Ok(SnapshotId {
-        origin: StorageId(script.int_in_range(1..=2)?),
-        index: index(script)?,
-    })
-}
-
-fn denial(script: &mut Unstructured<'_>) -> Result<ForwardRefusal> {
-    Ok(match script.int_in_range(0..=3)? {
-        0 => ForwardRefusal::NotLeader,
-        1 => ForwardRefusal::Busy { limit: 1 },
-        2 => ForwardRefusal::ChangeUnderWay(index(script)?),
-        _ => ForwardRefusal::TooLarge { len: 2, limit: 1 },
-    })
-}
-
 /// As the decoder lets it through.
 pub(super) fn ballot(script: &mut Unstructured<'_>) -> Result<Ballot> {
     Ok(Ballot {
         round: number(script)?.min(Ballot::LAST_ROUND),
         proposer: NodeId(script.int_in_range(1..=5)?),
     })
-}
-
-fn index(script: &mut Unstructured<'_>) -> Result<LogIndex> {
-    number(script).map(LogIndex)
-}
-
-fn round(script: &mut Unstructured<'_>) -> Result<Round> {
-    number(script).map(Round)
-}
-
-/// Small mostly, since only then do things meet; sometimes as great as may be.
-fn number(script: &mut Unstructured<'_>) -> Result<u64> {
-    Ok(match script.arbitrary::<u8>()? {
-        255 => u64::MAX,
-        254 => u64::MAX - 1,
-        253 => script.arbitrary()?,
-        small => u64::from(small % 12),
-    })
-}
-
-pub(super) fn payload(script: &mut Unstructured<'_>) -> Result<Bytes> {
-    let len = script.int_in_range(0..=6)?;
-    Ok(Bytes::copy_from_slice(script.bytes(len)?))
 }

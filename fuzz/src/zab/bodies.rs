@@ -3,14 +3,16 @@
 use arbitrary::{Result, Unstructured};
 use bytes::Bytes;
 use synod_core::machine::{StorageId, Ticket};
-use synod_core::replicated_log::{
-    Entries, Entry, EntryKind, LogPosition, SnapshotId, SnapshotMeta, Stamp,
-};
+use synod_core::replicated_log::{Entries, LogPosition, Stamp};
 use synod_core::{LogIndex, NodeId};
 use synod_quorum::{Membership, RaftQuorums};
 use synod_zab::{
-    Body, Epoch, ForwardOutcome, ForwardRefusal, History, Notification, PeerState, Proposal, Round,
-    Session, SnapshotChunk, Vote,
+    Body, Epoch, History, Notification, PeerState, Proposal, Session, SnapshotChunk, Vote,
+};
+
+use crate::draw::{
+    decodable, entry, few, index, maybe, meta, number, outcome, payload, read_index, round,
+    snapshot_id, staged,
 };
 
 /// Where the node is: things meet only around there.
@@ -110,7 +112,7 @@ pub(super) fn body(script: &mut Unstructured<'_>, from: NodeId, context: &Contex
         },
         7 | 8 => Body::Snapshot(Box::new(SnapshotChunk {
             session,
-            meta: meta(script)?,
+            meta: meta(script, |script| Ok(place(script)?.stamp), config_bytes)?,
             offset: number(script)?,
             chunk: payload(script)?,
         })),
@@ -135,12 +137,12 @@ pub(super) fn body(script: &mut Unstructured<'_>, from: NodeId, context: &Contex
                 true => context.last,
                 false => index(script)?,
             },
-            round: Round(number(script)?),
+            round: round(script)?,
         }),
         16 => Body::Ack {
             session,
             last: index(script)?,
-            round: Round(number(script)?),
+            round: round(script)?,
         },
         17 => Body::Leave { session },
         18 => Body::Stranger {
@@ -173,10 +175,7 @@ fn notification(script: &mut Unstructured<'_>, from: NodeId) -> Result<Notificat
 }
 
 fn history(script: &mut Unstructured<'_>, session: Session, context: &Context) -> Result<History> {
-    let mut ends = Vec::new();
-    for _ in 0..script.int_in_range(0..=3)? {
-        ends.push(place(script)?);
-    }
+    let mut ends = few(script, place)?;
     // In order, or it would be dropped at once.
     ends.sort_by_key(|end: &LogPosition| core::cmp::Reverse(end.index));
     ends.dedup_by_key(|end| end.index);
@@ -191,7 +190,7 @@ fn history(script: &mut Unstructured<'_>, session: Session, context: &Context) -
         commit: index(script)?,
         ends,
         more: script.arbitrary()?,
-        staged: maybe(script, |script| Ok((snapshot_id(script)?, number(script)?)))?,
+        staged: maybe(script, staged)?,
     })
 }
 
@@ -200,8 +199,7 @@ fn forwarded(script: &mut Unstructured<'_>, session: Session) -> Result<Body> {
     let ticket = Ticket(number(script)?);
     Ok(match script.int_in_range(0..=3)? {
         0 => {
-            let count = script.int_in_range(0..=3)?;
-            let commands = (0..count).map(|_| payload(script)).collect::<Result<_>>()?;
+            let commands = few(script, payload)?;
             Body::Request {
                 session,
                 first: ticket,
@@ -212,37 +210,19 @@ fn forwarded(script: &mut Unstructured<'_>, session: Session) -> Result<Body> {
             session,
             first: ticket,
             count: u32::from(script.arbitrary::<u8>()?),
-            outcome: match script.int_in_range(0..=2)? {
-                0 => ForwardOutcome::Accepted(index(script)?),
-                1 => ForwardOutcome::Refused(denial(script)?),
-                _ => ForwardOutcome::Unknown,
-            },
+            outcome: outcome(script)?,
         },
         2 => Body::Read { session, ticket },
         _ => Body::ReadAt {
             session,
             ticket,
-            index: match script.arbitrary()? {
-                true => Ok(index(script)?),
-                false => Err(denial(script)?),
-            },
+            index: read_index(script)?,
         },
     })
 }
 
 fn entries(script: &mut Unstructured<'_>, context: &Context) -> Result<Entries> {
-    let count: u64 = script.int_in_range(0..=3)?;
-    let mut entries = Vec::new();
-    for _ in 0..count {
-        entries.push(match script.int_in_range(0..=4)? {
-            0 => Entry::blank(),
-            1 => Entry {
-                kind: EntryKind::Config,
-                payload: config_bytes(script)?,
-            },
-            _ => Entry::command(payload(script)?),
-        });
-    }
+    let entries = few(script, |script| entry(script, config_bytes))?;
     let first = match script.int_in_range(0..=3)? {
         0 => index(script)?,
         _ => context.last.next(),
@@ -251,9 +231,7 @@ fn entries(script: &mut Unstructured<'_>, context: &Context) -> Result<Entries> 
         0 => place(script)?.stamp,
         _ => context.stamp,
     };
-    // As the decoder lets them through.
-    let first = LogIndex(first.0.clamp(1, u64::MAX - count));
-    Ok(Entries::new(first, stamp, entries))
+    Ok(Entries::new(decodable(first, &entries), stamp, entries))
 }
 
 fn config_bytes(script: &mut Unstructured<'_>) -> Result<Bytes> {
@@ -265,31 +243,6 @@ fn config_bytes(script: &mut Unstructured<'_>) -> Result<Bytes> {
         0 => payload(script),
         _ => Ok(membership.to_bytes()),
     }
-}
-
-fn meta(script: &mut Unstructured<'_>) -> Result<SnapshotMeta> {
-    Ok(SnapshotMeta {
-        id: snapshot_id(script)?,
-        stamp: place(script)?.stamp,
-        config: config_bytes(script)?,
-        size: u64::from(script.int_in_range(0..=8_u8)?),
-    })
-}
-
-fn snapshot_id(script: &mut Unstructured<'_>) -> Result<SnapshotId> {
-    Ok(SnapshotId {
-        origin: StorageId(script.int_in_range(1..=2)?),
-        index: index(script)?,
-    })
-}
-
-fn denial(script: &mut Unstructured<'_>) -> Result<ForwardRefusal> {
-    Ok(match script.int_in_range(0..=3)? {
-        0 => ForwardRefusal::NotLeader,
-        1 => ForwardRefusal::Busy { limit: 1 },
-        2 => ForwardRefusal::ChangeUnderWay(index(script)?),
-        _ => ForwardRefusal::TooLarge { len: 2, limit: 1 },
-    })
 }
 
 /// Mostly one that can be: an epoch begins before its first entry.
@@ -310,33 +263,4 @@ fn epoch(script: &mut Unstructured<'_>, context: &Context) -> Result<Epoch> {
         0 => number(script)?,
         _ => context.era + script.int_in_range(0..=1)?,
     }))
-}
-
-fn index(script: &mut Unstructured<'_>) -> Result<LogIndex> {
-    number(script).map(LogIndex)
-}
-
-fn maybe<T>(
-    script: &mut Unstructured<'_>,
-    some: impl FnOnce(&mut Unstructured<'_>) -> Result<T>,
-) -> Result<Option<T>> {
-    match script.arbitrary()? {
-        true => some(script).map(Some),
-        false => Ok(None),
-    }
-}
-
-/// Small mostly, since only then do things meet; sometimes as great as may be.
-fn number(script: &mut Unstructured<'_>) -> Result<u64> {
-    Ok(match script.arbitrary::<u8>()? {
-        255 => u64::MAX,
-        254 => u64::MAX - 1,
-        253 => script.arbitrary()?,
-        small => u64::from(small % 12),
-    })
-}
-
-pub(super) fn payload(script: &mut Unstructured<'_>) -> Result<Bytes> {
-    let len = script.int_in_range(0..=6)?;
-    Ok(Bytes::copy_from_slice(script.bytes(len)?))
 }
