@@ -67,8 +67,8 @@ pub trait Machine {
     }
 
     /// Returns the cause, if an event says that the machine has stopped for good. The driver
-    /// reports it, since the application may discard events. The application of a log takes all
-    /// events, so logs keep the default: `None`.
+    /// reports it, since the application may discard events, and ends the open calls as unknown.
+    /// The application of a log takes all events, so logs keep the default: `None`.
     fn stop_cause(event: &Self::Event) -> Option<&dyn core::error::Error>
     where
         Self: Sized,

@@ -388,9 +388,11 @@ where
     }
 
     fn on_event(&mut self, _: &mut M, _: Instant, event: M::Event) -> Result<(), NodeError> {
-        #[cfg(feature = "tracing")]
-        if let Some(why) = M::stop_cause(&event) {
-            tracing::error!(target: crate::TRACE_TARGET, %why, "stopped");
+        if let Some(_why) = M::stop_cause(&event) {
+            // A stopped machine ends no further ticket.
+            self.tickets.close();
+            #[cfg(feature = "tracing")]
+            tracing::error!(target: crate::TRACE_TARGET, why = %_why, "stopped");
         }
         let Some(event) = self.tickets.on_event(event) else {
             return Ok(());

@@ -18,6 +18,8 @@ use synod::store::Store as _;
 use synod_testkit::capture::Capture;
 use tokio::task::JoinSet;
 
+use crate::support::PATIENCE;
+
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
 /// Runs `work` on the nodes `ids`, and then drops their drivers without a shutdown.
@@ -47,9 +49,9 @@ where
         drivers.spawn(driver.run());
         first.get_or_insert(handle);
     }
-    let result = work(first.clone().unwrap()).await;
+    let result = tokio::time::timeout(PATIENCE, work(first.clone().unwrap())).await;
     drivers.shutdown().await;
-    result
+    result.unwrap()
 }
 
 fn registers(id: NodeId, restored: <register::Record as Journaled>::State) -> CasPaxos {
@@ -58,7 +60,7 @@ fn registers(id: NodeId, restored: <register::Record as Journaled>::State) -> Ca
 }
 
 #[tokio::test]
-async fn a_node_that_has_lost_its_disk_reports_its_stop() {
+async fn a_node_that_has_lost_its_disk_reports_its_stop_and_ends_its_calls() {
     let root = tempfile::tempdir().unwrap();
     let write = async |node| RegisterLocks::new(node).write("k", 0, "1".into()).await;
     assert_eq!(
