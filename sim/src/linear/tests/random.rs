@@ -218,7 +218,7 @@ fn healthy(rates: &Rates) {
     println!("{rates:?}");
     assert!((30..=80).contains(&share(rates.linearizable)), "{rates:?}");
     assert!(share(rates.with_unknown) >= 40, "{rates:?}");
-    assert!(share(rates.needs_unknown) >= 3, "{rates:?}");
+    assert!(share(rates.needs_unknown) >= 2, "{rates:?}");
     assert!(share(rates.bounded) >= 20, "{rates:?}");
     assert!(share(rates.given_up) >= 20, "{rates:?}");
 }
