@@ -157,14 +157,14 @@ struct Draft {
 
 impl Draft {
     fn begin(directory: &Path) -> Result<Self, StoreError> {
-        let prefix = format!("{FILE}.new");
-        let path = directory.join(format!("{prefix}{:x}", RandomState::new().hash_one(0)));
+        let random = RandomState::new().hash_one(0);
+        let path = directory.join(format!("{FILE}.new{random:016x}"));
         let file = create(directory, &path).map_err(|error| unusable(&path, &error))?;
         let draft = Self { file, path };
         let unlisted = |error| unusable(directory, &error);
         for entry in fs::read_dir(directory).map_err(unlisted)? {
             let entry = entry.map_err(unlisted)?;
-            if entry.file_name().to_string_lossy().starts_with(&prefix)
+            if entry.file_name().to_str().is_some_and(is_draft)
                 && entry.path() != draft.path
                 && let Err(error) = fs::remove_file(entry.path())
                 && error.kind() != io::ErrorKind::NotFound
@@ -199,9 +199,19 @@ impl Draft {
 
 impl Drop for Draft {
     fn drop(&mut self) {
-        // After a commit there is no such file, and after a failure the next writer removes it.
+        // A commit has renamed the file. If the removal fails, the next writer repeats it.
         fs::remove_file(&self.path).ok();
     }
+}
+
+/// Returns whether a writer has made this file name. The drafts of version 0.1.0 have no number.
+fn is_draft(name: &str) -> bool {
+    let number = name
+        .strip_prefix(FILE)
+        .and_then(|rest| rest.strip_prefix(".new"));
+    number.is_some_and(|number| {
+        matches!(number.len(), 0 | 16) && number.bytes().all(|byte| byte.is_ascii_hexdigit())
+    })
 }
 
 /// Creates a file with the owner and group of the records, or else of the directory, so that a

@@ -124,3 +124,13 @@ async fn a_write_keeps_the_mode_and_refuses_a_link() {
     assert_fails(store.read("k").await, "symbolic link");
     assert_fails(store.write("k", 0, "1".into()).await, "symbolic link");
 }
+
+#[tokio::test]
+async fn a_write_leaves_the_copy_of_an_operator() {
+    let directory = tempdir().unwrap();
+    let copy = directory.path().join("synod-ids.newest");
+    fs::write(&copy, "a copy").unwrap();
+    let store = FileStore::open(&directory).unwrap();
+    assert_eq!(store.write("k", 0, "1".into()).await, Ok(true));
+    assert!(copy.exists());
+}
