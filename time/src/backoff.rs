@@ -24,7 +24,7 @@ pub struct Backoff {
 
 impl Backoff {
     /// Creates a back-off whose ceiling begins at `first`, and doubles up to `max`. If either is
-    /// zero, there is no pause.
+    /// zero, every delay is zero.
     #[must_use]
     pub const fn new(first: Duration, max: Duration) -> Self {
         Self { first, max }
