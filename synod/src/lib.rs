@@ -44,7 +44,7 @@ pub use cluster::Cluster;
 pub use error::{RequestError, StartError};
 pub use replicated::{Replicated, Typed};
 pub use server::{Event, Protocol, Server, ServerBuilder};
-pub use status::{NodeDetails, NodeStatus, PeerDetails};
+pub use status::{NodeDetails, NodeStatus, PeerDetails, Roster, RosterEntry};
 pub use synod_core::{NodeId, ReadLevel, Role, SessionToken};
 pub use synod_node::NodeError;
 pub use synod_node::backup::RestoreOptions;

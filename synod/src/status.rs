@@ -120,6 +120,38 @@ encoded! {
     }
 }
 
+encoded! {
+    /// The nodes of a cluster with their present addresses, as one of them knows them.
+    Roster {
+        /// The node that has answered.
+        node: NodeId,
+        /// The id of its cluster, which is the hash of the name if the cluster has one.
+        cluster_id: u64,
+        /// The name of its cluster.
+        cluster_name: Option<String>,
+        /// The key that the first leader has drawn. It tells clusters with one name apart.
+        cluster_key: Option<String>,
+        /// The members, and the running nodes that are not members, in the order of their ids.
+        entries: Vec<RosterEntry>,
+    }
+}
+
+encoded! {
+    /// The name and the addresses of a node.
+    RosterEntry {
+        /// The node.
+        node: NodeId,
+        /// Its name. A node that has lost its volume shares the name with its former self, until it replaces that.
+        name: Option<String>,
+        /// Its address for peers.
+        address: String,
+        /// Its address for clients, if it has announced one.
+        client_address: Option<String>,
+        /// Whether it has answered or called during the last seconds.
+        is_running: bool,
+    }
+}
+
 impl NodeStatus {
     /// Returns whether the node considers itself the leader.
     #[must_use]

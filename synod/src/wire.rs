@@ -11,7 +11,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use synod_core::client::{ClientRequest, ClientResponse, RequestId};
 use synod_core::{ClusterId, Decode, DecodeError, Encode, LogIndex, NodeId, ReadLevel};
 
-use crate::status::{NodeDetails, NodeStatus};
+use crate::status::{NodeDetails, NodeStatus, Roster};
 
 pub(crate) use framed::{Framed, MAX_PAYLOAD};
 pub(crate) use watchdog::Watchdog;
@@ -55,6 +55,9 @@ pub(crate) enum Operation {
     Details,
     /// Asks for a backup. The server sends each [`Response::Chunk`] and [`Response::Done`], and closes the connection.
     Backup(ReadLevel),
+    Roster,
+    /// Asks whether the server is a member that has applied all acknowledged commands. A refusal has the reason.
+    Ready,
 }
 
 /// A request for the state machine, which a [`ClientResponse`] answers.
@@ -93,6 +96,7 @@ pub(crate) enum Response {
     Unfinished(String),
     Details(Box<NodeDetails>),
     Chunk(Bytes),
+    Roster(Box<Roster>),
 }
 
 impl Call {
@@ -134,6 +138,8 @@ impl Encode for Request {
             Self::Admin(Operation::StepDown) => put!(out, 10),
             Self::Admin(Operation::Details) => put!(out, 11),
             Self::Admin(Operation::Backup(level)) => put!(out, 12, level),
+            Self::Admin(Operation::Roster) => put!(out, 13),
+            Self::Admin(Operation::Ready) => put!(out, 14),
             Self::Hello(cluster, node) => put!(out, 32, cluster, node),
             Self::Call(Call::Recent(it)) => {
                 let nanos = u64::try_from(it.max_staleness.as_nanos()).unwrap_or(u64::MAX);
@@ -165,6 +171,8 @@ impl Decode for Request {
             10 => Self::Admin(Operation::StepDown),
             11 => Self::Admin(Operation::Details),
             12 => Self::Admin(Operation::Backup(Decode::decode(input)?)),
+            13 => Self::Admin(Operation::Roster),
+            14 => Self::Admin(Operation::Ready),
             32 => Self::Hello(Decode::decode(input)?, Decode::decode(input)?),
             33 => Self::Call(Call::Recent(RecentQuery {
                 id: RequestId(Decode::decode(input)?),
@@ -194,6 +202,7 @@ impl Encode for Response {
             Self::Unfinished(why) => put!(out, 5, why),
             Self::Details(details) => put!(out, 6, details),
             Self::Chunk(chunk) => put!(out, 7, chunk),
+            Self::Roster(roster) => put!(out, 8, roster),
         }
     }
 }
@@ -210,6 +219,7 @@ impl Decode for Response {
             // Skips the fields of later versions.
             6 => Self::Details(Box::new(Decode::decode(&mut std::mem::take(input))?)),
             7 => Self::Chunk(Decode::decode(input)?),
+            8 => Self::Roster(Box::new(Decode::decode(&mut std::mem::take(input))?)),
             tag => {
                 return Err(DecodeError::Tag {
                     what: "response",

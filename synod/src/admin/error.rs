@@ -122,6 +122,7 @@ pub(super) fn reason(response: Response) -> String {
         | Response::Done(_)
         | Response::Status(_)
         | Response::Details(_)
+        | Response::Roster(_)
         | Response::Chunk(_) => "its response does not fit the request".into(),
     }
 }

@@ -69,6 +69,7 @@ impl Operations {
                 node.step_down(ATTEMPT).await?;
                 Ok(Response::Done(None))
             }
+            Operation::Roster | Operation::Ready => Err("this version lacks the request".into()),
             Operation::Backup(_) => Err("a backup needs a connection of its own".into()),
         }
     }
