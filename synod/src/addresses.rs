@@ -36,10 +36,7 @@ impl FromStr for Addresses {
 
     fn from_str(list: &str) -> Result<Self, AddressError> {
         let mut all = BTreeMap::new();
-        let items = list
-            .trim_start_matches('\u{feff}')
-            .split([',', ';', '\n', '\r']);
-        for item in items.map(str::trim).filter(|item| !item.is_empty()) {
+        for item in items(list) {
             let (node, address) = parse_item(item)?;
             let twin = all
                 .iter()
@@ -67,6 +64,14 @@ impl FromStr for Addresses {
     }
 }
 
+/// Splits a list.
+pub(crate) fn items(list: &str) -> impl Iterator<Item = &str> {
+    let items = list
+        .trim_start_matches('\u{feff}')
+        .split([',', ';', '\n', '\r']);
+    items.map(str::trim).filter(|item| !item.is_empty())
+}
+
 /// Parses `ID=HOST:PORT`.
 pub(crate) fn parse_item(item: &str) -> Result<(NodeId, String), AddressError> {
     let error = |rule| AddressError::new(item, rule);
@@ -77,7 +82,14 @@ pub(crate) fn parse_item(item: &str) -> Result<(NodeId, String), AddressError> {
         .trim()
         .parse()
         .map_err(|_| error("must begin with the number of a node"))?;
+    let address = parse_address(address).map_err(|error| AddressError::new(item, error.rule))?;
+    Ok((NodeId(id), address))
+}
+
+/// Parses `HOST:PORT`.
+pub(crate) fn parse_address(address: &str) -> Result<String, AddressError> {
     let address = address.trim();
+    let error = |rule| AddressError::new(address, rule);
     if address.contains('=') {
         return Err(error("has several nodes; separate them by commas"));
     }
@@ -91,7 +103,7 @@ pub(crate) fn parse_item(item: &str) -> Result<(NodeId, String), AddressError> {
             "must have a host name or an IP address, without a scheme; write IPv6 as [::1]:7000",
         ));
     }
-    Ok((NodeId(id), address.into()))
+    Ok(address.into())
 }
 
 fn is_host(host: &str) -> bool {
