@@ -95,7 +95,7 @@ pub use config::{InvalidSetting, StreamConfig, StreamConfigBuilder, StreamConfig
 pub use event::{HandshakeError, LinkEnd, StreamStats, TransportEvent};
 pub use hello::{Greeting, Groups, Hello, PROTOCOL, Refusal};
 pub use network::{BoxStream, ByteStream, Incoming, Network};
-pub use security::{Identity, InsecurePlaintext, Secured, Security};
+pub use security::{ANY_NODE, Identity, InsecurePlaintext, Secured, Security};
 #[cfg(feature = "async-io")]
 pub use tcp::AsyncIoTcp;
 #[cfg(feature = "tokio")]

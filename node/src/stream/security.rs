@@ -1,7 +1,9 @@
 //! The security layer, which identifies the peer before the handshake of the transport.
 
 use alloc::boxed::Box;
+use alloc::string::String;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 use std::io;
@@ -11,13 +13,19 @@ use synod_core::NodeId;
 
 use super::BoxStream;
 
+/// The peer for [`Security::connect`] if any node of the cluster may answer, as behind a load
+/// balancer. The caller checks [`Identity::certifies`] once it has learnt the id of that node.
+///
+/// A client is not such a node. No member may have this id.
+pub const ANY_NODE: NodeId = NodeId(u64::MAX);
+
 /// A security layer for streams, such as TLS.
 ///
 /// Its handshake is a part of the transport's handshake, with the same time-out and the same limit
 /// on pending handshakes.
 #[async_trait]
 pub trait Security: Send + Sync {
-    /// Secures a stream that this node has opened to `peer`.
+    /// Secures a stream that this node has opened to `peer`, which may be [`ANY_NODE`].
     ///
     /// # Errors
     ///
@@ -72,6 +80,15 @@ impl fmt::Debug for Secured {
 pub trait Identity: Send + Sync {
     /// Returns whether the peer has proved that it is `node`.
     fn certifies(&self, node: NodeId) -> bool;
+
+    /// Returns the names that the peer has proved, by which a server gives rights to its clients.
+    /// With TLS they are `web` for the client of that name, `n3` for node 3, and `nodes` for the
+    /// certificate that all nodes share. Default: none.
+    ///
+    /// An identity with names is that of a client unless it certifies [`ANY_NODE`].
+    fn names(&self) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 /// No security: any program that can reach the port may claim any node id, and read and change

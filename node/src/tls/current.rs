@@ -22,6 +22,7 @@ use synod_core::{ClusterId, NodeId};
 
 use super::certificate::Facts;
 use super::fault::heard;
+use super::names::CLIENT;
 use super::trust::Trust;
 use super::verifier::Verifier;
 use super::{CertificateInfo, NodeNames, TlsError, TlsMaterial};
@@ -90,7 +91,8 @@ impl Current {
             return Err(TlsError::Missing { what });
         };
         let own = own.map_err(|error| rejected(&error))?;
-        if !names.names(&own, node, cluster) {
+        let is_client = node == CLIENT && names.names_only_clients(&own, cluster);
+        if !is_client && !names.names(&own, node, cluster) {
             return Err(TlsError::Name {
                 expected: names.of(node, cluster),
             });

@@ -5,7 +5,8 @@
 //! alternative names: [`node_name`] gives `n3.c7.synod` for node 3 of cluster 7. A peer that claims
 //! another node id than its certificate names is refused, so that a stolen or misconfigured member
 //! can speak for itself only; a certificate with a wildcard in its place belongs to no node. These
-//! names are never looked up; [`NodeNames`] has SPIFFE IDs instead.
+//! names are never looked up; [`NodeNames`] has SPIFFE IDs, a name that all nodes share, and names
+//! of clients.
 //!
 //! A certificate must be valid by the system's clock, must not be on a revocation list, and, where
 //! it limits its usage, must allow both server and client authentication. Only CA certificates sign
@@ -54,6 +55,7 @@ pub use names::NodeNames;
 use crate::stream::{BoxStream, Identity, Secured, Security};
 use current::{Current, State};
 use link::TlsLink;
+use names::Holder;
 use trust::{Trust, Usage};
 use verifier::Verifier;
 
@@ -100,7 +102,8 @@ impl Tls {
         Self::with_names(node, cluster, NodeNames::default(), material)
     }
 
-    /// As [`new`](Self::new), with certificates that name nodes in another way.
+    /// As [`new`](Self::new), with certificates that name nodes in another way. With
+    /// [`ANY_NODE`](crate::stream::ANY_NODE) as `node`, the certificate of any node is accepted.
     ///
     /// # Errors
     ///
@@ -255,5 +258,10 @@ struct Certificate {
 impl Identity for Certificate {
     fn certifies(&self, node: NodeId) -> bool {
         self.trust.is_for(&self.leaf, node).is_ok()
+    }
+
+    fn names(&self) -> Vec<String> {
+        let holders = self.trust.holders(&self.leaf).into_iter();
+        holders.map(Holder::into_name).collect()
     }
 }

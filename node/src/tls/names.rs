@@ -3,13 +3,24 @@
 use alloc::borrow::ToOwned;
 use alloc::format;
 use alloc::string::{String, ToString};
+use alloc::vec::Vec;
 
 use synod_core::{ClusterId, NodeId};
 
+use super::TlsError;
 use super::certificate::Facts;
-use super::{TlsError, node_name};
+use crate::stream::ANY_NODE;
 
 /// The form of the names of nodes in certificates. Use the same on all nodes of a cluster.
+///
+/// | holder | DNS name | `{node}` of a SPIFFE ID | certifies |
+/// |---|---|---|---|
+/// | node 3 | `n3.c7.synod` | `3` | node 3 |
+/// | all nodes | `nodes.c7.synod` | `nodes` | every node except 0 |
+/// | the client `web` | `client-web.c7.synod` | `client-web` | no node |
+///
+/// A client uses the node id 0 for its own [`Tls`](super::Tls). The name of a client consists of
+/// lower-case letters, digits and hyphens.
 ///
 /// ```
 /// use synod_core::{ClusterId, NodeId};
@@ -28,7 +39,7 @@ pub struct NodeNames(Scheme);
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 enum Scheme {
-    /// The DNS name of [`node_name`].
+    /// The DNS name of [`node_name`](super::node_name).
     #[default]
     Dns,
     /// A DNS name with this label for the cluster.
@@ -37,8 +48,20 @@ enum Scheme {
     Spiffe(String),
 }
 
+/// The meaning of one name in a certificate.
+#[derive(PartialEq, Eq, Debug)]
+pub(super) enum Holder {
+    Node(NodeId),
+    AllNodes,
+    Client(String),
+}
+
 const NODE: &str = "{node}";
 const CLUSTER: &str = "{cluster}";
+const ALL_NODES: &str = "nodes";
+
+/// The node id under which a client uses its certificate.
+pub(super) const CLIENT: NodeId = NodeId(0);
 
 impl NodeNames {
     /// DNS names with the name of the cluster instead of its id: `n3.orders.synod`.
@@ -85,69 +108,112 @@ impl NodeNames {
         Ok(Self(Scheme::Spiffe(template.to_owned())))
     }
 
-    /// Returns the name that the certificate of a node must have among its subject alternative
-    /// names.
+    /// Returns the name of a node in the subject alternative names of a certificate. For
+    /// [`ANY_NODE`], returns the name that all nodes may share.
     #[must_use]
     pub fn of(&self, node: NodeId, cluster: ClusterId) -> String {
-        match &self.0 {
-            Scheme::Dns => node_name(node, cluster),
-            Scheme::Named(name) => format!("n{}.{name}.synod", node.0),
-            Scheme::Spiffe(template) => template.replacen(NODE, &node.0.to_string(), 1).replacen(
-                CLUSTER,
-                &cluster.0.to_string(),
-                1,
-            ),
+        match node {
+            ANY_NODE => self.with_label(ALL_NODES, cluster),
+            NodeId(id) => self.with_label(&format!("{}{id}", self.id_prefix()), cluster),
         }
     }
 
     /// Returns the names of all nodes of the cluster, for messages.
     pub(super) fn of_any(&self, cluster: ClusterId) -> String {
-        match &self.0 {
-            Scheme::Dns => format!("n{NODE}.c{}.synod", cluster.0),
-            Scheme::Named(name) => format!("n{NODE}.{name}.synod"),
-            Scheme::Spiffe(template) => template.replacen(CLUSTER, &cluster.0.to_string(), 1),
-        }
+        self.with_label(&format!("{}{NODE}", self.id_prefix()), cluster)
     }
 
-    /// Returns whether a certificate belongs to `node`, and could not belong to any other by a
-    /// wildcard.
+    /// Returns whether a certificate belongs to `node`.
     pub(super) fn names(&self, facts: &Facts, node: NodeId, cluster: ClusterId) -> bool {
-        let name = self.of(node, cluster);
-        match &self.0 {
-            Scheme::Dns | Scheme::Named(_) => {
-                let suffix = name.split_once('.').map_or("", |(_, rest)| rest);
-                let wildcard = format!("*.{suffix}");
-                facts.dns_names.contains(&name) && !facts.dns_names.contains(&wildcard)
-            }
-            // An SVID has exactly one URI (X509-SVID §2).
-            Scheme::Spiffe(_) => facts.uris == [name],
-        }
-    }
-
-    /// Returns whether a certificate belongs to any node of the cluster.
-    pub(super) fn names_any(&self, facts: &Facts, cluster: ClusterId) -> bool {
-        let names = match &self.0 {
-            Scheme::Dns | Scheme::Named(_) => &facts.dns_names,
-            Scheme::Spiffe(_) => &facts.uris,
-        };
-        let template = self.of_any(cluster);
-        let Some((before, after)) = template.split_once(NODE) else {
-            return false;
-        };
-        names.iter().any(|name| {
-            let id = name
-                .strip_prefix(before)
-                .and_then(|rest| rest.strip_suffix(after));
-            id.and_then(|id| id.parse().ok())
-                .is_some_and(|id| self.names(facts, NodeId(id), cluster))
+        let holders = self.holders(facts, cluster);
+        holders.iter().any(|holder| match holder {
+            Holder::Node(id) => *id == node || node == ANY_NODE && *id != CLIENT,
+            Holder::AllNodes => node != CLIENT,
+            Holder::Client(_) => false,
         })
     }
+
+    /// Returns whether a certificate belongs to any node or client of the cluster.
+    pub(super) fn names_any(&self, facts: &Facts, cluster: ClusterId) -> bool {
+        !self.holders(facts, cluster).is_empty()
+    }
+
+    /// Returns whether a certificate belongs to a named client, and to no node.
+    pub(super) fn names_only_clients(&self, facts: &Facts, cluster: ClusterId) -> bool {
+        let holders = self.holders(facts, cluster);
+        !holders.is_empty() && holders.iter().all(|it| matches!(it, Holder::Client(_)))
+    }
+
+    /// Returns the nodes and clients of the cluster that a certificate names.
+    pub(super) fn holders(&self, facts: &Facts, cluster: ClusterId) -> Vec<Holder> {
+        let wildcard = self.with_label("*", cluster);
+        let names = match &self.0 {
+            Scheme::Dns | Scheme::Named(_) if facts.dns_names.contains(&wildcard) => &[][..],
+            Scheme::Dns | Scheme::Named(_) => &facts.dns_names,
+            // An SVID has exactly one URI (X509-SVID §2).
+            Scheme::Spiffe(_) if facts.uris.len() != 1 => &[],
+            Scheme::Spiffe(_) => &facts.uris,
+        };
+        let template = self.with_label(NODE, cluster);
+        let holder = |name: &String| {
+            let (before, after) = template.split_once(NODE)?;
+            self.holder(name.strip_prefix(before)?.strip_suffix(after)?)
+        };
+        names.iter().filter_map(holder).collect()
+    }
+
+    fn holder(&self, label: &str) -> Option<Holder> {
+        if label == ALL_NODES {
+            return Some(Holder::AllNodes);
+        }
+        if let Some(name) = label.strip_prefix("client-") {
+            let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+            // A client with the name of a node would get the rights of that node.
+            let is_reserved = name == ALL_NODES || name.strip_prefix('n').and_then(id).is_some();
+            let is_valid = !name.is_empty() && name.chars().all(is_allowed) && !is_reserved;
+            return is_valid.then(|| Holder::Client(name.to_owned()));
+        }
+        id(label.strip_prefix(self.id_prefix())?).map(Holder::Node)
+    }
+
+    fn with_label(&self, label: &str, ClusterId(cluster): ClusterId) -> String {
+        match &self.0 {
+            Scheme::Dns => format!("{label}.c{cluster}.synod"),
+            Scheme::Named(name) => format!("{label}.{name}.synod"),
+            Scheme::Spiffe(template) => template
+                .replacen(CLUSTER, &cluster.to_string(), 1)
+                .replacen(NODE, label, 1),
+        }
+    }
+
+    const fn id_prefix(&self) -> &'static str {
+        match &self.0 {
+            Scheme::Dns | Scheme::Named(_) => "n",
+            Scheme::Spiffe(_) => "",
+        }
+    }
+}
+
+impl Holder {
+    /// Returns the name for [`Identity::names`](crate::stream::Identity::names).
+    pub(super) fn into_name(self) -> String {
+        match self {
+            Self::Node(NodeId(id)) => format!("n{id}"),
+            Self::AllNodes => ALL_NODES.to_owned(),
+            Self::Client(name) => name,
+        }
+    }
+}
+
+/// Parses a node id without a sign or leading zeros.
+fn id(digits: &str) -> Option<NodeId> {
+    let id: u64 = digits.parse().ok()?;
+    (id.to_string() == digits).then_some(NodeId(id))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use alloc::vec::Vec;
     use rcgen::{CertificateParams, KeyPair, SanType};
 
     const SEVEN: ClusterId = ClusterId(7);
@@ -192,6 +258,32 @@ mod tests {
         assert!(!names.names_any(&two, ClusterId(8)));
         let both = ["spiffe://example.org/kv/7/2", "spiffe://example.org/kv/7/3"];
         assert!(!names.names_any(&with(&[], &both), SEVEN));
+    }
+
+    #[test]
+    fn shared_and_client_names_mean_the_same_in_every_scheme() {
+        let spiffe = NodeNames::spiffe("spiffe://example.org/{node}/{cluster}").unwrap();
+        for names in [NodeNames::default(), NodeNames::of_cluster("kv"), spiffe] {
+            let certificate = |name: &str| match name.starts_with("spiffe") {
+                true => with(&[], &[name]),
+                false => with(&[name], &[]),
+            };
+            let nodes = [CLIENT, NodeId(2), NodeId(123_456_789), ANY_NODE];
+            let certified = |name: String| {
+                let facts = certificate(&name);
+                assert!(names.names_any(&facts, SEVEN), "{name}");
+                nodes.map(|node| u8::from(names.names(&facts, node, SEVEN)))
+            };
+            assert_eq!(certified(names.of(CLIENT, SEVEN)), [1, 0, 0, 0]);
+            assert_eq!(certified(names.of(NodeId(2), SEVEN)), [0, 1, 0, 1]);
+            assert_eq!(certified(names.with_label("nodes", SEVEN)), [0, 1, 1, 1]);
+            assert_eq!(certified(names.with_label("client-web", SEVEN)), [0; 4]);
+            let unknown = "web n02 02 client- client-a.b client-* client-n2 client-nodes";
+            for label in unknown.split(' ') {
+                let facts = certificate(&names.with_label(label, SEVEN));
+                assert_eq!(names.holders(&facts, SEVEN), [], "{label}");
+            }
+        }
     }
 
     #[test]

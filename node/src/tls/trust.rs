@@ -21,6 +21,7 @@ use x509_parser::revocation_list::CertificateRevocationList;
 
 use super::certificate::{Facts, time};
 use super::fault::CertificateFault;
+use super::names::Holder;
 use super::{NodeNames, TlsError};
 
 pub(super) type Algorithms = &'static [&'static dyn SignatureVerificationAlgorithm];
@@ -142,7 +143,7 @@ impl Trust {
         Ok(())
     }
 
-    /// Checks that the holder of `leaf` may be any node of the cluster.
+    /// Checks that the holder of `leaf` is a node or a client of the cluster.
     ///
     /// # Errors
     ///
@@ -179,7 +180,12 @@ impl Trust {
         now: UnixTime,
     ) -> Result<(), CertificateFault> {
         let facts = Facts::of(leaf).map_err(CertificateFault::Malformed)?;
-        for usage in [Usage::Server, Usage::Client] {
+        let usages: &[Usage] = if self.names.names_only_clients(&facts, self.cluster) {
+            &[Usage::Client]
+        } else {
+            &[Usage::Server, Usage::Client]
+        };
+        for &usage in usages {
             // Peers pin a certificate that no authority has signed. The node's own file need not
             // have it.
             if facts.is_self_issued && !facts.signs {
@@ -205,6 +211,12 @@ impl Trust {
             expected: self.names.of(peer, self.cluster),
             names: facts.names(),
         })
+    }
+
+    /// Returns the nodes and clients that a verified certificate names.
+    pub(super) fn holders(&self, leaf: &CertificateDer<'_>) -> Vec<Holder> {
+        let holders = Facts::of(leaf).map(|facts| self.names.holders(&facts, self.cluster));
+        holders.unwrap_or_default()
     }
 
     /// Verifies a pinned certificate, which has no path to an authority.

@@ -8,10 +8,12 @@ use rcgen::{
     RevokedCertParams, SanType, SerialNumber, date_time_ymd,
 };
 use synod_core::{ClusterId, NodeId};
-use synod_node::stream::{LinkEnd, TransportEvent};
+use synod_node::stream::{
+    ANY_NODE, LinkEnd, Network as _, Refusal, Security as _, TokioTcp, TransportEvent,
+};
 use synod_node::tls::{CertificateFault, NodeNames, Tls, TlsError, TlsMaterial, node_name};
 
-use crate::stream_support::CLUSTER;
+use crate::stream_support::{CLUSTER, LONG};
 use crate::stream_tls::{Authority, NONE, Node, authority, material, tls};
 
 fn name(node: u64) -> String {
@@ -307,5 +309,58 @@ fn a_fault_is_data() {
             assert_eq!(fault, CertificateFault::UnknownIssuer("CN=other".into()));
         }
         other => panic!("{other:?}"),
+    }
+}
+
+/// Returns the TLS of `node` with a certificate whose name begins with `label`.
+fn labelled(label: &str, node: NodeId, ours: &Authority) -> Result<Tls, TlsError> {
+    let name = format!("{label}.c{}.synod", CLUSTER.0);
+    let tls = Tls::new(node, CLUSTER, material(name, ours, &[ours]))?;
+    tls.check().map(|()| tls)
+}
+
+#[tokio::test]
+async fn nodes_may_share_a_certificate_and_a_client_is_not_a_peer() {
+    let ours = authority("ours");
+    let shared = |node| labelled("nodes", NodeId(node), &ours);
+    assert!(matches!(shared(0), Err(TlsError::Name { .. })));
+    let one = Node::start(1, shared(1).unwrap()).await;
+    let other = Node::start(123_456_789, shared(123_456_789).unwrap()).await;
+    one.dials(&other);
+    one.up(123_456_789, NONE).await;
+
+    assert!(labelled("client-web", NodeId(2), &ours).is_err());
+    let client = Node::start(0, labelled("client-web", NodeId(0), &ours).unwrap()).await;
+    client.dials(&one);
+    let refusal = one.events.find(|event| match event {
+        TransportEvent::Refused { why, .. } => Some(why.clone()),
+        _ => None,
+    });
+    assert_eq!(refusal.await, Refusal::Certificate(NodeId(0)));
+}
+
+#[tokio::test]
+async fn any_node_may_answer_but_no_client() {
+    let ours = authority("ours");
+    let client = labelled("client-web", NodeId(0), &ours).unwrap();
+    for (label, node) in [("n2", 2), ("nodes", 2), ("n0", 0), ("client-ops", 0)] {
+        let server = labelled(label, NodeId(node), &ours).unwrap();
+        let network = TokioTcp::bind("127.0.0.1:0").await.unwrap();
+        let address = network.local_addr().unwrap().to_string();
+        let dialled = network.connect(ANY_NODE, &address).await.unwrap();
+        let accepted = network.accept().await.unwrap().stream;
+        let both =
+            async { tokio::join!(client.connect(ANY_NODE, dialled), server.accept(accepted)) };
+        let (at_client, at_server) = tokio::time::timeout(LONG, both).await.unwrap();
+        if node == 0 {
+            let why = at_client.unwrap_err().to_string();
+            assert!(why.contains("not valid for name"), "{why}");
+            continue;
+        }
+        let identity = at_client.unwrap().identity;
+        assert!(identity.certifies(NodeId(2)));
+        assert_eq!(identity.certifies(NodeId(3)), label == "nodes");
+        assert_eq!(identity.names(), [label]);
+        assert_eq!(at_server.unwrap().identity.names(), ["web"]);
     }
 }
