@@ -81,6 +81,13 @@ pub trait ReplicatedLog:
     /// Returns the current state of this node.
     fn status(&self) -> Status;
 
+    /// Returns the last entry that the state machine of `peer` has applied, by its latest report to
+    /// this leader. A report is about one heartbeat interval old. Returns `None` on other nodes, and
+    /// for a peer that has not reported on its present link, such as one of an earlier release.
+    fn applied_by(&self, _peer: NodeId) -> Option<LogIndex> {
+        None
+    }
+
     /// Returns the best target of a [`transfer`](Self::transfer); `None` on a node that does not
     /// lead. The default is the linked voter with the most entries. Among equal voters it is the
     /// one that answered last, because a hung node keeps its link.
