@@ -15,6 +15,7 @@
 mod cluster;
 mod exchange;
 mod introduction;
+mod judge;
 mod source;
 mod starts;
 mod state;
@@ -29,6 +30,7 @@ use crate::replication::{PeerStorages, StorageCheck};
 pub use cluster::ClusterRecord;
 pub use exchange::{Identified, IdentityRules};
 pub use introduction::{IdentityEvent, Introduction, KnownStorage};
+use judge::{Met, Parts, judge};
 pub use source::{IdentitySource, draw_storage};
 use source::{draw, name_storage};
 pub use starts::{StorageStart, StorageStarts};
@@ -265,7 +267,7 @@ impl Identity {
         &mut self,
         peer: NodeId,
         storage: StorageId,
-        (rule, votes): (StorageRule, bool),
+        parts: Parts,
     ) -> Option<StorageCheck> {
         let known = self.storages.known().iter().find(|(node, _)| *node == peer);
         let is_replaced = known.is_some_and(|(_, known)| *known != storage);
@@ -273,7 +275,7 @@ impl Identity {
             return None;
         }
         if let Some(one) = self.introduced(peer) {
-            if self.ignores(one, votes) {
+            if self.ignores(one, parts.votes) {
                 return None;
             }
             // The peer may belong to the right cluster, or an address may be wrong. Its messages
@@ -282,11 +284,11 @@ impl Identity {
                 return Some(StorageCheck::Known);
             }
         }
-        if rule == StorageRule::Replace && is_replaced {
+        if parts.peer_rule == StorageRule::Replace && is_replaced {
             self.forget(|node| node != peer);
             self.replaced = Some(peer);
         }
-        let is_member = rule != StorageRule::Ignore;
+        let is_member = parts.peer_rule != StorageRule::Ignore;
         Some(self.storages.meet(peer, storage, is_member))
     }
 
@@ -328,7 +330,7 @@ impl Identity {
     }
 
     /// Handles the introduction of a peer.
-    fn meet(&mut self, peer: NodeId, said: &Introduction, how: (StorageRule, bool)) -> Met {
+    fn meet(&mut self, peer: NodeId, said: &Introduction, parts: Parts) -> Met {
         let before = self.introduced(peer);
         if before.is_some_and(|one| said.starts.latest().number < one.start.number) {
             // Both introductions were sent by one process on this link, and the network has swapped
@@ -348,7 +350,7 @@ impl Identity {
             doubts: said.known.is_some_and(|known| self.differs_from(known)),
             refused: false,
         });
-        let met = self.judge(peer, said, how);
+        let met = judge(self, peer, said, parts);
         if let Met::Refused(IdentityEvent::OtherCluster { .. } | IdentityEvent::OlderCopy { .. }) =
             met
             && let Some(one) = self.introduced.last_mut()
@@ -356,57 +358,6 @@ impl Identity {
             one.refused = true;
         }
         met
-    }
-
-    fn judge(&mut self, peer: NodeId, said: &Introduction, how: (StorageRule, bool)) -> Met {
-        let theirs = self.introduced(peer).and_then(Introduced::final_key);
-        if let (Some(ours), Some(theirs)) = (self.cluster(), theirs)
-            && ours != theirs
-        {
-            return Met::Refused(IdentityEvent::OtherCluster { peer, ours, theirs });
-        }
-        let knew = self.known().iter().any(|(node, _)| *node == peer);
-        let mut sighted = false;
-        if !knew && self.cluster().is_none() && how.0 == StorageRule::Keep {
-            match self.stored.sight(peer, said) {
-                Ok(changed) => sighted = changed,
-                Err(event) => return Met::Refused(event),
-            }
-        }
-        let before = (knew, self.stored.start_of(peer));
-        let (first, rule) = match self.recognise(peer, said.storage, how) {
-            Some(StorageCheck::Stranger { known, .. }) => {
-                let seen = said.storage;
-                return Met::Refused(IdentityEvent::OtherStorage { peer, known, seen });
-            }
-            Some(StorageCheck::First) => (true, how.0),
-            Some(StorageCheck::Known) if knew => (false, how.0),
-            // Nothing is recorded about this peer.
-            Some(StorageCheck::Known) | None => (false, StorageRule::Ignore),
-        };
-        if rule == StorageRule::Ignore {
-            return Met::Accepted {
-                changed: sighted,
-                replaced: false,
-            };
-        }
-        let (known, latest) = (self.stored.start_of(peer), said.starts.latest());
-        let is_older = !said.starts.contain(known);
-        if rule == StorageRule::Keep && is_older {
-            let (known, seen) = (known.number, latest.number);
-            return Met::Refused(IdentityEvent::OlderCopy { peer, known, seen });
-        }
-        if is_older {
-            // The copy may lack entries that the learner has acknowledged.
-            self.replaced = Some(peer);
-        }
-        if known != latest {
-            self.stored.note_start(peer, latest);
-        }
-        Met::Accepted {
-            changed: first || before.1 != latest,
-            replaced: is_older || first && before.0,
-        }
     }
 
     /// Removes nodes that are no longer members, since they may come back with another storage.
@@ -444,17 +395,4 @@ impl Identity {
     fn differs_from(&self, known: KnownStorage) -> bool {
         known.storage != self.storage || !self.stored.starts.contain(known.start)
     }
-}
-
-/// The result of an introduction.
-enum Met {
-    /// The messages of the peer count, or will count once this node belongs to its cluster.
-    Accepted {
-        /// Whether there is new data to make durable.
-        changed: bool,
-        /// Whether the peer has another storage or an older copy, which is allowed.
-        replaced: bool,
-    },
-    /// The peer has another identity than before.
-    Refused(IdentityEvent),
 }

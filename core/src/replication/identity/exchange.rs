@@ -4,7 +4,9 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Identity, IdentityEvent, Introduction, KnownStorage, Met, StorageRule, StorageStart};
+use super::{
+    Identity, IdentityEvent, Introduction, KnownStorage, Met, Parts, StorageRule, StorageStart,
+};
 use crate::machine::{Instant, NodeId, StorageId};
 use crate::replicated_log::{Refusal, Stamp};
 use crate::replication::StorageCheck;
@@ -107,8 +109,8 @@ pub trait Identified: IdentityRules {
     /// Checks the storage that a message of a peer names. Returns an error if the message does not
     /// count. If the error has a storage id, the peer may be told that this is the known one.
     fn is_recognised(&mut self, from: NodeId, storage: StorageId) -> Result<(), Option<StorageId>> {
-        let how = (self.storage_rule(from), self.votes());
-        match self.identity_mut().recognise(from, storage, how) {
+        let parts = Parts::of(self, from);
+        match self.identity_mut().recognise(from, storage, parts) {
             Some(StorageCheck::Known) => Ok(()),
             Some(StorageCheck::First) => {
                 self.write_identity();
@@ -127,8 +129,8 @@ pub trait Identified: IdentityRules {
 
     /// Handles the introduction of a peer.
     fn on_introduction(&mut self, from: NodeId, said: &Introduction) {
-        let how = (self.storage_rule(from), self.votes());
-        match self.identity_mut().meet(from, said, how) {
+        let parts = Parts::of(self, from);
+        match self.identity_mut().meet(from, said, parts) {
             // This peer cannot raise doubts about this node either. Otherwise two clusters with
             // mixed-up address lists would stop each other's nodes.
             Met::Refused(event) => return self.report(event),

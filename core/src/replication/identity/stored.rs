@@ -163,6 +163,7 @@ impl Decode for Sighting {
 mod tests {
     use super::*;
     use crate::replicated_log::Stamp;
+    use crate::replication::identity::Parts;
     use crate::replication::{Identity, IdentitySource, StorageRule};
 
     const PEER: NodeId = NodeId(1);
@@ -182,7 +183,11 @@ mod tests {
         for key in keys.clone() {
             let mut said = peer(key).introduction(NodeId(3), None).unwrap();
             said.cluster = record(key);
-            node.meet(PEER, &said, (StorageRule::Keep, true));
+            let parts = Parts {
+                peer_rule: StorageRule::Keep,
+                votes: true,
+            };
+            node.meet(PEER, &said, parts);
             node.relink(PEER);
         }
         (node, peer(keys.start))
