@@ -52,10 +52,15 @@ const LAYERS: &[Layer] = &[
         ],
         false,
     ),
+    // It reaches the lower layers through the crate at the top.
+    layer(PROGRAM, &[], false),
 ];
 
 /// The crate that assembles the others into a server.
 const TOP: &str = "synod";
+
+/// The command line for operators. As a program, it chooses its runtime.
+pub(crate) const PROGRAM: &str = "synod-ctl";
 
 const fn layer(name: &'static str, may_use: &'static [&'static str], no_std: bool) -> Layer {
     Layer {
@@ -80,6 +85,9 @@ const FOREIGN: &[&str] = &[
 
 /// Further crates for [`TOP`]: the encoding of typed values, sockets, and the limit on open files.
 const FOREIGN_AT_TOP: &[&str] = &["rmp-serde", "rustix", "serde", "serde_ignored", "socket2"];
+
+/// Further crates for [`PROGRAM`]: arguments, the dashboard, JSON and the runtime.
+const FOREIGN_IN_PROGRAM: &[&str] = &["clap", "ratatui", "serde_json", "tokio"];
 
 fn layer_of(package: &Package) -> Option<&'static Layer> {
     LAYERS.iter().find(|layer| layer.name == package.name())
@@ -153,7 +161,9 @@ pub(crate) fn foreign(tree: &Tree) -> Vec<String> {
         for (used, value) in used_by(&package) {
             let known = used.starts_with("synod-")
                 || FOREIGN.contains(&used.as_str())
-                || package.name() == TOP && FOREIGN_AT_TOP.contains(&used.as_str());
+                || package.name() == TOP && FOREIGN_AT_TOP.contains(&used.as_str())
+                || package.name() == PROGRAM
+                    && (used == TOP || FOREIGN_IN_PROGRAM.contains(&used.as_str()));
             if !known && !is_optional(&value) {
                 complaints.push(format!(
                     "{} needs {used}, which is not in the list of foreign crates \

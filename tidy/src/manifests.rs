@@ -3,6 +3,7 @@
 use toml::Value;
 
 use crate::Tree;
+use crate::layers::PROGRAM;
 
 /// What no member says for itself.
 const INHERITED: &[&str] = &["version", "edition", "license"];
@@ -100,13 +101,13 @@ pub(crate) fn default_features(tree: &Tree) -> Vec<String> {
     complaints
 }
 
-/// Users choose their runtime: none comes with a published crate unless they ask.
+/// Users choose their runtime: none comes with a published library unless they ask.
 pub(crate) fn tokio(tree: &Tree) -> Vec<String> {
     let mut complaints = Vec::new();
     for package in tree.published() {
         for (name, value) in package.dependencies("dependencies") {
             let optional = value.get("optional").and_then(Value::as_bool) == Some(true);
-            if name.starts_with("tokio") && !optional {
+            if name.starts_with("tokio") && !optional && package.name() != PROGRAM {
                 complaints.push(format!(
                     "{}/Cargo.toml: {name} is not optional",
                     package.dir

@@ -10,6 +10,7 @@ const CATEGORIES: &[&str] = &[
     "algorithms",
     "asynchronous",
     "caching",
+    "command-line-utilities",
     "concurrency",
     "data-structures",
     "database",

@@ -11,14 +11,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use encoding_rs::Encoding;
 use lexopt::prelude::*;
-use synod::Protocol;
+use synod::{ClientBuilder, Protocol};
 use synod_core::{NodeId, ReadLevel};
 
 use crate::security::TlsArgs;
 use crate::tuning::Tuning;
 use addresses::{add_addresses, address, node_id};
 
-pub(crate) use offline::{DumpArgs, OfflineAction, RestoreArgs};
+pub(crate) use addresses::address_list;
+pub(crate) use offline::{OfflineAction, RestoreArgs};
 
 /// The addresses of nodes.
 pub type Addresses = BTreeMap<NodeId, String>;
@@ -30,15 +31,20 @@ pub(crate) enum Action {
     Version,
     Demo(DemoArgs),
     Serve(Box<ServeArgs>),
-    Put(Addresses, Bytes, Bytes),
-    Get(Addresses, Bytes, ReadLevel),
-    GetWithin(Addresses, Bytes, Duration),
-    Status(Addresses, StatusArgs),
-    Top(Addresses, Duration),
-    Backup(Addresses, PathBuf, ReadLevel),
+    Put(Cluster, Bytes, Bytes),
+    Get(Cluster, Bytes, ReadLevel),
+    GetWithin(Cluster, Bytes, Duration),
     Offline(OfflineAction),
-    Members(Addresses, MembersAction, Duration),
-    Transfer(Addresses, NodeId, Duration),
+    /// A command of `synod-ctl`, which parses its arguments itself.
+    Operate,
+}
+
+/// The cluster of a command.
+#[derive(Debug)]
+pub(crate) struct Cluster {
+    pub(crate) client: ClientBuilder,
+    /// The value of `--cluster`.
+    pub(crate) servers: String,
 }
 
 /// The settings of the demonstration.
@@ -73,23 +79,9 @@ pub(crate) struct ServeArgs {
     pub(crate) tuning: Tuning,
 }
 
-/// The settings of `status`.
-#[derive(Clone, Copy, Default, Debug)]
-pub(crate) struct StatusArgs {
-    pub(crate) verbose: bool,
-    pub(crate) check: bool,
-}
-
-/// An action on the membership.
-#[derive(Debug)]
-pub(crate) enum MembersAction {
-    List,
-    AddLearner(NodeId, String),
-    RemoveLearner(NodeId),
-    /// The old voter, the new one, and its address.
-    Replace(NodeId, NodeId, String),
-    Promote(NodeId),
-    Demote(NodeId),
+/// Returns the commands for operators.
+pub(crate) fn operator() -> synod_ctl::Program {
+    synod_ctl::Program::new("synod-kv").describe_commands(crate::codec::describe)
 }
 
 /// Parses the command line.
@@ -111,14 +103,9 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
         "serve" => serve(parser),
         "put" => clients::put(parser),
         "get" => clients::get(parser),
-        "status" => clients::status(parser),
-        "members" => clients::members(parser),
-        "transfer" => clients::transfer(parser),
-        "top" => clients::top(parser),
-        "backup" => clients::backup(parser),
+        "status" | "members" | "transfer" | "top" | "backup" | "log" => Ok(Action::Operate),
         "restore" => offline::restore(parser),
         "recover" => offline::recover(parser),
-        "log" => offline::log(parser),
         "help" => Ok(Action::Help(crate::help::MAIN)),
         other => Err(format!(
             "there is no command `{other}`; there are: demo, serve, put, get, status, members, transfer, \

@@ -4,15 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod::{Admin, ClientBuilder, RawClient, RequestError};
+use synod::{Admin, ClientBuilder, NodeId, NodeStatus, RawClient, RequestError};
 use synod_core::client::ClientError;
 use synod_core::{Decode, Encode as _, ReadLevel};
 
-use crate::args::Addresses;
-use crate::errors;
-use crate::output::log_line;
+use crate::args::{Addresses, address_list};
 use crate::store::{Answer, Change, Query, Summary};
-use crate::text::address_list;
 
 /// A client of the store. Each command takes effect at most once.
 #[derive(Debug)]
@@ -31,10 +28,12 @@ impl KvClient {
     pub fn new(cluster: Arc<Addresses>) -> Result<Self, String> {
         let servers = address_list(&cluster).parse::<synod::Addresses>();
         let servers = servers.map_err(|error| format!("--cluster {error}"))?;
-        Ok(Self {
-            builder: ClientBuilder::any_cluster(servers),
-            raw: None,
-        })
+        Ok(Self::with(ClientBuilder::any_cluster(servers)))
+    }
+
+    /// Makes a client with these settings.
+    pub(crate) fn with(builder: ClientBuilder) -> Self {
+        Self { builder, raw: None }
     }
 
     /// Applies a change at most once, and returns the answer.
@@ -120,9 +119,26 @@ fn refused(why: impl ToString) -> ClientError {
     ClientError::Refused(why.to_string())
 }
 
-/// Returns the client for the commands of an operator.
+/// Returns a client that asks nodes for their status.
 pub(crate) fn admin(cluster: &Addresses, within: Duration) -> Result<Admin, String> {
     let admin = ClientBuilder::any_cluster(address_list(cluster)).build_admin();
-    let admin = admin.map_err(errors::start)?.with_timeout(within);
-    Ok(admin.on_wait(|why| log_line(&format!("waiting: {why}"))))
+    Ok(admin
+        .map_err(|error| error.to_string())?
+        .with_timeout(within))
+}
+
+/// Returns the status of each node, or the reason why it is missing.
+pub async fn views(cluster: &Addresses) -> Vec<(NodeId, Result<NodeStatus, String>)> {
+    let admin = &admin(cluster, Duration::from_secs(1));
+    let asked = cluster.keys().map(|node| async move {
+        let status = async {
+            admin
+                .as_ref()?
+                .status(node.0)
+                .await
+                .map_err(|error| error.to_string())
+        };
+        (*node, status.await)
+    });
+    futures::future::join_all(asked).await
 }

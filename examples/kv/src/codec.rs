@@ -111,6 +111,23 @@ impl Decode for Summary {
     }
 }
 
+/// Returns a command as text, for `log dump`.
+pub(crate) fn describe(command: &Bytes, quote: &dyn Fn(&[u8]) -> String) -> String {
+    let quote = |bytes: Bytes| quote(&bytes);
+    match <(Bytes, Change)>::decode_all(command.clone()) {
+        Ok((key, Change::Put(value))) => format!("put {} {}", quote(key), quote(value)),
+        Ok((key, Change::Append(tail))) => format!("append {} {}", quote(key), quote(tail)),
+        Ok((key, Change::Delete)) => format!("delete {}", quote(key)),
+        Ok((key, Change::Cas(old, new))) => format!(
+            "cas {} {} {}",
+            quote(key),
+            old.map_or_else(|| "-".into(), quote),
+            quote(new)
+        ),
+        Err(_) => format!("malformed {}", quote(command.clone())),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,29 +1,33 @@
 //! The commands `put` and `get`.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod::{AdminError, ReadLevel};
+use synod::{AdminError, NodeId, ReadLevel};
 use synod_core::client::ClientError;
 
-use crate::args::Addresses;
-use crate::client::{KvClient, admin};
-use crate::errors;
+use crate::args::Cluster;
+use crate::client::KvClient;
 use crate::output::{print_bytes, print_line};
 
 /// The time-out of a command.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-async fn explain(error: &ClientError, cluster: &Addresses) -> String {
+async fn explain(error: &ClientError, cluster: Cluster) -> String {
     if matches!(error, ClientError::TimedOut)
-        && let Ok(admin) = admin(cluster, Duration::ZERO)
-        && let Err(advice @ AdminError::UnlistedLeader(_)) = admin.leader().await
+        && let Ok(admin) = cluster.client.build_admin()
+        && let Err(AdminError::UnlistedLeader(NodeId(id))) =
+            admin.with_timeout(Duration::ZERO).leader().await
     {
-        return format!("{}. It did not happen", errors::admin(advice));
+        return format!(
+            "node {id} leads and is not in --cluster: add its client address and repeat the command. It did not happen"
+        );
     }
-    let nodes: Vec<&str> = cluster.values().map(String::as_str).collect();
-    let nodes = nodes.join(", ");
+    let addresses = cluster
+        .servers
+        .split(',')
+        .filter_map(|item| item.rsplit('=').next());
+    let nodes = Vec::from_iter(addresses.map(str::trim)).join(", ");
     match error {
         ClientError::TimedOut => format!(
             "no answer within {} s from {nodes}: is a majority of the nodes running? It did not happen",
@@ -38,33 +42,33 @@ async fn explain(error: &ClientError, cluster: &Addresses) -> String {
 }
 
 /// Sets a key.
-pub(crate) async fn put(cluster: Addresses, key: Bytes, value: Bytes) -> Result<(), String> {
-    let mut client = KvClient::new(Arc::new(cluster.clone()))?;
+pub(crate) async fn put(cluster: Cluster, key: Bytes, value: Bytes) -> Result<(), String> {
+    let mut client = KvClient::with(cluster.client.clone());
     let done = client.put(key, value, TIMEOUT).await;
     if let Err(error) = done {
-        return Err(explain(&error, &cluster).await);
+        return Err(explain(&error, cluster).await);
     }
     print_line("ok");
     Ok(())
 }
 
 /// Prints the value of a key.
-pub(crate) async fn get(cluster: Addresses, key: Bytes, level: ReadLevel) -> Result<(), String> {
-    let mut client = KvClient::new(Arc::new(cluster.clone()))?;
+pub(crate) async fn get(cluster: Cluster, key: Bytes, level: ReadLevel) -> Result<(), String> {
+    let mut client = KvClient::with(cluster.client.clone());
     let found = client.get(key.clone(), level, TIMEOUT).await;
     match found {
         Ok(value) => print_value(&key, value),
-        Err(error) => Err(explain(&error, &cluster).await),
+        Err(error) => Err(explain(&error, cluster).await),
     }
 }
 
 /// Prints the value of a key from any node whose state is at most `max_staleness` old.
 pub(crate) async fn get_within(
-    cluster: &Addresses,
+    cluster: Cluster,
     key: Bytes,
     max_staleness: Duration,
 ) -> Result<(), String> {
-    let mut client = KvClient::new(Arc::new(cluster.clone()))?;
+    let mut client = KvClient::with(cluster.client.clone());
     match client.get_within(key.clone(), max_staleness, TIMEOUT).await {
         Ok(value) => print_value(&key, value),
         Err(error) => Err(explain(&error, cluster).await),

@@ -91,6 +91,7 @@ synod-kv put KEY VALUE --cluster ...
 synod-kv get KEY [--stale | --lease | --max-staleness-ms N] --cluster ...
 
   --cluster ID=HOST:PORT,...  the client addresses of the nodes; or set SYNOD_KV_CLUSTER
+  --cluster-id N              refuse servers of another cluster
   --stale                     ask any one node, which may lag behind
   --lease                     let the leader answer by its lease: see `serve --help`
   --max-staleness-ms N        ask any one node that has every write older than N ms
@@ -99,45 +100,7 @@ A put is applied once, however often it is tried again. A get is linearizable: i
 that was acknowledged before it began.
 ";
 
-pub(crate) const MEMBERS: &str = "\
-synod-kv members [list]                     show the voters and the learners
-synod-kv members add-learner ID=HOST:PORT   add a node that receives the log and does not vote
-synod-kv members remove-learner ID          remove such a node
-synod-kv members replace OLD NEW=HOST:PORT  replace a voter, which may be down or lead
-synod-kv members promote ID                 make a learner a voter, once it has caught up
-synod-kv members demote ID                  make a voter a learner
-synod-kv transfer ID                        make this voter the leader
-
-  --cluster ID=HOST:PORT,...  the client addresses of all nodes, a new one too; or set
-                              SYNOD_KV_CLUSTER
-  --timeout SECS              how long replace, promote, demote (60) and transfer (5) keep trying
-
-Start a new node first: with a new id, an empty directory, --join, and all members in --peers.
-HOST:PORT is its address in --peers. After a time-out or an interruption, repeat the command to
-continue.
-";
-
-pub(crate) const STATUS: &str = "\
-synod-kv status [--verbose] [--check]   a row for each node, and warnings on standard error
-synod-kv top [--interval SECS]          a live dashboard; q quits
-
-  --cluster ID=HOST:PORT,...  the client addresses of the nodes; or set SYNOD_KV_CLUSTER
-  -v, --verbose               also members, links, peers, snapshots, latencies and counters
-  --check                     exit with 1 if there is a warning
-  --interval SECS             the time between two polls (1)
-
-The lag is the number of committed entries that a node has not applied. Latencies cover the time
-since the node's start in status, and the last interval in top. A wider terminal shows more
-columns. Without a terminal, top prints one interval as text.
-";
-
-pub(crate) const BACKUP: &str = "\
-synod-kv backup save FILE     save the state of a running cluster in a new local file
-synod-kv backup verify FILE   check every byte of a backup
-
-  --cluster ID=HOST:PORT,...  the client addresses of the nodes; or set SYNOD_KV_CLUSTER
-  --stale                     needs no majority, and may lack acknowledged writes
-
+pub(crate) const RESTORE: &str = "\
 synod-kv restore FILE         make the directory of one voter of a new cluster
 
   --name NAME                 any text: the same on all voters, and new for each new cluster
@@ -164,14 +127,4 @@ synod-kv recover: the last resort when a majority of the voters is lost forever
 
 Acknowledged writes that never reached that node are lost, and writes that were never committed may
 take effect. While a majority runs, use `members replace`, which loses nothing.
-";
-
-pub(crate) const LOG: &str = "\
-synod-kv log verify --data DIR   check every record and snapshot; exit with 1 on damage
-synod-kv log dump --data DIR     print a line for each entry; the last ones may be uncommitted
-
-  --from INDEX, --to INDEX       dump only these entries
-  --full                         do not cut keys and values at 64 bytes
-
-The node must be stopped. Neither command changes the directory.
 ";

@@ -9,52 +9,39 @@
 //! | `store`, `codec` | the application and the encoding of its commands |
 //! | `serve`, `tuning`, `security` | a node, which is a `synod::Server` |
 //! | `client` | the client, on `synod::RawClient` |
-//! | `commands`, `members`, `args`, `help`, `errors`, `output`, `text`, `signals` | the command line |
-//! | `report`, `health`, `status`, `top` | monitoring |
-//! | `backup`, `offline`, `dump` | backups, recovery and the inspection of logs |
+//! | `commands`, `args`, `help`, `output` | the command line; `synod-ctl` has the commands for operators |
+//! | `offline` | restores and recovery |
 //! | `demo`, `seed` | the demonstration |
 
 mod args;
-mod backup;
 mod client;
 mod codec;
 mod commands;
 mod demo;
-mod dump;
-mod errors;
-mod health;
 mod help;
-mod members;
 mod offline;
 mod output;
 #[cfg(feature = "planted")]
 mod planted;
-mod report;
 mod security;
 mod seed;
 mod serve;
-mod signals;
-mod status;
 mod store;
-mod text;
-mod top;
 mod tuning;
 
 use std::process::ExitCode;
-use std::time::Duration;
 
-use args::Action;
+use args::{Action, operator};
 use output::{flush, log_line, print_line};
 
 pub use args::Addresses;
-pub use client::KvClient;
+pub use client::{KvClient, views};
 pub use demo::cluster::free_ports;
 pub use demo::load::{PATIENCE, Shared, generate};
 pub use demo::record::{Recorder, Tally};
 pub use demo::verify::{Counted, agreement, check_history, count, read_all};
 pub use demo::views::Views;
 pub use demo::watch::watch;
-pub use report::views;
 pub use synod::NodeStatus as View;
 
 /// The exit code of a command that failed.
@@ -66,6 +53,7 @@ const USAGE: u8 = 2;
 /// Runs the program.
 pub fn main() -> ExitCode {
     let action = match args::parse(std::env::args_os().skip(1)) {
+        Ok(Action::Operate) => return operator().run(std::env::args_os().skip(1)),
         Ok(action) => action,
         Err(error) => {
             log_line(&error);
@@ -89,12 +77,6 @@ fn act(action: Action) -> Result<(), String> {
         .enable_all()
         .build()
         .map_err(|error| format!("no runtime: {error}"))?;
-    // An interrupted backup removes its partial file on another thread. Other threads only look up names.
-    let grace = if matches!(action, Action::Backup(..)) {
-        10
-    } else {
-        0
-    };
     let done = runtime.block_on(async {
         match action {
             Action::Help(text) => print_line(text.trim_end()),
@@ -104,23 +86,14 @@ fn act(action: Action) -> Result<(), String> {
             Action::Put(cluster, key, value) => return commands::put(cluster, key, value).await,
             Action::Get(cluster, key, level) => return commands::get(cluster, key, level).await,
             Action::GetWithin(cluster, key, bound) => {
-                return commands::get_within(&cluster, key, bound).await;
-            }
-            Action::Status(cluster, args) => return status::run(&cluster, args).await,
-            Action::Top(cluster, interval) => return top::run(&cluster, interval).await,
-            Action::Backup(cluster, file, level) => {
-                return backup::save(&cluster, file, level).await;
+                return commands::get_within(cluster, key, bound).await;
             }
             Action::Offline(action) => return offline::run(action).await,
-            Action::Members(cluster, action, within) => {
-                return members::run(&cluster, action, within).await;
-            }
-            Action::Transfer(cluster, to, within) => {
-                return members::transfer(&cluster, to, within).await;
-            }
+            Action::Operate => unreachable!("`main` runs the commands for operators"),
         }
         Ok(())
     });
-    runtime.shutdown_timeout(Duration::from_secs(grace));
+    // Other threads only look up names.
+    runtime.shutdown_background();
     done
 }

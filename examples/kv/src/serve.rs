@@ -2,22 +2,19 @@
 
 use std::time::Duration;
 
-use synod::{Event, NodeId, Server, ServerBuilder};
+use synod::{Event, NodeId, Server, ServerBuilder, StartError};
 use synod_core::ClusterId;
 use synod_node::stream::InsecurePlaintext;
 
-use crate::args::ServeArgs;
-use crate::errors;
+use crate::args::{ServeArgs, address_list};
 use crate::output::log_line;
 use crate::store::Store;
-use crate::text::address_list;
 
 /// Runs a node until a signal or an error ends it.
 pub(crate) async fn run(args: ServeArgs) -> Result<(), String> {
     let id = args.id.0;
     let server = configure(&args)?.start_raw(Store::default()).await;
-    let server =
-        server.map_err(|error| format!("node {id} cannot start: {}", errors::start(error)))?;
+    let server = server.map_err(|error| format!("node {id} cannot start: {}", explain(error)))?;
     log_line(&format!(
         "node {id} serves clients at {} ({})",
         args.client_addr, args.protocol
@@ -55,6 +52,20 @@ fn configure(args: &ServeArgs) -> Result<ServerBuilder, String> {
     #[cfg(feature = "planted")]
     let server = crate::planted::plant(server, args.protocol)?;
     Ok(args.tuning.apply(server))
+}
+
+/// Returns an error with the options of this program in its advice.
+pub(crate) fn explain(error: StartError) -> String {
+    match error {
+        StartError::Setting {
+            name: name @ ("peers" | "data"),
+            why,
+        } => format!("--{name} {why}"),
+        StartError::StoredAddresses { path, why } => {
+            format!("cannot read {path:?}: {why}; delete it and name all members in --peers")
+        }
+        other => other.to_string(),
+    }
 }
 
 fn log(NodeId(id): NodeId, event: &Event) {

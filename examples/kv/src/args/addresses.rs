@@ -51,7 +51,7 @@ pub(super) fn address(text: &str) -> Result<String, String> {
 }
 
 /// Parses `ID=HOST:PORT`.
-pub(crate) fn one_address(option: &str, text: &str) -> Result<(NodeId, String), String> {
+fn one_address(option: &str, text: &str) -> Result<(NodeId, String), String> {
     let Some((id, host)) = text.split_once('=') else {
         return Err(format!("{option} ({text}) must be ID=HOST:PORT"));
     };
@@ -84,6 +84,16 @@ pub(super) fn add_addresses(all: &mut Addresses, option: &str, text: &str) -> Re
         }
     }
     Ok(())
+}
+
+/// Formats a list as `synod` parses it.
+pub(crate) fn address_list(nodes: &Addresses) -> String {
+    Vec::from_iter(
+        nodes
+            .iter()
+            .map(|(node, address)| format!("{}={address}", node.0)),
+    )
+    .join(",")
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use ratatui::style::{Color, Stylize as _};
 use ratatui::text::{Line, Span};
-use synod_node::handle::Histogram;
+use synod::node::handle::Histogram;
 
 use super::dashboard::{Activity, Dashboard};
 use crate::health;

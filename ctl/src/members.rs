@@ -4,41 +4,57 @@ use std::time::Duration;
 
 use synod::{Admin, AdminError, NodeId, NodeStatus, Uninformed};
 
-use crate::args::{Addresses, MembersAction};
+use crate::args::Members;
+use crate::connection::Target;
+use crate::errors::{self, Failure};
 use crate::output::print_line;
-use crate::{client, errors, report};
+use crate::report;
 
 /// Shows or changes the members of the cluster.
 pub(crate) async fn run(
-    cluster: &Addresses,
-    action: MembersAction,
+    target: &Target,
+    action: Option<Members>,
     within: Duration,
-) -> Result<(), String> {
-    let admin = client::admin(cluster, within)?;
-    perform(&admin, action).await.map_err(errors::admin)
+) -> Result<(), Failure> {
+    let admin = target.admin.with_timeout(within);
+    match action.unwrap_or(Members::List) {
+        Members::Unknown(words) => Err(Failure::Usage(format!(
+            "members takes: list, add-learner, remove-learner, replace, promote or demote; not `{}`",
+            words[0]
+        ))),
+        Members::Replace { old, new } if old == new.0 => Err(Failure::Usage(format!(
+            "the new node needs another id than {}",
+            old.0
+        ))),
+        action => Ok(perform(&admin, action).await.map_err(errors::admin)?),
+    }
 }
 
 /// Makes `to` the leader.
 pub(crate) async fn transfer(
-    cluster: &Addresses,
-    NodeId(to): NodeId,
+    target: &Target,
+    &NodeId(to): &NodeId,
     within: Duration,
 ) -> Result<(), String> {
-    let admin = client::admin(cluster, within)?;
+    let admin = target.admin.with_timeout(within);
     admin.transfer(to).await.map_err(errors::admin)?;
     print_line(&format!("node {to} leads now"));
     Ok(())
 }
 
-async fn perform(admin: &Admin, action: MembersAction) -> Result<(), AdminError> {
+async fn perform(admin: &Admin, action: Members) -> Result<(), AdminError> {
     match action {
-        MembersAction::List => list(&admin.with_timeout(report::TIMEOUT).members().await?),
-        MembersAction::AddLearner(NodeId(id), address) => {
+        Members::List | Members::Unknown(_) => {
+            list(&admin.with_timeout(report::TIMEOUT).members().await?)
+        }
+        Members::AddLearner {
+            node: (NodeId(id), address),
+        } => {
             let uninformed = admin.add_learner(id, &address).await?;
             print_line(&format!("node {id} is a learner now, at {address}"));
             warn(uninformed, id);
         }
-        MembersAction::RemoveLearner(node) => {
+        Members::RemoveLearner { node } => {
             // A mistyped id must not look like a success.
             let status = admin.leader().await?;
             if !status.learners.contains(&node) {
@@ -48,18 +64,21 @@ async fn perform(admin: &Admin, action: MembersAction) -> Result<(), AdminError>
             admin.remove_learner(node.0).await?;
             print_line(&format!("node {} is no member any more", node.0));
         }
-        MembersAction::Replace(NodeId(old), NodeId(new), address) => {
+        Members::Replace {
+            old: NodeId(old),
+            new: (NodeId(new), address),
+        } => {
             warn(admin.replace(old, new, &address).await?, new);
             print_line(&format!("node {new} votes, and node {old} is not a member"));
             print_line(&format!(
                 "stop node {old}, and give the client address of node {new} to all clients"
             ));
         }
-        MembersAction::Promote(NodeId(id)) => {
+        Members::Promote { node: NodeId(id) } => {
             admin.promote(id).await?;
             print_line(&format!("node {id} votes now"));
         }
-        MembersAction::Demote(NodeId(id)) => {
+        Members::Demote { node: NodeId(id) } => {
             admin.demote(id).await?;
             print_line(&format!("node {id} is a learner now"));
         }

@@ -2,7 +2,8 @@
 
 use synod::NodeDetails;
 
-use crate::args::{Addresses, StatusArgs};
+use crate::args::StatusArgs;
+use crate::connection::Target;
 use crate::health;
 use crate::output::{log_line, print_line};
 use crate::report::{self, Report, Reports};
@@ -24,21 +25,21 @@ const COLUMNS: [&str; 11] = [
 ];
 
 /// Prints a row for each node, and warnings on standard error.
-pub(crate) async fn run(cluster: &Addresses, args: StatusArgs) -> Result<(), String> {
-    let reports = report::collect(cluster).await;
+pub(crate) async fn run(target: &Target, args: StatusArgs) -> Result<(), String> {
+    let reports = report::collect(target).await;
     let mut lines = table(&reports);
     if args.verbose {
         lines.extend(reports.values().flatten().flat_map(section));
     }
     for line in lines {
-        print_line(&printable(line.trim_end()));
+        print_line(line.trim_end());
     }
     if reports.values().all(Result::is_err) {
         return Err("no node answers".into());
     }
     let warnings = health::warnings(&reports);
     for warning in &warnings {
-        log_line(&format!("warning: {}", printable(warning)));
+        log_line(target.program, &format!("warning: {}", printable(warning)));
     }
     if args.check && !warnings.is_empty() {
         return Err("the cluster is not healthy".into());

@@ -2,8 +2,8 @@ use std::time::Duration;
 
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
+use synod::core::{LogIndex, NodeId};
 use synod::{NodeDetails, NodeStatus};
-use synod_core::{LogIndex, NodeId};
 
 use super::dashboard::Dashboard;
 use super::draw::plain;
@@ -54,7 +54,10 @@ fn details(reports: &mut Reports, id: u64) -> &mut NodeDetails {
 
 /// Returns the dashboard after two polls that are 2 s apart.
 fn after(earlier: Reports, later: Reports) -> Dashboard {
-    let mut dashboard = Dashboard::default();
+    let mut dashboard = Dashboard {
+        program: "synod-ctl",
+        ..Dashboard::default()
+    };
     dashboard.update(Duration::ZERO, earlier);
     dashboard.update(Duration::from_secs(2), later);
     dashboard
@@ -112,7 +115,7 @@ fn failures_restarts_and_elections_are_shown() {
     check(
         &screen(&after(reports(10), later.clone()), 80, 24),
         &[
-            "synod-kv no leader",
+            "synod-ctl no leader",
             "1 no answer",
             "2 of 3 voters answer",
             "node 1 has stopped answering",

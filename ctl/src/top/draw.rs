@@ -57,7 +57,10 @@ fn summary(dashboard: &Dashboard) -> Line<'static> {
         Some(_) if health::warnings(reports).is_empty() => " healthy ".green(),
         Some(_) => " degraded ".yellow(),
     };
-    let mut line = Line::from(vec!["synod-kv ".bold(), state.reversed()]);
+    let mut line = Line::from(vec![
+        format!("{} ", dashboard.program).bold(),
+        state.reversed(),
+    ]);
     if let Some(leader) = leader {
         line.push_span(format!(
             " node {} leads term {}",

@@ -2,34 +2,47 @@
 
 use std::io::{self, BufWriter, ErrorKind, Write as _};
 
-use bytes::Bytes;
-use synod_core::Decode as _;
-use synod_core::replicated_log::{Entry, EntryKind};
-use synod_core::replication::Recoverable;
-use synod_core::session::SessionCommand;
-use synod_node::wal::Inspection;
+use synod::Protocol;
+use synod::bytes::Bytes;
+use synod::core::replicated_log::{Entry, EntryKind};
+use synod::core::replication::Recoverable;
+use synod::core::session::SessionCommand;
+use synod::core::{Decode as _, LogIndex};
+use synod::node::wal::Inspection;
 
 use crate::args::DumpArgs;
-use crate::store::Change;
+use crate::directory::{inspect, protocol, with_protocol};
+use crate::errors::Failure;
+use crate::text::printable;
+
+/// A function that returns one line of text for a command of the service. Its second argument
+/// quotes bytes, and cuts them unless the operator has given `--full`.
+pub type Describe = fn(&Bytes, &dyn Fn(&[u8]) -> String) -> String;
 
 /// Prints the entries, and ends early if the pipe is closed.
-pub(crate) fn print<P: Recoverable>(log: &Inspection, args: &DumpArgs) -> Result<(), String> {
-    match write::<P>(log, args) {
+pub(crate) fn run(args: &DumpArgs, describe: Describe) -> Result<(), Failure> {
+    if let Some(to) = args.to.filter(|to| *to < args.from) {
+        let rule = format!("--to ({to}) must be at least --from ({})", args.from);
+        return Err(Failure::Usage(rule));
+    }
+    let log = inspect(args.directory.path())?;
+    match with_protocol!(protocol(&log)?, P => write::<P>(&log, args, describe)) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            Err(format!("the dump is incomplete: {error}"))
+            Err(format!("the dump is incomplete: {error}").into())
         }
         Ok(()) | Err(_) => Ok(()),
     }
 }
 
-fn write<P: Recoverable>(log: &Inspection, args: &DumpArgs) -> io::Result<()> {
+fn write<P: Recoverable>(log: &Inspection, args: &DumpArgs, describe: Describe) -> io::Result<()> {
+    let limit = (!args.full).then_some(64);
     let mut out = BufWriter::new(io::stdout().lock());
     let (compacted, _) = log.contents().compacted;
-    if compacted >= *args.range.start() {
+    if compacted.0 >= args.from {
         writeln!(out, "# the entries up to {} are compacted", compacted.0)?;
     }
     writeln!(out, "# index\tterm\tentry")?;
-    for run in log.entries(args.range.clone()) {
+    for run in log.entries(LogIndex(args.from)..=LogIndex(args.to.unwrap_or(u64::MAX))) {
         let run = run.map_err(io::Error::other)?;
         for (index, entry) in run.iter() {
             writeln!(
@@ -37,14 +50,15 @@ fn write<P: Recoverable>(log: &Inspection, args: &DumpArgs) -> io::Result<()> {
                 "{}\t{}\t{}",
                 index.0,
                 run.stamp().number,
-                describe::<P>(entry, args.limit_bytes)
+                line::<P>(entry, limit, describe)
             )?;
         }
     }
     out.flush()
 }
 
-fn describe<P: Recoverable>(entry: &Entry, limit: Option<usize>) -> String {
+fn line<P: Recoverable>(entry: &Entry, limit: Option<usize>, describe: Describe) -> String {
+    let change = |command| printable(&describe(&command, &|bytes| quote(bytes, limit)));
     let Some(command) = P::command(entry) else {
         return if entry.kind == EntryKind::Config {
             "configuration"
@@ -59,32 +73,12 @@ fn describe<P: Recoverable>(entry: &Entry, limit: Option<usize>) -> String {
             seq,
             command,
             ..
-        }) => format!(
-            "{}\tsession {} request {seq}",
-            change(&command, limit),
-            client.0.0
-        ),
-        Ok(SessionCommand::Plain(command)) => change(&command, limit),
+        }) => format!("{}\tsession {} request {seq}", change(command), client.0.0),
+        Ok(SessionCommand::Plain(command)) => change(command),
         Ok(SessionCommand::Open { .. }) => "open session".into(),
         Ok(SessionCommand::Close { client, .. }) => format!("close session {}", client.0.0),
         Ok(SessionCommand::Limits(limits)) => format!("{limits:?}"),
         Err(_) => format!("malformed {}", quote(&command, limit)),
-    }
-}
-
-fn change(command: &Bytes, limit: Option<usize>) -> String {
-    let quote = |bytes: Bytes| quote(&bytes, limit);
-    match <(Bytes, Change)>::decode_all(command.clone()) {
-        Ok((key, Change::Put(value))) => format!("put {} {}", quote(key), quote(value)),
-        Ok((key, Change::Append(tail))) => format!("append {} {}", quote(key), quote(tail)),
-        Ok((key, Change::Delete)) => format!("delete {}", quote(key)),
-        Ok((key, Change::Cas(old, new))) => format!(
-            "cas {} {} {}",
-            quote(key),
-            crate::text::or_dash(old.map(quote)),
-            quote(new)
-        ),
-        Err(_) => format!("malformed {}", quote(command.clone())),
     }
 }
 

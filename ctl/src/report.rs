@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use synod::{Admin, AdminError, NodeDetails, NodeId, NodeStatus};
 
-use crate::args::Addresses;
-use crate::{client, errors};
+use crate::connection::Target;
+use crate::errors;
 
 /// The time-out for a report. It is shorter than the shortest interval of `top`.
 pub(crate) const TIMEOUT: Duration = Duration::from_millis(950);
@@ -24,21 +24,13 @@ pub(crate) struct Report {
 }
 
 /// Asks all nodes at the same time.
-pub(crate) async fn collect(cluster: &Addresses) -> Reports {
-    let admin = &client::admin(cluster, TIMEOUT);
-    let asked = cluster.keys().map(|node| async move {
-        let report = async { ask(admin.as_ref()?, *node).await.map_err(errors::admin) };
-        (*node, report.await)
-    });
+pub(crate) async fn collect(target: &Target) -> Reports {
+    let admin = &target.admin.with_timeout(TIMEOUT);
+    let asked = target
+        .listed
+        .iter()
+        .map(|node| async move { (*node, ask(admin, *node).await.map_err(errors::admin)) });
     futures::future::join_all(asked).await.into_iter().collect()
-}
-
-/// Returns the status of each node, or the reason why it is missing.
-pub async fn views(cluster: &Addresses) -> Vec<(NodeId, Result<NodeStatus, String>)> {
-    let reports = collect(cluster).await.into_iter();
-    reports
-        .map(|(node, report)| (node, report.map(|report| report.view)))
-        .collect()
 }
 
 async fn ask(admin: &Admin, NodeId(id): NodeId) -> Result<Report, AdminError> {

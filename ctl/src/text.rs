@@ -1,9 +1,8 @@
 //! Values as text for an operator.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use synod_core::NodeId;
+use synod::core::NodeId;
 
 /// Formats a value that may be unknown.
 pub(crate) fn or_dash(value: Option<impl ToString>) -> String {
@@ -13,15 +12,6 @@ pub(crate) fn or_dash(value: Option<impl ToString>) -> String {
 pub(crate) fn ids(nodes: &[NodeId]) -> String {
     let ids: Vec<String> = nodes.iter().map(|node| node.0.to_string()).collect();
     or_dash((!ids.is_empty()).then(|| ids.join(", ")))
-}
-
-pub(crate) fn address_list(nodes: &BTreeMap<NodeId, String>) -> String {
-    Vec::from_iter(
-        nodes
-            .iter()
-            .map(|(node, address)| format!("{}={address}", node.0)),
-    )
-    .join(",")
 }
 
 pub(crate) fn latency(time: Duration) -> String {

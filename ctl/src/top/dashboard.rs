@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use synod_core::NodeId;
-use synod_node::handle::Histogram;
+use synod::core::NodeId;
+use synod::node::handle::Histogram;
 
 use crate::health;
 use crate::report::{Report, Reports};
@@ -15,6 +15,7 @@ const HISTORY: usize = 512;
 /// The state of the dashboard.
 #[derive(Default)]
 pub(super) struct Dashboard {
+    pub(super) program: &'static str,
     pub(super) now: Duration,
     pub(super) reports: Reports,
     pub(super) activity: BTreeMap<NodeId, Activity>,

@@ -22,26 +22,29 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::args::Addresses;
+use crate::connection::Target;
 use crate::output::print_line;
 use crate::report::{self, Reports};
 use dashboard::Dashboard;
 
 /// Shows the dashboard until the user quits. Without a terminal, prints it once.
-pub(crate) async fn run(cluster: &Addresses, interval: Duration) -> Result<(), String> {
-    let mut polls = pin!(polls(cluster, interval));
+pub(crate) async fn run(target: &Target, interval: Duration) -> Result<(), String> {
+    let mut polls = pin!(polls(target, interval));
+    let mut dashboard = Dashboard {
+        program: target.program,
+        ..Dashboard::default()
+    };
     let is_dumb = std::env::var_os("TERM").is_some_and(|name| name == "dumb");
     if io::stdin().is_terminal() && io::stdout().is_terminal() && !is_dumb {
-        return show(polls)
+        return show(dashboard, polls)
             .await
             .map_err(|error| format!("cannot use the terminal: {error}"));
     }
-    let mut dashboard = Dashboard::default();
     // A rate needs two polls.
     for (at, reports) in polls.by_ref().take(2).collect::<Vec<_>>().await {
         dashboard.update(at, reports);
     }
-    print_line(&draw::plain(&dashboard));
+    draw::plain(&dashboard).lines().for_each(print_line);
     if dashboard.reports.values().all(Result::is_err) {
         return Err("no node answers".into());
     }
@@ -49,16 +52,19 @@ pub(crate) async fn run(cluster: &Addresses, interval: Duration) -> Result<(), S
 }
 
 /// Returns the reports of each interval, with the time since the first poll.
-fn polls(cluster: &Addresses, interval: Duration) -> impl Stream<Item = (Duration, Reports)> {
+fn polls(target: &Target, interval: Duration) -> impl Stream<Item = (Duration, Reports)> {
     let (began, mut ticks) = (Instant::now(), tokio::time::interval(interval));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     stream::unfold(ticks, move |mut ticks| async move {
         ticks.tick().await;
-        Some(((began.elapsed(), report::collect(cluster).await), ticks))
+        Some(((began.elapsed(), report::collect(target).await), ticks))
     })
 }
 
-async fn show(mut polls: impl Stream<Item = (Duration, Reports)> + Unpin) -> io::Result<()> {
+async fn show(
+    mut dashboard: Dashboard,
+    mut polls: impl Stream<Item = (Duration, Reports)> + Unpin,
+) -> io::Result<()> {
     let mut ended = pin!(crate::signals::ended()?);
     let mut resized = signal(SignalKind::window_change())?;
     // Dropping these wrappers restores the terminal, also after an error or a panic.
@@ -66,7 +72,6 @@ async fn show(mut polls: impl Stream<Item = (Duration, Reports)> + Unpin) -> io:
     let mut terminal = Terminal::new(TermionBackend::new(screen))?;
     let mut quit = quit_key();
     let is_monochrome = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-    let mut dashboard = Dashboard::default();
     loop {
         terminal.draw(|frame| {
             let area = frame.area();

@@ -2,22 +2,18 @@
 
 use std::io::ErrorKind;
 
-use synod::{AdminError, NodeId, StartError};
+use synod::{AdminError, NodeId};
 
-pub(crate) fn start(error: StartError) -> String {
-    match error {
-        StartError::Setting {
-            name: name @ ("peers" | "data"),
-            why,
-        } => format!("--{name} {why}"),
-        StartError::Setting {
-            name: "servers",
-            why,
-        } => format!("--cluster {why}"),
-        StartError::StoredAddresses { path, why } => {
-            format!("cannot read {path:?}: {why}; delete it and name all members in --peers")
-        }
-        other => other.to_string(),
+/// The reason why a command has failed, as a message for the operator.
+pub(crate) enum Failure {
+    /// The command line is invalid.
+    Usage(String),
+    Failed(String),
+}
+
+impl From<String> for Failure {
+    fn from(message: String) -> Self {
+        Self::Failed(message)
     }
 }
 

@@ -1,0 +1,193 @@
+//! The command line. The documentation of each item is its help.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::builder::{PathBufValueParser, TypedValueParser};
+use clap::{Args, Parser, Subcommand, value_parser};
+use synod::{Addresses, NodeId};
+
+use crate::connection::Connection;
+
+/// Shows and changes a cluster of any synod service
+#[derive(Parser, Debug)]
+#[command(version, args_override_self = true)]
+pub(crate) struct CommandLine {
+    #[command(subcommand)]
+    pub(crate) command: Command,
+    #[command(flatten)]
+    pub(crate) connection: Connection,
+}
+
+#[derive(Subcommand, Debug)]
+pub(crate) enum Command {
+    /// Print a row for each node, and warnings on standard error
+    #[command(after_help = "\
+The lag is the number of committed entries that a node has not applied. Latencies cover the time
+since the node's start.")]
+    Status(StatusArgs),
+    /// Show a live dashboard; q quits
+    #[command(after_help = "\
+Latencies cover the last interval. A wider terminal shows more columns. Without a terminal, top
+prints one interval as text.")]
+    Top {
+        /// The time between two polls
+        #[arg(long, value_name = "SECS", default_value = "1", value_parser = seconds(3600))]
+        interval: Duration,
+    },
+    /// Show the members, or add, remove and replace nodes
+    #[command(after_help = "\
+Start a new node first: with a new id, an empty directory, --join, and all members in --peers.
+HOST:PORT is its address for peers. After a time-out or an interruption, repeat the command to
+continue.")]
+    Members {
+        #[command(subcommand)]
+        action: Option<Members>,
+        /// How long a change keeps trying
+        #[arg(long, global = true, value_name = "SECS", default_value = "60")]
+        #[arg(value_parser = seconds(86_400))]
+        timeout: Duration,
+    },
+    /// Make a voter the leader
+    Transfer {
+        #[arg(value_parser = node)]
+        node: NodeId,
+        /// How long the command keeps trying
+        #[arg(long, value_name = "SECS", default_value = "5", value_parser = seconds(86_400))]
+        timeout: Duration,
+    },
+    /// Save the state of a running cluster in a file, or verify such a file
+    #[command(subcommand)]
+    Backup(Backup),
+    /// Dump or verify the log of a stopped node, without changing its directory
+    #[command(subcommand)]
+    Log(Log),
+}
+
+#[derive(Args, Clone, Copy, Debug)]
+pub(crate) struct StatusArgs {
+    /// Also print members, links, peers, snapshots, latencies and counters
+    #[arg(short, long)]
+    pub(crate) verbose: bool,
+    /// Exit with 1 if there is a warning
+    #[arg(long)]
+    pub(crate) check: bool,
+}
+
+#[derive(Subcommand, Debug)]
+pub(crate) enum Members {
+    /// Show the voters and the learners (the default)
+    List,
+    /// Add a node that receives the log and does not vote
+    AddLearner {
+        #[arg(value_name = "ID=HOST:PORT", value_parser = with_address)]
+        node: (NodeId, String),
+    },
+    /// Remove a node that does not vote
+    RemoveLearner {
+        #[arg(value_parser = node)]
+        node: NodeId,
+    },
+    /// Replace a voter, which may be down or lead
+    Replace {
+        #[arg(value_parser = node)]
+        old: NodeId,
+        #[arg(value_name = "NEW=HOST:PORT", value_parser = with_address)]
+        new: (NodeId, String),
+    },
+    /// Make a learner a voter, once it has caught up
+    Promote {
+        #[arg(value_parser = node)]
+        node: NodeId,
+    },
+    /// Make a voter a learner
+    Demote {
+        #[arg(value_parser = node)]
+        node: NodeId,
+    },
+    #[command(external_subcommand)]
+    Unknown(Vec<String>),
+}
+
+#[derive(Subcommand, Debug)]
+pub(crate) enum Backup {
+    /// Save the state of a running cluster in a new local file
+    Save(SaveArgs),
+    /// Check every byte of a backup
+    Verify { file: PathBuf },
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct SaveArgs {
+    #[arg(value_parser = PathBufValueParser::new().try_map(not_a_pipe))]
+    pub(crate) file: PathBuf,
+    /// Needs no majority, and may lack acknowledged writes
+    #[arg(long)]
+    pub(crate) stale: bool,
+}
+
+#[derive(Subcommand, Debug)]
+pub(crate) enum Log {
+    /// Check every record and snapshot; exit with 1 on damage
+    Verify(Directory),
+    /// Print a line for each entry; the last ones may be uncommitted
+    Dump(DumpArgs),
+}
+
+#[derive(Args, Debug)]
+#[group(required = true, multiple = false)]
+pub(crate) struct Directory {
+    /// The directory of the node
+    dir: Option<PathBuf>,
+    /// The same as an option
+    #[arg(long, value_name = "DIR")]
+    data: Option<PathBuf>,
+}
+
+impl Directory {
+    pub(crate) fn path(&self) -> &Path {
+        let given = self.data.as_deref().or(self.dir.as_deref());
+        given.expect("the group requires one of its arguments")
+    }
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct DumpArgs {
+    #[command(flatten)]
+    pub(crate) directory: Directory,
+    /// The first entry to dump
+    #[arg(long, value_name = "INDEX", default_value_t = 1, value_parser = value_parser!(u64).range(1..))]
+    pub(crate) from: u64,
+    /// The last entry to dump
+    #[arg(long, value_name = "INDEX")]
+    pub(crate) to: Option<u64>,
+    /// Do not cut values at 64 bytes
+    #[arg(long)]
+    pub(crate) full: bool,
+}
+
+fn seconds(most: u64) -> impl TypedValueParser<Value = Duration> {
+    value_parser!(u64).range(1..=most).map(Duration::from_secs)
+}
+
+fn not_a_pipe(file: PathBuf) -> Result<PathBuf, &'static str> {
+    let is_file = file != Path::new("-");
+    is_file.then_some(file).ok_or("must be the name of a file")
+}
+
+fn node(text: &str) -> Result<NodeId, String> {
+    match text.parse() {
+        Ok(id) if id > 0 => Ok(NodeId(id)),
+        _ => Err(format!("node id ({text}) must be a number from 1")),
+    }
+}
+
+fn with_address(text: &str) -> Result<(NodeId, String), String> {
+    let list = text
+        .parse::<Addresses>()
+        .map_err(|error| error.to_string())?;
+    match list.first_key_value() {
+        Some((id, address)) if list.len() == 1 && id.0 > 0 => Ok((*id, address.clone())),
+        _ => Err("must be one ID=HOST:PORT, with an id from 1".into()),
+    }
+}

@@ -1,0 +1,48 @@
+//! The commands `backup save` and `backup verify`.
+
+use std::fs::File;
+use std::path::Path;
+
+use synod::node::backup;
+use synod::{AdminError, ReadLevel};
+
+use crate::args::SaveArgs;
+use crate::connection::Target;
+use crate::output::print_line;
+use crate::text::age;
+use crate::{errors, signals};
+
+/// Saves a backup of the most advanced node that can take one.
+pub(crate) async fn save(
+    target: &Target,
+    SaveArgs { file, stale }: SaveArgs,
+) -> Result<(), String> {
+    let level = if stale {
+        ReadLevel::Stale
+    } else {
+        ReadLevel::Linearizable
+    };
+    let ended = signals::ended().map_err(|error| error.to_string())?;
+    let saved = tokio::select! {
+        saved = target.admin.backup_at(&file, level) => saved,
+        () = ended => return Err("no backup was saved: interrupted".into()),
+    };
+    let info = saved.map_err(|error| match error {
+        AdminError::AllFailed(all) => format!(
+            "no backup was taken: {}\nwithout a majority, only `backup save --stale` and `recover` work",
+            errors::list(all)
+        ),
+        other => format!("no backup was saved: {}", errors::admin(other)),
+    })?;
+    print_line(&format!("saved {file:?}: {info}"));
+    Ok(())
+}
+
+/// Checks every byte of a backup.
+pub(crate) fn verify(path: &Path) -> Result<(), String> {
+    let file = File::open(path).map_err(|error| format!("cannot open {path:?}: {error}"))?;
+    let info = backup::verify(file).map_err(|error| format!("{path:?}: {error}"))?;
+    let seconds = info.created.elapsed().unwrap_or_default().as_secs();
+    print_line(&format!("ok: {info}, taken {} ago", age(seconds * 1000)));
+    Ok(())
+}

@@ -1,0 +1,126 @@
+//! The options that say which cluster a command talks to, and how.
+
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use clap::Parser;
+use synod::core::ClusterId;
+use synod::{Addresses, Admin, ClientBuilder, NodeId};
+
+use crate::errors::Failure;
+use crate::output::log_line;
+
+// A doc comment would replace the description of the program in its help.
+#[derive(Parser, Clone, Debug)]
+#[command(next_help_heading = "Connection")]
+pub(crate) struct Connection {
+    /// The client addresses of the nodes: ID=HOST:PORT,...
+    #[arg(long, global = true, value_name = "ADDRESSES")]
+    cluster: Vec<String>,
+    /// Refuse servers of a cluster with another name
+    #[arg(long, global = true, value_name = "NAME")]
+    cluster_name: Option<String>,
+    /// The same for a cluster that has a number instead of a name
+    #[arg(long, global = true, value_name = "N")]
+    cluster_id: Option<u64>,
+    /// The certificate of this client, in PEM. TLS needs the name or id of the cluster
+    #[arg(long, global = true, value_name = "FILE")]
+    tls_cert: Option<PathBuf>,
+    /// Its private key
+    #[arg(long, global = true, value_name = "FILE")]
+    tls_key: Option<PathBuf>,
+    /// The CA certificates that servers are accepted from
+    #[arg(long, global = true, value_name = "FILE")]
+    tls_authorities: Option<PathBuf>,
+}
+
+/// A cluster that a command talks to.
+pub(crate) struct Target {
+    /// The name of the program, for messages.
+    pub(crate) program: &'static str,
+    pub(crate) admin: Admin,
+    /// The nodes whose numbers are in `--cluster`.
+    pub(crate) listed: Vec<NodeId>,
+}
+
+impl Connection {
+    /// Returns the help about the environment.
+    pub(crate) fn help(program: &str) -> String {
+        let [cluster, key] = ["cluster", "tls-key"].map(|option| variable(program, option));
+        format!("Each option of the connection has a variable, from {cluster} to {key}.")
+    }
+
+    /// Returns the cluster of a command, without connecting yet.
+    pub(crate) fn open(&self, program: &'static str, command: &str) -> Result<Target, Failure> {
+        let servers = self.servers(program, command).map_err(Failure::Usage)?;
+        let builder = self.builder(program, command).map_err(Failure::Usage)?;
+        let admin = builder.build_admin().map_err(|error| error.to_string())?;
+        Ok(Target {
+            program,
+            admin: admin.on_wait(move |why| log_line(program, &format!("waiting: {why}"))),
+            listed: servers.keys().copied().collect(),
+        })
+    }
+
+    pub(crate) fn builder(&self, program: &str, command: &str) -> Result<ClientBuilder, String> {
+        let servers = self.servers(program, command)?;
+        let (mut name, mut id) = (self.cluster_name.clone(), self.cluster_id);
+        if name.is_none() && id.is_none() {
+            name = from_environment(program, "cluster-name")?;
+            id = from_environment(program, "cluster-id")?;
+        }
+        let builder = match (name, id) {
+            (None, None) => ClientBuilder::any_cluster(servers),
+            (Some(name), None) => ClientBuilder::new(name, servers),
+            (None, Some(id)) => ClientBuilder::new(ClusterId(id), servers),
+            (Some(_), Some(_)) => {
+                return Err("give only one of --cluster-name and --cluster-id".into());
+            }
+        };
+        let file = |given: &Option<PathBuf>, option| match given {
+            Some(path) => Ok(Some(path.clone())),
+            None => from_environment(program, option),
+        };
+        let certificate = file(&self.tls_cert, "tls-cert")?;
+        let key = file(&self.tls_key, "tls-key")?;
+        let authorities = file(&self.tls_authorities, "tls-authorities")?;
+        match (certificate, key, authorities) {
+            (None, None, None) => Ok(builder),
+            (Some(certificate), Some(key), Some(authorities)) => {
+                Ok(builder.tls(certificate, key, authorities))
+            }
+            _ => Err("TLS needs --tls-cert, --tls-key and --tls-authorities".into()),
+        }
+    }
+
+    pub(crate) fn servers(&self, program: &str, command: &str) -> Result<Addresses, String> {
+        match &self.cluster[..] {
+            [] => from_environment(program, "cluster")?.ok_or_else(|| {
+                format!(
+                    "{command} needs --cluster ID=HOST:PORT,...; see `{program} {command} --help`"
+                )
+            }),
+            [list] => list.parse().map_err(|error| format!("--cluster {error}")),
+            // The second list could be meant to replace or to extend the first one.
+            _ => Err("--cluster is given twice; write all nodes in one list".into()),
+        }
+    }
+}
+
+/// Returns the name of the environment variable for an option.
+fn variable(program: &str, option: &str) -> String {
+    let name = format!("{program}_{option}");
+    name.to_uppercase().replace('-', "_")
+}
+
+fn from_environment<T>(program: &str, option: &str) -> Result<Option<T>, String>
+where
+    T: FromStr<Err: std::fmt::Display>,
+{
+    let name = variable(program, option);
+    let value = std::env::var_os(&name).filter(|value| !value.is_empty());
+    let parsed = value.map(|value| value.to_string_lossy().parse());
+    parsed
+        .transpose()
+        .map_err(|error| format!("{name}: {error}"))
+}

@@ -1,0 +1,27 @@
+#![doc = include_str!("../README.md")]
+//!
+//! # Where to start
+//!
+//! - [`Program`] runs the commands as a part of your own program.
+//! - [`synod::Admin`] has the same operations as calls.
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
+mod args;
+mod backup;
+mod connection;
+mod directory;
+mod dump;
+mod errors;
+mod health;
+mod members;
+mod output;
+mod program;
+mod report;
+mod signals;
+mod status;
+mod text;
+mod top;
+
+pub use directory::protocol_of;
+pub use dump::Describe;
+pub use program::Program;
