@@ -28,6 +28,7 @@ pub mod limit;
 #[cfg(feature = "lock")]
 pub mod lock;
 mod replicated;
+mod rights;
 mod runtime;
 mod server;
 mod status;

@@ -45,6 +45,12 @@ pub trait Security: Send + Sync {
     fn max_connection_age(&self) -> Option<Duration> {
         None
     }
+
+    /// Returns whether the identities of this layer have [`names`](Identity::names), without which
+    /// a server cannot give rights to its clients. Default: `false`.
+    fn proves_names(&self) -> bool {
+        false
+    }
 }
 
 #[async_trait]
@@ -59,6 +65,10 @@ impl Security for Arc<dyn Security> {
 
     fn max_connection_age(&self) -> Option<Duration> {
         (**self).max_connection_age()
+    }
+
+    fn proves_names(&self) -> bool {
+        (**self).proves_names()
     }
 }
 

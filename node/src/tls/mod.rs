@@ -238,6 +238,10 @@ impl Security for Tls {
     fn max_connection_age(&self) -> Option<Duration> {
         Some(MAX_AGE)
     }
+
+    fn proves_names(&self) -> bool {
+        true
+    }
 }
 
 impl fmt::Debug for Tls {

@@ -10,10 +10,11 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use synod_core::Clock as _;
 use synod_monitor::Task;
-use synod_node::stream::{BoxStream, Network, Security};
+use synod_node::stream::{BoxStream, Network};
 
 use super::Endpoint;
 use super::connections::{Activity, Connections, limit};
+use crate::rights::Access;
 use crate::wire::{Framed, Operation, Request, Response, Watchdog};
 
 /// The most requests under way on a connection, beyond which it is not read.
@@ -26,11 +27,8 @@ const BATCH: usize = 256;
 const HANDSHAKE: Duration = Duration::from_secs(5);
 
 /// Serves clients. Dropping the future closes all connections.
-pub(crate) async fn accept(
-    network: Box<dyn Network>,
-    security: Arc<dyn Security>,
-    endpoint: Arc<Endpoint>,
-) {
+pub(crate) async fn accept(network: Box<dyn Network>, access: Access, endpoint: Arc<Endpoint>) {
+    let access = Arc::new(access);
     let runtime = &endpoint.runtime;
     let mut connections = Connections::new(limit());
     let task = Task::start("client_listener", endpoint.node.node().0);
@@ -43,9 +41,10 @@ pub(crate) async fn accept(
             continue;
         };
         if connections.make_room().await {
-            let (security, endpoint) = (Arc::clone(&security), Arc::clone(&endpoint));
+            let access = Arc::clone(&access);
+            let endpoint = Arc::clone(&endpoint);
             runtime.spawn(connections.add(|activity| async move {
-                if let Err(error) = serve(incoming.stream, &security, &endpoint, &activity).await {
+                if let Err(error) = serve(incoming.stream, &access, &endpoint, &activity).await {
                     tracing::debug!(target: "synod", "client at {}: {error}", incoming.remote);
                 }
             }));
@@ -62,15 +61,17 @@ pub(crate) async fn accept(
 /// Serves a connection until it ends, a request is malformed or a backup is sent.
 async fn serve(
     stream: BoxStream,
-    security: &dyn Security,
+    access: &Access,
     endpoint: &Endpoint,
     activity: &Activity,
 ) -> io::Result<()> {
     let secured = endpoint
         .runtime
-        .timeout_io(HANDSHAKE, security.accept(stream))
-        .await;
-    let mut framed = Framed::new(secured?.stream);
+        .timeout_io(HANDSHAKE, access.security.accept(stream))
+        .await?;
+    let grant = access.grant(&*secured.identity);
+    let node = endpoint.node.node();
+    let mut framed = Framed::new(secured.stream);
     let mut under_way = FuturesUnordered::new();
     let mut watchdog = Watchdog::new(&endpoint.runtime);
     let backup = poll_fn(|cx| {
@@ -82,13 +83,17 @@ async fn serve(
         while room > 0
             && let Poll::Ready(request) = framed.poll_next(cx)?
         {
+            room -= 1;
+            if let Some(refusal) = grant.refusal(&request, node) {
+                framed.push(&refusal);
+                continue;
+            }
             if let Request::Admin(Operation::Backup(level)) = request
                 && under_way.is_empty()
             {
                 return Poll::Ready(io::Result::Ok(level));
             }
             under_way.push(endpoint.answer(request));
-            room -= 1;
         }
         while framed.has_room()
             && let Poll::Ready(Some(response)) = under_way.poll_next_unpin(cx)

@@ -48,6 +48,7 @@ pub(super) struct Settings {
     pub(super) wal: WalConfig,
     /// The layers for peers and for clients.
     pub(super) security: Option<[Arc<dyn Security>; 2]>,
+    pub(super) rights: Option<String>,
     #[cfg(feature = "tls")]
     pub(super) tls: Option<crate::tls::TlsFiles>,
 }
@@ -69,6 +70,7 @@ impl ServerBuilder {
             observer: event::to_tracing(id),
             wal: WalConfig::default(),
             security: None,
+            rights: None,
             #[cfg(feature = "tls")]
             tls: None,
         };
@@ -116,8 +118,8 @@ impl ServerBuilder {
         self
     }
 
-    /// Accepts clients from other processes at this address. Every client that can connect may also change the members.
-    /// Default: only clients in this process.
+    /// Accepts clients from other processes at this address. Without [`rights`](Self::rights), every client that can
+    /// connect may also change the members. Default: only clients in this process.
     pub fn clients(mut self, address: impl Into<String>) -> Self {
         self.settings.clients = Some(address.into());
         self
@@ -147,6 +149,17 @@ impl ServerBuilder {
         clients: impl Security + 'static,
     ) -> Self {
         self.settings.security = Some([Arc::new(peers), Arc::new(clients)]);
+        self
+    }
+
+    /// Gives rights to clients by the names in their certificates: `web=read+write, ops=read+admin`.
+    /// The client `web` of the cluster `orders` has the DNS name `client-web.orders.synod`.
+    ///
+    /// `read` allows queries, `write` commands, and `admin` changes of the members and the leader. A
+    /// backup needs `read` and `admin`. A client that is not listed may only ask for the status.
+    /// The port for clients must have TLS. Default: every client has all rights.
+    pub fn rights(mut self, rights: impl fmt::Display) -> Self {
+        self.settings.rights = Some(rights.to_string());
         self
     }
 

@@ -28,6 +28,7 @@ use crate::encoding::{decode, encode};
 use crate::endpoint::{self, CommandCheck, Endpoint, Operations, Reachability};
 use crate::error::StartError;
 use crate::replicated::{Replicated, Typed};
+use crate::rights::{Access, NodesOnly, UNRESTRICTED};
 use crate::runtime::Runtime;
 
 impl ServerBuilder {
@@ -163,8 +164,16 @@ impl Start {
             .transpose()?;
         #[cfg(feature = "tls")]
         let security = tls.clone().map(for_both).or(security);
-        let [peer_security, client_security] =
+        let [mut peer_security, client_security] =
             security.unwrap_or_else(|| for_both(InsecurePlaintext));
+        let access = Access::new(settings.rights.as_deref(), client_security)?;
+        // With a security layer of the application and no rights, a node may have the id 0.
+        if settings.security.is_none() || settings.rights.is_some() {
+            peer_security = Arc::new(NodesOnly(peer_security));
+        }
+        if settings.clients.is_some() && settings.rights.is_none() {
+            (settings.observer)(&Event::Warning(UNRESTRICTED.into()));
+        }
 
         let path = settings.data.clone();
         let book = runtime.unblock(move || AddressBook::open(&path)).await?;
@@ -241,8 +250,8 @@ impl Start {
             check: self.check,
             outcome: OnceLock::new(),
         });
-        let accept = clients
-            .map(|network| endpoint::accept(network, client_security, Arc::clone(&endpoint)));
+        let accept =
+            clients.map(|network| endpoint::accept(network, access, Arc::clone(&endpoint)));
         let (accept, stop_accepting) = abortable(OptionFuture::from(accept));
         let accept = spawn(&runtime, accept.map(drop));
         let (end, ended) = oneshot::channel();

@@ -1,24 +1,41 @@
-//! Mutual TLS from three files.
+//! Mutual TLS from three files, and the rights of clients.
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use synod::{ClientBuilder, NodeId};
+use futures::StreamExt as _;
+use futures::channel::mpsc::{UnboundedReceiver, unbounded};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa,
+    KeyPair,
+};
+use synod::node::stream::{InsecurePlaintext, Security as _, TokioTcp};
+use synod::node::tls::{NodeNames, Tls, TlsMaterial};
+use synod::{ClientBuilder, Event, NodeId, RequestError, ServerBuilder};
+use tokio::time::timeout;
 
-use crate::support::{Counters, Site, assert_says};
+use crate::support::{Counters, PATIENCE, Site, assert_says};
 
 /// Writes a new authority, and returns the files of a client and of nodes 1 and 2.
 fn issue(directory: &Path) -> [[PathBuf; 3]; 3] {
+    issue_for(directory, ["n0", "n1", "n2"])
+}
+
+/// Writes a new authority, and returns the files for the names that begin with `labels`.
+fn issue_for<const N: usize>(directory: &Path, labels: [&str; N]) -> [[PathBuf; 3]; N] {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params
         .distinguished_name
         .push(DnType::CommonName, "authority");
     let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-    [0, 1, 2].map(|id| {
+    labels.map(|label| {
         let key = KeyPair::generate().unwrap();
-        let params = CertificateParams::new([format!("n{id}.orders.synod")]).unwrap();
+        let mut params = CertificateParams::new([format!("{label}.orders.synod")]).unwrap();
+        if label.starts_with("client-") {
+            params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        }
         let certificate = params.signed_by(&key, &authority).unwrap();
         [
             ("crt", certificate.pem()),
@@ -26,7 +43,7 @@ fn issue(directory: &Path) -> [[PathBuf; 3]; 3] {
             ("ca", authority.pem()),
         ]
         .map(|(kind, pem)| {
-            let path = directory.join(format!("{id}.{kind}"));
+            let path = directory.join(format!("{label}.{kind}"));
             fs::write(&path, pem).unwrap();
             path
         })
@@ -104,4 +121,163 @@ async fn administer() {
     admin.backup(site.root.path().join("backup")).await.unwrap();
     assert_eq!(second.client().query("a").await, Ok(1));
     second.shutdown().await.unwrap();
+}
+
+fn client(site: &Site, [certificate, key, authority]: &[PathBuf; 3]) -> ClientBuilder {
+    ClientBuilder::new("orders", &site.servers).tls(certificate, key, authority)
+}
+
+fn layer(node: u64, [certificate, key, authority]: &[PathBuf; 3]) -> Tls {
+    let material = TlsMaterial::from_files(certificate, key, authority).unwrap();
+    // The id of a cluster is not a part of these names.
+    let cluster = synod::core::ClusterId(0);
+    Tls::with_names(
+        NodeId(node),
+        cluster,
+        NodeNames::of_cluster("orders"),
+        material,
+    )
+    .unwrap()
+}
+
+fn observed(server: ServerBuilder) -> (ServerBuilder, UnboundedReceiver<Event>) {
+    let (sender, events) = unbounded();
+    let server = server.on_event(move |event| drop(sender.unbounded_send(event.clone())));
+    (server, events)
+}
+
+#[tokio::test]
+async fn a_client_has_only_the_rights_that_it_is_given() {
+    let site = Site::new(2);
+    let holders = [
+        ("nodes", ""),
+        ("n0", "read"),
+        ("client-web", "read+write"),
+        ("client-feed", "write"),
+        ("client-ops", "read+admin"),
+        ("client-operator", "admin"),
+        ("client-unlisted", ""),
+    ];
+    let files = issue_for(site.root.path(), holders.map(|(label, _)| label));
+    let list = "n0=read, web = read + write, feed=write, ops=read+admin, operator=admin";
+    let [certificate, key, authority] = &files[0];
+    let servers = site.found(|node| node.tls(certificate, key, authority).rights(list));
+    let servers = servers.await;
+    let local = servers[0].client();
+    local.submit("local".into()).await.unwrap();
+
+    let check = async |((label, rights), files): (&(&str, &str), _)| {
+        let name = label.trim_start_matches("client-");
+        let expect = |needed: &[&str], error: Option<String>| {
+            let missing = needed.iter().find(|right| !rights.contains(**right));
+            let refusal = missing.map(|it| format!("the client {name:?} lacks the right {it:?}"));
+            match (&refusal, &error) {
+                (None, None) => {}
+                (Some(refusal), Some(error)) if error.contains(refusal) => {}
+                _ => panic!("{name}, {needed:?}: {error:?} instead of {refusal:?}"),
+            }
+        };
+        let refused = |result: Result<u64, RequestError>| match result {
+            Ok(_) => None,
+            Err(RequestError::Refused(why)) => Some(why),
+            Err(other) => panic!("{name}: {other}"),
+        };
+        let remote = client(&site, files).connect::<Counters>().await.unwrap();
+        expect(&["write"], refused(remote.submit("a".into()).await));
+        expect(&["read"], refused(remote.query("a").await));
+        expect(&["read"], refused(remote.query_within("a", PATIENCE).await));
+        let watched = remote.watch("a").next().await.unwrap();
+        expect(&["read"], refused(watched));
+
+        let admin = client(&site, files).build_admin().unwrap();
+        let leader = admin.leader().await.unwrap().node.0;
+        admin.details(leader).await.unwrap();
+        let transferred = admin.transfer(leader).await;
+        expect(&["admin"], transferred.err().map(|it| it.to_string()));
+        if !rights.contains("admin") {
+            let added = admin.add_learner(9, &crate::support::free_address()).await;
+            expect(&["admin"], added.err().map(|it| it.to_string()));
+            expect(
+                &["admin"],
+                admin.demote(2).await.err().map(|it| it.to_string()),
+            );
+        }
+        let saved = admin.backup(site.root.path().join(name)).await;
+        expect(&["admin", "read"], saved.err().map(|it| it.to_string()));
+    };
+    let all = futures::future::join_all(holders.iter().zip(&files).map(check));
+    // A refusal that is repeated until a time-out would take at least 10 s.
+    timeout(Duration::from_secs(9), all).await.unwrap();
+    assert_eq!(local.query("a").await, Ok(2));
+}
+
+#[tokio::test]
+async fn rights_need_a_valid_list_and_tls_for_clients() {
+    let site = Site::new(1);
+    let [node, web, other] = issue_for(site.root.path(), ["n1", "client-web", "web"]);
+    let tls = layer(1, &node);
+    let start =
+        |server: ServerBuilder, list| server.found(true).rights(list).start(Counters::default());
+    let secure = || site.node(1).security(tls.clone(), tls.clone());
+    for (list, error) in [
+        (" ", "rights: must name a client"),
+        ("web=read,write", r#""write" must be NAME=RIGHTS"#),
+        ("web=", r#""" in "web=" must be read, write or admin"#),
+        ("web=read+all", r#""all" in "web=read+all" must be"#),
+        ("web.orders.synod=read", "must have lower-case letters"),
+        ("web=read, web=write", r#""web" must stand once"#),
+    ] {
+        assert_says(start(secure(), list).await, error);
+    }
+    let half_secure = site.node(1).security(tls.clone(), InsecurePlaintext);
+    assert_says(start(half_secure, "web=read").await, "rights: need TLS");
+    assert_says(start(site.node(1), "web=read").await, "rights: need TLS");
+
+    let _server = start(secure(), "web=read").await.unwrap();
+    let web = client(&site, &web).connect::<Counters>().await.unwrap();
+    assert_eq!(web.query("a").await, Ok(0));
+    assert_says(web.submit("a".into()).await, "lacks the right");
+    assert_says(
+        client(&site, &other).build_raw(),
+        "client-NAME.orders.synod",
+    );
+}
+
+#[tokio::test]
+async fn a_server_with_a_port_for_clients_and_no_rights_warns_once() {
+    let site = Site::new(1);
+    let [[certificate, key, authority]] = &issue_for(site.root.path(), ["n1"]);
+    let secure = || site.node(1).tls(certificate, key, authority);
+    let closed = synod::Server::builder("orders", 1).peers(&site.peers);
+    for (server, expected) in [
+        (site.node(1), 1),
+        (secure(), 1),
+        (secure().rights("web=read"), 0),
+        (closed.data(site.data(1)), 0),
+    ] {
+        let (server, mut events) = observed(server.found(true));
+        let server = server.start(Counters::default()).await.unwrap();
+        server.shutdown().await.unwrap();
+        events.close();
+        let is_warning = |event: &Event| matches!(event, Event::Warning(text) if text.starts_with("every client is an administrator"));
+        let events: Vec<_> = events.collect().await;
+        assert_eq!(events.into_iter().filter(is_warning).count(), expected);
+    }
+}
+
+#[tokio::test]
+async fn the_port_for_peers_refuses_the_certificate_of_a_client() {
+    let site = Site::new(1);
+    let [[certificate, key, authority], clients @ ..] =
+        &issue_for(site.root.path(), ["n1", "n0", "client-web"]);
+    let (server, events) = observed(site.node(1).tls(certificate, key, authority));
+    let _server = server.found(true).start(Counters::default()).await.unwrap();
+    let mut lines = events.map(|event| event.to_string());
+    for (name, files) in ["n0", "web"].into_iter().zip(clients) {
+        let stream = TokioTcp::dial(&site.peers[&NodeId(1)]).await.unwrap();
+        let _secured = layer(0, files).connect(NodeId(1), stream).await.unwrap();
+        let expected = format!("the certificate of the client {name:?}, not that of a node");
+        let is_reported = async { while !lines.next().await.unwrap().contains(&expected) {} };
+        timeout(PATIENCE, is_reported).await.unwrap();
+    }
 }
