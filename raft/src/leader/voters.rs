@@ -78,6 +78,21 @@ pub(super) fn joint(node: &Node, peers: &[Peer], new: RaftQuorums) -> Result<Mem
         };
         return Err(Refusal::BadChange { node: id, rule });
     }
+    // Witnesses alone could elect a leader, which would accept neither commands nor changes. Only a voter that is ready
+    // counts as a replica: a witness sends its profile earlier than its first acknowledgement to a leader or on a link.
+    let is_witness = |id| {
+        peers
+            .iter()
+            .any(|peer| peer.id == id && peer.profile.is_witness)
+    };
+    let mut voters = new.members().iter().copied();
+    if !voters.clone().any(|id| is_ready(id) && !is_witness(id))
+        && let Some(node) = voters.find(|id| is_witness(*id))
+    {
+        let rule =
+            "is a witness, and the new voters need a replica that has caught up with the leader";
+        return Err(Refusal::BadChange { node, rule });
+    }
     Ok(joint)
 }
 

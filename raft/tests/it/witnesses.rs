@@ -157,3 +157,24 @@ fn a_diverged_state_is_replaced_by_a_restart_as_a_witness() {
     assert_eq!(stored(&cluster, 3), LEADERS);
     assert!(has_delivered(&cluster));
 }
+
+#[test]
+fn the_voters_keep_a_replica() {
+    let refuses = |cluster: &mut Cluster, change: Change| {
+        let refusal = cluster.reconfigure(n(1), change).unwrap_err().refusal;
+        assert!(refusal.to_string().contains("need a replica"), "{refusal}");
+    };
+    let mut cluster = witnessed();
+    refuses(&mut cluster, Change::Voters(vec![n(3)]));
+    refuses(&mut cluster, Change::EnterJoint(vec![n(3)]));
+    cluster
+        .reconfigure(n(1), Change::Voters(vec![n(2), n(3)]))
+        .unwrap();
+
+    // The leader does not know whether a voter without a link is a witness.
+    let mut cluster = led_with(5, 0, slow);
+    (3..=5).for_each(|id| cluster.restart_with(n(id), witness));
+    cluster.crash(5);
+    cluster.run(ms(500));
+    refuses(&mut cluster, Change::Voters(vec![n(3), n(4), n(5)]));
+}
