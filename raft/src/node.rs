@@ -89,10 +89,8 @@ impl Node {
     /// Whether this node starts elections. A removed voter does until it knows that its removal is committed: it may be
     /// the only node that has that entry, and would refuse its vote to all others (dissertation §4.2.2).
     pub(crate) fn may_campaign(&self) -> bool {
-        self.is_voter()
-            || self
-                .uncommitted_from()
-                .is_some_and(|before| self.votes_in(before))
+        let voted = |before| self.votes_in(before);
+        (self.is_voter() || self.uncommitted_from().is_some_and(voted)) && !self.abstains()
     }
 
     /// Returns the configuration before the current one, unless the current one is known to be committed.

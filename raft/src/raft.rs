@@ -325,6 +325,9 @@ impl Raft {
                     self.become_follower(self.node.term, None, "its disk hangs");
                 }
             }
+            Role::Candidate(_) if self.node.abstains() => {
+                self.become_follower(self.node.term, None, "a member knows another storage of it");
+            }
             Role::Candidate(candidate) if now >= candidate.deadline => {
                 let attempt = candidate.attempt + 1;
                 self.campaign(attempt, "the election was not decided in time");

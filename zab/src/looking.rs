@@ -30,7 +30,7 @@ pub(crate) struct Looking {
 impl Looking {
     /// Starts an election in `round`, after a number of `failures` in a row.
     pub(crate) fn new(node: &Node, round: u64, failures: u32) -> Self {
-        let own = (node.is_voter() && !node.is_hanging()).then(|| Vote {
+        let own = (node.is_voter() && takes_part(node)).then(|| Vote {
             epoch: node.current,
             last: node.replica.log.last_place(),
             leader: node.replica.id(),
@@ -141,8 +141,7 @@ impl Looking {
         if node.replica.now < self.not_before || node.replica.stopped {
             return None;
         }
-        if node.is_hanging() {
-            // The node could accept no epoch. Its answers to each new epoch would pile up until the disk responds.
+        if !takes_part(node) {
             return None;
         }
         self.election.any().elected(&node.view(&self.heard))
@@ -161,7 +160,7 @@ impl Looking {
     /// Returns the time of the next [`tick`](Self::tick), or at which the election may be decided.
     pub(crate) fn deadline(&self, node: &Node) -> Instant {
         let election = self.election.as_any();
-        let decides = election.decides_at().filter(|_| !node.is_hanging());
+        let decides = election.decides_at().filter(|_| takes_part(node));
         let decides = decides.map(|at| at.max(self.not_before));
         // A decided election may wait for the end of the pause alone.
         let paused = node.replica.now < self.not_before;
@@ -169,6 +168,12 @@ impl Looking {
         let tick = election.deadline();
         decides.map_or(tick, |at| at.min(tick))
     }
+}
+
+/// Whether a node may lead or follow. With a hanging disk it could accept no epoch, and its answers to each new epoch
+/// would pile up until the disk responds.
+fn takes_part(node: &Node) -> bool {
+    !node.is_hanging() && !node.abstains()
 }
 
 /// Returns how long a node waits before it follows a leader, after `failures` elections without one. Peers may wait for

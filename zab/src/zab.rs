@@ -312,7 +312,9 @@ impl Machine for Zab {
             return self.node.replica.drop_message();
         }
         if let Some(said) = message.body.to_introduction() {
-            return self.node.on_introduction(from, &said);
+            let abstained = self.node.abstains();
+            self.node.on_introduction(from, &said);
+            return self.follow_doubts(abstained);
         }
         if !message.is_plausible() {
             return self.node.replica.drop_message();

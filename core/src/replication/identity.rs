@@ -340,6 +340,11 @@ impl Identity {
                 replaced: false,
             };
         }
+        let doubts = said.known.is_some_and(|known| self.differs_from(known));
+        if !doubts {
+            // Also if the peer is refused: after a wrong address, the right node looks like a lost disk.
+            self.doubted_by.retain(|node| *node != peer);
+        }
         self.relink(peer);
         self.introduced.push(Introduced {
             node: peer,
@@ -347,7 +352,7 @@ impl Identity {
             start: said.starts.latest(),
             cluster: said.cluster,
             follows: said.follows,
-            doubts: said.known.is_some_and(|known| self.differs_from(known)),
+            doubts,
             refused: false,
         });
         let met = judge(self, peer, said, parts);

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod cluster;
+mod founding;
 
 use synod_core::replicated_log::MemoryLog;
 use synod_core::{Change, ReplicatedLog, Role};
@@ -232,18 +233,20 @@ fn one_peer_stops_no_healthy_node<L: Log>() {
     correct_the_address(new, b, others[0]);
 }
 
-/// An address in the list of a new cluster leads to a node of an old one. The two other nodes found
-/// the cluster without it, and admit the correct node once the address is corrected.
+/// An address in the list of a new cluster leads to a node of an old one. To the two other nodes
+/// this looks like the loss of their disks, so they found the cluster only once the address is corrected.
 fn a_new_cluster_does_not_take_over_an_old_key<L: Log>() {
     let (mut old, [_, b, _]) = formed::<L>(12);
     let mut new = Cluster::<L>::new(0, 3, 13);
     new.adopt(b, old.take(b));
     let others = (1..=3).filter(|id| *id != b);
     others.for_each(|id| new.start(id, MemoryLog::new()));
-    let leader = new.elect();
-    new.write(leader);
+    new.run(2_000);
+    assert_eq!(new.leader(), None);
     new.crash(b);
     new.start(b, MemoryLog::new());
+    let leader = new.elect();
+    new.write(leader);
     new.run(5_000);
     assert_eq!([1, 2, 3].map(|id| new.stopped(id)), [None, None, None]);
     assert_eq!(new.committed(b), new.committed(leader));

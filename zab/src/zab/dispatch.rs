@@ -39,9 +39,11 @@ impl Zab {
                 self.node.send_now(from, Body::Vote(notification));
             }
             Body::Stranger { known } => {
+                let abstained = self.node.abstains();
                 if !self.node.on_stranger(from, known) {
                     self.node.replica.drop_message();
                 }
+                self.follow_doubts(abstained);
             }
             Body::Join { session, accepted } => self.on_join(Join {
                 node: from,
@@ -89,6 +91,13 @@ impl Zab {
     }
 
     // Elections.
+
+    /// Withdraws or renews the vote of this node, if it has begun or ceased to abstain.
+    pub(super) fn follow_doubts(&mut self, abstained: bool) {
+        if self.node.abstains() != abstained {
+            self.look_unless(Err("the doubts about its storage have changed"));
+        }
+    }
 
     fn on_vote(&mut self, from: NodeId, heard: Notification) {
         match &mut self.role {

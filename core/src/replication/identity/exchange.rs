@@ -75,6 +75,22 @@ pub trait Identified: IdentityRules {
     /// Stops this node.
     fn stop(&mut self, rule: &'static str, evidence: String);
 
+    /// Returns whether this node must neither vote nor campaign: it would found a cluster, and a
+    /// member knows another storage of it. Empty nodes that are a quorum would otherwise found a
+    /// second cluster beside the member that has the data. To the protocol, the node is down.
+    ///
+    /// The doubt outlasts the link, or a restart of that member would let the others found. It ends
+    /// when a node with the id of that member introduces itself without it.
+    #[inline]
+    fn abstains(&self) -> bool {
+        let identity = self.identity();
+        identity.cluster().is_none()
+            && !identity.doubted_by.is_empty()
+            && !identity.is_silent()
+            && self.votes()
+            && self.founds_cluster()
+    }
+
     /// Handles a new incarnation or the loss of the link to a peer.
     fn identity_relinked(&mut self, peer: NodeId, up: bool) {
         self.identity_mut().relink(peer);
@@ -218,7 +234,7 @@ pub trait Identified: IdentityRules {
     /// Advances the agreement on the key of the cluster. The leader and its followers call this
     /// when a leadership begins.
     fn agree_on_cluster(&mut self) {
-        if self.identity().is_silent() {
+        if self.identity().is_silent() || self.abstains() {
             return;
         }
         let Some((leader, leadership)) = self.leadership() else {

@@ -83,7 +83,8 @@ pub trait ReplicaNode: IdentityRules + Sized {
 
     /// Returns whether a message counts that `from` has sent from `storage`. If this node knows another storage for the
     /// peer, it drops the message and answers with `stranger`. A message of that kind gets no answer: two nodes that do
-    /// not recognise each other would exchange them without end.
+    /// not recognise each other would exchange them without end. It is also the only kind that counts on a
+    /// node that [`abstains`](Identified::abstains), which may have to stop because of it.
     #[inline]
     fn admits(
         &mut self,
@@ -95,7 +96,11 @@ pub trait ReplicaNode: IdentityRules + Sized {
             return true;
         }
         let Err(known) = self.is_recognised(from, storage) else {
-            return true;
+            let counts = !self.abstains() || stranger(self, storage).is_none();
+            if !counts {
+                self.replica_mut().drop_message();
+            }
+            return counts;
         };
         if let Some(answer) = known.and_then(|known| stranger(self, known)) {
             // Safe before any write: the answer repeats a storage id that the peer has announced itself.

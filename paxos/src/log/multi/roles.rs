@@ -113,7 +113,8 @@ impl MultiPaxos {
 
     /// Prepares a ballot, if this node may lead and no lease excludes it.
     pub(crate) fn take_over(&mut self, why: &'static str) {
-        if self.node.is_voter() && !self.leases.exclude(&self.node, self.node.id()) {
+        let node = &self.node;
+        if node.is_voter() && !node.abstains() && !self.leases.exclude(node, node.id()) {
             self.become_candidate(why);
         }
     }

@@ -1,0 +1,51 @@
+//! Empty nodes that start with a list of voters beside a cluster that exists.
+
+use synod_core::replicated_log::{LogEvent, MemoryLog};
+use synod_core::Role;
+use synod_testkit::cluster::Log;
+
+use super::cluster::{Cluster, MultiPaxos, Raft, Zab};
+use super::formed;
+
+/// Two of three nodes return with empty disks while `survivor` runs, and later without it.
+fn two_empty_nodes_found_no_cluster<L: Log>() {
+    for survivor in 1..=3 {
+        let (mut cluster, [leader, ..]) = formed::<L>(21);
+        cluster.write(leader);
+        let emptied = [survivor % 3 + 1, (survivor + 1) % 3 + 1];
+        emptied.iter().for_each(|id| cluster.crash(*id));
+        for id in emptied {
+            cluster.start(id, MemoryLog::new());
+        }
+        let campaigns = |cluster: &Cluster<L>, id| {
+            let is_campaign =
+                |event: &&_| matches!(event, LogEvent::Role(to) if to.role == Role::Candidate);
+            cluster.0.node(id).events.iter().filter(is_campaign).count()
+        };
+        let before = emptied.map(|id| campaigns(&cluster, id));
+        cluster.run(3_000);
+        cluster.crash(survivor);
+        cluster.run(3_000);
+        assert_eq!(emptied.map(|id| campaigns(&cluster, id)), before);
+        for id in emptied {
+            let status = cluster.0.status(id);
+            assert_eq!((status.era, status.leader), (0, None));
+            assert!(cluster.told(id, "Doubted"));
+        }
+    }
+}
+
+#[test]
+fn two_empty_raft_nodes_found_no_cluster() {
+    two_empty_nodes_found_no_cluster::<Raft>();
+}
+
+#[test]
+fn two_empty_multi_paxos_nodes_found_no_cluster() {
+    two_empty_nodes_found_no_cluster::<MultiPaxos>();
+}
+
+#[test]
+fn two_empty_zab_nodes_found_no_cluster() {
+    two_empty_nodes_found_no_cluster::<Zab>();
+}
