@@ -38,7 +38,11 @@ impl IdentityRules for Node {
 
     fn is_lost_to(&self, nodes: &[NodeId]) -> bool {
         let election = self.membership().phases().map(RaftQuorums::election);
-        election.is_some_and(|quorum| quorum.is_blocked_by(quorum.set(nodes.iter().copied())))
+        // A learner has promised nothing. With a new disk it passes through configurations from before its addition,
+        // while peers may still name its old disk.
+        self.is_voter()
+            && election
+                .is_some_and(|quorum| quorum.is_blocked_by(quorum.set(nodes.iter().copied())))
     }
 
     fn can_elect(&self, nodes: &[NodeId]) -> bool {

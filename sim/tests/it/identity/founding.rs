@@ -1,8 +1,9 @@
 //! Empty nodes that start with a list of voters beside a cluster that exists.
 
+use synod_core::machine::StorageId;
 use synod_core::replicated_log::{LogEvent, MemoryLog};
-use synod_core::Role;
-use synod_testkit::cluster::Log;
+use synod_core::{Change, Machine, Role};
+use synod_testkit::cluster::{Log, n};
 
 use super::cluster::{Cluster, MultiPaxos, Raft, Zab};
 use super::formed;
@@ -48,4 +49,45 @@ fn two_empty_multi_paxos_nodes_found_no_cluster() {
 #[test]
 fn two_empty_zab_nodes_found_no_cluster() {
     two_empty_nodes_found_no_cluster::<Zab>();
+}
+
+/// Learner 4 has a configuration without itself, as after a snapshot from before its addition. All
+/// voters tell it that they know another disk.
+fn a_learner_is_not_stopped<L: Log>(stranger: fn(StorageId) -> <L::Machine as Machine>::Message) {
+    let (mut cluster, [a, ..]) = formed::<L>(22);
+    cluster.start(4, MemoryLog::new());
+    for change in [Change::AddLearner(n(4)), Change::RemoveLearner(n(4))] {
+        cluster.0.reconfigure(a, change).unwrap();
+        cluster.run(500);
+    }
+    for voter in 1..=3 {
+        let storage = cluster.0.status(voter).generation;
+        cluster.0.forge(voter, 4, stranger(storage));
+    }
+    cluster.run(10);
+    assert!(cluster.told(4, "Doubted"));
+    assert_eq!(cluster.stopped(4), None);
+}
+
+#[test]
+fn a_raft_learner_is_not_stopped() {
+    a_learner_is_not_stopped::<Raft>(|generation| synod_raft::Message {
+        generation,
+        term: synod_raft::Term(1),
+        body: synod_raft::Body::Stranger {
+            known: StorageId(1),
+        },
+    });
+}
+
+#[test]
+fn a_multi_paxos_learner_is_not_stopped() {
+    a_learner_is_not_stopped::<MultiPaxos>(|generation| synod_paxos::log::Message {
+        generation,
+        ballot: synod_paxos::Ballot::START,
+        epoch: synod_paxos::log::Epoch(0),
+        body: synod_paxos::log::Body::Stranger {
+            known: StorageId(1),
+        },
+    });
 }
