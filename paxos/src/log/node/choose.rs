@@ -1,10 +1,12 @@
 //! Choosing slots. Each configuration among them comes into force when it is chosen.
 
 use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
 
 use synod_core::replicated_log::{Entry, LogEvent, LogRecord};
 use synod_core::replication::{Identified as _, ReplicaNode as _};
-use synod_core::{Decode, LogIndex};
+use synod_core::{Decode, LogIndex, NodeId};
 
 use super::Node;
 use crate::log::{Membership, PaxosEvent};
@@ -68,6 +70,20 @@ impl Node {
             }
         };
         let before = self.membership();
+        let is_first = self.replica.configs.since() == LogIndex::START;
+        if !membership.follows(before) && is_first && membership.epoch() == before.epoch() {
+            // This node has counted votes by the wrong quorums, and its snapshots of earlier slots name them.
+            let evidence = format!(
+                "{} was started with the voters {}, and the cluster has the voters {}: empty its directory, and start \
+                 it as a joining node, without voters. If the voters are equal, their quorums differ",
+                self.id(),
+                list(before.voters()),
+                list(membership.voters()),
+            );
+            return self
+                .replica
+                .fail_stop("all founders name the same voters", evidence);
+        }
         if !membership.follows(before) {
             let evidence = format!("{membership:?} at {index}, behind {before:?}");
             return self
@@ -115,4 +131,8 @@ impl Node {
         self.forget_removed();
         self.tell(LogEvent::Detail(detail));
     }
+}
+
+fn list(nodes: &[NodeId]) -> String {
+    Vec::from_iter(nodes.iter().map(ToString::to_string)).join(", ")
 }

@@ -302,7 +302,7 @@ fn other_voters_of_the_same_epoch_stop_a_node() {
     let mut solo = leads_with(some_config());
     solo.propose("x").unwrap();
     solo.settle();
-    assert_eq!(solo.stopped(), Some("voters change one epoch at a time"));
+    assert_eq!(solo.stopped(), Some("all founders name the same voters"));
 }
 
 /// A leader finds a stop-sign in phase 1. It accepts no proposals after it, because the following

@@ -91,3 +91,24 @@ fn a_multi_paxos_learner_is_not_stopped() {
         },
     });
 }
+
+#[test]
+fn a_multi_paxos_node_with_a_longer_list_is_told_to_join() {
+    let (mut cluster, [a, ..]) = formed::<MultiPaxos>(23);
+    cluster.0.protocol.voters.push(n(4));
+    cluster.start(4, MemoryLog::new());
+    cluster.0.reconfigure(a, Change::AddLearner(n(4))).unwrap();
+    cluster.run(3_000);
+    let why = cluster.stopped(4).expect("its quorums were wrong");
+    assert!(
+        why.contains("n1, n2, n3, n4, and the cluster has the voters n1, n2, n3:"),
+        "{why}"
+    );
+    assert!(why.contains("as a joining node"), "{why}");
+
+    cluster.crash(4);
+    cluster.0.protocol.voters.pop();
+    cluster.start(4, MemoryLog::new());
+    let written = cluster.write(a);
+    assert_eq!(cluster.committed(4), written);
+}
