@@ -70,6 +70,7 @@ pub(crate) struct ServeArgs {
     pub(crate) peers: Addresses,
     pub(crate) data: PathBuf,
     pub(crate) client_addr: String,
+    pub(crate) listen: Option<String>,
     pub(crate) cluster_id: u64,
     pub(crate) join: bool,
     pub(crate) exit_with_stdin: bool,
@@ -196,6 +197,7 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
         peers: Addresses::new(),
         data: PathBuf::new(),
         client_addr: String::new(),
+        listen: None,
         cluster_id: 1,
         join: false,
         exit_with_stdin: false,
@@ -212,6 +214,7 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
             Long("peers") => add_addresses(&mut peers, "--peers", &text(&mut parser)?)?,
             Long("data") => data = Some(PathBuf::from(text(&mut parser)?)),
             Long("client-addr") => client_addr = Some(address(&text(&mut parser)?)?),
+            Long("listen") => args.listen = Some(address(&text(&mut parser)?)?),
             Long("cluster-id") => {
                 args.cluster_id = number(&mut parser, "--cluster-id", 0, u64::MAX)?;
             }

@@ -47,6 +47,7 @@ synod-kv serve: run one node
   --peers ID=HOST:PORT,...   all nodes, this one too: where they talk to each other
   --data DIR                 where the write-ahead log is; made if it is not there
   --client-addr HOST:PORT    where clients are served
+  --listen HOST:PORT         where to listen for the other nodes (the own address in --peers)
   --cluster-id N             nodes of another cluster are refused (1)
   --join                     join a cluster that runs: see `members --help`
   --exit-with-stdin          stop when standard input ends, as when a parent process dies
@@ -67,7 +68,8 @@ With raft:
   --snapshot-bandwidth N     bytes per second for all snapshot transfers while this node leads
   --serve-snapshots          as a follower, send snapshots on the leader's behalf
 
-On SIGTERM or Ctrl-C a leader hands over to another voter before it stops.
+On SIGTERM or Ctrl-C a leader hands over to another voter before it stops. SIGHUP does not stop a
+node. Each line of the log on standard error begins with the time in UTC.
 
 A node serves as many clients as half of the open files that the process may have (`ulimit -n`).
 Beyond that, the connection that has been idle for the longest time is closed for a new one.

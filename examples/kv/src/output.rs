@@ -4,6 +4,7 @@
 
 use std::collections::VecDeque;
 use std::io::Write;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, Once, PoisonError};
 use std::time::Duration;
 
@@ -14,6 +15,8 @@ const WAITING: usize = 1000;
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 static ERRORS: LineQueue = LineQueue::new();
+
+static HAS_TIMES: AtomicBool = AtomicBool::new(false);
 
 /// Writes a line to standard output.
 pub(crate) fn print_line(line: &str) {
@@ -36,7 +39,24 @@ pub(crate) fn log_line(line: &str) {
             }
         });
     });
-    ERRORS.push(format!("synod-kv: {line}\n"));
+    ERRORS.push(line.lines().map(with_prefix).collect());
+}
+
+/// Begins all further lines on standard error with the time in UTC.
+pub(crate) fn log_times() {
+    HAS_TIMES.store(true, Ordering::Relaxed);
+}
+
+fn with_prefix(line: &str) -> String {
+    if !HAS_TIMES.load(Ordering::Relaxed) {
+        return format!("synod-kv: {line}\n");
+    }
+    let now = time::UtcDateTime::now();
+    let (hour, minute, second, milli) = now.as_hms_milli();
+    format!(
+        "{}T{hour:02}:{minute:02}:{second:02}.{milli:03}Z synod-kv: {line}\n",
+        now.date()
+    )
 }
 
 /// Waits for a short time until standard error has all lines. Called at the end of the program.
@@ -66,7 +86,9 @@ impl State {
     fn take_notice(&mut self) -> Option<String> {
         let dropped = std::mem::take(&mut self.dropped);
         (dropped > 0).then(|| {
-            format!("synod-kv: {dropped} lines are missing here: standard error was not read\n")
+            with_prefix(&format!(
+                "{dropped} lines are missing here: standard error was not read"
+            ))
         })
     }
 }

@@ -75,7 +75,7 @@ impl TlsArgs {
         let tls = Tls::with_names(node, cluster, names, material);
         let tls = tls.map_err(|error| error.to_string())?;
         tls.check().map_err(|error| error.to_string())?;
-        // Installed before the node reports that it runs, because SIGHUP would end it until then.
+        // Installed before the node reports that it runs, or it could miss a SIGHUP.
         let hangups = signal(SignalKind::hangup());
         let hangups = hangups.map_err(|error| format!("cannot wait for SIGHUP: {error}"))?;
         log_line(&format!("node {}: uses the {}", node.0, tls.certificate()));

@@ -2,18 +2,32 @@
 
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use synod::{Event, NodeId, Server, ServerBuilder, StartError};
 use synod_core::ClusterId;
 use synod_node::stream::InsecurePlaintext;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::sleep;
 
 use crate::args::{ServeArgs, address_list};
-use crate::output::log_line;
+use crate::output::{log_line, log_times};
 use crate::store::Store;
+
+/// How long a start may continue after the request to stop. It may wait for other nodes forever.
+const START_GRACE: Duration = Duration::from_secs(1);
 
 /// Runs a node until a signal or an error ends it.
 pub(crate) async fn run(args: ServeArgs) -> Result<(), String> {
+    log_times();
     let id = args.id.0;
-    let server = configure(&args)?.start_raw(Store::default()).await;
+    let stop = stop_requested(args.exit_with_stdin)?.shared();
+    let server = tokio::select! {
+        server = configure(&args)?.start_raw(Store::default()) => server,
+        why = stop.clone().then(|why| sleep(START_GRACE).map(move |()| why)) => {
+            log_line(&format!("node {id} stops: {why}"));
+            return Ok(());
+        }
+    };
     let server = server.map_err(|error| format!("node {id} cannot start: {}", explain(error)))?;
     log_line(&format!(
         "node {id} serves clients at {} ({})",
@@ -21,7 +35,7 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), String> {
     ));
     let ended = tokio::select! {
         ended = server.stopped() => ended,
-        why = stop_requested(args.exit_with_stdin) => {
+        why = stop => {
             log_line(&format!("node {id} stops: {why}"));
             server.shutdown().await
         }
@@ -40,6 +54,9 @@ fn configure(args: &ServeArgs) -> Result<ServerBuilder, String> {
         .join(args.join)
         .founder_timeout(Duration::MAX)
         .on_event(move |event| log(id, event));
+    if let Some(address) = &args.listen {
+        server = server.listen(address);
+    }
     if let Some(entries) = args.snapshot_every {
         server = server.node(|node| node.snapshot_every_entries(entries));
     }
@@ -82,20 +99,20 @@ fn log(NodeId(id): NodeId, event: &Event) {
     });
 }
 
-/// Waits for a reason to stop, and returns it.
-async fn stop_requested(with_stdin: bool) -> &'static str {
-    let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate());
-    let terminated = async {
-        match &mut terminate {
-            Ok(signal) => signal.recv().await,
-            Err(_) => std::future::pending().await,
+/// Catches the signals that stop a node from now on, and returns a future with the reason to stop.
+fn stop_requested(with_stdin: bool) -> Result<impl Future<Output = &'static str>, String> {
+    let catch = |kind| signal(kind).map_err(|error| format!("cannot wait for signals: {error}"));
+    let mut interrupt = catch(SignalKind::interrupt())?;
+    let mut terminate = catch(SignalKind::terminate())?;
+    // The handler stays installed, so SIGHUP does not end a node that has no certificates to reload.
+    drop(catch(SignalKind::hangup())?);
+    Ok(async move {
+        tokio::select! {
+            _ = interrupt.recv() => "interrupted",
+            _ = terminate.recv() => "told to terminate",
+            () = end_of_stdin(), if with_stdin => "its standard input has ended",
         }
-    };
-    tokio::select! {
-        _ = tokio::signal::ctrl_c() => "interrupted",
-        _ = terminated => "told to terminate",
-        () = end_of_stdin(), if with_stdin => "its standard input has ended",
-    }
+    })
 }
 
 /// Waits for the end of standard input, on a thread of its own because reading it cannot be

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use crate::support::{Cluster, program, text};
 
 const SOON: Duration = Duration::from_secs(10);
@@ -145,4 +147,35 @@ fn the_directory_of_another_node_is_refused() {
     assert_eq!(other.status.code(), Some(1), "{other:?}");
     let said = text(&other.stderr);
     assert!(said.contains("n1") && said.contains("n2"), "{said}");
+}
+
+#[test]
+fn a_node_listens_elsewhere_logs_times_and_outlives_sighup() {
+    let cluster = Cluster::new(1);
+    // The node cannot bind the address in its list.
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let peers = format!("--peers=1={}", taken.local_addr().unwrap());
+    let options = ["--id=1", &peers, "--listen", &cluster.peers[2..]];
+    let mut node = cluster.serve(1, &options);
+    cluster.logged(1, "serves clients");
+    kill_process(Pid::from_child(&node.0), Signal::HUP).unwrap();
+    assert_eq!(cluster.told(&["put", "k", "v"]), "ok\n");
+    kill_process(Pid::from_child(&node.0), Signal::TERM).unwrap();
+    assert!(node.end(SOON).success());
+    for line in cluster.logged(1, "told to terminate").lines() {
+        let form = line.replace(|c: char| c.is_ascii_digit(), "0");
+        assert!(
+            form.starts_with("0000-00-00T00:00:00.000Z synod-kv: "),
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn a_node_that_waits_in_its_start_can_be_stopped() {
+    let cluster = Cluster::new(3);
+    let mut node = cluster.start(2);
+    cluster.logged(2, "waits for node 1");
+    kill_process(Pid::from_child(&node.0), Signal::TERM).unwrap();
+    assert!(node.end(SOON).success());
 }

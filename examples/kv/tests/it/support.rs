@@ -1,5 +1,7 @@
 //! Helpers that run the program and clusters of nodes.
 
+use std::fmt::Debug;
+use std::fs::File;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -29,6 +31,20 @@ pub(crate) fn refusal(args: &[&str]) -> String {
     assert_eq!(output.status.code(), Some(2), "{args:?}: {output:?}");
     assert!(output.stdout.is_empty(), "{output:?}");
     text(&output.stderr)
+}
+
+/// Repeats `attempt` until its result is good, and returns that.
+#[track_caller]
+pub(crate) fn eventually<T: Debug>(attempt: impl Fn() -> T, is_good: impl Fn(&T) -> bool) -> T {
+    let until = Instant::now() + Duration::from_secs(30);
+    loop {
+        let result = attempt();
+        if is_good(&result) {
+            return result;
+        }
+        assert!(Instant::now() < until, "still {result:#?}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
 }
 
 /// A process that is killed at the end of its test.
@@ -88,24 +104,29 @@ impl Cluster {
     }
 
     pub(crate) fn start(&self, id: usize) -> Process {
-        let args = [
-            "serve",
-            "--exit-with-stdin",
-            "--id",
-            &id.to_string(),
-            "--peers",
-            &self.peers,
-            "--client-addr",
-            &self.client_addresses[id - 1],
-            "--data",
-            &self.data(id),
-        ];
-        let child = program(&args)
+        self.serve(id, &["--id", &id.to_string(), "--peers", &self.peers])
+    }
+
+    /// Starts the `n`-th node with its directory, its address for clients and further options.
+    pub(crate) fn serve(&self, n: usize, options: &[&str]) -> Process {
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(self.data(n) + ".log");
+        let child = program(&["serve", "--exit-with-stdin", "--data", &self.data(n)])
+            .args(["--client-addr", &self.client_addresses[n - 1]])
+            .args(options)
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
-            .stderr(Stdio::null())
+            .stderr(log.unwrap())
             .spawn();
         Process(child.unwrap())
+    }
+
+    /// Waits until the log of the `n`-th node contains `words`, and returns the log.
+    pub(crate) fn logged(&self, n: usize, words: &str) -> String {
+        let log = || std::fs::read_to_string(self.data(n) + ".log").unwrap();
+        eventually(log, |log| log.contains(words))
     }
 
     /// Runs a client command.
