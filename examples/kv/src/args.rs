@@ -75,6 +75,9 @@ pub(crate) struct ServeArgs {
     pub(crate) join: bool,
     pub(crate) exit_with_stdin: bool,
     pub(crate) tls: TlsArgs,
+    /// Whether the port for clients has TLS, too.
+    pub(crate) tls_clients: bool,
+    pub(crate) rights: Option<String>,
     pub(crate) max_connection_age: Option<Duration>,
     pub(crate) snapshot_every: Option<u64>,
     pub(crate) tuning: Tuning,
@@ -202,6 +205,8 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
         join: false,
         exit_with_stdin: false,
         tls: TlsArgs::default(),
+        tls_clients: false,
+        rights: None,
         max_connection_age: None,
         snapshot_every: None,
         tuning: Tuning::default(),
@@ -240,6 +245,8 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
                 args.snapshot_every =
                     Some(number(&mut parser, "--snapshot-every", 1, u32::MAX.into())?);
             }
+            Long("tls-clients") => args.tls_clients = true,
+            Long("rights") => args.rights = Some(text(&mut parser)?),
             Long(name) if name.starts_with("tls-") => {
                 let name = name["tls-".len()..].to_owned();
                 args.tls.set(&name, text(&mut parser)?)?;
@@ -270,6 +277,13 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
     args.peers = peers;
     if lease.is_some() != max_drift.is_some() {
         return Err(missing("serve", "--lease-ms and --max-drift-ms together"));
+    }
+    args.tls_clients |= args.rights.is_some();
+    if args.tls_clients && !args.tls.has_certificate() {
+        return Err(missing(
+            "serve",
+            "--tls-cert for --tls-clients and --rights",
+        ));
     }
     args.tuning.lease = lease.zip(max_drift);
     args.tuning.check(args.protocol)?;

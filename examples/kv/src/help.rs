@@ -83,9 +83,12 @@ Nodes prove to each other who they are with these PEM files, which SIGHUP has re
   --tls-names TEMPLATE       how certificates name nodes (n{node}.c{cluster}.synod), or
                              spiffe://TRUST-DOMAIN/PATH with {node} and {cluster} in the path
   --max-connection-age SECS  make new connections after this time (86400 with TLS)
+  --tls-clients              clients need TLS and a certificate, too
+  --rights NAME=RIGHTS,...   the same, and a client has only these rights: web=read+write,ops=admin
+                             for the certificates client-web.c1.synod and client-ops.c1.synod
 
-Without them, traffic between nodes is neither encrypted nor authenticated, and that from clients
-never is: use it on loopback or a private network.
+Without TLS, traffic is neither encrypted nor authenticated: use it on loopback or a private
+network. Without --rights, every client is an administrator.
 ";
 
 pub(crate) const CLIENT: &str = "\
@@ -94,6 +97,8 @@ synod-kv get KEY [--stale | --lease | --max-staleness-ms N] --cluster ...
 
   --cluster ID=HOST:PORT,...  the client addresses of the nodes; or set SYNOD_KV_CLUSTER
   --cluster-id N              refuse servers of another cluster
+  --tls-cert FILE, --tls-key FILE, --tls-authorities FILE
+                              for nodes with --tls-clients; needs --cluster-id
   --stale                     ask any one node, which may lag behind
   --lease                     let the leader answer by its lease: see `serve --help`
   --max-staleness-ms N        ask any one node that has every write older than N ms

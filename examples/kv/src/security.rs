@@ -35,11 +35,15 @@ impl TlsArgs {
             other => {
                 return Err(format!(
                     "unknown option --tls-{other}; the options are --tls-cert, --tls-key, \
-                     --tls-authorities, --tls-revoked, --tls-names"
+                     --tls-authorities, --tls-revoked, --tls-names, --tls-clients"
                 ));
             }
         }
         Ok(())
+    }
+
+    pub(crate) fn has_certificate(&self) -> bool {
+        self.certificate.is_some()
     }
 
     /// Reads the files; `None` without TLS options.

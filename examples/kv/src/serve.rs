@@ -64,7 +64,14 @@ fn configure(args: &ServeArgs) -> Result<ServerBuilder, String> {
         server = server.transport(move |transport| transport.max_connection_age(age));
     }
     if let Some(tls) = args.tls.open(id, cluster)? {
-        server = server.security(tls, InsecurePlaintext);
+        server = if args.tls_clients {
+            server.security(tls.clone(), tls)
+        } else {
+            server.security(tls, InsecurePlaintext)
+        };
+    }
+    if let Some(rights) = &args.rights {
+        server = server.rights(rights);
     }
     #[cfg(feature = "planted")]
     let server = crate::planted::plant(server, args.protocol)?;
@@ -75,7 +82,7 @@ fn configure(args: &ServeArgs) -> Result<ServerBuilder, String> {
 pub(crate) fn explain(error: StartError) -> String {
     match error {
         StartError::Setting {
-            name: name @ ("peers" | "data"),
+            name: name @ ("peers" | "data" | "rights"),
             why,
         } => format!("--{name} {why}"),
         StartError::StoredAddresses { path, why } => {

@@ -98,6 +98,19 @@ fn every_broken_rule_is_named_with_its_values() {
             refusal(&["demo", "--nodes", "0"]),
             "--nodes (0) must be a number from 3 to 9",
         ),
+        (
+            refusal(&[
+                "serve",
+                "--id=1",
+                "--peers",
+                two,
+                "--data=d",
+                "--client-addr",
+                free,
+                "--rights=web=read",
+            ]),
+            "serve needs --tls-cert for --tls-clients and --rights",
+        ),
         (refusal(&["put", "k", "v"]), "put needs --cluster"),
         (
             refusal(&["put", "--cluster", two, "k"]),

@@ -5,5 +5,6 @@ mod command_line;
 mod demo;
 mod members;
 mod monitoring;
+mod rights;
 mod service;
 mod support;
