@@ -69,9 +69,12 @@ pub(crate) struct StatusArgs {
     /// Also print members, links, peers, snapshots, latencies and counters
     #[arg(short, long)]
     pub(crate) verbose: bool,
-    /// Exit with 1 if there is a warning
+    /// Exit with 1 if there is a warning, or a member has not applied what is committed now
     #[arg(long)]
     pub(crate) check: bool,
+    /// Print one line of JSON instead of the table
+    #[arg(long)]
+    pub(crate) json: bool,
 }
 
 #[derive(Subcommand, Debug)]

@@ -1,7 +1,5 @@
 //! Conclusions from the reports of all nodes.
 
-use std::collections::BTreeSet;
-
 use synod::NodeStatus;
 
 use crate::report::{Report, Reports};
@@ -13,38 +11,59 @@ const LAG: u64 = 10_000;
 /// The age of an unfinished write that causes a warning.
 const SLOW_WRITE_MS: u64 = 1000;
 
+/// Returns the key of a node's cluster, if the node has one and reports it.
+fn key(report: &Report) -> Option<&str> {
+    report.details.as_ref()?.cluster.as_deref()
+}
+
+/// Returns the reports without those of other clusters, whose indexes and terms are unrelated. The
+/// cluster is the one that most nodes belong to.
+fn own(reports: &Reports) -> impl Iterator<Item = &Report> {
+    let keys = || reports.values().flatten().filter_map(key);
+    let most = keys().max_by_key(|one| keys().filter(|other| other == one).count());
+    let answers = reports.values().flatten();
+    answers.filter(move |report| key(report).is_none() || key(report) == most)
+}
+
 /// Returns the report of the leader in the newest term.
 pub(crate) fn leader(reports: &Reports) -> Option<&Report> {
-    let leaders = reports
-        .values()
-        .flatten()
-        .filter(|report| report.view.leader == Some(report.view.node));
+    let leaders = own(reports).filter(|report| report.view.leader == Some(report.view.node));
     leaders.max_by_key(|report| report.view.era)
+}
+
+/// Returns the report of the node that knows the members best.
+pub(crate) fn informed(reports: &Reports) -> Option<&Report> {
+    leader(reports).or_else(|| own(reports).max_by_key(|report| report.view.committed))
+}
+
+/// Returns the last entry that a node knows to be committed.
+pub(crate) fn committed(reports: &Reports) -> u64 {
+    let indexes = own(reports).map(|report| report.view.committed.0);
+    indexes.max().unwrap_or(0)
 }
 
 /// Returns the number of committed entries that a node has not applied.
 pub(crate) fn lag(reports: &Reports, view: &NodeStatus) -> u64 {
-    let committed = reports
-        .values()
-        .flatten()
-        .map(|report| report.view.committed.0);
-    committed.max().unwrap_or(0).saturating_sub(view.applied.0)
+    committed(reports).saturating_sub(view.applied.0)
 }
 
 /// Returns the conditions that need an operator; those of the whole cluster come first.
 pub(crate) fn warnings(reports: &Reports) -> Vec<String> {
-    let answers = || reports.values().flatten();
-    let informed = leader(reports).or_else(|| answers().max_by_key(|report| report.view.committed));
-    let Some(Report { view, .. }) = informed else {
+    let answers = || own(reports);
+    let Some(Report { view, .. }) = informed(reports) else {
         return vec!["no node answers".into()];
     };
     let mut warnings = Vec::new();
     if leader(reports).is_none() {
         warnings.push("no leader answers".into());
     }
-    let keys = answers().filter_map(|report| report.details.as_ref()?.cluster.as_ref());
-    if keys.collect::<BTreeSet<_>>().len() > 1 {
-        warnings.push("the nodes belong to different clusters".into());
+    let mut foreign = Vec::from_iter(reports.values().flatten().map(|report| report.view.node));
+    foreign.retain(|node| answers().all(|report| report.view.node != *node));
+    if !foreign.is_empty() {
+        let foreign = ids(&foreign);
+        warnings.push(format!(
+            "the nodes belong to different clusters; not in this one: {foreign}"
+        ));
     }
     let voters = view.voters.len();
     let up = answers()
@@ -85,6 +104,9 @@ pub(crate) fn warnings(reports: &Reports) -> Vec<String> {
         }
         if let Some(error) = &details.snapshot_error {
             warn(&format!("cannot take a snapshot: {error}"));
+        }
+        if details.counter("disk_full") == Some(1) {
+            warn("has almost no room on its disk, and refuses commands while it leads");
         }
         let mut unlinked = Vec::from_iter(answers().map(|report| report.view.node));
         unlinked.retain(|peer| {

@@ -8,13 +8,17 @@
 
 mod args;
 mod backup;
+mod check;
 mod connection;
 mod directory;
 mod dump;
 mod errors;
 mod health;
+mod json;
 mod members;
+mod names;
 mod output;
+mod poll;
 mod program;
 mod report;
 mod signals;

@@ -8,7 +8,7 @@ use crate::args::Members;
 use crate::connection::Target;
 use crate::errors::{self, Failure};
 use crate::output::print_line;
-use crate::report;
+use crate::poll;
 
 /// Shows or changes the members of the cluster.
 pub(crate) async fn run(
@@ -45,7 +45,7 @@ pub(crate) async fn transfer(
 async fn perform(admin: &Admin, action: Members) -> Result<(), AdminError> {
     match action {
         Members::List | Members::Unknown(_) => {
-            list(&admin.with_timeout(report::TIMEOUT).members().await?)
+            list(&admin.with_timeout(poll::TIMEOUT).members().await?)
         }
         Members::AddLearner {
             node: (NodeId(id), address),

@@ -4,10 +4,11 @@ use synod::NodeDetails;
 
 use crate::args::StatusArgs;
 use crate::connection::Target;
-use crate::health;
 use crate::output::{log_line, print_line};
-use crate::report::{self, Report, Reports};
+use crate::poll::{self, Poll};
+use crate::report::Report;
 use crate::text::{age, ids, latency, or_dash, printable};
+use crate::{check, health, json};
 
 /// The columns of the table. Scripts read them by position, so new ones are appended.
 const COLUMNS: [&str; 11] = [
@@ -26,18 +27,24 @@ const COLUMNS: [&str; 11] = [
 
 /// Prints a row for each node, and warnings on standard error.
 pub(crate) async fn run(target: &Target, args: StatusArgs) -> Result<(), String> {
-    let reports = report::collect(target).await;
-    let mut lines = table(&reports);
-    if args.verbose {
-        lines.extend(reports.values().flatten().flat_map(section));
+    let (poll, mut warnings) = if args.check {
+        check::run(target).await
+    } else {
+        let poll = poll::collect(target).await;
+        let warnings = health::warnings(&poll.reports);
+        (poll, warnings)
+    };
+    for warning in &mut warnings {
+        *warning = poll.names.insert(warning);
     }
-    for line in lines {
-        print_line(line.trim_end());
+    if args.json {
+        print_line(&json::status(&poll, &warnings));
+    } else {
+        print_text(&poll, args);
     }
-    if reports.values().all(Result::is_err) {
+    if poll.reports.values().all(Result::is_err) {
         return Err("no node answers".into());
     }
-    let warnings = health::warnings(&reports);
     for warning in &warnings {
         log_line(target.program, &format!("warning: {}", printable(warning)));
     }
@@ -47,14 +54,25 @@ pub(crate) async fn run(target: &Target, args: StatusArgs) -> Result<(), String>
     Ok(())
 }
 
-fn table(reports: &Reports) -> Vec<String> {
+fn print_text(poll: &Poll, args: StatusArgs) {
+    for line in table(poll) {
+        print_line(line.trim_end());
+    }
+    if args.verbose {
+        for line in poll.reports.values().flatten().flat_map(section) {
+            print_line(poll.names.insert(&line).trim_end());
+        }
+    }
+}
+
+fn table(Poll { reports, names }: &Poll) -> Vec<String> {
     let mut rows = vec![COLUMNS.map(String::from).to_vec()];
     rows.extend(reports.iter().map(|(node, report)| match report {
         Ok(Report { view, details }) => vec![
-            node.0.to_string(),
+            names.label(*node),
             view.role.clone(),
             view.era.to_string(),
-            or_dash(view.leader.map(|leader| leader.0)),
+            or_dash(view.leader.map(|leader| names.label(leader))),
             view.committed.0.to_string(),
             view.applied.0.to_string(),
             view.snapshot.0.to_string(),
@@ -63,14 +81,14 @@ fn table(reports: &Reports) -> Vec<String> {
             or_dash(details.as_ref().and_then(|details| details.sync.quantile(0.99)).map(latency)),
             or_dash(details.as_ref().map(|details| age(details.uptime_ms))),
         ],
-        Err(why) => vec![node.0.to_string(), why.clone()],
+        Err(why) => vec![names.label(*node), names.insert(why)],
     }));
     let pad = |(column, cell): (usize, &String)| {
         // The last cell of a row may be of any length.
         let cells = rows
             .iter()
             .filter_map(|row| row[..row.len() - 1].get(column));
-        let width = cells.map(String::len).max().unwrap_or(0).min(20);
+        let width = cells.map(String::len).max().unwrap_or(0).min(80);
         format!("{cell:width$}  ")
     };
     rows.iter()

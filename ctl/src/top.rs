@@ -24,7 +24,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::connection::Target;
 use crate::output::print_line;
-use crate::report::{self, Reports};
+use crate::poll::{self, Poll};
 use dashboard::Dashboard;
 
 /// Shows the dashboard until the user quits. Without a terminal, prints it once.
@@ -41,8 +41,8 @@ pub(crate) async fn run(target: &Target, interval: Duration) -> Result<(), Strin
             .map_err(|error| format!("cannot use the terminal: {error}"));
     }
     // A rate needs two polls.
-    for (at, reports) in polls.by_ref().take(2).collect::<Vec<_>>().await {
-        dashboard.update(at, reports);
+    for (at, poll) in polls.by_ref().take(2).collect::<Vec<_>>().await {
+        dashboard.update(at, poll);
     }
     draw::plain(&dashboard).lines().for_each(print_line);
     if dashboard.reports.values().all(Result::is_err) {
@@ -52,18 +52,18 @@ pub(crate) async fn run(target: &Target, interval: Duration) -> Result<(), Strin
 }
 
 /// Returns the reports of each interval, with the time since the first poll.
-fn polls(target: &Target, interval: Duration) -> impl Stream<Item = (Duration, Reports)> {
+fn polls(target: &Target, interval: Duration) -> impl Stream<Item = (Duration, Poll)> {
     let (began, mut ticks) = (Instant::now(), tokio::time::interval(interval));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     stream::unfold(ticks, move |mut ticks| async move {
         ticks.tick().await;
-        Some(((began.elapsed(), report::collect(target).await), ticks))
+        Some(((began.elapsed(), poll::collect(target).await), ticks))
     })
 }
 
 async fn show(
     mut dashboard: Dashboard,
-    mut polls: impl Stream<Item = (Duration, Reports)> + Unpin,
+    mut polls: impl Stream<Item = (Duration, Poll)> + Unpin,
 ) -> io::Result<()> {
     let mut ended = pin!(crate::signals::ended()?);
     let mut resized = signal(SignalKind::window_change())?;
@@ -83,7 +83,7 @@ async fn show(
             }
         })?;
         tokio::select! {
-            Some((at, reports)) = polls.next() => dashboard.update(at, reports),
+            Some((at, poll)) = polls.next() => dashboard.update(at, poll),
             _ = resized.recv() => {}
             _ = &mut quit => return Ok(()),
             () = &mut ended => return Ok(()),

@@ -34,7 +34,7 @@ pub(super) fn lines(dashboard: &Dashboard, width: u16) -> Vec<Line<'static>> {
     let ids = dashboard
         .reports
         .keys()
-        .map(|node| node.0.to_string().len());
+        .map(|node| dashboard.names.label(*node).len());
     let id_width = ids.fold("node".len(), usize::max);
     let widths = widths(
         dashboard,
@@ -50,7 +50,7 @@ pub(super) fn lines(dashboard: &Dashboard, width: u16) -> Vec<Line<'static>> {
     let mut lines =
         vec![Line::from(format!("{:id_width$}  {:ROLE$}{headings}", "node", "role")).bold()];
     for (node, report) in &dashboard.reports {
-        let id = Span::from(format!("{:<id_width$}  ", node.0));
+        let id = Span::from(format!("{:<id_width$}  ", dashboard.names.label(*node)));
         lines.push(match report {
             Ok(report) => Line::from(vec![
                 id,

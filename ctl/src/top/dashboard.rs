@@ -7,6 +7,8 @@ use synod::core::NodeId;
 use synod::node::handle::Histogram;
 
 use crate::health;
+use crate::names::Names;
+use crate::poll::Poll;
 use crate::report::{Report, Reports};
 
 /// The most points and events that are kept.
@@ -18,6 +20,7 @@ pub(super) struct Dashboard {
     pub(super) program: &'static str,
     pub(super) now: Duration,
     pub(super) reports: Reports,
+    pub(super) names: Names,
     pub(super) activity: BTreeMap<NodeId, Activity>,
     /// The leader's entries per second and p99 of commits in each interval, the newest first.
     pub(super) history: VecDeque<(Option<u64>, Option<Duration>)>,
@@ -36,7 +39,8 @@ pub(super) struct Activity {
 }
 
 impl Dashboard {
-    pub(super) fn update(&mut self, now: Duration, reports: Reports) {
+    pub(super) fn update(&mut self, now: Duration, Poll { reports, names }: Poll) {
+        self.names = names;
         self.activity.clear();
         for (node, report) in &reports {
             let event = match (self.reports.get(node), report) {
@@ -53,7 +57,7 @@ impl Dashboard {
                 (None, _) | (Some(Err(_)), Err(_)) => continue,
             };
             self.events
-                .push_front((now, format!("node {} {event}", node.0)));
+                .push_front((now, format!("node {} {event}", self.names.label(*node))));
         }
         let leadership =
             |reports| health::leader(reports).map(|leader| (leader.view.node, leader.view.era));
@@ -61,8 +65,10 @@ impl Dashboard {
         if let Some((node, term)) = leader
             && leader != leadership(&self.reports)
         {
-            self.events
-                .push_front((now, format!("node {} leads term {term}", node.0)));
+            self.events.push_front((
+                now,
+                format!("node {} leads term {term}", self.names.label(node)),
+            ));
         }
         let activity = leader.and_then(|(node, _)| self.activity.get(&node));
         let point =

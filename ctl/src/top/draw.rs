@@ -64,7 +64,8 @@ fn summary(dashboard: &Dashboard) -> Line<'static> {
     if let Some(leader) = leader {
         line.push_span(format!(
             " node {} leads term {}",
-            leader.view.node.0, leader.view.era
+            dashboard.names.label(leader.view.node),
+            leader.view.era
         ));
         if let Some(details) = &leader.details {
             line.extend(
@@ -83,9 +84,13 @@ fn nodes(dashboard: &Dashboard, width: u16) -> Vec<Line<'static>> {
     let mut lines = columns::lines(dashboard, width);
     if !dashboard.reports.is_empty() {
         let warnings = health::warnings(&dashboard.reports).into_iter();
-        lines.extend(
-            warnings.map(|warning| Line::from(format!("! {}", printable(&warning))).yellow()),
-        );
+        lines.extend(warnings.map(|warning| {
+            Line::from(format!(
+                "! {}",
+                printable(&dashboard.names.insert(&warning))
+            ))
+            .yellow()
+        }));
     }
     lines
 }

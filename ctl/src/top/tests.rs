@@ -7,6 +7,7 @@ use synod::{NodeDetails, NodeStatus};
 
 use super::dashboard::Dashboard;
 use super::draw::plain;
+use crate::poll::Poll;
 use crate::report::{Report, Reports};
 
 /// Makes a value of a non-exhaustive struct, with the defaults in all other fields.
@@ -54,12 +55,16 @@ fn details(reports: &mut Reports, id: u64) -> &mut NodeDetails {
 
 /// Returns the dashboard after two polls that are 2 s apart.
 fn after(earlier: Reports, later: Reports) -> Dashboard {
+    let poll = |reports| Poll {
+        reports,
+        ..Poll::default()
+    };
     let mut dashboard = Dashboard {
         program: "synod-ctl",
         ..Dashboard::default()
     };
-    dashboard.update(Duration::ZERO, earlier);
-    dashboard.update(Duration::from_secs(2), later);
+    dashboard.update(Duration::ZERO, poll(earlier));
+    dashboard.update(Duration::from_secs(2), poll(later));
     dashboard
 }
 
@@ -140,16 +145,15 @@ fn the_troubles_of_nodes_are_named_in_printable_text() {
     let mut later = reports(100);
     node(&mut later, 1).view.learners.push(NodeId(4));
     node(&mut later, 2).view.applied = LogIndex(0);
-    details(&mut later, 1).cluster = Some("one".into());
     *details(&mut later, 3) = with!(NodeDetails {
-        cluster: Some("another".into()),
+        counters: vec![("disk_full".into(), 1)],
         write_age_ms: Some(61_000),
         snapshot_error: Some("\x1b[2J".into()),
     });
     check(
         &plain(&after(reports(10), later)),
         &[
-            "different clusters",
+            "node 3 has almost no room on its disk",
             "node 4 is a member and not in --cluster",
             "node 2 lags by 50000 entries",
             "node 3 has waited for its disk for 1m01s",
@@ -157,6 +161,28 @@ fn the_troubles_of_nodes_are_named_in_printable_text() {
             "node 3 has no link to 1, 2",
         ],
     );
+}
+
+#[test]
+fn a_node_of_another_cluster_does_not_make_the_others_lag() {
+    let mut later = reports(12);
+    for (id, key) in [(1, "one"), (2, "one"), (3, "restored")] {
+        details(&mut later, id).cluster = Some(key.into());
+    }
+    let view = &mut node(&mut later, 3).view;
+    view.committed = LogIndex(1 << 47);
+    view.leader = Some(NodeId(3));
+    view.era = 9;
+    let text = plain(&after(reports(10), later));
+    check(
+        &text,
+        &[
+            "different clusters; not in this one: 3",
+            "node 1 leads",
+            "2 of 3 voters",
+        ],
+    );
+    assert!(!text.contains("lags"), "{text}");
 }
 
 #[test]

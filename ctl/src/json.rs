@@ -1,0 +1,78 @@
+//! The output of `status --json`.
+
+use serde_json::{Map, Value, json};
+use synod::NodeId;
+
+use crate::health;
+use crate::poll::Poll;
+use crate::report::Report;
+
+/// Returns one line of JSON without control characters.
+pub(crate) fn status(poll: &Poll, warnings: &[String]) -> String {
+    let roster = poll.names.0.as_ref();
+    let status = json!({
+        "cluster": roster.map(|roster| json!({
+            // The hash of a name is beyond the integers of JavaScript.
+            "id": roster.cluster_id.to_string(),
+            "name": roster.cluster_name,
+            "key": roster.cluster_key,
+        })),
+        "healthy": warnings.is_empty(),
+        "leader": health::leader(&poll.reports).map(|report| report.view.node.0),
+        "nodes": Vec::from_iter(poll.reports.keys().map(|id| node(poll, *id))),
+        "warnings": warnings,
+    });
+    // JSON allows the control characters from U+007F on, which a terminal may obey.
+    let escape = |c: char| {
+        if c.is_control() {
+            format!("\\u{:04x}", u32::from(c))
+        } else {
+            c.into()
+        }
+    };
+    status.to_string().chars().map(escape).collect()
+}
+
+fn node(poll: &Poll, id: NodeId) -> Value {
+    let name = poll.names.name(id);
+    let Report { view, details } = match &poll.reports[&id] {
+        Ok(report) => report,
+        Err(why) => return json!({ "id": id.0, "name": name, "error": why }),
+    };
+    json!({
+        "id": id.0,
+        "name": name,
+        "role": view.role,
+        "term": view.era,
+        "leader": view.leader.map(|leader| leader.0),
+        "committed": view.committed.0,
+        "applied": view.applied.0,
+        "snapshot": view.snapshot.0,
+        "durable": view.durable.0,
+        "lag": health::lag(&poll.reports, view),
+        "voters": Vec::from_iter(view.voters.iter().map(|voter| voter.0)),
+        "learners": Vec::from_iter(view.learners.iter().map(|learner| learner.0)),
+        "details": details.as_ref().map(|details| json!({
+            "version": details.version,
+            "protocol": details.protocol,
+            "uptime_ms": details.uptime_ms,
+            "counters": Map::from_iter(details.counters.iter().map(|(name, count)| (name.clone(), json!(count)))),
+        })),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_from_a_server_stays_text() {
+        let why = "\"}\n\x1b[2J\u{9b}\x7f";
+        let mut poll = Poll::default();
+        poll.reports.insert(NodeId(1), Err(why.into()));
+        let line = status(&poll, &[]);
+        assert!(!line.contains(char::is_control), "{line:?}");
+        let parsed: Value = serde_json::from_str(&line).unwrap();
+        assert_eq!(parsed["nodes"][0]["error"], why);
+    }
+}
