@@ -1,6 +1,7 @@
 //! The server's end of the client protocol, for clients in this process and in others.
 
 mod backup;
+mod budget;
 mod connections;
 mod listener;
 mod operations;

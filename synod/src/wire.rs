@@ -13,7 +13,7 @@ use synod_core::{ClusterId, Decode, DecodeError, Encode, LogIndex, NodeId, ReadL
 
 use crate::status::{NodeDetails, NodeStatus, Roster};
 
-pub(crate) use framed::{Framed, MAX_PAYLOAD};
+pub(crate) use framed::{Framed, MAX_PAYLOAD, SMALL};
 pub(crate) use watchdog::Watchdog;
 
 /// How long a server waits for a change before it answers a watch with `Busy`.

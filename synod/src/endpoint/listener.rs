@@ -6,13 +6,14 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 use synod_core::Clock as _;
 use synod_monitor::Task;
 use synod_node::stream::{BoxStream, Network};
 
 use super::Endpoint;
+use super::budget::{Account, Budgets, shed};
 use super::connections::{Activity, Connections, limit};
 use crate::rights::Access;
 use crate::wire::{Framed, Operation, Request, Response, Watchdog};
@@ -26,12 +27,23 @@ const BATCH: usize = 256;
 /// The time-out for the handshake of the security layer.
 const HANDSHAKE: Duration = Duration::from_secs(5);
 
+/// The state that all connections of the port for clients share.
+struct Port {
+    access: Access,
+    budgets: Budgets,
+    endpoint: Arc<Endpoint>,
+}
+
 /// Serves clients. Dropping the future closes all connections.
 pub(crate) async fn accept(network: Box<dyn Network>, access: Access, endpoint: Arc<Endpoint>) {
-    let access = Arc::new(access);
-    let runtime = &endpoint.runtime;
+    let port = Arc::new(Port {
+        access,
+        budgets: Budgets::default(),
+        endpoint,
+    });
+    let runtime = &port.endpoint.runtime;
     let mut connections = Connections::new(limit());
-    let task = Task::start("client_listener", endpoint.node.node().0);
+    let task = Task::start("client_listener", port.endpoint.node.node().0);
     loop {
         let accepted = network.accept().await;
         task.attempted(runtime.now(), &accepted);
@@ -41,10 +53,9 @@ pub(crate) async fn accept(network: Box<dyn Network>, access: Access, endpoint: 
             continue;
         };
         if connections.make_room().await {
-            let access = Arc::clone(&access);
-            let endpoint = Arc::clone(&endpoint);
+            let port = Arc::clone(&port);
             runtime.spawn(connections.add(|activity| async move {
-                if let Err(error) = serve(incoming.stream, &access, &endpoint, &activity).await {
+                if let Err(error) = serve(incoming.stream, &port, &activity).await {
                     tracing::debug!(target: "synod", "client at {}: {error}", incoming.remote);
                 }
             }));
@@ -59,12 +70,12 @@ pub(crate) async fn accept(network: Box<dyn Network>, access: Access, endpoint: 
 }
 
 /// Serves a connection until it ends, a request is malformed or a backup is sent.
-async fn serve(
-    stream: BoxStream,
-    access: &Access,
-    endpoint: &Endpoint,
-    activity: &Activity,
-) -> io::Result<()> {
+async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Result<()> {
+    let Port {
+        access,
+        budgets,
+        endpoint,
+    } = port;
     let secured = endpoint
         .runtime
         .timeout_io(HANDSHAKE, access.security.accept(stream))
@@ -74,6 +85,7 @@ async fn serve(
     let mut framed = Framed::new(secured.stream);
     let mut under_way = FuturesUnordered::new();
     let mut watchdog = Watchdog::new(&endpoint.runtime);
+    let mut account = Account::new(budgets, &endpoint.runtime);
     let backup = poll_fn(|cx| {
         let mut room = if framed.has_room() {
             BATCH.min(UNDER_WAY - under_way.len())
@@ -81,7 +93,7 @@ async fn serve(
             0
         };
         while room > 0
-            && let Poll::Ready(request) = framed.poll_next(cx)?
+            && let Poll::Ready((request, share)) = account.poll_request(cx, &mut framed)?
         {
             room -= 1;
             if let Some(refusal) = grant.refusal(&request, node) {
@@ -93,17 +105,25 @@ async fn serve(
             {
                 return Poll::Ready(io::Result::Ok(level));
             }
-            under_way.push(endpoint.answer(request));
+            under_way.push(endpoint.answer(request).inspect(|_| drop(share)));
         }
         while framed.has_room()
             && let Poll::Ready(Some(response)) = under_way.poll_next_unpin(cx)
         {
-            framed.push(&response);
+            framed.push(&shed(response, || account.is_output_exhausted()));
         }
         let has_more = !framed.has_room() || room == 0 && under_way.len() < UNDER_WAY;
         let is_blocked = framed.poll_flush(cx)?.is_pending();
         // A client that reads no responses would keep their memory.
         watchdog.check(cx, is_blocked.then(|| framed.sent()))?;
+        if account.check(cx, &framed)? && !framed.has_room() {
+            // Answers that are not fetched count against `max_response_bytes` of the node, which
+            // would refuse the long answers of all other clients.
+            while let Poll::Ready(Some(response)) = under_way.poll_next_unpin(cx) {
+                framed.push(&shed(response, || true));
+            }
+            cx.waker().wake_by_ref();
+        }
         activity.set_busy(is_blocked || !under_way.is_empty());
         if has_more && framed.has_room() {
             cx.waker().wake_by_ref();
@@ -111,6 +131,7 @@ async fn serve(
         Poll::Pending
     });
     let level = backup.await?;
+    drop(account);
     activity.set_busy(true);
     Box::pin(super::backup::send(framed, endpoint, level)).await
 }

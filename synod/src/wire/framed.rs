@@ -5,7 +5,7 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use bytes::{Buf as _, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
 use futures::{AsyncRead as _, AsyncWrite as _};
 use synod_core::frame::{frame_len, read_frame, write_frame};
 use synod_core::{Decode, DecodeError, Encode, GroupId};
@@ -17,9 +17,12 @@ const MAX_FRAME: usize = 4 << 20;
 /// The longest command, query or result in a frame, in bytes.
 pub(crate) const MAX_PAYLOAD: usize = MAX_FRAME - 128;
 
-/// The bytes of the first read, and the most bytes of a read. An idle connection stays small.
+/// The bytes of the first read. An idle connection stays small.
 const FIRST_READ: usize = 1 << 10;
-const MAX_READ: usize = 64 << 10;
+
+/// The most bytes of a read into the shared buffer. A frame that is incomplete with this many bytes
+/// is long, and gets a buffer of its own.
+pub(crate) const SMALL: usize = 16 << 10;
 
 /// The unsent bytes beyond which the caller adds no frame.
 const MAX_UNSENT: usize = 256 << 10;
@@ -30,6 +33,10 @@ pub(crate) struct Framed {
     /// The target of reads, which must be initialised memory.
     scratch: Vec<u8>,
     input: BytesMut,
+    /// The buffer of a long frame, and the number of its bytes that have arrived.
+    long: Option<(Vec<u8>, usize)>,
+    /// Whether the last poll for a message has ended at the stream.
+    awaits_input: bool,
     output: BytesMut,
     received: u64,
     sent: u64,
@@ -41,6 +48,8 @@ impl Framed {
             stream,
             scratch: vec![0; FIRST_READ],
             input: BytesMut::new(),
+            long: None,
+            awaits_input: false,
             output: BytesMut::new(),
             received: 0,
             sent: 0,
@@ -64,29 +73,75 @@ impl Framed {
 
     /// Returns the next message. The end of the stream is an error.
     pub(crate) fn poll_next<T: Decode>(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
-        loop {
-            let total = frame_len(&self.input, MAX_FRAME).map_err(malformed)?;
-            if let Some(total) = total.filter(|total| *total <= self.input.len()) {
-                let mut frame = self.input.split_to(total).freeze();
-                if total > MAX_READ {
-                    // Frees the long buffer together with the message.
-                    self.input = BytesMut::from(&self.input[..]);
+        self.poll_next_admitted(cx, |_, _| Poll::Ready(()))
+    }
+
+    /// Returns the next message. A long frame is allocated and read only after `admit` has accepted
+    /// its length.
+    pub(crate) fn poll_next_admitted<T: Decode>(
+        &mut self,
+        cx: &mut Context<'_>,
+        mut admit: impl FnMut(&mut Context<'_>, usize) -> Poll<()>,
+    ) -> Poll<io::Result<T>> {
+        let mut frame = loop {
+            self.awaits_input = false;
+            if let Some((frame, _)) = self.long.take_if(|(frame, filled)| *filled == frame.len()) {
+                break Bytes::from(frame);
+            }
+            match frame_len(&self.input, MAX_FRAME).map_err(malformed)? {
+                Some(total) if total <= self.input.len() => {
+                    break self.input.split_to(total).freeze();
                 }
-                let message =
-                    read_frame(&mut frame, MAX_FRAME).and_then(|(_, body)| T::decode_all(body));
-                return Poll::Ready(message.map_err(malformed));
+                Some(total) if self.input.len() >= SMALL => {
+                    ready!(admit(cx, total));
+                    let mut frame = vec![0; total];
+                    frame[..self.input.len()].copy_from_slice(&self.input);
+                    self.long = Some((frame, self.input.len()));
+                    self.input.clear();
+                }
+                Some(_) | None => ready!(self.poll_read(cx))?,
             }
-            let read = ready!(Pin::new(&mut self.stream).poll_read(cx, &mut self.scratch))?;
-            if read == 0 {
-                let why = "the other end has closed the connection";
-                return Poll::Ready(Err(io::Error::new(io::ErrorKind::UnexpectedEof, why)));
-            }
-            self.received += read as u64;
+        };
+        let message = read_frame(&mut frame, MAX_FRAME).and_then(|(_, body)| T::decode_all(body));
+        Poll::Ready(message.map_err(malformed))
+    }
+
+    /// Reads once, into the long frame if there is one.
+    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.awaits_input = true;
+        let target = match &mut self.long {
+            Some((frame, filled)) => &mut frame[*filled..],
+            None => &mut self.scratch,
+        };
+        let read = ready!(Pin::new(&mut self.stream).poll_read(cx, target))?;
+        if read == 0 {
+            let why = "the other end has closed the connection";
+            return Poll::Ready(Err(io::Error::new(io::ErrorKind::UnexpectedEof, why)));
+        }
+        self.received += read as u64;
+        if let Some((_, filled)) = &mut self.long {
+            *filled += read;
+        } else {
             self.input.extend_from_slice(&self.scratch[..read]);
             if read == self.scratch.len() {
-                self.scratch.resize(MAX_READ.min(4 * read), 0);
+                self.scratch.resize(SMALL.min(4 * read), 0);
             }
         }
+        Poll::Ready(Ok(()))
+    }
+
+    /// Returns the position in the stream of the frame that has begun and waits for the other end.
+    pub(crate) fn awaited_frame(&self) -> Option<u64> {
+        let arrived = self
+            .long
+            .as_ref()
+            .map_or(self.input.len(), |(_, filled)| *filled);
+        (self.awaits_input && arrived > 0).then(|| self.received - arrived as u64)
+    }
+
+    /// Returns the number of bytes that wait for [`poll_flush`](Self::poll_flush).
+    pub(crate) fn unsent(&self) -> usize {
+        self.output.len()
     }
 
     pub(crate) fn has_room(&self) -> bool {
@@ -107,7 +162,8 @@ impl Framed {
             self.sent += written as u64;
             self.output.advance(written);
         }
-        if self.output.try_reclaim(2 * MAX_UNSENT) {
+        // An idle connection does not keep the buffer of a long response.
+        if self.output.try_reclaim(4 * SMALL) {
             self.output = BytesMut::new();
         }
         Pin::new(&mut self.stream).poll_flush(cx)

@@ -9,6 +9,7 @@ mod journal;
 mod limit_service;
 mod lock_register;
 mod lock_service;
+mod memory;
 mod released;
 mod start;
 mod store;

@@ -1,0 +1,198 @@
+//! The limits on the memory that all connections of clients hold together.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use futures::channel::oneshot;
+use synod_core::client::{ClientAnswer, ClientResponse};
+
+use crate::runtime::{Runtime, lock};
+use crate::wire::{Framed, Request, Response, SMALL, Watchdog};
+
+/// The bytes of each budget.
+const LIMIT: usize = 64 << 20;
+
+/// A request must be complete after one to two of these periods, whatever arrives of it.
+const REQUEST_PERIOD: Duration = Duration::from_secs(30);
+
+/// A connection is slow if it moves fewer than `PACE_BYTES` in this period.
+const PACE_PERIOD: Duration = Duration::from_secs(1);
+const PACE_BYTES: u64 = 64 << 10;
+
+/// The budgets of a server. There are two, or a queue of requests would keep out all long answers.
+#[derive(Default)]
+pub(super) struct Budgets {
+    /// Long requests, from their first [`SMALL`] bytes until their response.
+    requests: Budget,
+    /// Responses that a socket has not accepted.
+    responses: Budget,
+}
+
+/// The use of the budgets by one connection. Small requests and responses do not touch them.
+pub(super) struct Account<'a> {
+    budgets: &'a Budgets,
+    /// The share that the unfinished request waits for. The connection is not read meanwhile.
+    awaited: Option<oneshot::Receiver<Share>>,
+    unfinished: Option<Share>,
+    unsent: Option<Share>,
+    deadline: Watchdog<'a>,
+    pace: Watchdog<'a>,
+}
+
+impl<'a> Account<'a> {
+    pub(super) const fn new(budgets: &'a Budgets, runtime: &'a Runtime) -> Self {
+        Self {
+            budgets,
+            awaited: None,
+            unfinished: None,
+            unsent: None,
+            deadline: Watchdog::with_period(runtime, REQUEST_PERIOD),
+            pace: Watchdog::with_period(runtime, PACE_PERIOD),
+        }
+    }
+
+    /// Returns the next request, with the share that the caller keeps until the response.
+    ///
+    /// A long request reserves its whole length at once, so that half-read requests cannot fill the
+    /// budget and wait for each other.
+    pub(super) fn poll_request(
+        &mut self,
+        cx: &mut Context<'_>,
+        framed: &mut Framed,
+    ) -> Poll<io::Result<(Request, Option<Share>)>> {
+        let request = framed.poll_next_admitted(cx, |cx, bytes| {
+            let requests = &self.budgets.requests;
+            let awaited = self.awaited.get_or_insert_with(|| requests.reserve(bytes));
+            self.unfinished = ready!(awaited.poll_unpin(cx)).ok();
+            self.awaited = None;
+            Poll::Ready(())
+        });
+        request.map_ok(|request| (request, self.unfinished.take()))
+    }
+
+    /// Returns whether the unsent responses of all connections have used up their budget.
+    pub(super) fn is_output_exhausted(&self) -> bool {
+        self.budgets.responses.is_exhausted()
+    }
+
+    /// Counts the unsent responses after a flush. Returns whether the connection holds a share and
+    /// has just completed a slow period.
+    ///
+    /// # Errors
+    ///
+    /// A request has timed out, or the connection is slow while a budget is exhausted.
+    pub(super) fn check(&mut self, cx: &mut Context<'_>, framed: &Framed) -> io::Result<bool> {
+        let Budgets {
+            requests,
+            responses,
+        } = self.budgets;
+        if framed.unsent() <= SMALL {
+            self.unsent = None;
+        } else if framed.unsent() > self.unsent.as_ref().map_or(0, |share| share.bytes) {
+            self.unsent = Some(responses.charge(framed.unsent()));
+        }
+        // The position of a request stays the same until it is complete, so a trickle is no progress.
+        self.deadline.check(cx, framed.awaited_frame())?;
+        let holds_share = self.unfinished.is_some() || self.unsent.is_some();
+        let moved = holds_share.then(|| framed.received() + framed.sent());
+        let is_slow = self.pace.is_below(cx, moved, PACE_BYTES);
+        if is_slow && (requests.is_exhausted() || responses.is_exhausted()) {
+            let why = "too slow for the memory that it holds while other clients need memory";
+            return Err(io::Error::new(io::ErrorKind::TimedOut, why));
+        }
+        Ok(is_slow)
+    }
+}
+
+/// Replaces a long answer to a query by `Busy` if `must_shed` says so; the client asks again. The
+/// result of a command is kept, because a retry might not find it.
+pub(super) fn shed(mut response: Response, must_shed: impl FnOnce() -> bool) -> Response {
+    if let Response::Call(ClientResponse { answer, .. }) = &mut response
+        && matches!(answer, ClientAnswer::Read { response, .. } if response.len() > SMALL)
+        && must_shed()
+    {
+        *answer = ClientAnswer::Busy;
+    }
+    response
+}
+
+/// A number of bytes that connections share. The last share may exceed the limit.
+#[derive(Clone, Default)]
+struct Budget(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    used: usize,
+    waiting: VecDeque<(usize, oneshot::Sender<Share>)>,
+    is_turn_of_newest: bool,
+}
+
+/// A part of a budget, which is returned when this value is dropped.
+pub(super) struct Share {
+    budget: Budget,
+    bytes: usize,
+}
+
+impl Budget {
+    /// Queues for a share, which is ready at once unless the budget is exhausted.
+    fn reserve(&self, bytes: usize) -> oneshot::Receiver<Share> {
+        let (sender, share) = oneshot::channel();
+        lock(&self.0).waiting.push_back((bytes, sender));
+        self.release(0);
+        share
+    }
+
+    /// Returns a share for memory that is already in use.
+    fn charge(&self, bytes: usize) -> Share {
+        lock(&self.0).used += bytes;
+        let budget = self.clone();
+        Share { budget, bytes }
+    }
+
+    fn is_exhausted(&self) -> bool {
+        lock(&self.0).used >= LIMIT
+    }
+
+    /// Returns bytes to the budget, and passes them on to waiting requests.
+    fn release(&self, mut returned: usize) {
+        while let Some((bytes, sender)) = self.next_in_turn(returned) {
+            let budget = self.clone();
+            // The drop of an unwanted share would recurse once for each closed connection.
+            let unwanted = sender.send(Share { budget, bytes }).err();
+            returned = unwanted.map_or(0, |mut share| std::mem::take(&mut share.bytes));
+        }
+    }
+
+    /// The oldest and the newest request take turns. So no request starves, and a new one need not
+    /// wait until a long queue of stalled connections has been closed.
+    fn next_in_turn(&self, returned: usize) -> Option<(usize, oneshot::Sender<Share>)> {
+        let mut state = lock(&self.0);
+        state.used -= returned;
+        if state.used >= LIMIT {
+            return None;
+        }
+        let (bytes, sender) = if state.is_turn_of_newest {
+            state.waiting.pop_back()?
+        } else {
+            state.waiting.pop_front()?
+        };
+        state.is_turn_of_newest = !state.is_turn_of_newest;
+        state.used += bytes;
+        Some((bytes, sender))
+    }
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        if self.bytes > 0 {
+            self.budget.release(self.bytes);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
