@@ -8,6 +8,7 @@ mod wire;
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -215,6 +216,28 @@ impl Client {
         self
     }
 
+    /// Replaces the nodes of the service. The session and the requests under way continue.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientConfigError`] if `nodes` is empty or has a node twice. The client is then unchanged.
+    pub fn set_nodes(&mut self, nodes: Vec<NodeId>) -> Result<(), ClientConfigError> {
+        let next = self.config.nodes[self.cursor];
+        let config = ClientConfig {
+            nodes,
+            ..self.config
+        };
+        config.check()?;
+        self.cursor = config
+            .nodes
+            .iter()
+            .position(|node| *node == next)
+            .unwrap_or(0);
+        self.leader = self.leader.filter(|leader| config.nodes.contains(leader));
+        self.config = config;
+        Ok(())
+    }
+
     /// Submits a command, which is applied at most once. The result comes from
     /// [`poll`](Self::poll), by `deadline` at the latest.
     ///
@@ -270,7 +293,7 @@ impl Client {
             .active
             .values()
             .filter(|pending| pending.is_sent_to(node));
-        let unanswered: alloc::vec::Vec<_> = sent.map(|pending| pending.id).collect();
+        let unanswered: Vec<_> = sent.map(|pending| pending.id).collect();
         self.avoid(node);
         for id in unanswered {
             self.retry_in_doubt(now, id);
@@ -300,7 +323,7 @@ impl Client {
         }
         let due = self.active.values();
         let due = due.filter(|pending| pending.due().is_some_and(|due| due <= now));
-        let due: alloc::vec::Vec<_> = due.map(|pending| (pending.id, pending.phase)).collect();
+        let due: Vec<_> = due.map(|pending| (pending.id, pending.phase)).collect();
         for (id, phase) in due {
             match phase {
                 Phase::Sent { to, .. } => {

@@ -106,6 +106,9 @@ impl<T: ClientTransport, C: Clock> ClientDriver<T, C> {
         };
         let mut timer = Timer::new();
         poll_fn(|cx| {
+            if let Some(nodes) = transport.changed_nodes() {
+                requests.machine.set_nodes(nodes).ok();
+            }
             for _ in 0..ROUNDS {
                 let now = clock.now();
                 let mut busy = requests.take(cx, now);

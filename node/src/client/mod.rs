@@ -61,6 +61,12 @@ pub trait ClientTransport: Send + Sync {
     /// [`AskError::Undelivered`] if the node cannot have seen the request, otherwise
     /// [`AskError::Broken`].
     async fn ask(&self, to: NodeId, request: ClientRequest) -> Result<ClientResponse, AskError>;
+
+    /// Returns the nodes of the service if they have changed since the last call, for
+    /// [`Client::set_nodes`]. The driver calls this whenever it runs, and ignores an invalid list.
+    fn changed_nodes(&self) -> Option<Vec<NodeId>> {
+        None
+    }
 }
 
 #[async_trait::async_trait]
@@ -68,12 +74,20 @@ impl<T: ClientTransport + ?Sized> ClientTransport for Box<T> {
     async fn ask(&self, to: NodeId, request: ClientRequest) -> Result<ClientResponse, AskError> {
         (**self).ask(to, request).await
     }
+
+    fn changed_nodes(&self) -> Option<Vec<NodeId>> {
+        (**self).changed_nodes()
+    }
 }
 
 #[async_trait::async_trait]
 impl<T: ClientTransport + ?Sized> ClientTransport for Arc<T> {
     async fn ask(&self, to: NodeId, request: ClientRequest) -> Result<ClientResponse, AskError> {
         (**self).ask(to, request).await
+    }
+
+    fn changed_nodes(&self) -> Option<Vec<NodeId>> {
+        (**self).changed_nodes()
     }
 }
 
