@@ -4,16 +4,19 @@
 //! "synodbak" | version | frame(header) | frame(DATA, bytes) ... | frame(END, size, checksum)
 //! ```
 //!
+//! A file that names its cluster has `"synodbak" | 2 | frame(cluster, key)` before these bytes. A
+//! reader of version 1 accepts no further field or frame, and reads the rest after that prefix.
+//!
 //! The checksum of a frame locates damage. The checksum at the end covers the header and all
 //! contents, so it also detects whole frames that are missing, swapped or from another backup.
 
-use alloc::string::ToString;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::time::Duration;
 use std::io::Read;
 use std::time::UNIX_EPOCH;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf as _, BufMut, Bytes, BytesMut};
 use crc32fast::Hasher;
 use synod_core::frame::{HEADER, frame_len, read_frame, write_frame};
 use synod_core::{Decode, DecodeError, Encode, GroupId};
@@ -23,12 +26,28 @@ use super::info::{BackupInfo, BackupKind};
 
 const MAGIC: &[u8] = b"synodbak";
 const VERSION: u8 = 1;
+const NAMED: u8 = 2;
 const GROUP: GroupId = GroupId(0);
 const DATA: u8 = 1;
 const END: u8 = 2;
 
 /// The most contents of one frame, in bytes. It bounds the memory of a reader.
 pub(super) const CHUNK_MAX: usize = 1 << 20;
+
+/// The length to which the prefix with the name is padded, so that an operator can cut it off.
+const PREFIX: usize = 128;
+
+/// Returns the bytes of a backup after a prefix that names its cluster. `backup` must not have a
+/// name yet. Releases without this function read the result only without its first 128 bytes.
+pub fn named(backup: impl Read, cluster: String, key: Option<String>) -> impl Read {
+    let mut prefix = BytesMut::from(MAGIC);
+    prefix.put_u8(NAMED);
+    write_frame(GROUP, &mut prefix, |out| {
+        (cluster, key).encode(out);
+        out.resize(PREFIX.max(out.len()), 0);
+    });
+    prefix.reader().chain(backup)
+}
 
 /// The writer of the frames of one backup.
 pub(super) struct Encoder {
@@ -77,17 +96,19 @@ impl<R: Read> Decoder<R> {
             start: 0,
             end: 0,
         };
-        let mut front = Vec::new();
-        frames.fill(&mut front, MAGIC.len() + 1)?;
-        match front.strip_prefix(MAGIC) {
-            Some([VERSION]) => {}
-            Some(&[found]) => {
-                return Err(BackupError::Version {
-                    found,
-                    supported: VERSION,
-                });
-            }
-            _ => return Err(BackupError::NotABackup),
+        let (mut cluster, mut cluster_key) = (None, None);
+        let mut version = frames.version()?;
+        if version == NAMED {
+            let names = Decode::decode(&mut frames.next()?);
+            let (name, key) = names.map_err(|error| frames.damaged(error))?;
+            (cluster, cluster_key) = (Some(name), key);
+            version = frames.version()?;
+        }
+        if version != VERSION {
+            return Err(BackupError::Version {
+                found: version,
+                supported: NAMED,
+            });
         }
         let header = frames.next()?;
         let mut checksum = Hasher::new();
@@ -96,7 +117,11 @@ impl<R: Read> Decoder<R> {
         Ok(Self {
             frames,
             checksum,
-            info,
+            info: BackupInfo {
+                cluster,
+                cluster_key,
+                ..info
+            },
         })
     }
 
@@ -131,6 +156,15 @@ struct Frames<R> {
 }
 
 impl<R: Read> Frames<R> {
+    fn version(&mut self) -> Result<u8, BackupError> {
+        let mut front = Vec::new();
+        self.fill(&mut front, MAGIC.len() + 1)?;
+        match front.strip_prefix(MAGIC) {
+            Some(&[version]) => Ok(version),
+            _ => Err(BackupError::NotABackup),
+        }
+    }
+
     fn next(&mut self) -> Result<Bytes, BackupError> {
         const LIMIT: usize = CHUNK_MAX + 1;
         self.start = self.end;
@@ -209,6 +243,8 @@ impl Decode for Header {
                 .checked_add(Duration::from_secs(Decode::decode(input)?))
                 .ok_or(DecodeError::Invalid { what, why })?,
             size_bytes: 0,
+            cluster: None,
+            cluster_key: None,
         }))
     }
 }

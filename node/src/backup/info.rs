@@ -1,5 +1,6 @@
 //! The description of a backup.
 
+use alloc::string::String;
 use core::fmt;
 use core::hash::BuildHasher as _;
 use std::hash::RandomState;
@@ -25,6 +26,10 @@ pub struct BackupInfo {
     pub created: SystemTime,
     /// The size of the state, without the frames of the file.
     pub size_bytes: u64,
+    /// The name of the cluster, or else its id, if the file is [`named`](super::named).
+    pub cluster: Option<String>,
+    /// The key of the cluster, if the file is named and the cluster has one.
+    pub cluster_key: Option<String>,
 }
 
 impl BackupInfo {
@@ -38,6 +43,8 @@ impl BackupInfo {
             log_end,
             created: SystemTime::now(),
             size_bytes: 0,
+            cluster: None,
+            cluster_key: None,
         }
     }
 }
@@ -73,6 +80,12 @@ impl fmt::Display for BackupInfo {
             f,
             "{kind} backup {id:016x} of {node} at {index}, {size_bytes} bytes"
         )?;
+        if let Some(cluster) = &self.cluster {
+            write!(f, ", from the cluster {}", cluster.escape_debug())?;
+        }
+        if let Some(key) = &self.cluster_key {
+            write!(f, " with the key {}", key.escape_debug())?;
+        }
         if *kind == BackupKind::Local && self.log_end > *index {
             write!(
                 f,

@@ -32,6 +32,7 @@ mod survivor;
 pub use error::BackupError;
 pub(crate) use file::save_on_thread;
 pub use file::{save, verify};
+pub use format::named;
 pub use info::{BackupInfo, BackupKind};
 pub use restoration::{RestoreOptions, RestoreReport, restore};
 pub use source::Backup;

@@ -105,7 +105,7 @@ mod tests {
     use synod_core::frame::HEADER;
 
     use super::*;
-    use crate::backup::{BackupKind, save, verify};
+    use crate::backup::{BackupKind, named, save, verify};
 
     const GOLDEN: &[u8] = b"synodbak\x01\
         \x32\0\0\0\xad\xb6\xe1\xe8\x01\0\0\0\0\0\0\0\0\
@@ -136,15 +136,35 @@ mod tests {
         assert_eq!(verify(GOLDEN).unwrap(), info());
     }
 
+    fn named_bytes(cluster: &str) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        let mut source = named(GOLDEN, cluster.into(), Some("0123456789abcdef".into()));
+        source.read_to_end(&mut bytes).unwrap();
+        bytes
+    }
+
+    #[test]
+    fn a_name_is_a_prefix_of_128_bytes() {
+        let bytes = named_bytes("orders");
+        let front = b"synodbak\x02\x6f\0\0\0\xd2\xc0\x66\xd1\x01\0\0\0\0\0\0\0\0\
+            \x06\0\0\0orders\x01\x10\0\0\x000123456789abcdef";
+        assert_eq!(bytes, [front, &[0; 71][..], GOLDEN].concat());
+        assert_eq!(&named_bytes(&"n".repeat(63))[128..], GOLDEN);
+        let text = verify(&bytes[..]).unwrap().to_string();
+        assert!(text.ends_with("from the cluster orders with the key 0123456789abcdef"));
+    }
+
     #[test]
     fn every_flipped_bit_cut_and_appended_byte_is_found() {
-        for bit in 0..GOLDEN.len() * 8 {
-            let mut bytes = GOLDEN.to_vec();
-            bytes[bit / 8] ^= 1 << (bit % 8);
-            verify(&bytes[..]).unwrap_err();
-            verify(&GOLDEN[..bit / 8]).unwrap_err();
+        for file in [GOLDEN, &named_bytes("orders")] {
+            for bit in 0..file.len() * 8 {
+                let mut bytes = file.to_vec();
+                bytes[bit / 8] ^= 1 << (bit % 8);
+                verify(&bytes[..]).unwrap_err();
+                verify(&file[..bit / 8]).unwrap_err();
+            }
+            verify(&[file, &[0]].concat()[..]).unwrap_err();
         }
-        verify(&[GOLDEN, &[0]].concat()[..]).unwrap_err();
     }
 
     #[test]
