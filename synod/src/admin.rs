@@ -1,10 +1,12 @@
-//! The client of an operator. `handle` has its calls, which reach the `nodes` directly or through the `leader`.
+//! The client of an operator. `handle` and `roster` have its calls, which reach the `nodes` directly or
+//! through the `leader`.
 
 mod backup;
 mod error;
 mod handle;
 mod leader;
 mod nodes;
+mod roster;
 
 pub use error::AdminError;
 pub use handle::{Admin, Uninformed};

@@ -1,7 +1,11 @@
-//! Clients. Each layer uses the next: `typed`, `raw`, `sessions`, `route`, `remote`, `dialler`.
+//! Clients. Each layer uses the next: `typed`, `raw`, `sessions`, `route`, `remote`, `dialler`,
+//! `directory`, `greeter`, `identity`.
 
 mod builder;
 mod dialler;
+mod directory;
+mod greeter;
+mod identity;
 mod raw;
 mod remote;
 mod route;
@@ -9,7 +13,7 @@ mod sessions;
 mod typed;
 
 pub use builder::ClientBuilder;
-pub(crate) use dialler::Dialler;
+pub(crate) use dialler::{Connection, Dialler, GRACE};
 pub use raw::RawClient;
 pub(crate) use route::Route;
 pub use typed::Client;

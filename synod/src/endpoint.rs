@@ -10,5 +10,5 @@ mod service;
 
 pub(crate) use listener::accept;
 pub(crate) use operations::Operations;
-pub(crate) use reachability::Reachability;
+pub(crate) use reachability::{ADVICE, Reachability};
 pub(crate) use service::{CommandCheck, Endpoint};

@@ -124,10 +124,19 @@ impl Runtime {
         })
     }
 
-    /// Connects to the first address of a name that answers. The addresses share the time equally.
-    pub(crate) async fn connect(&self, name: &str, within: Duration) -> io::Result<BoxStream> {
+    /// Connects to the first address of a name that answers, beginning with the one whose `turn` it is. The
+    /// addresses share the time equally.
+    pub(crate) async fn connect(
+        &self,
+        name: &str,
+        turn: usize,
+        within: Duration,
+    ) -> io::Result<BoxStream> {
         let name = name.to_owned();
         let addresses = self.unblock(move || name.to_socket_addrs()).await?;
+        let mut addresses = Vec::from_iter(addresses);
+        let first = turn % addresses.len().max(1);
+        addresses.rotate_left(first);
         let share = within / u32::try_from(addresses.len().max(1)).unwrap_or(u32::MAX);
         let mut failure = io::ErrorKind::NotFound.into();
         for address in addresses {

@@ -13,7 +13,8 @@ use synod_node::backup::{self, BackupInfo};
 use super::AdminError;
 use super::leader::SURVEY;
 use super::nodes::{Nodes, PAUSE};
-use crate::wire::{CHUNK_TIMEOUT, Framed, Operation, Response};
+use crate::client::Connection;
+use crate::wire::{CHUNK_TIMEOUT, Operation, Response};
 
 /// The number of chunks that wait for the thread that writes the file.
 const QUEUE: usize = 4;
@@ -27,12 +28,20 @@ pub(super) async fn save(
     level: ReadLevel,
 ) -> Result<BackupInfo, AdminError> {
     let runtime = &nodes.dialler.runtime;
-    let (node, mut framed, rest) = begin(nodes, level).await?;
+    let (node, mut connection, rest) = begin(nodes, level).await?;
     let (queue, chunks) = sync_channel(QUEUE);
-    let saved = runtime.unblock(move || backup::save(Download { rest, chunks }, file));
+    let download = Download { rest, chunks };
+    let name = name(nodes);
+    let saved = runtime.unblock(move || match name {
+        Some((cluster, key)) => backup::save(backup::named(download, cluster, key), file),
+        None => backup::save(download, file),
+    });
     let received = async move {
         loop {
-            let chunk = match nodes.wait(node, CHUNK_TIMEOUT, framed.receive()).await? {
+            let chunk = match nodes
+                .wait(node, CHUNK_TIMEOUT, connection.framed.receive())
+                .await?
+            {
                 Response::Chunk(chunk) => chunk,
                 Response::Done(_) => return Ok(()),
                 other => return Err(AdminError::refused(node, other)),
@@ -49,33 +58,67 @@ pub(super) async fn save(
     saved.or_else(|error| received.and(Err(AdminError::Backup(error))))
 }
 
-/// Returns the most advanced server that can take a backup, the connection and the first chunk.
-async fn begin(nodes: &Nodes, level: ReadLevel) -> Result<(NodeId, Framed, Bytes), AdminError> {
+/// Returns the name and the key for the file. While a server runs an earlier release, the file must
+/// stay readable for that release.
+fn name(nodes: &Nodes) -> Option<(String, Option<String>)> {
+    let directory = nodes.dialler.directory();
+    let cluster = directory
+        .cluster
+        .clone()
+        .filter(|_| directory.has_only_rosters())?;
+    let id = cluster.id?;
+    Some((cluster.name.unwrap_or_else(|| id.to_string()), cluster.key))
+}
+
+/// Returns the server that takes the backup, the connection and the first chunk.
+async fn begin(nodes: &Nodes, level: ReadLevel) -> Result<(NodeId, Connection, Bytes), AdminError> {
     let runtime = &nodes.dialler.runtime;
     let (until, mut within) = (runtime.now() + RETRY, SURVEY);
     loop {
-        let mut statuses = Vec::from_iter(nodes.statuses(within).await);
-        statuses
-            .sort_by_key(|(_, status)| Reverse(status.as_ref().ok().map(|status| status.applied)));
-        let mut errors = Vec::new();
-        for (node, status) in statuses {
-            let begun = async {
-                nodes
-                    .begin(status?.node, Operation::Backup(level), CHUNK_TIMEOUT)
-                    .await
-            };
-            errors.push(match begun.await {
-                Ok((Response::Chunk(first), framed)) => return Ok((node, framed, first)),
-                Ok((other, _)) => AdminError::refused(node, other),
-                Err(error) => error,
-            });
+        match ask_each(nodes, level, within).await {
+            Err(AdminError::AllFailed(_)) if runtime.now() < until => within = RETRY,
+            outcome => return outcome,
         }
-        if runtime.now() >= until {
-            return Err(AdminError::AllFailed(errors));
-        }
-        within = RETRY;
         runtime.sleep(PAUSE).await;
     }
+}
+
+/// Asks the members before other servers, and the most advanced ones first.
+async fn ask_each(
+    nodes: &Nodes,
+    level: ReadLevel,
+    within: Duration,
+) -> Result<(NodeId, Connection, Bytes), AdminError> {
+    let statuses = nodes.statuses(within).await?;
+    // A removed node may list itself as a member, and has applied more than a restarted member.
+    let longest_log = statuses.values().flatten().max_by_key(|it| it.durable);
+    let members = Vec::from_iter(longest_log.into_iter().flat_map(|it| it.members()));
+    let mut statuses = Vec::from_iter(statuses);
+    statuses.sort_by_key(|(node, status)| {
+        Reverse(
+            status
+                .as_ref()
+                .ok()
+                .map(|it| (members.contains(node), it.applied)),
+        )
+    });
+    let mut errors = Vec::new();
+    for (node, status) in statuses {
+        let begun = async {
+            nodes
+                .begin(status?.node, Operation::Backup(level), CHUNK_TIMEOUT)
+                .await
+        };
+        errors.push(match begun.await {
+            Ok((Response::Chunk(first), connection)) => return Ok((node, connection, first)),
+            Ok((last @ Response::Refused(Some(named), _), _)) if named == node => {
+                return Err(AdminError::refused(node, last));
+            }
+            Ok((other, _)) => AdminError::refused(node, other),
+            Err(error) => error,
+        });
+    }
+    Err(AdminError::AllFailed(errors))
 }
 
 /// A blocking reader of the chunks that arrive.

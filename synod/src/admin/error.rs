@@ -30,10 +30,24 @@ pub enum AdminError {
     /// The call needs a node that does not vote.
     #[error("node {} belongs to the cluster already, and votes", .0.0)]
     AlreadyAVoter(NodeId),
-    /// The list of servers lacks this node.
+    /// No node has this name.
+    #[error("no node has the name {0:?}")]
+    UnknownName(String),
+    /// The address for a new node is that of a member that runs.
+    #[error("{address} is the address of node {}, which runs: stop that node or correct the address", member.0)]
+    AddressInUse {
+        /// The address for peers.
+        address: String,
+        /// The member.
+        member: NodeId,
+    },
+    /// The addresses lead to several clusters, and none has a majority of them. The text names two.
+    #[error("{0}")]
+    Ambiguous(String),
+    /// The list of servers lacks this node, and the node has announced no address for clients.
     #[error("node {} is not among the servers: add its address for clients", .0.0)]
     Unlisted(NodeId),
-    /// The list of servers lacks the leader.
+    /// The list of servers lacks the leader, and the leader has announced no address for clients.
     #[error("node {} leads and is not among the servers: add its address for clients and repeat the call", .0.0)]
     UnlistedLeader(NodeId),
     /// An address in the list of servers belongs to another node.
@@ -84,6 +98,7 @@ impl AdminError {
             Self::UnlistedLeader(_)
             | Self::Unreachable { .. }
             | Self::AllFailed(_)
+            | Self::Ambiguous(_)
             | Self::NoLeader
             | Self::Refused { .. }
             | Self::TimedOut(_)
@@ -92,6 +107,8 @@ impl AdminError {
             | Self::NotAVoter { .. }
             | Self::NotAMember(_)
             | Self::AlreadyAVoter(_)
+            | Self::UnknownName(_)
+            | Self::AddressInUse { .. }
             | Self::Unlisted(_)
             | Self::WrongNode { .. } => false,
         }

@@ -15,33 +15,32 @@ use super::{AdminError, backup};
 use crate::addresses::parse_item;
 use crate::client::ClientBuilder;
 use crate::error::StartError;
-use crate::status::{NodeDetails, NodeStatus};
+use crate::status::{NodeDetails, NodeStatus, RosterEntry};
 use crate::wire::{Operation, Response};
 
 /// A client that shows and changes the members of a cluster, moves the leadership and takes backups.
 ///
-/// Its list of servers should have all members, including those that it adds: each may become the leader, and each must
-/// be told the address of a new node.
+/// It learns the addresses of the members, as [`ClientBuilder::new`] describes. Servers of an earlier release announce
+/// none: list all of them, including those that it adds.
 ///
 /// A change follows the leadership through elections, and returns when it is committed. All changes are idempotent:
 /// after an [`AdminError`] or a crash, the same call continues. Clones are cheap and share connections.
 ///
 /// ```no_run
 /// # async fn replace() -> Result<(), Box<dyn std::error::Error>> {
-/// let servers = "1=a:7001, 2=b:7001, 3=c:7001, 4=d:7001";
-/// let admin = synod::ClientBuilder::new("orders", servers).build_admin()?;
+/// let admin = synod::ClientBuilder::new("orders", "orders:7001").build_admin()?;
 /// admin.replace(3, 4, "d:7000").await?;
 /// # Ok(()) }
 /// ```
 #[derive(Clone)]
 pub struct Admin {
-    nodes: Arc<Nodes>,
+    pub(super) nodes: Arc<Nodes>,
     timeout: Duration,
     on_wait: Arc<dyn Fn(&str) + Send + Sync>,
 }
 
-/// The members that have not received the address of a node, with the reasons. They cannot connect to that node until
-/// [`Admin::set_address`] has reached them.
+/// The members that have not received the address of a node, with the reasons. Each learns it from its peers.
+/// Only a member of an earlier release cannot connect to that node until [`Admin::set_address`] has reached it.
 pub type Uninformed = BTreeMap<NodeId, AdminError>;
 
 impl ClientBuilder {
@@ -82,9 +81,21 @@ impl Admin {
         self.nodes.status(NodeId(id), self.answer_timeout()).await
     }
 
-    /// Returns the status of each server, or the reason why it is missing.
+    /// Returns the status of each listed server and each member with a known address, or the reason why it is missing.
+    /// If no bare address answers, the result is empty, and [`members`](Self::members) has the reasons.
     pub async fn statuses(&self) -> BTreeMap<NodeId, Result<NodeStatus, AdminError>> {
-        self.nodes.statuses(self.answer_timeout()).await
+        let statuses = self.nodes.statuses(self.answer_timeout()).await;
+        statuses.unwrap_or_else(|error| {
+            let listed = Vec::from_iter(self.nodes.dialler.directory().numbered().map(|it| it.0));
+            let excuse = |node| match &error {
+                AdminError::Ambiguous(why) => AdminError::Ambiguous(why.clone()),
+                _ => self.nodes.blame(node, AdminError::AllFailed(Vec::new())),
+            };
+            listed
+                .into_iter()
+                .map(|node| (node, Err(excuse(node))))
+                .collect()
+        })
     }
 
     /// Returns the counters, latencies and links of one server.
@@ -118,7 +129,7 @@ impl Admin {
         if status.voters.contains(&node) {
             return Err(AdminError::AlreadyAVoter(node));
         }
-        let uninformed = self.introduce(&status, node, address).await?;
+        let uninformed = self.introduce_new(&leader, status, node, address).await?;
         leader.complete(Operation::AddLearner(node)).await?;
         Ok(uninformed)
     }
@@ -137,6 +148,8 @@ impl Admin {
 
     /// Replaces the voter `old`, which may be down, in one change of the voters after `new` has caught up. `new` is added
     /// as by [`add_learner`](Self::add_learner). Stop `old` afterwards.
+    ///
+    /// If `new` votes and `old` is not a member, the call counts as a repetition, unless `address` is not that of `new`.
     pub async fn replace(
         &self,
         old: u64,
@@ -147,9 +160,13 @@ impl Admin {
         let status = leader.find().await?;
         let mut uninformed = Uninformed::new();
         // If `new` votes, the call is repeated or mistaken, and must not change a voter's address.
-        if !status.voters.contains(&new) {
+        if status.voters.contains(&new) {
+            self.check_repetition(&status, old, new, address).await?;
+        } else {
             check_voter(&status, old)?;
-            uninformed = self.introduce(&status, new, address).await?;
+            uninformed = self
+                .introduce_new(&leader, status.clone(), new, address)
+                .await?;
             uninformed.remove(&old);
             if status.node == old && !self.nodes.is_listed(new) {
                 // Otherwise `old` might hand over to `new`, where this call could not continue.
@@ -219,17 +236,76 @@ impl Admin {
         backup::save(&self.nodes, file.into(), level).await
     }
 
-    fn answer_timeout(&self) -> Duration {
+    pub(super) fn answer_timeout(&self) -> Duration {
         self.timeout.min(ANSWER)
     }
 
     /// Starts the time-out of a call.
-    fn begin(&self) -> Leader<'_> {
+    pub(super) fn begin(&self) -> Leader<'_> {
         Leader {
             nodes: &self.nodes,
             on_wait: &*self.on_wait,
             until: self.nodes.dialler.runtime.now() + self.timeout,
         }
+    }
+
+    /// Refuses a replacement by a voter if nothing suggests that an earlier call has made it.
+    async fn check_repetition(
+        &self,
+        status: &NodeStatus,
+        old: NodeId,
+        new: NodeId,
+        address: &str,
+    ) -> Result<(), AdminError> {
+        let entries = self.entries(status).await;
+        let is_known = self.nodes.is_listed(old) || entries.iter().any(|it| it.node == old);
+        let is_elsewhere = |it: &RosterEntry| it.node == new && !is_at(it, address);
+        if !is_known && entries.iter().any(is_elsewhere) {
+            return check_voter(status, old);
+        }
+        Ok(())
+    }
+
+    /// Checks the address of a new node, and tells it to the members. Waits for another leader if that of `status` fails.
+    async fn introduce_new(
+        &self,
+        leader: &Leader<'_>,
+        mut status: NodeStatus,
+        node: NodeId,
+        address: &str,
+    ) -> Result<Uninformed, AdminError> {
+        for entry in self.entries(&status).await {
+            let is_other = others(&status, node).contains(&entry.node);
+            if is_other && is_at(&entry, address) && self.runs(&entry).await {
+                let (address, member) = (entry.address, entry.node);
+                return Err(AdminError::AddressInUse { address, member });
+            }
+        }
+        let mut reported = String::new();
+        loop {
+            match self.introduce(&status, node, address).await {
+                Err(error @ (AdminError::Unreachable { .. } | AdminError::WrongNode { .. })) => {
+                    leader.pause(error.to_string(), &mut reported).await?;
+                }
+                outcome => return outcome,
+            }
+            status = leader.find().await?;
+        }
+    }
+
+    /// Returns the roster of the node of `status`. An earlier release has none.
+    async fn entries(&self, status: &NodeStatus) -> Vec<RosterEntry> {
+        let roster = self.nodes.roster(status.node, self.answer_timeout()).await;
+        roster.map(|roster| roster.entries).unwrap_or_default()
+    }
+
+    /// Returns whether a node runs. A roster still says so for some seconds after its end.
+    pub(super) async fn runs(&self, entry: &RosterEntry) -> bool {
+        entry.is_running
+            && matches!(
+                self.status(entry.node.0).await,
+                Ok(_) | Err(AdminError::Unlisted(_))
+            )
     }
 
     /// Tells the other members the address of a node, because the log has no addresses.
@@ -270,6 +346,10 @@ fn others(status: &NodeStatus, node: NodeId) -> Vec<NodeId> {
     status.members().filter(|member| *member != node).collect()
 }
 
+fn is_at(entry: &RosterEntry, address: &str) -> bool {
+    entry.address.eq_ignore_ascii_case(address.trim())
+}
+
 fn check_member(status: &NodeStatus, node: NodeId) -> Result<(), AdminError> {
     let is_member = status.members().any(|member| member == node);
     is_member.then_some(()).ok_or(AdminError::NotAMember(node))
@@ -285,8 +365,9 @@ fn check_voter(status: &NodeStatus, node: NodeId) -> Result<(), AdminError> {
 
 impl fmt::Debug for Admin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let directory = self.nodes.dialler.directory();
         f.debug_struct("Admin")
-            .field("servers", &self.nodes.dialler.servers)
+            .field("servers", &BTreeMap::from_iter(directory.addresses()))
             .finish_non_exhaustive()
     }
 }

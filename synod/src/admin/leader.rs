@@ -5,7 +5,7 @@ use std::time::Duration;
 use synod_core::{Clock as _, Instant};
 
 use super::error::{AdminError, reason};
-use super::nodes::{ANSWER, Nodes, PAUSE};
+use super::nodes::{ANSWER, Nodes, PAUSE, best};
 use crate::status::NodeStatus;
 use crate::wire::{ATTEMPT, Operation, Response};
 
@@ -35,6 +35,7 @@ impl Leader<'_> {
                     .leader
                     .filter(|leader| !self.nodes.is_listed(*leader))
                     .map_or(AdminError::NoLeader, AdminError::UnlistedLeader),
+                Err(error @ AdminError::Ambiguous(_)) => return Err(error),
                 Err(error) => error,
             };
             if runtime.now() >= until {
@@ -43,6 +44,20 @@ impl Leader<'_> {
             within = ANSWER.min(within + SURVEY / 2);
             runtime.sleep(PAUSE).await;
         }
+    }
+
+    /// Pauses before another attempt, unless the time is over. Reports a reason that is new.
+    pub(super) async fn pause(&self, why: String, reported: &mut String) -> Result<(), AdminError> {
+        let runtime = &self.nodes.dialler.runtime;
+        if runtime.now() >= self.until {
+            return Err(AdminError::TimedOut(why));
+        }
+        if why != *reported {
+            (self.on_wait)(&why);
+            *reported = why;
+        }
+        runtime.sleep(PAUSE).await;
+        Ok(())
     }
 
     /// Sends an operation to each successive leader until it is complete or refused.
@@ -63,14 +78,11 @@ impl Leader<'_> {
                 ),
                 Err(error) => error.to_string(),
             };
-            if runtime.now() >= self.until {
-                return Err(AdminError::TimedOut(why));
+            // A quick refusal is a step of an election, and not worth a report.
+            if runtime.now().since(began) < ATTEMPT {
+                reported.clone_from(&why);
             }
-            if runtime.now().since(began) >= ATTEMPT && why != reported {
-                (self.on_wait)(&why);
-                reported = why;
-            }
-            runtime.sleep(PAUSE).await;
+            self.pause(why, &mut reported).await?;
         }
     }
 }
@@ -80,11 +92,11 @@ pub(super) async fn best_informed(
     nodes: &Nodes,
     within: Duration,
 ) -> Result<NodeStatus, AdminError> {
-    let mut errors = Vec::new();
-    let statuses = nodes.statuses(within).await.into_values();
-    let answers = statuses.filter_map(|status| status.map_err(|error| errors.push(error)).ok());
-    let best = answers.max_by_key(|it| (it.leader.is_some(), it.era, it.is_leader(), it.committed));
-    best.ok_or(AdminError::AllFailed(errors))
+    let statuses = nodes.statuses(within).await?;
+    let best = best(statuses.values().flatten()).cloned();
+    best.ok_or_else(|| {
+        AdminError::AllFailed(statuses.into_values().filter_map(Result::err).collect())
+    })
 }
 
 fn is_closed(error: &AdminError) -> bool {

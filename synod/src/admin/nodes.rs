@@ -1,18 +1,19 @@
 //! Requests to single servers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::join_all;
 use synod_core::NodeId;
+use synod_time::timeout;
 
 use super::AdminError;
-use crate::client::Dialler;
+use crate::client::{Connection, Dialler, GRACE};
 use crate::runtime::lock;
-use crate::status::NodeStatus;
-use crate::wire::{Framed, Operation, Request, Response};
+use crate::status::{NodeStatus, Roster};
+use crate::wire::{Operation, Request, Response};
 
 /// The time-out for the response of one server.
 pub(super) const ANSWER: Duration = Duration::from_secs(5);
@@ -20,33 +21,94 @@ pub(super) const ANSWER: Duration = Duration::from_secs(5);
 /// The pause between two attempts.
 pub(super) const PAUSE: Duration = Duration::from_millis(50);
 
+/// The status of each server, or the reason why it is missing.
+pub(super) type Statuses = BTreeMap<NodeId, Result<NodeStatus, AdminError>>;
+
 /// The servers of a cluster, with at most one idle connection to each.
 pub(super) struct Nodes {
-    pub(super) dialler: Dialler,
-    idle: Mutex<BTreeMap<NodeId, Framed>>,
+    pub(super) dialler: Arc<Dialler>,
+    idle: Mutex<BTreeMap<NodeId, Connection>>,
 }
 
 impl Nodes {
     pub(super) fn new(dialler: Dialler) -> Self {
         Self {
-            dialler,
+            dialler: Arc::new(dialler),
             idle: Mutex::default(),
         }
     }
 
     pub(super) fn is_listed(&self, node: NodeId) -> bool {
-        self.dialler.servers.contains_key(&node)
+        self.address(node).is_some()
     }
 
-    pub(super) async fn statuses(
-        &self,
-        within: Duration,
-    ) -> BTreeMap<NodeId, Result<NodeStatus, AdminError>> {
-        let nodes = Vec::from_iter(self.dialler.servers.keys().copied());
+    /// Waits until the cluster is chosen.
+    pub(super) async fn start(&self, within: Duration) -> Result<(), AdminError> {
+        let started = timeout(
+            &self.dialler.runtime,
+            within + GRACE / 4,
+            self.dialler.start(),
+        );
+        started.await.ok();
+        let directory = self.dialler.directory();
+        if let Some(conflict) = &directory.conflict {
+            return Err(AdminError::Ambiguous(conflict.clone()));
+        }
+        let failures = directory
+            .failures()
+            .map(|(address, error)| unreachable(address, error));
+        match directory.cluster {
+            Some(_) => Ok(()),
+            None => Err(AdminError::AllFailed(failures.collect())),
+        }
+    }
+
+    /// Returns the status of the servers that the user has given, and of the members with a known address.
+    pub(super) async fn statuses(&self, within: Duration) -> Result<Statuses, AdminError> {
+        self.start(within).await?;
+        let known = BTreeSet::from_iter(self.dialler.directory().addresses().map(|it| it.0));
+        let mut statuses = self.statuses_of(known, within).await;
+        let Some(best) = best(statuses.values().flatten()).cloned() else {
+            return Ok(statuses);
+        };
+        let new = BTreeSet::from_iter(best.members().filter(|it| !statuses.contains_key(it)));
+        if !new.is_empty() && self.dialler.directory().has_only_rosters() {
+            self.roster(best.node, within).await.ok();
+        }
+        statuses.extend(self.statuses_of(new, within).await);
+        let directory = self.dialler.directory();
+        let given = directory.given_nodes().into_keys();
+        let shown = Vec::from_iter(
+            given
+                .chain(directory.numbered().map(|it| it.0))
+                .chain(best.members()),
+        );
+        statuses.retain(|node, status| {
+            shown.contains(node) && !matches!(status, Err(AdminError::Unlisted(_)))
+        });
+        Ok(statuses)
+    }
+
+    async fn statuses_of(&self, nodes: BTreeSet<NodeId>, within: Duration) -> Statuses {
         let asked = nodes
             .into_iter()
             .map(|node| async move { (node, self.status(node, within).await) });
         join_all(asked).await.into_iter().collect()
+    }
+
+    /// Returns the roster of a node, and learns its addresses.
+    pub(super) async fn roster(
+        &self,
+        node: NodeId,
+        within: Duration,
+    ) -> Result<Roster, AdminError> {
+        let (response, connection) = self.begin(node, Operation::Roster, within).await?;
+        let Response::Roster(roster) = response else {
+            return Err(AdminError::refused(node, response));
+        };
+        self.dialler.learn(&connection.address, (*roster).clone());
+        lock(&self.idle).insert(node, connection);
+        Ok(*roster)
     }
 
     pub(super) async fn status(
@@ -55,11 +117,7 @@ impl Nodes {
         within: Duration,
     ) -> Result<NodeStatus, AdminError> {
         match self.ask(node, Operation::Status, within).await? {
-            Response::Status(status) if status.node == node => Ok(*status),
-            Response::Status(other) => Err(AdminError::WrongNode {
-                address: self.dialler.servers[&node].clone(),
-                found: other.node,
-            }),
+            Response::Status(status) => Ok(*status),
             other => Err(AdminError::refused(node, other)),
         }
     }
@@ -86,8 +144,8 @@ impl Nodes {
         operation: Operation,
         within: Duration,
     ) -> Result<Response, AdminError> {
-        let (response, framed) = self.begin(node, operation, within).await?;
-        lock(&self.idle).insert(node, framed);
+        let (response, connection) = self.begin(node, operation, within).await?;
+        lock(&self.idle).insert(node, connection);
         Ok(response)
     }
 
@@ -97,19 +155,24 @@ impl Nodes {
         node: NodeId,
         operation: Operation,
         within: Duration,
-    ) -> Result<(Response, Framed), AdminError> {
-        let (request, idle) = (Request::Admin(operation), lock(&self.idle).remove(&node));
+    ) -> Result<(Response, Connection), AdminError> {
+        self.start(within)
+            .await
+            .map_err(|error| self.blame(node, error))?;
+        let request = Request::Admin(operation);
         let exchange = async {
             // The server may have closed the idle connection. Operations are idempotent, so a second attempt is safe.
-            if let Some(mut framed) = idle
-                && let Ok(response) = framed.exchange(&request).await
+            if let Some(mut connection) = self.take_idle(node)
+                && let Ok(response) = connection.framed.exchange(&request).await
             {
-                return Ok((response, framed));
+                return Ok(Ok((response, connection)));
             }
-            let mut framed = self.dialler.connect(node).await?;
-            Ok((framed.exchange(&request).await?, framed))
+            Ok(match self.connect(node).await {
+                Ok(mut connection) => Ok((connection.framed.exchange(&request).await?, connection)),
+                Err(error) => Err(error),
+            })
         };
-        self.wait(node, within, Box::pin(exchange)).await
+        self.wait(node, within, Box::pin(exchange)).await?
     }
 
     /// Waits for input from a server, and names its address in an error.
@@ -120,14 +183,79 @@ impl Nodes {
         input: impl Future<Output = io::Result<T>>,
     ) -> Result<T, AdminError> {
         let address = self
-            .dialler
-            .servers
-            .get(&node)
-            .ok_or(AdminError::Unlisted(node))?;
+            .address(node)
+            .unwrap_or_else(|| format!("node {}", node.0));
         let input = self.dialler.runtime.timeout_io(within, input).await;
-        input.map_err(|error| AdminError::Unreachable {
-            address: address.clone(),
-            error,
-        })
+        input.map_err(|error| unreachable(&address, error))
     }
+
+    /// Narrows the failure of all addresses to that of one node, if it has an address.
+    pub(super) fn blame(&self, node: NodeId, error: AdminError) -> AdminError {
+        let address = self.address(node);
+        let directory = self.dialler.directory();
+        match (
+            error,
+            directory
+                .failures()
+                .find(|it| Some(it.0) == address.as_ref()),
+        ) {
+            (AdminError::AllFailed(_), Some((address, error))) => unreachable(address, error),
+            (error, _) => error,
+        }
+    }
+
+    /// Tries the addresses of a node, and then those that may lead to any node.
+    async fn connect(&self, node: NodeId) -> Result<Connection, AdminError> {
+        let mut addresses = Vec::new();
+        for (other, address) in self.dialler.directory().addresses() {
+            if other == node && !addresses.contains(address) {
+                addresses.push(address.clone());
+            }
+        }
+        let own = addresses.len();
+        addresses.extend(self.dialler.directory().detours(node));
+        let mut first_error = None;
+        for address in addresses {
+            let error = match self.dialler.connect(&address).await {
+                Ok(connection) if connection.node == node => return Ok(connection),
+                Ok(connection) => {
+                    let found = connection.node;
+                    lock(&self.idle).entry(found).or_insert(connection);
+                    AdminError::WrongNode { address, found }
+                }
+                Err(error) => unreachable(&address, error),
+            };
+            first_error.get_or_insert(error);
+            // A concurrent call may have met this node behind a load balancer.
+            if let Some(connection) = self.take_idle(node) {
+                return Ok(connection);
+            }
+        }
+        Err(first_error
+            .filter(|_| own > 0)
+            .unwrap_or(AdminError::Unlisted(node)))
+    }
+
+    fn take_idle(&self, node: NodeId) -> Option<Connection> {
+        let epoch = self.dialler.directory().epoch;
+        lock(&self.idle)
+            .remove(&node)
+            .filter(|it| it.epoch == epoch)
+    }
+
+    fn address(&self, node: NodeId) -> Option<String> {
+        let directory = self.dialler.directory();
+        let found = directory.addresses().find(|(other, _)| *other == node);
+        found.map(|(_, address)| address.clone())
+    }
+}
+
+/// Returns the status of the leader in the newest term, or else that of the best informed server.
+pub(super) fn best<'a>(statuses: impl Iterator<Item = &'a NodeStatus>) -> Option<&'a NodeStatus> {
+    statuses.max_by_key(|it| (it.leader.is_some(), it.era, it.is_leader(), it.committed))
+}
+
+fn unreachable(address: &str, error: io::Error) -> AdminError {
+    let address = address.into();
+    AdminError::Unreachable { address, error }
 }

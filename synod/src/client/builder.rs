@@ -3,15 +3,14 @@
 use std::fmt;
 use std::sync::Arc;
 
-use futures::future::select_ok;
 use synod_node::stream::{InsecurePlaintext, Security};
 
 use super::dialler::Dialler;
+use super::directory::Directory;
+use super::greeter::Greeter;
 use super::remote::Remote;
 use super::{Client, RawClient, Route};
-use crate::addresses::Addresses;
 use crate::cluster::Cluster;
-use crate::endpoint::Reachability;
 use crate::error::StartError;
 use crate::replicated::Replicated;
 use crate::runtime::Runtime;
@@ -28,8 +27,8 @@ pub struct ClientBuilder {
 }
 
 impl<S: Replicated> Client<S> {
-    /// Connects to a cluster without TLS. `servers` lists the [addresses for clients](crate::ServerBuilder::clients):
-    /// `1=a:7001, 2=b:7001, 3=c:7001`. [`ClientBuilder`] has further settings.
+    /// Connects to a cluster without TLS. `servers` has one or more
+    /// [addresses for clients](crate::ServerBuilder::clients), as for [`ClientBuilder::new`], which has further settings.
     ///
     /// # Errors
     ///
@@ -43,8 +42,16 @@ impl<S: Replicated> Client<S> {
 }
 
 impl ClientBuilder {
-    /// Starts with the name of a cluster and the [`Addresses`] at which its servers accept clients.
-    /// A part of the servers is enough, because followers forward requests.
+    /// Starts with the name of a cluster and addresses at which its servers accept clients. Each is
+    /// `HOST:PORT`, `NAME=HOST:PORT` or `ID=HOST:PORT`, and commas separate them.
+    ///
+    /// One address is enough, and may be that of a load balancer. The client learns the addresses of
+    /// all members, and follows their changes. It prefers an address that is given for a node, then
+    /// the address that the node announces, and then a bare one.
+    ///
+    /// The client takes the cluster that a majority of the addresses leads to, or else the only one
+    /// that answers. It refuses servers with another key. It follows a restored cluster of the same
+    /// name, with new sessions, once a majority of the addresses that it knows leads there.
     pub fn new(cluster: impl Into<Cluster>, servers: impl fmt::Display) -> Self {
         Self {
             cluster: Some(cluster.into()),
@@ -52,7 +59,7 @@ impl ClientBuilder {
         }
     }
 
-    /// Starts without a name. The client does not notice an address that belongs to another cluster.
+    /// Starts without a name. The addresses alone decide which cluster the client takes.
     pub fn any_cluster(servers: impl fmt::Display) -> Self {
         Self {
             cluster: None,
@@ -84,26 +91,22 @@ impl ClientBuilder {
         self
     }
 
-    /// Returns a client after one server has answered.
+    /// Returns a client after it has found its cluster.
     ///
     /// # Errors
     ///
     /// [`StartError`] for a bad setting, or with the failure of each server.
     pub async fn connect<S: Replicated>(self) -> Result<Client<S>, StartError> {
-        let dialler = self.into_dialler()?;
-        let attempts = Vec::from_iter(
-            dialler
-                .servers
-                .keys()
-                .map(|node| Box::pin(dialler.connect(*node))),
-        );
-        if select_ok(attempts).await.is_err() {
-            return Err(StartError::Unreachable(format!(
-                "no server answers: {}",
-                dialler.reachability.hint()
-            )));
+        let remote = Remote::new(self.into_dialler()?);
+        remote.dialler.start().await;
+        let directory = remote.dialler.directory();
+        if directory.cluster.is_none() || directory.conflict.is_some() {
+            let silence = || format!("no server answers: {}", directory.hint());
+            let why = directory.conflict.clone().unwrap_or_else(silence);
+            return Err(StartError::Unreachable(why));
         }
-        Ok(RawClient::new(Route::Remote(Remote::new(dialler))).into())
+        drop(directory);
+        Ok(RawClient::new(Route::Remote(remote)).into())
     }
 
     /// Returns a client that connects with its first request, for a program that may start before the cluster.
@@ -128,17 +131,15 @@ impl ClientBuilder {
 
     pub(crate) fn into_dialler(self) -> Result<Dialler, StartError> {
         self.cluster.iter().try_for_each(Cluster::check)?;
-        let servers: Addresses = self
-            .servers
-            .parse()
+        let directory = Directory::parse(&self.servers)
             .map_err(|error| StartError::setting("servers", error))?;
-        Ok(Dialler {
+        let greeter = Greeter {
             security: self.open_security()?,
             cluster: self.cluster,
             runtime: Runtime::current()?,
-            reachability: Reachability::new(&servers),
-            servers,
-        })
+            turn: 0.into(),
+        };
+        Ok(Dialler::new(greeter, directory))
     }
 
     fn open_security(&self) -> Result<Arc<dyn Security>, StartError> {

@@ -1,66 +1,287 @@
-//! Opens connections to servers, and checks that each is the expected node.
+//! Keeps the directory of a client up to date, and opens connections to its cluster.
+//!
+//! A refresh greets all addresses in the background. Its causes are the first request, a failure,
+//! and a leader without a route. The connection of each greeting stays open, so that the client
+//! also notices the end of a node to which it sends nothing.
 
+use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::io;
-use std::sync::Arc;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::task::{Poll, ready};
 use std::time::Duration;
 
-use synod_core::NodeId;
-use synod_node::stream::Security;
+use futures::FutureExt as _;
+use futures::channel::oneshot;
+use futures::future::BoxFuture;
+use synod_core::{Clock as _, Instant, NodeId};
+use synod_monitor::Task;
+use synod_time::{Backoff, timeout};
 
-use crate::addresses::Addresses;
-use crate::cluster::Cluster;
-use crate::endpoint::Reachability;
-use crate::runtime::Runtime;
-use crate::wire::{Framed, Request, Response};
+use super::directory::{Contact, Directory, Probe};
+use super::greeter::{Answer, Greeter};
+use crate::runtime::{Runtime, lock};
+use crate::status::Roster;
+use crate::wire::{Framed, Response};
 
-/// The time-out for TCP. It is shorter than that of a request's first attempt, so that the request is known to be unsent.
-const CONNECT: Duration = Duration::from_millis(800);
+/// How long the choice of the cluster waits for an address, unless a majority has answered.
+pub(crate) const GRACE: Duration = Duration::from_secs(1);
 
-/// The time-out for everything: the name, TCP, TLS and the greeting.
-const HANDSHAKE: Duration = Duration::from_secs(5);
+/// The pauses between refreshes that follow each other.
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
 
-/// The settings for connections to the servers of a cluster.
+/// The pause between the refreshes of a client that gets answers, and does not reach every node.
+const RECHECK: Duration = Duration::from_secs(30);
+
+/// The source of connections to the servers of one cluster.
 pub(crate) struct Dialler {
-    pub(crate) servers: Addresses,
-    pub(crate) cluster: Option<Cluster>,
-    pub(crate) security: Arc<dyn Security>,
     pub(crate) runtime: Runtime,
-    pub(crate) reachability: Reachability,
+    greeter: Greeter,
+    directory: Mutex<Directory>,
+    schedule: Mutex<Schedule>,
+    /// The callers that wait for a change of the directory.
+    waiters: Mutex<Vec<oneshot::Sender<()>>>,
+    /// The reports for each given address. A caller with a short time-out never sees the client's own error.
+    pub(super) tasks: BTreeMap<String, Task>,
+}
+
+/// A connection to a server of the client's cluster.
+pub(crate) struct Connection {
+    pub(crate) framed: Framed,
+    pub(crate) node: NodeId,
+    pub(crate) address: String,
+    /// The epoch of the directory in which the server was admitted.
+    pub(crate) epoch: u64,
+    /// Whether the server may get commands.
+    pub(super) serves: bool,
+    _in_use: Arc<()>,
+}
+
+#[derive(Default)]
+struct Schedule {
+    /// The start of the last refresh, which may be in the future.
+    last: Option<Instant>,
+    /// The number of refreshes that have followed each other.
+    streak: u32,
+    /// The last leader that a response has named.
+    leader: Option<NodeId>,
 }
 
 impl Dialler {
-    /// Connects to a node, and records the outcome.
-    pub(crate) async fn connect(&self, node: NodeId) -> io::Result<Framed> {
-        let address = self.servers.get(&node).ok_or(io::ErrorKind::NotFound)?;
-        let greeted = self
-            .runtime
-            .timeout_io(HANDSHAKE, self.greet(node, address))
-            .await;
-        match &greeted {
-            Ok(_) => self.reachability.reached(node),
-            Err(error) => self.reachability.failed(node, error),
+    pub(super) fn new(greeter: Greeter, directory: Directory) -> Self {
+        Self {
+            runtime: greeter.runtime.clone(),
+            greeter,
+            directory: Mutex::new(directory),
+            schedule: Mutex::default(),
+            waiters: Mutex::default(),
+            tasks: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn directory(&self) -> MutexGuard<'_, Directory> {
+        lock(&self.directory)
+    }
+
+    /// Waits until the client has a cluster, or each address has failed to give it one.
+    pub(crate) async fn start(self: &Arc<Self>) {
+        let is_chosen = |it: &Directory| it.cluster.is_some() && it.conflict.is_none();
+        if !is_chosen(&self.directory()) {
+            self.refresh();
+            self.wait_until(|it| is_chosen(it) || it.is_idle()).await;
+        }
+    }
+
+    /// Connects to an address of the directory, and refuses a server of another cluster.
+    pub(crate) async fn connect(self: &Arc<Self>, address: &str) -> io::Result<Connection> {
+        let (framed, answer) = match self.take_spare(address) {
+            Some(spare) => spare,
+            None => self.greet(address).await.inspect_err(|_| self.refresh())?,
+        };
+        let may_follow = |directory: &Directory| {
+            let cluster = directory.cluster.as_ref();
+            !directory.admits(&answer) && cluster.is_some_and(|it| it.shares_name(&answer.cluster))
+        };
+        if may_follow(&self.directory()) {
+            // The other addresses may lead to this cluster, too.
+            self.refresh();
+            self.wait_until(|it| it.admits(&answer) || !it.is_waiting())
+                .await;
+        }
+        let mut directory = self.directory();
+        if !directory.admits(&answer) {
+            return Err(answer.refusal());
+        }
+        let in_use = Arc::new(());
+        if let Some(contact) = directory.contacts.get_mut(address) {
+            contact.in_use = Arc::downgrade(&in_use);
+        }
+        Ok(Connection {
+            framed,
+            node: answer.node,
+            address: address.into(),
+            epoch: directory.epoch,
+            serves: directory.serves(&answer),
+            _in_use: in_use,
+        })
+    }
+
+    /// Learns from a roster that has come on a connection to `address`.
+    pub(crate) fn learn(self: &Arc<Self>, address: &str, roster: Roster) {
+        self.update(|directory| directory.record(address, Ok(&roster.into())));
+    }
+
+    /// Records the end of a connection.
+    pub(super) fn lost(self: &Arc<Self>, address: &str, error: &io::Error) {
+        self.update(|directory| directory.record(address, Err(error)));
+        self.refresh();
+    }
+
+    /// Refreshes the directory if a response that names `leader` shows that it is out of date.
+    pub(super) fn heard_of(self: &Arc<Self>, leader: NodeId) {
+        let directory = self.directory();
+        let is_unknown = !directory.routes.contains_key(&leader) || !directory.has_key();
+        if !is_unknown && !directory.lacks_route || directory.is_waiting() {
+            return;
+        }
+        let mut schedule = lock(&self.schedule);
+        let is_new = schedule.leader.replace(leader) != Some(leader);
+        let is_due = schedule
+            .last
+            .is_none_or(|at| at + RECHECK <= self.runtime.now());
+        drop((directory, schedule));
+        if is_unknown && is_new || is_due {
+            self.refresh();
+        }
+    }
+
+    /// Greets every address soon.
+    pub(super) fn refresh(self: &Arc<Self>) {
+        let now = self.runtime.now();
+        let mut directory = self.directory();
+        let mut schedule = lock(&self.schedule);
+        // With overlapping refreshes, the answers would never be complete for the choice of the cluster.
+        if schedule.last > Some(now) || !directory.has_key() && directory.is_waiting() {
+            return;
+        }
+        let recent = schedule.last.filter(|last| now.since(*last) < GRACE);
+        let at = recent.map_or(now, |last| now.max(last + PAUSES.ceiling(schedule.streak)));
+        schedule.streak = recent.map_or(0, |_| schedule.streak.saturating_add(1));
+        schedule.last = Some(at);
+        for contact in directory.contacts.values_mut() {
+            if contact.probe == Probe::Idle {
+                contact.probe = Probe::Due(at);
+            }
+        }
+        drop((directory, schedule));
+        self.update(|_| {});
+    }
+
+    /// Changes the directory, wakes the waiters, and starts the probes that are due.
+    fn update(self: &Arc<Self>, change: impl FnOnce(&mut Directory)) {
+        let mut directory = self.directory();
+        change(&mut directory);
+        directory.settle(self.runtime.now());
+        let mut probes = Vec::new();
+        for (address, contact) in &mut directory.contacts {
+            if let Probe::Due(at) = contact.probe {
+                contact.probe = Probe::Awaited;
+                probes.push(Arc::clone(self).probe(address.clone(), at));
+            }
+        }
+        let waiters = std::mem::take(&mut *lock(&self.waiters));
+        drop((directory, waiters));
+        probes.into_iter().for_each(|it| self.runtime.spawn(it));
+    }
+
+    async fn wait_until(&self, holds: impl Fn(&Directory) -> bool) {
+        loop {
+            let (waiter, changed) = oneshot::channel();
+            lock(&self.waiters).push(waiter);
+            if holds(&self.directory()) {
+                return;
+            }
+            changed.await.ok();
+        }
+    }
+
+    async fn greet(self: &Arc<Self>, address: &str) -> io::Result<(Framed, Answer)> {
+        let listed = self
+            .directory()
+            .contacts
+            .get(address)
+            .and_then(|it| it.listed());
+        let greeted = self.greeter.greet(address, listed).await;
+        self.update(|directory| directory.record(address, greeted.as_ref().map(|it| &it.1)));
+        if let Some(task) = self.tasks.get(address) {
+            task.attempted(self.runtime.now(), &greeted);
         }
         greeted
     }
 
-    async fn greet(&self, node: NodeId, address: &str) -> io::Result<Framed> {
-        let stream = self.runtime.connect(address, CONNECT).await?;
-        let secured = self.security.connect(node, stream).await?;
-        if !secured.identity.certifies(node) {
-            return Err(io::Error::other("its certificate is for another node"));
+    /// Greets an address at a time, and keeps the connection as its spare one.
+    fn probe(self: Arc<Self>, address: String, at: Instant) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            if at > self.runtime.now() {
+                self.runtime.sleep_until(at).await;
+            }
+            let mut greeting = pin!(self.greet(&address));
+            let greeted = match timeout(&self.runtime, GRACE, &mut greeting).await {
+                Ok(greeted) => greeted,
+                Err(_) => {
+                    self.update_contact(&address, |contact| contact.probe = Probe::Late);
+                    greeting.await
+                }
+            };
+            let (guard, taken) = oneshot::channel();
+            self.update_contact(&address, |contact| {
+                contact.probe = Probe::Idle;
+                if let (Ok((framed, answer)), Some(last)) = (greeted, &contact.answer)
+                    && (answer.node, &answer.cluster) == (last.node, &last.cluster)
+                    && contact.in_use.strong_count() == 0
+                    && !contact.has_evicted
+                {
+                    contact.spare = Some((framed, guard));
+                }
+            });
+            let watcher = watch(Arc::downgrade(&self), address.clone(), taken);
+            self.runtime.spawn(watcher);
+        })
+    }
+
+    fn update_contact(self: &Arc<Self>, address: &str, change: impl FnOnce(&mut Contact)) {
+        self.update(|directory| directory.contacts.get_mut(address).map_or((), change));
+    }
+
+    fn take_spare(&self, address: &str) -> Option<(Framed, Answer)> {
+        let mut directory = self.directory();
+        let contact = directory.contacts.get_mut(address)?;
+        let (mut framed, _) = contact.spare.take()?;
+        let is_open = framed.receive::<Response>().now_or_never().is_none();
+        Some((framed, contact.answer.clone().filter(|_| is_open)?))
+    }
+}
+
+/// Refreshes the directory if the server closes the spare connection before it is `taken`.
+async fn watch(dialler: Weak<Dialler>, address: String, mut taken: oneshot::Receiver<()>) {
+    let closed = poll_fn(|cx| {
+        let Some(dialler) = dialler.upgrade() else {
+            return Poll::Ready(None);
+        };
+        let mut directory = dialler.directory();
+        let contact = directory.contacts.get_mut(&address);
+        let Some(contact) = contact.filter(|_| taken.poll_unpin(cx).is_pending()) else {
+            return Poll::Ready(None);
+        };
+        if let Some((framed, _)) = &mut contact.spare {
+            ready!(framed.poll_next::<Response>(cx)).ok();
         }
-        let mut framed = Framed::new(secured.stream);
-        let Some(cluster) = &self.cluster else {
-            return Ok(framed);
-        };
-        let why = match framed.exchange(&Request::Hello(cluster.id, node)).await {
-            Ok(Response::Done(_)) => return Ok(framed),
-            Ok(Response::Refused(_, why)) => return Err(io::Error::other(why)),
-            Ok(_) => "an unexpected response".into(),
-            Err(error) => error.to_string(),
-        };
-        Err(io::Error::other(format!(
-            "{why} (is this the address for clients, and do both ends or neither use TLS?)"
-        )))
+        contact.spare = None;
+        contact.has_evicted = true;
+        Poll::Ready(Some(Arc::clone(&dialler)))
+    });
+    if let Some(dialler) = closed.await {
+        dialler.refresh();
     }
 }

@@ -1,21 +1,21 @@
 //! The client for commands and queries as bytes.
 
 use std::fmt;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use synod_core::client::{ClientAnswer, ClientError, RequestId};
-use synod_core::{Clock as _, LogIndex, ReadLevel, SessionToken};
-use synod_node::client::{ClientCallError, ClientReply};
+use synod_core::{Clock as _, ReadLevel, SessionToken};
+use synod_node::client::{ClientCallError, ClientHandle, ClientReply, Requested};
 use synod_time::{Backoff, timeout};
 
 use super::Route;
 use super::sessions::{Counted, Sessions};
 use crate::error::RequestError;
-use crate::runtime::fresh_seed;
+use crate::runtime::{fresh_seed, lock};
 use crate::wire::{Call, LONG_POLL, MAX_PAYLOAD, RecentQuery, digest};
 
 /// How long a replica may take for the first attempt of a query with bounded staleness.
@@ -40,9 +40,7 @@ pub struct RawClient {
 
 struct Shared {
     route: Arc<Route>,
-    sessions: Sessions,
-    /// The latest entry that a request has seen.
-    seen: AtomicU64,
+    sessions: Mutex<Arc<Sessions>>,
     /// The replica for queries with bounded staleness, modulo the number of nodes.
     replica: AtomicUsize,
     /// The number of those queries that are under way.
@@ -53,8 +51,7 @@ impl RawClient {
     pub(crate) fn new(route: Route) -> Self {
         let shared = Shared {
             route: Arc::new(route),
-            sessions: Sessions::default(),
-            seen: AtomicU64::new(0),
+            sessions: Mutex::default(),
             recent: AtomicU32::new(0),
             replica: AtomicUsize::new(fresh_seed() as usize),
         };
@@ -76,24 +73,21 @@ impl RawClient {
     /// Submits a command, which is applied at most once.
     pub async fn submit(&self, command: Bytes) -> Result<Bytes, RequestError> {
         check_length(&command)?;
-        self.shared.route.check_running()?;
-        let session = self.shared.sessions.choose(&self.shared.route);
-        self.finish(session.handle.submit(command, self.timeout).await)
+        self.request(|_, session, within| session.submit(command.clone(), within))
+            .await
     }
 
     /// Answers a query at a level of consistency.
-    pub async fn query_at(
-        &self,
-        query: Bytes,
-        mut level: ReadLevel,
-    ) -> Result<Bytes, RequestError> {
+    pub async fn query_at(&self, query: Bytes, level: ReadLevel) -> Result<Bytes, RequestError> {
         check_length(&query)?;
-        if let ReadLevel::Session(token) = &mut level {
-            *token = self.token().max(*token);
-        }
-        self.shared.route.check_running()?;
-        let session = self.shared.sessions.choose(&self.shared.route);
-        self.finish(session.handle.read(query, level, self.timeout).await)
+        self.request(|sessions, session, within| {
+            let mut level = level;
+            if let ReadLevel::Session(token) = &mut level {
+                *token = sessions.token().max(*token);
+            }
+            session.read(query.clone(), level, within)
+        })
+        .await
     }
 
     /// Answers a query with bounded staleness.
@@ -129,13 +123,46 @@ impl RawClient {
     /// Returns a token for all that this client and its clones have seen.
     #[must_use]
     pub fn token(&self) -> SessionToken {
-        SessionToken(LogIndex(self.shared.seen.load(Relaxed)))
+        self.sessions().token()
     }
 
     /// Ends the sessions and waits for that, unless clones of this client remain.
     pub async fn close(self) {
         if let Some(shared) = Arc::into_inner(self.shared) {
-            shared.sessions.close().await;
+            let sessions = Arc::clone(&lock(&shared.sessions));
+            sessions.close().await;
+        }
+    }
+
+    /// Returns the sessions in the client's present cluster.
+    fn sessions(&self) -> Arc<Sessions> {
+        let epoch = self.shared.route.epoch();
+        let mut sessions = lock(&self.shared.sessions);
+        if sessions.epoch < epoch {
+            *sessions = Arc::new(Sessions::new(epoch));
+        }
+        Arc::clone(&sessions)
+    }
+
+    /// Sends a request in a session, and again if the client follows a restored cluster before it has an effect.
+    async fn request(
+        &self,
+        send: impl Fn(&Sessions, &ClientHandle, Duration) -> Requested,
+    ) -> Result<Bytes, RequestError> {
+        let route = &self.shared.route;
+        route.check_running()?;
+        let began = route.runtime().now();
+        let mut within = self.timeout;
+        loop {
+            let sessions = self.sessions();
+            let session = sessions.choose(route);
+            match send(&sessions, session.handle, within).await {
+                Err(error) if !error.may_have_effect() && sessions.epoch != route.epoch() => {}
+                result => return self.finish(&sessions, result),
+            }
+            within = self
+                .timeout
+                .saturating_sub(route.runtime().now().since(began));
         }
     }
 
@@ -159,21 +186,24 @@ impl RawClient {
             return Err(RequestError::Overloaded(why));
         }
         let _under_way = Counted::new(recent);
-        let (runtime, nodes) = (route.runtime(), route.nodes());
-        let asked = RecentQuery {
-            id: RequestId(0),
-            query,
-            max_staleness,
-            seen: self.token().0,
-            unless,
-        };
+        let runtime = route.runtime();
         let wait = unless.map_or(Duration::ZERO, |_| LONG_POLL);
         let mut until = runtime.now() + wait + self.timeout;
         let mut timeouts = 0;
+        let mut failures = 0;
         while runtime.now() < until {
             route.check_running()?;
+            let sessions = self.sessions();
+            let asked = RecentQuery {
+                id: RequestId(0),
+                query: query.clone(),
+                max_staleness,
+                seen: sessions.token().0,
+                unless,
+            };
+            let nodes = route.nodes();
             let at = replica.load(Relaxed) % nodes.len();
-            let call = route.call(nodes[at], Call::Recent(asked.clone()));
+            let call = route.call(sessions.epoch, nodes[at], Call::Recent(asked));
             let attempt = Backoff::new(ATTEMPT, Duration::MAX).ceiling(timeouts);
             let within = attempt.saturating_add(wait).min(until.since(runtime.now()));
             let response = timeout(runtime, within, call).await.ok();
@@ -185,23 +215,33 @@ impl RawClient {
                 .map(|response| response.answer)
             {
                 Some(ClientAnswer::Read { index, response }) => {
-                    return self.finish(Ok(ClientReply { response, index }));
+                    return self.finish(&sessions, Ok(ClientReply { response, index }));
                 }
-                Some(ClientAnswer::Refused(why)) => return Err(RequestError::Refused(why)),
+                Some(ClientAnswer::Refused(why)) if sessions.epoch == route.epoch() => {
+                    return Err(RequestError::Refused(why));
+                }
                 Some(ClientAnswer::Busy) if unless.is_some() => {
                     until = runtime.now() + wait + self.timeout;
                     timeouts = 0;
                 }
                 Some(_) | None => {
+                    failures += 1;
+                    if failures >= nodes.len() {
+                        route.refresh();
+                    }
                     replica.store(at + 1, Relaxed);
                     runtime.sleep(PAUSE).await;
                 }
             }
         }
-        self.finish(Err(ClientError::TimedOut.into()))
+        self.finish(&self.sessions(), Err(ClientError::TimedOut.into()))
     }
 
-    fn finish(&self, result: Result<ClientReply, ClientCallError>) -> Result<Bytes, RequestError> {
+    fn finish(
+        &self,
+        sessions: &Sessions,
+        result: Result<ClientReply, ClientCallError>,
+    ) -> Result<Bytes, RequestError> {
         use ClientCallError::{Closed, Failed, Full, FullBytes};
         let hint = || self.shared.route.hint();
         let reply = result.map_err(|error| match error {
@@ -217,7 +257,7 @@ impl RawClient {
             Closed => RequestError::Refused("the runtime of this client has ended".into()),
             _ => RequestError::Unknown { hint: hint() },
         })?;
-        self.shared.seen.fetch_max(reply.index.0, Relaxed);
+        sessions.seen.fetch_max(reply.index.0, Relaxed);
         Ok(reply.response)
     }
 }

@@ -8,14 +8,14 @@ use std::task::Poll;
 
 use futures::channel::{mpsc, oneshot};
 use futures::{FutureExt as _, StreamExt as _};
-use synod_core::client::{ClientResponse, RequestId};
-use synod_core::{Clock as _, NodeId};
+use synod_core::NodeId;
+use synod_core::client::{ClientAnswer, ClientResponse, RequestId};
 use synod_monitor::Task;
 use synod_node::client::AskError;
 
-use super::dialler::Dialler;
-use crate::runtime::{Runtime, lock};
-use crate::wire::{Call, Framed, Request, Response, Watchdog};
+use super::dialler::{Connection, Dialler};
+use crate::runtime::lock;
+use crate::wire::{Call, Request, Response, Watchdog};
 
 type Reply = oneshot::Sender<Result<ClientResponse, AskError>>;
 
@@ -25,59 +25,109 @@ type Queue = mpsc::UnboundedReceiver<(Call, Reply)>;
 /// The connections of a client. Each is opened on demand, and closed when this value is dropped.
 pub(crate) struct Remote {
     pub(super) dialler: Arc<Dialler>,
-    /// The reports for each server. A caller with a short time-out never sees the client's own error.
-    tasks: BTreeMap<NodeId, Arc<Task>>,
-    queues: Mutex<BTreeMap<NodeId, mpsc::UnboundedSender<(Call, Reply)>>>,
+    links: Mutex<BTreeMap<NodeId, Link>>,
+}
+
+/// The sender's end of a connection.
+struct Link {
+    address: String,
+    epoch: u64,
+    queue: mpsc::UnboundedSender<(Call, Reply)>,
 }
 
 impl Remote {
-    pub(super) fn new(dialler: Dialler) -> Self {
-        let start = |address| Arc::new(Task::start("client_connection", address));
-        let servers = dialler.servers.iter();
+    pub(super) fn new(mut dialler: Dialler) -> Self {
+        let given = Vec::from_iter(dialler.directory().contacts.keys().cloned());
+        let start = |address: String| (address.clone(), Task::start("client_connection", address));
+        dialler.tasks = given.into_iter().map(start).collect();
         Self {
-            tasks: servers
-                .map(|(node, address)| (*node, start(address)))
-                .collect(),
             dialler: Arc::new(dialler),
-            queues: Mutex::default(),
+            links: Mutex::default(),
         }
     }
 
-    /// Queues a call at once, so that the future holds only the channel for the response.
+    /// Queues a call for the cluster of `epoch` at once, so that the future holds only the channel for the response.
     pub(super) fn call(
         &self,
+        epoch: u64,
         to: NodeId,
         call: Call,
     ) -> impl Future<Output = Result<ClientResponse, AskError>> {
         let (reply, response) = oneshot::channel();
-        let queued = self.enqueue(to, (call, reply));
+        // A single retry is usual, for example after a witness was asked.
+        let is_stuck = matches!(&call, Call::Session(request) if request.attempt > 2);
+        let queued = self.enqueue(epoch, to, call, reply);
+        if is_stuck || queued != Ok(Queued::Yes) {
+            self.dialler.refresh();
+        }
         response.map(move |response| queued.and(response.unwrap_or(Err(AskError::Broken))))
     }
 
-    fn enqueue(&self, to: NodeId, call: (Call, Reply)) -> Result<(), AskError> {
-        let task = self.tasks.get(&to).ok_or(AskError::Undelivered)?;
-        let mut queues = lock(&self.queues);
-        queues.retain(|_, queue| !queue.is_closed());
-        let queue = queues.entry(to).or_insert_with(|| {
-            let (sender, queue) = mpsc::unbounded();
-            let connection = run(Arc::clone(&self.dialler), Arc::clone(task), to, queue);
-            self.dialler.runtime.spawn(connection);
-            sender
+    fn enqueue(
+        &self,
+        epoch: u64,
+        to: NodeId,
+        call: Call,
+        reply: Reply,
+    ) -> Result<Queued, AskError> {
+        let mut links = lock(&self.links);
+        let directory = self.dialler.directory();
+        let outdated = (epoch != directory.epoch).then_some("the cluster was restored");
+        if let Some(why) = outdated.or(directory.conflict.as_deref()) {
+            reply.send(Ok(refusal(&call, why))).ok();
+            return Ok(Queued::Refused);
+        }
+        links.retain(|node, link| {
+            !link.queue.is_closed()
+                && link.epoch == epoch
+                && directory.routes.get(node) == Some(&link.address)
         });
-        queue
-            .unbounded_send(call)
+        let address = directory.routes.get(&to).ok_or(AskError::Undelivered)?;
+        let link = links.entry(to).or_insert_with(|| {
+            let (sender, queue) = mpsc::unbounded();
+            let connection = run(Arc::clone(&self.dialler), address.clone(), epoch, queue);
+            self.dialler.runtime.spawn(connection);
+            Link {
+                address: address.clone(),
+                epoch,
+                queue: sender,
+            }
+        });
+        let sent = link.queue.unbounded_send((call, reply));
+        sent.map(|()| Queued::Yes)
             .map_err(|_| AskError::Undelivered)
     }
 }
 
-/// Runs one connection, and then fails the calls that it has not sent.
-async fn run(dialler: Arc<Dialler>, task: Arc<Task>, to: NodeId, mut queue: Queue) {
-    let connected = dialler.connect(to).await;
-    task.attempted(dialler.runtime.now(), &connected);
-    if let Ok(framed) = connected
-        && let Err(error) = exchange(framed, &mut queue, &dialler.runtime).await
+/// The fate of a call that gets a response.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Queued {
+    Yes,
+    Refused,
+}
+
+fn refusal(call: &Call, why: &str) -> ClientResponse {
+    let (id, attempt) = match call {
+        Call::Session(request) => (request.id, request.attempt),
+        Call::Recent(query) => (query.id, 1),
+    };
+    ClientResponse {
+        id,
+        attempt,
+        leader: None,
+        answer: ClientAnswer::Refused(why.into()),
+    }
+}
+
+/// Runs one connection, and then fails the calls that it has not sent. Any node at the address will
+/// do, because followers forward requests.
+async fn run(dialler: Arc<Dialler>, address: String, epoch: u64, mut queue: Queue) {
+    if let Ok(connection) = dialler.connect(&address).await
+        && connection.serves
+        && connection.epoch == epoch
+        && let Err(error) = exchange(connection, &mut queue, &dialler).await
     {
-        dialler.reachability.failed(to, error);
+        dialler.lost(&address, &error);
     }
     queue.close();
     while let Some((_, reply)) = queue.next().await {
@@ -85,27 +135,38 @@ async fn run(dialler: Arc<Dialler>, task: Arc<Task>, to: NodeId, mut queue: Queu
     }
 }
 
-/// Sends calls and delivers responses, until the client is dropped or the connection fails.
-async fn exchange(mut framed: Framed, queue: &mut Queue, runtime: &Runtime) -> io::Result<()> {
+/// Sends calls and delivers responses, until the queue has ended and no caller waits, or the connection fails.
+async fn exchange(
+    mut connection: Connection,
+    queue: &mut Queue,
+    dialler: &Arc<Dialler>,
+) -> io::Result<()> {
+    let framed = &mut connection.framed;
     // Sessions share the connection, so each call gets a number of the connection.
     let mut sent: BTreeMap<RequestId, (RequestId, Reply)> = BTreeMap::new();
     let mut last = RequestId(0);
-    let mut watchdog = Watchdog::new(runtime);
+    let mut watchdog = Watchdog::new(&dialler.runtime);
     poll_fn(|cx| {
+        let mut leader = None;
         while let Poll::Ready(response) = framed.poll_next(cx)? {
             let Response::Call(response) = response else {
                 return Poll::Ready(Err(io::Error::other(format!("it answers {response:?}"))));
             };
+            leader = response.leader;
             if let Some((id, reply)) = sent.remove(&response.id) {
                 // The caller may have given up this attempt.
                 reply.send(Ok(ClientResponse { id, ..response })).ok();
             }
         }
+        leader.into_iter().for_each(|it| dialler.heard_of(it));
         while framed.has_room()
             && let Poll::Ready(next) = queue.poll_next_unpin(cx)
         {
             let Some((mut call, reply)) = next else {
-                return Poll::Ready(Ok(()));
+                if sent.values().all(|(_, reply)| reply.is_canceled()) {
+                    return Poll::Ready(Ok(()));
+                }
+                break;
             };
             if !reply.is_canceled() {
                 last.0 += 1;

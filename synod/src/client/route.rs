@@ -1,11 +1,13 @@
 //! The way from a client to the servers.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use futures::future::{BoxFuture, FutureExt as _};
 use synod_core::NodeId;
 use synod_core::client::{ClientRequest, ClientResponse};
 use synod_node::client::{AskError, ClientTransport};
+use synod_node::stream::ANY_NODE;
 
 use super::remote::Remote;
 use crate::endpoint::Endpoint;
@@ -24,10 +26,10 @@ pub(crate) enum Route {
 
 impl Route {
     /// Returns the future of a call. Each route has a box of its own size, because a local call is much larger.
-    pub(super) fn call(&self, to: NodeId, call: Call) -> Asking<'_> {
+    pub(super) fn call(&self, epoch: u64, to: NodeId, call: Call) -> Asking<'_> {
         match self {
             Self::Local(endpoint) => endpoint.call(call).map(Ok).boxed(),
-            Self::Remote(remote) => remote.call(to, call).boxed(),
+            Self::Remote(remote) => remote.call(epoch, to, call).boxed(),
         }
     }
 
@@ -41,10 +43,33 @@ impl Route {
         }
     }
 
+    /// Returns the number of restored clusters that the client has followed.
+    pub(super) fn epoch(&self) -> u64 {
+        match self {
+            Self::Local(_) => 0,
+            Self::Remote(remote) => remote.dialler.directory().epoch,
+        }
+    }
+
+    /// Looks for other servers, after the known ones have not helped.
+    pub(super) fn refresh(&self) {
+        if let Self::Remote(remote) = self {
+            remote.dialler.refresh();
+        }
+    }
+
+    /// Returns the nodes to ask. While there are none, a call to `ANY_NODE` fails and starts a search.
     pub(super) fn nodes(&self) -> Vec<NodeId> {
         match self {
             Self::Local(endpoint) => vec![endpoint.node.node()],
-            Self::Remote(remote) => remote.dialler.servers.keys().copied().collect(),
+            Self::Remote(remote) => {
+                let nodes = Vec::from_iter(remote.dialler.directory().routes.keys().copied());
+                if nodes.is_empty() {
+                    vec![ANY_NODE]
+                } else {
+                    nodes
+                }
+            }
         }
     }
 
@@ -59,17 +84,34 @@ impl Route {
     pub(super) fn hint(&self) -> String {
         match self {
             Self::Local(endpoint) => endpoint.hint(),
-            Self::Remote(remote) => remote.dialler.reachability.hint(),
+            Self::Remote(remote) => remote.dialler.directory().hint(),
         }
     }
 }
 
-impl ClientTransport for Route {
+/// The transport of one session.
+pub(super) struct SessionRoute {
+    pub(super) route: Arc<Route>,
+    /// The epoch of the session's cluster.
+    pub(super) epoch: u64,
+    /// The version of the routes that the session knows.
+    pub(super) version: AtomicU64,
+}
+
+impl ClientTransport for SessionRoute {
     // `async_trait` would box the future a second time.
     fn ask<'a, 'f>(&'a self, to: NodeId, request: ClientRequest) -> Asking<'f>
     where
         'a: 'f,
     {
-        self.call(to, Call::Session(request))
+        self.route.call(self.epoch, to, Call::Session(request))
+    }
+
+    fn changed_nodes(&self) -> Option<Vec<NodeId>> {
+        let Route::Remote(remote) = &*self.route else {
+            return None;
+        };
+        let version = remote.dialler.directory().version;
+        (self.version.swap(version, Relaxed) != version).then(|| self.route.nodes())
     }
 }

@@ -1,21 +1,28 @@
 //! The sessions of a client. One session has a limited window of commands, so a busy client opens several.
 
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use synod_core::{ClientConfig, SessionLimits};
+use synod_core::{ClientConfig, LogIndex, SessionLimits, SessionToken};
 use synod_node::client::{ClientHandle, connect};
 
-use super::Route;
+use super::route::{Route, SessionRoute};
 use crate::runtime::fresh_seed;
 
 /// The most sessions of a client.
 const SESSIONS: usize = 16;
 
-/// The sessions, each started when those before it are full.
+/// The sessions in one cluster, each started when those before it are full. The ids of sessions and
+/// the indexes of entries mean nothing in another cluster.
 #[derive(Default)]
-pub(super) struct Sessions([Session; SESSIONS]);
+pub(super) struct Sessions {
+    /// The [epoch](Route::epoch) of the cluster.
+    pub(super) epoch: u64,
+    /// The latest entry that a request has seen.
+    pub(super) seen: AtomicU64,
+    all: [Session; SESSIONS],
+}
 
 #[derive(Default)]
 struct Session {
@@ -30,25 +37,37 @@ pub(super) struct InUse<'a> {
 }
 
 impl Sessions {
+    pub(super) fn new(epoch: u64) -> Self {
+        Self {
+            epoch,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn token(&self) -> SessionToken {
+        SessionToken(LogIndex(self.seen.load(Relaxed)))
+    }
+
     /// Returns the first session with room in its window, or else the one with the shortest queue.
     pub(super) fn choose(&self, route: &Arc<Route>) -> InUse<'_> {
         let window = SessionLimits::default().window;
         let queued =
             |session: &&Session| session.under_way.load(Relaxed).saturating_sub(window - 1);
-        let Session { handle, under_way } = self.0.iter().min_by_key(queued).unwrap_or(&self.0[0]);
+        let Session { handle, under_way } =
+            self.all.iter().min_by_key(queued).unwrap_or(&self.all[0]);
         InUse {
-            handle: handle.get_or_init(|| start(route, window)),
+            handle: handle.get_or_init(|| start(route, self.epoch, window)),
             _under_way: Counted::new(under_way),
         }
     }
 
     pub(super) async fn close(&self) {
-        let started = self.0.iter().filter_map(|session| session.handle.get());
+        let started = self.all.iter().filter_map(|session| session.handle.get());
         futures::future::join_all(started.map(ClientHandle::close)).await;
     }
 }
 
-fn start(route: &Arc<Route>, window: u32) -> ClientHandle {
+fn start(route: &Arc<Route>, epoch: u64, window: u32) -> ClientHandle {
     let config = ClientConfig {
         in_flight: window,
         backoff_min: Duration::from_millis(5),
@@ -58,7 +77,12 @@ fn start(route: &Arc<Route>, window: u32) -> ClientHandle {
     let machine =
         synod_core::Client::new(config).expect("a route has distinct nodes, and at least one");
     let machine = machine.skip_silent_nodes(Duration::from_secs(1));
-    let (driver, handle) = connect(machine, Arc::clone(route), route.runtime().clone());
+    let transport = SessionRoute {
+        route: Arc::clone(route),
+        epoch,
+        version: AtomicU64::new(0),
+    };
+    let (driver, handle) = connect(machine, transport, route.runtime().clone());
     route.runtime().spawn(driver.run());
     handle
 }

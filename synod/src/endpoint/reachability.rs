@@ -8,6 +8,9 @@ use synod_core::NodeId;
 
 use crate::runtime::lock;
 
+/// The end of the text for a request without an answer.
+pub(crate) const ADVICE: &str = "check the addresses, and that a majority of the voters runs";
+
 /// The address of each known node, and the reason if it cannot be reached.
 pub(crate) struct Reachability(Mutex<BTreeMap<NodeId, (String, Option<String>)>>);
 
@@ -42,11 +45,10 @@ impl Reachability {
 
     /// Returns advice for a request without an answer.
     pub(crate) fn hint(&self) -> String {
-        let advice = "check the addresses, and that a majority of the voters runs".to_owned();
         let nodes = lock(&self.0);
         let failures = nodes.iter().filter_map(|(node, (address, why))| {
             Some(format!("node {} at {address}: {}", node.0, why.as_ref()?))
         });
-        Vec::from_iter(failures.chain([advice])).join("; ")
+        Vec::from_iter(failures.chain([ADVICE.into()])).join("; ")
     }
 }

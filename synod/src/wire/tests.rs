@@ -4,7 +4,7 @@ use synod_core::client::{ClientAnswer, ClientCall};
 use synod_node::handle::Histogram;
 
 use super::*;
-use crate::status::PeerDetails;
+use crate::status::{PeerDetails, RosterEntry};
 
 fn hex(value: &impl Encode) -> String {
     String::from_iter(value.to_bytes().iter().map(|byte| format!("{byte:02x}")))
@@ -40,6 +40,8 @@ fn requests_keep_their_bytes() {
         (Operation::StepDown, "0a"),
         (Operation::Details, "0b"),
         (Operation::Backup(ReadLevel::Linearizable), "0c 00"),
+        (Operation::Roster, "0d"),
+        (Operation::Ready, "0e"),
     ] {
         pin(Request::Admin(operation), golden);
     }
@@ -134,4 +136,27 @@ fn details_keep_their_bytes_and_may_gain_fields() {
         details,
         &format!("{fields}{}", hex(&Histogram::default()).repeat(4)),
     );
+}
+
+#[test]
+fn a_roster_keeps_its_bytes_and_may_gain_fields() {
+    let entry = RosterEntry {
+        node: NodeId(3),
+        name: Some("n".into()),
+        address: "a".into(),
+        client_address: Some("b".into()),
+        is_running: true,
+    };
+    let roster = Response::Roster(Box::new(Roster {
+        node: NodeId(1),
+        cluster_id: 2,
+        cluster_name: Some("c".into()),
+        cluster_key: Some("k".into()),
+        entries: vec![entry],
+    }));
+    let later = (roster.clone(), 9_u64).to_bytes();
+    assert_eq!(Response::decode_all(later).as_ref(), Ok(&roster));
+    let golden = "08 0100000000000000 0200000000000000 01 01000000 63 01 01000000 6b 01000000 \
+                  0300000000000000 01 01000000 6e 01000000 61 01 01000000 62 01";
+    pin(roster, golden);
 }

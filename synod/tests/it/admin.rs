@@ -122,7 +122,7 @@ async fn mistakes_are_explained_and_keep_the_voters() {
     assert_members(&admin, &[1], &[2]).await;
 
     let swapped = ClientBuilder::any_cluster(format!("2={}", site.servers[&NodeId(1)]));
-    assert_says(swapped.build_admin().unwrap().members().await, "is node 1");
+    assert_says(swapped.build_admin().unwrap().status(2).await, "is node 1");
     server.shutdown().await.unwrap();
     std::fs::write(site.data(1).join("addresses"), "damaged").unwrap();
     assert_says(

@@ -1,0 +1,122 @@
+//! The calls of an operator that concern the names and the readiness of nodes.
+
+use futures::future::select_ok;
+use synod_core::NodeId;
+
+use super::{Admin, AdminError};
+use crate::status::{NodeStatus, Roster, RosterEntry};
+use crate::wire::{Operation, Response};
+
+impl Admin {
+    /// Returns the names and addresses of the nodes. This needs no leader, and fails on an earlier release.
+    ///
+    /// A server at a given address answers, if one runs. With one address, [`Roster::node`] is the node there.
+    pub async fn roster(&self) -> Result<Roster, AdminError> {
+        let within = self.answer_timeout();
+        self.nodes.start(within).await?;
+        let mut given = self.nodes.dialler.directory().given_nodes();
+        // A node that waits to be added knows less than a member.
+        let has_member = given.values().any(|has_key| *has_key);
+        given.retain(|_, has_key| *has_key == has_member);
+        let asked = Vec::from_iter(
+            given
+                .into_keys()
+                .map(|it| Box::pin(self.nodes.roster(it, within))),
+        );
+        if !asked.is_empty()
+            && let Ok((roster, _)) = select_ok(asked).await
+        {
+            return Ok(roster);
+        }
+        self.nodes.roster(self.members().await?.node, within).await
+    }
+
+    /// Succeeds if a server is a member and has caught up. Otherwise [`AdminError::Refused`] has the reason.
+    pub async fn ready(&self, id: u64) -> Result<(), AdminError> {
+        let (node, within) = (NodeId(id), self.answer_timeout());
+        match self.nodes.ask(node, Operation::Ready, within).await? {
+            Response::Done(_) => Ok(()),
+            other => Err(AdminError::refused(node, other)),
+        }
+    }
+
+    /// Returns the id for a name or a number. Of several nodes with one name, it prefers the one that runs.
+    pub async fn find(&self, node: &str) -> Result<u64, AdminError> {
+        if let Ok(id) = node.parse() {
+            return Ok(id);
+        }
+        let mut found = None;
+        for entry in self.selves(&self.members().await?, node).await? {
+            if found.is_none() || self.runs(&entry).await {
+                found = Some(entry.node.0);
+            }
+        }
+        found.ok_or_else(|| AdminError::UnknownName(node.into()))
+    }
+
+    /// Waits until exactly one node with this name runs, makes it a voter, and returns its id. Members with the same
+    /// name are its former selves, which have lost their data: it replaces them.
+    pub async fn add_named(&self, name: &str) -> Result<u64, AdminError> {
+        let leader = self.begin();
+        let mut reported = String::new();
+        loop {
+            let status = leader.find().await?;
+            let selves = match self.selves(&status, name).await {
+                Err(error @ AdminError::Unreachable { .. }) => {
+                    leader.pause(error.to_string(), &mut reported).await?;
+                    continue;
+                }
+                selves => selves?,
+            };
+            let (running, former): (Vec<_>, _) = selves.iter().partition(|it| it.is_running);
+            let why = match running[..] {
+                // A voter that has just lost its data is not yet known to be gone.
+                [new] if !status.voters.contains(&new.node) || self.runs(new).await => {
+                    let former = former.iter().map(|entry| entry.node);
+                    match former.clone().find(|old| status.voters.contains(old)) {
+                        Some(old) if !status.voters.contains(&new.node) => {
+                            self.replace(old.0, new.node.0, &new.address).await?
+                        }
+                        Some(_) | None => self.add_voter(new.node.0, &new.address).await?,
+                    };
+                    self.remove_all(former.collect()).await?;
+                    return Ok(new.node.0);
+                }
+                [] | [_] => format!("no node with the name {name:?} runs"),
+                [..] => format!("several nodes with the name {name:?} run, or have just run"),
+            };
+            leader.pause(why, &mut reported).await?;
+        }
+    }
+
+    /// Removes every member with this name, as [`remove`](Self::remove) does. Does nothing if there is none.
+    pub async fn remove_named(&self, name: &str) -> Result<(), AdminError> {
+        let mut selves = self.selves(&self.leader().await?, name).await?;
+        // Without a voter that is down, the others have a majority more easily.
+        selves.sort_by_key(|entry| entry.is_running);
+        self.remove_all(selves.iter().map(|it| it.node).collect())
+            .await
+    }
+
+    async fn remove_all(&self, nodes: Vec<NodeId>) -> Result<(), AdminError> {
+        for node in nodes {
+            self.remove(node.0).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the nodes with a name, as the node of `status` knows them.
+    async fn selves(
+        &self,
+        status: &NodeStatus,
+        name: &str,
+    ) -> Result<Vec<RosterEntry>, AdminError> {
+        let mut entries = self
+            .nodes
+            .roster(status.node, self.answer_timeout())
+            .await?
+            .entries;
+        entries.retain(|entry| entry.name.as_deref() == Some(name));
+        Ok(entries)
+    }
+}

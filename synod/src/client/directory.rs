@@ -1,0 +1,334 @@
+//! The knowledge of a client about its cluster, which follows from the last answer of each address.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Weak;
+
+use futures::channel::oneshot;
+use synod_core::{Instant, NodeId};
+
+use super::greeter::Answer;
+use super::identity::{Ballot, Identity};
+use crate::addresses::{AddressError, Addresses, items, parse_address};
+use crate::endpoint::ADVICE;
+use crate::status::RosterEntry;
+use crate::wire::Framed;
+
+/// The most nodes whose addresses a client learns.
+const MAX_LEARNED: usize = 1024;
+
+/// The addresses that a client knows, its cluster, and the address at which it reaches each node.
+#[derive(Default)]
+pub(crate) struct Directory {
+    pub(super) contacts: BTreeMap<String, Contact>,
+    /// The addresses for clients in the rosters.
+    announced: BTreeMap<NodeId, String>,
+    pub(crate) cluster: Option<Identity>,
+    /// The reason why no cluster can be chosen.
+    pub(crate) conflict: Option<String>,
+    /// Counts the changes to a restored cluster.
+    pub(crate) epoch: u64,
+    /// The best address of each node that has answered and can serve requests.
+    pub(super) routes: BTreeMap<NodeId, String>,
+    /// Counts the changes of the routes.
+    pub(super) version: u64,
+    /// Whether a node with a known address has no route.
+    pub(super) lacks_route: bool,
+}
+
+/// The state of one address.
+#[derive(Default)]
+pub(super) struct Contact {
+    pub(super) origin: Origin,
+    pub(super) probe: Probe,
+    pub(super) answer: Option<Answer>,
+    pub(super) failure: Option<io::Error>,
+    /// The connection of the last probe, until a request needs it. Dropping the sender ends its watcher.
+    pub(super) spare: Option<(Framed, oneshot::Sender<()>)>,
+    /// Whether this server has closed a spare connection. It may lack room, so it gets no other.
+    pub(super) has_evicted: bool,
+    /// A token of the connection that serves requests.
+    pub(super) in_use: Weak<()>,
+}
+
+/// The source of an address, in the order of preference.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub(super) enum Origin {
+    Numbered(NodeId),
+    Named,
+    #[default]
+    Learned,
+    /// An address without a node, such as that of a load balancer.
+    Bare,
+}
+
+/// The state of the greeting of an address in the background.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Probe {
+    #[default]
+    Idle,
+    Due(Instant),
+    Awaited,
+    /// The choice of the cluster no longer waits for the answer.
+    Late,
+}
+
+impl Directory {
+    /// Parses a list of `HOST:PORT`, `ID=HOST:PORT` and `NAME=HOST:PORT`.
+    pub(super) fn parse(list: &str) -> Result<Self, AddressError> {
+        let (mut given, mut numbered) = (Vec::new(), Vec::new());
+        for item in items(list) {
+            match item.split_once('=') {
+                None => given.push((parse_address(item)?, Origin::Bare)),
+                Some((name, address)) if name.contains(char::is_alphabetic) => {
+                    given.push((parse_address(address)?, Origin::Named));
+                }
+                Some(_) => numbered.push(item),
+            }
+        }
+        if given.is_empty() || !numbered.is_empty() {
+            for (node, address) in &*numbered.join(",").parse::<Addresses>()? {
+                given.push((address.clone(), Origin::Numbered(*node)));
+            }
+        }
+        let mut directory = Self::default();
+        for (address, origin) in given {
+            directory.contacts.entry(address).or_default().origin = origin;
+        }
+        Ok(directory)
+    }
+
+    /// Records the outcome of a greeting.
+    pub(super) fn record(&mut self, address: &str, outcome: Result<&Answer, &io::Error>) {
+        let Some(contact) = self.contacts.get_mut(address) else {
+            return;
+        };
+        contact.failure = outcome.err().map(copy);
+        // An open connection still works if the name server is down, or the server is full.
+        if outcome.is_ok() || contact.in_use.strong_count() == 0 {
+            let earlier = contact.answer.as_ref().map(|it| (it.node, &it.cluster));
+            if earlier != outcome.ok().map(|it| (it.node, &it.cluster)) {
+                contact.spare = None;
+                contact.has_evicted = false;
+                contact.in_use = Weak::new();
+            }
+            contact.answer = outcome.ok().cloned();
+        }
+        if let Some(answer) = outcome.ok().filter(|answer| self.admits(answer)) {
+            self.learn(answer.roster.iter().flatten());
+        }
+    }
+
+    /// Draws the conclusions from the answers. A new address is due for a probe at `now`.
+    pub(super) fn settle(&mut self, now: Instant) {
+        self.choose();
+        self.forget_former_nodes();
+        for address in self.announced.values() {
+            let new = || Contact {
+                probe: Probe::Due(now),
+                ..Contact::default()
+            };
+            self.contacts.entry(address.clone()).or_insert_with(new);
+        }
+        let mut serving = Vec::from_iter(self.answers().filter(|(.., it)| self.serves(it)));
+        serving.sort_by_key(|(_, origin, _)| std::cmp::Reverse(*origin));
+        let routes = serving.iter().map(|(at, _, it)| (it.node, (*at).clone()));
+        let routes = BTreeMap::from_iter(routes);
+        self.version += u64::from(routes != self.routes);
+        self.routes = routes;
+        let is_missing = |node: &NodeId| !self.routes.contains_key(node);
+        self.lacks_route = self.announced.keys().any(is_missing)
+            || !self.has_only_rosters() && self.numbered().any(|(node, _)| is_missing(&node));
+    }
+
+    /// Returns whether the server of this answer may belong to the client's cluster.
+    pub(super) fn admits(&self, answer: &Answer) -> bool {
+        let cluster = self.cluster.as_ref();
+        cluster.is_some_and(|ours| ours.admits(&answer.cluster))
+    }
+
+    /// Returns whether a server may get commands. One without a key may still join another cluster.
+    pub(super) fn serves(&self, answer: &Answer) -> bool {
+        self.admits(answer)
+            && (answer.roster.is_none() || answer.cluster.key.is_some() == self.has_key())
+    }
+
+    pub(super) fn has_key(&self) -> bool {
+        self.cluster.as_ref().is_some_and(|it| it.key.is_some())
+    }
+
+    /// Returns whether a probe is under way that is not late.
+    pub(super) fn is_waiting(&self) -> bool {
+        let mut probes = self.contacts.values().map(|contact| contact.probe);
+        probes.any(|probe| matches!(probe, Probe::Due(_) | Probe::Awaited))
+    }
+
+    /// Returns whether no probe is under way.
+    pub(super) fn is_idle(&self) -> bool {
+        self.contacts.values().all(|it| it.probe == Probe::Idle)
+    }
+
+    /// Returns whether no server of the cluster has answered as an earlier release does.
+    pub(crate) fn has_only_rosters(&self) -> bool {
+        self.answers().all(|(.., answer)| answer.roster.is_some())
+    }
+
+    /// Returns the nodes that the user has listed by number.
+    pub(crate) fn numbered(&self) -> impl Iterator<Item = (NodeId, &String)> {
+        let contacts = self.contacts.iter();
+        contacts.filter_map(|(address, contact)| Some((contact.listed()?, address)))
+    }
+
+    /// Returns the nodes that have answered at the addresses of the user, and whether each has a key.
+    pub(crate) fn given_nodes(&self) -> BTreeMap<NodeId, bool> {
+        let given = self.answers().filter(|it| it.1 != Origin::Learned);
+        BTreeMap::from_iter(given.map(|(.., it)| (it.node, it.cluster.key.is_some())))
+    }
+
+    /// Returns each node with each of its addresses. Those of one node come in the order of preference.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = (NodeId, &String)> {
+        let routes = self.routes.iter().map(|(node, address)| (*node, address));
+        let announced = self.announced.iter().map(|(node, it)| (*node, it));
+        let answered = self.answers().map(|(address, _, it)| (it.node, address));
+        routes
+            .chain(self.numbered())
+            .chain(announced)
+            .chain(answered)
+    }
+
+    /// Returns the bare addresses, each as often as it takes to meet `node` behind a load balancer.
+    pub(crate) fn detours(&self, node: NodeId) -> Vec<String> {
+        let is_running = |entry: &RosterEntry| entry.node == node && entry.is_running;
+        let rounds = match self.entries().next() {
+            Some(_) if self.entries().any(is_running) => 4 * self.announced.len().clamp(3, 16),
+            Some(_) => 0,
+            None => 1,
+        };
+        let bare = self
+            .contacts
+            .iter()
+            .filter(|it| it.1.origin == Origin::Bare);
+        let bare = Vec::from_iter(bare.map(|(address, _)| address.clone()));
+        vec![bare; rounds].concat()
+    }
+
+    /// Returns the addresses that have not led to the cluster, with the reasons.
+    pub(crate) fn failures(&self) -> impl Iterator<Item = (&String, io::Error)> {
+        self.contacts.iter().filter_map(|(address, contact)| {
+            let error = match (&contact.failure, &contact.answer) {
+                (Some(error), _) => copy(error),
+                (None, Some(answer)) if self.serves(answer) => return None,
+                (None, Some(answer)) => answer.refusal(),
+                (None, None) => io::ErrorKind::TimedOut.into(),
+            };
+            Some((address, error))
+        })
+    }
+
+    /// Returns advice for a request without an answer.
+    pub(super) fn hint(&self) -> String {
+        let failures = self.failures().map(|(address, why)| {
+            match self.addresses().find(|(_, other)| *other == address) {
+                Some((node, _)) => format!("node {} at {address}: {why}", node.0),
+                None => format!("{address}: {why}"),
+            }
+        });
+        let advice = match &self.cluster {
+            Some(cluster) => format!("{ADVICE} in {cluster}"),
+            None => ADVICE.into(),
+        };
+        Vec::from_iter(failures.chain([advice])).join("; ")
+    }
+
+    /// Returns the last answers of the client's cluster.
+    fn answers(&self) -> impl Iterator<Item = (&String, Origin, &Answer)> {
+        self.contacts.iter().filter_map(|(address, contact)| {
+            let answer = contact.answer.as_ref().filter(|it| self.admits(it))?;
+            Some((address, contact.origin, answer))
+        })
+    }
+
+    fn entries(&self) -> impl Iterator<Item = &RosterEntry> {
+        self.answers().flat_map(|it| it.2.roster.iter().flatten())
+    }
+
+    fn choose(&mut self) {
+        // A node with a given and a learned address has one vote.
+        let is_second = |address: &String| {
+            let mut numbered = self.numbered();
+            numbered.any(|(node, at)| at != address && self.announced.get(&node) == Some(address))
+        };
+        let voters = self.contacts.iter();
+        let voters = voters.filter(|(at, it)| it.origin != Origin::Learned || !is_second(at));
+        let answers = Vec::from_iter(voters.map(|(_, contact)| contact.answer.as_ref()));
+        let ballot = Ballot {
+            addresses: answers.len(),
+            answers: answers
+                .into_iter()
+                .flatten()
+                .map(|it| &it.cluster)
+                .collect(),
+            is_complete: !self.is_waiting(),
+        };
+        match ballot.choose(self.cluster.as_ref()) {
+            Ok(chosen) if chosen != self.cluster.as_ref() => self.belong_to(chosen.cloned()),
+            Ok(_) if self.is_idle() => self.conflict = None,
+            Err([one, other]) if self.is_idle() => {
+                self.conflict = Some(format!(
+                    "the addresses lead to {one} and to {other}, and neither has a majority of \
+                     them: correct the list of servers"
+                ));
+            }
+            Ok(_) | Err(_) => {}
+        }
+    }
+
+    fn belong_to(&mut self, cluster: Option<Identity>) {
+        let key = |it: &Option<Identity>| it.as_ref().and_then(|it| it.key.clone());
+        if self.has_key() && key(&self.cluster) != key(&cluster) {
+            self.epoch += 1;
+        }
+        self.cluster = cluster;
+        self.conflict = None;
+        self.learn(Vec::from_iter(self.entries().cloned()).iter());
+    }
+
+    fn learn<'a>(&mut self, entries: impl Iterator<Item = &'a RosterEntry>) {
+        for entry in entries {
+            // A server that has no contact to a node may know an earlier address of it.
+            let is_news = entry.is_running || !self.announced.contains_key(&entry.node);
+            if let Some(Ok(address)) = entry.client_address.as_deref().map(parse_address)
+                && is_news
+                && self.announced.len() < MAX_LEARNED
+            {
+                self.announced.insert(entry.node, address);
+            }
+        }
+    }
+
+    /// Forgets the nodes that no roster lists. Without the roster of a member, all are kept.
+    fn forget_former_nodes(&mut self) {
+        let is_informed = |answer: &Answer| answer.roster.is_some() && self.serves(answer);
+        if self.answers().any(|(.., answer)| is_informed(answer)) {
+            let listed = Vec::from_iter(self.entries().map(|entry| entry.node));
+            self.announced.retain(|node, _| listed.contains(node));
+        }
+        self.contacts.retain(|address, contact| {
+            contact.origin != Origin::Learned || self.announced.values().any(|it| it == address)
+        });
+    }
+}
+
+impl Contact {
+    /// Returns the node for which the user has given this address.
+    pub(super) const fn listed(&self) -> Option<NodeId> {
+        match self.origin {
+            Origin::Numbered(node) => Some(node),
+            Origin::Named | Origin::Learned | Origin::Bare => None,
+        }
+    }
+}
+
+fn copy(error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), error.to_string())
+}

@@ -1,0 +1,154 @@
+//! Opens a connection, and asks the server which node of which cluster it is.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use synod_core::NodeId;
+use synod_node::stream::{self, ANY_NODE, Security};
+
+use super::identity::Identity;
+use crate::cluster::Cluster;
+use crate::runtime::Runtime;
+use crate::status::{Roster, RosterEntry};
+use crate::wire::{Framed, Operation, Request, Response};
+
+/// The time-out for TCP. It is shorter than that of a request's first attempt, so that the request is known to be unsent.
+const CONNECT: Duration = Duration::from_millis(800);
+
+/// The time-out for everything: the name, TCP, TLS and the greeting.
+const HANDSHAKE: Duration = Duration::from_secs(5);
+
+/// The settings for connections to the servers of a cluster.
+pub(super) struct Greeter {
+    pub(super) cluster: Option<Cluster>,
+    pub(super) security: Arc<dyn Security>,
+    pub(super) runtime: Runtime,
+    /// Counts connections, so that they rotate through the addresses of a name.
+    pub(super) turn: AtomicUsize,
+}
+
+/// The description that a server gives of itself.
+#[derive(Clone)]
+pub(crate) struct Answer {
+    pub(super) node: NodeId,
+    pub(super) cluster: Identity,
+    /// `None` from an earlier release.
+    pub(super) roster: Option<Vec<RosterEntry>>,
+}
+
+/// A connection, and the nodes that its other end has proved to be.
+type Secured = (Framed, Box<dyn stream::Identity>);
+
+impl Greeter {
+    /// Connects to an address, at which the user expects the node `listed`.
+    pub(super) async fn greet(
+        &self,
+        address: &str,
+        listed: Option<NodeId>,
+    ) -> io::Result<(Framed, Answer)> {
+        let turn = self.turn.fetch_add(1, Relaxed);
+        let greeted = Box::pin(self.identify(address, listed, turn));
+        let ((framed, proof), answer) = self.runtime.timeout_io(HANDSHAKE, greeted).await?;
+        if !proof.certifies(answer.node) {
+            return Err(io::Error::other("its certificate is for another node"));
+        }
+        match (&self.cluster, answer.cluster.id) {
+            (Some(ours), Some(id)) if ours.id.0 != id => Err(answer.refusal()),
+            _ => Ok((framed, answer)),
+        }
+    }
+
+    /// Asks for the roster, or else for the parts that an earlier release knows. Such a server closes
+    /// the connection at an unknown request.
+    async fn identify(
+        &self,
+        address: &str,
+        listed: Option<NodeId>,
+        turn: usize,
+    ) -> io::Result<(Secured, Answer)> {
+        let open = || self.open(address, listed, turn);
+        let mut secured = open().await?;
+        match secured.0.exchange(&Request::Admin(Operation::Roster)).await {
+            Ok(Response::Roster(roster)) => return Ok((secured, Answer::from(*roster))),
+            Ok(Response::Refused(None, why)) => return Err(io::Error::other(why)),
+            Ok(_) | Err(_) => secured = open().await?,
+        }
+        let details = Request::Admin(Operation::Details);
+        let mut key = None;
+        match secured.0.exchange(&details).await {
+            Ok(Response::Details(details)) => key = details.cluster,
+            Ok(_) | Err(_) => secured = open().await?,
+        }
+        let node = match secured.0.exchange(&Request::Admin(Operation::Status)).await {
+            Ok(Response::Status(status)) => status.node,
+            other => return Err(unexpected(other)),
+        };
+        if let Some(cluster) = &self.cluster {
+            match secured.0.exchange(&Request::Hello(cluster.id, node)).await {
+                Ok(Response::Done(_)) => {}
+                other => return Err(unexpected(other)),
+            }
+        }
+        let id = self.cluster.as_ref().map(|cluster| cluster.id.0);
+        let name = self.cluster.as_ref().and_then(|it| it.name.clone());
+        let answer = Answer {
+            node,
+            cluster: Identity { id, name, key },
+            roster: None,
+        };
+        Ok((secured, answer))
+    }
+
+    async fn open(
+        &self,
+        address: &str,
+        listed: Option<NodeId>,
+        turn: usize,
+    ) -> io::Result<Secured> {
+        let dial = || self.runtime.connect(address, turn, CONNECT);
+        let expected = listed.unwrap_or(ANY_NODE);
+        let secured = match self.security.connect(expected, dial().await?).await {
+            // Another node may have replaced the listed one.
+            Err(error) if listed.is_some() => {
+                let any = self.security.connect(ANY_NODE, dial().await?).await;
+                any.map_err(|_| error)?
+            }
+            secured => secured?,
+        };
+        Ok((Framed::new(secured.stream), secured.identity))
+    }
+}
+
+impl Answer {
+    /// Returns the error for a server of another cluster.
+    pub(super) fn refusal(&self) -> io::Error {
+        io::Error::other(format!("this is node {} of {}", self.node.0, self.cluster))
+    }
+}
+
+impl From<Roster> for Answer {
+    fn from(roster: Roster) -> Self {
+        Self {
+            node: roster.node,
+            cluster: Identity {
+                id: Some(roster.cluster_id),
+                name: roster.cluster_name,
+                key: roster.cluster_key,
+            },
+            roster: Some(roster.entries),
+        }
+    }
+}
+
+fn unexpected(response: io::Result<Response>) -> io::Error {
+    let why = match response {
+        Ok(Response::Refused(_, why)) => return io::Error::other(why),
+        Ok(_) => "an unexpected response".into(),
+        Err(error) => error.to_string(),
+    };
+    io::Error::other(format!(
+        "{why} (is this the address for clients, and do both ends or neither use TLS?)"
+    ))
+}
