@@ -6,6 +6,7 @@
 //! | [`StoredState`] | starts a replica from its storage |
 //! | [`ApplyPipeline`] | delivers committed entries to the application, and answers proposals and reads |
 //! | [`ApplyQueue`] | bounds what was delivered and is not applied |
+//! | [`AppliedReports`] | tells a leader how far the state machines of its peers are |
 //! | [`PendingProposals`] | knows which proposal waits for which log index |
 //! | [`ForwardQueue`] | forwards proposals and reads to the leader |
 //! | [`ReadIndexQueue`] | confirms the leadership before a read is answered |
@@ -16,6 +17,7 @@
 //! | [`LinkWindow`] | fits the bytes in flight to the speed of a link |
 //! | [`DiskWatch`] | detects a disk that hangs |
 
+mod applied_reports;
 mod apply_pipeline;
 mod apply_queue;
 mod config_history;
@@ -31,6 +33,7 @@ mod read_index;
 mod replica;
 mod restore;
 
+pub use applied_reports::AppliedReports;
 #[cfg(feature = "planted")]
 pub use apply_pipeline::planted;
 pub use apply_pipeline::{ApplyPipeline, ApplyPipelineSettings, LogOutbox, Unwrapped};

@@ -357,6 +357,10 @@ impl Raft {
     /// `poll` only return an output that is ready.
     #[inline(never)]
     fn flush(&mut self) {
+        let heartbeat = self.node.config.timing.heartbeat;
+        self.node.report_applied(heartbeat, |node, applied| {
+            node.message(Body::applied_report(applied))
+        });
         if let Role::Leader(leader) = &mut self.role
             && !leader.advance_changes(&mut self.node)
         {

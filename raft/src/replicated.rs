@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entry, PeerStatus, SnapshotMeta};
+use synod_core::replication::ReplicaNode as _;
 use synod_core::{
     Change, Instant, LogIndex, NodeId, ReadLevel, Refusal, Rejected, ReplicatedLog,
     Role as StatusRole, SessionToken, Status,
@@ -117,6 +118,10 @@ impl ReplicatedLog for Raft {
         if let Role::Follower(follower) = &mut self.role {
             follower.send_profile(&mut self.node);
         }
+    }
+
+    fn applied_by(&self, peer: NodeId) -> Option<LogIndex> {
+        self.node.reported_by(peer)
     }
 
     fn successor(&self) -> Option<NodeId> {

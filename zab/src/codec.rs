@@ -5,6 +5,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use synod_core::replication::AppliedReports;
 use synod_core::{Decode, DecodeError, Encode};
 
 use crate::message::{
@@ -122,7 +123,9 @@ macro_rules! get {
 
 impl Encode for Body {
     fn since_protocol(&self) -> u16 {
-        if self.to_introduction().is_some() {
+        if self.to_applied_report().is_some() {
+            AppliedReports::PROTOCOL
+        } else if self.to_introduction().is_some() {
             2
         } else {
             1

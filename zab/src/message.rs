@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::{StorageId, Ticket};
 use synod_core::replicated_log::{Entries, LogPosition, SnapshotId, SnapshotMeta, Stamp};
-use synod_core::replication::Introduction;
+use synod_core::replication::{AppliedReports, Introduction};
 pub use synod_core::replication::{ForwardOutcome, ForwardRefusal, Round};
 use synod_core::{LogIndex, NodeId};
 
@@ -206,6 +206,32 @@ impl Body {
             return None;
         };
         Introduction::from_commands(commands)
+    }
+
+    /// Returns the message in which a follower reports its applied index: a [`Request`](Self::Request) with
+    /// [`AppliedReports::TICKET`], no commands, and the index in place of `session`.
+    #[must_use]
+    pub const fn applied_report(applied: LogIndex) -> Self {
+        Self::Request {
+            session: Session(applied.0),
+            first: AppliedReports::TICKET,
+            commands: Vec::new(),
+        }
+    }
+
+    /// Returns the applied index in this message, if it is a report.
+    #[inline]
+    #[must_use]
+    pub const fn to_applied_report(&self) -> Option<LogIndex> {
+        if let Self::Request {
+            session,
+            first: AppliedReports::TICKET,
+            ..
+        } = self
+        {
+            return Some(LogIndex(session.0));
+        }
+        None
     }
 }
 

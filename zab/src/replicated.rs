@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entry, LogEvent, PeerStatus, SnapshotMeta};
+use synod_core::replication::ReplicaNode as _;
 use synod_core::{
     Change, Instant, LogIndex, NodeId, ReadLevel, Refusal, Rejected, ReplicatedLog, Role as Part,
     Status,
@@ -169,6 +170,15 @@ impl ReplicatedLog for Zab {
             let event = LogEvent::Detail(ZabEvent::Compacted { through });
             replica.outbox.event_after(event);
         }
+    }
+
+    fn applied_by(&self, peer: NodeId) -> Option<LogIndex> {
+        self.node.reported_by(peer)
+    }
+
+    fn successor(&self) -> Option<NodeId> {
+        let replica = &self.node.replica;
+        replica.reports.successor(replica.now, &self.status().peers)
     }
 
     fn status(&self) -> Status {

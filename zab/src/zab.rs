@@ -235,6 +235,10 @@ impl Zab {
     /// usually has an output ready.
     #[inline(never)]
     fn flush(&mut self) {
+        let heartbeat = self.node.config.timing.heartbeat;
+        self.node.report_applied(heartbeat, |node, applied| {
+            node.message(Body::applied_report(applied))
+        });
         let node = &mut self.node;
         let stays = match &mut self.role {
             Role::Leading(leader) => {
@@ -315,6 +319,9 @@ impl Machine for Zab {
             let abstained = self.node.abstains();
             self.node.on_introduction(from, &said);
             return self.follow_doubts(abstained);
+        }
+        if let Some(applied) = message.body.to_applied_report() {
+            return self.node.replica.reports.record(from, applied);
         }
         if !message.is_plausible() {
             return self.node.replica.drop_message();

@@ -90,7 +90,8 @@ pub trait ReplicatedLog:
 
     /// Returns the best target of a [`transfer`](Self::transfer); `None` on a node that does not
     /// lead. The default is the linked voter with the most entries. Among equal voters it is the
-    /// one that answered last, because a hung node keeps its link.
+    /// one that answered last, because a hung node keeps its link. Raft, Multi-Paxos and ZAB prefer
+    /// a voter whose state machine keeps up, and else the one that has applied most.
     fn successor(&self) -> Option<NodeId> {
         let peers = self.status().peers.into_iter();
         let voters = peers.filter(|peer| peer.voter && peer.linked);

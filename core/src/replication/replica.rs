@@ -20,7 +20,8 @@ use crate::replicated_log::{
     FailStop, LogEvent, LogLimits, LogLoad, LogRecord, Role, RoleChange, SnapshotId,
 };
 use crate::replication::{
-    ApplyPipeline, ConfigHistory, DiskWatch, ForwardQueue, Identity, LeaderLog, LogOutbox,
+    AppliedReports, ApplyPipeline, ConfigHistory, DiskWatch, ForwardQueue, Identity, LeaderLog,
+    LogOutbox,
 };
 pub use appending::LeaderLogNode;
 pub use drain::drain_replica;
@@ -74,6 +75,8 @@ pub struct Replica<C, M, D, N, L = LeaderLog> {
     unnoted: Option<LogIndex>,
     /// The way from the log to the application.
     pub pipeline: ApplyPipeline,
+    /// The progress of the state machines of the peers.
+    pub reports: AppliedReports,
     /// The requests that are forwarded to the leader.
     pub forwards: ForwardQueue,
     /// Whether this node has stopped for good.
@@ -122,6 +125,7 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
     pub fn relink(&mut self, peer: NodeId, link: Link) {
         self.links.retain(|(known, _)| *known != peer);
         self.outbox.purge(peer);
+        self.reports.relink(peer);
         self.introductions.retain(|envelope| envelope.to != peer);
         if let Link::Up(id) = link {
             let place = self.links.partition_point(|(known, _)| *known < peer);

@@ -18,8 +18,9 @@ use synod_core::{ClusterId, Decode, DecodeError, Encode, GroupId, NodeId};
 pub const PROTOCOL: u16 = 1;
 
 /// The newest version that this build can use with a peer. Since version 2, the nodes of replicated
-/// logs exchange the identities of their storages.
-pub(crate) const NEWEST: u16 = 2;
+/// logs exchange the identities of their storages. Since version 3, followers report the index that
+/// their state machines have applied.
+pub(crate) const NEWEST: u16 = 3;
 
 /// The first bytes of every greeting.
 pub(crate) const MAGIC: [u8; 5] = *b"synod";

@@ -1,12 +1,22 @@
 //! Tests of accepted and refused connections, and of the reasons that both nodes report.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use synod_core::{ClusterId, GroupId, NodeId};
-use synod_node::stream::{Greeting, Groups, HandshakeError, Refusal, StreamConfig, TransportEvent};
+use bytes::{Bytes, BytesMut};
+use futures::io::AsyncReadExt as _;
+use synod_core::io::Delivery;
+use synod_core::machine::{Envelope, Link};
+use synod_core::replication::AppliedReports;
+use synod_core::{ClusterId, Decode, DecodeError, Encode, GroupId, NodeId, Transport as _};
+use synod_node::clock::TokioClock;
+use synod_node::stream::{
+    Greeting, Groups, HandshakeError, InsecurePlaintext, Refusal, StreamConfig, StreamTransport,
+    TransportEvent,
+};
 
 use crate::stream_pipe::Hub;
-use crate::stream_support::{ByHand, CLUSTER, Node, config, hello, host};
+use crate::stream_support::{ByHand, CLUSTER, LONG, Node, config, framed, hello, host};
 
 fn refused(event: &TransportEvent) -> Option<(NodeId, Refusal)> {
     match event {
@@ -232,8 +242,8 @@ async fn a_thousand_idle_strangers_do_not_keep_a_peer_out() {
 async fn what_is_no_greeting_ends_the_connection() {
     let hub = Hub::default();
     let mut one = Node::start(&hub, config(1, &[2]));
-    let mut damaged = bytes::BytesMut::new();
-    synod_core::Encode::encode(&Greeting::Hello(hello(2, 1)), &mut damaged);
+    let mut damaged = BytesMut::new();
+    Greeting::Hello(hello(2, 1)).encode(&mut damaged);
     damaged[20] ^= 1;
     let mut endless = damaged.clone();
     endless[6..8].copy_from_slice(&[0xff, 0xff]);
@@ -278,4 +288,63 @@ async fn words_out_of_turn_end_the_connection() {
         .filter(|why| *why == HandshakeError::OutOfTurn)
         .count();
     assert_eq!(turns, 2);
+}
+
+/// A message of this version of the protocol, which is also its content.
+struct Since(u16);
+
+impl Encode for Since {
+    fn encode(&self, out: &mut BytesMut) {
+        self.0.to_bytes().encode(out);
+    }
+
+    fn since_protocol(&self) -> u16 {
+        self.0
+    }
+}
+
+impl Decode for Since {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        u16::decode_all(Bytes::decode(input)?).map(Self)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_peer_gets_only_the_messages_of_its_version() {
+    for newest in 1..=AppliedReports::PROTOCOL {
+        let hub = Hub::default();
+        let config = config(1, &[2]).build().unwrap();
+        let clock = Arc::new(TokioClock::new());
+        let (transport, connections) =
+            StreamTransport::<Since>::new(config, clock, hub.host(&host(1)), InsecurePlaintext);
+        let connections = tokio::spawn(connections);
+        let mut peer = ByHand::dial(&hub, 1).await;
+        let mut said = hello(2, 1);
+        said.newest = newest;
+        peer.say(Greeting::Hello(said)).await;
+        peer.hear().await;
+        peer.say(Greeting::Confirm(1)).await;
+        let mut deliveries = Vec::new();
+        let received = tokio::time::timeout(LONG, transport.recv(&mut deliveries));
+        received.await.unwrap().unwrap();
+        let [Delivery::Link(to, Link::Up(link))] = deliveries[..] else {
+            panic!("the link comes up");
+        };
+
+        let from = NodeId(1);
+        let envelope = |version| Envelope {
+            from,
+            to,
+            link,
+            message: Since(version),
+        };
+        let versions = (1..=AppliedReports::PROTOCOL).rev();
+        transport.send(&mut versions.map(envelope).collect()).await;
+        let expected = framed(GroupId(0), 0, &newest.to_bytes());
+        let mut first = vec![0; expected.len()];
+        let read = tokio::time::timeout(LONG, peer.end.read_exact(&mut first));
+        read.await.unwrap().unwrap();
+        assert_eq!(first, expected, "version {newest}");
+        connections.abort();
+    }
 }

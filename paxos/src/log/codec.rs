@@ -4,6 +4,7 @@
 use alloc::boxed::Box;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use synod_core::replication::AppliedReports;
 use synod_core::{Decode, DecodeError, Encode};
 
 use super::Epoch;
@@ -124,7 +125,9 @@ mod tag {
 
 impl Encode for Body {
     fn since_protocol(&self) -> u16 {
-        if self.to_introduction().is_some() {
+        if self.to_applied_report().is_some() {
+            AppliedReports::PROTOCOL
+        } else if self.to_introduction().is_some() {
             2
         } else {
             1

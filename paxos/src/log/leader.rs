@@ -355,16 +355,6 @@ impl Leader {
         node.send(to, Body::TakeOver);
     }
 
-    /// Returns the voter of the next epoch that holds most of the log.
-    pub(crate) fn successor(&self, node: &Node) -> Option<NodeId> {
-        let voters = self.peers.iter().filter(|peer| {
-            let votes = node.membership().is_voter(peer.id);
-            votes && peer.linked
-        });
-        let most = voters.max_by_key(|peer| (peer.acked.through(), peer.heard));
-        most.map(|peer| peer.id)
-    }
-
     // Time.
 
     /// Returns when [`tick`](Self::tick) has something to do.

@@ -7,7 +7,9 @@ use bytes::Bytes;
 use synod_core::LogIndex;
 use synod_core::machine::{StorageId, Ticket};
 use synod_core::replicated_log::{Entries, SnapshotId, SnapshotMeta};
-use synod_core::replication::{ForwardOutcome, ForwardRefusal, Introduction, Round};
+use synod_core::replication::{
+    AppliedReports, ForwardOutcome, ForwardRefusal, Introduction, Round,
+};
 
 use super::{Epoch, ProposalId, SlotSet, Votes};
 use crate::Ballot;
@@ -198,6 +200,32 @@ impl Body {
             return None;
         };
         Introduction::from_commands(commands)
+    }
+
+    /// Returns the message in which a follower reports its applied index: a [`Propose`](Self::Propose) with
+    /// [`AppliedReports::TICKET`], no commands, and the index in place of `life`.
+    #[must_use]
+    pub const fn applied_report(applied: LogIndex) -> Self {
+        Self::Propose {
+            life: applied.0,
+            first: AppliedReports::TICKET,
+            commands: Vec::new(),
+        }
+    }
+
+    /// Returns the applied index in this message, if it is a report.
+    #[inline]
+    #[must_use]
+    pub const fn to_applied_report(&self) -> Option<LogIndex> {
+        if let Self::Propose {
+            life,
+            first: AppliedReports::TICKET,
+            ..
+        } = self
+        {
+            return Some(LogIndex(*life));
+        }
+        None
     }
 }
 

@@ -182,6 +182,10 @@ impl MultiPaxos {
     /// usually has only an output to return.
     #[inline(never)]
     fn flush(&mut self) {
+        let heartbeat = self.node.config.timing.heartbeat;
+        self.node.report_applied(heartbeat, |node, applied| {
+            node.message(Body::applied_report(applied))
+        });
         offers::flush(&mut self.node, &mut self.role);
         let (node, role) = (&mut self.node, &mut self.role);
         if self
@@ -349,6 +353,9 @@ impl Machine for MultiPaxos {
         if let Some(said) = message.body.to_introduction() {
             self.node.on_introduction(from, &said);
             return self.restart_replaced_peer();
+        }
+        if let Some(applied) = message.body.to_applied_report() {
+            return self.node.replica.reports.record(from, applied);
         }
         if !message.is_plausible() {
             return self.node.replica.drop_message();

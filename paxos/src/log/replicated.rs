@@ -7,7 +7,7 @@ use synod_core::machine::Ticket;
 use synod_core::replicated_log::{
     Entry, LogEvent, LogRecord, PeerStatus, SessionToken, SnapshotMeta,
 };
-use synod_core::replication::LocalLog as _;
+use synod_core::replication::{LocalLog as _, ReplicaNode as _};
 use synod_core::{
     Change, Instant, LogIndex, NodeId, ReadLevel, Refusal, Rejected, ReplicatedLog, Role as Part,
     Status,
@@ -138,6 +138,15 @@ impl ReplicatedLog for MultiPaxos {
                 .outbox
                 .write(LogRecord::Compact { through, stamp });
         }
+    }
+
+    fn applied_by(&self, peer: NodeId) -> Option<LogIndex> {
+        self.node.reported_by(peer)
+    }
+
+    fn successor(&self) -> Option<NodeId> {
+        let replica = &self.node.replica;
+        replica.reports.successor(replica.now, &self.status().peers)
     }
 
     fn status(&self) -> Status {

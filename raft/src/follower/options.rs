@@ -76,8 +76,10 @@ impl Follower {
         let is_idle = replica.pipeline.commit() == last
             && replica.log.last() == last
             && replica.outbox.is_settled()
-// Without heartbeats, a proposal that waits for a slow state machine would be given up as unknown.
-&& !replica.pipeline.proposals.any_pending();
+            // Without heartbeats, a proposal that waits for a slow state machine would be given up as unknown,
+            // and the leader would never learn that the state machine has caught up.
+            && !replica.pipeline.proposals.any_pending()
+            && replica.reports.has_reported(last);
         if node.config.quiesce_after.is_some() && is_idle && round == self.round {
             self.is_quiescent = true;
             node.send(leader, Extension::Quiesced(round).into());

@@ -29,7 +29,10 @@ impl Preferred {
     /// Returns the voter to hand over to now. The leader calls this with each heartbeat.
     pub(super) fn poll(&mut self, node: &mut Node, peers: &[Peer]) -> Option<NodeId> {
         let (own, now) = (rank(&node.profile()), node.replica.now);
+        let lag = |peer: &Peer| node.replica.reports.lag(peer.id, peer.matched);
+        // A witness serves no client, so even a successor that lags is better.
         let best = best_successor(node, peers)
+            .filter(|peer| lag(peer) == 0 || node.config.witness)
             .filter(|peer| rank(&peer.profile) > own && can_elect(node, peers));
         let Some(to) = best.map(|peer| peer.id) else {
             self.0 = None;
@@ -38,7 +41,7 @@ impl Preferred {
         // Voters of equal rank overtake each other under load, so the earlier one stays while it is ready.
         let stays = |id| {
             let earlier = peers.iter().filter(|peer| peer.id == id);
-            let rank_of = |peer: &Peer| rank(&peer.profile);
+            let rank_of = |peer: &Peer| (rank(&peer.profile), lag(peer) == 0);
             best_successor(node, earlier).map(rank_of) == best.map(rank_of)
         };
         self.0.take_if(|(id, _)| !stays(*id));

@@ -1,6 +1,8 @@
 //! The transfer of the leadership (dissertation §3.10): the leader accepts no more proposals, sends the rest of its log to
 //! its successor, and asks the successor to start an election. Every accepted proposal is in the successor's log.
 
+use core::cmp::Reverse;
+
 use synod_core::{Instant, NodeId, Refusal};
 
 use super::voters::has_caught_up;
@@ -52,8 +54,8 @@ impl Transfer {
     }
 }
 
-/// Returns the possible successor of the highest priority. Among those it returns the one with the longest log and the
-/// latest answer.
+/// Returns the possible successor whose state machine lags least. Among those that keep up, the priority decides, then
+/// the log, the applied index and the latest answer.
 pub(crate) fn best_successor<'a>(
     node: &Node,
     peers: impl IntoIterator<Item = &'a Peer>,
@@ -62,7 +64,18 @@ pub(crate) fn best_successor<'a>(
         keeps_up(node, peer) && Transfer::to(node, core::slice::from_ref(peer), peer.id).is_ok()
     };
     let possible = peers.into_iter().filter(is_possible);
-    possible.max_by_key(|peer| (peer.profile.priority, peer.matched, peer.heard))
+    let reports = &node.replica.reports;
+    possible.max_by_key(|peer| {
+        let lag = Reverse(reports.lag(peer.id, peer.matched));
+        let progress = reports.progress(peer.id, peer.matched);
+        (
+            lag,
+            peer.profile.priority,
+            peer.matched,
+            progress,
+            peer.heard,
+        )
+    })
 }
 
 /// Whether a peer answers and stores entries in time, so that it could also store a vote.

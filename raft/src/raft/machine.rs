@@ -34,6 +34,9 @@ impl Machine for Raft {
         if let Some(said) = message.body.to_introduction() {
             return self.on_introduction(from, &said);
         }
+        if let Some(applied) = message.body.to_applied_report() {
+            return self.node.replica.reports.record(from, applied);
+        }
         if !message.is_plausible() {
             return self.node.replica.drop_message();
         }

@@ -213,3 +213,12 @@ fn another_version_of_the_state_is_refused_by_name() {
         "the stored state of the node cannot be read: raft state has format version 3, this build reads 2"
     );
 }
+
+#[test]
+fn the_report_of_an_applied_index() {
+    let report = Body::applied_report(LogIndex(9));
+    let golden = format!("08{}fdffffffffffffff00000000", u(9));
+    assert_eq!(hex(&report.to_bytes()), golden);
+    assert_eq!(report.to_applied_report(), Some(LogIndex(9)));
+    assert_eq!(report.since_protocol(), 3);
+}

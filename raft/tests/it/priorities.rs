@@ -136,3 +136,22 @@ fn a_leader_stays_while_no_election_could_succeed() {
     cluster.run(ms(1_400));
     assert_eq!(cluster.leader(), Some(n(2)));
 }
+
+/// The group must not fall silent either, or the leader would never learn that node 3 is ready.
+#[test]
+fn a_priority_counts_once_the_state_machine_has_caught_up() {
+    let mut cluster = led_with(3, 0, |builder| builder.quiesce_after(ms(600)));
+    cluster.restart_with(n(3), |builder| builder.priority(1));
+    cluster.node_mut(3).application.is_idle = true;
+    cluster.propose(n(1), "b").unwrap();
+    cluster.run(ms(3_000));
+    assert_eq!(cluster.leader(), Some(n(1)));
+    assert_eq!(cluster.machine(1).successor(), Some(n(2)));
+
+    let application = &mut cluster.node_mut(3).application;
+    application.is_idle = false;
+    let last = application.last;
+    cluster.input(3, |raft, now| raft.applied(now, last));
+    cluster.run(ms(1_500));
+    assert_eq!(cluster.leader(), Some(n(3)));
+}

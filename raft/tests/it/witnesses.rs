@@ -1,8 +1,10 @@
 //! Witnesses: two full voters, and node 3 without a state machine.
 
+use std::rc::Rc;
+
 use synod_core::replicated_log::LogEvent;
-use synod_core::{Change, LogIndex, ReadLevel, Refusal, ReplicatedLog, Role};
-use synod_raft::{Config, ConfigBuilder};
+use synod_core::{Change, Instant, LogIndex, ReadLevel, Refusal, ReplicatedLog, Role};
+use synod_raft::{Body, Config, ConfigBuilder};
 
 use crate::cluster::{Cluster, led_with, ms, n};
 use crate::snapshot_flow::{LEADERS, commit_and_compact, slow, staged, stored};
@@ -177,4 +179,34 @@ fn the_voters_keep_a_replica() {
     cluster.crash(5);
     cluster.run(ms(500));
     refuses(&mut cluster, Change::Voters(vec![n(3), n(4), n(5)]));
+}
+
+#[test]
+fn a_witness_hands_over_to_the_replica_that_has_applied_most() {
+    for (worse, better) in [(1, 2), (2, 1)] {
+        let mut cluster = witnessed();
+        for id in [worse, better] {
+            cluster.node_mut(id).application.is_idle = true;
+            cluster.propose(n(1), "b").unwrap();
+            cluster.run(ms(600));
+        }
+        // Only the witness can win, because the replicas do not reach each other and their requests are lost.
+        cluster.passes = Some(Rc::new(|envelope| {
+            let is_request = matches!(envelope.message.body, Body::Vote { .. });
+            envelope.from == n(3) || envelope.to == n(3) && !is_request
+        }));
+        cluster.cut.push((n(1), n(3)));
+        while cluster.status(3).role != Role::Leader {
+            cluster.run(ms(1));
+            assert!(
+                cluster.now < Instant::START + ms(10_000),
+                "the witness leads"
+            );
+        }
+        cluster.passes = None;
+        cluster.cut.clear();
+        cluster.connect_to_all(3);
+        cluster.run(ms(500));
+        assert_eq!(cluster.leader(), Some(n(better)));
+    }
 }

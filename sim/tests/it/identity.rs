@@ -2,7 +2,7 @@
 //! every replicated log. A node may take part only with the storage on which it made its promises.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-mod cluster;
+pub(crate) mod cluster;
 mod founding;
 
 use synod_core::replicated_log::MemoryLog;
@@ -19,6 +19,7 @@ macro_rules! stories {
         mod zab { $(#[test] fn $story() { super::$story::<super::Zab>(); })+ }
     };
 }
+pub(crate) use stories;
 
 stories! {
     followers_know_each_other_s_disks
@@ -41,7 +42,7 @@ stories! {
 }
 
 /// Returns a cluster with its leader and the two other nodes.
-fn formed<L: Log>(seed: u64) -> (Cluster<L>, [u64; 3]) {
+pub(crate) fn formed<L: Log>(seed: u64) -> (Cluster<L>, [u64; 3]) {
     let mut cluster = Cluster::new(3, 3, seed);
     let a = cluster.elect();
     cluster.run(500);

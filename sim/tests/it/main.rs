@@ -13,5 +13,6 @@ mod picture;
 mod register;
 mod script;
 mod session;
+mod successors;
 mod trace;
 mod wal;

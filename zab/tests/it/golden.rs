@@ -267,3 +267,12 @@ fn a_state_of_version_1_is_read() {
     let log = Zab::new(config, restored, synod_core::Instant::START).unwrap();
     assert_eq!(log.status().voters, [n(1), n(2), n(3)]);
 }
+
+#[test]
+fn the_report_of_an_applied_index() {
+    let report = Body::applied_report(i(9));
+    let golden = format!("0f{}fdffffffffffffff00000000", u(9));
+    assert_eq!(hex(&report.to_bytes()), golden);
+    assert_eq!(report.to_applied_report(), Some(i(9)));
+    assert_eq!(report.since_protocol(), 3);
+}

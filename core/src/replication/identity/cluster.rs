@@ -111,7 +111,7 @@ impl Identity {
         }
     }
 
-    pub(super) fn is_silent(&self) -> bool {
+    pub(crate) fn is_silent(&self) -> bool {
         self.source == IdentitySource::Silent
     }
 }

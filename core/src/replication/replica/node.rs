@@ -3,10 +3,11 @@
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::{Members, Replica};
 use crate::codec::Decode;
-use crate::machine::{NodeId, StorageId};
+use crate::machine::{LogIndex, NodeId, StorageId};
 use crate::replicated_log::SnapshotMeta;
 use crate::replication::{
     Identified, Identity, IdentityEvent, IdentityRules, Introduction, LocalLog,
@@ -79,6 +80,40 @@ pub trait ReplicaNode: IdentityRules + Sized {
         if news {
             self.write_state();
         }
+    }
+
+    /// Reports the applied index to the leader with the message that `report` builds: to a new leader and on a new link
+    /// at once, and then at most once in a `heartbeat` interval. The protocol calls this first in each flush, in every
+    /// role. It needs no timer, because the leader's heartbeats cause flushes.
+    #[inline]
+    fn report_applied(
+        &mut self,
+        heartbeat: Duration,
+        report: impl FnOnce(&Self, LogIndex) -> Self::Message,
+    ) {
+        let replica = self.replica_mut();
+        if replica.identity.is_silent() || !replica.is_founded {
+            return;
+        }
+        let now = replica.now;
+        let applied = replica.pipeline.applied();
+        replica
+            .reports
+            .observe(now, heartbeat, replica.pipeline.commit());
+        if let Some(leader) = replica.leader.filter(|leader| *leader != replica.id)
+            && replica.reports.take_due(now, heartbeat, leader, applied)
+        {
+            let message = report(self, applied);
+            // Safe before any write: a report promises nothing, and its receiver reads only the index.
+            self.replica_mut().send_now(leader, message);
+        }
+    }
+
+    /// Implements [`ReplicatedLog::applied_by`](crate::ReplicatedLog::applied_by).
+    fn reported_by(&self, peer: NodeId) -> Option<LogIndex> {
+        let replica = self.replica();
+        let leads = replica.leader == Some(replica.id);
+        replica.reports.reported_by(peer).filter(|_| leads)
     }
 
     /// Returns whether a message counts that `from` has sent from `storage`. If this node knows another storage for the

@@ -21,8 +21,8 @@ use crate::codec::{Decode, DecodeError, Encode};
 use crate::machine::{Ghost, Instant, LogProtocol, NodeId, Outbox, StorageId};
 use crate::replicated_log::{LogLimits, LogRecord, Restored};
 use crate::replication::{
-    ApplyPipeline, ApplyPipelineSettings, ConfigHistory, DiskWatch, ForwardQueue, Identity,
-    IdentitySource, LocalLog, RestoreError, StoredIdentity, check_voters,
+    AppliedReports, ApplyPipeline, ApplyPipelineSettings, ConfigHistory, DiskWatch, ForwardQueue,
+    Identity, IdentitySource, LocalLog, RestoreError, StoredIdentity, check_voters,
 };
 pub use disaster::{Genesis, Recoverable, StoredNode};
 
@@ -168,6 +168,7 @@ impl<P: ProtocolState, C: Members> StoredState<P, C> {
             disk: DiskWatch::default(),
             unnoted: None,
             pipeline,
+            reports: AppliedReports::default(),
             forwards: ForwardQueue::default(),
             stopped: false,
             dropped: Ghost(0),

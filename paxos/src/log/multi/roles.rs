@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 
 use synod_core::replication::{Identified as _, LocalLog as _};
-use synod_core::{NodeId, Role as Part};
+use synod_core::{NodeId, ReplicatedLog as _, Role as Part};
 
 use super::{MultiPaxos, Role};
 use crate::Ballot;
@@ -179,7 +179,10 @@ impl MultiPaxos {
         let (least, peers) = (node.chosen().max(leader.changes.recovered), &leader.peers);
         let is_ready = |id| {
             let peer = peers.get(id);
-            peer.is_some_and(|peer| peer.linked && peer.acked.through() >= least)
+            let held = peer
+                .filter(|peer| peer.linked)
+                .map(|peer| peer.acked.through());
+            held.is_some_and(|held| held >= least && node.replica.reports.lag(id, held) == 0)
         };
         if let Some(to) = self.election.preferred_leader(node, phase, is_ready) {
             leader.hand_over(node, to);
@@ -231,12 +234,12 @@ impl MultiPaxos {
         self.epoch = self.node.epoch();
         self.leases.leave_epoch();
         self.removal = Removal::new(&self.node);
-        let (mut continues, mut successor) = (false, None);
+        let successor = self.successor();
+        let mut continues = false;
         match &mut self.role {
             Role::Leader(leader) => {
                 leader.announce_stop(&mut self.node);
                 continues = true;
-                successor = leader.successor(&self.node);
             }
             Role::Candidate(_) => continues = true,
             Role::Follower(_) => {}

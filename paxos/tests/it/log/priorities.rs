@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use synod_core::machine::Rng;
+use synod_core::replication::IdentitySource;
 use synod_core::{NodeId, Role};
 use synod_paxos::log::{Body, ConfigBuilder};
 use synod_testkit::cases;
@@ -202,4 +203,22 @@ fn partial_connectivity_is_survived_with_any_priorities() {
         assert!(changes <= 24, "seed {seed}: {changes} phases 1 in 8 s");
     }
     println!("progress within {worst:?}");
+}
+
+#[test]
+fn a_priority_counts_once_the_state_machine_has_caught_up() {
+    let mut cluster = Cluster::with(3, |builder| builder.identities(IdentitySource::Seed));
+    let leader = cluster.elect();
+    let preferred = n(leader.0 % 3 + 1);
+    cluster.commit(leader, "a");
+    cluster.restart_with(preferred, |builder| builder.priority(1));
+    cluster.node_mut(preferred).application.is_idle = true;
+    cluster.commit(leader, "b");
+    cluster.run(ms(3_000));
+    assert_eq!(cluster.leader(), Some(leader));
+
+    cluster.node_mut(preferred).application.is_idle = false;
+    cluster.commit(leader, "c");
+    cluster.run(ms(3_000));
+    assert_eq!(cluster.leader(), Some(preferred));
 }
