@@ -5,6 +5,6 @@ mod storage;
 mod transport;
 
 pub use calls::{Calls, Completion, NoEvent, Ticketed};
-pub use storage::{LogStorage, Storage, StorageError};
+pub use storage::{LogStorage, Storage, StorageError, StorageSpace};
 pub use synod_time::Clock;
 pub use transport::{Delivery, Transport, TransportError};

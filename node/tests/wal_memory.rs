@@ -94,6 +94,7 @@ fn live_bytes_stay_within_the_documented_limits() {
         Wal::open_on(files, WalConfig::default()).unwrap().0
     };
     let wal = open();
+    the_zeros_after_a_short_record(&wal);
     let last = a_put_of_64_mib(&wal, &watch);
     reading_a_little_of_it(&wal, &watch, last);
     a_long_snapshot(&wal, &watch);
@@ -179,4 +180,11 @@ fn a_disk_that_does_not_answer(wal: &Wal, watch: &Watch) {
         most <= 74 * MIB,
         "{most} bytes of 300 MiB that were asked for"
     );
+}
+
+fn the_zeros_after_a_short_record(wal: &Wal) {
+    let before = live();
+    block_on(wal.write(LogRecord::State("term 1".into()).into())).unwrap();
+    let kept = live().saturating_sub(before);
+    assert!(kept < MIB / 16, "{kept} bytes are kept");
 }

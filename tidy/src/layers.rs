@@ -78,6 +78,7 @@ const FOREIGN: &[&str] = &[
     "crc32fast",
     "futures",
     "getrandom",
+    "rustix",
     "thiserror",
     "tracing",
     "xxhash-rust",

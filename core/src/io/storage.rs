@@ -45,6 +45,38 @@ pub trait Storage: Send + Sync {
     ///
     /// [`StorageError`]. Every error is final, and the driver ends.
     async fn load(&self, load: Self::Load) -> Result<Option<Self::Loaded>, StorageError>;
+
+    /// Returns the space on the disk, without blocking; `None` if it is unknown. The result includes
+    /// the last completed write. A storage that wraps another one should forward this call, because
+    /// the driver needs it to keep the disk from filling up.
+    fn space(&self) -> Option<StorageSpace> {
+        None
+    }
+}
+
+/// The space that a storage takes, and the space that is left for it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct StorageSpace {
+    /// The bytes of all files of the storage.
+    pub used_bytes: u64,
+    /// Those of them that are the contents of the current snapshot.
+    pub snapshot_bytes: u64,
+    /// The free bytes of the file system, if they are known. A write beyond them fails.
+    pub free_bytes: Option<u64>,
+    /// The bytes that the storage should not exceed. A write beyond them succeeds.
+    pub limit_bytes: Option<u64>,
+}
+
+impl StorageSpace {
+    /// Returns the bytes that are left within the file system and the limit; `None` if neither is
+    /// known.
+    #[must_use]
+    pub fn room_bytes(&self) -> Option<u64> {
+        let left = |limit: u64| limit.saturating_sub(self.used_bytes);
+        let within_limit = self.limit_bytes.map(left);
+        within_limit.into_iter().chain(self.free_bytes).min()
+    }
 }
 
 /// A storage for replicated logs.
@@ -78,6 +110,10 @@ macro_rules! forward_storage {
 
             async fn load(&self, load: S::Load) -> Result<Option<S::Loaded>, StorageError> {
                 (**self).load(load).await
+            }
+
+            fn space(&self) -> Option<StorageSpace> {
+                (**self).space()
             }
         }
     };

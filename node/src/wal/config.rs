@@ -7,8 +7,8 @@ use synod_core::GroupId;
 /// ```
 /// use synod_node::wal::WalConfig;
 ///
-/// let config = WalConfig::builder().segment_bytes(16 << 20).build()?;
-/// assert_eq!(config.segment_bytes(), 16 << 20);
+/// let config = WalConfig::builder().segment_bytes(64 << 20).build()?;
+/// assert_eq!(config.segment_bytes(), 64 << 20);
 /// # Ok::<(), synod_node::wal::WalConfigError>(())
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -16,6 +16,7 @@ pub struct WalConfig {
     group: GroupId,
     segment_bytes: u64,
     tail_bytes: usize,
+    limit_bytes: Option<u64>,
     #[cfg(feature = "test-util")]
     plant: Option<super::PlantedBug>,
 }
@@ -32,8 +33,9 @@ impl WalConfig {
         WalConfigBuilder {
             config: Self {
                 group: GroupId(0),
-                segment_bytes: 64 << 20,
+                segment_bytes: 16 << 20,
                 tail_bytes: 16 << 20,
+                limit_bytes: None,
                 #[cfg(feature = "test-util")]
                 plant: None,
             },
@@ -47,7 +49,7 @@ impl WalConfig {
     }
 
     /// Returns the length in bytes at which a new segment begins before the next batch. Only whole
-    /// segments are deleted.
+    /// segments are deleted, so a [`Wal`](super::Wal) begins one earlier when its room gets short.
     #[must_use]
     pub const fn segment_bytes(&self) -> u64 {
         self.segment_bytes
@@ -59,6 +61,12 @@ impl WalConfig {
     #[must_use]
     pub const fn tail_bytes(&self) -> usize {
         self.tail_bytes
+    }
+
+    /// Returns the bytes of the disk that the directory may take, if there is a limit.
+    #[must_use]
+    pub const fn limit_bytes(&self) -> Option<u64> {
+        self.limit_bytes
     }
 
     /// Returns whether this test has planted that bug.
@@ -91,7 +99,7 @@ impl Default for WalConfig {
 /// |---|---|
 /// | writes that wait for the thread | 1024 batches and 64 MiB, or one larger batch; later callers wait |
 /// | batches written with one sync | 64, and no further one after 4 MiB |
-/// | encoded records | 1 MiB, or one record; a buffer of up to 2 MiB is kept |
+/// | encoded records | 1 MiB, or one record; a buffer of up to 2 MiB is kept; 1 MiB of zeros during their write |
 /// | reads that wait for the thread | 1024 |
 /// | a load of entries | its `max_bytes`, and one record and 64 KiB at either end |
 /// | a load of a snapshot | its `max_bytes`, and 256 KiB at either end |
@@ -115,7 +123,7 @@ impl WalConfigBuilder {
         self
     }
 
-    /// Sets the length at which a new segment begins, in bytes. Default 64 MiB.
+    /// Sets the length at which a new segment begins, in bytes. Default 16 MiB.
     pub const fn segment_bytes(mut self, bytes: u64) -> Self {
         self.config.segment_bytes = bytes;
         self
@@ -124,6 +132,13 @@ impl WalConfigBuilder {
     /// Sets how many bytes of the last entries a start keeps in memory; 0 for none. Default 16 MiB.
     pub const fn tail_bytes(mut self, bytes: usize) -> Self {
         self.config.tail_bytes = bytes;
+        self
+    }
+
+    /// Sets the bytes that the directory may take on a volume that it shares. A node keeps within
+    /// them as it keeps within its volume, but no write fails because of them. Default: no limit.
+    pub const fn limit_bytes(mut self, bytes: u64) -> Self {
+        self.config.limit_bytes = Some(bytes);
         self
     }
 
@@ -196,7 +211,7 @@ mod tests {
         let config = WalConfig::default();
         assert_eq!(WalConfig::builder().build(), Ok(config.clone()));
         let values = (config.group(), config.segment_bytes(), config.tail_bytes());
-        assert_eq!(values, (GroupId(0), 64 << 20, 16 << 20));
+        assert_eq!(values, (GroupId(0), 16 << 20, 16 << 20));
     }
 
     #[test]

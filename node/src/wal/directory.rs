@@ -8,6 +8,8 @@ use alloc::vec::Vec;
 use core::fmt;
 use std::io;
 
+use synod_core::io::StorageSpace;
+
 /// A directory of files with plain names.
 ///
 /// The log assumes only these guarantees:
@@ -79,6 +81,16 @@ pub trait Directory: fmt::Debug + Send + Sync {
 
     /// Returns a random number that cannot be guessed. The log marks its records with such numbers.
     fn random(&self) -> u64;
+
+    /// Measures `used_bytes`, the length of all files, and `free_bytes`. The default is `None`, with
+    /// which the log has no reserve, and its node no budget for the disk.
+    ///
+    /// # Errors
+    ///
+    /// The error of the operating system.
+    fn space(&self) -> io::Result<Option<StorageSpace>> {
+        Ok(None)
+    }
 }
 
 /// A lock on a directory, released when it is dropped.

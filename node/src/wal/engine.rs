@@ -65,6 +65,9 @@ pub struct Engine {
     pub(super) shared: Arc<Mutex<Shared>>,
     pub(super) rules: Rules,
     pub(super) tail: Tail,
+    /// The length at which the next segment begins, in bytes. It is less than the setting when the
+    /// room is short.
+    pub(super) segment_bytes: u64,
     /// The number of the next record.
     pub(super) next: Number,
     pub(super) watermark: Watermark,
@@ -179,10 +182,15 @@ impl Engine {
         }
         // Staged chunks must be durable before the record that mentions them.
         self.sync_staged()?;
-        if self.tail.end >= self.config.segment_bytes() && !self.tail.empty {
+        if self.tail.end >= self.segment_bytes && !self.tail.empty {
             self.roll()?;
         }
-        self.append()?;
+        self.append().inspect_err(|error| {
+            if matches!(error, StorageError::Full { .. }) {
+                // The next start would need room to write the whole records of this batch again.
+                let _ = self.tail.file.set_len(self.begin);
+            }
+        })?;
         self.commit()?;
         let last = Number(self.next.0 + self.batch.len() as u64 - 1);
         self.watermark.advance(last)?;
@@ -326,7 +334,7 @@ impl Engine {
         let mut head = RecordHead::first(self.next, self.tail.salt);
         for (stored, end) in &mut self.batch {
             if !self.buffer.is_empty() && self.buffer.len() + stored.size() > BUFFER {
-                self.tail.append(&mut self.buffer)?;
+                self.tail.append(&self.buffer, self.segment_bytes)?;
                 self.buffer.clear();
             }
             write_record(self.config.group(), head, stored, &mut self.buffer);
@@ -337,7 +345,7 @@ impl Engine {
             self.apply()?;
             self.try_collect()?;
         }
-        self.tail.append(&mut self.buffer)
+        self.tail.append(&self.buffer, self.segment_bytes)
     }
 
     /// Syncs the batch. A failed sync is final: the operating system may drop the data that it

@@ -57,7 +57,7 @@ impl Counters {
 /// The directory of a log.
 #[derive(Clone, Debug)]
 pub(super) struct LogDirectory {
-    directory: Arc<dyn Directory>,
+    pub(super) directory: Arc<dyn Directory>,
     pub(super) counters: Arc<Counters>,
 }
 

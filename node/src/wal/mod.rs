@@ -50,6 +50,7 @@
 //! | `log-new.tmp` | a segment that is not complete |
 //! | `snapshot-….dat` | a snapshot, staged or current as the log determines |
 //! | `durable` | the number of the last record that is known to be durable |
+//! | `reserve` | 4 MiB without meaning, which a [`Wal`] releases when the disk is almost full |
 //! | `restore-incomplete` | present while a backup is restored; no node starts on such a directory |
 //! | `lock` | locked by the process that has opened the log |
 //!
@@ -73,8 +74,8 @@
 //! with a copy and continues that. Otherwise, or if the disk has no room for the copy, it begins a
 //! new segment. So the number of files grows with the records and not with the starts.
 //!
-//! A start deletes obsolete files before it writes anything, so it succeeds on a full disk if that
-//! makes enough room.
+//! A start deletes obsolete files before it writes anything, and on a full disk also the reserve
+//! and the unused end of the newest segment.
 //!
 //! # Torn writes and damage
 //!
@@ -133,6 +134,7 @@ mod shared;
 #[cfg(feature = "test-util")]
 pub mod sim_files;
 mod snapshot;
+mod space;
 mod threaded;
 mod watermark;
 

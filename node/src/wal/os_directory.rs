@@ -10,6 +10,8 @@ use std::hash::RandomState;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use synod_core::io::StorageSpace;
+
 use super::descriptors::Reserve;
 use super::directory::{Directory, DirectoryLock, File};
 
@@ -153,6 +155,21 @@ impl Directory for OsDirectory {
     fn random(&self) -> u64 {
         // The keys of the standard hasher are random numbers of the operating system.
         RandomState::new().build_hasher().finish()
+    }
+
+    fn space(&self) -> io::Result<Option<StorageSpace>> {
+        let mut space = StorageSpace::default();
+        let entries = fs::read_dir(&self.directory)?;
+        // Another part of the program may remove its own file meanwhile.
+        let lengths = entries.map(|entry| entry?.metadata().map(|file| file.len()));
+        space.used_bytes = lengths.flatten().sum();
+        #[cfg(unix)]
+        if let Ok(volume) = rustix::fs::statvfs(&self.directory) {
+            // A file system without a size, such as ramfs, reports no blocks.
+            let free = volume.f_bavail.saturating_mul(volume.f_frsize);
+            space.free_bytes = (volume.f_blocks > 0).then_some(free);
+        }
+        Ok(Some(space))
     }
 }
 

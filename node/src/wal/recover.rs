@@ -221,6 +221,7 @@ pub(super) fn recover(
     } = survey(&dir, names, &config)?;
     let obsolete = inventory.take_obsolete(&found.catalog);
     let continuation = Continuation::prepare(&dir, &config, &found)?;
+    let unproven_end = found.unproven.last().map(|(_, span)| span.end);
     let FirstSegment {
         header,
         bytes,
@@ -259,7 +260,18 @@ pub(super) fn recover(
     let continued = continuation.map_or(Ok(None), |copy| copy.install(&dir, &config))?;
     let (tail, catalog) = match continued {
         Some(continued) => continued,
-        None => (Tail::begin(&dir, &config, &header, &bytes)?, found.catalog),
+        None => {
+            let begin = || Tail::begin(&dir, &config, &header, &bytes);
+            let tail = match (begin(), &found.last) {
+                // Zeros or a torn write follow the last whole record.
+                (Err(StorageError::Full { .. }), Some((segment, end))) => {
+                    segment.file.set_len(unproven_end.unwrap_or(*end))?;
+                    begin()?
+                }
+                (begun, _) => begun?,
+            };
+            (tail, found.catalog)
+        }
     };
     if let Some((segment, end)) = &found.last {
         // This only frees space. If the new segment has replaced this file, it has no effect.
@@ -273,6 +285,7 @@ pub(super) fn recover(
     let shared = Shared::new(catalog, segments, snapshot);
     let mut engine = Engine {
         dir,
+        segment_bytes: config.segment_bytes(),
         config,
         owner,
         shared: Arc::new(Mutex::new(shared)),

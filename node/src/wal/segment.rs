@@ -3,7 +3,7 @@
 use alloc::format;
 use alloc::string::ToString;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use synod_core::codec::Decode;
 use synod_core::io::StorageError;
 use synod_core::{DecodeError, GroupId};
@@ -112,10 +112,8 @@ pub(super) struct Tail {
     pub(super) empty: bool,
     /// The position of the next record, in bytes.
     pub(super) end: u64,
-    /// The length of the file, in bytes.
+    /// The end of the zeros that were written ahead, in bytes.
     filled: u64,
-    /// The step in which zeros are written ahead, in bytes.
-    ahead: u64,
 }
 
 impl Tail {
@@ -164,25 +162,28 @@ impl Tail {
             empty: header.kept < header.first,
             end: len,
             filled: len,
-            ahead: AHEAD.min(config.segment_bytes()),
         })
     }
 
-    /// Appends records with one write. They are not durable yet. Changes `records`.
-    pub(super) fn append(&mut self, records: &mut BytesMut) -> Result<(), StorageError> {
+    /// Appends records with one write. They are not durable yet. `segment_bytes` is the length at
+    /// which this segment will end.
+    pub(super) fn append(
+        &mut self,
+        records: &[u8],
+        segment_bytes: u64,
+    ) -> Result<(), StorageError> {
         let end = self.end + records.len() as u64;
-        if end > self.filled {
-            // A long write extends the file once for many records, and zeros would only make it
-            // longer.
-            let ahead = if records.len() < SHORT { self.ahead } else { 1 };
-            let filled = end.next_multiple_of(ahead);
-            records.resize(
-                records.len() + usize::try_from(filled - end).unwrap_or(0),
-                0,
-            );
-            self.filled = filled;
+        // A long write extends the file once for many records, and zeros would only make it longer.
+        if end > self.filled && records.len() < SHORT {
+            self.filled = end.next_multiple_of(AHEAD.min(segment_bytes));
+            // A buffer of its own, so that an idle log does not keep the zeros in memory.
+            let len = usize::try_from(self.filled - self.end).unwrap_or(records.len());
+            let mut padded = alloc::vec![0; len];
+            padded[..records.len()].copy_from_slice(records);
+            self.file.write(&padded, self.end)?;
+        } else {
+            self.file.write(records, self.end)?;
         }
-        self.file.write(records, self.end)?;
         self.end = end;
         self.empty = false;
         Ok(())

@@ -4,12 +4,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 use std::path::Path;
-use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::Mutex;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 
 use futures::channel::oneshot;
 use synod_core::Storage;
-use synod_core::io::StorageError;
+use synod_core::io::{StorageError, StorageSpace};
 use synod_core::machine::Batch;
 use synod_core::replicated_log::{LogLoad, LogLoaded, LogRecord, Restored};
 
@@ -22,6 +23,8 @@ use super::log_files::WalStats;
 use super::os_directory::OsDirectory;
 use super::report::OpenReport;
 use super::semaphore::{Permit, Semaphore};
+use super::space::{INTERVAL, Meter, release_reserve};
+use crate::sync::lock;
 
 /// A write-ahead log on plain files: a [`LogStorage`](synod_core::LogStorage).
 ///
@@ -54,6 +57,7 @@ struct Threads {
     read_permits: Semaphore,
     joins: Vec<JoinHandle<()>>,
     reader: Reader,
+    space: Arc<Mutex<Option<StorageSpace>>>,
 }
 
 impl Wal {
@@ -85,7 +89,10 @@ impl Wal {
         directory: Arc<dyn Directory>,
         config: WalConfig,
     ) -> Result<(Self, OpenReport), StorageError> {
-        let (engine, report) = Engine::open(directory, config)?;
+        release_reserve(&*directory);
+        let (mut engine, report) = Engine::open(directory, config)?;
+        let meter = Meter::new(&mut engine);
+        let space = Arc::clone(&meter.space);
         let place = engine.place();
         let reader = engine.reader();
         let (writes, write_queue) = mpsc::channel();
@@ -94,7 +101,7 @@ impl Wal {
         let joins = [
             thread::Builder::new()
                 .name("wal-write".into())
-                .spawn(move || write_loop(engine, &write_queue)),
+                .spawn(move || write_loop(engine, meter, &write_queue)),
             thread::Builder::new()
                 .name("wal-read".into())
                 .spawn(move || read_loop(&readers, &read_queue)),
@@ -112,6 +119,7 @@ impl Wal {
             read_permits: Semaphore::new(JOBS, 0),
             joins,
             reader,
+            space,
         };
         let wal = Self {
             threads: Arc::new(threads),
@@ -162,6 +170,10 @@ impl Storage for Wal {
     async fn load(&self, load: LogLoad) -> Result<Option<LogLoaded>, StorageError> {
         self.read(|done| Read::Load(load, done)).await
     }
+
+    fn space(&self) -> Option<StorageSpace> {
+        *lock(&self.threads.space)
+    }
 }
 
 /// Sends a job to a thread. If the thread has ended, the job is dropped, which its caller notices.
@@ -190,9 +202,17 @@ const WRITES_BYTES: usize = 64 << 20;
 /// The most batches that wait to be written, and the most reads that wait.
 const JOBS: usize = 1024;
 
-fn write_loop(mut engine: Engine, queue: &Receiver<Write>) {
+fn write_loop(mut engine: Engine, mut meter: Meter, queue: &Receiver<Write>) {
     let mut waiting: Vec<Done<()>> = Vec::new();
-    while let Ok(first) = queue.recv() {
+    loop {
+        let first = match queue.recv_timeout(INTERVAL) {
+            Ok(first) => first,
+            Err(RecvTimeoutError::Timeout) => {
+                meter.poll(&mut engine);
+                continue;
+            }
+            Err(RecvTimeoutError::Disconnected) => return,
+        };
         let (mut batches, mut bytes) = (Vec::with_capacity(1), 0);
         let mut next = Some(first);
         while let Some(Write {
@@ -209,7 +229,9 @@ fn write_loop(mut engine: Engine, queue: &Receiver<Write>) {
                 false => None,
             };
         }
+        let may_free = batches.iter().flat_map(Batch::iter).any(may_free_space);
         let written = engine.write_all(batches);
+        meter.poll(&mut engine);
         for done in waiting.drain(..) {
             // The caller may have dropped its future.
             let _ = done.send(written.clone());
@@ -218,7 +240,18 @@ fn write_loop(mut engine: Engine, queue: &Receiver<Write>) {
             // The next write reports an error.
             let _ = engine.collect();
         }
+        if may_free {
+            meter.measure(&mut engine);
+        }
     }
+}
+
+/// Returns whether `record` may make a snapshot or many entries obsolete.
+const fn may_free_space(record: &LogRecord) -> bool {
+    matches!(
+        record,
+        LogRecord::Compact { .. } | LogRecord::Activate { .. } | LogRecord::Stage { offset: 0, .. }
+    )
 }
 
 fn read_loop(reader: &Reader, queue: &Receiver<(Permit, Read)>) {

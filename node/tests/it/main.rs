@@ -11,6 +11,7 @@ mod client;
 #[path = "../cluster/mod.rs"]
 mod cluster;
 mod cluster_members;
+mod disk_space;
 mod driver_basic;
 mod driver_calls;
 mod driver_events;

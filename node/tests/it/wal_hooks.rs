@@ -4,6 +4,7 @@ use std::fmt::Debug;
 use std::io;
 use std::sync::Arc;
 
+use synod_core::io::StorageSpace;
 use synod_node::wal::{Directory, DirectoryLock, File};
 
 /// The actions of a test. The directory and each open file have a clone.
@@ -20,6 +21,11 @@ pub(crate) trait Hooks: Clone + Debug + Send + Sync + 'static {
     /// Runs or skips the sync of the directory.
     fn sync_dir(&self, directory: &dyn Directory) -> io::Result<()> {
         directory.sync_dir()
+    }
+
+    /// Measures the directory.
+    fn space(&self) -> io::Result<Option<StorageSpace>> {
+        Ok(None)
     }
 }
 
@@ -70,6 +76,10 @@ impl<D: Directory, H: Hooks> Directory for Hooked<D, H> {
 
     fn random(&self) -> u64 {
         self.0.random()
+    }
+
+    fn space(&self) -> io::Result<Option<StorageSpace>> {
+        self.1.space()
     }
 }
 

@@ -1,0 +1,118 @@
+//! Tests of a log on a volume that has no free byte.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_core::io::{StorageError, StorageSpace};
+use synod_core::machine::Batch;
+use synod_core::replicated_log::{Entries, Entry, LogRecord, Stamp};
+use synod_core::{LogIndex, Storage};
+use synod_node::wal::sim_files::SimFiles;
+use synod_node::wal::{Wal, WalConfig};
+use tokio::time::{sleep, timeout};
+
+use crate::cluster::SOON;
+use crate::wal_hooks::{Hooked, Hooks};
+
+const MIB: u64 = 1 << 20;
+
+/// Simulated files that tell their free space.
+#[derive(Clone, Debug)]
+struct Volume {
+    files: SimFiles,
+    capacity: u64,
+}
+
+impl Hooks for Volume {
+    fn space(&self) -> io::Result<Option<StorageSpace>> {
+        let mut space = StorageSpace::default();
+        space.used_bytes = self.used();
+        space.free_bytes = Some(self.capacity.saturating_sub(self.used()));
+        Ok(Some(space))
+    }
+}
+
+impl Volume {
+    fn new(capacity: u64) -> Self {
+        let files = SimFiles::new(1);
+        files.set_capacity(capacity);
+        Self { files, capacity }
+    }
+
+    fn used(&self) -> u64 {
+        self.files.files().iter().map(|(_, len)| len).sum()
+    }
+
+    fn has_reserve(&self) -> bool {
+        self.files.files().contains(&("reserve".into(), 4 * MIB))
+    }
+
+    /// Returns the volume for the next process, with only `free` bytes left.
+    fn leave(&self, free: u64) -> Self {
+        let files = self.files.kill();
+        let capacity = self.used() + free;
+        files.set_capacity(capacity);
+        Self { files, capacity }
+    }
+
+    fn open(&self) -> Wal {
+        let directory = Arc::new(Hooked(self.files.clone(), self.clone()));
+        Wal::open_on(directory, WalConfig::default()).unwrap().0
+    }
+}
+
+fn put(index: u64, len: u64) -> LogRecord {
+    let entry = Entry::command(Bytes::from(vec![7; len as usize]));
+    LogRecord::Put(Entries::new(LogIndex(index), Stamp::of(1), [entry]))
+}
+
+async fn until(condition: impl Fn() -> bool) {
+    let polling = async {
+        while !condition() {
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(SOON, polling).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_start_on_a_full_disk_releases_the_reserve() {
+    let volume = Volume::new(64 * MIB);
+    let wal = volume.open();
+    wal.write(put(1, MIB).into()).await.unwrap();
+    until(|| volume.has_reserve()).await;
+    drop(wal);
+    let wal = volume.leave(0).open();
+    wal.write(put(2, 3 * MIB).into()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_crash_loop_on_a_full_disk_without_a_reserve_takes_no_more_space() {
+    let mut volume = Volume::new(8 * MIB);
+    let wal = volume.open();
+    // The second write leaves zeros, which are all that a start can free.
+    wal.write(put(1, MIB).into()).await.unwrap();
+    wal.write(put(2, 1).into()).await.unwrap();
+    drop(wal);
+    volume = volume.leave(0);
+    for _ in 0..50 {
+        let wal = volume.open();
+        let state = LogRecord::State("term".into());
+        wal.write(state.into()).await.unwrap();
+        assert_eq!(wal.restore().await.unwrap().last(), LogIndex(2));
+    }
+    assert!(volume.used() < MIB + MIB / 8, "{}", volume.used());
+}
+
+#[tokio::test]
+async fn a_batch_that_fills_the_disk_leaves_room_for_the_next_start() {
+    let volume = Volume::new(MIB);
+    let wal = volume.open();
+    let batch = Batch::from_iter((1..=12).map(|index| put(index, 100_000)));
+    let written = wal.write(batch).await;
+    assert!(matches!(written, Err(StorageError::Full { .. })));
+    drop(wal);
+    assert_eq!(volume.open().restore().await.unwrap().last(), LogIndex(0));
+}
