@@ -491,12 +491,3 @@ impl Machine for MultiPaxos {
         Wake::earlier(Wake::earlier(role, round), Wake::earlier(reads, node))
     }
 }
-
-impl synod_core::replicated_log::LogConfig for Config {
-    type Log = MultiPaxos;
-    type Error = RestoreError;
-
-    fn start(self, restored: Restored, now: Instant) -> Result<MultiPaxos, RestoreError> {
-        MultiPaxos::new(self, restored, now)
-    }
-}

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{
-    Entry, LogEvent, LogRecord, PeerStatus, SessionToken, SnapshotMeta,
+    Entry, LogConfig, LogEvent, LogRecord, PeerStatus, Restored, SessionToken, SnapshotMeta,
 };
 use synod_core::replication::{LocalLog as _, ReplicaNode as _};
 use synod_core::{
@@ -13,11 +13,11 @@ use synod_core::{
     Status,
 };
 
-use super::PaxosEvent;
 use super::delivery::applied;
 use super::multi::{DeferredChange, MultiPaxos, Role, propose_offer};
 use super::peer::Peer;
 use super::planted::planted;
+use super::{Config, PaxosEvent, RestoreError};
 
 impl ReplicatedLog for MultiPaxos {
     type Detail = PaxosEvent;
@@ -178,5 +178,14 @@ impl ReplicatedLog for MultiPaxos {
             peers,
             ..node.replica.status(role, node.promised.round)
         }
+    }
+}
+
+impl LogConfig for Config {
+    type Log = MultiPaxos;
+    type Error = RestoreError;
+
+    fn start(self, restored: Restored, now: Instant) -> Result<MultiPaxos, RestoreError> {
+        MultiPaxos::new(self, restored, now)
     }
 }
