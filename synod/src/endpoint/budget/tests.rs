@@ -9,7 +9,8 @@ use futures::{AsyncRead, AsyncWrite};
 use synod_core::client::RequestId;
 use synod_core::frame::write_frame;
 use synod_core::{Encode as _, GroupId, LogIndex};
-use tokio::time::{Instant, Interval, interval, timeout};
+use synod_time::timeout;
+use tokio::time::{Instant, Interval, interval};
 
 use super::*;
 use crate::wire::{Call, RecentQuery};
@@ -82,7 +83,9 @@ async fn receive(budgets: &Budgets, mut framed: Framed) -> Result<u64, u64> {
         account.check(cx, &framed)?;
         request
     });
-    let received = timeout(Duration::from_secs(600), received).await.unwrap();
+    let received = timeout(&runtime, Duration::from_secs(600), received)
+        .await
+        .unwrap();
     let took = began.elapsed().as_secs();
     received.map(|_| took).map_err(|_| took)
 }
@@ -91,7 +94,7 @@ async fn receive(budgets: &Budgets, mut framed: Framed) -> Result<u64, u64> {
 async fn a_trickle_does_not_extend_the_time_for_a_request() {
     let budgets = Budgets::default();
     assert_eq!(receive(&budgets, connection(1000, 1)).await, Err(30));
-    assert_eq!(receive(&budgets, connection(1 << 20, 1000)).await, Err(30));
+    assert_eq!(receive(&budgets, connection(999_999, 1000)).await, Err(30));
     // A slow client is served while the budgets have room.
     assert_eq!(receive(&budgets, connection(200_000, 1000)).await, Ok(20));
     assert_eq!(lock(&budgets.requests.0).used, 0);
