@@ -21,11 +21,11 @@ use synod_core::{Decode, DecodeError, Encode, NodeId};
 use synod_time::timeout;
 
 use super::dialler::Dialler;
-use super::hello::{self, Groups, KeyedHello, NEWEST, Opening, PROTOCOL, Renewal};
+use super::hello::{self, KeyedHello, NEWEST, Opening, PROTOCOL, Renewal};
 use super::shared::{LinkGuard, Shared};
 use super::table::{LinkState, Target};
 use super::{
-    BoxStream, Greeting, HandshakeError, Hello, Identity, Incoming, Refusal, Secured,
+    BoxStream, Greeting, Groups, HandshakeError, Hello, Identity, Incoming, Refusal, Secured,
     TransportEvent,
 };
 use crate::sync::lock;

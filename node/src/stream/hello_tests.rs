@@ -1,4 +1,5 @@
 use super::*;
+use synod_core::GroupId;
 use synod_core::machine::Rng;
 
 fn encoded(greeting: &Greeting) -> BytesMut {

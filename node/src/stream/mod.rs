@@ -80,6 +80,7 @@ mod network;
 mod outbound;
 mod pending_handshakes;
 mod reader;
+mod refusal;
 mod renewal;
 mod security;
 mod shared;
@@ -93,8 +94,9 @@ mod transport;
 pub use config::InvalidSetting as BrokenRule;
 pub use config::{InvalidSetting, StreamConfig, StreamConfigBuilder, StreamConfigError};
 pub use event::{HandshakeError, LinkEnd, StreamStats, TransportEvent};
-pub use hello::{Greeting, Groups, Hello, PROTOCOL, Refusal};
+pub use hello::{Greeting, Hello, PROTOCOL};
 pub use network::{BoxStream, ByteStream, Incoming, Network};
+pub use refusal::{Groups, Refusal};
 pub use security::{ANY_NODE, Identity, InsecurePlaintext, Secured, Security};
 #[cfg(feature = "async-io")]
 pub use tcp::AsyncIoTcp;
