@@ -7,11 +7,13 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
+use bytes::Bytes;
 use synod_core::{ClusterId, GroupId, NodeId, frame};
 
 use super::TransportEvent;
 
 type EventFn = Arc<dyn Fn(&TransportEvent) + Send + Sync>;
+type InquiryFn = Arc<dyn Fn(NodeId, Bytes) -> Option<Bytes> + Send + Sync>;
 
 /// The settings of a [`StreamTransport`](super::StreamTransport), always valid.
 ///
@@ -36,6 +38,7 @@ pub struct StreamConfig {
     pub(crate) timing: Timing,
     pub(crate) accept_unknown: bool,
     pub(crate) on_event: Option<EventFn>,
+    pub(crate) on_inquiry: Option<InquiryFn>,
 }
 
 /// The limits of a transport.
@@ -98,6 +101,7 @@ impl StreamConfig {
                 },
                 accept_unknown: false,
                 on_event: None,
+                on_inquiry: None,
             },
         }
     }
@@ -221,8 +225,8 @@ impl StreamConfigBuilder {
         self
     }
 
-    /// Sets the time-out for resolving the peer's name, connecting and the handshake together.
-    /// Default: 5 s.
+    /// Sets the time-out for connecting and the handshake together. Default: 5 s. The peer's name
+    /// may take 30 s before that.
     ///
     /// If a name has several addresses, each is tried 250 ms after the previous one, or earlier if
     /// the time-out is short.
@@ -278,6 +282,16 @@ impl StreamConfigBuilder {
     /// not block, and must not call the transport.
     pub fn on_event(mut self, f: impl Fn(&TransportEvent) + Send + Sync + 'static) -> Self {
         self.config.on_event = Some(Arc::new(f));
+        self
+    }
+
+    /// Sets the function that answers an [inquiry](super::StreamTransport::inquire) of a node, which
+    /// need not be in the address book. It must not block. Default: no answers.
+    pub fn on_inquiry(
+        mut self,
+        f: impl Fn(NodeId, Bytes) -> Option<Bytes> + Send + Sync + 'static,
+    ) -> Self {
+        self.config.on_inquiry = Some(Arc::new(f));
         self
     }
 

@@ -12,6 +12,7 @@ use std::io;
 
 use futures::future::{Either, select};
 use futures::stream::{FuturesUnordered, StreamExt};
+use synod_core::NodeId;
 use synod_core::machine::mix;
 use synod_time::{Backoff, timeout};
 
@@ -22,6 +23,9 @@ use crate::sync::lock;
 
 /// The delay after which the next address is tried in parallel (RFC 8305 §5).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
+
+/// The time-out for a name. A resolver waits 5 s for each name server that is down.
+const RESOLVE: Duration = Duration::from_secs(30);
 
 /// The extra delay before dialling of the node that does not confirm connections.
 const HEAD_START: Duration = Duration::from_millis(50);
@@ -65,58 +69,33 @@ impl<'a, M> Dialler<'a, M> {
         head_start + Backoff::new(timing.backoff_min, timing.backoff_max).delay(doublings, draw)
     }
 
-    /// Opens a stream to the target. Gives up when the peer gets another address or is removed, or
-    /// the transport is closed, because an attempt keeps the network and so the port on which this
-    /// node listens.
-    pub(crate) async fn connect(&self) -> io::Result<BoxStream> {
-        let Some(network) = lock(&self.shared.network).clone() else {
-            return Err(not_used());
-        };
-        let connecting = pin!(self.connect_to_any(&network));
-        let withdrawn = pin!(self.until(Target::is_withdrawn));
-        match select(connecting, withdrawn).await {
-            Either::Left((connected, _)) => connected,
-            Either::Right(((), _)) => Err(not_used()),
-        }
-    }
-
-    /// Tries the addresses in order. An address that does not answer only delays the next attempt.
-    async fn connect_to_any(&self, network: &Arc<dyn Network>) -> io::Result<BoxStream> {
-        let mut addresses = self.addresses(network).await?;
-        let count = addresses.len().max(1);
+    /// Returns the addresses of the target.
+    pub(crate) async fn resolve(&self) -> io::Result<Vec<String>> {
+        let resolved = resolve(self.shared, &self.target.address);
+        let mut addresses = self.unless_withdrawn(resolved).await?;
         // Starts with another address each time: the first one may accept connections and not be
         // the peer.
-        addresses.rotate_left(self.target.failures as usize % count);
-        let parts = u32::try_from(count).unwrap_or(u32::MAX).saturating_add(1);
-        let delay = ATTEMPT_DELAY.min(self.shared.config.timing.handshake / parts);
-
-        let mut attempts = FuturesUnordered::new();
-        let mut coming = addresses.iter().peekable();
-        let mut failure = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
-        loop {
-            if let Some(address) = coming.next() {
-                attempts.push(network.connect(self.target.peer, address));
-            }
-            let first = attempts.next();
-            let outcome = match coming.peek() {
-                Some(_) => timeout(&*self.shared.clock, delay, first).await.ok(),
-                None => Some(first.await),
-            };
-            match outcome {
-                Some(Some(Ok(stream))) => return Ok(stream),
-                Some(Some(Err(error))) => failure = error,
-                Some(None) => return Err(failure),
-                None => {}
-            }
-        }
+        let first = self.target.failures as usize % addresses.len().max(1);
+        addresses.rotate_left(first);
+        Ok(addresses)
     }
 
-    async fn addresses(&self, network: &Arc<dyn Network>) -> io::Result<Vec<String>> {
-        let resolved = network.resolve(&self.target.address).await;
-        resolved.map_err(|error| {
-            let why = format!("cannot resolve {}: {error}", self.target.address);
-            io::Error::new(error.kind(), why)
-        })
+    /// Opens a stream to one of the addresses of the target.
+    pub(crate) async fn connect(&self, addresses: &[String]) -> io::Result<BoxStream> {
+        self.unless_withdrawn(connect_to_any(self.shared, self.target.peer, addresses))
+            .await
+    }
+
+    /// Gives up when the peer gets another address or is removed, or the transport is closed,
+    /// because an attempt keeps the network and so the port on which this node listens.
+    async fn unless_withdrawn<T>(
+        &self,
+        step: impl Future<Output = io::Result<T>>,
+    ) -> io::Result<T> {
+        match select(pin!(step), pin!(self.until(Target::is_withdrawn))).await {
+            Either::Left((done, _)) => done,
+            Either::Right(((), _)) => Err(not_used()),
+        }
     }
 
     /// Waits until `holds` is true of the target and of the table's need for its peer.
@@ -132,6 +111,51 @@ impl<'a, M> Dialler<'a, M> {
         })
         .await;
     }
+}
+
+/// Resolves a name.
+pub(crate) async fn resolve<M>(shared: &Shared<M>, name: &str) -> io::Result<Vec<String>> {
+    let network = network(shared)?;
+    let within = RESOLVE.max(shared.config.timing.handshake);
+    let resolved = timeout(&*shared.clock, within, network.resolve(name)).await;
+    let resolved = resolved.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+    resolved
+        .map_err(|error| io::Error::new(error.kind(), format!("cannot resolve {name}: {error}")))
+}
+
+/// Tries the addresses in order. An address that does not answer only delays the next attempt.
+pub(crate) async fn connect_to_any<M>(
+    shared: &Shared<M>,
+    peer: NodeId,
+    addresses: &[String],
+) -> io::Result<BoxStream> {
+    let network = network(shared)?;
+    let parts = u32::try_from(addresses.len()).unwrap_or(u32::MAX);
+    let delay = ATTEMPT_DELAY.min(shared.config.timing.handshake / parts.saturating_add(1));
+
+    let mut attempts = FuturesUnordered::new();
+    let mut coming = addresses.iter().peekable();
+    let mut failure = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    loop {
+        if let Some(address) = coming.next() {
+            attempts.push(network.connect(peer, address));
+        }
+        let first = attempts.next();
+        let outcome = match coming.peek() {
+            Some(_) => timeout(&*shared.clock, delay, first).await.ok(),
+            None => Some(first.await),
+        };
+        match outcome {
+            Some(Some(Ok(stream))) => return Ok(stream),
+            Some(Some(Err(error))) => failure = error,
+            Some(None) => return Err(failure),
+            None => {}
+        }
+    }
+}
+
+fn network<M>(shared: &Shared<M>) -> io::Result<Arc<dyn Network>> {
+    lock(&shared.network).clone().ok_or_else(not_used)
 }
 
 fn not_used() -> io::Error {

@@ -162,6 +162,9 @@ pub enum HandshakeError {
     /// The limit on pending handshakes was reached, and this one was aborted.
     #[error("{0} handshakes were under way, as many as are allowed")]
     Crowded(usize),
+    /// One of the two nodes has refused an inquiry.
+    #[error("refused: {0}")]
+    Refused(Refusal),
 }
 
 impl From<io::Error> for LinkEnd {

@@ -11,17 +11,19 @@
 
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::future::Future;
 use core::time::Duration;
 
-use bytes::BytesMut;
 use futures::io::{AsyncReadExt, AsyncWriteExt};
+use synod_core::NodeId;
 use synod_core::machine::ClusterKey;
-use synod_core::{Decode, DecodeError, Encode, NodeId};
 use synod_time::timeout;
 
 use super::dialler::Dialler;
+use super::greet::{receive, send};
 use super::hello::{self, KeyedHello, NEWEST, Opening, PROTOCOL, Renewal};
+use super::inquiry;
 use super::shared::{LinkGuard, Shared};
 use super::table::{LinkState, Target};
 use super::{
@@ -42,6 +44,8 @@ pub(crate) enum Unlinked {
     Refused(NodeId, Refusal, BoxStream),
     /// The connection continues an existing link.
     Renewed(NodeId),
+    /// The connection has carried an inquiry and its answer.
+    Answered,
 }
 
 impl<T: Into<HandshakeError>> From<T> for Unlinked {
@@ -55,12 +59,12 @@ type Linked<M> = Result<(LinkGuard<M>, BoxStream), Unlinked>;
 
 /// Dials `target` and makes a link.
 pub(crate) async fn dial<M>(shared: &Arc<Shared<M>>, target: &Target) -> Linked<M> {
-    let peer = target.peer;
+    let (peer, addresses) = (target.peer, resolve(shared, target).await?);
     in_time(shared, async {
         let Secured {
             mut stream,
             identity,
-        } = connect(shared, target).await?;
+        } = connect(shared, target, &addresses).await?;
         send(&mut stream, &shared.keyed_hello(peer)).await?;
         let KeyedHello { hello, key } = receive_hello(&mut stream).await?;
         let checked = shared.check_hello(&hello, Some(peer), &*identity);
@@ -73,9 +77,19 @@ pub(crate) async fn dial<M>(shared: &Arc<Shared<M>>, target: &Target) -> Linked<
     .inspect(|(guard, _)| guard.report_up(target.address.clone(), true))
 }
 
+/// Returns the addresses of `target`. The time for the handshake begins afterwards.
+async fn resolve<M>(shared: &Shared<M>, target: &Target) -> Result<Vec<String>, HandshakeError> {
+    let addresses = Dialler::new(shared, target).resolve().await;
+    addresses.map_err(|e| HandshakeError::Connect(e.to_string()))
+}
+
 /// Opens a connection to `target` and secures it.
-async fn connect<M>(shared: &Shared<M>, target: &Target) -> Result<Secured, HandshakeError> {
-    let stream = Dialler::new(shared, target).connect().await;
+async fn connect<M>(
+    shared: &Shared<M>,
+    target: &Target,
+    addresses: &[String],
+) -> Result<Secured, HandshakeError> {
+    let stream = Dialler::new(shared, target).connect(addresses).await;
     let stream = stream.map_err(|e| HandshakeError::Connect(e.to_string()))?;
     let secured = shared.security.connect(target.peer, stream).await;
     secured.map_err(|e| HandshakeError::Security(e.to_string()))
@@ -96,6 +110,13 @@ pub(crate) async fn answer<M>(shared: &Arc<Shared<M>>, incoming: Incoming) -> Li
             Ok(Opening::Greeting(other)) => return Err(unexpected(other)),
             Ok(Opening::Renewal(renewal)) => {
                 return Err(take_renewal(shared, stream, renewal, &*identity).await);
+            }
+            Ok(Opening::Inquiry(asked)) => {
+                if let Err(why) = inquiry::check(shared, &asked, &*identity) {
+                    return Err(refuse(stream, asked.from, why).await);
+                }
+                inquiry::answer(shared, stream, asked).await?;
+                return Err(Unlinked::Answered);
             }
             Err(HandshakeError::Tls) => {
                 // Any bytes that are not TLS show the peer that this node does not use TLS.
@@ -119,12 +140,16 @@ pub(crate) async fn answer<M>(shared: &Arc<Shared<M>>, incoming: Incoming) -> Li
 
 /// Dials `target` again and makes a new connection for `link`, which keeps its incarnation.
 pub(crate) async fn renew<M>(shared: &Shared<M>, link: &LinkState, target: &Target) -> Unlinked {
+    let addresses = match resolve(shared, target).await {
+        Ok(addresses) => addresses,
+        Err(why) => return why.into(),
+    };
     let renewed = in_time(shared, async {
         let peer = link.peer;
         let Secured {
             mut stream,
             identity,
-        } = connect(shared, target).await?;
+        } = connect(shared, target, &addresses).await?;
         if !identity.certifies(peer) {
             return Err(refuse(stream, peer, Refusal::Certificate(peer)).await);
         }
@@ -205,7 +230,10 @@ async fn agree<M>(
         let number = match receive(&mut stream).await? {
             Opening::Greeting(Greeting::Confirm(number)) => number,
             Opening::Greeting(Greeting::Refuse(why)) => return Err(Unlinked::RefusedBy(why)),
-            Opening::Hello(_) | Opening::Greeting(Greeting::Hello(_)) | Opening::Renewal(_) => {
+            Opening::Hello(_)
+            | Opening::Greeting(Greeting::Hello(_))
+            | Opening::Renewal(_)
+            | Opening::Inquiry(_) => {
                 return Err(HandshakeError::OutOfTurn.into());
             }
         };
@@ -371,6 +399,7 @@ impl<M> Shared<M> {
                 self.config.report(&event);
                 self.close_gracefully(stream).await;
             }
+            Unlinked::Answered => {}
             Unlinked::Renewed(peer) => {
                 self.stats.renewed.add(1);
                 self.config
@@ -400,18 +429,11 @@ async fn refuse(mut stream: BoxStream, peer: NodeId, why: Refusal) -> Unlinked {
     Unlinked::Refused(peer, why, stream)
 }
 
-async fn send(stream: &mut BoxStream, greeting: &impl Encode) -> Result<(), HandshakeError> {
-    let mut bytes = BytesMut::new();
-    greeting.encode(&mut bytes);
-    stream.write_all(&bytes).await?;
-    Ok(stream.flush().await?)
-}
-
 async fn receive_hello(stream: &mut BoxStream) -> Result<KeyedHello, Unlinked> {
     match receive(stream).await? {
         Opening::Hello(hello) => Ok(hello),
         Opening::Greeting(other) => Err(unexpected(other)),
-        Opening::Renewal(_) => Err(HandshakeError::OutOfTurn.into()),
+        Opening::Renewal(_) | Opening::Inquiry(_) => Err(HandshakeError::OutOfTurn.into()),
     }
 }
 
@@ -422,22 +444,4 @@ fn unexpected(greeting: Greeting) -> Unlinked {
         Greeting::Refuse(why) => Unlinked::RefusedBy(why),
         Greeting::Hello(_) | Greeting::Confirm(_) => HandshakeError::OutOfTurn.into(),
     }
-}
-
-/// Reads one greeting, and no byte beyond it.
-async fn receive(stream: &mut BoxStream) -> Result<Opening, HandshakeError> {
-    let mut header = [0; hello::HEADER];
-    // An alert of TLS is shorter than the header, so its start is checked first.
-    let (start, rest) = header.split_at_mut(hello::MAGIC.len());
-    stream.read_exact(start).await?;
-    if hello::is_tls(start) {
-        return Err(HandshakeError::Tls);
-    }
-    stream.read_exact(rest).await?;
-    let len = hello::body_len(&header)?;
-    let mut whole = BytesMut::zeroed(hello::HEADER + len);
-    whole[..hello::HEADER].copy_from_slice(&header);
-    stream.read_exact(&mut whole[hello::HEADER..]).await?;
-    let opening: Result<_, DecodeError> = Opening::decode(&mut whole.freeze());
-    Ok(opening?)
 }

@@ -89,16 +89,29 @@ pub(crate) struct KeyedHello {
     pub(crate) key: Option<ClusterKey>,
 }
 
+/// A question to any node of the cluster, or its answer. The connection then ends. Versions before 3
+/// close it without an answer.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Inquiry {
+    pub(crate) cluster: ClusterId,
+    pub(crate) from: NodeId,
+    pub(crate) text: Bytes,
+}
+
 /// The first greeting on a connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Opening {
     Hello(KeyedHello),
     Greeting(Greeting),
     Renewal(Renewal),
+    Inquiry(Inquiry),
 }
 
 /// The tag of a [`Renewal`].
 const RENEWAL: u8 = 4;
+
+/// The tag of an [`Inquiry`], whose body may be as long as the header allows.
+const INQUIRY: u8 = 5;
 
 impl Encode for Greeting {
     fn encode(&self, out: &mut BytesMut) {
@@ -134,6 +147,15 @@ impl Encode for Renewal {
     }
 }
 
+impl Encode for Inquiry {
+    fn encode(&self, out: &mut BytesMut) {
+        seal(out, INQUIRY, |out| {
+            (self.cluster, self.from).encode(out);
+            out.put_slice(&self.text);
+        });
+    }
+}
+
 /// Writes a header and its body.
 fn seal(out: &mut BytesMut, tag: u8, body: impl FnOnce(&mut BytesMut)) {
     let start = out.len();
@@ -165,7 +187,7 @@ pub(crate) fn body_len(header: &[u8; HEADER]) -> Result<usize, DecodeError> {
         });
     }
     let len = usize::from(u16::from_le_bytes([header[6], header[7]]));
-    if len > LIMIT {
+    if len > LIMIT && header[5] != INQUIRY {
         return Err(DecodeError::TooLong {
             what: "greeting",
             len: len as u64,
@@ -208,6 +230,15 @@ impl Decode for Opening {
             };
             let key = key.map(ClusterKey);
             return Ok(Self::Hello(KeyedHello { hello, key }));
+        }
+        if tag == INQUIRY {
+            let (cluster, from) = Decode::decode(&mut body)?;
+            let text = body;
+            return Ok(Self::Inquiry(Inquiry {
+                cluster,
+                from,
+                text,
+            }));
         }
         if tag != RENEWAL {
             return Greeting::read(tag, body).map(Self::Greeting);

@@ -58,7 +58,8 @@
 //! A connection begins with a handshake in the layout of [`Greeting`]: the hello of the dialler,
 //! the hello or the refusal of the other node, and the confirmation by the node with the greater
 //! id. A refusal carries its [`Refusal`], so both nodes can report it. To continue a link on a new
-//! connection, the dialler sends the number of the link instead of its hello.
+//! connection, the dialler sends the number of the link instead of its hello. An
+//! [inquiry](StreamTransport::inquire) is a greeting, too, and makes no link.
 //!
 //! Frames follow in the layout of [`synod_core::frame`]. Their body is one byte for the kind (0 for
 //! a message, 1 for a keepalive) and then the message.
@@ -73,9 +74,11 @@ mod config;
 mod connection;
 mod dialler;
 mod event;
+mod greet;
 mod handshake;
 mod hello;
 mod inbound;
+mod inquiry;
 mod network;
 mod outbound;
 mod pending_handshakes;

@@ -10,6 +10,7 @@ use core::pin::Pin;
 use core::task::{Context, Poll};
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use synod_core::io::{Delivery, TransportError};
 use synod_core::machine::{ClusterKey, Envelope, LinkId};
@@ -18,7 +19,9 @@ use synod_core::{Clock, Decode, Encode, NodeId, Transport};
 use super::outbound::Pushed;
 use super::shared::Shared;
 use super::supervisor::{EndGuard, supervise};
-use super::{LinkEnd, Network, Refusal, Security, StreamConfig, StreamStats};
+use super::{
+    HandshakeError, LinkEnd, Network, Refusal, Security, StreamConfig, StreamStats, inquiry,
+};
 use crate::sync::lock;
 
 /// A transport over byte streams.
@@ -84,6 +87,25 @@ impl<M> StreamTransport<M> {
         if let Some(link) = link {
             link.out.end(LinkEnd::Reset);
         }
+    }
+
+    /// Sends a question to the node at `address`, on a connection of its own, and returns the id of
+    /// that node and the answer of its [`on_inquiry`](super::StreamConfigBuilder::on_inquiry). Each has
+    /// at most 65,000 bytes. The two nodes need the same cluster id and valid certificates, and no link.
+    ///
+    /// `peer` is the node for the security layer to expect, or [`ANY_NODE`](super::ANY_NODE). The
+    /// port of this node stays in use until the future is dropped.
+    ///
+    /// # Errors
+    ///
+    /// [`HandshakeError`]; `Broken` if the node has no answer, or is of an earlier version.
+    pub async fn inquire(
+        &self,
+        peer: NodeId,
+        address: &str,
+        question: Bytes,
+    ) -> Result<(NodeId, Bytes), HandshakeError> {
+        inquiry::ask(&self.handle.shared, peer, address, question).await
     }
 
     /// Ends all links and connects to the peers in the address book again, for example to apply new

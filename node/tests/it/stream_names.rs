@@ -16,6 +16,9 @@ use crate::stream_support::{Node, config, host};
 /// An address that drops every packet.
 const SILENT: &str = "silent";
 
+/// With this name set, each answer comes from the second name server.
+const DEAD_SERVER: &str = "dead server";
+
 #[derive(Clone, Default)]
 struct Names(Arc<Mutex<BTreeMap<String, Vec<String>>>>);
 
@@ -35,6 +38,9 @@ struct Named {
 #[async_trait]
 impl Network for Named {
     async fn resolve(&self, address: &str) -> io::Result<Vec<String>> {
+        if self.names.0.lock().unwrap().contains_key(DEAD_SERVER) {
+            tokio::time::sleep(Duration::from_millis(5001)).await;
+        }
         let known = self.names.0.lock().unwrap().get(address).cloned();
         known.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "unknown name"))
     }
@@ -102,4 +108,14 @@ async fn a_new_address_counts_at_once_although_the_old_one_is_silent() {
     one.up(2).await;
     let took = started.elapsed();
     assert!(took < Duration::from_secs(1), "{took:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_name_may_take_longer_than_a_handshake() {
+    let (hub, names) = (Hub::default(), Names::default());
+    names.set(&host(2), &[&host(2)]);
+    names.set(DEAD_SERVER, &[]);
+    let (mut one, _two) = start(&hub, &names);
+    one.up(2).await;
+    assert!(one.events().len() == 1, "{:?}", one.events());
 }

@@ -1,0 +1,36 @@
+//! Greetings on a stream.
+
+use bytes::BytesMut;
+use futures::io::{AsyncReadExt, AsyncWriteExt};
+use synod_core::{Decode, DecodeError, Encode};
+
+use super::hello::{self, Opening};
+use super::{BoxStream, HandshakeError};
+
+pub(crate) async fn send(
+    stream: &mut BoxStream,
+    greeting: &impl Encode,
+) -> Result<(), HandshakeError> {
+    let mut bytes = BytesMut::new();
+    greeting.encode(&mut bytes);
+    stream.write_all(&bytes).await?;
+    Ok(stream.flush().await?)
+}
+
+/// Reads one greeting, and no byte beyond it.
+pub(crate) async fn receive(stream: &mut BoxStream) -> Result<Opening, HandshakeError> {
+    let mut header = [0; hello::HEADER];
+    // An alert of TLS is shorter than the header, so its start is checked first.
+    let (start, rest) = header.split_at_mut(hello::MAGIC.len());
+    stream.read_exact(start).await?;
+    if hello::is_tls(start) {
+        return Err(HandshakeError::Tls);
+    }
+    stream.read_exact(rest).await?;
+    let len = hello::body_len(&header)?;
+    let mut whole = BytesMut::zeroed(hello::HEADER + len);
+    whole[..hello::HEADER].copy_from_slice(&header);
+    stream.read_exact(&mut whole[hello::HEADER..]).await?;
+    let opening: Result<_, DecodeError> = Opening::decode(&mut whole.freeze());
+    Ok(opening?)
+}
