@@ -35,6 +35,8 @@ pub enum NodeEvent {
     SnapshotFailed(String),
     /// The state machine was replaced by a snapshot.
     Restored(SnapshotMeta),
+    /// The state up to this entry was frozen for a backup.
+    BackupBegun(LogIndex),
     /// An event that is specific to the protocol; see [`detail`](Self::detail).
     Detail(Arc<dyn AnyDetail>),
     /// The node has ended, with the error if there was one. `None` after
@@ -47,7 +49,8 @@ impl NodeEvent {
     #[must_use]
     pub fn detail<D: 'static>(&self) -> Option<&D> {
         match self {
-            Self::Detail(detail) => detail.as_any().downcast_ref(),
+            // The `Arc` itself is an `AnyDetail`, too.
+            Self::Detail(detail) => (**detail).as_any().downcast_ref(),
             _ => None,
         }
     }
@@ -78,6 +81,7 @@ impl NodeEvent {
             Self::Restored(meta) => {
                 info!(target: TARGET, id = %meta.id, bytes = meta.size, "restored from a snapshot");
             }
+            Self::BackupBegun(index) => info!(target: TARGET, %index, "backup begun"),
             Self::Detail(detail) => debug!(target: TARGET, ?detail, "protocol"),
             Self::Ended(None) => info!(target: TARGET, "ended"),
             Self::Ended(Some(why)) => error!(target: TARGET, %why, "ended"),

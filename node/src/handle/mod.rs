@@ -377,6 +377,7 @@ impl Handle {
         }
         let status = self.status().await.map_err(|Stopped| ReadError::Stopped)?;
         let info = BackupInfo::new(kind, self.node, index, status.last);
+        self.shared.events.emit(|| NodeEvent::BackupBegun(index));
         Ok(Backup::new(&info, chunks, permit))
     }
 

@@ -4,9 +4,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use synod_core::client::{ClientAnswer, ClientCall, ClientRequest, ClientResponse};
 use synod_core::session::{SessionCommand, SessionResponse};
-use synod_core::{Decode, Encode, Refusal};
+use synod_core::{Decode, Encode, LogIndex, Refusal};
 
+use super::request::Request;
 use super::{Handle, ProposeError, ProposeResponse, ReadError};
+use crate::mailbox::Cost;
 
 /// The refusal of clients by a state machine without sessions.
 const NO_SESSIONS: &str = "the state machine is not wrapped in `Sessions`: it has applied a client's \
@@ -49,6 +51,22 @@ impl Handle {
             leader: self.leader(),
             answer,
         }
+    }
+
+    /// Returns an index that covers every write that any node acknowledged before the call. This node has caught up
+    /// when its [`Status::applied`](synod_core::Status::applied) reaches it. Its own commit index is no such measure,
+    /// because that grows only with its log.
+    ///
+    /// # Errors
+    ///
+    /// As for a linearizable [`read`](Self::read).
+    pub async fn read_index(&self) -> Result<LogIndex, ReadError> {
+        let answer = self.shared.send(Cost::ONE, Request::ReadIndex);
+        let answer = answer.map_err(|full| {
+            self.rejected(full, None)
+                .map_or(ReadError::Stopped, ReadError::from)
+        })?;
+        answer.await.ok_or(ReadError::Stopped)?
     }
 
     async fn serve_command(&self, command: SessionCommand) -> ClientAnswer {

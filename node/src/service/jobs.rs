@@ -41,7 +41,7 @@ impl<L: ReplicatedLog> Service<L> {
             index <= self.delivered,
             "a read is confirmed after the commits that it depends on"
         );
-        if let Some(job) = self.requests.start_query(ticket) {
+        if let Some(job) = self.requests.start_query(ticket, index, &mut self.wakers) {
             self.push_job(job, now);
         }
     }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use synod_core::machine::Ticket;
-use synod_core::{Instant, Rejected};
+use synod_core::{Instant, LogIndex, Rejected};
 
 use super::monitor::Latency;
 use super::pending::{PendingProposal, PendingRead, ProposalGroups, TicketMap, response_bytes};
@@ -27,6 +27,7 @@ pub(super) struct Requests {
     reads: TicketMap<(PendingRead, Instant)>,
     /// Backups that wait until the log has confirmed their read.
     backups: TicketMap<Promise<BackupResult>>,
+    read_indexes: TicketMap<Promise<Result<LogIndex, ReadError>>>,
     groups: ProposalGroups,
     /// The times of the reads whose queries the state machine has not answered, in its order.
     queries: VecDeque<Instant>,
@@ -127,9 +128,30 @@ impl Requests {
         }
     }
 
-    /// Returns the state machine's job for a read that the log has confirmed.
-    pub(super) fn start_query(&mut self, ticket: Ticket) -> Option<Job> {
+    /// Keeps a read without a query until the log confirms it, or answers it with the rejection.
+    pub(super) fn add_read_index(
+        &mut self,
+        admission: Admission,
+        promise: Promise<Result<LogIndex, ReadError>>,
+        wakers: &mut Wakers,
+    ) {
+        match admission {
+            Ok(ticket) => self.read_indexes.insert(ticket, promise),
+            Err(rejected) => promise.resolve(Err(rejected.into()), wakers),
+        }
+    }
+
+    /// Returns the state machine's job for a read that the log has confirmed at `index`.
+    pub(super) fn start_query(
+        &mut self,
+        ticket: Ticket,
+        index: LogIndex,
+        wakers: &mut Wakers,
+    ) -> Option<Job> {
         let Some(((query, promise), since)) = self.reads.take(ticket) else {
+            if let Some(promise) = self.read_indexes.take(ticket) {
+                promise.resolve(Ok(index), wakers);
+            }
             let promise = self.backups.take(ticket)?;
             return (!promise.is_abandoned()).then_some(Job::Backup(promise));
         };
@@ -182,12 +204,15 @@ impl Requests {
             promise.resolve(Err(read), wakers);
         } else if let Some(promise) = self.backups.take(ticket) {
             promise.resolve(Err(read.into()), wakers);
+        } else if let Some(promise) = self.read_indexes.take(ticket) {
+            promise.resolve(Err(read), wakers);
         }
     }
 
     /// Answers all requests that the log has not resolved as unknown.
     pub(super) fn fail_all(&mut self, wakers: &mut Wakers) {
-        // A dropped promise tells a backup that the node has stopped.
+        // A dropped promise tells these that the node has stopped.
+        self.read_indexes = TicketMap::default();
         self.backups = TicketMap::default();
         for (pending, _) in self.proposals.drain() {
             self.resolve(pending, Err(ProposeError::Unknown), wakers);

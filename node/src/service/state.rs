@@ -138,6 +138,7 @@ impl<L> Service<L> {
                 // For these a dropped promise means that the node has stopped.
                 Request::Transfer(..)
                 | Request::Successor(_)
+                | Request::ReadIndex(_)
                 | Request::Fetch(..)
                 | Request::Backup(..)
                 | Request::Shutdown => {}
