@@ -62,7 +62,7 @@ impl AddressBook {
                 next.iter()
                     .map(|(node, address)| format!("{}={address}\n", node.0)),
             );
-            replace_file(&self.directory, FILE, &format!("{HEADER}\n{lines}"))?;
+            replace_file(&self.directory, FILE, format!("{HEADER}\n{lines}"))?;
             *entries = next;
         }
         Ok(())

@@ -35,33 +35,75 @@ impl FromStr for Addresses {
     type Err = AddressError;
 
     fn from_str(list: &str) -> Result<Self, AddressError> {
-        let mut all = BTreeMap::new();
-        for item in items(list) {
-            let (node, address) = parse_item(item)?;
-            let twin = all
-                .iter()
-                .find(|(_, other): &(&NodeId, &String)| other.eq_ignore_ascii_case(&address));
-            let rule = match (all.get(&node), twin) {
-                (Some(other), _) => format!("names node {} twice; it is also at {other}", node.0),
-                (None, Some((twin, _))) => format!("has the address of node {}", twin.0),
-                (None, None) if all.len() == MAX_NODES => {
-                    format!("is beyond the limit of {MAX_NODES} nodes")
-                }
-                (None, None) => {
-                    all.insert(node, address);
-                    continue;
-                }
-            };
-            return Err(AddressError::new(item, rule));
-        }
-        if all.is_empty() {
-            return Err(AddressError::new(
-                list,
-                "names no node; write 1=HOST:PORT, 2=HOST:PORT",
-            ));
-        }
-        Ok(Self(all))
+        let all = parse_list(list, |item| {
+            parse_item(item).map(|(id, address)| (id.0, address))
+        })?;
+        Ok(Self(
+            all.into_iter()
+                .map(|(id, address)| (NodeId(id), address))
+                .collect(),
+        ))
     }
+}
+
+/// The addresses of named nodes.
+pub(crate) type Names = BTreeMap<String, String>;
+
+/// Parses a list of `NAME=HOST:PORT`.
+pub(crate) fn parse_names(list: &str) -> Result<Names, AddressError> {
+    parse_list(list, |item| {
+        let error = |error: AddressError| AddressError::new(item, error.rule);
+        let parts = item.split_once('=');
+        let (name, address) =
+            parts.ok_or_else(|| AddressError::new(item, "must be NAME=HOST:PORT"))?;
+        Ok((
+            parse_name(name).map_err(error)?,
+            parse_address(address).map_err(error)?,
+        ))
+    })
+}
+
+/// Returns the name of a node in lower case.
+pub(crate) fn parse_name(name: &str) -> Result<String, AddressError> {
+    let name = name.trim_start_matches('\u{feff}').trim();
+    if is_name(name) && !name.chars().all(|c| c.is_ascii_digit()) {
+        return Ok(name.to_ascii_lowercase());
+    }
+    let rule = "must have a name of 1 to 253 letters, digits, dots, hyphens and underscores, which is not a number";
+    Err(AddressError::new(name, rule))
+}
+
+/// Parses a list in which no node and no address occurs twice.
+fn parse_list<N: Ord + fmt::Display>(
+    list: &str,
+    parse: impl Fn(&str) -> Result<(N, String), AddressError>,
+) -> Result<BTreeMap<N, String>, AddressError> {
+    let mut all = BTreeMap::new();
+    for item in items(list) {
+        let (node, address) = parse(item)?;
+        let twin = all
+            .iter()
+            .find(|(_, other): &(&N, &String)| other.eq_ignore_ascii_case(&address));
+        let rule = match (all.get(&node), twin) {
+            (Some(other), _) => format!("names node {node} twice; it is also at {other}"),
+            (None, Some((twin, _))) => format!("has the address of node {twin}"),
+            (None, None) if all.len() == MAX_NODES => {
+                format!("is beyond the limit of {MAX_NODES} nodes")
+            }
+            (None, None) => {
+                all.insert(node, address);
+                continue;
+            }
+        };
+        return Err(AddressError::new(item, rule));
+    }
+    if all.is_empty() {
+        return Err(AddressError::new(
+            list,
+            "names no node; write 1=HOST:PORT, 2=HOST:PORT",
+        ));
+    }
+    Ok(all)
 }
 
 /// Splits a list.
@@ -106,13 +148,14 @@ pub(crate) fn parse_address(address: &str) -> Result<String, AddressError> {
     Ok(address.into())
 }
 
+fn is_name(name: &str) -> bool {
+    (1..=253).contains(&name.len())
+        && name
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+}
+
 fn is_host(host: &str) -> bool {
-    let is_name = |name: &str| {
-        (1..=253).contains(&name.len())
-            && name
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
-    };
     if let Some(inner) = host
         .strip_prefix('[')
         .and_then(|rest| rest.strip_suffix(']'))

@@ -6,9 +6,11 @@ mod connections;
 mod listener;
 mod operations;
 mod reachability;
+mod readiness;
 mod service;
 
 pub(crate) use listener::accept;
 pub(crate) use operations::Operations;
 pub(crate) use reachability::{ADVICE, Reachability};
+pub(crate) use readiness::{Readiness, Unready};
 pub(crate) use service::{CommandCheck, Endpoint};

@@ -5,12 +5,16 @@ use std::io::{self, Write as _};
 use std::path::Path;
 
 /// Writes a file durably. A crash or an error leaves the old content or the new one. The error names the file.
-pub(crate) fn replace_file(directory: &Path, name: &str, content: &str) -> io::Result<()> {
+pub(crate) fn replace_file(
+    directory: &Path,
+    name: &str,
+    content: impl AsRef<[u8]>,
+) -> io::Result<()> {
     let path = directory.join(name);
     let staged = path.with_extension("new");
     let replace = || {
         let mut file = File::create(&staged)?;
-        file.write_all(content.as_bytes())?;
+        file.write_all(content.as_ref())?;
         file.sync_all()?;
         fs::rename(&staged, &path)?;
         #[cfg(unix)]

@@ -27,6 +27,8 @@ pub mod fuzzing;
 pub mod limit;
 #[cfg(feature = "lock")]
 pub mod lock;
+mod membership;
+mod record;
 mod replicated;
 mod rights;
 mod runtime;

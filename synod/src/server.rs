@@ -1,12 +1,18 @@
 //! The server: its settings, its start, and the handle to it.
 
+mod arrival;
 mod builder;
 mod directory;
 mod event;
+mod gossip;
+mod identity;
+mod links;
+mod open;
 mod protocol;
 mod restore;
 mod running;
 mod start;
+mod upkeep;
 
 pub use builder::ServerBuilder;
 pub use event::Event;

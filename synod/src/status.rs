@@ -2,37 +2,14 @@
 
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-use synod_core::{Decode, DecodeError, Encode, LogIndex, NodeId, Status};
+use synod_core::{LogIndex, NodeId, Status};
 use synod_node::handle::{Histogram, NodeReport};
 
-/// Defines a struct whose encoding is that of its fields in order.
-macro_rules! encoded {
-    ($(#[$meta:meta])* $name:ident { $($(#[$doc:meta])* $field:ident: $type:ty,)* }) => {
-        $(#[$meta])*
-        #[derive(Clone, PartialEq, Eq, Default, Debug)]
-        #[non_exhaustive]
-        pub struct $name {
-            $($(#[$doc])* pub $field: $type,)*
-        }
-
-        impl Encode for $name {
-            fn encode(&self, out: &mut BytesMut) {
-                $(self.$field.encode(out);)*
-            }
-        }
-
-        impl Decode for $name {
-            fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-                Ok(Self { $($field: Decode::decode(input)?,)* })
-            }
-        }
-    };
-}
+use crate::record::encoded;
 
 encoded! {
     /// The role and the progress of a node, and the members that it knows.
-    NodeStatus {
+    pub NodeStatus {
         /// The node.
         node: NodeId,
         /// Its [`Role`](crate::Role) in lower case. A later release may have further roles.
@@ -58,7 +35,7 @@ encoded! {
 
 encoded! {
     /// The parts of a [`NodeReport`] that a [`NodeStatus`] lacks.
-    NodeDetails {
+    pub NodeDetails {
         /// The version of this crate.
         version: String,
         /// The name of the [`Protocol`](crate::Protocol).
@@ -106,7 +83,7 @@ encoded! {
 
 encoded! {
     /// The progress of a peer, as its leader sees it.
-    PeerDetails {
+    pub PeerDetails {
         /// The peer.
         node: NodeId,
         /// The last entry that it has acknowledged.
@@ -122,7 +99,7 @@ encoded! {
 
 encoded! {
     /// The nodes of a cluster with their present addresses, as one of them knows them.
-    Roster {
+    pub Roster {
         /// The node that has answered.
         node: NodeId,
         /// The id of its cluster, which is the hash of the name if the cluster has one.
@@ -138,7 +115,7 @@ encoded! {
 
 encoded! {
     /// The name and the addresses of a node.
-    RosterEntry {
+    pub RosterEntry {
         /// The node.
         node: NodeId,
         /// Its name. A node that has lost its volume shares the name with its former self, until it replaces that.

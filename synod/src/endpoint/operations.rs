@@ -1,23 +1,32 @@
 //! Answers the requests of operators.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use synod_core::{Change, NodeId, Refusal, Role, Status};
 use synod_node::{Handle, MembershipError, ProposeError, stream};
 
-use super::Reachability;
+use super::{Reachability, Readiness};
 use crate::address_book::{AddressBook, Entries};
 use crate::addresses::parse_item;
-use crate::runtime::Runtime;
-use crate::status::NodeDetails;
+use crate::cluster::Cluster;
+use crate::membership::Contacts;
+use crate::runtime::{Runtime, lock};
+use crate::status::{NodeDetails, Roster};
 use crate::wire::{ATTEMPT, Operation, Response};
+
+/// The time in which a ready node applies the commands that were acknowledged before the question.
+const READY: Duration = Duration::from_secs(1);
 
 /// A response, or the reason for a final refusal.
 type Outcome = Result<Response, Box<dyn std::error::Error + Send + Sync>>;
 
 /// The parts of a server that an operator reads and changes.
 pub(crate) struct Operations {
+    pub(crate) cluster: Cluster,
     pub(crate) node: Handle,
+    pub(crate) contacts: Arc<Mutex<Contacts>>,
+    pub(crate) readiness: Readiness,
     pub(crate) runtime: Runtime,
     pub(crate) protocol: &'static str,
     pub(crate) book: Arc<AddressBook>,
@@ -44,11 +53,11 @@ impl Operations {
                 // A malformed line in the file would prevent the next start.
                 let (id, address) = parse_item(&format!("{}={address}", id.0))?;
                 (self.set_peer)(id, address.clone()).map_err(|why| why.to_string())?;
-                self.peers.set_address(id, address.clone());
+                lock(&self.contacts).give(id, address.clone());
                 self.store(move |all| drop(all.insert(id, address))).await
             }
             Operation::Forget(id) => {
-                self.peers.forget(id);
+                lock(&self.contacts).withdraw(id);
                 self.store(move |all| drop(all.remove(&id))).await
             }
             Operation::AddLearner(id) => {
@@ -69,7 +78,22 @@ impl Operations {
                 node.step_down(ATTEMPT).await?;
                 Ok(Response::Done(None))
             }
-            Operation::Roster | Operation::Ready => Err("this version lacks the request".into()),
+            Operation::Roster => {
+                let report = node.report().await?;
+                let mut contacts = lock(&self.contacts);
+                contacts.observe(&report);
+                Ok(Response::Roster(Box::new(Roster {
+                    node: node.node(),
+                    cluster_id: self.cluster.id.0,
+                    cluster_name: self.cluster.name.clone(),
+                    cluster_key: report.cluster.map(|key| key.to_string()),
+                    entries: contacts.roster(),
+                })))
+            }
+            Operation::Ready => {
+                self.readiness.wait(READY).await?;
+                Ok(Response::Done(None))
+            }
             Operation::Backup(_) => Err("a backup needs a connection of its own".into()),
         }
     }

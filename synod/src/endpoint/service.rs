@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_core::client::{ClientAnswer, ClientCall, ClientResponse};
 use synod_core::session::SessionResponse;
-use synod_core::{Clock as _, Encode as _, LogIndex, Status};
+use synod_core::{Clock as _, Encode as _, LogIndex, ReadLevel, Status};
 use synod_node::{Handle, NodeError, ReadResponse};
 
 use super::Operations;
@@ -67,6 +67,14 @@ impl Endpoint {
                         request.attempt,
                         ClientAnswer::Refused(error.to_string()),
                     )
+                } else if let ClientCall::Read {
+                    level: ReadLevel::Stale | ReadLevel::Session(_),
+                    ..
+                } = request.call
+                    && self.operations.readiness.check_local_reads().is_err()
+                {
+                    // The client asks another node, or this one again.
+                    (request.id, request.attempt, ClientAnswer::NotLeader)
                 } else {
                     return self.node.serve(request).await;
                 }
@@ -87,7 +95,14 @@ impl Endpoint {
         match self.outcome.get() {
             Some(Ok(())) => "the server was shut down or dropped".into(),
             Some(Err(error)) => format!("the server has stopped: {error}"),
-            None => self.operations.peers.hint(),
+            None => match self.operations.readiness.check_local_reads() {
+                Ok(()) => self.operations.peers.hint(),
+                Err(why) => format!(
+                    "node {}: {why}; {}",
+                    self.node.node().0,
+                    self.operations.peers.hint()
+                ),
+            },
         }
     }
 

@@ -15,9 +15,7 @@ use synod_zab::ConfigBuilder as ZabBuilder;
 
 use super::event::{self, Event, Observer};
 use super::protocol::{Builders, Protocol};
-use crate::addresses::Addresses;
 use crate::cluster::Cluster;
-use crate::error::StartError;
 
 type Adjustments<T> = Vec<Box<dyn FnOnce(T) -> T + Send>>;
 
@@ -34,7 +32,9 @@ pub struct ServerBuilder {
 /// The settings that are plain values.
 pub(super) struct Settings {
     pub(super) cluster: Cluster,
+    /// A named node learns its id from its directory.
     pub(super) id: NodeId,
+    pub(super) name: Option<String>,
     pub(super) peers: String,
     pub(super) data: PathBuf,
     pub(super) found: bool,
@@ -43,7 +43,9 @@ pub(super) struct Settings {
     pub(super) listen: Option<String>,
     pub(super) clients: Option<String>,
     pub(super) founder_timeout: Duration,
-    pub(super) observer: Observer,
+    pub(super) is_founder_optional: bool,
+    pub(super) replaces_lost: bool,
+    pub(super) observer: Option<Observer>,
     pub(super) node: synod_node::ConfigBuilder,
     pub(super) wal: WalConfig,
     /// The layers for peers and for clients.
@@ -59,6 +61,7 @@ impl ServerBuilder {
             node: synod_node::Config::builder().name(cluster.name.as_deref().unwrap_or("synod")),
             cluster,
             id,
+            name: None,
             peers: String::new(),
             data: PathBuf::new(),
             found: false,
@@ -67,7 +70,9 @@ impl ServerBuilder {
             listen: None,
             clients: None,
             founder_timeout: Duration::from_secs(60),
-            observer: event::to_tracing(id),
+            is_founder_optional: false,
+            replaces_lost: false,
+            observer: None,
             wal: WalConfig::default(),
             security: None,
             rights: None,
@@ -82,11 +87,12 @@ impl ServerBuilder {
         }
     }
 
-    /// Sets the [`Addresses`] at which the nodes reach each other, including this node:
+    /// Sets the [`Addresses`](crate::Addresses) at which the nodes reach each other, including this node:
     /// `1=a:7000, 2=b:7000, 3=c:7000`. In a new cluster they are the voters. An address may change at a restart.
+    /// [Named](crate::Server::named) nodes list names: `orders-0=a:7000, orders-1=b:7000, orders-2=c:7000`.
     ///
-    /// The list of the first start stays valid after members were added or removed, because a node stores the addresses
-    /// of added members. This list overrides them.
+    /// The list may lack members or have further nodes, because nodes tell each other the present addresses. An entry
+    /// of the list overrides these, unless its node has moved away from that address.
     pub fn peers(mut self, peers: impl fmt::Display) -> Self {
         self.settings.peers = peers.to_string();
         self
@@ -169,11 +175,26 @@ impl ServerBuilder {
         self
     }
 
+    /// Sets whether a majority of new nodes founds the cluster after the [`founder_timeout`](Self::founder_timeout)
+    /// even without the peer with the lowest id. If that peer has data, they found a second cluster. Default: `false`.
+    pub fn founder_optional(mut self, is_optional: bool) -> Self {
+        self.settings.is_founder_optional = is_optional;
+        self
+    }
+
+    /// Sets whether a [named](crate::Server::named) node that has returned empty becomes a voter without a command of an
+    /// operator, once it has caught up. The leader decides, so set it on all nodes. Default: `false`.
+    pub fn replace_lost(mut self, is_automatic: bool) -> Self {
+        self.settings.replaces_lost = is_automatic;
+        self
+    }
+
     /// Sets the receiver of events, which must not block. Its panic, as of `eprintln!` on a closed pipe, loses only that
     /// event. Default: `tracing`, with the target `synod`.
     pub fn on_event(mut self, observer: impl Fn(&Event) + Send + Sync + 'static) -> Self {
-        self.settings.observer =
-            Arc::new(move |event| drop(catch_unwind(AssertUnwindSafe(|| observer(event)))));
+        self.settings.observer = Some(Arc::new(move |event| {
+            drop(catch_unwind(AssertUnwindSafe(|| observer(event))))
+        }));
         self
     }
 
@@ -246,54 +267,22 @@ impl ServerBuilder {
     }
 }
 
+impl Settings {
+    pub(super) fn observer(&self) -> Observer {
+        self.observer
+            .clone()
+            .unwrap_or_else(|| event::to_tracing(self.id))
+    }
+
+    pub(super) fn report(&self, event: &Event) {
+        self.observer()(event);
+    }
+}
+
 pub(super) fn adjusted<T>(value: T, adjustments: Adjustments<T>) -> T {
     adjustments
         .into_iter()
         .fold(value, |value, adjust| adjust(value))
-}
-
-/// Checks the settings of this crate, and returns the peers.
-pub(super) fn check_settings(settings: &Settings) -> Result<Addresses, StartError> {
-    settings.cluster.check()?;
-    let peers: Addresses = settings
-        .peers
-        .parse()
-        .map_err(|error| StartError::setting("peers", error))?;
-    let id = settings.id.0;
-    if !peers.contains_key(&settings.id) {
-        return Err(StartError::setting(
-            "peers",
-            format!("\"{peers}\" lacks this node; add {id}=HOST:PORT"),
-        ));
-    }
-    if settings.data.as_os_str().is_empty() {
-        return Err(StartError::setting(
-            "data",
-            "is not set; give each node a directory of its own",
-        ));
-    }
-    if settings.found && settings.join {
-        return Err(StartError::setting(
-            "join",
-            "excludes found(true), which is for a new cluster",
-        ));
-    }
-    #[cfg(feature = "tls")]
-    if settings.tls.is_some() {
-        if peers.contains_key(&crate::tls::CLIENT) {
-            return Err(StartError::setting(
-                "peers",
-                "with TLS, node 0 is the name of clients; number the nodes from 1",
-            ));
-        }
-        if settings.security.is_some() {
-            return Err(StartError::setting(
-                "tls",
-                "excludes security(); set one of them",
-            ));
-        }
-    }
-    Ok(peers)
 }
 
 impl fmt::Debug for ServerBuilder {

@@ -1,4 +1,4 @@
-//! The data directory: the write-ahead log, and the name of the cluster beside it. All functions block.
+//! The data directory: the write-ahead log, and the name of the cluster and the card of the node beside it. All functions block.
 
 use std::fs;
 use std::io;
@@ -9,9 +9,13 @@ use synod_node::wal::{OpenReport, Wal, WalConfig};
 use crate::cluster::Cluster;
 use crate::error::StartError;
 use crate::files::replace_file;
+use crate::membership::Card;
 
 /// The file with the name of the cluster. The log has the node and the protocol.
 const NAME: &str = "cluster";
+
+/// The file with the card of the node. Earlier releases ignore it.
+const MEMBERS: &str = "members";
 
 /// Opens the log, unless the directory belongs to another cluster. Creates it only if `may_be_new`.
 pub(super) fn open(
@@ -52,8 +56,17 @@ pub(super) fn open(
 /// Records the name of the cluster, unless the directory has one.
 pub(super) fn record_name(path: &Path, cluster: &Cluster) -> Result<(), StartError> {
     match &cluster.name {
-        Some(name) if !path.join(NAME).exists() => replace_file(path, NAME, &format!("{name}\n"))
+        Some(name) if !path.join(NAME).exists() => replace_file(path, NAME, format!("{name}\n"))
             .map_err(|error| StartError::directory(path, format!("{error}, then start the node"))),
         Some(_) | None => Ok(()),
     }
+}
+
+/// Returns the stored card. A node learns the content of a missing or damaged one again from its peers.
+pub(super) fn read_card(path: &Path) -> Option<Card> {
+    Card::open(fs::read(path.join(MEMBERS)).ok()?.into())
+}
+
+pub(super) fn store_card(path: &Path, card: &Card) -> io::Result<()> {
+    replace_file(path, MEMBERS, card.seal())
 }

@@ -3,11 +3,14 @@
 use std::fmt;
 use std::sync::Arc;
 
+use futures::StreamExt as _;
 use synod_core::replicated_log::RoleChange;
 use synod_core::replication::IdentityEvent;
 use synod_core::{NodeId, Role};
-use synod_node::NodeError;
 use synod_node::stream::TransportEvent;
+use synod_node::{EventOrGap, Events, NodeError, NodeEvent};
+
+use super::protocol::identity_event;
 
 /// An event that an operator should be able to find in a log.
 #[derive(Clone, Debug)]
@@ -23,6 +26,8 @@ pub enum Event {
     WaitsForFounder(NodeId, String),
     /// This node has no address of a member.
     MissingAddress(NodeId),
+    /// A fact for the record, such as a change of the members, a backup, or the reason why a new node waits.
+    Notice(String),
     /// Another condition that needs attention, such as a repaired log or a failed snapshot.
     Warning(String),
     /// This node has stopped because of an error.
@@ -35,7 +40,11 @@ pub(super) type Observer = Arc<dyn Fn(&Event) + Send + Sync>;
 /// Returns the default observer.
 pub(super) fn to_tracing(NodeId(node): NodeId) -> Observer {
     Arc::new(move |event| match event {
-        Event::Role(_) | Event::Transport(_) | Event::WaitsForFounder(..) => {
+        Event::Role(_)
+        | Event::Transport(_)
+        | Event::WaitsForFounder(..)
+        | Event::Notice(_)
+        | Event::Identity(IdentityEvent::ClusterFounded(_)) => {
             tracing::info!(target: "synod", node, "{event}")
         }
         Event::Identity(_) | Event::MissingAddress(_) | Event::Warning(_) => {
@@ -43,6 +52,29 @@ pub(super) fn to_tracing(NodeId(node): NodeId) -> Observer {
         }
         Event::Failed(_) => tracing::error!(target: "synod", node, "{event}"),
     })
+}
+
+/// Passes on the events of the node that concern an operator.
+pub(super) async fn report(mut events: Events, observer: Observer) {
+    while let Some(next) = events.next().await {
+        let event = match next {
+            EventOrGap::Event(NodeEvent::Role(change)) => Some(Event::Role(change)),
+            EventOrGap::Event(NodeEvent::SnapshotFailed(error)) => {
+                Some(Event::Warning(format!("a snapshot has failed: {error}")))
+            }
+            EventOrGap::Event(NodeEvent::BackupBegun(index)) => Some(Event::Notice(format!(
+                "gives out a backup up to entry {}",
+                index.0
+            ))),
+            EventOrGap::Event(NodeEvent::Restored(meta)) => Some(Event::Notice(format!(
+                "has restored its state from a snapshot up to entry {}",
+                meta.index().0
+            ))),
+            EventOrGap::Event(event) => identity_event(&event).map(Event::Identity),
+            EventOrGap::Missed(_) => None,
+        };
+        event.iter().for_each(&*observer);
+    }
 }
 
 impl fmt::Display for Event {
@@ -69,7 +101,7 @@ impl fmt::Display for Event {
                 f,
                 "has no address of node {id}: if that is still a member, add it to the peers"
             ),
-            Self::Warning(text) => f.write_str(text),
+            Self::Notice(text) | Self::Warning(text) => f.write_str(text),
             Self::Failed(error) => write!(f, "has ended: {error}"),
         }
     }

@@ -4,7 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use synod_core::NodeId;
-use synod_core::replication::IdentityEvent;
+use synod_core::replicated_log::Restored;
+use synod_core::replication::{IdentityEvent, Recoverable as _, RestoreError, StoredNode};
 use synod_node::NodeEvent;
 use synod_paxos::log as paxos;
 
@@ -62,6 +63,7 @@ impl fmt::Display for Protocol {
 }
 
 /// The settings of all protocols, of which a server uses one.
+#[derive(Clone)]
 pub(super) struct Builders {
     pub(super) raft: synod_raft::ConfigBuilder,
     pub(super) paxos: paxos::ConfigBuilder,
@@ -86,27 +88,58 @@ impl Builders {
         }
     }
 
-    pub(super) fn build(self, protocol: Protocol) -> Result<ProtocolConfig, StartError> {
-        let paxos = |builder: paxos::ConfigBuilder| {
-            builder
-                .build()
-                .map(ProtocolConfig::Paxos)
-                .map_err(|error| StartError::setting("paxos", error))
-        };
-        match protocol {
-            Protocol::Raft => self
-                .raft
-                .build()
-                .map(ProtocolConfig::Raft)
-                .map_err(|error| StartError::setting("raft", error)),
-            Protocol::MultiPaxos => paxos(self.paxos),
-            Protocol::FastPaxos => paxos(self.paxos.fast_rounds()),
-            Protocol::Zab => self
-                .zab
-                .build()
-                .map(ProtocolConfig::Zab)
-                .map_err(|error| StartError::setting("zab", error)),
+    /// Replaces the first voters.
+    pub(super) fn voters(self, voters: &[NodeId]) -> Self {
+        let voters = || voters.iter().copied();
+        Self {
+            raft: self.raft.voters(voters()),
+            paxos: self.paxos.voters(voters()),
+            zab: self.zab.voters(voters()),
         }
+    }
+
+    pub(super) fn build(self, protocol: Protocol) -> Result<ProtocolConfig, StartError> {
+        match protocol {
+            Protocol::Raft => self.raft().map(ProtocolConfig::Raft),
+            Protocol::MultiPaxos => self.multi_paxos().map(ProtocolConfig::Paxos),
+            Protocol::FastPaxos => self.fast_paxos().map(ProtocolConfig::Paxos),
+            Protocol::Zab => self.zab().map(ProtocolConfig::Zab),
+        }
+    }
+
+    pub(super) fn raft(self) -> Result<synod_raft::Config, StartError> {
+        self.raft
+            .build()
+            .map_err(|error| StartError::setting("raft", error))
+    }
+
+    pub(super) fn multi_paxos(self) -> Result<paxos::Config, StartError> {
+        self.paxos
+            .build()
+            .map_err(|error| StartError::setting("paxos", error))
+    }
+
+    pub(super) fn fast_paxos(self) -> Result<paxos::Config, StartError> {
+        let paxos = self.paxos.fast_rounds();
+        Self { paxos, ..self }.multi_paxos()
+    }
+
+    pub(super) fn zab(self) -> Result<synod_zab::Config, StartError> {
+        self.zab
+            .build()
+            .map_err(|error| StartError::setting("zab", error))
+    }
+}
+
+/// Describes the node that has written a storage, unless it is empty.
+pub(super) fn examine(
+    protocol: Protocol,
+    restored: &Restored,
+) -> Result<Option<StoredNode>, RestoreError> {
+    match protocol {
+        Protocol::Raft => synod_raft::Raft::examine(restored),
+        Protocol::MultiPaxos | Protocol::FastPaxos => paxos::MultiPaxos::examine(restored),
+        Protocol::Zab => synod_zab::Zab::examine(restored),
     }
 }
 

@@ -7,8 +7,10 @@ use synod_paxos::log::MultiPaxos;
 use synod_raft::Raft;
 use synod_zab::Zab;
 
-use super::builder::{ServerBuilder, Settings, adjusted, check_settings};
+use super::builder::{ServerBuilder, adjusted};
 use super::directory;
+use super::event::Event;
+use super::identity::{Peers, restored_card};
 use super::protocol::{Builders, ProtocolConfig};
 use crate::error::StartError;
 use crate::runtime::Runtime;
@@ -18,7 +20,7 @@ impl ServerBuilder {
     /// afterwards with the same settings.
     ///
     /// Call this once for every voter, with copies of one file and the same options. Never call it for a node of a
-    /// cluster that has run: replace that node. The new cluster may have other ids and another protocol than the old one.
+    /// cluster that has run: replace that node. The new cluster may have other ids, names and another protocol than the old one.
     ///
     /// # Errors
     ///
@@ -40,32 +42,31 @@ impl ServerBuilder {
         file: PathBuf,
         options: RestoreOptions,
     ) -> Result<RestoreReport, StartError> {
-        let voters = Vec::from_iter(check_settings(&self.settings)?.keys().copied());
-        let Settings {
-            cluster,
-            id,
-            data,
-            join,
-            protocol,
-            wal,
-            ..
-        } = self.settings;
-        if join {
+        let (peers, mut settings) = (Peers::check(&self.settings)?, self.settings);
+        let card = restored_card(&peers, &settings);
+        settings.id = card.own.node;
+        let (id, data, voters) = (settings.id, &settings.data, &card.view.voters);
+        if settings.join {
             return Err(StartError::setting(
                 "join",
                 "excludes a restore; a joining node gets the state from the leader",
             ));
         }
-        let options = options.wal(wal);
-        let report = match adjusted(Builders::new(id, &voters), self.adjust_protocols)
-            .build(protocol)?
+        let options = options.wal(settings.wal.clone());
+        let report = match adjusted(Builders::new(id, voters), self.adjust_protocols)
+            .build(settings.protocol)?
         {
-            ProtocolConfig::Raft(config) => restore::<Raft>(file, &data, &config, &options),
-            ProtocolConfig::Paxos(config) => restore::<MultiPaxos>(file, &data, &config, &options),
-            ProtocolConfig::Zab(config) => restore::<Zab>(file, &data, &config, &options),
+            ProtocolConfig::Raft(config) => restore::<Raft>(&file, data, &config, &options),
+            ProtocolConfig::Paxos(config) => restore::<MultiPaxos>(&file, data, &config, &options),
+            ProtocolConfig::Zab(config) => restore::<Zab>(&file, data, &config, &options),
         };
         let report = report.map_err(StartError::Restore)?;
-        directory::record_name(&data, &cluster)?;
+        directory::record_name(data, &settings.cluster)?;
+        directory::store_card(data, &card).map_err(|error| StartError::directory(data, error))?;
+        settings.report(&Event::Notice(format!(
+            "is restored from {file:?}, as a voter of the new cluster {}",
+            report.cluster
+        )));
         Ok(report)
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::channel::oneshot;
 use futures::future::Shared;
-use synod_core::{NodeId, Status};
+use synod_core::NodeId;
 use synod_node::{Handle, NodeError};
 
 use super::ServerBuilder;
@@ -41,6 +41,22 @@ impl Server {
     pub fn builder(cluster: impl Into<Cluster>, id: u64) -> ServerBuilder {
         ServerBuilder::new(cluster.into(), NodeId(id))
     }
+
+    /// Returns a builder for a node that starts with the same settings every time, such as a pod with its host name.
+    ///
+    /// With data in its directory, the node continues. Without, it is a new node with a random id, and
+    /// [`start`](ServerBuilder::start) waits, without a time-out, until one of these has happened:
+    ///
+    /// - All nodes in [`peers`](ServerBuilder::peers) are present and empty. They found the cluster.
+    /// - A running cluster has added the node. The leader does so by itself if a member with this name has lost its
+    ///   volume; see [`replace_lost`](ServerBuilder::replace_lost).
+    ///
+    /// A name has letters, digits, dots, hyphens and underscores, and is not a number.
+    pub fn named(cluster: impl Into<Cluster>, name: impl Into<String>) -> ServerBuilder {
+        let mut builder = ServerBuilder::new(cluster.into(), NodeId(0));
+        builder.settings.name = Some(name.into());
+        builder
+    }
 }
 
 impl<S> Server<S> {
@@ -71,22 +87,19 @@ impl<S> Server<S> {
         self.running.client_address
     }
 
-    /// Waits until this node knows a leader and has applied the entries that it then knew to be committed.
+    /// Waits until this node is a member and has applied every command that was acknowledged before the call.
     ///
     /// # Errors
     ///
     /// [`StartError::Unreachable`] after `within`, with the failure of each peer. The server keeps trying.
     pub async fn ready(&self, within: Duration) -> Result<(), StartError> {
-        let mut target = None;
-        let is_ready = |status: &Status| {
-            status.leader.is_some() && status.applied >= *target.get_or_insert(status.committed)
-        };
-        if self.node().wait_for_status(is_ready, within).await.is_ok() {
-            return Ok(());
-        }
-        let why = match (target, self.running.endpoint.outcome.get()) {
-            (Some(index), None) => format!("it has not applied entry {index} yet"),
-            _ => self.running.endpoint.hint(),
+        let endpoint = &self.running.endpoint;
+        let why = match endpoint.operations.readiness.wait(within).await {
+            Ok(()) => return Ok(()),
+            Err(why) if endpoint.outcome.get().is_none() => {
+                format!("{why}; {}", endpoint.operations.peers.hint())
+            }
+            Err(_) => endpoint.hint(),
         };
         Err(StartError::Unreachable(format!(
             "node {} is not ready after {within:?}: {why}",

@@ -10,6 +10,7 @@ mod limit_service;
 mod lock_register;
 mod lock_service;
 mod memory;
+mod named;
 mod released;
 mod start;
 mod store;

@@ -52,7 +52,6 @@ async fn a_wrong_directory_is_refused_and_stays_intact() {
         ),
         (Server::builder("orders", 2).peers("2=127.0.0.1:1"), "n1"),
         (site.node(1).protocol(Protocol::Zab), "written by raft"),
-        (site.node(1).peers(Site::new(3).peers), "voters"),
     ] {
         assert_says(
             builder

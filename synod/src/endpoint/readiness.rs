@@ -1,0 +1,115 @@
+//! Whether a node has the data of its cluster.
+
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use synod_core::{LogIndex, Refusal, Status};
+use synod_node::{Handle, ReadError};
+use synod_time::{Backoff, timeout};
+
+use crate::membership::Contacts;
+use crate::runtime::{Runtime, lock};
+
+/// The pauses while a node has no leader.
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(50));
+
+/// The time after which the wait for an index begins anew.
+const PATIENCE: Duration = Duration::from_secs(3600);
+
+/// The test of a node against the commit index of its leader.
+pub(crate) struct Readiness {
+    node: Handle,
+    runtime: Runtime,
+    contacts: Arc<Mutex<Contacts>>,
+    /// Whether a test has succeeded since the start.
+    has_caught_up: AtomicBool,
+}
+
+/// The reason why a node is not ready.
+#[derive(Clone, Copy, thiserror::Error, Debug)]
+pub(crate) enum Unready {
+    #[error("it is not a member: it was removed, or is not added yet")]
+    Outside,
+    #[error("it has not applied entry {} yet", .0.0)]
+    Behind(LogIndex),
+    #[error("no leader has confirmed that it has caught up")]
+    Unconfirmed,
+}
+
+impl Readiness {
+    pub(crate) const fn new(
+        node: Handle,
+        runtime: Runtime,
+        contacts: Arc<Mutex<Contacts>>,
+    ) -> Self {
+        Self {
+            node,
+            runtime,
+            contacts,
+            has_caught_up: AtomicBool::new(false),
+        }
+    }
+
+    /// Waits until this node is a member and has applied all commands that were acknowledged before the call.
+    pub(crate) async fn wait(&self, within: Duration) -> Result<(), Unready> {
+        let mut why = Unready::Unconfirmed;
+        let outcome = timeout(&self.runtime, within, self.catch_up(&mut why)).await;
+        outcome.ok().flatten().ok_or(why)
+    }
+
+    /// Refuses to answer from the state alone, if that is frozen or has never been complete.
+    pub(crate) fn check_local_reads(&self) -> Result<(), Unready> {
+        if lock(&self.contacts).is_outside() {
+            return Err(Unready::Outside);
+        }
+        self.has_caught_up
+            .load(Relaxed)
+            .then_some(())
+            .ok_or(Unready::Unconfirmed)
+    }
+
+    /// Returns `None` if the node has stopped.
+    pub(crate) async fn catch_up(&self, why: &mut Unready) -> Option<()> {
+        for attempt in (0..u32::MAX).cycle() {
+            if lock(&self.contacts).is_outside() {
+                *why = Unready::Outside;
+            } else if let Some(index) = self.target().await.ok()? {
+                *why = Unready::Behind(index);
+                let has_applied = |status: &Status| status.applied >= index;
+                if self
+                    .node
+                    .wait_for_status(has_applied, PATIENCE)
+                    .await
+                    .is_ok()
+                {
+                    break;
+                }
+            } else {
+                *why = Unready::Unconfirmed;
+            }
+            self.runtime.sleep(PAUSES.ceiling(attempt)).await;
+        }
+        self.has_caught_up.store(true, Relaxed);
+        Some(())
+    }
+
+    /// Returns the index to apply, unless there is no leader.
+    async fn target(&self) -> Result<Option<LogIndex>, synod_node::Stopped> {
+        match self.node.read_index().await {
+            Ok(index) => Ok(Some(index)),
+            // A witness, and a follower that forwards nothing, have only their own commit index.
+            Err(ReadError::Rejected(rejected))
+                if matches!(
+                    rejected.refusal,
+                    Refusal::NotLeader | Refusal::Unsupported(_)
+                ) =>
+            {
+                let status = self.node.status().await?;
+                Ok(status.leader.map(|_| status.committed))
+            }
+            Err(ReadError::Stopped) => Err(synod_node::Stopped),
+            Err(_) => Ok(None),
+        }
+    }
+}

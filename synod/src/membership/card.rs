@@ -1,0 +1,133 @@
+//! What a node tells other nodes about itself and its cluster.
+
+use bytes::{Bytes, BytesMut};
+use synod_core::frame::{read_frame, write_frame};
+use synod_core::{Decode as _, Encode as _, GroupId, LogIndex, NodeId};
+
+use crate::addresses::{parse_address, parse_name};
+use crate::record::encoded;
+
+/// The most earlier addresses in a contact.
+const FORMER: usize = 4;
+
+encoded! {
+    /// The question and the answer of every inquiry, and the content of the file `members`. A later version may add
+    /// fields at the end.
+    pub(crate) Card {
+        own: Contact,
+        /// The names in the list of a named node that has not started its log. Otherwise empty.
+        waits_with: Vec<String>,
+        /// The first voters of a cluster of named nodes, in ascending order.
+        founders: Vec<NodeId>,
+        /// The key of the cluster, if the log of this node has it.
+        key: Option<u64>,
+        /// Whether the node has a key or an entry.
+        has_data: bool,
+        view: View,
+        /// The other members.
+        others: Vec<Contact>,
+    }
+}
+
+encoded! {
+    /// The name and the addresses of a node.
+    pub(crate) Contact {
+        node: NodeId,
+        name: Option<String>,
+        address: String,
+        client_address: Option<String>,
+        /// Grows with each change by the node itself. It is 0 if only another node's settings name the address.
+        edition: u64,
+        /// Earlier addresses for peers. An entry of a list that has one of them is outdated.
+        former: Vec<String>,
+    }
+}
+
+encoded! {
+    /// A committed membership.
+    pub(crate) View {
+        /// An index at which it was in force.
+        index: LogIndex,
+        voters: Vec<NodeId>,
+        learners: Vec<NodeId>,
+    }
+}
+
+impl Card {
+    /// Returns the card in a frame, which has a version and a checksum.
+    pub(crate) fn seal(&self) -> Bytes {
+        let mut out = BytesMut::new();
+        write_frame(GroupId(0), &mut out, |out| self.encode(out));
+        out.freeze()
+    }
+
+    /// Reads a sealed card. Returns `None` if it is damaged, or has a text that is unfit to dial or to print.
+    pub(crate) fn open(mut bytes: Bytes) -> Option<Self> {
+        let limit = bytes.len();
+        let card = Self::decode(&mut read_frame(&mut bytes, limit).ok()?.1).ok()?;
+        let is_valid = card.others.iter().chain([&card.own]).all(Contact::is_valid);
+        is_valid.then_some(card)
+    }
+
+    pub(crate) const fn is_waiting(&self) -> bool {
+        !self.waits_with.is_empty()
+    }
+}
+
+impl Contact {
+    /// Makes this contact newer than `other`, which describes the same node, unless it is newer or equal already.
+    pub(crate) fn supersede(&mut self, other: &Self) {
+        if other.edition < self.edition || other == self {
+            return;
+        }
+        self.former = [&other.former[..], std::slice::from_ref(&other.address)].concat();
+        self.former.retain(|former| *former != self.address);
+        self.former
+            .drain(..self.former.len().saturating_sub(FORMER));
+        self.edition = other.edition.saturating_add(1);
+    }
+
+    /// Returns whether other nodes can dial the address. A node may list itself as `0.0.0.0:7000`.
+    pub(crate) fn is_reachable(&self) -> bool {
+        !is_unspecified(&self.address)
+    }
+
+    /// Returns the address for clients from the setting and the bound port. An unspecified host becomes the host for peers.
+    pub(crate) fn address_for_clients(&self, setting: &str, port: u16) -> Option<String> {
+        let setting = setting.trim();
+        let source = if is_unspecified(setting) {
+            &self.address
+        } else {
+            setting
+        };
+        parse_address(&format!("{}:{port}", source.rsplit_once(':')?.0)).ok()
+    }
+
+    fn is_valid(&self) -> bool {
+        let mut addresses = self.client_address.iter().chain([&self.address]);
+        addresses.all(|address| parse_address(address).as_ref() == Ok(address))
+            && self
+                .name
+                .iter()
+                .all(|name| parse_name(name).as_ref() == Ok(name))
+    }
+}
+
+impl View {
+    pub(crate) fn members(&self) -> impl Iterator<Item = NodeId> {
+        self.voters.iter().chain(&self.learners).copied()
+    }
+
+    pub(crate) fn has(&self, node: NodeId) -> bool {
+        self.members().any(|member| member == node)
+    }
+
+    pub(crate) fn has_members_of(&self, other: &Self) -> bool {
+        (&self.voters, &self.learners) == (&other.voters, &other.learners)
+    }
+}
+
+fn is_unspecified(address: &str) -> bool {
+    let address = address.parse::<std::net::SocketAddr>();
+    address.is_ok_and(|address| address.ip().is_unspecified())
+}

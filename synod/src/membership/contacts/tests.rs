@@ -1,0 +1,96 @@
+use synod_core::LogIndex;
+
+use super::*;
+
+const NOW: Instant = Instant::START;
+
+fn contact(node: u64, address: &str) -> Contact {
+    Contact {
+        node: NodeId(node),
+        address: address.into(),
+        edition: 1,
+        ..Contact::default()
+    }
+}
+
+/// Returns the card of a numbered node in a cluster of the voters 1 to 3.
+fn card(own: Contact, key: Option<u64>) -> Card {
+    let view = View {
+        index: LogIndex(1),
+        voters: [1, 2, 3].map(NodeId).into(),
+        learners: Vec::new(),
+    };
+    Card {
+        own,
+        key,
+        view,
+        ..Card::default()
+    }
+}
+
+fn node_1() -> Contacts {
+    let given = [(NodeId(2), "b:1".into()), (NodeId(3), "tunnel:1".into())];
+    Contacts::new(card(contact(1, "a:1"), Some(7)), given.into(), Names::new())
+}
+
+fn moved(node: u64, from: &str, to: &str) -> Contact {
+    let mut moved = contact(node, to);
+    moved.supersede(&contact(node, from));
+    moved
+}
+
+#[test]
+fn a_listed_address_is_kept_until_its_node_has_left_it() {
+    let (mut contacts, mut said) = (node_1(), card(moved(3, "c:1", "c:2"), Some(7)));
+    said.others.push(moved(2, "b:1", "b:2"));
+    contacts.meet(&said, Source::Call, NOW);
+    contacts.meet(&card(contact(2, "b:1"), Some(7)), Source::Call, NOW);
+    assert_eq!(
+        Vec::from_iter(contacts.peers().into_values()),
+        ["b:2", "tunnel:1"]
+    );
+}
+
+#[test]
+fn a_node_of_another_cluster_changes_nothing() {
+    for (key, source) in [
+        (Some(8), Source::Answer),
+        (None, Source::Answer),
+        (None, Source::Call),
+    ] {
+        let (mut contacts, mut said) = (node_1(), card(moved(2, "b:1", "b:2"), key));
+        said.view = View {
+            index: LogIndex(9),
+            voters: vec![NodeId(2)],
+            learners: Vec::new(),
+        };
+        contacts.meet(&said, source, NOW);
+        assert_eq!(contacts.card(), node_1().card());
+    }
+}
+
+#[test]
+fn a_node_that_has_lost_its_file_outbids_its_earlier_address() {
+    let (mut contacts, mut said) = (node_1(), card(contact(2, "b:1"), Some(7)));
+    said.others.push(moved(1, "x:1", "y:1"));
+    contacts.meet(&said, Source::Answer, NOW);
+    let own = &contacts.own().own;
+    assert_eq!((own.address.as_str(), own.edition), ("a:1", 3));
+    assert_eq!(own.former, ["x:1", "y:1"]);
+}
+
+#[test]
+fn a_card_keeps_its_bytes_and_refuses_damage_and_control_characters() {
+    let mut said = card(contact(1, "a:1"), Some(7));
+    said.view.voters.truncate(1);
+    let sealed = said.seal();
+    let hex = String::from_iter(sealed.iter().map(|byte| format!("{byte:02x}")));
+    assert_eq!(
+        hex,
+        "54000000fe9da0bc01000000000000000001000000000000000003000000613a310001000000000000000000000000000000000000000107000000000000000001000000000000000100000001000000000000000000000000000000"
+    );
+    assert_eq!(Card::open(sealed.clone()), Some(said.clone()));
+    assert!((0..sealed.len()).all(|end| Card::open(sealed.slice(..end)).is_none()));
+    said.own.name = Some("a\u{1b}[2J".into());
+    assert_eq!(Card::open(said.seal()), None);
+}

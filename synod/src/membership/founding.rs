@@ -1,0 +1,115 @@
+//! The decision of a named node with an empty directory: to found a cluster, to join one, or to wait.
+//!
+//! Every empty directory is a new node with a random id, so no node can vote as its former self. What remains is to
+//! found no cluster beside one that has data:
+//!
+//! 1. A node founds only after two successive surveys in which all listed nodes wait, with the same list and the same
+//!    ids. Between the two surveys all volumes were then empty at once. One survey proves less: a node may found with
+//!    a third one after its answer, and the third one may be emptied before its own.
+//! 2. The *founders* are the ids in these surveys. A waiting node that finds its id among the founders of a peer adopts them.
+//! 3. Nodes with different founders never exchange addresses, so they never have a link. That happens if a volume is
+//!    emptied during the founding. At most one of the two sets has a majority, because a node adopts only one.
+
+use std::collections::BTreeMap;
+
+use synod_core::NodeId;
+
+use super::Card;
+use crate::addresses::Names;
+
+/// The surveys of a waiting node.
+#[derive(Clone, Default)]
+pub(crate) struct Founding {
+    /// The ids in the last survey, if all listed nodes waited.
+    candidates: Option<Vec<NodeId>>,
+}
+
+/// The result of a survey.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Arrival {
+    /// The node starts as one of these first voters.
+    Found(Vec<NodeId>),
+    /// The node starts without voters, in a cluster that has added it and had these founders.
+    Join(Vec<NodeId>),
+    /// The next survey may found the cluster.
+    Confirm,
+    /// The node waits, for this reason.
+    Wait(String),
+}
+
+impl Founding {
+    /// Decides from the answers of one survey by address. The survey must have begun after the previous one ended.
+    pub(crate) fn decide(
+        &mut self,
+        own: &Card,
+        listed: &Names,
+        answers: &BTreeMap<String, Card>,
+    ) -> Arrival {
+        let (node, earlier) = (own.own.node, self.candidates.take());
+        let started = || answers.values().filter(|card| !card.is_waiting());
+        if let Some(card) = started().find(|card| card.founders.contains(&node)) {
+            return Arrival::Found(card.founders.clone());
+        }
+        if let Some(card) = started().find(|card| card.view.has(node)) {
+            return Arrival::Join(card.founders.clone());
+        }
+        if started().next().is_some() {
+            return Arrival::Wait(waiting_to_be_added(own, started()));
+        }
+        match all_waiting(own, listed, answers) {
+            Ok(candidates) if earlier.as_ref() == Some(&candidates) => Arrival::Found(candidates),
+            Ok(candidates) => {
+                self.candidates = Some(candidates);
+                Arrival::Confirm
+            }
+            Err(why) => Arrival::Wait(format!(
+                "is empty, and founds a cluster when all listed nodes are present and empty: {why}"
+            )),
+        }
+    }
+}
+
+/// Returns the ids of all listed nodes, or the first obstacle.
+fn all_waiting(
+    own: &Card,
+    listed: &Names,
+    answers: &BTreeMap<String, Card>,
+) -> Result<Vec<NodeId>, String> {
+    let mut candidates = vec![own.own.node];
+    for (name, address) in listed
+        .iter()
+        .filter(|(name, _)| own.own.name.as_ref() != Some(name))
+    {
+        let card = answers
+            .get(address)
+            .ok_or_else(|| format!("{name} at {address} does not answer"))?;
+        if card.own.name.as_ref() != Some(name) {
+            return Err(format!("{address} is another node than {name}"));
+        }
+        // With the lists a, b, c and a to e, both a, b and c, d, e would be majorities.
+        if card.waits_with != own.waits_with {
+            return Err(format!("{name} has other names in its list"));
+        }
+        candidates.push(card.own.node);
+    }
+    candidates.sort_unstable();
+    Ok(candidates)
+}
+
+fn waiting_to_be_added<'a>(own: &Card, started: impl Iterator<Item = &'a Card>) -> String {
+    let name = own.own.name.as_deref().unwrap_or_default();
+    let mut members = started.flat_map(|card| &card.others);
+    if members.any(|member| member.name == own.own.name) {
+        format!(
+            "is empty, and a member has its name: it waits for the leader to add it as a learner. If a majority of the \
+             volumes is lost, there is no leader; see `synod-ctl recover`"
+        )
+    } else {
+        format!(
+            "is empty, and its peers have a cluster: it waits for `synod-ctl members add {name}`"
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,176 @@
+//! A simulation of the founding in which any volume is emptied at any time, and answers take any time.
+
+use synod_core::machine::Rng;
+
+use super::*;
+use crate::membership::Contact;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Bug {
+    OneSurvey,
+    ListsAreNotCompared,
+    IdSurvivesTheVolume,
+}
+
+struct Node {
+    card: Card,
+    listed: Names,
+    founding: Founding,
+    /// The addresses that the present survey has not asked, and the answers so far.
+    unasked: Vec<String>,
+    answers: BTreeMap<String, Card>,
+}
+
+struct World {
+    nodes: Vec<Node>,
+    bug: Option<Bug>,
+    last_id: u64,
+    /// The founders of the cluster that has acknowledged writes since all volumes were last empty.
+    served: Option<Vec<NodeId>>,
+    foundings: u32,
+}
+
+impl World {
+    fn new(lists: &[usize], bug: Option<Bug>) -> Self {
+        let nodes = Vec::new();
+        let mut world = Self {
+            nodes,
+            bug,
+            last_id: 0,
+            served: None,
+            foundings: 0,
+        };
+        for (k, length) in lists.iter().enumerate() {
+            let node = world.empty_node(k, *length);
+            world.nodes.push(node);
+        }
+        world
+    }
+
+    fn empty_node(&mut self, k: usize, listed: usize) -> Node {
+        self.last_id += 1;
+        let is_reused = self.bug == Some(Bug::IdSurvivesTheVolume);
+        let node = NodeId(if is_reused { k as u64 } else { self.last_id });
+        let listed = Names::from_iter((0..listed).map(|k| (format!("p{k}"), k.to_string())));
+        let own = Contact {
+            node,
+            name: Some(format!("p{k}")),
+            ..Contact::default()
+        };
+        let waits_with = listed.keys().cloned().collect();
+        Node {
+            card: Card {
+                own,
+                waits_with,
+                ..Card::default()
+            },
+            unasked: listed.values().cloned().collect(),
+            listed,
+            founding: Founding::default(),
+            answers: BTreeMap::new(),
+        }
+    }
+
+    fn empty(&mut self, k: usize) {
+        self.nodes[k] = self.empty_node(k, self.nodes[k].listed.len());
+        if self.nodes.iter().all(|node| node.card.is_waiting()) {
+            self.served = None;
+        }
+    }
+
+    /// Lets a waiting node receive one answer, or end its survey.
+    fn step(&mut self, k: usize, rng: &mut Rng) {
+        if !self.nodes[k].card.is_waiting() {
+            return;
+        }
+        let unasked = &mut self.nodes[k].unasked;
+        if !unasked.is_empty() {
+            let address = unasked.swap_remove(rng.below(unasked.len() as u64) as usize);
+            let mut answer = self.nodes[address.parse::<usize>().unwrap()].card.clone();
+            if self.bug == Some(Bug::ListsAreNotCompared) && answer.is_waiting() {
+                answer.waits_with.clone_from(&self.nodes[k].card.waits_with);
+            }
+            if rng.below(20) > 0 {
+                self.nodes[k].answers.insert(address, answer);
+            }
+            return;
+        }
+        let node = &mut self.nodes[k];
+        let answers = std::mem::take(&mut node.answers);
+        node.unasked = node.listed.values().cloned().collect();
+        let mut arrival = node.founding.decide(&node.card, &node.listed, &answers);
+        if self.bug == Some(Bug::OneSurvey) && arrival == Arrival::Confirm {
+            arrival = node.founding.decide(&node.card, &node.listed, &answers);
+        }
+        if let Arrival::Found(founders) = arrival {
+            node.card.founders = founders;
+            node.card.waits_with.clear();
+        }
+    }
+
+    /// Lets each set of founders serve that has a majority. Fails if one serves in the place of another.
+    fn serve(&mut self) -> Result<(), &'static str> {
+        for node in self.nodes.iter().filter(|node| !node.card.is_waiting()) {
+            let founders = &node.card.founders;
+            let voters = self
+                .nodes
+                .iter()
+                .filter(|other| other.card.founders == *founders);
+            if 2 * voters.count() <= founders.len() {
+                continue;
+            }
+            self.foundings += u32::from(self.served.is_none());
+            if self.served.get_or_insert_with(|| founders.clone()) != founders {
+                return Err("a second cluster serves");
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the number of clusters that have served.
+fn simulate(seed: u64, bug: Option<Bug>) -> Result<u32, &'static str> {
+    let mut rng = Rng::new(seed);
+    let lists: [&[usize]; 4] = [&[3; 3], &[3; 3], &[5; 5], &[3, 3, 5, 5, 5]];
+    let mut world = World::new(lists[seed as usize % 4], bug);
+    let mut voted = Vec::new();
+    // Long turns let one node finish its surveys while another is in the middle of one.
+    for _ in 0..60 {
+        let k = rng.below(world.nodes.len() as u64) as usize;
+        if rng.below(4) == 0 {
+            let card = &world.nodes[k].card;
+            voted.extend((!card.is_waiting()).then_some(card.own.node));
+            world.empty(k);
+        }
+        for _ in 0..rng.below(14) {
+            world.step(k, &mut rng);
+            world.serve()?;
+        }
+        let card = &world.nodes[k].card;
+        if !card.is_waiting() && voted.contains(&card.own.node) {
+            return Err("a node votes as its former self");
+        }
+    }
+    Ok(world.foundings)
+}
+
+#[test]
+fn no_cluster_serves_beside_one_whose_volumes_are_not_all_empty() {
+    let foundings = (0..400)
+        .map(|seed| simulate(seed, None).unwrap_or_else(|why| panic!("seed {seed}: {why}")));
+    assert!(foundings.sum::<u32>() > 400);
+}
+
+#[test]
+fn the_simulation_finds_planted_bugs() {
+    for (bug, found) in [
+        (Bug::OneSurvey, "a second cluster serves"),
+        (Bug::ListsAreNotCompared, "a second cluster serves"),
+        (Bug::IdSurvivesTheVolume, "a node votes as its former self"),
+    ] {
+        assert!(
+            (0..20_000).any(|seed| simulate(seed, Some(bug)) == Err(found)),
+            "{found}"
+        );
+    }
+}

@@ -1,0 +1,134 @@
+//! The first start of a directory: the node asks its peers, and then founds a cluster or joins one.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use synod_core::{Clock as _, NodeId};
+use synod_time::Backoff;
+
+use super::builder::Settings;
+use super::event::Event;
+use super::gossip::{Gossip, Reply};
+use crate::addresses::Addresses;
+use crate::membership::{Arrival, Card, Founding};
+use crate::runtime::lock;
+
+/// The pauses between surveys.
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(500));
+
+/// Waits until a named node is a founder or a member. Returns the first voters, or none if it joins.
+pub(super) async fn of_named(gossip: &mut Gossip, settings: &Settings) -> Vec<NodeId> {
+    let (mut founding, mut reported, mut waits) = (Founding::default(), String::new(), 0_u32);
+    loop {
+        let replies = gossip.survey().await;
+        let answers = cards(&replies);
+        let (own, listed) = {
+            let contacts = lock(&gossip.contacts);
+            (contacts.own().clone(), contacts.listed().clone())
+        };
+        let enter = |founders: &[NodeId]| {
+            let is_founder =
+                |card: &&Card| founders.contains(&card.own.node) || card.view.has(settings.id);
+            let cards = answers.values().filter(is_founder);
+            lock(&gossip.contacts).enter(founders.to_vec(), cards, gossip.runtime.now());
+        };
+        match founding.decide(&own, &listed, &answers) {
+            Arrival::Found(founders) => {
+                enter(&founders);
+                return founders;
+            }
+            Arrival::Join(founders) => {
+                enter(&founders);
+                return Vec::new();
+            }
+            Arrival::Confirm => {}
+            Arrival::Wait(why) => {
+                let why = format!("{why}{}", failures(&replies));
+                if why != reported {
+                    settings.report(&Event::Notice(why.clone()));
+                    reported = why;
+                }
+                gossip.runtime.sleep(PAUSES.ceiling(waits)).await;
+                waits = waits.saturating_add(1);
+            }
+        }
+    }
+}
+
+/// The result of the first start of a numbered node with `found(true)`.
+pub(super) enum Numbered {
+    /// It starts with its list as the voters.
+    Founder,
+    /// Its peers have a cluster in which it does not vote.
+    Joiner,
+    /// This node with the lowest id has not answered.
+    Without(NodeId),
+}
+
+/// Waits until a peer has data, or the node with the lowest id has answered. Otherwise two new nodes could found a second
+/// cluster while the third node, which has the data of the first one, is still starting.
+pub(super) async fn of_numbered(
+    gossip: &mut Gossip,
+    settings: &Settings,
+    peers: &Addresses,
+) -> Numbered {
+    let first = peers
+        .first_key_value()
+        .filter(|(first, _)| **first != settings.id);
+    if let Some((first, address)) = first {
+        settings.report(&Event::WaitsForFounder(*first, address.clone()));
+    }
+    let (began, mut waits) = (gossip.runtime.now(), 0_u32);
+    loop {
+        let replies = gossip.survey().await;
+        let answers = cards(&replies).into_values().filter(|card| card.has_data);
+        if let Some(card) = answers.max_by_key(|card| card.view.index) {
+            let voters = &card.view.voters;
+            let is_founder = voters.is_empty() || voters.contains(&settings.id);
+            return if is_founder {
+                Numbered::Founder
+            } else {
+                Numbered::Joiner
+            };
+        }
+        let Some((&first, address)) = first else {
+            return Numbered::Founder;
+        };
+        match replies.get(address) {
+            Some(Reply::Card(_)) => return Numbered::Founder,
+            // A node of an earlier release shows itself by a link.
+            Some(Reply::Closed) => drop(gossip.links.set(first, address.clone())),
+            Some(Reply::Failed(_)) | None => {}
+        }
+        let left = settings
+            .founder_timeout
+            .saturating_sub(gossip.runtime.now().since(began));
+        gossip.runtime.sleep(PAUSES.ceiling(waits).min(left)).await;
+        waits = waits.saturating_add(1);
+        if gossip.links.linked().contains_key(&first) {
+            return Numbered::Founder;
+        }
+        if left.is_zero() {
+            return Numbered::Without(first);
+        }
+    }
+}
+
+fn cards(replies: &BTreeMap<String, Reply>) -> BTreeMap<String, Card> {
+    let cards = replies.iter().filter_map(|(address, reply)| match reply {
+        Reply::Card(card) => Some((address.clone(), Card::clone(card))),
+        Reply::Closed | Reply::Failed(_) => None,
+    });
+    cards.collect()
+}
+
+fn failures(replies: &BTreeMap<String, Reply>) -> String {
+    let failures = replies.iter().map(|(address, reply)| match reply {
+        Reply::Card(_) => String::new(),
+        Reply::Closed => {
+            format!("; {address} closes the connection: is it a port for peers, of this version?")
+        }
+        Reply::Failed(why) => format!("; {address}: {why}"),
+    });
+    failures.collect()
+}

@@ -1,0 +1,93 @@
+//! The transport of a server, without the type of its messages.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use synod_core::NodeId;
+use synod_core::machine::LinkId;
+use synod_node::stream::{HandshakeError, LinkEnd, Refusal, StreamTransport, TransportEvent};
+
+use crate::endpoint::Reachability;
+
+/// The methods of [`StreamTransport`] that concern addresses. They also keep the hints in errors up to date.
+#[async_trait::async_trait]
+pub(super) trait Links: Send + Sync {
+    fn set(&self, peer: NodeId, address: String) -> Result<(), Refusal>;
+    fn remove(&self, peer: NodeId);
+    fn linked(&self) -> BTreeMap<NodeId, LinkId>;
+    async fn inquire(
+        &self,
+        peer: NodeId,
+        address: &str,
+        question: Bytes,
+    ) -> Result<(NodeId, Bytes), HandshakeError>;
+}
+
+#[async_trait::async_trait]
+impl<M: Send> Links for (StreamTransport<M>, Arc<Reachability>) {
+    fn set(&self, peer: NodeId, address: String) -> Result<(), Refusal> {
+        self.1.set_address(peer, address.clone());
+        if !self.linked().contains_key(&peer) {
+            self.1.failed(peer, "no answer yet");
+        }
+        self.0.set_peer(peer, address)
+    }
+
+    fn remove(&self, peer: NodeId) {
+        self.1.forget(peer);
+        self.0.remove_peer(peer);
+    }
+
+    fn linked(&self) -> BTreeMap<NodeId, LinkId> {
+        self.0.links().into_iter().collect()
+    }
+
+    async fn inquire(
+        &self,
+        peer: NodeId,
+        address: &str,
+        question: Bytes,
+    ) -> Result<(NodeId, Bytes), HandshakeError> {
+        let answer = self.0.inquire(peer, address, question).await;
+        if let Err(why) = &answer
+            && !self.linked().contains_key(&peer)
+        {
+            self.1.failed(peer, why);
+        }
+        answer
+    }
+}
+
+/// Records the outcome of a connection.
+pub(super) fn note(reachability: &Reachability, event: &TransportEvent) {
+    match event {
+        TransportEvent::Up { peer, .. } => reachability.reached(*peer),
+        // The two nodes have dialled each other at the same time, and keep one connection.
+        TransportEvent::Down {
+            why: LinkEnd::Replaced,
+            ..
+        }
+        | TransportEvent::Refused {
+            why: Refusal::Superseded,
+            ..
+        }
+        | TransportEvent::RefusedBy {
+            why: Refusal::Superseded,
+            ..
+        } => {}
+        TransportEvent::Down { peer, why, .. } => reachability.failed(*peer, why),
+        TransportEvent::Failed {
+            peer: Some(peer),
+            why,
+            ..
+        } => reachability.failed(*peer, why),
+        TransportEvent::Refused { peer, why, .. }
+        | TransportEvent::RefusedBy {
+            peer: Some(peer),
+            why,
+            ..
+        } => reachability.failed(*peer, why),
+        _ => {}
+    }
+}

@@ -1,0 +1,192 @@
+//! The background work of a running server on its members.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::channel::oneshot;
+use futures::future::OptionFuture;
+use synod_core::{Change, Clock as _, NodeId, Role};
+use synod_monitor::Task;
+
+use super::builder::Settings;
+use super::directory;
+use super::event::{Event, Observer};
+use super::gossip::{Gossip, news};
+use crate::endpoint::{Endpoint, Unready};
+use crate::membership::{Card, Contacts, Succession, View, next_succession};
+use crate::runtime::lock;
+use crate::wire::ATTEMPT;
+
+/// The time between two looks at the members in the log.
+const TICK: Duration = Duration::from_millis(100);
+
+/// How long a node may lack an address before it says so. Its peers usually send the address at once.
+const ADDRESS_DELAY: Duration = Duration::from_secs(3);
+
+/// Does all of this work until the node ends. `in_use` is kept while the directory may be written, also after this
+/// future is dropped.
+pub(super) fn run(
+    gossip: Gossip,
+    endpoint: Arc<Endpoint>,
+    settings: &Settings,
+    in_use: Arc<oneshot::Sender<()>>,
+) -> impl Future<Output = ()> + use<> {
+    let (directory, observer) = (
+        Arc::new((settings.data.clone(), in_use)),
+        settings.observer(),
+    );
+    let is_automatic = settings.name.as_ref().map(|_| settings.replaces_lost);
+    async move {
+        let replace =
+            is_automatic.map(|is_automatic| replace_lost(&endpoint, is_automatic, &observer));
+        let mut why = Unready::Unconfirmed;
+        futures::join!(
+            follow_members(gossip, &endpoint, directory, &observer),
+            endpoint.operations.readiness.catch_up(&mut why),
+            OptionFuture::from(replace),
+        );
+    }
+}
+
+/// Keeps the contacts, the links and the file `members` in line with the cluster, until the node ends.
+async fn follow_members(
+    mut gossip: Gossip,
+    endpoint: &Endpoint,
+    directory: Arc<(PathBuf, Arc<oneshot::Sender<()>>)>,
+    observer: &Observer,
+) {
+    let (runtime, task) = (
+        &endpoint.runtime,
+        Task::start("members_file", endpoint.node.node().0),
+    );
+    let (mut stored, mut announcer) = (Card::default(), Announcer::default());
+    while let Ok(report) = endpoint.node.report().await {
+        let (card, events) = {
+            let mut contacts = lock(&gossip.contacts);
+            contacts.observe(&report);
+            (contacts.card(), announcer.events(&contacts, report.uptime))
+        };
+        events.iter().for_each(&**observer);
+        let store = async {
+            if stored != news(&card) {
+                let (directory, copy) = (Arc::clone(&directory), card.clone());
+                let outcome = runtime
+                    .unblock(move || directory::store_card(&directory.0, &copy))
+                    .await;
+                task.attempted(runtime.now(), &outcome);
+                if outcome.is_ok() {
+                    stored = news(&card);
+                }
+            }
+        };
+        futures::join!(store, gossip.exchange(TICK));
+    }
+}
+
+/// The facts about the members that a node has reported.
+#[derive(Default)]
+struct Announcer {
+    view: View,
+    /// The names of these members, which the contacts forget at a removal.
+    labels: BTreeMap<NodeId, String>,
+    was_outside: bool,
+    /// The members without an address, with the uptime at which that is reported.
+    missing: Vec<(NodeId, Option<Duration>)>,
+}
+
+impl Announcer {
+    fn events(&mut self, contacts: &Contacts, uptime: Duration) -> Vec<Event> {
+        let (view, mut events) = (&contacts.own().view, Vec::new());
+        if !view.has_members_of(&self.view) {
+            let labels =
+                BTreeMap::from_iter(view.members().map(|node| (node, contacts.label(node))));
+            let list =
+                |nodes: &[NodeId]| Vec::from_iter(nodes.iter().map(|node| labels[node].clone()));
+            self.labels.retain(|node, _| !view.has(*node));
+            let removed = Vec::from_iter(self.labels.values().cloned());
+            let parts = [
+                ("voters", list(&view.voters)),
+                ("learners", list(&view.learners)),
+                ("removed", removed),
+            ];
+            let parts = parts.iter().filter(|(_, nodes)| !nodes.is_empty());
+            let parts =
+                Vec::from_iter(parts.map(|(what, nodes)| format!("{what}: {}", nodes.join(", "))));
+            events.push(Event::Notice(format!(
+                "knows these members; {}",
+                parts.join("; ")
+            )));
+            (self.view, self.labels) = (view.clone(), labels);
+        }
+        if contacts.is_outside() && !self.was_outside {
+            let text = "is not a member, and answers no queries: it was removed, or is not added yet. Add it, or stop it";
+            events.push(Event::Warning(text.into()));
+        }
+        self.was_outside = contacts.is_outside();
+        let earlier = std::mem::take(&mut self.missing);
+        for node in contacts.missing() {
+            let known = earlier.iter().find(|(other, _)| *other == node);
+            let mut due = known.map_or(Some(uptime + ADDRESS_DELAY), |(_, due)| *due);
+            events.extend(
+                due.take_if(|due| *due <= uptime)
+                    .map(|_| Event::MissingAddress(node)),
+            );
+            self.missing.push((node, due));
+        }
+        events
+    }
+}
+
+/// While this named node leads, lets nodes that have returned empty take over from their former selves.
+async fn replace_lost(endpoint: &Endpoint, is_automatic: bool, observer: &Observer) {
+    let (node, contacts) = (&endpoint.node, &endpoint.operations.contacts);
+    let task = Task::start("replacement", node.node().0);
+    let mut announced = Vec::new();
+    while let Ok(status) = node.status().await {
+        let members = View {
+            index: status.committed,
+            voters: status.voters,
+            learners: status.learners,
+        };
+        let mut steps = next_succession(&members, &lock(contacts).roster());
+        steps.retain(|_| status.role == Role::Leader);
+        for step in &steps {
+            let outcome = match *step {
+                Succession::Admit(new) => change(endpoint, Change::AddLearner(new)).await,
+                Succession::Dismiss(former) => {
+                    change(endpoint, Change::RemoveLearner(former)).await
+                }
+                Succession::Replace { former, new } => {
+                    if !announced.contains(step) {
+                        let new = lock(contacts).label(new);
+                        let how = if is_automatic {
+                            "when it has caught up"
+                        } else {
+                            "at `synod-ctl members replace`"
+                        };
+                        observer(&Event::Warning(format!(
+                            "{new} has lost its volume and is a learner: it replaces node {} {how}",
+                            former.0
+                        )));
+                    }
+                    if !is_automatic {
+                        continue;
+                    }
+                    node.replace_voter(former, new, ATTEMPT)
+                        .await
+                        .map_err(|error| error.to_string())
+                }
+            };
+            task.attempted(endpoint.runtime.now(), &outcome);
+        }
+        announced = steps;
+        endpoint.runtime.sleep(TICK).await;
+    }
+}
+
+async fn change(endpoint: &Endpoint, change: Change) -> Result<(), String> {
+    let outcome = endpoint.node.reconfigure(change).await;
+    outcome.map(drop).map_err(|error| error.to_string())
+}
