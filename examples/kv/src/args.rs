@@ -2,6 +2,7 @@
 
 mod addresses;
 mod clients;
+mod node;
 mod offline;
 
 use std::collections::BTreeMap;
@@ -16,9 +17,11 @@ use synod_core::{NodeId, ReadLevel};
 
 use crate::security::TlsArgs;
 use crate::tuning::Tuning;
-use addresses::{add_addresses, address, node_id};
+use addresses::{address, node_id};
+use node::NodeArgs;
 
 pub(crate) use addresses::address_list;
+pub(crate) use node::Node;
 pub(crate) use offline::{OfflineAction, RestoreArgs};
 
 /// The addresses of nodes.
@@ -66,13 +69,13 @@ pub(crate) struct DemoArgs {
 #[derive(Debug)]
 pub(crate) struct ServeArgs {
     pub(crate) protocol: Protocol,
-    pub(crate) id: NodeId,
-    pub(crate) peers: Addresses,
+    pub(crate) node: Node,
     pub(crate) data: PathBuf,
     pub(crate) client_addr: String,
     pub(crate) listen: Option<String>,
     pub(crate) cluster_id: u64,
     pub(crate) join: bool,
+    pub(crate) replace_lost: bool,
     pub(crate) exit_with_stdin: bool,
     pub(crate) tls: TlsArgs,
     /// Whether the port for clients has TLS, too.
@@ -191,18 +194,18 @@ fn demo(mut parser: lexopt::Parser) -> Result<Action, String> {
 }
 
 fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
-    let (mut id, mut data, mut client_addr) = (None, None, None);
+    let mut node = NodeArgs::default();
+    let (mut data, mut client_addr) = (None, None);
     let (mut lease, mut max_drift) = (None, None);
-    let mut peers = Addresses::new();
     let mut args = ServeArgs {
         protocol: Protocol::default(),
-        id: NodeId(0),
-        peers: Addresses::new(),
+        node: Node::Numbered(NodeId(0), Addresses::new()),
         data: PathBuf::new(),
         client_addr: String::new(),
         listen: None,
         cluster_id: 1,
         join: false,
+        replace_lost: false,
         exit_with_stdin: false,
         tls: TlsArgs::default(),
         tls_clients: false,
@@ -215,8 +218,9 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
         match arg {
             Short('h') | Long("help") => return Ok(Action::Help(crate::help::SERVE)),
             Long("protocol") => args.protocol = protocol_named(&text(&mut parser)?)?,
-            Long("id") => id = Some(node_id(&text(&mut parser)?)?),
-            Long("peers") => add_addresses(&mut peers, "--peers", &text(&mut parser)?)?,
+            Long("id") => node.id = Some(node_id(&text(&mut parser)?)?),
+            Long("name") => node.name = Some(text(&mut parser)?),
+            Long("peers") => node.set_peers(text(&mut parser)?)?,
             Long("data") => data = Some(PathBuf::from(text(&mut parser)?)),
             Long("client-addr") => client_addr = Some(address(&text(&mut parser)?)?),
             Long("listen") => args.listen = Some(address(&text(&mut parser)?)?),
@@ -224,6 +228,7 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
                 args.cluster_id = number(&mut parser, "--cluster-id", 0, u64::MAX)?;
             }
             Long("join") => args.join = true,
+            Long("replace-lost") => args.replace_lost = true,
             Long("exit-with-stdin") => args.exit_with_stdin = true,
             Long("max-connection-age") => {
                 let seconds = number(&mut parser, "--max-connection-age", 1, u32::MAX.into())?;
@@ -254,27 +259,10 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
             other => return Err(unexpected(other)),
         }
     }
-    args.id = id.ok_or_else(|| missing("serve", "--id N"))?;
+    args.node = node.finish("serve", "--name")?;
     args.data = data.ok_or_else(|| missing("serve", "--data DIR"))?;
     args.client_addr = client_addr.ok_or_else(|| missing("serve", "--client-addr HOST:PORT"))?;
-    if peers.is_empty() {
-        return Err(missing("serve", "--peers ID=HOST:PORT,..."));
-    }
-    if !peers.contains_key(&args.id) {
-        let known: Vec<String> = peers.keys().map(|id| id.0.to_string()).collect();
-        return Err(format!(
-            "--id ({}) must be one of --peers ({}): that entry says where this node listens",
-            args.id.0,
-            known.join(", ")
-        ));
-    }
-    if peers.values().any(|peer| *peer == args.client_addr) {
-        return Err(format!(
-            "--client-addr ({}) must differ from every address of --peers",
-            args.client_addr
-        ));
-    }
-    args.peers = peers;
+    check_node(&args)?;
     if lease.is_some() != max_drift.is_some() {
         return Err(missing("serve", "--lease-ms and --max-drift-ms together"));
     }
@@ -288,6 +276,33 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
     args.tuning.lease = lease.zip(max_drift);
     args.tuning.check(args.protocol)?;
     Ok(Action::Serve(Box::new(args)))
+}
+
+/// Refuses options that do not fit the node.
+fn check_node(args: &ServeArgs) -> Result<(), String> {
+    match &args.node {
+        Node::Named(..) if args.join => {
+            Err("--name excludes --join: a named node founds or joins by itself".into())
+        }
+        Node::Numbered(..) if args.replace_lost => {
+            Err(missing("serve", "--name for --replace-lost"))
+        }
+        Node::Numbered(id, peers) if !peers.contains_key(id) => {
+            let known: Vec<String> = peers.keys().map(|id| id.0.to_string()).collect();
+            Err(format!(
+                "--id ({}) must be one of --peers ({}): that entry says where this node listens",
+                id.0,
+                known.join(", ")
+            ))
+        }
+        Node::Numbered(_, peers) if peers.values().any(|peer| *peer == args.client_addr) => {
+            Err(format!(
+                "--client-addr ({}) must differ from every address of --peers",
+                args.client_addr
+            ))
+        }
+        Node::Named(..) | Node::Numbered(..) => Ok(()),
+    }
 }
 
 fn missing(command: &str, what: &str) -> String {

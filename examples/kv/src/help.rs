@@ -43,13 +43,17 @@ linearizable. The last line holds the figures. It exits with 0 only if every che
 pub(crate) const SERVE: &str = "\
 synod-kv serve: run one node
 
-  --id N                     which of --peers this node is
-  --peers ID=HOST:PORT,...   all nodes, this one too: where they talk to each other
+  --name NAME                which of --peers this node is. With one command line for every start,
+                             it founds the cluster, restarts, or waits to be added
+  --id N                     the same for a cluster whose nodes have numbers
+  --peers NAME=HOST:PORT,... all nodes by name or id, this one too: where they talk to each other
   --data DIR                 where the write-ahead log is; made if it is not there
   --client-addr HOST:PORT    where clients are served
   --listen HOST:PORT         where to listen for the other nodes (the own address in --peers)
   --cluster-id N             nodes of another cluster are refused (1)
-  --join                     join a cluster that runs: see `members --help`
+  --replace-lost             with --name: a node that has lost its data replaces its former self
+                             without a command; the same on all nodes
+  --join                     with --id: join a cluster that runs; see `members --help`
   --exit-with-stdin          stop when standard input ends, as when a parent process dies
   --protocol NAME            raft, multi-paxos, fast-paxos or zab: the same on all nodes (raft)
   --snapshot-every N         take a snapshot after N entries (1048576), or after 256 MiB
@@ -81,7 +85,8 @@ Nodes prove to each other who they are with these PEM files, which SIGHUP has re
   --tls-authorities FILE     the CA certificates that nodes are accepted from
   --tls-revoked FILE         revocation lists
   --tls-names TEMPLATE       how certificates name nodes (n{node}.c{cluster}.synod), or
-                             spiffe://TRUST-DOMAIN/PATH with {node} and {cluster} in the path
+                             spiffe://TRUST-DOMAIN/PATH with {node} and {cluster} in the path.
+                             With --name, {node} is `nodes`: nodes.c1.synod
   --max-connection-age SECS  make new connections after this time (86400 with TLS)
   --tls-clients              clients need TLS and a certificate, too
   --rights NAME=RIGHTS,...   the same, and a client has only these rights: web=read+write,ops=admin
@@ -114,6 +119,7 @@ synod-kv restore FILE         make the directory of one voter of a new cluster
   --data DIR                  an empty or absent directory
   --index-gap N               the indexes to skip, so that no session id is issued twice
                               (10^12 plus a hash of the backup, the name and the voters)
+  --node-name NAME           the --name that this voter has in `serve`
   --id N, --peers ID=HOST:PORT,..., --protocol NAME (raft)
                               as for `serve`; they may differ from those of the old cluster
 

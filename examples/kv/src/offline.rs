@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use synod::{Protocol, Server};
+use synod::Protocol;
 use synod_core::{ClusterId, LogIndex};
 use synod_node::backup::{self, RestoreOptions, Survivor};
 use synod_node::wal::WalConfig;
 
-use crate::args::{OfflineAction, RestoreArgs, address_list};
+use crate::args::{Node, OfflineAction, RestoreArgs};
 use crate::output::print_line;
 use crate::store::Store;
 
@@ -32,14 +32,19 @@ async fn restore(args: &RestoreArgs) -> Result<(), String> {
         options = options.index_gap(entries);
     }
     // A directory does not store `--cluster-id`.
-    let server = Server::builder(ClusterId(0), args.id.0)
-        .peers(address_list(&args.peers))
+    let server = args
+        .node
+        .builder(ClusterId(0))
         .data(&args.data)
         .protocol(args.protocol);
     let report = server.restore(&args.file, options).await;
     print_line(&report.map_err(crate::serve::explain)?.to_string());
+    let node = match &args.node {
+        Node::Numbered(..) => "the same --id,".into(),
+        Node::Named(..) => format!("--name {} and the same", args.node),
+    };
     print_line(&format!(
-        "then run `serve --protocol {}` with the same --id, --peers and --data",
+        "then run `serve --protocol {}` with {node} --peers and --data",
         args.protocol.as_str()
     ));
     Ok(())

@@ -68,7 +68,12 @@ impl TlsArgs {
     }
 
     /// Loads the certificates; `None` without TLS options. SIGHUP reloads the files.
-    pub(crate) fn open(&self, node: NodeId, cluster: ClusterId) -> Result<Option<Tls>, String> {
+    pub(crate) fn open(
+        &self,
+        node: String,
+        id: NodeId,
+        cluster: ClusterId,
+    ) -> Result<Option<Tls>, String> {
         let Some(material) = self.read()? else {
             return Ok(None);
         };
@@ -76,13 +81,13 @@ impl TlsArgs {
         let names = names
             .map_err(|error| error.to_string())?
             .unwrap_or_default();
-        let tls = Tls::with_names(node, cluster, names, material);
+        let tls = Tls::with_names(id, cluster, names, material);
         let tls = tls.map_err(|error| error.to_string())?;
         tls.check().map_err(|error| error.to_string())?;
         // Installed before the node reports that it runs, or it could miss a SIGHUP.
         let hangups = signal(SignalKind::hangup());
         let hangups = hangups.map_err(|error| format!("cannot wait for SIGHUP: {error}"))?;
-        log_line(&format!("node {}: uses the {}", node.0, tls.certificate()));
+        log_line(&format!("node {node}: uses the {}", tls.certificate()));
         tokio::spawn(maintain(node, self.clone(), tls.clone(), hangups));
         Ok(Some(tls))
     }
@@ -94,15 +99,15 @@ impl TlsArgs {
 }
 
 /// Reloads the files at SIGHUP, and warns before the certificate expires.
-async fn maintain(node: NodeId, args: TlsArgs, tls: Tls, mut hangups: Signal) {
+async fn maintain(node: String, args: TlsArgs, tls: Tls, mut hangups: Signal) {
     let mut days = tokio::time::interval(Duration::from_secs(DAY));
     loop {
         tokio::select! {
             _ = hangups.recv() => {
                 let reloaded = args.reload(&tls);
                 log_line(&match reloaded {
-                    Ok(()) => format!("node {}: now uses the {}", node.0, tls.certificate()),
-                    Err(why) => format!("node {}: keeps its old certificates: {why}", node.0),
+                    Ok(()) => format!("node {node}: now uses the {}", tls.certificate()),
+                    Err(why) => format!("node {node}: keeps its old certificates: {why}"),
                 });
             }
             _ = days.tick() => {
@@ -110,8 +115,7 @@ async fn maintain(node: NodeId, args: TlsArgs, tls: Tls, mut hangups: Signal) {
                 if left < WARNING {
                     let days = left.as_secs() / DAY;
                     log_line(&format!(
-                        "node {}: {days} days are left for the {}; replace the file and send SIGHUP",
-                        node.0,
+                        "node {node}: {days} days are left for the {}; replace the file and send SIGHUP",
                         tls.certificate()
                     ));
                 }

@@ -3,15 +3,18 @@
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use synod::{Event, NodeId, Server, ServerBuilder, StartError};
+use synod::{Event, NodeId, ServerBuilder, StartError};
 use synod_core::ClusterId;
-use synod_node::stream::InsecurePlaintext;
+use synod_node::stream::{ANY_NODE, InsecurePlaintext};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-use crate::args::{ServeArgs, address_list};
+use crate::args::{Node, ServeArgs};
 use crate::output::{log_line, log_times};
 use crate::store::Store;
+
+/// How long new nodes wait for the one with the lowest id, before a majority founds the cluster.
+const FOUNDER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a start may continue after the request to stop. It may wait for other nodes forever.
 const START_GRACE: Duration = Duration::from_secs(1);
@@ -19,7 +22,7 @@ const START_GRACE: Duration = Duration::from_secs(1);
 /// Runs a node until a signal or an error ends it.
 pub(crate) async fn run(args: ServeArgs) -> Result<(), String> {
     log_times();
-    let id = args.id.0;
+    let id = &args.node;
     let stop = stop_requested(args.exit_with_stdin)?.shared();
     let server = tokio::select! {
         server = configure(&args)?.start_raw(Store::default()) => server,
@@ -44,16 +47,23 @@ pub(crate) async fn run(args: ServeArgs) -> Result<(), String> {
 }
 
 fn configure(args: &ServeArgs) -> Result<ServerBuilder, String> {
-    let (id, cluster) = (args.id, ClusterId(args.cluster_id));
-    let mut server = Server::builder(cluster, id.0)
-        .peers(address_list(&args.peers))
+    let cluster = ClusterId(args.cluster_id);
+    let label = args.node.to_string();
+    let mut server = args
+        .node
+        .builder(cluster)
         .clients(&args.client_addr)
         .data(&args.data)
         .protocol(args.protocol)
-        .found(!args.join)
-        .join(args.join)
-        .founder_timeout(Duration::MAX)
-        .on_event(move |event| log(id, event));
+        .replace_lost(args.replace_lost)
+        .on_event(move |event| log(&label, event));
+    if let Node::Numbered(..) = args.node {
+        server = server
+            .found(!args.join)
+            .join(args.join)
+            .founder_timeout(FOUNDER_TIMEOUT)
+            .founder_optional(true);
+    }
     if let Some(address) = &args.listen {
         server = server.listen(address);
     }
@@ -63,7 +73,12 @@ fn configure(args: &ServeArgs) -> Result<ServerBuilder, String> {
     if let Some(age) = args.max_connection_age {
         server = server.transport(move |transport| transport.max_connection_age(age));
     }
-    if let Some(tls) = args.tls.open(id, cluster)? {
+    // A named node has no id yet, and so takes the certificate that all nodes share.
+    let id = match args.node {
+        Node::Numbered(id, _) => id,
+        Node::Named(..) => ANY_NODE,
+    };
+    if let Some(tls) = args.tls.open(args.node.to_string(), id, cluster)? {
         server = if args.tls_clients {
             server.security(tls.clone(), tls)
         } else {
@@ -82,7 +97,7 @@ fn configure(args: &ServeArgs) -> Result<ServerBuilder, String> {
 pub(crate) fn explain(error: StartError) -> String {
     match error {
         StartError::Setting {
-            name: name @ ("peers" | "data" | "rights"),
+            name: name @ ("name" | "peers" | "data" | "rights"),
             why,
         } => format!("--{name} {why}"),
         StartError::StoredAddresses { path, why } => {
@@ -92,10 +107,10 @@ pub(crate) fn explain(error: StartError) -> String {
     }
 }
 
-fn log(NodeId(id): NodeId, event: &Event) {
+fn log(id: &str, event: &Event) {
     log_line(&match event {
         Event::WaitsForFounder(NodeId(founder), address) => format!(
-            "node {id} is new and waits for node {founder} at {address}, the first of --peers, which founds the cluster"
+            "node {id} is new and waits for node {founder} at {address}, the first of --peers, for at most {FOUNDER_TIMEOUT:?}"
         ),
         Event::MissingAddress(NodeId(member)) => format!(
             "node {id} has no address of node {member}: if that is still a member, add it to --peers"

@@ -51,39 +51,34 @@ pub(super) fn address(text: &str) -> Result<String, String> {
 }
 
 /// Parses `ID=HOST:PORT`.
-fn one_address(option: &str, text: &str) -> Result<(NodeId, String), String> {
+fn one_address(text: &str) -> Result<(NodeId, String), String> {
     let Some((id, host)) = text.split_once('=') else {
-        return Err(format!("{option} ({text}) must be ID=HOST:PORT"));
+        return Err(format!("--peers ({text}) must be ID=HOST:PORT"));
     };
     Ok((node_id(id.trim())?, address(host.trim())?))
 }
 
-/// Parses `1=host:port,2=host:port,...` into an empty list. A second list is an error, because it
-/// could replace or extend the first one.
-pub(super) fn add_addresses(all: &mut Addresses, option: &str, text: &str) -> Result<(), String> {
-    if !all.is_empty() {
-        return Err(format!(
-            "{option} is given twice; write all nodes in one list: {option} 1=HOST:PORT,2=HOST:PORT"
-        ));
-    }
+/// Parses `1=host:port,2=host:port,...`. Unlike `synod`, it refuses node 0.
+pub(super) fn numbered(text: &str) -> Result<Addresses, String> {
+    let mut all = Addresses::new();
     // Lists may end with a comma.
     let list = text.trim_end_matches(|c: char| c == ',' || c.is_whitespace());
     for part in list.split(',') {
-        let (id, address) = one_address(option, part.trim())?;
+        let (id, address) = one_address(part.trim())?;
         if let Some((twin, _)) = all.iter().find(|(_, other)| **other == address) {
             return Err(format!(
-                "{option} has {address} twice, for node {} and node {}",
+                "--peers has {address} twice, for node {} and node {}",
                 twin.0, id.0
             ));
         }
         if let Some(other) = all.insert(id, address.clone()) {
             return Err(format!(
-                "{option} has node {} twice, at {other} and at {address}",
+                "--peers has node {} twice, at {other} and at {address}",
                 id.0
             ));
         }
     }
-    Ok(())
+    Ok(all)
 }
 
 /// Formats a list as `synod` parses it.
@@ -100,14 +95,9 @@ pub(crate) fn address_list(nodes: &Addresses) -> String {
 mod tests {
     use super::*;
 
-    fn addresses(text: &str) -> Result<Addresses, String> {
-        let mut all = Addresses::new();
-        add_addresses(&mut all, "--peers", text).map(|()| all)
-    }
-
     #[test]
     fn a_list_of_nodes_may_have_blanks_and_a_comma_at_its_end() {
-        let expected = addresses("1=a:1,2=b:2").unwrap();
+        let expected = numbered("1=a:1,2=b:2").unwrap();
         assert_eq!(expected.len(), 2);
         for text in [
             "1=a:1, 2=b:2",
@@ -115,7 +105,7 @@ mod tests {
             "1=a:1,2=b:2,",
             "1=a:1,\n2=b:2,\n",
         ] {
-            assert_eq!(addresses(text).as_ref(), Ok(&expected), "{text:?}");
+            assert_eq!(numbered(text).as_ref(), Ok(&expected), "{text:?}");
         }
     }
 

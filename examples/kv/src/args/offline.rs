@@ -3,11 +3,12 @@
 use std::path::PathBuf;
 
 use lexopt::prelude::*;
-use synod::{NodeId, Protocol};
+use synod::Protocol;
 use synod_core::LogIndex;
 
-use super::addresses::{add_addresses, node_id};
-use super::{Action, Addresses, missing, next, number, path, protocol_named, text, unexpected};
+use super::addresses::node_id;
+use super::node::{Node, NodeArgs};
+use super::{Action, missing, next, number, path, protocol_named, text, unexpected};
 use crate::help;
 
 /// A command for a file or a directory.
@@ -32,14 +33,14 @@ pub(crate) struct RestoreArgs {
     pub(crate) name: String,
     pub(crate) index_gap: Option<u64>,
     pub(crate) protocol: Protocol,
-    pub(crate) id: NodeId,
-    pub(crate) peers: Addresses,
+    pub(crate) node: Node,
 }
 
 pub(super) fn restore(mut parser: lexopt::Parser) -> Result<Action, String> {
-    let (mut file, mut data, mut name, mut id) = (None, None, None, None);
+    let (mut file, mut data, mut name) = (None, None, None);
     let mut index_gap = None;
-    let (mut protocol, mut peers) = (Protocol::default(), Addresses::new());
+    let mut protocol = Protocol::default();
+    let mut node = NodeArgs::default();
     while let Some(arg) = next(&mut parser)? {
         match arg {
             Short('h') | Long("help") => return Ok(Action::Help(help::RESTORE)),
@@ -47,22 +48,21 @@ pub(super) fn restore(mut parser: lexopt::Parser) -> Result<Action, String> {
             Long("name") => name = Some(text(&mut parser)?).filter(|name| !name.is_empty()),
             Long("data") => data = Some(path(&mut parser, "--data")?),
             Long("index-gap") => index_gap = Some(number(&mut parser, "--index-gap", 1, 1 << 60)?),
-            Long("id") => id = Some(node_id(&text(&mut parser)?)?),
+            Long("id") => node.id = Some(node_id(&text(&mut parser)?)?),
+            Long("node-name") => node.name = Some(text(&mut parser)?),
             Long("protocol") => protocol = protocol_named(&text(&mut parser)?)?,
-            Long("peers") => add_addresses(&mut peers, "--peers", &text(&mut parser)?)?,
+            Long("peers") => node.set_peers(text(&mut parser)?)?,
             other => return Err(unexpected(other)),
         }
     }
     let needs = |what| missing("restore", what);
-    let peers = Some(peers).filter(|peers| !peers.is_empty());
     Ok(Action::Offline(OfflineAction::Restore(RestoreArgs {
         file: file.ok_or_else(|| needs("FILE"))?,
         data: data.ok_or_else(|| needs("--data DIR"))?,
         name: name.ok_or_else(|| needs("--name NAME, a new one that is the same on all voters"))?,
         index_gap,
         protocol,
-        id: id.ok_or_else(|| needs("--id N"))?,
-        peers: peers.ok_or_else(|| needs("--peers ID=HOST:PORT,..."))?,
+        node: node.finish("restore", "--node-name")?,
     })))
 }
 

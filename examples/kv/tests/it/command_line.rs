@@ -111,6 +111,10 @@ fn every_broken_rule_is_named_with_its_values() {
             ]),
             "serve needs --tls-cert for --tls-clients and --rights",
         ),
+        (
+            refusal(&["serve", "--id=1", "--name=a"]),
+            "only one of --id and --name",
+        ),
         (refusal(&["put", "k", "v"]), "put needs --cluster"),
         (
             refusal(&["put", "--cluster", two, "k"]),

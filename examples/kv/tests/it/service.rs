@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::support::{Cluster, program, text};
+use crate::support::{Cluster, eventually, program, text};
 
 const SOON: Duration = Duration::from_secs(10);
 
@@ -37,6 +37,21 @@ fn a_cluster_serves_and_outlives_a_node() {
     assert_eq!(cluster.told(&["get", "greeting"]), "still here\n");
     let status = cluster.told(&["status"]);
     assert!(status.contains("no answer from"), "{status}");
+}
+
+#[test]
+fn two_of_three_nodes_found_a_cluster_without_node_1() {
+    let cluster = Cluster::new(3);
+    let _nodes = [2, 3].map(|id| cluster.start(id));
+    eventually(
+        || cluster.ask(&["put", "k", "v"]),
+        |put| put.status.success(),
+    );
+    let _late = cluster.start(1);
+    eventually(
+        || cluster.ask(&["status", "--check"]),
+        |check| check.status.success(),
+    );
 }
 
 #[test]
