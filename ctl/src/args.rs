@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, value_parser};
-use synod::{Addresses, NodeId};
+use synod::Addresses;
 
 use crate::connection::Connection;
 
@@ -26,6 +26,11 @@ pub(crate) enum Command {
 The lag is the number of committed entries that a node has not applied. Latencies cover the time
 since the node's start.")]
     Status(StatusArgs),
+    /// Exit with 0 if the one node at --cluster is a member and has caught up
+    #[command(
+        after_help = "A probe for Kubernetes and systemd. It needs a leader, and takes up to 2 s."
+    )]
+    Ready,
     /// Show a live dashboard; q quits
     #[command(after_help = "\
 Latencies cover the last interval. A wider terminal shows more columns. Without a terminal, top
@@ -37,9 +42,9 @@ prints one interval as text.")]
     },
     /// Show the members, or add, remove and replace nodes
     #[command(after_help = "\
-Start a new node first: with a new id, an empty directory, --join, and all members in --peers.
-HOST:PORT is its address for peers. After a time-out or an interruption, repeat the command to
-continue.")]
+A NODE is a name or an id. Start a new node first, on an empty directory. A node without a name
+needs a new id and must be told to join; give it as ID=HOST:PORT, with its address for peers.
+After a time-out or an interruption, repeat the command to continue.")]
     Members {
         #[command(subcommand)]
         action: Option<Members>,
@@ -51,7 +56,7 @@ continue.")]
     /// Make a voter the leader
     Transfer {
         #[arg(value_parser = node)]
-        node: NodeId,
+        node: String,
         /// How long the command keeps trying
         #[arg(long, value_name = "SECS", default_value = "5", value_parser = seconds(86_400))]
         timeout: Duration,
@@ -81,35 +86,53 @@ pub(crate) struct StatusArgs {
 pub(crate) enum Members {
     /// Show the voters and the learners (the default)
     List,
+    /// Make nodes voters, one after the other, once they run and have caught up
+    Add {
+        #[arg(required = true, value_name = "NODE", value_parser = new_node)]
+        nodes: Vec<NewNode>,
+    },
+    /// Remove voters or learners, one after the other; they may be down or lead
+    Remove {
+        #[arg(required = true, value_name = "NODE", value_parser = node)]
+        nodes: Vec<String>,
+    },
     /// Add a node that receives the log and does not vote
     AddLearner {
-        #[arg(value_name = "ID=HOST:PORT", value_parser = with_address)]
-        node: (NodeId, String),
+        #[arg(value_parser = new_node)]
+        node: NewNode,
     },
     /// Remove a node that does not vote
     RemoveLearner {
         #[arg(value_parser = node)]
-        node: NodeId,
+        node: String,
     },
     /// Replace a voter, which may be down or lead
     Replace {
         #[arg(value_parser = node)]
-        old: NodeId,
-        #[arg(value_name = "NEW=HOST:PORT", value_parser = with_address)]
-        new: (NodeId, String),
+        old: String,
+        /// Without it, the node that has returned empty under the name OLD
+        #[arg(value_parser = new_node)]
+        new: Option<NewNode>,
     },
     /// Make a learner a voter, once it has caught up
     Promote {
         #[arg(value_parser = node)]
-        node: NodeId,
+        node: String,
     },
     /// Make a voter a learner
     Demote {
         #[arg(value_parser = node)]
-        node: NodeId,
+        node: String,
     },
     #[command(external_subcommand)]
     Unknown(Vec<String>),
+}
+
+/// A name or an id, and the address for peers if the operator has given it.
+#[derive(Clone, Debug)]
+pub(crate) struct NewNode {
+    pub(crate) node: String,
+    pub(crate) address: Option<String>,
 }
 
 #[derive(Subcommand, Debug)]
@@ -178,19 +201,30 @@ fn not_a_pipe(file: PathBuf) -> Result<PathBuf, &'static str> {
     is_file.then_some(file).ok_or("must be the name of a file")
 }
 
-fn node(text: &str) -> Result<NodeId, String> {
-    match text.parse() {
-        Ok(id) if id > 0 => Ok(NodeId(id)),
-        _ => Err(format!("node id ({text}) must be a number from 1")),
+/// Parses a name or an id. Nodes have their names in lower case.
+fn node(text: &str) -> Result<String, String> {
+    match text.parse::<u64>() {
+        Ok(id) => Ok(id.to_string()),
+        Err(_) if !text.is_empty() && !text.contains(['=', ',', ':']) => Ok(text.to_lowercase()),
+        Err(_) => Err("must be the name or the id of one node".into()),
     }
 }
 
-fn with_address(text: &str) -> Result<(NodeId, String), String> {
+fn new_node(text: &str) -> Result<NewNode, String> {
+    if !text.contains('=') {
+        return Ok(NewNode {
+            node: node(text)?,
+            address: None,
+        });
+    }
     let list = text
         .parse::<Addresses>()
         .map_err(|error| error.to_string())?;
     match list.first_key_value() {
-        Some((id, address)) if list.len() == 1 && id.0 > 0 => Ok((*id, address.clone())),
-        _ => Err("must be one ID=HOST:PORT, with an id from 1".into()),
+        Some((id, address)) if list.len() == 1 && id.0 > 0 => Ok(NewNode {
+            node: id.0.to_string(),
+            address: Some(address.clone()),
+        }),
+        _ => Err("must be a name, or one ID=HOST:PORT with an id from 1".into()),
     }
 }

@@ -10,7 +10,7 @@ use crate::args::SaveArgs;
 use crate::connection::Target;
 use crate::output::print_line;
 use crate::text::age;
-use crate::{errors, signals};
+use crate::{errors, poll, signals};
 
 /// Saves a backup of the most advanced node that can take one.
 pub(crate) async fn save(
@@ -34,6 +34,7 @@ pub(crate) async fn save(
         ),
         other => format!("no backup was saved: {}", errors::admin(other)),
     })?;
+    let info = poll::names(target).await.insert(&info.to_string());
     print_line(&format!("saved {file:?}: {info}"));
     Ok(())
 }

@@ -1,11 +1,15 @@
-//! The verdict of `status --check`.
+//! The verdicts of `status --check` and `ready`.
 
 use std::time::Duration;
 
+use synod::AdminError;
 use tokio::time::{Instant, sleep};
 
 use crate::connection::Target;
+use crate::errors::{self, Failure};
 use crate::health;
+use crate::names::Names;
+use crate::output::print_line;
 use crate::poll::{self, Poll};
 use crate::report::Report;
 
@@ -43,16 +47,41 @@ pub(crate) async fn run(target: &Target) -> (Poll, Vec<String>) {
 }
 
 /// Returns a warning if a member has not caught up.
-async fn lateness(
-    _target: &Target,
-    Report { view, .. }: &Report,
-    committed: u64,
-) -> Option<String> {
+async fn lateness(target: &Target, Report { view, .. }: &Report, committed: u64) -> Option<String> {
     let (node, applied) = (view.node.0, view.applied.0);
     if applied < committed {
         return Some(format!(
             "node {node} has applied {applied} of {committed} committed entries"
         ));
     }
-    None
+    // The first poll may be older than the commit index, as after the restart of all nodes.
+    match target.admin.with_timeout(CATCH_UP).ready(node).await {
+        Err(error) if !poll::is_unknown_request(&error) => Some(not_ready(node, error)),
+        Ok(()) | Err(_) => None,
+    }
+}
+
+/// Succeeds if the node at the one given address is a member and has caught up.
+pub(crate) async fn ready(target: &Target) -> Result<(), Failure> {
+    if target.servers.trim().contains([',', ';', '\n', '\r']) {
+        return Err(Failure::Usage(
+            "ready needs the address of one node in --cluster".into(),
+        ));
+    }
+    let admin = target.admin.with_timeout(CATCH_UP);
+    let roster = admin.roster().await.map_err(errors::admin)?;
+    let node = roster.node.0;
+    let names = Names(Some(roster));
+    let ready = admin.ready(node).await;
+    ready.map_err(|error| names.insert(&not_ready(node, error)))?;
+    print_line(&names.insert(&format!("node {node} is ready")));
+    Ok(())
+}
+
+fn not_ready(node: u64, error: AdminError) -> String {
+    let why = match error {
+        AdminError::Refused { why, .. } => why,
+        other => errors::admin(other),
+    };
+    format!("node {node} is not ready: {why}")
 }

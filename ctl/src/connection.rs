@@ -1,22 +1,22 @@
 //! The options that say which cluster a command talks to, and how.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::Parser;
 use synod::core::ClusterId;
-use synod::{Addresses, Admin, ClientBuilder, NodeId};
+use synod::{Admin, ClientBuilder, StartError};
 
 use crate::errors::Failure;
-use crate::output::log_line;
 
 // A doc comment would replace the description of the program in its help.
 #[derive(Parser, Clone, Debug)]
 #[command(next_help_heading = "Connection")]
 pub(crate) struct Connection {
-    /// The client addresses of the nodes: ID=HOST:PORT,...
+    /// The client address of a node or a load balancer, or a list of [NAME=]HOST:PORT
     #[arg(long, global = true, value_name = "ADDRESSES")]
-    cluster: Vec<String>,
+    cluster: Option<String>,
     /// Refuse servers of a cluster with another name
     #[arg(long, global = true, value_name = "NAME")]
     cluster_name: Option<String>,
@@ -39,8 +39,8 @@ pub(crate) struct Target {
     /// The name of the program, for messages.
     pub(crate) program: &'static str,
     pub(crate) admin: Admin,
-    /// The nodes whose numbers are in `--cluster`.
-    pub(crate) listed: Vec<NodeId>,
+    /// The value of `--cluster`.
+    pub(crate) servers: String,
 }
 
 impl Connection {
@@ -57,8 +57,8 @@ impl Connection {
         let admin = builder.build_admin().map_err(|error| error.to_string())?;
         Ok(Target {
             program,
-            admin: admin.on_wait(move |why| log_line(program, &format!("waiting: {why}"))),
-            listed: servers.keys().copied().collect(),
+            admin,
+            servers,
         })
     }
 
@@ -93,18 +93,33 @@ impl Connection {
         }
     }
 
-    pub(crate) fn servers(&self, program: &str, command: &str) -> Result<Addresses, String> {
-        match &self.cluster[..] {
-            [] => from_environment(program, "cluster")?.ok_or_else(|| {
-                format!(
-                    "{command} needs --cluster ID=HOST:PORT,...; see `{program} {command} --help`"
-                )
-            }),
-            [list] => list.parse().map_err(|error| format!("--cluster {error}")),
-            // The second list could be meant to replace or to extend the first one.
-            _ => Err("--cluster is given twice; write all nodes in one list".into()),
+    /// Returns the list of servers, whose form it checks.
+    pub(crate) fn servers(&self, program: &str, command: &str) -> Result<String, String> {
+        let missing =
+            || format!("{command} needs --cluster HOST:PORT; see `{program} {command} --help`");
+        let (list, source) = match &self.cluster {
+            Some(list) => (list.clone(), "--cluster".into()),
+            None => (
+                from_environment(program, "cluster")?.ok_or_else(missing)?,
+                variable(program, "cluster"),
+            ),
+        };
+        match ClientBuilder::any_cluster(&list).build_admin() {
+            Err(StartError::Setting { why, .. }) => Err(format!("{source} {why}")),
+            Ok(_) | Err(_) => Ok(list),
         }
     }
+}
+
+/// Refuses a second list, which could be meant to replace or to extend the first one. `clap` would
+/// not notice two lists around the name of a command.
+pub(crate) fn check_one_list(args: &[OsString]) -> Result<(), String> {
+    let options = args.iter().map(|arg| arg.to_string_lossy());
+    let lists = options.filter(|option| option.split('=').next() == Some("--cluster"));
+    if lists.count() > 1 {
+        return Err("--cluster is given twice; write all nodes in one list".into());
+    }
+    Ok(())
 }
 
 /// Returns the name of the environment variable for an option.

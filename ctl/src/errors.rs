@@ -36,6 +36,9 @@ pub(crate) fn admin(error: AdminError) -> String {
         AdminError::NoLeader => {
             "no leader answers: is a majority of the voters running, and in --cluster?".into()
         }
+        AdminError::UnknownName(node) => {
+            format!("the cluster knows no node {node}; `members` lists its nodes")
+        }
         AdminError::TimedOut(why) => format!("timed out: {why}; repeat the command to continue"),
         other => other.to_string(),
     }

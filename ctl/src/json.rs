@@ -4,11 +4,12 @@ use serde_json::{Map, Value, json};
 use synod::NodeId;
 
 use crate::health;
+use crate::names::Waiting;
 use crate::poll::Poll;
 use crate::report::Report;
 
 /// Returns one line of JSON without control characters.
-pub(crate) fn status(poll: &Poll, warnings: &[String]) -> String {
+pub(crate) fn status(poll: &Poll, warnings: &[String], waiting: &[Waiting]) -> String {
     let roster = poll.names.0.as_ref();
     let status = json!({
         "cluster": roster.map(|roster| json!({
@@ -19,7 +20,8 @@ pub(crate) fn status(poll: &Poll, warnings: &[String]) -> String {
         })),
         "healthy": warnings.is_empty(),
         "leader": health::leader(&poll.reports).map(|report| report.view.node.0),
-        "nodes": Vec::from_iter(poll.reports.keys().map(|id| node(poll, *id))),
+        "nodes": Vec::from_iter(poll.names.sorted(poll.reports.keys().copied()).into_iter().map(|id| node(poll, id))),
+        "waiting": Vec::from_iter(waiting.iter().map(|it| json!({ "id": it.node.0, "name": poll.names.name(it.node) }))),
         "warnings": warnings,
     });
     // JSON allows the control characters from U+007F on, which a terminal may obey.
@@ -70,7 +72,7 @@ mod tests {
         let why = "\"}\n\x1b[2J\u{9b}\x7f";
         let mut poll = Poll::default();
         poll.reports.insert(NodeId(1), Err(why.into()));
-        let line = status(&poll, &[]);
+        let line = status(&poll, &[], &[]);
         assert!(!line.contains(char::is_control), "{line:?}");
         let parsed: Value = serde_json::from_str(&line).unwrap();
         assert_eq!(parsed["nodes"][0]["error"], why);

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use synod::{Admin, AdminError, NodeId, NodeStatus, Uninformed};
 
-use crate::args::Members;
+use crate::args::{Members, NewNode};
 use crate::connection::Target;
 use crate::errors::{self, Failure};
-use crate::output::print_line;
+use crate::names::Names;
+use crate::output::{log_line, print_line};
 use crate::poll;
 
 /// Shows or changes the members of the cluster.
@@ -16,98 +17,206 @@ pub(crate) async fn run(
     action: Option<Members>,
     within: Duration,
 ) -> Result<(), Failure> {
-    let admin = target.admin.with_timeout(within);
-    match action.unwrap_or(Members::List) {
-        Members::Unknown(words) => Err(Failure::Usage(format!(
-            "members takes: list, add-learner, remove-learner, replace, promote or demote; not `{}`",
-            words[0]
-        ))),
-        Members::Replace { old, new } if old == new.0 => Err(Failure::Usage(format!(
-            "the new node needs another id than {}",
-            old.0
-        ))),
-        action => Ok(perform(&admin, action).await.map_err(errors::admin)?),
-    }
+    let action = action.unwrap_or(Members::List);
+    check(&action).map_err(Failure::Usage)?;
+    let change = Change::begin(target, within).await;
+    Ok(change
+        .perform(action)
+        .await
+        .map_err(|error| change.explain(error))?)
 }
 
 /// Makes `to` the leader.
-pub(crate) async fn transfer(
-    target: &Target,
-    &NodeId(to): &NodeId,
-    within: Duration,
-) -> Result<(), String> {
-    let admin = target.admin.with_timeout(within);
-    admin.transfer(to).await.map_err(errors::admin)?;
-    print_line(&format!("node {to} leads now"));
+pub(crate) async fn transfer(target: &Target, to: &str, within: Duration) -> Result<(), String> {
+    let change = Change::begin(target, within).await;
+    change
+        .transfer(to)
+        .await
+        .map_err(|error| change.explain(error))
+}
+
+fn check(action: &Members) -> Result<(), String> {
+    if let Members::Unknown(words) = action {
+        return Err(format!(
+            "members takes: list, add-learner, remove-learner, add, remove, replace, promote or demote; not `{}`",
+            words.join(" ")
+        ));
+    }
+    if let Members::Replace { old, new } = action
+        && old.parse::<u64>().is_ok()
+        && new.as_ref().is_none_or(|new| new.node == *old)
+    {
+        return Err(format!("the new node needs another id than {old}"));
+    }
     Ok(())
 }
 
-async fn perform(admin: &Admin, action: Members) -> Result<(), AdminError> {
-    match action {
-        Members::List | Members::Unknown(_) => {
-            list(&admin.with_timeout(poll::TIMEOUT).members().await?)
+/// A command, with the names that the nodes had at its beginning.
+struct Change {
+    program: &'static str,
+    admin: Admin,
+    names: Names,
+}
+
+impl Change {
+    async fn begin(target: &Target, within: Duration) -> Self {
+        let program = target.program;
+        let names = poll::names(target).await;
+        let for_waits = names.clone();
+        let on_wait =
+            move |why: &str| log_line(program, &format!("waiting: {}", for_waits.insert(why)));
+        let admin = target.admin.with_timeout(within).on_wait(on_wait);
+        Self {
+            program,
+            admin,
+            names,
         }
-        Members::AddLearner {
-            node: (NodeId(id), address),
-        } => {
-            let uninformed = admin.add_learner(id, &address).await?;
-            print_line(&format!("node {id} is a learner now, at {address}"));
-            warn(uninformed, id);
-        }
-        Members::RemoveLearner { node } => {
-            // A mistyped id must not look like a success.
-            let status = admin.leader().await?;
-            if !status.learners.contains(&node) {
-                let (node, why) = (status.node, format!("{node} is not a learner"));
-                return Err(AdminError::Refused { node, why });
+    }
+
+    async fn perform(&self, action: Members) -> Result<(), AdminError> {
+        let admin = &self.admin;
+        match action {
+            Members::List => self.list(&admin.with_timeout(poll::TIMEOUT).members().await?),
+            Members::Add { nodes } => {
+                for node in nodes {
+                    self.add(node).await?;
+                }
             }
-            admin.remove_learner(node.0).await?;
-            print_line(&format!("node {} is no member any more", node.0));
+            Members::Remove { nodes } => self.remove(&nodes).await?,
+            Members::AddLearner { node } => {
+                let (id, address) = self.locate(node).await?;
+                let uninformed = admin.add_learner(id, &address).await?;
+                self.print(&format!("node {id} is a learner now, at {address}"));
+                self.warn(uninformed, id);
+            }
+            Members::RemoveLearner { node } => {
+                let node = NodeId(admin.find(&node).await?);
+                // A mistyped id must not look like a success.
+                let status = admin.leader().await?;
+                if !status.learners.contains(&node) {
+                    let (node, why) = (status.node, format!("{node} is not a learner"));
+                    return Err(AdminError::Refused { node, why });
+                }
+                admin.remove_learner(node.0).await?;
+                self.print(&format!("node {} is no member any more", node.0));
+            }
+            Members::Replace { old, new } => match new.filter(|new| new.node != old) {
+                Some(new) => self.replace(&old, new).await?,
+                None => {
+                    // A mistyped name must not wait for its node.
+                    admin.find(&old).await?;
+                    admin.add_named(&old).await?;
+                    self.print(&format!(
+                        "node {old} votes, and no former self of it is a member"
+                    ));
+                }
+            },
+            Members::Promote { node } => {
+                let id = admin.find(&node).await?;
+                admin.promote(id).await?;
+                self.print(&format!("node {id} votes now"));
+            }
+            Members::Demote { node } => {
+                let id = admin.find(&node).await?;
+                admin.demote(id).await?;
+                self.print(&format!("node {id} is a learner now"));
+            }
+            Members::Unknown(_) => unreachable!("`check` refuses it"),
         }
-        Members::Replace {
-            old: NodeId(old),
-            new: (NodeId(new), address),
-        } => {
-            warn(admin.replace(old, new, &address).await?, new);
-            print_line(&format!("node {new} votes, and node {old} is not a member"));
-            print_line(&format!(
-                "stop node {old}, and give the client address of node {new} to all clients"
+        Ok(())
+    }
+
+    async fn transfer(&self, to: &str) -> Result<(), AdminError> {
+        let id = self.admin.find(to).await?;
+        self.admin.transfer(id).await?;
+        self.print(&format!("node {id} leads now"));
+        Ok(())
+    }
+
+    async fn add(&self, new: NewNode) -> Result<(), AdminError> {
+        let node = new.node.clone();
+        if node.parse::<u64>().is_ok() {
+            let (id, address) = self.locate(new).await?;
+            self.warn(self.admin.add_voter(id, &address).await?, id);
+        } else {
+            self.admin.add_named(&node).await?;
+        }
+        self.print(&format!("node {node} votes now"));
+        Ok(())
+    }
+
+    async fn remove(&self, nodes: &[String]) -> Result<(), AdminError> {
+        // A mistyped node must neither look like a success nor leave half of a change.
+        let status = self.admin.leader().await?;
+        for node in nodes {
+            let id = NodeId(self.admin.find(node).await?);
+            if self.names.entry(id).is_none() && status.members().all(|member| member != id) {
+                return Err(AdminError::UnknownName(node.clone()));
+            }
+        }
+        for node in nodes {
+            match node.parse() {
+                Ok(id) => self.admin.remove(id).await?,
+                Err(_) => self.admin.remove_named(node).await?,
+            }
+            self.print(&format!("node {node} is no member any more: stop it"));
+        }
+        Ok(())
+    }
+
+    async fn replace(&self, old: &str, new: NewNode) -> Result<(), AdminError> {
+        let old = self.admin.find(old).await?;
+        let (new, address) = self.locate(new).await?;
+        self.warn(self.admin.replace(old, new, &address).await?, new);
+        self.print(&format!("node {new} votes, and node {old} is not a member"));
+        self.print(&format!(
+            "stop node {old}, and give the client address of node {new} to all clients"
+        ));
+        Ok(())
+    }
+
+    /// Returns the id of a new node and its address for peers.
+    async fn locate(&self, new: NewNode) -> Result<(u64, String), AdminError> {
+        let id = self.admin.find(&new.node).await?;
+        let announced = || Some(self.names.entry(NodeId(id))?.address.clone());
+        let address = new.address.or_else(announced);
+        Ok((id, address.ok_or(AdminError::UnknownName(new.node))?))
+    }
+
+    fn list(&self, view: &NodeStatus) {
+        for voter in self.names.sorted(view.voters.iter().copied()) {
+            let leads = if view.leader == Some(voter) {
+                ", leads"
+            } else {
+                ""
+            };
+            self.print(&format!("node {}: votes{leads}", voter.0));
+        }
+        for learner in self.names.sorted(view.learners.iter().copied()) {
+            self.print(&format!("node {}: learns, does not vote", learner.0));
+        }
+        if view.leader.is_none() {
+            print_line("no leader is known");
+        }
+        for waiting in self.names.waiting(view, self.program) {
+            log_line(self.program, &waiting.advice);
+        }
+    }
+
+    fn warn(&self, uninformed: Uninformed, new: u64) {
+        for (NodeId(id), error) in uninformed {
+            self.print(&format!(
+                "node {id} does not know the address ({}): restart it with --join and node {new} in --peers",
+                errors::admin(error)
             ));
         }
-        Members::Promote { node: NodeId(id) } => {
-            admin.promote(id).await?;
-            print_line(&format!("node {id} votes now"));
-        }
-        Members::Demote { node: NodeId(id) } => {
-            admin.demote(id).await?;
-            print_line(&format!("node {id} is a learner now"));
-        }
     }
-    Ok(())
-}
 
-fn list(view: &NodeStatus) {
-    for voter in &view.voters {
-        let leads = if view.leader == Some(*voter) {
-            ", leads"
-        } else {
-            ""
-        };
-        print_line(&format!("node {}: votes{leads}", voter.0));
+    fn print(&self, line: &str) {
+        print_line(&self.names.insert(line));
     }
-    for learner in &view.learners {
-        print_line(&format!("node {}: learns, does not vote", learner.0));
-    }
-    if view.leader.is_none() {
-        print_line("no leader is known");
-    }
-}
 
-fn warn(uninformed: Uninformed, new: u64) {
-    for (NodeId(id), error) in uninformed {
-        print_line(&format!(
-            "node {id} does not know the address ({}): restart it with --join and node {new} in --peers",
-            errors::admin(error)
-        ));
+    fn explain(&self, error: AdminError) -> String {
+        self.names.insert(&errors::admin(error))
     }
 }

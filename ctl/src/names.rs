@@ -1,6 +1,6 @@
 //! The names of nodes, instead of their random ids.
 
-use synod::{NodeId, Roster, RosterEntry};
+use synod::{NodeId, NodeStatus, Roster, RosterEntry};
 
 /// The lowest random id. A text has other small numbers than ids.
 const FIRST_RANDOM: u64 = 100_000_000;
@@ -9,8 +9,14 @@ const FIRST_RANDOM: u64 = 100_000_000;
 #[derive(Clone, Default, Debug)]
 pub(crate) struct Names(pub(crate) Option<Roster>);
 
+/// A running node that needs a command of the operator before it votes.
+pub(crate) struct Waiting {
+    pub(crate) node: NodeId,
+    pub(crate) advice: String,
+}
+
 impl Names {
-    pub(crate) fn entries(&self) -> impl Iterator<Item = &RosterEntry> {
+    fn entries(&self) -> impl Iterator<Item = &RosterEntry> {
         self.0.iter().flat_map(|roster| &roster.entries)
     }
 
@@ -18,12 +24,15 @@ impl Names {
         self.entries().find(|entry| entry.node == node)
     }
 
+    /// Returns the name of a node, if it is one plain word for a table and for a shell.
     pub(crate) fn name(&self, node: NodeId) -> Option<&str> {
-        self.entry(node)?.name.as_deref()
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
+        let name = self.entry(node)?.name.as_deref();
+        name.filter(|name| !name.is_empty() && name.chars().all(is_plain))
     }
 
     /// Returns the other nodes with the name of `node`: its former or later selves.
-    pub(crate) fn namesakes(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+    fn namesakes(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         let name = self.name(node);
         let is_namesake = move |entry: &&RosterEntry| {
             entry.node != node && name.is_some() && entry.name.as_deref() == name
@@ -33,14 +42,49 @@ impl Names {
 
     /// Returns one word for a node: its name, its number, or both if it shares its name.
     pub(crate) fn label(&self, node: NodeId) -> String {
-        let name = self
-            .name(node)
-            .map(|name| name.escape_default().to_string().replace(' ', "_"));
-        match (name, self.namesakes(node).next()) {
+        match (self.name(node), self.namesakes(node).next()) {
             (None, _) => node.0.to_string(),
-            (Some(name), None) => name,
+            (Some(name), None) => name.into(),
             (Some(name), Some(_)) => format!("{name}({})", node.0),
         }
+    }
+
+    /// Orders nodes by their names, so that `a-9` precedes `a-10`, and then by their ids.
+    pub(crate) fn sorted(&self, nodes: impl Iterator<Item = NodeId>) -> Vec<NodeId> {
+        let mut nodes = Vec::from_iter(nodes);
+        nodes.sort_by_key(|node| (self.name(*node).map(|name| (name.len(), name)), *node));
+        nodes
+    }
+
+    /// Returns the running nodes that are not members, or that have a former self among the voters.
+    pub(crate) fn waiting(&self, view: &NodeStatus, program: &str) -> Vec<Waiting> {
+        let running = self.entries().filter(|entry| entry.is_running);
+        let non_voters = running
+            .map(|entry| entry.node)
+            .filter(|node| !view.voters.contains(node));
+        let advise = |node: NodeId| {
+            let label = self.label(node);
+            let word = self
+                .name(node)
+                .map_or_else(|| node.0.to_string(), String::from);
+            let advice = if self
+                .namesakes(node)
+                .any(|other| view.voters.contains(&other))
+            {
+                format!("node {label} has returned empty: run `{program} members replace {word}`")
+            } else if view.learners.contains(&node) {
+                return None;
+            } else {
+                format!(
+                    "node {label} waits to be added: run `{program} members add {word}`, or stop it"
+                )
+            };
+            Some(Waiting { node, advice })
+        };
+        self.sorted(non_voters)
+            .into_iter()
+            .filter_map(advise)
+            .collect()
     }
 
     /// Puts labels in the place of the ids in a message. Servers write an id as `123` or `n123`.
@@ -70,7 +114,8 @@ mod tests {
         for (id, name) in [
             (111_111_111, "a"),
             (222_222_222, "a"),
-            (333_333_333, "b \x1b"),
+            (333_333_333, "b"),
+            (444_444_444, "b \x1b"),
             (4, "c"),
         ] {
             let mut entry = RosterEntry::default();
@@ -79,8 +124,8 @@ mod tests {
             roster.entries.push(entry);
         }
         assert_eq!(
-            Names(Some(roster)).insert("n111111111, node 333333333: 4 of 3333333330 é"),
-            r"a(111111111), node b_\u{1b}: 4 of 3333333330 é"
+            Names(Some(roster)).insert("n111111111, node 333333333: 4 of 3333333330 é 444444444"),
+            "a(111111111), node b: 4 of 3333333330 é 444444444"
         );
     }
 }

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use synod::{Admin, AdminError, NodeId};
+use synod::{Admin, AdminError, NodeStatus};
 
 use crate::connection::Target;
 use crate::errors;
@@ -18,25 +18,51 @@ pub(crate) const TIMEOUT: Duration = Duration::from_millis(950);
 pub(crate) struct Poll {
     pub(crate) reports: Reports,
     pub(crate) names: Names,
+    /// The reason why there is no roster.
+    pub(crate) failure: Option<String>,
 }
 
-/// Asks all nodes at the same time.
-pub(crate) async fn collect(target: &Target) -> Poll {
-    let admin = &target.admin.with_timeout(TIMEOUT);
-    let asked = target
-        .listed
-        .iter()
-        .map(|node| async move { (*node, ask(admin, *node).await.map_err(errors::admin)) });
-    let reports = futures::future::join_all(asked).await.into_iter().collect();
-    Poll {
-        reports,
-        names: Names(None),
+impl Poll {
+    /// Fails if no node has answered. An address without a number has no row for its failure.
+    pub(crate) fn check_answers(&self) -> Result<(), String> {
+        match &self.failure {
+            Some(why) if self.reports.is_empty() => Err(why.clone()),
+            _ if self.reports.values().all(Result::is_err) => Err("no node answers".into()),
+            _ => Ok(()),
+        }
     }
 }
 
-async fn ask(admin: &Admin, NodeId(id): NodeId) -> Result<Report, AdminError> {
-    let view = admin.status(id).await?;
-    let details = match admin.details(id).await {
+/// Asks the members and the nodes in `--cluster` at the same time.
+pub(crate) async fn collect(target: &Target) -> Poll {
+    let admin = &target.admin.with_timeout(TIMEOUT);
+    let (statuses, roster) = futures::join!(admin.statuses(), admin.roster());
+    let asked = statuses.into_iter().map(|(node, status)| async move {
+        (node, complete(admin, status).await.map_err(errors::admin))
+    });
+    let reports = futures::future::join_all(asked).await.into_iter().collect();
+    let (roster, failure) = match roster {
+        Ok(roster) => (Some(roster), None),
+        Err(error) => (None, Some(errors::admin(error))),
+    };
+    Poll {
+        reports,
+        names: Names(roster),
+        failure,
+    }
+}
+
+/// Returns the names of the nodes, if a server tells them.
+pub(crate) async fn names(target: &Target) -> Names {
+    Names(target.admin.with_timeout(TIMEOUT).roster().await.ok())
+}
+
+async fn complete(
+    admin: &Admin,
+    status: Result<NodeStatus, AdminError>,
+) -> Result<Report, AdminError> {
+    let view = status?;
+    let details = match admin.details(view.node.0).await {
         Err(error) if is_unknown_request(&error) => None,
         details => Some(details?),
     };

@@ -8,11 +8,11 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser as _};
 use synod::ClientBuilder;
 
 use crate::args::{Backup, Command, CommandLine, Log};
-use crate::connection::Connection;
+use crate::connection::{Connection, check_one_list};
 use crate::dump::{self, Describe};
 use crate::errors::Failure;
 use crate::output::log_line;
-use crate::{backup, directory, members, status, top};
+use crate::{backup, check, directory, members, status, top};
 
 /// The commands of `synod-ctl` under the name of a program.
 #[derive(Clone, Copy, Debug)]
@@ -45,7 +45,12 @@ impl Program {
     /// Inside of a tokio runtime, because the command has its own.
     #[must_use]
     pub fn run(&self, args: impl IntoIterator<Item = impl Into<OsString>>) -> ExitCode {
-        let (code, message) = match self.parse(args).map(|line| self.block_on(line)) {
+        let args = Vec::from_iter(args.into_iter().map(Into::into));
+        let run = |line| {
+            check_one_list(&args).map_err(Failure::Usage)?;
+            self.block_on(line)
+        };
+        let (code, message) = match self.parse(args.clone()).map(run) {
             Ok(Ok(())) => return ExitCode::SUCCESS,
             Ok(Err(Failure::Failed(message))) => (1, message),
             Ok(Err(Failure::Usage(message))) => (2, message),
@@ -69,17 +74,14 @@ impl Program {
         command: &str,
         options: Vec<OsString>,
     ) -> Result<(ClientBuilder, String), String> {
+        check_one_list(&options)?;
         let args = [OsString::from(self.name)].into_iter().chain(options);
         let connection = Connection::try_parse_from(args).map_err(|error| error.to_string())?;
-        let servers = connection.servers(self.name, command)?.to_string();
+        let servers = connection.servers(self.name, command)?;
         Ok((connection.builder(self.name, command)?, servers))
     }
 
-    fn parse(
-        &self,
-        args: impl IntoIterator<Item = impl Into<OsString>>,
-    ) -> Result<CommandLine, clap::Error> {
-        let mut args = Vec::from_iter(args.into_iter().map(Into::into));
+    fn parse(&self, mut args: Vec<OsString>) -> Result<CommandLine, clap::Error> {
         if args.is_empty() {
             args.push("--help".into());
         }
@@ -117,6 +119,7 @@ impl Program {
         let connect = |command| line.connection.open(self.name, command);
         match line.command {
             Command::Status(args) => status::run(&connect("status")?, args).await?,
+            Command::Ready => check::ready(&connect("ready")?).await?,
             Command::Top { interval } => top::run(&connect("top")?, interval).await?,
             Command::Members { action, timeout } => {
                 members::run(&connect("members")?, action, timeout).await?;

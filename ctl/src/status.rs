@@ -37,16 +37,19 @@ pub(crate) async fn run(target: &Target, args: StatusArgs) -> Result<(), String>
     for warning in &mut warnings {
         *warning = poll.names.insert(warning);
     }
+    let view = health::informed(&poll.reports).map(|report| &report.view);
+    let waiting = view.map_or_else(Vec::new, |view| poll.names.waiting(view, target.program));
     if args.json {
-        print_line(&json::status(&poll, &warnings));
-    } else {
+        print_line(&json::status(&poll, &warnings, &waiting));
+    } else if !poll.reports.is_empty() {
         print_text(&poll, args);
     }
-    if poll.reports.values().all(Result::is_err) {
-        return Err("no node answers".into());
-    }
+    poll.check_answers()?;
     for warning in &warnings {
         log_line(target.program, &format!("warning: {}", printable(warning)));
+    }
+    for node in waiting {
+        log_line(target.program, &node.advice);
     }
     if args.check && !warnings.is_empty() {
         return Err("the cluster is not healthy".into());
@@ -65,24 +68,34 @@ fn print_text(poll: &Poll, args: StatusArgs) {
     }
 }
 
-fn table(Poll { reports, names }: &Poll) -> Vec<String> {
+fn table(Poll { reports, names, .. }: &Poll) -> Vec<String> {
     let mut rows = vec![COLUMNS.map(String::from).to_vec()];
-    rows.extend(reports.iter().map(|(node, report)| match report {
-        Ok(Report { view, details }) => vec![
-            names.label(*node),
-            view.role.clone(),
-            view.era.to_string(),
-            or_dash(view.leader.map(|leader| names.label(leader))),
-            view.committed.0.to_string(),
-            view.applied.0.to_string(),
-            view.snapshot.0.to_string(),
-            view.durable.0.to_string(),
-            health::lag(reports, view).to_string(),
-            or_dash(details.as_ref().and_then(|details| details.sync.quantile(0.99)).map(latency)),
-            or_dash(details.as_ref().map(|details| age(details.uptime_ms))),
-        ],
-        Err(why) => vec![names.label(*node), names.insert(why)],
-    }));
+    rows.extend(
+        names
+            .sorted(reports.keys().copied())
+            .into_iter()
+            .map(|node| match &reports[&node] {
+                Ok(Report { view, details }) => vec![
+                    names.label(node),
+                    view.role.clone(),
+                    view.era.to_string(),
+                    or_dash(view.leader.map(|leader| names.label(leader))),
+                    view.committed.0.to_string(),
+                    view.applied.0.to_string(),
+                    view.snapshot.0.to_string(),
+                    view.durable.0.to_string(),
+                    health::lag(reports, view).to_string(),
+                    or_dash(
+                        details
+                            .as_ref()
+                            .and_then(|details| details.sync.quantile(0.99))
+                            .map(latency),
+                    ),
+                    or_dash(details.as_ref().map(|details| age(details.uptime_ms))),
+                ],
+                Err(why) => vec![names.label(node), names.insert(why)],
+            }),
+    );
     let pad = |(column, cell): (usize, &String)| {
         // The last cell of a row may be of any length.
         let cells = rows

@@ -40,15 +40,14 @@ pub(crate) async fn run(target: &Target, interval: Duration) -> Result<(), Strin
             .await
             .map_err(|error| format!("cannot use the terminal: {error}"));
     }
+    let mut answered = Ok(());
     // A rate needs two polls.
     for (at, poll) in polls.by_ref().take(2).collect::<Vec<_>>().await {
+        answered = poll.check_answers();
         dashboard.update(at, poll);
     }
     draw::plain(&dashboard).lines().for_each(print_line);
-    if dashboard.reports.values().all(Result::is_err) {
-        return Err("no node answers".into());
-    }
-    Ok(())
+    answered
 }
 
 /// Returns the reports of each interval, with the time since the first poll.

@@ -49,9 +49,9 @@ pub(super) fn lines(dashboard: &Dashboard, width: u16) -> Vec<Line<'static>> {
     let headings = join(COLUMNS.map(|(heading, _)| heading.into()));
     let mut lines =
         vec![Line::from(format!("{:id_width$}  {:ROLE$}{headings}", "node", "role")).bold()];
-    for (node, report) in &dashboard.reports {
+    for node in &dashboard.names.sorted(dashboard.reports.keys().copied()) {
         let id = Span::from(format!("{:<id_width$}  ", dashboard.names.label(*node)));
-        lines.push(match report {
+        lines.push(match &dashboard.reports[node] {
             Ok(report) => Line::from(vec![
                 id,
                 role(&report.view.role),

@@ -39,7 +39,7 @@ pub(super) struct Activity {
 }
 
 impl Dashboard {
-    pub(super) fn update(&mut self, now: Duration, Poll { reports, names }: Poll) {
+    pub(super) fn update(&mut self, now: Duration, Poll { reports, names, .. }: Poll) {
         self.names = names;
         self.activity.clear();
         for (node, report) in &reports {

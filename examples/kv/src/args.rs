@@ -110,12 +110,14 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
         "serve" => serve(parser),
         "put" => clients::put(parser),
         "get" => clients::get(parser),
-        "status" | "members" | "transfer" | "top" | "backup" | "log" => Ok(Action::Operate),
+        "status" | "ready" | "members" | "transfer" | "top" | "backup" | "log" => {
+            Ok(Action::Operate)
+        }
         "restore" => offline::restore(parser),
         "recover" => offline::recover(parser),
         "help" => Ok(Action::Help(crate::help::MAIN)),
         other => Err(format!(
-            "there is no command `{other}`; there are: demo, serve, put, get, status, members, transfer, \
+            "there is no command `{other}`; there are: demo, serve, put, get, status, ready, members, transfer, \
              top, backup, restore, recover, log"
         )),
     }

@@ -8,6 +8,7 @@ synod-kv: a key-value service that survives the loss of its leader
   synod-kv put      set a key
   synod-kv get      read a key
   synod-kv status   what each node is doing
+  synod-kv ready    whether one node is a member and has caught up
   synod-kv top      a live dashboard of the cluster
   synod-kv members  who belongs to the cluster; add, remove and replace nodes
   synod-kv transfer make another voter the leader
@@ -100,7 +101,8 @@ pub(crate) const CLIENT: &str = "\
 synod-kv put KEY VALUE --cluster ...
 synod-kv get KEY [--stale | --lease | --max-staleness-ms N] --cluster ...
 
-  --cluster ID=HOST:PORT,...  the client addresses of the nodes; or set SYNOD_KV_CLUSTER
+  --cluster HOST:PORT,...     the client address of a node, or several, each with or without ID= or
+                              NAME=; or set SYNOD_KV_CLUSTER
   --cluster-id N              refuse servers of another cluster
   --tls-cert FILE, --tls-key FILE, --tls-authorities FILE
                               for nodes with --tls-clients; needs --cluster-id
