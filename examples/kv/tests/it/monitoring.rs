@@ -93,3 +93,13 @@ fn read_until(user: &mut File, end: &str) {
         seen.extend(byte);
     }
 }
+
+#[test]
+fn the_check_fails_if_only_a_witness_votes() {
+    let cluster = Cluster::new(1);
+    let _node = cluster.serve(1, &["--id=1", "--peers", &cluster.peers, "--witness"]);
+    cluster.logged(1, "leader in term");
+    let check = cluster.ask(&["status", "--check"]);
+    assert_eq!(check.status.code(), Some(1), "{check:?}");
+    assert!(text(&check.stderr).contains("is not ready"), "{check:?}");
+}

@@ -194,3 +194,41 @@ fn a_node_that_waits_in_its_start_can_be_stopped() {
     kill_process(Pid::from_child(&node.0), Signal::TERM).unwrap();
     assert!(node.end(SOON).success());
 }
+
+#[test]
+fn a_named_node_founds_a_cluster_and_is_restored_under_another_name() {
+    let cluster = Cluster::new(1);
+    let address = &cluster.peers[2..];
+    let ask = |words: &[&str]| {
+        cluster.told(&[words, &["--cluster", &cluster.client_addresses[0]]].concat())
+    };
+    let node = cluster.serve(
+        1,
+        &[
+            "--name=a",
+            &format!("--peers=a={address}"),
+            "--replace-lost",
+        ],
+    );
+    assert_eq!(ask(&["put", "k", "v"]), "ok\n");
+    let backup = cluster.data(1) + ".backup";
+    ask(&["backup", "save", &backup]);
+    drop(node);
+
+    std::fs::remove_dir_all(cluster.data(1)).unwrap();
+    let peers = format!("--peers=b={address}");
+    cluster.told(&[
+        "restore",
+        &backup,
+        "--name=again",
+        "--node-name=b",
+        &peers,
+        "--data",
+        &cluster.data(1),
+    ]);
+    let _node = cluster.serve(1, &["--name=b", &peers]);
+    assert_eq!(ask(&["get", "k"]), "v\n");
+    assert_eq!(ask(&["ready"]), "node b is ready\n");
+    let foreign = cluster.ask(&["status", "--cluster-id=2"]);
+    assert_eq!(foreign.status.code(), Some(1), "{foreign:?}");
+}

@@ -1,0 +1,7 @@
+//! Tests of the program, against a typed service in this process.
+
+#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+
+mod checks;
+mod names;
+mod support;

@@ -1,0 +1,84 @@
+//! Tests of the commands on a cluster whose nodes have names.
+
+use serde_json::Value;
+
+use crate::support::Cluster;
+
+#[test]
+fn one_command_each_grows_repairs_and_shrinks_a_cluster() {
+    let (cluster, [_first, lost, _third]) = Cluster::found();
+    let fourth = cluster.start(3, 4);
+    let advice = "run `synod-ctl members add orders-3`";
+    cluster.until("members", |it| it.err.contains(advice));
+    cluster.says("status --check", 0, advice);
+    cluster.says("members add orders-3", 0, "node orders-3 votes now");
+    let _fourth = fourth();
+
+    cluster.runtime.block_on(lost.shutdown()).unwrap();
+    std::fs::remove_dir_all(cluster.dir.path().join("1")).unwrap();
+    let returned = cluster.start(1, 4);
+    let advice = "run `synod-ctl members replace orders-1`";
+    cluster.until("status", |it| it.err.contains(advice));
+    cluster.says("members replace orders-1", 0, "node orders-1 votes");
+    let _returned = returned();
+
+    cluster.says(
+        "members remove orders-2 oders-3",
+        1,
+        "knows no node oders-3",
+    );
+    cluster.says("members", 0, "node orders-2: votes");
+    cluster.says(
+        "members remove orders-2 orders-3",
+        0,
+        "orders-3 is no member",
+    );
+    let members = cluster.until("members", |it| {
+        it.out.lines().count() == 2 && it.out.contains("leads")
+    });
+    assert_eq!(
+        members.out.replace(", leads", ""),
+        "node orders-0: votes\nnode orders-1: votes\n"
+    );
+}
+
+#[test]
+fn one_address_serves_every_command_and_all_show_names() {
+    let (cluster, servers) = Cluster::found();
+    cluster
+        .runtime
+        .block_on(servers[0].client().submit(7))
+        .unwrap();
+    let status: Value = serde_json::from_str(&cluster.run("status --json").out).unwrap();
+    assert_eq!(status["cluster"]["name"], "orders");
+    assert_eq!(status["nodes"][2]["name"], "orders-2");
+    let id = status["nodes"][2]["id"].to_string();
+    for command in [
+        "status -v",
+        "top",
+        "members",
+        &format!("transfer {id} --timeout 30"),
+    ] {
+        let out = cluster.run(command).out;
+        assert!(
+            out.contains("orders-2") && !out.contains(&id),
+            "{command}: {out}"
+        );
+    }
+
+    cluster.says("--cluster-name orders backup save monday", 0, "of orders-");
+    cluster.says("backup verify monday", 0, "the cluster orders");
+    cluster.says(
+        "--cluster-name billing status",
+        1,
+        "of the cluster \"orders\"",
+    );
+    cluster.says("--cluster a:1 members --cluster b:1", 2, "given twice");
+    cluster.says("--cluster nowhere status", 2, "--cluster \"nowhere\"");
+
+    cluster.says("log verify 0", 1, "stop its node first");
+    cluster.runtime.block_on(servers[0].shutdown()).unwrap();
+    cluster.says("log verify 0", 0, "ok: segments=");
+    cluster.says("log dump --data 0", 0, "\\u{7}\"\tsession");
+    cluster.says("status", 1, &cluster.nodes[0].client_address);
+}

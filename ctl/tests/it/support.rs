@@ -1,0 +1,146 @@
+//! A cluster with names, and the program.
+
+use std::net::TcpListener;
+use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use synod::{Replicated, Server};
+use tempfile::TempDir;
+use tokio::runtime::Runtime;
+
+/// A sum that applies no command while a test holds its gate.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Sum {
+    sum: u64,
+    #[serde(skip)]
+    gate: Arc<Mutex<()>>,
+}
+
+impl Replicated for Sum {
+    type Command = u64;
+    type Response = ();
+    type Query = ();
+    type Answer = u64;
+
+    fn apply(&mut self, addend: u64) {
+        drop(self.gate.lock());
+        self.sum += addend;
+    }
+
+    fn query(&self, (): &()) -> u64 {
+        self.sum
+    }
+}
+
+/// The node `orders-N`.
+pub(crate) struct Node {
+    peer_address: String,
+    pub(crate) client_address: String,
+    pub(crate) gate: Arc<Mutex<()>>,
+}
+
+pub(crate) struct Cluster {
+    pub(crate) nodes: Vec<Node>,
+    pub(crate) runtime: Runtime,
+    pub(crate) dir: TempDir,
+}
+
+/// The result of a command.
+#[derive(Debug)]
+pub(crate) struct Outcome {
+    pub(crate) code: i32,
+    pub(crate) out: String,
+    pub(crate) err: String,
+}
+
+impl Cluster {
+    /// Makes the addresses of four nodes, and starts the first three.
+    pub(crate) fn found() -> (Self, [Server<Sum>; 3]) {
+        let node = |_| Node {
+            peer_address: free_address(),
+            client_address: free_address(),
+            gate: Arc::default(),
+        };
+        let cluster = Self {
+            nodes: (0..4).map(node).collect(),
+            runtime: Runtime::new().unwrap(),
+            dir: TempDir::new().unwrap(),
+        };
+        let servers = [0, 1, 2].map(|n| cluster.start(n, 3)).map(|start| start());
+        cluster.until("status --check", |it| it.code == 0);
+        (cluster, servers)
+    }
+
+    /// Begins the start of a node with a list of `listed` nodes, and returns a function that waits
+    /// for its end.
+    pub(crate) fn start(&self, n: usize, listed: usize) -> impl FnOnce() -> Server<Sum> {
+        let peers = (0..listed).map(|n| format!("orders-{n}={},", self.nodes[n].peer_address));
+        let builder = Server::named("orders", format!("orders-{n}"))
+            .peers(String::from_iter(peers))
+            .clients(&self.nodes[n].client_address)
+            .data(self.dir.path().join(n.to_string()));
+        let gate = Arc::clone(&self.nodes[n].gate);
+        let start = builder.start(Sum { sum: 0, gate });
+        let start = self
+            .runtime
+            .spawn(async { tokio::time::timeout(Duration::from_secs(30), start).await });
+        || self.runtime.block_on(start).unwrap().unwrap().unwrap()
+    }
+
+    /// Runs a command in the directory of the cluster, with the address of `orders-0` as its default.
+    pub(crate) fn run(&self, command: &str) -> Outcome {
+        let output = Command::new(env!("CARGO_BIN_EXE_synod-ctl"))
+            .args(command.split(' '))
+            .env_clear()
+            .env("SYNOD_CTL_CLUSTER", &self.nodes[0].client_address)
+            .current_dir(&self.dir)
+            .output()
+            .unwrap();
+        Outcome {
+            code: output.status.code().unwrap(),
+            out: String::from_utf8(output.stdout).unwrap(),
+            err: String::from_utf8(output.stderr).unwrap(),
+        }
+    }
+
+    /// Asserts the exit code of a command and a part of its output.
+    #[track_caller]
+    pub(crate) fn says(&self, command: &str, code: i32, words: &str) {
+        let it = self.run(command);
+        let has_words = it.out.contains(words) || it.err.contains(words);
+        assert!(
+            it.code == code && has_words,
+            "{command}: no `{words}` in {it:#?}"
+        );
+    }
+
+    /// Repeats a command until its outcome is good.
+    #[track_caller]
+    pub(crate) fn until(&self, command: &str, is_good: impl Fn(&Outcome) -> bool) -> Outcome {
+        let until = Instant::now() + Duration::from_secs(30);
+        loop {
+            let outcome = self.run(command);
+            if is_good(&outcome) {
+                return outcome;
+            }
+            assert!(Instant::now() < until, "{command}: {outcome:#?}");
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    }
+}
+
+/// Returns a free address. Its port is below those of outgoing connections, so it stays free.
+fn free_address() -> String {
+    static NEXT: AtomicU32 = AtomicU32::new(0);
+    let next = |_| {
+        let offset = std::process::id() % 200 * 40 + NEXT.fetch_add(1, Ordering::Relaxed);
+        format!("127.0.0.1:{}", 2000 + offset)
+    };
+    (0..100)
+        .map(next)
+        .find(|address| TcpListener::bind(address).is_ok())
+        .unwrap()
+}
