@@ -167,7 +167,15 @@ impl Change {
     async fn replace(&self, old: &str, new: NewNode) -> Result<(), AdminError> {
         let old = self.admin.find(old).await?;
         let (new, address) = self.locate(new).await?;
+        let before = self.admin.leader().await?;
         self.warn(self.admin.replace(old, new, &address).await?, new);
+        // A repeated command cannot be told from a mistaken one.
+        if before.voters.contains(&NodeId(new)) && before.members().all(|member| member.0 != old) {
+            self.print(&format!(
+                "nothing to do: node {new} votes, and node {old} is not a member"
+            ));
+            return Ok(());
+        }
         self.print(&format!("node {new} votes, and node {old} is not a member"));
         self.print(&format!(
             "stop node {old}, and give the client address of node {new} to all clients"

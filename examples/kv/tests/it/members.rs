@@ -32,6 +32,9 @@ fn a_mistaken_change_is_explained_and_keeps_the_voters() {
         assert!(text(&output.stderr).contains(says), "{command}: {output:?}");
     }
     assert_eq!(cluster.told(&["members"]).matches("votes").count(), 3);
+    let voter = cluster.peers.split(',').next().unwrap();
+    let repeated = cluster.told(&["members", "replace", "9", voter]);
+    assert!(repeated.starts_with("nothing to do"), "{repeated}");
     let same = format!("1={at}");
     let said = refusal(&[
         "members",
