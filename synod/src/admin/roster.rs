@@ -5,6 +5,7 @@ use synod_core::NodeId;
 
 use super::{Admin, AdminError};
 use crate::status::{NodeStatus, Roster, RosterEntry};
+use crate::wire::Operation::{AddLearner, Promote, Replace};
 use crate::wire::{Operation, Response};
 
 impl Admin {
@@ -73,12 +74,16 @@ impl Admin {
                 // A voter that has just lost its data is not yet known to be gone.
                 [new] if !status.voters.contains(&new.node) || self.runs(new).await => {
                     let former = former.iter().map(|entry| entry.node);
-                    match former.clone().find(|old| status.voters.contains(old)) {
-                        Some(old) if !status.voters.contains(&new.node) => {
-                            self.replace(old.0, new.node.0, &new.address).await?
-                        }
-                        Some(_) | None => self.add_voter(new.node.0, &new.address).await?,
+                    let old = former.clone().find(|old| status.voters.contains(old));
+                    // The members have the address of a named node already.
+                    let steps = match old {
+                        _ if status.voters.contains(&new.node) => vec![Promote(new.node)],
+                        Some(old) => vec![Replace(old, new.node)],
+                        None => vec![AddLearner(new.node), Promote(new.node)],
                     };
+                    for step in steps {
+                        leader.complete(step).await?;
+                    }
                     self.remove_all(former.collect()).await?;
                     return Ok(new.node.0);
                 }

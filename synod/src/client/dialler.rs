@@ -31,8 +31,9 @@ pub(crate) const GRACE: Duration = Duration::from_secs(1);
 /// The pauses between refreshes that follow each other.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
 
-/// The pause between the refreshes of a client that gets answers, and does not reach every node.
-const RECHECK: Duration = Duration::from_secs(30);
+/// The pauses between the refreshes of a client that gets answers, and does not reach every node.
+/// They begin short for an unknown leader, whose address may still be on its way to the other nodes.
+const RECHECKS: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(30));
 
 /// The source of connections to the servers of one cluster.
 pub(crate) struct Dialler {
@@ -66,6 +67,8 @@ struct Schedule {
     streak: u32,
     /// The last leader that a response has named.
     leader: Option<NodeId>,
+    /// The number of refreshes for this leader.
+    rechecks: u32,
 }
 
 impl Dialler {
@@ -141,17 +144,26 @@ impl Dialler {
     /// Refreshes the directory if a response that names `leader` shows that it is out of date.
     pub(super) fn heard_of(self: &Arc<Self>, leader: NodeId) {
         let directory = self.directory();
-        let is_unknown = !directory.routes.contains_key(&leader) || !directory.has_key();
+        let lacks_key = !directory.has_key() && directory.has_only_rosters();
+        let is_unknown = lacks_key || !directory.routes.contains_key(&leader);
         if !is_unknown && !directory.lacks_route || directory.is_waiting() {
             return;
         }
         let mut schedule = lock(&self.schedule);
-        let is_new = schedule.leader.replace(leader) != Some(leader);
-        let is_due = schedule
+        if schedule.leader.replace(leader) != Some(leader) {
+            schedule.rechecks = 0;
+        }
+        let pause = match (is_unknown, schedule.rechecks) {
+            (true, 0) => Duration::ZERO,
+            (true, earlier) => RECHECKS.ceiling(earlier),
+            (false, _) => RECHECKS.ceiling(u32::MAX),
+        };
+        if schedule
             .last
-            .is_none_or(|at| at + RECHECK <= self.runtime.now());
-        drop((directory, schedule));
-        if is_unknown && is_new || is_due {
+            .is_none_or(|at| at + pause <= self.runtime.now())
+        {
+            schedule.rechecks = schedule.rechecks.saturating_add(1);
+            drop((directory, schedule));
             self.refresh();
         }
     }

@@ -150,10 +150,11 @@ impl Directory {
     /// Returns whether a server may get commands. One without a key may still join another cluster.
     pub(super) fn serves(&self, answer: &Answer) -> bool {
         self.admits(answer)
+            && self.conflict.is_none()
             && (answer.roster.is_none() || answer.cluster.key.is_some() == self.has_key())
     }
 
-    pub(super) fn has_key(&self) -> bool {
+    pub(crate) fn has_key(&self) -> bool {
         self.cluster.as_ref().is_some_and(|it| it.key.is_some())
     }
 

@@ -57,25 +57,19 @@ impl Remote {
         // A single retry is usual, for example after a witness was asked.
         let is_stuck = matches!(&call, Call::Session(request) if request.attempt > 2);
         let queued = self.enqueue(epoch, to, call, reply);
-        if is_stuck || queued != Ok(Queued::Yes) {
+        if is_stuck || queued.is_err() && self.dialler.directory().routes.is_empty() {
             self.dialler.refresh();
         }
         response.map(move |response| queued.and(response.unwrap_or(Err(AskError::Broken))))
     }
 
-    fn enqueue(
-        &self,
-        epoch: u64,
-        to: NodeId,
-        call: Call,
-        reply: Reply,
-    ) -> Result<Queued, AskError> {
+    fn enqueue(&self, epoch: u64, to: NodeId, call: Call, reply: Reply) -> Result<(), AskError> {
         let mut links = lock(&self.links);
         let directory = self.dialler.directory();
         let outdated = (epoch != directory.epoch).then_some("the cluster was restored");
         if let Some(why) = outdated.or(directory.conflict.as_deref()) {
             reply.send(Ok(refusal(&call, why))).ok();
-            return Ok(Queued::Refused);
+            return Ok(());
         }
         links.retain(|node, link| {
             !link.queue.is_closed()
@@ -94,16 +88,8 @@ impl Remote {
             }
         });
         let sent = link.queue.unbounded_send((call, reply));
-        sent.map(|()| Queued::Yes)
-            .map_err(|_| AskError::Undelivered)
+        sent.map_err(|_| AskError::Undelivered)
     }
-}
-
-/// The fate of a call that gets a response.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Queued {
-    Yes,
-    Refused,
 }
 
 fn refusal(call: &Call, why: &str) -> ClientResponse {

@@ -29,6 +29,10 @@ impl Route {
     pub(super) fn call(&self, epoch: u64, to: NodeId, call: Call) -> Asking<'_> {
         match self {
             Self::Local(endpoint) => endpoint.call(call).map(Ok).boxed(),
+            Self::Remote(remote) if to == ANY_NODE => Box::pin(async move {
+                remote.dialler.start().await;
+                remote.call(epoch, to, call).await
+            }),
             Self::Remote(remote) => remote.call(epoch, to, call).boxed(),
         }
     }
@@ -58,7 +62,7 @@ impl Route {
         }
     }
 
-    /// Returns the nodes to ask. While there are none, a call to `ANY_NODE` fails and starts a search.
+    /// Returns the nodes to ask. While there are none, a call to `ANY_NODE` starts a search, and then fails.
     pub(super) fn nodes(&self) -> Vec<NodeId> {
         match self {
             Self::Local(endpoint) => vec![endpoint.node.node()],
