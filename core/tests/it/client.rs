@@ -472,3 +472,16 @@ fn late_and_invalid_answers_are_ignored() {
     client.answer(at(6), to, unknown_node);
     assert_ne!(client.leader(), Some(NodeId(99)), "not one of the nodes");
 }
+
+#[test]
+fn a_command_keeps_its_number_when_all_nodes_change() {
+    let mut client = with_session();
+    client.submit(at(3), "second".into(), at(9000)).unwrap();
+    let (to, first) = sent(&mut client);
+    client.set_nodes(Vec::new()).unwrap_err();
+    client.set_nodes(vec![NodeId(4)]).unwrap();
+    assert_eq!(client.leader(), None);
+    client.unreachable(at(4), to);
+    let (to, again) = sent(&mut client);
+    assert_eq!((to, place(&again)), (NodeId(4), place(&first)));
+}

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use synod::node::backup::BackupError;
 use synod::{
-    Admin, AdminError, ClientBuilder, NodeId, Protocol, RestoreOptions, Server, StartError,
+    Admin, AdminError, ClientBuilder, NodeId, Protocol, ReadLevel, RestoreOptions, Server,
+    StartError,
 };
 
+use crate::balancer::Balancer;
 use crate::support::{Counters, PATIENCE, Site, assert_says};
 
 pub(crate) const PROTOCOLS: [Protocol; 4] = [
@@ -22,12 +24,12 @@ pub(crate) fn admin(site: &Site) -> Admin {
         .unwrap()
 }
 
-fn address(site: &Site, id: u64) -> &str {
+pub(crate) fn address(site: &Site, id: u64) -> &str {
     &site.peers[&NodeId(id)]
 }
 
 /// Starts a node whose peers lack all higher ids. Node 1 founds the cluster alone.
-async fn start(site: &Site, protocol: Protocol, id: u64) -> Server<Counters> {
+pub(crate) async fn start(site: &Site, protocol: Protocol, id: u64) -> Server<Counters> {
     let peers = String::from_iter((1..=id).map(|peer| format!("{peer}={},", address(site, peer))));
     let builder = site
         .node(id)
@@ -112,6 +114,11 @@ async fn mistakes_are_explained_and_keep_the_voters() {
     assert_says(admin.add_voter(2, "no port").await, "must end with a port");
     assert_says(admin.add_learner(1, absent).await, "already, and votes");
     assert_says(admin.replace(9, 2, absent).await, "the voters are 1");
+    assert_says(admin.replace(9, 1, absent).await, "node 9 is not a voter");
+    let taken = address(&site, 1);
+    assert_says(admin.add_learner(2, taken).await, "of node 1, which runs");
+    assert_says(admin.replace(1, 2, taken).await, "of node 1, which runs");
+    assert_says(admin.find("orders-9").await, "no node has the name");
     assert_says(admin.demote(9).await, "not a member");
     assert_says(admin.remove(1).await, "the only voter");
     assert_says(admin.status(9).await, "not among the servers");
@@ -208,4 +215,43 @@ async fn hints_name_added_members_and_omit_removed_ones() {
     let is_named = async { while !hint().await.contains("node 2 at") {} };
     tokio::time::timeout(PATIENCE, is_named).await.unwrap();
     assert!(!hint().await.contains("node 3 at"));
+}
+
+#[tokio::test]
+async fn a_change_outlasts_a_leader_that_fails_at_its_start() {
+    let site = Site::new(2);
+    let _server = start(&site, Protocol::Raft, 1).await;
+    // The proxy closes the connection at the address of the new node.
+    let proxy = Balancer::lacking(&[2], &[&site.servers[&NodeId(1)]]).await;
+    let (waits, mut reasons) = futures::channel::mpsc::unbounded();
+    let admin = ClientBuilder::new("orders", format!("1={}", proxy.address));
+    let admin = admin.build_admin().unwrap();
+    let admin = admin.on_wait(move |why| drop(waits.unbounded_send(why.to_owned())));
+    tokio::select! {
+        outcome = admin.replace(1, 2, address(&site, 2)) => panic!("{outcome:?}"),
+        why = futures::StreamExt::next(&mut reasons) => assert!(why.unwrap().contains(&proxy.address)),
+    }
+}
+
+#[tokio::test]
+async fn a_stale_backup_is_not_taken_from_a_removed_node() {
+    let site = Site::new(3);
+    let often = |builder: synod::ServerBuilder| builder.node(|it| it.snapshot_every_entries(20));
+    let (servers, admin) = (site.found(often).await, admin(&site));
+    let client = site.client::<Counters>().await;
+    for _ in 0..30 {
+        client.submit("n".into()).await.unwrap();
+    }
+    admin.transfer(1).await.unwrap();
+    admin.remove(3).await.unwrap();
+    for server in &servers[..2] {
+        server.shutdown().await.unwrap();
+    }
+    // Without a majority, node 1 applies only its snapshot.
+    let _first = site.node(1).start(Counters::default()).await.unwrap();
+    let applied = async |id| admin.status(id).await.unwrap().applied;
+    assert!(applied(1).await < applied(3).await);
+    let file = site.root.path().join("backup");
+    let info = admin.backup_at(file, ReadLevel::Stale).await.unwrap();
+    assert_eq!(info.node, NodeId(1));
 }

@@ -2,7 +2,9 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod admin;
+mod balancer;
 mod clients;
+mod discovery;
 mod evolution;
 mod full_disk;
 mod journal;

@@ -1,0 +1,320 @@
+//! Clients that learn the members from the cluster, and refuse other clusters.
+
+use std::net::TcpListener;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use synod::node::backup::verify;
+use synod::{
+    Admin, AdminError, Client, ClientBuilder, NodeId, Protocol, ReadLevel, RestoreOptions, Server,
+    SessionToken,
+};
+
+use crate::admin::{address, admin, assert_members, start};
+use crate::balancer::{Balancer, Tunnel};
+use crate::named::Pods;
+use crate::support::{Counters, PATIENCE, Site, assert_says};
+
+fn door(site: &Site, id: u64) -> &str {
+    &site.servers[&NodeId(id)]
+}
+
+fn client(builder: ClientBuilder) -> Client<Counters> {
+    builder.build().unwrap().with_timeout(PATIENCE)
+}
+
+fn admin_at(servers: &str) -> Admin {
+    ClientBuilder::any_cluster(servers).build_admin().unwrap()
+}
+
+/// Starts a cluster whose counter `n` is `count`.
+async fn cluster(name: &str, nodes: u64, count: u64) -> (Site, Vec<Server<Counters>>) {
+    let site = Site::new(nodes);
+    let start = |id| {
+        let builder = Server::builder(name, id).peers(&site.peers).found(true);
+        let builder = builder.clients(door(&site, id)).data(site.data(id));
+        builder.start(Counters::default())
+    };
+    let servers = try_join_all((1..=nodes).map(start)).await.unwrap();
+    for _ in 0..count {
+        let client = servers[0].client().with_timeout(PATIENCE);
+        client.submit("n".into()).await.unwrap();
+    }
+    for server in &servers {
+        server.ready(PATIENCE).await.unwrap();
+    }
+    (site, servers)
+}
+
+#[tokio::test]
+async fn one_address_outlasts_the_replacement_of_all_nodes() {
+    let site = Site::new(3);
+    let mut server = start(&site, Protocol::Raft, 1).await;
+    let client = client(ClientBuilder::new("orders", door(&site, 1)));
+    let admin = admin_at(&format!("first={}", door(&site, 1)));
+    let mut counts = vec![client.submit("n".into()).await.unwrap()];
+    for id in [2, 3] {
+        let next = start(&site, Protocol::Raft, id).await;
+        let replaced = async {
+            admin.replace(id - 1, id, address(&site, id)).await.unwrap();
+            assert_members(&admin, &[id], &[]).await;
+        };
+        let load = || try_join_all((0..100).map(|_| client.submit("n".into())));
+        counts.extend(tokio::join!(replaced, load()).1.unwrap());
+        counts.extend(load().await.unwrap());
+        server.shutdown().await.unwrap();
+        server = next;
+    }
+    counts.sort_unstable();
+    assert_eq!(counts, Vec::from_iter(1..=401));
+    assert_eq!(client.query_within("n", PATIENCE).await, Ok(401));
+}
+
+#[tokio::test]
+async fn a_listed_address_may_get_another_id() {
+    let (site, _servers) = cluster("orders", 1, 1).await;
+    let list = format!("7={}", door(&site, 1));
+    assert_eq!(
+        client(ClientBuilder::new("orders", list)).query("n").await,
+        Ok(1)
+    );
+}
+
+#[tokio::test]
+async fn a_balancer_serves_if_the_members_cannot_be_reached() {
+    let (site, _servers) = cluster("orders", 3, 0).await;
+    let balancer = Balancer::start(&[1, 2, 3].map(|id| door(&site, id))).await;
+    let tunnelled = |at| ClientBuilder::new("orders", at).security(Tunnel);
+    assert_says(
+        tunnelled(door(&site, 1)).connect::<Counters>().await,
+        "no server answers",
+    );
+    let client = client(tunnelled(&balancer.address));
+    let admin = tunnelled(&balancer.address).build_admin().unwrap();
+    for id in 1..=3 {
+        admin.transfer(id).await.unwrap();
+        assert_eq!(admin.leader().await.unwrap().node, NodeId(id));
+        assert_eq!(client.submit("n".into()).await, Ok(id));
+    }
+    assert_eq!(admin.statuses().await.values().flatten().count(), 3);
+}
+
+#[tokio::test]
+async fn a_given_address_is_preferred_while_it_works_and_is_not_polled() {
+    let (site, mut servers) = cluster("orders", 1, 0).await;
+    let proxy = Balancer::start(&[door(&site, 1)]).await;
+    let client = client(ClientBuilder::new("orders", format!("1={}", proxy.address)));
+    for count in 1..=20 {
+        assert_eq!(client.submit("n".into()).await, Ok(count));
+    }
+    assert_eq!(proxy.connections(), 1);
+    // The roster, the session and the commands.
+    assert!(proxy.requests() >= 22);
+
+    proxy.point_at(&[address(&site, 1)]);
+    servers.remove(0).shutdown().await.unwrap();
+    let _server = site.node(1).start(Counters::default()).await.unwrap();
+    assert_eq!(client.submit("n".into()).await, Ok(21));
+}
+
+#[tokio::test]
+async fn servers_of_earlier_releases_cost_nothing_for_each_request() {
+    let (site, _servers) = cluster("orders", 1, 0).await;
+    let previous = Balancer::without_roster(door(&site, 1)).await;
+    let first = Balancer::lacking(&[11, 13, 32], &[door(&site, 1)]).await;
+    for (builder, proxy, connections) in [
+        (
+            ClientBuilder::new("orders", format!("1={}", previous.address)),
+            &previous,
+            2,
+        ),
+        (
+            ClientBuilder::any_cluster(format!("1={}", first.address)),
+            &first,
+            3,
+        ),
+    ] {
+        let client = client(builder.clone());
+        for _ in 0..20 {
+            client.submit("n".into()).await.unwrap();
+        }
+        assert_eq!(proxy.connections(), connections);
+        let admin = builder.build_admin().unwrap();
+        let info = admin.backup(site.root.path().join(connections.to_string()));
+        assert_eq!(info.await.unwrap().cluster, None);
+    }
+}
+
+#[tokio::test]
+async fn the_majority_of_the_addresses_names_the_cluster() {
+    let (ours, theirs, twin) = tokio::join!(
+        cluster("orders", 2, 1),
+        cluster("billing", 1, 5),
+        cluster("orders", 1, 5)
+    );
+    let [two, three] = [1, 2].map(|id| door(&ours.0, id));
+    for (foreign, name) in [(&theirs.0, "billing"), (&twin.0, "orders")] {
+        let list = format!("{}, {two}, {three}", door(foreign, 1));
+        for level in [ReadLevel::Linearizable, ReadLevel::Stale].repeat(4) {
+            let client = client(ClientBuilder::any_cluster(&list));
+            assert_eq!(client.query_at("n", level).await, Ok(1));
+        }
+        assert_members(&admin_at(&list), &[1, 2], &[]).await;
+        let file = foreign.root.path().join("backup");
+        admin_at(&list)
+            .backup_at(&file, ReadLevel::Stale)
+            .await
+            .unwrap();
+        let info = verify(std::fs::File::open(file).unwrap()).unwrap();
+        let key = admin(&ours.0).details(1).await.unwrap().cluster;
+        assert_eq!(
+            (info.cluster.as_deref(), &info.cluster_key),
+            (Some("orders"), &key)
+        );
+
+        let tie = format!("{}, {two}", door(foreign, 1));
+        let refusal = admin_at(&tie).demote(2).await.unwrap_err();
+        assert!(matches!(refusal, AdminError::Ambiguous(_)), "{refusal}");
+        assert_says(Err::<(), _>(refusal), name);
+        let tied = client(ClientBuilder::any_cluster(&tie));
+        assert_says(tied.submit("n".into()).await, &key.unwrap());
+    }
+}
+
+#[tokio::test]
+async fn a_hung_minority_does_not_delay_the_start() {
+    let (site, _servers) = cluster("orders", 2, 1).await;
+    let hung = TcpListener::bind("127.0.0.1:0").unwrap();
+    let list = format!("0={}, {}", hung.local_addr().unwrap(), site.servers);
+    // The client would wait for a second, and give up on the address after five.
+    let hasty = client(ClientBuilder::any_cluster(list)).with_timeout(Duration::from_millis(950));
+    assert_eq!(hasty.query_at("n", ReadLevel::Stale).await, Ok(1));
+}
+
+#[tokio::test]
+async fn a_client_follows_another_key_without_its_sessions_and_token() {
+    let (site, mut servers) = cluster("orders", 1, 1).await;
+    let file = site.root.path().join("backup");
+    let admin = admin(&site);
+    admin.backup(&file).await.unwrap();
+    let old = site.client::<Counters>().await;
+    for count in 2..=9 {
+        assert_eq!(old.submit("n".into()).await, Ok(count));
+    }
+    let token = old.token();
+    servers.remove(0).shutdown().await.unwrap();
+
+    // Without a gap, the ids of sessions and the indexes repeat.
+    let restored = || site.node(1).data(site.data(2));
+    let options = RestoreOptions::new("second").index_gap(0);
+    restored().restore(&file, options).await.unwrap();
+    let _server = restored().start(Counters::default()).await.unwrap();
+    let own = ReadLevel::Session(SessionToken::default());
+    assert_eq!(old.query_at("n", own).await, Ok(1));
+    assert!(old.token() < token);
+    assert_eq!(old.submit("n".into()).await, Ok(2));
+    assert_members(&admin, &[1], &[]).await;
+}
+
+#[tokio::test]
+async fn a_client_keeps_its_key_while_a_minority_leads_elsewhere() {
+    let ((site, servers), twin) = tokio::join!(cluster("orders", 2, 1), cluster("orders", 1, 5));
+    let proxy = Balancer::start(&[door(&site, 1)]).await;
+    let list = format!("1={}, 2={}", proxy.address, door(&site, 2));
+    let client = client(ClientBuilder::new("orders", list));
+    assert_eq!(client.query("n").await, Ok(1));
+    proxy.point_at(&[door(&twin.0, 1)]);
+    try_join_all(servers.iter().map(Server::shutdown))
+        .await
+        .unwrap();
+    let hasty = client.with_timeout(Duration::from_millis(50));
+    let is_refused = async {
+        while !hasty
+            .query("n")
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("this is node 1 of")
+        {}
+    };
+    tokio::time::timeout(PATIENCE, is_refused).await.unwrap();
+}
+
+#[tokio::test]
+async fn named_nodes_are_added_replaced_and_removed_by_name() {
+    let mut pods = Pods::new(Protocol::Raft);
+    pods.replaces_lost = false;
+    (0..3).for_each(|k| pods.start(k));
+    let former = pods.ready(1).await.node().node().0;
+    pods.ready(0).await;
+    let admin = admin_at(&pods.addresses[0][1]).with_timeout(PATIENCE);
+    let client = client(ClientBuilder::new("orders", &pods.addresses[1][1]));
+    assert_eq!(client.submit("n".into()).await, Ok(1));
+    assert_eq!(admin.find("p1").await.unwrap(), former);
+    assert_eq!(admin.find("7").await.unwrap(), 7);
+    let hasty = admin.with_timeout(Duration::from_millis(100));
+    assert_says(hasty.add_named("p3").await, "no node with the name");
+
+    pods.empty(1).await;
+    let (added, ()) = tokio::join!(admin.add_named("p1"), async { pods.start(1) });
+    let new = pods.ready(1).await.node().node().0;
+    assert_eq!(added.unwrap(), new);
+    assert_ne!(new, former);
+    assert_eq!(admin.add_named("p1").await.unwrap(), new);
+    assert_eq!(admin.find("p1").await.unwrap(), new);
+    admin.ready(new).await.unwrap();
+    pods.votes(1, 3).await;
+
+    pods.listed = 4;
+    pods.start(3);
+    let fourth = admin.add_named("p3").await.unwrap();
+    pods.votes(3, 4).await;
+    admin.transfer(fourth).await.unwrap();
+    let first = admin.roster().await.unwrap().node;
+    assert_eq!(first, pods.started(0).await.node().node());
+    for _ in 0..2 {
+        admin.remove_named("p0").await.unwrap();
+    }
+    pods.votes(3, 3).await;
+    let is_refused = async { while admin.ready(first.0).await.is_ok() {} };
+    tokio::time::timeout(PATIENCE, is_refused).await.unwrap();
+    assert_says(admin.ready(first.0).await, "refuses");
+    pods.stop(1).await;
+    assert_eq!(client.submit("n".into()).await, Ok(2));
+}
+
+#[tokio::test]
+async fn with_tls_a_bare_address_and_a_new_id_work() {
+    use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+
+    let site = Site::new(1);
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params
+        .distinguished_name
+        .push(DnType::CommonName, "authority");
+    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+    let issue = |name: &str| {
+        let key = KeyPair::generate().unwrap();
+        let params = CertificateParams::new([format!("{name}.orders.synod")]).unwrap();
+        let certificate = params.signed_by(&key, &authority).unwrap();
+        let pems = [
+            ("crt", certificate.pem()),
+            ("key", key.serialize_pem()),
+            ("ca", authority.pem()),
+        ];
+        pems.map(|(kind, pem)| {
+            let path = site.root.path().join(format!("{name}.{kind}"));
+            std::fs::write(&path, pem).unwrap();
+            path
+        })
+    };
+    let [certificate, key, ca] = issue("n1");
+    let _servers = site.found(|node| node.tls(&certificate, &key, &ca)).await;
+    let [certificate, key, ca] = issue("n0");
+    for label in ["", "7="] {
+        let builder = ClientBuilder::new("orders", format!("{label}{}", door(&site, 1)));
+        let client = client(builder.tls(&certificate, &key, &ca));
+        assert_eq!(client.query("n").await, Ok(0));
+    }
+}
