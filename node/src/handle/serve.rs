@@ -3,7 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use synod_core::client::{ClientAnswer, ClientCall, ClientRequest, ClientResponse};
-use synod_core::session::{SessionCommand, SessionResponse};
+use synod_core::session::{ClientId, SessionCommand, SessionResponse};
 use synod_core::{Decode, Encode, LogIndex, Refusal};
 
 use super::request::Request;
@@ -19,6 +19,13 @@ impl Handle {
     /// [`Sessions`](synod_core::Sessions). Use any transport to bring the request here and the
     /// answer back.
     pub async fn serve(&self, request: ClientRequest) -> ClientResponse {
+        if matches!(request.call, ClientCall::Open { .. }) && self.shared.sessions.lacks_time() {
+            // In a new cluster, a session without a time would expire at its first command, and a retry
+            // of that command would end as unknown. Any applied command shows this node the time.
+            let (client, time) = (ClientId(LogIndex::START), 0);
+            self.serve_command(SessionCommand::Close { client, time })
+                .await;
+        }
         let since = SystemTime::now().duration_since(UNIX_EPOCH);
         let ms = since.map_or(0, |since| {
             u64::try_from(since.as_millis()).unwrap_or(u64::MAX)

@@ -57,6 +57,11 @@ impl SessionSupport {
         self.absent.store(true, Ordering::Relaxed);
     }
 
+    /// Returns whether a new command would carry no time.
+    pub(super) fn lacks_time(&self) -> bool {
+        self.declared && *lock(&self.time) == SessionTime::Unknown
+    }
+
     /// Records the latest time of all applied commands, in ms.
     pub(crate) fn observe(&self, clock: u64, now: Instant) {
         let mut time = lock(&self.time);

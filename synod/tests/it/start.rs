@@ -149,3 +149,24 @@ async fn a_server_survives_its_observer_and_refuses_requests_after_its_end() {
     servers[0].shutdown().await.unwrap();
     assert_says(client.submit("n".into()).await, "the server was shut down");
 }
+
+#[tokio::test]
+async fn the_first_session_of_a_cluster_does_not_expire_at_its_first_command() {
+    use futures::StreamExt as _;
+    use synod::core::session::SessionCommand;
+    use synod::core::{Decode as _, LogIndex};
+
+    let site = Site::new(1);
+    let server = site
+        .found(|builder| builder.protocol(Protocol::Zab))
+        .await
+        .remove(0);
+    let mut entries = server.node().committed_from(LogIndex(1));
+    assert_eq!(server.client().submit("a".into()).await, Ok(1));
+    loop {
+        let entry = entries.next().await.unwrap().unwrap();
+        if let Ok(SessionCommand::Open { time, .. }) = SessionCommand::decode_all(entry.payload) {
+            return assert_ne!(time, 0);
+        }
+    }
+}
