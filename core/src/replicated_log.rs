@@ -12,6 +12,7 @@ mod limits;
 mod memory;
 mod position;
 mod record;
+mod storage_limit;
 
 pub use bounded_reads::BoundedReads;
 pub use contract::{
@@ -26,3 +27,4 @@ pub use record::{
     LogDisposition, LogLoad, LogLoaded, LogRecord, Restored, Run, SnapshotId, SnapshotMeta,
     SnapshotSource,
 };
+pub use storage_limit::{Allowance, Retention, StorageLimit};

@@ -54,6 +54,6 @@ pub use pending_proposals::{PendingProposals, ProposalOutcome};
 pub use read_index::{PendingRead, ReadIndexQueue, ReadOrigin, Round};
 pub use replica::{
     Genesis, LeaderLogNode, Members, ProtocolState, Recoverable, Replica, ReplicaNode,
-    ReplicaSettings, StoredNode, StoredState, drain_replica,
+    ReplicaSettings, StoredNode, StoredState, drain_replica, limit_replica, spend_forwarded,
 };
 pub use restore::{RestoreError, STATE_MACHINE_RULE, check_voters, state_machine_ahead};

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entry, EntryKind};
 use synod_core::replication::LeaderLogNode as _;
+use synod_core::replication::spend_forwarded;
 use synod_core::{Instant, LogIndex, NodeId, Refusal};
 
 use crate::message::{Body, ForwardOutcome, ForwardRefusal};
@@ -242,6 +243,7 @@ impl Leader {
                 limit: clip(limits.uncommitted_bytes),
             });
         }
+        spend_forwarded(&mut node.replica.allowance, &commands)?;
         self.uncommitted += weight;
         self.replication_due = true;
         let index = node.replica.log.last().next();

@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use synod_core::machine::Ticket;
-use synod_core::replicated_log::{Entry, PeerStatus, SnapshotMeta};
-use synod_core::replication::ReplicaNode as _;
+use synod_core::replicated_log::{Entry, LogEvent, PeerStatus, SnapshotMeta, StorageLimit};
+use synod_core::replication::{ReplicaNode as _, limit_replica};
 use synod_core::{
     Change, Instant, LogIndex, NodeId, ReadLevel, Refusal, Rejected, ReplicatedLog,
     Role as StatusRole, SessionToken, Status,
@@ -26,6 +26,14 @@ impl ReplicatedLog for Raft {
         }
         let node = &mut self.node;
         let command = node.replica.admit(command)?;
+        if matches!(self.role, Role::Leader(_))
+            && let Err(refusal) = node
+                .replica
+                .allowance
+                .spend(command.len() + Entry::OVERHEAD)
+        {
+            return Err(node.replica.reject(Some(command), refusal));
+        }
         match &mut self.role {
             Role::Leader(leader) => match leader.propose(node, Entry::command(command)) {
                 Ok(index) => Ok(node.replica.track_proposal(index, node.term.stamp())),
@@ -136,6 +144,14 @@ impl ReplicatedLog for Raft {
         let receives = |peer: &Peer| peer.linked && peer.matched < compacted;
         relay::is_active(&self.node)
             || matches!(&self.role, Role::Leader(leader) if leader.peers.iter().any(receives))
+    }
+
+    fn limit_storage(&mut self, limit: StorageLimit) {
+        let replica = &mut self.node.replica;
+        if let Some(through) = limit_replica(replica, limit) {
+            let event = LogEvent::Detail(RaftEvent::Compacted { through });
+            replica.outbox.event_after(event);
+        }
     }
 
     fn status(&self) -> Status {

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entry, EntryKind, LogPosition};
-use synod_core::replication::{LeaderLogNode as _, Round};
+use synod_core::replication::{LeaderLogNode as _, Round, spend_forwarded};
 use synod_core::{Instant, LogIndex, NodeId, Refusal};
 
 use crate::follower::Stays;
@@ -171,6 +171,7 @@ impl Leader {
         // A refusal may require another epoch, which begins at the next flush.
         self.flush_due |= self.proposals.is_epoch_too_short();
         admitted?;
+        spend_forwarded(&mut node.replica.allowance, &commands)?;
         let index = node.replica.log.last().next();
         for command in commands {
             self.flush_due = true;

@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use synod_core::machine::Ticket;
-use synod_core::replicated_log::{Entry, LogEvent, PeerStatus, SnapshotMeta};
-use synod_core::replication::ReplicaNode as _;
+use synod_core::replicated_log::{Entry, LogEvent, PeerStatus, SnapshotMeta, StorageLimit};
+use synod_core::replication::{ReplicaNode as _, limit_replica};
 use synod_core::{
     Change, Instant, LogIndex, NodeId, ReadLevel, Refusal, Rejected, ReplicatedLog, Role as Part,
     Status,
@@ -107,6 +107,14 @@ impl ReplicatedLog for Zab {
         self.see(now);
         let node = &mut self.node;
         let command = node.replica.admit(command)?;
+        if matches!(self.role, Role::Leading(_))
+            && let Err(refusal) = node
+                .replica
+                .allowance
+                .spend(command.len() + Entry::OVERHEAD)
+        {
+            return Err(node.replica.reject(Some(command), refusal));
+        }
         match &mut self.role {
             Role::Leading(leader) => match leader.propose(node, Entry::command(command)) {
                 Ok(index) => Ok(node.replica.track_proposal(index, leader.proposals.stamp)),
@@ -179,6 +187,14 @@ impl ReplicatedLog for Zab {
     fn successor(&self) -> Option<NodeId> {
         let replica = &self.node.replica;
         replica.reports.successor(replica.now, &self.status().peers)
+    }
+
+    fn limit_storage(&mut self, limit: StorageLimit) {
+        let replica = &mut self.node.replica;
+        if let Some(through) = limit_replica(replica, limit) {
+            let event = LogEvent::Detail(ZabEvent::Compacted { through });
+            replica.outbox.event_after(event);
+        }
     }
 
     fn status(&self) -> Status {

@@ -158,6 +158,7 @@ impl From<Refusal> for ClientAnswer {
             | Refusal::Unsupported(_)
             | Refusal::NotASessionCommand
             | Refusal::MembersChanged
+            | Refusal::StorageFull
             | Refusal::BadChange { .. } => Self::Refused(refusal.to_string()),
         }
     }

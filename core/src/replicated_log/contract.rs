@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::machine::{Instant, LogIndex, Machine, NodeId, StorageId, Ticket};
 use crate::replicated_log::{
-    Entries, EntryKind, LogLoad, LogLoaded, LogRecord, Restored, SnapshotMeta,
+    Entries, EntryKind, LogLoad, LogLoaded, LogRecord, Restored, SnapshotMeta, StorageLimit,
 };
 
 /// A replicated log. All implementations work with the same driver, service and simulator.
@@ -77,6 +77,9 @@ pub trait ReplicatedLog:
     /// Records that this snapshot is durable and current in the storage, so that the log may drop
     /// entries that the snapshot covers.
     fn compact(&mut self, now: Instant, snapshot: SnapshotMeta);
+
+    /// Limits what the log stores, until the next call. The default ignores the limit.
+    fn limit_storage(&mut self, _limit: StorageLimit) {}
 
     /// Returns the current state of this node.
     fn status(&self) -> Status;
@@ -363,6 +366,9 @@ pub enum Refusal {
     /// The members differ from those that a conditional change expects.
     #[error("the members have changed since the status that this change expects")]
     MembersChanged,
+    /// The leader has no room for further commands, and a snapshot would not make any.
+    #[error("the disk is full: commands are refused until an operator makes room, and reads go on")]
+    StorageFull,
 }
 
 /// The role of a node in its protocol.

@@ -32,7 +32,8 @@ pub struct LogLimits {
     /// storage when they are needed. Default: 64 MiB.
     pub log_bytes: usize,
     /// The number of entries before a snapshot that stay in the log, so that a follower which is
-    /// slightly behind needs no snapshot. Default: 10,000.
+    /// slightly behind needs no snapshot. Default: 10,000. A driver may keep fewer to save space on
+    /// its disk; see [`Retention`](super::Retention).
     pub retained_entries: u64,
     /// The most reads that wait for an answer. Default: 10,000.
     pub pending_reads: usize,

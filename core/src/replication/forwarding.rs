@@ -315,10 +315,17 @@ pub enum ForwardRefusal {
     ChangeUnderWay(LogIndex),
 }
 
+impl ForwardRefusal {
+    /// The refusal of a leader whose disk is full. No other limit is 0, and a follower that does
+    /// not know this value takes it for back-pressure.
+    pub const STORAGE_FULL: Self = Self::Busy { limit: 0 };
+}
+
 impl From<ForwardRefusal> for Refusal {
     fn from(refusal: ForwardRefusal) -> Self {
         match refusal {
             ForwardRefusal::NotLeader => Self::NotLeader,
+            ForwardRefusal::STORAGE_FULL => Self::StorageFull,
             ForwardRefusal::Busy { limit } => Self::Busy {
                 what: "what is under way at the leader",
                 limit: limit as usize,

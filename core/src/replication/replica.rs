@@ -5,6 +5,7 @@ mod drain;
 mod durable_identity;
 mod node;
 mod requests;
+mod storage_limit;
 mod stored;
 
 use alloc::string::String;
@@ -17,7 +18,7 @@ use crate::machine::{
     Envelope, Ghost, Instant, Link, LinkId, LogIndex, NodeId, Output, StorageId, Wake, WriteId,
 };
 use crate::replicated_log::{
-    FailStop, LogEvent, LogLimits, LogLoad, LogRecord, Role, RoleChange, SnapshotId,
+    Allowance, FailStop, LogEvent, LogLimits, LogLoad, LogRecord, Role, RoleChange, SnapshotId,
 };
 use crate::replication::{
     AppliedReports, ApplyPipeline, ConfigHistory, DiskWatch, ForwardQueue, Identity, LeaderLog,
@@ -27,6 +28,7 @@ pub use appending::LeaderLogNode;
 pub use drain::drain_replica;
 use durable_identity::DurableIdentity;
 pub use node::ReplicaNode;
+pub use storage_limit::{limit_replica, spend_forwarded};
 pub use stored::{
     Genesis, Members, ProtocolState, Recoverable, ReplicaSettings, StoredNode, StoredState,
 };
@@ -44,6 +46,8 @@ pub struct Replica<C, M, D, N, L = LeaderLog> {
     pub now: Instant,
     /// The limits, as far as the transport allows them.
     pub limits: LogLimits,
+    /// The commands that the storage has room for.
+    pub allowance: Allowance,
     /// How long a forwarded request may remain unanswered.
     request_timeout: Duration,
 

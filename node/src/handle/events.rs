@@ -37,6 +37,11 @@ pub enum NodeEvent {
     Restored(SnapshotMeta),
     /// The state up to this entry was frozen for a backup.
     BackupBegun(LogIndex),
+    /// The disk has no room for further commands, so the node refuses them while it leads. The text
+    /// has the figures.
+    DiskFull(String),
+    /// The disk has room again after [`DiskFull`](Self::DiskFull).
+    DiskHasRoom,
     /// An event that is specific to the protocol; see [`detail`](Self::detail).
     Detail(Arc<dyn AnyDetail>),
     /// The node has ended, with the error if there was one. `None` after
@@ -82,6 +87,8 @@ impl NodeEvent {
                 info!(target: TARGET, id = %meta.id, bytes = meta.size, "restored from a snapshot");
             }
             Self::BackupBegun(index) => info!(target: TARGET, %index, "backup begun"),
+            Self::DiskFull(why) => warn!(target: TARGET, why, "the disk is full"),
+            Self::DiskHasRoom => info!(target: TARGET, "the disk has room again"),
             Self::Detail(detail) => debug!(target: TARGET, ?detail, "protocol"),
             Self::Ended(None) => info!(target: TARGET, "ended"),
             Self::Ended(Some(why)) => error!(target: TARGET, %why, "ended"),

@@ -6,8 +6,9 @@ use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{
     Entry, LogConfig, LogEvent, LogRecord, PeerStatus, Restored, SessionToken, SnapshotMeta,
+    StorageLimit,
 };
-use synod_core::replication::{LocalLog as _, ReplicaNode as _};
+use synod_core::replication::{LocalLog as _, ReplicaNode as _, limit_replica};
 use synod_core::{
     Change, Instant, LogIndex, NodeId, ReadLevel, Refusal, Rejected, ReplicatedLog, Role as Part,
     Status,
@@ -26,6 +27,14 @@ impl ReplicatedLog for MultiPaxos {
         self.see(now);
         let node = &mut self.node;
         let command = node.replica.admit(command)?;
+        if (matches!(self.role, Role::Leader(_)) || node.fast.is_open())
+            && let Err(refusal) = node
+                .replica
+                .allowance
+                .spend(command.len() + Entry::OVERHEAD)
+        {
+            return Err(node.replica.reject(Some(command), refusal));
+        }
         match &mut self.role {
             // While slots are open, a voter offers its commands itself.
             _ if node.fast.is_open() && node.replica.leader.is_some() && node.is_voter() => {
@@ -147,6 +156,14 @@ impl ReplicatedLog for MultiPaxos {
     fn successor(&self) -> Option<NodeId> {
         let replica = &self.node.replica;
         replica.reports.successor(replica.now, &self.status().peers)
+    }
+
+    fn limit_storage(&mut self, limit: StorageLimit) {
+        let replica = &mut self.node.replica;
+        if let Some(through) = limit_replica(replica, limit) {
+            let event = LogEvent::Detail(PaxosEvent::Compacted { through });
+            replica.outbox.event_after(event);
+        }
     }
 
     fn status(&self) -> Status {

@@ -62,6 +62,10 @@ pub(super) async fn report(mut events: Events, observer: Observer) {
             EventOrGap::Event(NodeEvent::SnapshotFailed(error)) => {
                 Some(Event::Warning(format!("a snapshot has failed: {error}")))
             }
+            EventOrGap::Event(NodeEvent::DiskFull(why)) => Some(Event::Warning(why)),
+            EventOrGap::Event(NodeEvent::DiskHasRoom) => {
+                Some(Event::Notice("has room on its disk again".into()))
+            }
             EventOrGap::Event(NodeEvent::BackupBegun(index)) => Some(Event::Notice(format!(
                 "gives out a backup up to entry {}",
                 index.0

@@ -19,7 +19,7 @@ use bytes::{Bytes, BytesMut};
 use super::{DurableIdentity, Replica};
 use crate::codec::{Decode, DecodeError, Encode};
 use crate::machine::{Ghost, Instant, LogProtocol, NodeId, Outbox, StorageId};
-use crate::replicated_log::{LogLimits, LogRecord, Restored};
+use crate::replicated_log::{Allowance, LogLimits, LogRecord, Restored};
 use crate::replication::{
     AppliedReports, ApplyPipeline, ApplyPipelineSettings, ConfigHistory, DiskWatch, ForwardQueue,
     Identity, IdentitySource, LocalLog, RestoreError, StoredIdentity, check_voters,
@@ -165,6 +165,7 @@ impl<P: ProtocolState, C: Members> StoredState<P, C> {
             introductions: Vec::new(),
             outbox: Outbox::new(settings.limits.writes_in_flight),
             limits: settings.limits,
+            allowance: Allowance::Unlimited,
             disk: DiskWatch::default(),
             unnoted: None,
             pipeline,

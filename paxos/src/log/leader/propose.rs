@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entries, Entry, EntryKind};
-use synod_core::replication::{ForwardOutcome, ForwardRefusal, LocalLog as _};
+use synod_core::replication::{ForwardOutcome, ForwardRefusal, LocalLog as _, spend_forwarded};
 use synod_core::{Change, LogIndex, NodeId, Refusal};
 
 use super::Leader;
@@ -109,6 +109,7 @@ impl Leader {
                 limit: clip(limits.uncommitted_bytes),
             });
         }
+        spend_forwarded(&mut node.replica.allowance, &commands)?;
         self.uncommitted += weight;
         self.due = true;
         let index = node.replica.log.last().next();
@@ -205,6 +206,7 @@ fn offer_for(
     if !known || !node.fast.offers.fits(weight(&commands), limit) {
         return Err(ForwardRefusal::Busy { limit: clip(limit) });
     }
+    spend_forwarded(&mut node.replica.allowance, &commands)?;
     for (number, command) in (first.0..).zip(commands) {
         node.fast.offers.add(ProposalId { life, number }, &command);
     }

@@ -1,0 +1,57 @@
+//! The effects of a driver's limit on the storage.
+
+use bytes::Bytes;
+
+use super::Replica;
+use crate::machine::LogIndex;
+use crate::replicated_log::{
+    Allowance, Entry, LogLimits, LogRecord, Refusal, Retention, StorageLimit,
+};
+use crate::replication::{ForwardRefusal, LocalLog};
+
+/// Implements [`ReplicatedLog::limit_storage`](crate::ReplicatedLog::limit_storage). Returns the
+/// last compacted entry, or `None` if nothing was compacted.
+pub fn limit_replica<C, M, D, N>(
+    replica: &mut Replica<C, M, D, N, impl LocalLog>,
+    limit: StorageLimit,
+) -> Option<LogIndex> {
+    replica.allowance = limit.allowance;
+    let is_default = replica.limits.retained_entries == LogLimits::default().retained_entries;
+    let pipeline = &mut replica.pipeline;
+    let covered = pipeline.snapshot_index().min(pipeline.delivered());
+    let through = match limit.retention {
+        Retention::After(index) if is_default => covered.min(index),
+        Retention::Nothing => covered,
+        Retention::After(_) | Retention::Configured => return None,
+    };
+    if through <= replica.log.compacted() {
+        return None;
+    }
+    let stamp = replica.log.stamp_at(through)?;
+    replica.log.compact(through, stamp);
+    replica.configs.compact(through);
+    replica.outbox.write(LogRecord::Compact { through, stamp });
+    pipeline.mark_work();
+    Some(through)
+}
+
+/// Subtracts forwarded commands from the allowance of a leader.
+///
+/// # Errors
+///
+/// The answer to the follower, if nothing is left.
+pub fn spend_forwarded(
+    allowance: &mut Allowance,
+    commands: &[Bytes],
+) -> Result<(), ForwardRefusal> {
+    let weights = commands
+        .iter()
+        .map(|command| command.len() + Entry::OVERHEAD);
+    allowance.spend(weights.sum()).map_err(|refusal| {
+        if refusal == Refusal::StorageFull {
+            ForwardRefusal::STORAGE_FULL
+        } else {
+            ForwardRefusal::Busy { limit: u32::MAX }
+        }
+    })
+}
