@@ -307,9 +307,16 @@ impl Client {
             (Job::Open { .. }, SessionResponse::Opened(client)) if client.0 == index => {
                 self.opened(client);
             }
+            // The nonce belongs to a session that an earlier command has created. That was either
+            // an attempt of this client whose answer was lost, or another client with the same
+            // seed. The table cannot tell these apart, and in the session of another client the
+            // first commands would be taken for retries and not applied. The new nonce includes the
+            // index of the answered command, which no other client's nonce does.
             (Job::Open { nonce }, SessionResponse::Opened(_)) if is_current => {
                 let nonce = protected_session_nonce(mix(*nonce, index.0));
-                self.open_another(now, id, nonce);
+                let ask_again = |pending: &mut Pending| pending.job = Job::Open { nonce };
+                self.active.entry(id).and_modify(ask_again);
+                self.retry(now, id);
             }
             (Job::Command { .. }, SessionResponse::Done(response)) => {
                 self.finish(id, index, response);
@@ -330,18 +337,6 @@ impl Client {
             (Job::Command { .. }, SessionResponse::Ahead) if is_current => self.pause(now, id),
             _ => {}
         }
-    }
-
-    /// Asks for another session, because the nonce belongs to a session that an earlier command has
-    /// created. That was either an attempt of this client whose answer was lost, or another client
-    /// with the same seed. The table cannot tell these apart, and in the session of another client
-    /// the first commands would be taken for retries and not applied. The new nonce includes the
-    /// index of the answered command, which no other client's nonce does.
-    fn open_another(&mut self, now: Instant, id: RequestId, nonce: u64) {
-        if let Some(pending) = self.active.get_mut(&id) {
-            pending.job = Job::Open { nonce };
-        }
-        self.retry(now, id);
     }
 
     fn opened(&mut self, client: ClientId) {
