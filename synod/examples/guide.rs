@@ -106,7 +106,7 @@ fn settings(site: &Site, id: u64) -> synod::ServerBuilder {
 }
 
 async fn clients(servers: &str) -> Outcome {
-    // "1=a:7001, 2=b:7001, 3=c:7001"
+    // "orders:7001", or "1=a:7001, 2=b:7001, 3=c:7001"
     let client = Client::<Stock>::connect("orders", servers).await?;
     let (item, count) = ("bolts".into(), 3);
     match client.submit(Command::Add { item, count }).await {
@@ -130,7 +130,7 @@ async fn replace_a_node(site: &Site) -> Outcome<Server<Stock>> {
     let builder = builder.peers(peers); // "1=a:7000, 2=b:7000, 3=c:7000, 4=d:7000"
     let server = builder.join(true).start(Stock::default()).await?;
     let (servers, address) = (site.servers(), site.peer_address(4));
-    // "1=a:7001, 2=b:7001, 3=c:7001, 4=d:7001"
+    // "orders:7001"
     let admin = ClientBuilder::new("orders", servers).build_admin()?;
     let uninformed = admin.replace(3, 4, &address).await?; // "d:7000"
     for (member, why) in uninformed {
