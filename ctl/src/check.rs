@@ -69,7 +69,14 @@ pub(crate) async fn ready(target: &Target) -> Result<(), Failure> {
         ));
     }
     let admin = target.admin.with_timeout(CATCH_UP);
-    let roster = admin.roster().await.map_err(errors::admin)?;
+    let roster = admin.roster().await.map_err(|error| {
+        let hint = if poll::is_unknown_request(&error) {
+            "; an earlier release does not answer `ready`"
+        } else {
+            ""
+        };
+        errors::admin(error) + hint
+    })?;
     let node = roster.node.0;
     let names = Names(Some(roster));
     let ready = admin.ready(node).await;

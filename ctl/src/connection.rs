@@ -47,7 +47,7 @@ impl Connection {
     /// Returns the help about the environment.
     pub(crate) fn help(program: &str) -> String {
         let [cluster, key] = ["cluster", "tls-key"].map(|option| variable(program, option));
-        format!("Each option of the connection has a variable, from {cluster} to {key}.")
+        format!("Each option of the connection has a variable, such as {cluster} and {key}.")
     }
 
     /// Returns the cluster of a command, without connecting yet.

@@ -148,11 +148,20 @@ impl Change {
     async fn remove(&self, nodes: &[String]) -> Result<(), AdminError> {
         // A mistyped node must neither look like a success nor leave half of a change.
         let status = self.admin.leader().await?;
+        let mut remaining = status.voters.clone();
         for node in nodes {
             let id = NodeId(self.admin.find(node).await?);
+            remaining.retain(|voter| *voter != id);
             if self.names.entry(id).is_none() && status.members().all(|member| member != id) {
                 return Err(AdminError::UnknownName(node.clone()));
             }
+        }
+        if remaining.is_empty() {
+            let why = "at least one voter must remain".into();
+            return Err(AdminError::Refused {
+                node: status.node,
+                why,
+            });
         }
         for node in nodes {
             match node.parse() {

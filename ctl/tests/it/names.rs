@@ -27,6 +27,11 @@ fn one_command_each_grows_repairs_and_shrinks_a_cluster() {
         1,
         "knows no node oders-3",
     );
+    cluster.says(
+        "members remove orders-2 orders-3 orders-1 orders-0",
+        1,
+        "one voter must remain",
+    );
     cluster.says("members", 0, "node orders-2: votes");
     cluster.says(
         "members remove orders-2 orders-3",
