@@ -14,14 +14,22 @@ use crate::output::{print_bytes, print_line};
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 async fn explain(error: &ClientError, cluster: Cluster) -> String {
+    let mut reasons = String::new();
     if matches!(error, ClientError::TimedOut)
         && let Ok(admin) = cluster.client.build_admin()
-        && let Err(AdminError::UnlistedLeader(NodeId(id))) =
-            admin.with_timeout(Duration::ZERO).leader().await
     {
-        return format!(
-            "node {id} leads and is not in --cluster: add its client address and repeat the command. It did not happen"
-        );
+        match admin.with_timeout(Duration::ZERO).leader().await {
+            Err(AdminError::UnlistedLeader(NodeId(id))) => {
+                return format!(
+                    "node {id} leads and is not in --cluster: add its client address and repeat the command. It did not happen"
+                );
+            }
+            // Such as another cluster, or a missing certificate.
+            Err(why @ (AdminError::AllFailed(_) | AdminError::Ambiguous(_))) => {
+                reasons = format!("\n{why}")
+            }
+            Ok(_) | Err(_) => {}
+        }
     }
     let addresses = cluster
         .servers
@@ -30,7 +38,7 @@ async fn explain(error: &ClientError, cluster: Cluster) -> String {
     let nodes = Vec::from_iter(addresses.map(str::trim)).join(", ");
     match error {
         ClientError::TimedOut => format!(
-            "no answer within {} s from {nodes}: is a majority of the nodes running? It did not happen",
+            "no answer within {} s from {nodes}: is a majority of the nodes running? It did not happen{reasons}",
             TIMEOUT.as_secs()
         ),
         ClientError::Unknown => format!(

@@ -139,4 +139,5 @@ fn without_nodes_it_says_so() {
         "{said}"
     );
     assert!(said.contains("did not happen"), "{said}");
+    assert!(said.contains("Connection refused"), "{said}");
 }
