@@ -4,6 +4,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 use std::time::Instant;
 
 use libtest_mimic::{Failed, Trial};
@@ -140,7 +141,7 @@ fn older_copy(settings: Settings) -> Result<(), Failed> {
 }
 
 /// A node that was a cluster of its own is started again with a list of three nodes, together with
-/// two new ones.
+/// two new ones. These must wait to be added, and then have its data.
 fn longer_list(settings: Settings) -> Result<(), Failed> {
     let dir = tempfile::tempdir()?;
     let three = layout(dir.path(), settings)?;
@@ -157,23 +158,32 @@ fn longer_list(settings: Settings) -> Result<(), Failed> {
     Writer::new(&clients)?.put("old", "1".into())?;
     cluster.stop()?;
     let mut cluster = Cluster::new(three, None);
-    for node in [NODES[1], NODES[2], first] {
-        cluster.start(node, &[])?;
-    }
-    expect(
-        &last_words(&mut cluster, first)?,
-        "the configuration names n1, n2, n3",
-    )?;
-    for node in &NODES[1..] {
-        let said = cluster.layout.said(*node);
-        if said.contains("leader") {
-            return Err(format!("a second cluster was founded:\n{said}").into());
-        }
-    }
-    cluster.stop()?;
-    let mut cluster = Cluster::new(alone, None);
     cluster.start(first, &[])?;
-    let found = Writer::new(&clients)?.get("old")?;
+    Writer::new(&clients)?.put("new", "2".into())?;
+    for node in &NODES[1..] {
+        cluster.start(*node, &[])?;
+    }
+    let nodes = cluster
+        .layout
+        .clients
+        .iter()
+        .map(|(node, address)| format!("{}={address}", node.0));
+    let added = Command::new(env!("CARGO_BIN_EXE_synod-kv"))
+        .args([
+            "members",
+            "add",
+            "--cluster",
+            &Vec::from_iter(nodes).join(","),
+        ])
+        .args(
+            NODES[1..]
+                .iter()
+                .map(|node| format!("{}={}", node.0, cluster.layout.peers[node])),
+        )
+        .output()?;
+    expect(&format!("{added:?}"), "node 3 votes now")?;
+    cluster.kill(first)?;
+    let found = Writer::new(&cluster.layout)?.get("old")?;
     expect(&format!("{found:?}"), "1")?;
     Ok(cluster.stop()?)
 }
