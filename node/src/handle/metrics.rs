@@ -3,9 +3,19 @@
 use core::sync::atomic::{AtomicU64, Ordering};
 
 macro_rules! metrics {
+    (counters { $($(#[doc = $doc:literal])* $name:ident,)* } levels { $($levels:tt)* }) => {
+        metrics! { $($(#[doc = $doc])* $name,)* $($levels)* }
+
+        #[cfg(feature = "metrics")]
+        impl Metrics {
+            /// The name and the description of each counter. The levels follow them in `iter`.
+            pub(crate) const COUNTERS: &[(&str, &str)] =
+                &[$((stringify!($name), concat!($($doc),*)),)*];
+        }
+    };
     ($($(#[doc = $doc:literal])* $name:ident,)*) => {
         /// Counters of the work of a node since it started, as of the end of the driver's last
-        /// turn. They never decrease.
+        /// turn. They never decrease. The fields that begin with `disk_` are levels, and do.
         #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
         #[non_exhaustive]
         pub struct Metrics {
@@ -13,12 +23,7 @@ macro_rules! metrics {
         }
 
         impl Metrics {
-            /// The name and the description of each counter.
-            #[cfg(feature = "metrics")]
-            pub(crate) const DESCRIPTIONS: &[(&str, &str)] =
-                &[$((stringify!($name), concat!($($doc),*)),)*];
-
-            /// Returns the name and the value of each counter.
+            /// Returns the name and the value of each counter and level.
             pub fn iter(&self) -> impl Iterator<Item = (&'static str, u64)> + use<> {
                 [$((stringify!($name), self.$name),)*].into_iter()
             }
@@ -43,42 +48,52 @@ macro_rules! metrics {
 }
 
 metrics! {
-    /// Proposals that the protocol's machine accepted.
-    proposals,
-    /// Requests that the machine rejected at once.
-    rejections,
-    /// Reads that the machine accepted.
-    reads,
-    /// Committed entries that were passed to the state machine.
-    commits,
-    /// Batches of such entries.
-    commit_batches,
-    /// Snapshots taken on this node.
-    snapshots,
-    /// Snapshots that replaced the state machine.
-    restores,
-    /// Messages passed to the transport.
-    sent,
-    /// Messages received from the transport.
-    received,
-    /// Writes to the storage.
-    writes,
-    /// Records in these writes.
-    records,
-    /// Reads from the storage, for streams of committed entries and snapshots.
-    loads,
-    /// Times that the driver was polled.
-    turns,
-    /// Times that the node became a candidate.
-    elections,
-    /// Leaderships that the node has learned of, including the first.
-    leader_changes,
-    /// Accepted proposals and reads that ended as displaced, refused or unknown.
-    failures,
-    /// Snapshots that the node failed to take.
-    snapshot_failures,
-    /// Links that went down or were replaced.
-    link_losses,
-    /// States that were frozen for a backup.
-    backups,
+    counters {
+        /// Proposals that the protocol's machine accepted.
+        proposals,
+        /// Requests that the machine rejected at once.
+        rejections,
+        /// Reads that the machine accepted.
+        reads,
+        /// Committed entries that were passed to the state machine.
+        commits,
+        /// Batches of such entries.
+        commit_batches,
+        /// Snapshots taken on this node.
+        snapshots,
+        /// Snapshots that replaced the state machine.
+        restores,
+        /// Messages passed to the transport.
+        sent,
+        /// Messages received from the transport.
+        received,
+        /// Writes to the storage.
+        writes,
+        /// Records in these writes.
+        records,
+        /// Reads from the storage, for streams of committed entries and snapshots.
+        loads,
+        /// Times that the driver was polled.
+        turns,
+        /// Times that the node became a candidate.
+        elections,
+        /// Leaderships that the node has learned of, including the first.
+        leader_changes,
+        /// Accepted proposals and reads that ended as displaced, refused or unknown.
+        failures,
+        /// Snapshots that the node failed to take.
+        snapshot_failures,
+        /// Links that went down or were replaced.
+        link_losses,
+        /// States that were frozen for a backup.
+        backups,
+    }
+    levels {
+        /// The bytes of the storage on its disk; 0 if the storage does not tell.
+        disk_used_bytes,
+        /// The bytes that are left, within the limit of the storage; 0 if it does not tell.
+        disk_free_bytes,
+        /// 1 while the node has no room for commands, and refuses them as a leader; else 0.
+        disk_full,
+    }
 }

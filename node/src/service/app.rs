@@ -26,7 +26,7 @@ use crate::sync::lock;
 /// The most requests that one round takes.
 const REQUESTS: usize = 4096;
 
-impl<L> App<L> for Service<L>
+impl<L> App<L> for Service<'_, L>
 where
     L: ReplicatedLog,
     L::Detail: Send + Sync + 'static,
@@ -66,6 +66,9 @@ where
         #[cfg(feature = "metrics")]
         if let Some(exporter) = &mut self.exporter {
             exporter.poll(now);
+        }
+        if self.budget.is_due(now) {
+            self.review_budget(log, now);
         }
         let mut busy = !self.taken.is_empty();
         while let Some((request, _)) = self.taken.pop_front() {
@@ -133,7 +136,12 @@ where
         if let Some(ended) = self.snapshots.observe(records) {
             self.on_snapshot_ended(&ended);
         }
-        self.snapshots.add_record(records)
+        if let Some(ended) = self.snapshots.check_room(&mut self.budget) {
+            self.on_snapshot_ended(&ended);
+        }
+        let has_added = self.snapshots.add_record(records);
+        self.budget.is_writing = !records.is_empty();
+        has_added
     }
 
     fn on_written(&mut self, log: &mut L, now: Instant) {
@@ -147,6 +155,7 @@ where
 
     fn on_synced(&mut self, took: Duration) {
         self.monitor.sync.record(took);
+        self.budget.on_synced();
     }
 
     fn next_load(&mut self) -> Option<(u64, LogLoad)> {
@@ -194,6 +203,7 @@ where
             StateMachinePhase::NotStarted(_) | StateMachinePhase::Ended => None,
         };
         let deadlines = self.shutdown.deadline().into_iter().chain(flush);
+        let deadlines = deadlines.chain(self.budget.deadline());
         #[cfg(feature = "metrics")]
         let deadlines = deadlines.chain(self.exporter.as_ref().and_then(Exporter::deadline));
         deadlines.min()
@@ -227,7 +237,7 @@ where
     }
 }
 
-impl<L: ReplicatedLog> Service<L> {
+impl<L: ReplicatedLog> Service<'_, L> {
     /// Passes a request to the log, and keeps its promise under the ticket that the log returns.
     fn accept(&mut self, log: &mut L, now: Instant, request: Request) {
         let (requests, wakers) = (&mut self.requests, &mut self.wakers);
@@ -334,7 +344,7 @@ impl<L: ReplicatedLog> Service<L> {
     }
 }
 
-impl<L> Drop for Service<L> {
+impl<L> Drop for Service<'_, L> {
     fn drop(&mut self) {
         self.answer_all(None);
     }

@@ -25,12 +25,21 @@ pub struct Config {
     pub(crate) max_response_bytes: usize,
     pub(crate) max_events: usize,
     pub(crate) snapshot_every_entries: Option<u64>,
-    pub(crate) snapshot_every_bytes: Option<u64>,
+    pub(crate) snapshot_every_bytes: Option<ByteInterval>,
+    pub(crate) disk_margin_bytes: Option<u64>,
     pub(crate) snapshot_chunk_bytes: usize,
     pub(crate) fetch_bytes: usize,
     pub(crate) max_streams: usize,
     pub(crate) shutdown_grace: Duration,
     pub(crate) apply_on: ApplyOn,
+}
+
+/// The bytes of entries between two snapshots.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum ByteInterval {
+    /// A multiple of the size of the state.
+    ByState,
+    Fixed(u64),
 }
 
 impl Default for Config {
@@ -42,7 +51,8 @@ impl Default for Config {
             max_response_bytes: 64 << 20,
             max_events: 1024,
             snapshot_every_entries: Some(1 << 20),
-            snapshot_every_bytes: Some(256 << 20),
+            snapshot_every_bytes: Some(ByteInterval::ByState),
+            disk_margin_bytes: None,
             snapshot_chunk_bytes: 256 << 10,
             fetch_bytes: 1 << 20,
             max_streams: 64,
@@ -118,9 +128,11 @@ impl ConfigBuilder {
     }
 
     /// Takes a snapshot when this many bytes of entries have been committed since the last one, or
-    /// three times as many while the last one is being sent. Default 256 MiB.
+    /// three times as many while the last one is being sent. Default: four times the size of the
+    /// last snapshot, at least 32 MiB and at most 256 MiB. A node whose disk runs short takes
+    /// snapshots earlier.
     pub const fn snapshot_every_bytes(mut self, bytes: u64) -> Self {
-        self.0.snapshot_every_bytes = Some(bytes);
+        self.0.snapshot_every_bytes = Some(ByteInterval::Fixed(bytes));
         self
     }
 
@@ -128,6 +140,14 @@ impl ConfigBuilder {
     pub const fn snapshot_on_request(mut self) -> Self {
         self.0.snapshot_every_entries = None;
         self.0.snapshot_every_bytes = None;
+        self
+    }
+
+    /// Sets the bytes of the disk that stay free beside the room for the next snapshot. A leader
+    /// refuses commands that would take them. Lower the margin to delete data on a full disk.
+    /// Default: an eighth of the used and the free bytes, at most 256 MiB.
+    pub const fn disk_margin_bytes(mut self, bytes: u64) -> Self {
+        self.0.disk_margin_bytes = Some(bytes);
         self
     }
 
@@ -181,7 +201,7 @@ impl ConfigBuilder {
             ),
             (
                 "snapshot_every_bytes",
-                config.snapshot_every_bytes.unwrap_or(1),
+                u64::from(config.snapshot_every_bytes != Some(ByteInterval::Fixed(0))),
             ),
             ("snapshot_chunk_bytes", config.snapshot_chunk_bytes as u64),
             ("fetch_bytes", config.fetch_bytes as u64),

@@ -38,6 +38,9 @@ const GAUGES: &[GaugeSource] = &[
     ("write_age_seconds", "The age of the write under way.", |r| r.write_age.unwrap_or_default().as_secs_f64()),
     ("snapshot_bytes", "The size of the last snapshot.", |r| r.snapshot.size_bytes.unwrap_or(0) as f64),
     ("snapshot_active", "Whether a snapshot is under way.", |r| (r.snapshot.activity != SnapshotActivity::Idle).into()),
+    ("disk_used_bytes", "The files of the storage.", |r| r.metrics.disk_used_bytes as f64),
+    ("disk_free_bytes", "The room that the storage has left.", |r| r.metrics.disk_free_bytes as f64),
+    ("disk_full", "Whether the node has no room for commands.", |r| r.metrics.disk_full as f64),
 ];
 
 /// The counters and gauges of one node.
@@ -68,7 +71,7 @@ impl Exporter {
             );
             latency.exported = Some(metrics::histogram!(name, labels.iter()));
         }
-        let counters = Metrics::DESCRIPTIONS.iter().map(|(name, description)| {
+        let counters = Metrics::COUNTERS.iter().map(|(name, description)| {
             let name = format!("synod_{name}_total");
             metrics::describe_counter!(name.clone(), description.trim());
             (metrics::counter!(name, labels.iter()), 0)

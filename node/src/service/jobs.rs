@@ -9,6 +9,7 @@ use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Committed, SnapshotMeta};
 use synod_core::{Instant, LogIndex, ReplicatedLog};
 
+use super::budget::Pressure;
 use super::shutdown::Shutdown;
 use super::snapshots::Ended;
 use super::state::Service;
@@ -16,15 +17,16 @@ use crate::NodeError;
 use crate::apply::{Done, Job};
 use crate::handle::{NodeEvent, ProposeError, ReadError, SnapshotError};
 
-impl<L: ReplicatedLog> Service<L> {
+impl<L: ReplicatedLog> Service<'_, L> {
     /// Delivers committed entries to the state machine and to the streams of committed entries.
     pub(super) fn on_committed(&mut self, committed: Committed, now: Instant) {
         let count = committed.entries.len() as u64;
         self.metrics.commits += count;
         self.metrics.commit_batches += 1;
-        self.snapshots
-            .count(count, committed.entries.weight() as u64);
+        let bytes = committed.entries.weight() as u64;
         let last = committed.last();
+        self.snapshots.count(count, bytes);
+        self.budget.count(last, bytes);
         self.monitor.on_delivered(last, now);
         self.delivered = self.delivered.max(last);
         let max_bytes = self.config.fetch_bytes;
@@ -54,6 +56,8 @@ impl<L: ReplicatedLog> Service<L> {
         let (sender, chunks) = applier.snapshot_channel();
         self.delivered = self.delivered.max(meta.index());
         self.fetches.skip_to(self.delivered);
+        self.budget.on_restore();
+        self.snapshots.size = meta.size;
         self.restores.push(meta.clone(), sender);
         applier.push(Job::Restore(meta, chunks), now);
     }
@@ -63,7 +67,13 @@ impl<L: ReplicatedLog> Service<L> {
     pub(super) fn poll_snapshots(&mut self, cx: &Context<'_>, log: &L, now: Instant) -> bool {
         let mut busy = false;
         let sending = || log.is_sending_snapshot();
-        if self.snapshots.is_due(self.applied, sending) {
+        let is_early =
+            self.snapshots.may_begin(self.applied) && self.budget.needs_snapshot(sending);
+        if is_early {
+            self.snapshots.begin();
+        }
+        if is_early || self.snapshots.is_due(self.applied, sending) {
+            self.budget.on_freeze();
             self.push_job(Job::Freeze, now);
             busy = true;
         } else if let Some(obstacle) = self.snapshots.obstacle(self.applied) {
@@ -74,6 +84,32 @@ impl<L: ReplicatedLog> Service<L> {
             self.on_snapshot_ended(&ended);
         }
         busy || self.snapshots.has_record() != had_record
+    }
+
+    /// Reads the space on the disk, limits the log to it, and reports when the disk becomes full or
+    /// has room again.
+    pub(super) fn review_budget(&mut self, log: &mut L, now: Instant) {
+        let space = (self.space)().unwrap_or_default();
+        let was_full = self.budget.pressure == Pressure::Full;
+        let staged = self.snapshots.progress();
+        let uncommitted = || log.status().uncommitted_bytes as u64;
+        let limit = self.budget.review(now, space, staged, uncommitted);
+        log.limit_storage(limit);
+        let is_full = self.budget.pressure == Pressure::Full;
+        let used = space.used_bytes;
+        let free = space.room_bytes().unwrap_or(0);
+        self.metrics.disk_used_bytes = used;
+        self.metrics.disk_free_bytes = free;
+        self.metrics.disk_full = u64::from(is_full);
+        if is_full && !was_full {
+            let why = alloc::format!(
+                "the disk is full: the node uses {used} bytes and has {free} left, too few for its \
+                 next snapshot and its margin; it refuses commands while it leads"
+            );
+            self.shared.events.emit(|| NodeEvent::DiskFull(why));
+        } else if was_full && !is_full {
+            self.shared.events.emit(|| NodeEvent::DiskHasRoom);
+        }
     }
 
     /// Queues a job for the state machine.
@@ -160,9 +196,11 @@ impl<L: ReplicatedLog> Service<L> {
 
     /// Reports the end of a snapshot to subscribers and to all requests for it.
     pub(super) fn on_snapshot_ended(&mut self, ended: &Ended) {
+        self.budget.on_snapshot_ended();
         let result = match ended {
             Ended::Taken(meta) => {
                 self.metrics.snapshots += 1;
+                self.snapshots.size = meta.size;
                 self.monitor.snapshot.size_bytes = Some(meta.size);
                 self.monitor.snapshot.last_error = None;
                 let event = NodeEvent::SnapshotTaken(meta.clone());

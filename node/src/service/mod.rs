@@ -5,10 +5,11 @@
 //! | `app` | the service as the event loop sees it |
 //! | `jobs` | jobs for the state machine, and their results |
 //! | `state` | the service's data, its creation and its end |
-//! | `requests`, `fetches`, `snapshots`, `restores`, `shutdown` | parts with their own state, which do not know the service |
+//! | `budget`, `requests`, `fetches`, `snapshots`, `restores`, `shutdown` | parts with their own state, which do not know the service |
 //! | `monitor`, `export` | measurements for reports, and their export to the `metrics` crate |
 
 mod app;
+mod budget;
 mod config;
 #[cfg(feature = "metrics")]
 mod export;
@@ -48,7 +49,7 @@ use state::Service;
 pub struct Node<L, S, T, C> {
     id: NodeId,
     log: L,
-    service: Service<L>,
+    service: Service<'static, L>,
     storage: S,
     transport: T,
     clock: Arc<C>,
@@ -156,7 +157,10 @@ where
     /// durable.
     pub async fn run(self) -> Result<(), NodeError> {
         let environment = (&self.storage, &self.transport, &*self.clock);
-        let running = run(self.log, self.service, environment);
+        let space = || self.storage.space();
+        let mut service = self.service;
+        service.space = &space;
+        let running = run(self.log, service, environment);
         #[cfg(feature = "tracing")]
         let running = tracing::Instrument::instrument(
             running,

@@ -11,6 +11,8 @@ use synod_core::replicated_log::{LogDisposition, LogRecord, SnapshotMeta, Snapsh
 use synod_core::{Chunks, LogIndex, StateMachineError};
 
 use super::Config;
+use super::budget::{Budget, default_interval};
+use super::config::ByteInterval;
 use crate::apply::SnapshotChunks;
 use crate::handle::SnapshotError;
 use crate::mailbox::Promise;
@@ -45,10 +47,14 @@ pub(super) type SnapshotPromise = Promise<Result<SnapshotMeta, SnapshotError>>;
 /// The policy for snapshots, and the one under way.
 pub(super) struct Snapshots {
     every_entries: Option<u64>,
-    every_bytes: Option<u64>,
+    every_bytes: Option<ByteInterval>,
+    /// The size of the current snapshot, in bytes.
+    pub(super) size: u64,
     snapshot_chunk_bytes: usize,
     name: String,
     phase: Phase,
+    /// A record that discards the chunks of a snapshot for which the disk had no room.
+    discard: Option<LogRecord>,
     promises: Vec<SnapshotPromise>,
     /// Entries and bytes committed since the start of the last snapshot.
     entries: u64,
@@ -74,7 +80,9 @@ impl Snapshots {
             every_bytes: config.snapshot_every_bytes,
             snapshot_chunk_bytes: config.snapshot_chunk_bytes,
             name: alloc::format!("{}-snapshot", config.name),
+            size: 0,
             phase: Phase::Idle,
+            discard: None,
             promises: Vec::new(),
             entries: 0,
             bytes: 0,
@@ -105,7 +113,7 @@ impl Snapshots {
     /// restart that transfer, and the transfer would never end if the log grows faster than a
     /// snapshot is sent.
     pub(super) fn is_due(&mut self, applied: LogIndex, sending: impl FnOnce() -> bool) -> bool {
-        if !matches!(self.phase, Phase::Idle) || applied == LogIndex::START {
+        if !self.may_begin(applied) {
             return false;
         }
         if self.promises.is_empty() {
@@ -120,16 +128,26 @@ impl Snapshots {
                 };
                 self.retry_at = (
                     later(self.entries, self.every_entries),
-                    later(self.bytes, self.every_bytes),
+                    later(self.bytes, self.every_bytes()),
                 );
                 return false;
             }
         }
+        self.begin();
+        true
+    }
+
+    /// Returns whether no snapshot is under way, and the state machine has something to freeze.
+    pub(super) fn may_begin(&self, applied: LogIndex) -> bool {
+        matches!(self.phase, Phase::Idle) && applied > LogIndex::START
+    }
+
+    /// Begins a snapshot, whatever the policy says. The caller must call [`frozen`](Self::frozen).
+    pub(super) fn begin(&mut self) {
         self.phase = Phase::Freezing;
         self.entries = 0;
         self.bytes = 0;
         self.retry_at = (0, 0);
-        true
     }
 
     /// Returns whether `times` the entries or bytes of the policy have been committed.
@@ -137,7 +155,14 @@ impl Snapshots {
         let reached = |count: u64, every: Option<u64>| {
             every.is_some_and(|n| count >= n.saturating_mul(times))
         };
-        reached(self.entries, self.every_entries) || reached(self.bytes, self.every_bytes)
+        reached(self.entries, self.every_entries) || reached(self.bytes, self.every_bytes())
+    }
+
+    fn every_bytes(&self) -> Option<u64> {
+        self.every_bytes.map(|interval| match interval {
+            ByteInterval::ByState => default_interval(self.size),
+            ByteInterval::Fixed(bytes) => bytes,
+        })
     }
 
     /// Returns the error for requests that cannot have a snapshot now.
@@ -181,6 +206,29 @@ impl Snapshots {
         Some(Ended::Failed(error.into()))
     }
 
+    /// Gives up the snapshot under way if the disk has no room for its next chunk. The failed write
+    /// would end the node.
+    pub(super) fn check_room(&mut self, budget: &mut Budget) -> Option<Ended> {
+        let Phase::Storing(storing) = &mut self.phase else {
+            return None;
+        };
+        let Some(LogRecord::Stage { offset, chunk, .. }) = &mut storing.next else {
+            return None;
+        };
+        if budget.admit_chunk(*offset, chunk.len() as u64) {
+            return None;
+        }
+        let staged = mem::take(offset);
+        chunk.clear();
+        self.discard = storing.next.take().filter(|_| staged > 0);
+        self.phase = Phase::Idle;
+        let free = budget.space.free_bytes.unwrap_or(0);
+        Some(Ended::Failed(SnapshotError::Busy {
+            what: "the bytes of the snapshot on a disk that is almost full",
+            limit: usize::try_from(staged + free).unwrap_or(usize::MAX),
+        }))
+    }
+
     /// Returns the bytes so far of the snapshot under way.
     pub(super) const fn progress(&self) -> Option<u64> {
         match &self.phase {
@@ -212,6 +260,10 @@ impl Snapshots {
 
     /// Adds the next record of the snapshot to a write. Returns whether there was one.
     pub(super) fn add_record(&mut self, records: &mut Batch<LogRecord>) -> bool {
+        if let Some(discard) = self.discard.take() {
+            records.push(discard);
+            return true;
+        }
         let Phase::Storing(storing) = &mut self.phase else {
             return false;
         };

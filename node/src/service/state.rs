@@ -6,10 +6,12 @@ use alloc::vec::Vec;
 use core::marker::PhantomData;
 use core::mem;
 
+use synod_core::io::StorageSpace;
 use synod_core::replicated_log::BoundedReads;
 use synod_core::{Instant, LogIndex};
 
 use super::Config;
+use super::budget::Budget;
 #[cfg(feature = "metrics")]
 use super::export::Exporter;
 use super::fetches::Fetches;
@@ -43,7 +45,7 @@ impl StateMachinePhase {
 
 /// The layer above a replicated log: it proposes the commands of handles, passes committed entries
 /// to the state machine, and resolves the promises of requests.
-pub(super) struct Service<L> {
+pub(super) struct Service<'a, L> {
     pub(super) shared: Arc<Shared>,
     pub(super) config: Config,
     /// Requests taken from the inbox, with their bytes.
@@ -60,6 +62,9 @@ pub(super) struct Service<L> {
     /// The last entry that the state machine has applied.
     pub(super) applied: LogIndex,
     pub(super) snapshots: Snapshots,
+    pub(super) budget: Budget,
+    /// Returns the space of the storage, once the node runs.
+    pub(super) space: &'a (dyn Fn() -> Option<StorageSpace> + Sync),
     pub(super) restores: Restores,
     pub(super) fetches: Fetches,
     /// The last delivered entry that is durable on this node.
@@ -80,10 +85,12 @@ pub(super) struct Service<L> {
     log: PhantomData<fn() -> L>,
 }
 
-impl<L> Service<L> {
+impl<L> Service<'_, L> {
     pub(super) fn new(shared: Arc<Shared>, config: Config, worker: Worker) -> Self {
         let snapshots = Snapshots::new(&config);
         Self {
+            budget: Budget::new(&config),
+            space: &|| None,
             shared,
             config,
             taken: VecDeque::new(),

@@ -1,4 +1,4 @@
-//! Tests of a log on a volume that has no free byte.
+//! Tests of a log and a node on a volume that has no free byte.
 
 use std::io;
 use std::sync::Arc;
@@ -7,13 +7,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_core::io::{StorageError, StorageSpace};
 use synod_core::machine::Batch;
+use synod_core::mem::MemNetwork;
 use synod_core::replicated_log::{Entries, Entry, LogRecord, Stamp};
-use synod_core::{LogIndex, Storage};
+use synod_core::{LogIndex, NodeId, ReadLevel, Refusal, Storage};
 use synod_node::wal::sim_files::SimFiles;
 use synod_node::wal::{Wal, WalConfig};
+use synod_node::{Config, Handle, ProposeError};
+use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::SOON;
+use crate::cluster::{SOON, raft, start_on};
+use crate::driver_support::Ledger;
 use crate::wal_hooks::{Hooked, Hooks};
 
 const MIB: u64 = 1 << 20;
@@ -60,6 +64,18 @@ impl Volume {
     fn open(&self) -> Wal {
         let directory = Arc::new(Hooked(self.files.clone(), self.clone()));
         Wal::open_on(directory, WalConfig::default()).unwrap().0
+    }
+
+    async fn start(&self) -> (Handle, JoinHandle<Result<(), synod_node::NodeError>>) {
+        let transport = MemNetwork::new(8).join(NodeId(1));
+        let raft = raft(1, &[1]).build().unwrap();
+        let ledger = Ledger::default();
+        let started = start_on(transport, raft, self.open(), ledger, Config::default()).await;
+        let leads = started
+            .0
+            .wait_for_status(|status| status.leader.is_some(), SOON);
+        leads.await.unwrap();
+        started
     }
 }
 
@@ -115,4 +131,34 @@ async fn a_batch_that_fills_the_disk_leaves_room_for_the_next_start() {
     assert!(matches!(written, Err(StorageError::Full { .. })));
     drop(wal);
     assert_eq!(volume.open().restore().await.unwrap().last(), LogIndex(0));
+}
+
+#[tokio::test]
+async fn a_node_without_room_for_its_snapshot_gives_it_up_and_serves_reads() {
+    let volume = Volume::new(16 * MIB);
+    let (node, running) = volume.start().await;
+    let line = Bytes::from(vec![b'x'; 700_000]);
+    node.propose(line.clone()).await.unwrap();
+    node.propose(line).await.unwrap();
+    node.shutdown().await;
+    running.await.unwrap().unwrap();
+
+    let volume = volume.leave(MIB / 2);
+    let (node, running) = volume.start().await;
+    until(|| node.metrics().disk_full == 1).await;
+    let Err(ProposeError::Rejected(rejected)) = node.propose("a".into()).await else {
+        panic!("the command is refused");
+    };
+    assert_eq!(rejected.refusal, Refusal::StorageFull);
+    node.read("".into(), ReadLevel::Linearizable).await.unwrap();
+    assert_eq!(node.metrics().snapshot_failures, 1);
+    let files = volume.files.files();
+    let is_staged = |(name, len): &(String, u64)| name.starts_with("snapshot") && *len > 1000;
+    assert!(!files.iter().any(is_staged), "{files:?}");
+    node.shutdown().await;
+    running.await.unwrap().unwrap();
+
+    let (node, _running) = volume.leave(2 * MIB).start().await;
+    let compacts = node.wait_for_status(|status| status.compacted >= LogIndex(3), SOON);
+    compacts.await.unwrap();
 }

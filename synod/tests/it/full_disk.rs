@@ -1,11 +1,146 @@
-//! Failed writes of the small files beside the log.
+//! The budget of the disk, and failed writes of the small files beside the log.
 #![cfg(target_os = "linux")]
 
 use std::fs;
 
-use synod::ClientBuilder;
+use futures::StreamExt as _;
+use synod::node::wal::WalConfig;
+use synod::node::{EventOrGap, Events, NodeEvent};
+use synod::{ClientBuilder, Protocol, RequestError, Server, ServerBuilder};
+use tokio::time::timeout;
 
-use crate::support::{Counters, Site, assert_says, free_address};
+use crate::support::{Counters, PATIENCE, Site, assert_says, free_address};
+
+const MIB: u64 = 1 << 20;
+
+/// The limit of a directory, in bytes.
+const LIMIT: u64 = 2 * MIB;
+
+fn limited(builder: ServerBuilder) -> ServerBuilder {
+    builder.wal(WalConfig::builder().limit_bytes(LIMIT).build().unwrap())
+}
+
+/// Returns the bytes of the files of a node.
+fn used(site: &Site, id: u64) -> u64 {
+    let files = fs::read_dir(site.data(id)).unwrap().flatten();
+    files
+        .flat_map(|file| file.metadata())
+        .map(|file| file.len())
+        .sum()
+}
+
+async fn wait_for(events: &mut Events, is_wanted: fn(&NodeEvent) -> bool) {
+    let wanted = events.any(async |next| matches!(next, EventOrGap::Event(e) if is_wanted(&e)));
+    assert!(timeout(PATIENCE, wanted).await.unwrap());
+}
+
+#[tokio::test]
+async fn a_small_state_takes_little_space_with_the_default_settings() {
+    let site = Site::new(1);
+    let servers = site.found(|builder| builder).await;
+    let client = servers[0].client().with_timeout(PATIENCE);
+    let key = "k".repeat(500_000);
+    for _ in 0..170 {
+        client.submit(key.clone()).await.unwrap();
+        let used = used(&site, 1);
+        assert!(used < 70 * MIB, "{used} bytes");
+    }
+    assert_eq!(servers[0].node().metrics().snapshots, 2);
+}
+
+#[tokio::test]
+async fn an_explicit_retention_keeps_its_entries() {
+    use synod::node::synod_core::replicated_log::LogLimits;
+    let limits = LogLimits {
+        retained_entries: 1000,
+        ..LogLimits::default()
+    };
+    let site = Site::new(1);
+    let builder = site.node(1).found(true).raft(|raft| raft.limits(limits));
+    let server = builder.start(Counters::default()).await.unwrap();
+    let client = server.client().with_timeout(PATIENCE);
+    for _ in 0..20 {
+        client.submit("k".repeat(1_000_000)).await.unwrap();
+    }
+    server.node().snapshot().await.unwrap();
+    client.submit("k".into()).await.unwrap();
+    assert_eq!(server.node().status().await.unwrap().compacted.0, 0);
+}
+
+/// Writes several times the limit, fills the directories with another file, and removes it again.
+async fn keeps_within_its_limit(protocol: Protocol) {
+    let site = Site::new(3);
+    let servers = site
+        .found(|builder| limited(builder).protocol(protocol))
+        .await;
+    let client = site.client::<Counters>().await;
+    let key = "k".repeat(40_000);
+    for _ in 0..120 {
+        client.submit(key.clone()).await.unwrap();
+        let most = (1..=3).map(|id| used(&site, id)).max();
+        assert!(most <= Some(LIMIT), "{most:?} bytes");
+    }
+
+    let mut events = Vec::from_iter(servers.iter().map(|server| server.node().events()));
+    let other = |id| site.data(id).join("other");
+    for id in 1..=3 {
+        fs::File::create(other(id)).unwrap().set_len(LIMIT).unwrap();
+    }
+    for events in &mut events {
+        wait_for(events, |event| matches!(event, NodeEvent::DiskFull(_))).await;
+    }
+    // The clients of the followers forward their commands.
+    for client in servers.iter().map(Server::client).chain([client.clone()]) {
+        assert_says(
+            client.submit(key.clone()).await,
+            "refused: the disk is full",
+        );
+        assert_eq!(client.query(&key).await, Ok(120));
+    }
+    let admin = ClientBuilder::new("orders", &site.servers)
+        .build_admin()
+        .unwrap();
+    let counters = admin.details(1).await.unwrap().counters;
+    assert!(counters.contains(&("disk_full".into(), 1)), "{counters:?}");
+    admin.add_learner(4, &free_address()).await.unwrap();
+
+    (1..=3).for_each(|id| fs::remove_file(other(id)).unwrap());
+    for events in &mut events {
+        wait_for(events, |event| matches!(event, NodeEvent::DiskHasRoom)).await;
+    }
+    assert_eq!(client.submit(key).await, Ok(121));
+}
+
+#[tokio::test]
+async fn every_protocol_keeps_within_its_limit_and_refuses_commands_until_there_is_room() {
+    use Protocol::{FastPaxos, MultiPaxos, Raft, Zab};
+    futures::future::join_all([Raft, MultiPaxos, FastPaxos, Zab].map(keeps_within_its_limit)).await;
+}
+
+#[tokio::test]
+async fn a_state_that_is_too_large_takes_commands_again_without_the_margin() {
+    let site = Site::new(1);
+    let server = site.found(limited).await.remove(0);
+    let client = server.client().with_timeout(PATIENCE);
+    let mut keys = 0;
+    let refusal = loop {
+        match client.submit(format!("{keys:20000}")).await {
+            Ok(_) => keys += 1,
+            Err(error) => break error,
+        }
+        assert!(used(&site, 1) <= LIMIT);
+    };
+    assert!(matches!(refusal, RequestError::Refused(_)), "{refusal}");
+    assert!(
+        (LIMIT * 3 / 8..LIMIT / 2).contains(&(keys * 20_000)),
+        "{keys}"
+    );
+    server.shutdown().await.unwrap();
+
+    let builder = limited(site.node(1)).node(|node| node.disk_margin_bytes(0));
+    let server = builder.start(Counters::default()).await.unwrap();
+    assert_eq!(server.client().submit("small".into()).await, Ok(1));
+}
 
 /// Makes the next write of a file of node 1 fail. Returns the expected text of the error.
 fn fill_disk(site: &Site, name: &str) -> String {

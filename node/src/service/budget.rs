@@ -1,0 +1,216 @@
+//! The budget of the disk: when a snapshot is due early, and which commands and entries have room.
+//! `docs/disk.md` has the formulas.
+
+use alloc::collections::VecDeque;
+use core::mem;
+use core::time::Duration;
+
+use synod_core::io::StorageSpace;
+use synod_core::replicated_log::{Allowance, Retention, StorageLimit};
+use synod_core::{Instant, LogIndex};
+
+use super::Config;
+
+/// The time after which the space is read again without a write.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+/// How long a node is stalled without a snapshot before its disk counts as full. The storage needs
+/// some time to delete the files that a snapshot has made obsolete.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// The bytes of committed entries between two marks.
+const MARK_BYTES: u64 = 1 << 20;
+
+/// The free bytes that a snapshot leaves for the records of the protocol.
+const FLOOR_BYTES: u64 = 128 << 10;
+
+/// Returns the bytes of entries after which a snapshot is due by default. A multiple of the state
+/// keeps the cost of snapshots a fraction of the cost of the log.
+pub(super) fn default_interval(snapshot_bytes: u64) -> u64 {
+    snapshot_bytes.saturating_mul(4).clamp(32 << 20, 256 << 20)
+}
+
+/// How close a node is to the end of its room.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Pressure {
+    /// The policy for snapshots leaves enough room.
+    Low,
+    /// The entries since the last snapshot have taken half of the slack.
+    Short,
+    /// No slack is left, so commands wait. The time is the last at which a snapshot was under way.
+    Stalled(Instant),
+    /// A snapshot has not made room, so commands are refused.
+    Full,
+}
+
+/// The space on the disk, and the part of it that the next snapshot needs.
+pub(super) struct Budget {
+    margin_bytes: Option<u64>,
+    /// Whether the node takes snapshots by itself.
+    is_automatic: bool,
+    /// The last measurement; empty if the storage has none.
+    pub(super) space: StorageSpace,
+    pub(super) pressure: Pressure,
+    /// The bytes of committed entries that the current snapshot does not cover.
+    uncovered: u64,
+    /// Those of them that the snapshot under way covers.
+    frozen: u64,
+    /// The free bytes at the start of the last snapshot, if they were not enough.
+    lacked: Option<u64>,
+    /// The last entry of each recent `MARK_BYTES`, and the bytes since the last mark.
+    marks: VecDeque<LogIndex>,
+    unmarked: u64,
+    retention: Retention,
+    /// The earliest time of the next review.
+    next: Instant,
+    /// Whether a write is under way. The space does not include it, so no review takes place.
+    pub(super) is_writing: bool,
+}
+
+impl Budget {
+    pub(super) fn new(config: &Config) -> Self {
+        Self {
+            margin_bytes: config.disk_margin_bytes,
+            is_automatic: config.snapshot_every_entries.is_some()
+                || config.snapshot_every_bytes.is_some(),
+            space: StorageSpace::default(),
+            pressure: Pressure::Low,
+            uncovered: 0,
+            frozen: 0,
+            lacked: None,
+            marks: VecDeque::new(),
+            unmarked: 0,
+            retention: Retention::Configured,
+            next: Instant::START,
+            is_writing: false,
+        }
+    }
+
+    /// Counts committed entries of `bytes` that end at `last`.
+    pub(super) fn count(&mut self, last: LogIndex, bytes: u64) {
+        self.uncovered += bytes;
+        self.unmarked += bytes;
+        while self.unmarked >= MARK_BYTES {
+            self.unmarked -= MARK_BYTES;
+            self.marks.push_back(last);
+            let retained = default_interval(self.space.snapshot_bytes) / 2;
+            while self.marks.len() as u64 > retained / MARK_BYTES {
+                let oldest = self.marks.pop_front();
+                self.retention = oldest.map_or(self.retention, Retention::After);
+            }
+        }
+    }
+
+    /// Makes a review due, because a write has changed the space.
+    pub(super) const fn on_synced(&mut self) {
+        self.is_writing = false;
+        self.next = Instant::START;
+    }
+
+    /// Returns whether the caller must call [`review`](Self::review).
+    pub(super) fn is_due(&self, now: Instant) -> bool {
+        !self.is_writing && now >= self.next
+    }
+
+    /// Returns the time of the next review, if the node must notice room without any input.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        (self.is_stalled() && !self.is_writing).then_some(self.next)
+    }
+
+    /// Takes a measurement and returns the limit for the log. `staged` has the bytes so far of the
+    /// snapshot under way. `uncommitted` returns the bytes of the entries that are not committed.
+    pub(super) fn review(
+        &mut self,
+        now: Instant,
+        space: StorageSpace,
+        staged: Option<u64>,
+        uncommitted: impl FnOnce() -> u64,
+    ) -> StorageLimit {
+        self.next = now + INTERVAL;
+        self.space = space;
+        let mut limit = StorageLimit::default();
+        let Some(room) = space.room_bytes() else {
+            if space.used_bytes > 0 {
+                limit.retention = self.retention;
+            }
+            return limit;
+        };
+        let eighth = (space.used_bytes.saturating_add(room) / 8).min(256 << 20);
+        let margin = self.margin_bytes.unwrap_or(eighth);
+        // Asking the log allocates, and a few entries do not matter in plenty of room.
+        let is_ample = room / 2 > space.used_bytes + (1 << 30);
+        let uncommitted = if is_ample { 0 } else { uncommitted() };
+        // The state is taken to grow by no more than the bytes of its commands.
+        let state = space.snapshot_bytes + self.uncovered + uncommitted;
+        let needed = state.saturating_sub(staged.unwrap_or(0));
+        let needed = if self.is_automatic { needed } else { 0 };
+        let slack = room.saturating_sub(needed).saturating_sub(margin);
+        // Without a higher mark for resuming, a node at its limit would take a snapshot after
+        // every few commands.
+        let has_slack = slack > if self.is_stalled() { margin / 4 } else { 0 };
+        self.pressure = match self.pressure {
+            // Each byte of an entry takes two of the slack: in the log, and in the next snapshot.
+            _ if has_slack && 2 * self.uncovered < slack.max(margin / 8) => Pressure::Low,
+            _ if has_slack => Pressure::Short,
+            Pressure::Stalled(since) if staged.is_none() && now < since + GRACE => self.pressure,
+            Pressure::Stalled(_) if staged.is_none() => Pressure::Full,
+            Pressure::Low | Pressure::Short | Pressure::Stalled(_) => Pressure::Stalled(now),
+            Pressure::Full => Pressure::Full,
+        };
+        // The commands of two allowances may be unwritten at the same time.
+        let bytes = usize::try_from(slack.div_ceil(4)).unwrap_or(usize::MAX);
+        let retained = self.marks.len() as u64 * MARK_BYTES;
+        (limit.allowance, limit.retention) = match self.pressure {
+            Pressure::Low if slack > retained => (Allowance::Bytes(bytes), self.retention),
+            Pressure::Low | Pressure::Short => (Allowance::Bytes(bytes), Retention::Nothing),
+            Pressure::Stalled(_) => (Allowance::Bytes(0), Retention::Nothing),
+            Pressure::Full => (Allowance::Full, Retention::Nothing),
+        };
+        limit
+    }
+
+    /// Returns whether a snapshot is due before its time. While the last one is being sent to a
+    /// peer, the node waits until it is stalled.
+    pub(super) fn needs_snapshot(&self, sending: impl FnOnce() -> bool) -> bool {
+        let is_urgent = self.is_stalled() || self.pressure == Pressure::Short && !sending();
+        let has_gained = |lacked: u64| self.space.free_bytes > Some(lacked + FLOOR_BYTES);
+        self.is_automatic && self.uncovered > 0 && is_urgent && self.lacked.is_none_or(has_gained)
+    }
+
+    /// Takes note that the state machine freezes its state.
+    pub(super) const fn on_freeze(&mut self) {
+        self.frozen = self.uncovered;
+    }
+
+    /// Returns whether the file system has room for `bytes` of a snapshot. If not, the caller gives
+    /// up the snapshot, of which `staged` bytes are written. The limit of the storage does not
+    /// count, because only a snapshot leads back below it.
+    pub(super) fn admit_chunk(&mut self, staged: u64, bytes: u64) -> bool {
+        let lacking = |free: &u64| *free < bytes + FLOOR_BYTES;
+        self.lacked = self
+            .space
+            .free_bytes
+            .filter(lacking)
+            .map(|free| free + staged);
+        if self.lacked.is_some() {
+            self.frozen = 0;
+        }
+        self.lacked.is_none()
+    }
+
+    /// Takes note that a snapshot has ended. The entries of a failed one no longer count either, or
+    /// a state machine without snapshots could use only half of its disk.
+    pub(super) fn on_snapshot_ended(&mut self) {
+        self.uncovered = self.uncovered.saturating_sub(mem::take(&mut self.frozen));
+    }
+
+    /// Takes note that a snapshot from the storage replaces the state machine.
+    pub(super) const fn on_restore(&mut self) {
+        self.uncovered = 0;
+        self.frozen = 0;
+    }
+
+    const fn is_stalled(&self) -> bool {
+        matches!(self.pressure, Pressure::Stalled(_) | Pressure::Full)
+    }
+}
