@@ -35,6 +35,30 @@ pub fn limit_replica<C, M, D, N>(
     Some(through)
 }
 
+impl Allowance {
+    /// Subtracts the weight of commands. The last commands may exceed the allowance, or a long one
+    /// would never be accepted.
+    ///
+    /// # Errors
+    ///
+    /// The refusal of these commands, if nothing is left.
+    #[inline]
+    pub const fn spend(&mut self, weight: usize) -> Result<(), Refusal> {
+        match self {
+            Self::Unlimited => Ok(()),
+            Self::Full => Err(Refusal::StorageFull),
+            Self::Bytes(0) => Err(Refusal::Busy {
+                what: "the bytes that the disk takes before its next write or snapshot",
+                limit: 0,
+            }),
+            Self::Bytes(left) => {
+                *left = left.saturating_sub(weight);
+                Ok(())
+            }
+        }
+    }
+}
+
 /// Subtracts forwarded commands from the allowance of a leader.
 ///
 /// # Errors
