@@ -3,6 +3,7 @@
 //! Each step follows from the committed membership alone. So a repeated call continues a change, on
 //! any leader.
 
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use synod_core::replicated_log::PeerStatus;
@@ -204,6 +205,7 @@ impl<'a> Reconfiguration<'a> {
 
     /// Waits until each new voter and a majority of all `voters` have answered during this call and
     /// hold the entries that are committed in `status`. Otherwise the change could stop the cluster.
+    /// A new voter that reports its state machine must also have applied these entries.
     async fn wait_for_voters(
         &mut self,
         status: &Status,
@@ -211,13 +213,27 @@ impl<'a> Reconfiguration<'a> {
     ) -> Result<(), MembershipError> {
         loop {
             let now = self.committed_membership().await?;
+            let mut behind = Vec::new();
+            for &new in voters.iter().filter(|node| !status.voters.contains(node)) {
+                let applied = self
+                    .handle
+                    .request_transfer(|promise| Request::AppliedBy(new, promise))
+                    .await;
+                if applied.map_or(true, |applied| {
+                    applied.is_some_and(|applied| applied < status.committed)
+                }) {
+                    behind.push(new);
+                }
+            }
             let is_ready = |node: NodeId| {
                 let peer = now.peers.iter().find(|peer| peer.node == node);
                 let peer = peer.filter(|peer| {
                     peer.linked
                         && (peer.heard > Some(self.began) || peer.state == PeerStatus::QUIESCENT)
                 });
-                node == now.node || peer.is_some_and(|peer| peer.matched >= status.committed)
+                node == now.node
+                    || peer.is_some_and(|peer| peer.matched >= status.committed)
+                        && !behind.contains(&node)
             };
             let missing = || voters.iter().copied().filter(|node| !is_ready(*node));
             let (ready, voters) = (voters.len() - missing().count(), voters.len());

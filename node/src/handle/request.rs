@@ -75,6 +75,8 @@ pub(crate) enum Request {
     Transfer(NodeId, Promise<Result<(), Rejected>>),
     /// The best target of a transfer.
     Successor(Promise<Option<NodeId>>),
+    /// The last entry that a peer is known to have applied.
+    AppliedBy(NodeId, Promise<Option<LogIndex>>),
     Snapshot(Promise<Result<SnapshotMeta, SnapshotError>>),
     Backup(ReadLevel, Promise<BackupResult>),
     /// Committed entries after this index.

@@ -280,6 +280,7 @@ impl<L: ReplicatedLog> Service<'_, L> {
             }
             Request::Transfer(to, promise) => promise.resolve(log.transfer(now, to), wakers),
             Request::Successor(promise) => promise.resolve(log.successor(), wakers),
+            Request::AppliedBy(peer, promise) => promise.resolve(log.applied_by(peer), wakers),
             Request::Snapshot(promise) => self.snapshots.request(promise),
             Request::Backup(level, promise) => {
                 requests.add_backup(log.read(now, level), promise, wakers);

@@ -145,6 +145,7 @@ impl<L> Service<'_, L> {
                 // For these a dropped promise means that the node has stopped.
                 Request::Transfer(..)
                 | Request::Successor(_)
+                | Request::AppliedBy(..)
                 | Request::ReadIndex(_)
                 | Request::Fetch(..)
                 | Request::Backup(..)
