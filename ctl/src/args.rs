@@ -114,6 +114,15 @@ pub(crate) enum Members {
         #[arg(value_parser = new_node)]
         new: Option<NewNode>,
     },
+    /// Start anew from one node, after at least half of the named voters have returned empty
+    Recover {
+        /// The survivor, which stops and must be started again by its supervisor
+        #[arg(value_parser = node)]
+        node: String,
+        /// Accept the loss of acknowledged writes that never reached the survivor
+        #[arg(long, required = true)]
+        accept_data_loss: bool,
+    },
     /// Make a learner a voter, once it has caught up
     Promote {
         #[arg(value_parser = node)]

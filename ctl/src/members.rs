@@ -38,7 +38,7 @@ pub(crate) async fn transfer(target: &Target, to: &str, within: Duration) -> Res
 fn check(action: &Members) -> Result<(), String> {
     if let Members::Unknown(words) = action {
         return Err(format!(
-            "members takes: list, add-learner, remove-learner, add, remove, replace, promote or demote; not `{}`",
+            "members takes: list, add-learner, remove-learner, add, remove, replace, recover, promote or demote; not `{}`",
             words.join(" ")
         ));
     }
@@ -120,6 +120,13 @@ impl Change {
                 let id = admin.find(&node).await?;
                 admin.demote(id).await?;
                 self.print(&format!("node {id} is a learner now"));
+            }
+            Members::Recover { node, .. } => {
+                admin.recover(admin.find(&node).await?).await?;
+                self.print(&format!("node {node} stops now; at its next start it becomes a new cluster and adds the emptied nodes"));
+                print_line(
+                    "any other node that still has data belongs to the old cluster: empty it, and add it",
+                );
             }
             Members::Unknown(_) => unreachable!("`check` refuses it"),
         }

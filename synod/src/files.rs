@@ -17,9 +17,7 @@ pub(crate) fn replace_file(
         file.write_all(content.as_ref())?;
         file.sync_all()?;
         fs::rename(&staged, &path)?;
-        #[cfg(unix)]
-        File::open(directory)?.sync_all()?;
-        Ok(())
+        sync_directory(directory)
     };
     replace().map_err(|error: io::Error| {
         fs::remove_file(&staged).ok();
@@ -27,4 +25,12 @@ pub(crate) fn replace_file(
             format!("cannot write {path:?}: {error}; check the free space and the permissions");
         io::Error::new(error.kind(), why)
     })
+}
+
+/// Makes the names in a directory durable, where the system has a call for that.
+pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
+    if cfg!(unix) {
+        File::open(directory)?.sync_all()?;
+    }
+    Ok(())
 }

@@ -29,6 +29,7 @@ pub mod limit;
 pub mod lock;
 mod membership;
 mod record;
+mod recovery_order;
 mod replicated;
 mod rights;
 mod runtime;

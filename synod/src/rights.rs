@@ -125,6 +125,7 @@ const fn needs(request: &Request) -> &'static [Right] {
             | Operation::Demote(_)
             | Operation::Transfer(_)
             | Operation::Forget(_)
+            | Operation::Recover
             | Operation::StepDown => &[Right::Admin],
         },
     }

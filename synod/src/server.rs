@@ -9,6 +9,7 @@ mod identity;
 mod links;
 mod open;
 mod protocol;
+mod recovery;
 mod restore;
 mod running;
 mod start;

@@ -58,6 +58,8 @@ pub(crate) enum Operation {
     Roster,
     /// Asks whether the server is a member that has applied all acknowledged commands. A refusal has the reason.
     Ready,
+    /// Makes the server stop, and become a new cluster with its data at its next start.
+    Recover,
 }
 
 /// A request for the state machine, which a [`ClientResponse`] answers.
@@ -140,6 +142,7 @@ impl Encode for Request {
             Self::Admin(Operation::Backup(level)) => put!(out, 12, level),
             Self::Admin(Operation::Roster) => put!(out, 13),
             Self::Admin(Operation::Ready) => put!(out, 14),
+            Self::Admin(Operation::Recover) => put!(out, 15),
             Self::Hello(cluster, node) => put!(out, 32, cluster, node),
             Self::Call(Call::Recent(it)) => {
                 let nanos = u64::try_from(it.max_staleness.as_nanos()).unwrap_or(u64::MAX);
@@ -173,6 +176,7 @@ impl Decode for Request {
             12 => Self::Admin(Operation::Backup(Decode::decode(input)?)),
             13 => Self::Admin(Operation::Roster),
             14 => Self::Admin(Operation::Ready),
+            15 => Self::Admin(Operation::Recover),
             32 => Self::Hello(Decode::decode(input)?, Decode::decode(input)?),
             33 => Self::Call(Call::Recent(RecentQuery {
                 id: RequestId(Decode::decode(input)?),

@@ -1,5 +1,6 @@
 //! Answers the requests of operators.
 
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use super::{Reachability, Readiness};
 use crate::address_book::{AddressBook, Entries};
 use crate::addresses::parse_item;
 use crate::cluster::Cluster;
-use crate::membership::Contacts;
+use crate::membership::{Contacts, View, emptied_voters};
+use crate::recovery_order::Order;
 use crate::runtime::{Runtime, lock};
 use crate::status::{NodeDetails, Roster};
 use crate::wire::{ATTEMPT, Operation, Response};
@@ -30,6 +32,7 @@ pub(crate) struct Operations {
     pub(crate) runtime: Runtime,
     pub(crate) protocol: &'static str,
     pub(crate) book: Arc<AddressBook>,
+    pub(crate) directory: PathBuf,
     pub(crate) peers: Arc<Reachability>,
     /// Gives the address of a node to the transport.
     pub(crate) set_peer: Box<dyn Fn(NodeId, String) -> Result<(), stream::Refusal> + Send + Sync>,
@@ -94,8 +97,36 @@ impl Operations {
                 self.readiness.wait(READY).await?;
                 Ok(Response::Done(None))
             }
+            Operation::Recover => self.recover().await,
             Operation::Backup(_) => Err("a backup needs a connection of its own".into()),
         }
+    }
+
+    /// Records the order to recover, and stops the node. Empty nodes must have the names of so many voters that the
+    /// others have no majority; otherwise a partition would be enough to split the cluster.
+    async fn recover(&self) -> Outcome {
+        let status = self.node.status().await?;
+        let emptied = emptied_voters(&View::of(&status), &lock(&self.contacts).roster());
+        if status.leader.is_some() || 2 * emptied.len() < status.voters.len().max(1) {
+            return Err(format!(
+                "a recovery needs a cluster without a leader, in which at least half of the voters have returned empty \
+                 under their names; {} of {} have",
+                emptied.len(),
+                status.voters.len()
+            ).into());
+        }
+        let (survivor, directory) = (status.node, self.directory.clone());
+        let order = Order { survivor, emptied };
+        self.runtime
+            .unblock(move || order.store(&directory))
+            .await?;
+        let (node, runtime) = (self.node.clone(), self.runtime.clone());
+        self.runtime.spawn(async move {
+            // The response must leave first.
+            runtime.sleep(Duration::from_millis(200)).await;
+            node.shutdown().await;
+        });
+        Ok(Response::Done(None))
     }
 
     /// Changes the stored addresses on another thread, or a slow sync would delay heartbeats.

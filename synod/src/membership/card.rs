@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use synod_core::frame::{read_frame, write_frame};
-use synod_core::{Decode as _, Encode as _, GroupId, LogIndex, NodeId};
+use synod_core::{Decode as _, Encode as _, GroupId, LogIndex, NodeId, Status};
 
 use crate::addresses::{parse_address, parse_name};
 use crate::record::encoded;
@@ -114,6 +114,15 @@ impl Contact {
 }
 
 impl View {
+    /// Returns the members in the log of a node, which may be uncommitted, with its last entry.
+    pub(crate) fn of(status: &Status) -> Self {
+        Self {
+            index: status.last,
+            voters: status.voters.clone(),
+            learners: status.learners.clone(),
+        }
+    }
+
     pub(crate) fn members(&self) -> impl Iterator<Item = NodeId> {
         self.voters.iter().chain(&self.learners).copied()
     }

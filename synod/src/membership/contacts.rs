@@ -136,11 +136,7 @@ impl Contacts {
         self.card.key = key;
         self.card.has_data = key.is_some() || status.last.0 > 0;
         self.linked.clone_from(&seen.links);
-        let members = View {
-            index: status.last,
-            voters: status.voters.clone(),
-            learners: status.learners.clone(),
-        };
+        let members = View::of(status);
         if !members.has_members_of(&self.in_log) {
             self.in_log = members;
         }

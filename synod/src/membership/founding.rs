@@ -102,7 +102,7 @@ fn waiting_to_be_added<'a>(own: &Card, started: impl Iterator<Item = &'a Card>) 
     if members.any(|member| member.name == own.own.name) {
         format!(
             "is empty, and a member has its name: it waits for the leader to add it as a learner. If a majority of the \
-             volumes is lost, there is no leader; see `synod-ctl recover`"
+             volumes is lost, there is no leader; see `synod-ctl members recover --help`"
         )
     } else {
         format!(

@@ -37,3 +37,22 @@ pub(crate) fn next_succession(members: &View, roster: &[RosterEntry]) -> Vec<Suc
     });
     steps.collect()
 }
+
+/// Returns the names of the voters that do not run while a node with their name waits to be added.
+pub(crate) fn emptied_voters(members: &View, roster: &[RosterEntry]) -> Vec<String> {
+    let lost = roster
+        .iter()
+        .filter(|entry| members.voters.contains(&entry.node) && !entry.is_running);
+    let names = lost.filter_map(|entry| entry.name.clone());
+    names
+        .filter(|name| running(roster, name).is_some_and(|new| !members.voters.contains(&new)))
+        .collect()
+}
+
+/// Returns a running node with this name.
+pub(crate) fn running(roster: &[RosterEntry], name: &str) -> Option<NodeId> {
+    let found = roster
+        .iter()
+        .find(|entry| entry.is_running && entry.name.as_deref() == Some(name));
+    found.map(|entry| entry.node)
+}

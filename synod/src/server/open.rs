@@ -152,6 +152,7 @@ impl Start {
             runtime: runtime.clone(),
             protocol: settings.protocol.as_str(),
             book: Arc::new(self.book),
+            directory: settings.data.clone(),
             peers: reachability,
             set_peer: Box::new(move |peer, address| links.set(peer, address)),
         };

@@ -1,12 +1,14 @@
 //! The choice of the protocol. All other code works with any replicated log.
 
 use std::fmt;
+use std::path::Path;
 use std::str::FromStr;
 
 use synod_core::NodeId;
 use synod_core::replicated_log::Restored;
 use synod_core::replication::{IdentityEvent, Recoverable as _, RestoreError, StoredNode};
 use synod_node::NodeEvent;
+use synod_node::backup::{BackupError, RestoreOptions, RestoreReport, restore};
 use synod_paxos::log as paxos;
 
 use crate::error::StartError;
@@ -75,6 +77,22 @@ pub(super) enum ProtocolConfig {
     Raft(synod_raft::Config),
     Paxos(paxos::Config),
     Zab(synod_zab::Config),
+}
+
+impl ProtocolConfig {
+    /// Makes the log of this voter from a backup.
+    pub(super) fn restore(
+        &self,
+        file: &Path,
+        directory: &Path,
+        options: &RestoreOptions,
+    ) -> Result<RestoreReport, BackupError> {
+        match self {
+            Self::Raft(config) => restore::<synod_raft::Raft>(file, directory, config, options),
+            Self::Paxos(config) => restore::<paxos::MultiPaxos>(file, directory, config, options),
+            Self::Zab(config) => restore::<synod_zab::Zab>(file, directory, config, options),
+        }
+    }
 }
 
 impl Builders {

@@ -2,16 +2,13 @@
 
 use std::path::PathBuf;
 
-use synod_node::backup::{RestoreOptions, RestoreReport, restore};
-use synod_paxos::log::MultiPaxos;
-use synod_raft::Raft;
-use synod_zab::Zab;
+use synod_node::backup::{RestoreOptions, RestoreReport};
 
 use super::builder::{ServerBuilder, adjusted};
 use super::directory;
 use super::event::Event;
 use super::identity::{Peers, restored_card};
-use super::protocol::{Builders, ProtocolConfig};
+use super::protocol::Builders;
 use crate::error::StartError;
 use crate::runtime::Runtime;
 
@@ -53,13 +50,9 @@ impl ServerBuilder {
             ));
         }
         let options = options.wal(settings.wal.clone());
-        let report = match adjusted(Builders::new(id, voters), self.adjust_protocols)
-            .build(settings.protocol)?
-        {
-            ProtocolConfig::Raft(config) => restore::<Raft>(&file, data, &config, &options),
-            ProtocolConfig::Paxos(config) => restore::<MultiPaxos>(&file, data, &config, &options),
-            ProtocolConfig::Zab(config) => restore::<Zab>(&file, data, &config, &options),
-        };
+        let config =
+            adjusted(Builders::new(id, voters), self.adjust_protocols).build(settings.protocol)?;
+        let report = config.restore(&file, data, &options);
         let report = report.map_err(StartError::Restore)?;
         directory::record_name(data, &settings.cluster)?;
         directory::store_card(data, &card).map_err(|error| StartError::directory(data, error))?;

@@ -8,16 +8,17 @@ use synod_core::{LogStorage, NodeId, StateMachine};
 use synod_node::stream::StreamConfig;
 
 use super::builder::{ServerBuilder, Settings, adjusted};
-use super::directory;
 use super::event::Event;
 use super::identity::{Peers, first_contacts};
 use super::open::Start;
 use super::protocol::{Builders, Protocol, examine};
 use super::running::{Running, Server};
+use super::{directory, recovery};
 use crate::address_book::AddressBook;
 use crate::encoding::{decode, encode};
 use crate::endpoint::CommandCheck;
 use crate::error::StartError;
+use crate::recovery_order::Step;
 use crate::replicated::{Replicated, Typed};
 use crate::runtime::Runtime;
 
@@ -75,13 +76,30 @@ impl ServerBuilder {
                 adjusted(Builders::new(id, voters), adjust.take().unwrap_or_default())
             };
             // A bad setting creates no directory, unless the directory must first name the id.
-            let mut numbered = None;
+            let mut known = None;
             if let Peers::Numbered(peers) = &peers {
                 let voters = Vec::from_iter(peers.keys().copied().filter(|_| !settings.join));
-                numbered
+                known
                     .insert(builders(settings.id, &voters))
                     .clone()
                     .build(settings.protocol)?;
+            }
+
+            let (path, mut state) = (settings.data.clone(), state);
+            if let Some(order) = runtime.unblock(move || Step::Rebuild.order(&path)).await {
+                if known.is_some() {
+                    let why = "it has an order to recover a cluster of named nodes; start it with its name";
+                    return Err(StartError::directory(&settings.data, why));
+                }
+                settings.id = order.survivor;
+                let config = known
+                    .insert(builders(settings.id, &[settings.id]))
+                    .clone()
+                    .build(settings.protocol)?;
+                let rebuild = move || {
+                    recovery::rebuild(&settings, &config, state).map(|state| (settings, state))
+                };
+                (settings, state) = runtime.unblock(rebuild).await?;
             }
 
             let (storage, restored) = open_log(&runtime, &settings, self.wrap_storage).await?;
@@ -94,7 +112,7 @@ impl ServerBuilder {
             let book = book?;
             let contacts = first_contacts(&peers, &settings, log.as_ref(), card, book.entries())?;
             settings.id = contacts.own().own.node;
-            let builders = numbered.unwrap_or_else(|| builders(settings.id, &[]));
+            let builders = known.unwrap_or_else(|| builders(settings.id, &[]));
             let transport = adjusted(
                 StreamConfig::builder(settings.id, settings.cluster.id),
                 self.adjust_transport,

@@ -15,7 +15,8 @@ use super::directory;
 use super::event::{Event, Observer};
 use super::gossip::{Gossip, news};
 use crate::endpoint::{Endpoint, Unready};
-use crate::membership::{Card, Contacts, Succession, View, next_succession};
+use crate::membership::{Card, Contacts, Succession, View, next_succession, running};
+use crate::recovery_order::Step;
 use crate::runtime::lock;
 use crate::wire::ATTEMPT;
 
@@ -24,6 +25,9 @@ const TICK: Duration = Duration::from_millis(100);
 
 /// How long a node may lack an address before it says so. Its peers usually send the address at once.
 const ADDRESS_DELAY: Duration = Duration::from_secs(3);
+
+/// The data directory, and the guard that keeps the server from counting as stopped.
+type Directory = Arc<(PathBuf, Arc<oneshot::Sender<()>>)>;
 
 /// Does all of this work until the node ends. `in_use` is kept while the directory may be written, also after this
 /// future is dropped.
@@ -43,6 +47,7 @@ pub(super) fn run(
             is_automatic.map(|is_automatic| replace_lost(&endpoint, is_automatic, &observer));
         let mut why = Unready::Unconfirmed;
         futures::join!(
+            regrow(&endpoint, Arc::clone(&directory)),
             follow_members(gossip, &endpoint, directory, &observer),
             endpoint.operations.readiness.catch_up(&mut why),
             OptionFuture::from(replace),
@@ -54,7 +59,7 @@ pub(super) fn run(
 async fn follow_members(
     mut gossip: Gossip,
     endpoint: &Endpoint,
-    directory: Arc<(PathBuf, Arc<oneshot::Sender<()>>)>,
+    directory: Directory,
     observer: &Observer,
 ) {
     let (runtime, task) = (
@@ -145,12 +150,7 @@ async fn replace_lost(endpoint: &Endpoint, is_automatic: bool, observer: &Observ
     let task = Task::start("replacement", node.node().0);
     let mut announced = Vec::new();
     while let Ok(status) = node.status().await {
-        let members = View {
-            index: status.committed,
-            voters: status.voters,
-            learners: status.learners,
-        };
-        let mut steps = next_succession(&members, &lock(contacts).roster());
+        let mut steps = next_succession(&View::of(&status), &lock(contacts).roster());
         steps.retain(|_| status.role == Role::Leader);
         for step in &steps {
             let outcome = match *step {
@@ -183,6 +183,55 @@ async fn replace_lost(endpoint: &Endpoint, is_automatic: bool, observer: &Observ
         }
         announced = steps;
         endpoint.runtime.sleep(TICK).await;
+    }
+}
+
+/// Makes the emptied nodes voters of a cluster that this node has recovered. They become voters together, because only
+/// this node has the order, and it may lose the leadership afterwards.
+async fn regrow(endpoint: &Endpoint, directory: Directory) {
+    let (node, runtime, path) = (&endpoint.node, &endpoint.runtime, directory.0.clone());
+    let Some(order) = runtime.unblock(move || Step::Regrow.order(&path)).await else {
+        return;
+    };
+    let task = Task::start("recovery", node.node().0);
+    while let Ok(status) = node.status().await {
+        if status.voters.len() > 1 && status.committed == status.last {
+            let finished = runtime
+                .unblock(move || Step::Regrow.finish(&directory.0))
+                .await;
+            task.attempted(runtime.now(), &finished);
+            return task.finished();
+        }
+        let roster = lock(&endpoint.operations.contacts).roster();
+        let emptied = Vec::from_iter(
+            order
+                .emptied
+                .iter()
+                .filter_map(|name| running(&roster, name)),
+        );
+        let holds_data = |new: &NodeId| {
+            status
+                .peers
+                .iter()
+                .any(|peer| peer.node == *new && peer.matched >= status.snapshot)
+        };
+        let outsider = emptied.iter().find(|new| !View::of(&status).has(**new));
+        if let Some(new) = outsider.filter(|_| status.role == Role::Leader) {
+            task.attempted(
+                runtime.now(),
+                &change(endpoint, Change::AddLearner(*new)).await,
+            );
+        } else if status.voters.len() == 1
+            && emptied.len() == order.emptied.len()
+            && emptied.iter().all(holds_data)
+        {
+            let voters = [&emptied[..], &[status.node]].concat();
+            task.attempted(
+                runtime.now(),
+                &change(endpoint, Change::Voters(voters)).await,
+            );
+        }
+        runtime.sleep(TICK).await;
     }
 }
 

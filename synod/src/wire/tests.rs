@@ -39,6 +39,7 @@ fn requests_keep_their_bytes() {
         (Operation::Forget(n4), "09 0400000000000000"),
         (Operation::StepDown, "0a"),
         (Operation::Details, "0b"),
+        (Operation::Recover, "0f"),
         (Operation::Backup(ReadLevel::Linearizable), "0c 00"),
         (Operation::Roster, "0d"),
         (Operation::Ready, "0e"),

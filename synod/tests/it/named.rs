@@ -339,3 +339,32 @@ async fn two_emptied_numbered_nodes_found_nothing_beside_the_third() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn one_call_recovers_from_the_survivor_of_two_lost_volumes() {
+    on_all(|protocol| async move {
+        let mut pods = Pods::with_data(protocol).await;
+        let admin = synod::ClientBuilder::new("orders", &pods.addresses[2][1])
+            .build_admin()
+            .unwrap();
+        let survivor = admin.find("p2").await.unwrap();
+        assert_says(admin.recover(survivor).await, "0 of 3 have");
+        for k in 0..2 {
+            pods.empty(k).await;
+        }
+        (0..2).for_each(|k| pods.start(k));
+        let began = std::time::Instant::now();
+        while let Err(error) = admin.recover(survivor).await {
+            assert!(began.elapsed() < PATIENCE, "{error}");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        pods.started(2).await.stopped().await.unwrap();
+        pods.start(2);
+        pods.votes(0, 3).await;
+        assert_eq!(pods.ready(1).await.client().submit("a".into()).await, Ok(2));
+        pods.stop(2).await;
+        pods.start(2);
+        assert_eq!(pods.ready(2).await.client().query("a").await, Ok(2));
+    })
+    .await;
+}

@@ -1,0 +1,68 @@
+//! An operator's order to recover a cluster from this node, as a file in its directory. All functions block.
+
+use std::path::Path;
+use std::{fs, io};
+
+use synod_core::NodeId;
+
+use crate::files::{replace_file, sync_directory};
+
+/// The file with the state of the survivor, while its log is replaced.
+pub(crate) const BACKUP: &str = "recover.backup";
+
+/// The order. Its file has the id and the names, separated by blanks.
+pub(crate) struct Order {
+    pub(crate) survivor: NodeId,
+    /// The names of the voters that have returned empty.
+    pub(crate) emptied: Vec<String>,
+}
+
+/// The step that is next, which is the name of the file.
+#[derive(Clone, Copy)]
+pub(crate) enum Step {
+    /// The log of the survivor becomes that of a new cluster.
+    Rebuild,
+    /// The emptied nodes become voters.
+    Regrow,
+}
+
+impl Order {
+    pub(crate) fn store(&self, directory: &Path) -> io::Result<()> {
+        // A crash at the end of an earlier recovery may have left its backup.
+        match fs::remove_file(directory.join(BACKUP)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            Ok(()) | Err(_) => sync_directory(directory)?,
+        }
+        let text = format!("{} {}\n", self.survivor.0, self.emptied.join(" "));
+        replace_file(directory, Step::Rebuild.file(), text)
+    }
+}
+
+impl Step {
+    /// Returns the order if this step is next.
+    pub(crate) fn order(self, directory: &Path) -> Option<Order> {
+        let text = fs::read_to_string(directory.join(self.file())).ok()?;
+        let mut words = text.split_whitespace();
+        let survivor = NodeId(words.next()?.parse().ok()?);
+        let emptied = words.map(String::from).collect();
+        Some(Order { survivor, emptied })
+    }
+
+    /// Records that this step is done, after its changes of the directory.
+    pub(crate) fn finish(self, directory: &Path) -> io::Result<()> {
+        sync_directory(directory)?;
+        let path = directory.join(self.file());
+        match self {
+            Self::Rebuild => fs::rename(path, directory.join(Self::Regrow.file()))?,
+            Self::Regrow => fs::remove_file(path)?,
+        }
+        sync_directory(directory)
+    }
+
+    const fn file(self) -> &'static str {
+        match self {
+            Self::Rebuild => "recover",
+            Self::Regrow => "regrow",
+        }
+    }
+}
