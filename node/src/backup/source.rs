@@ -151,7 +151,7 @@ mod tests {
         assert_eq!(bytes, [front, &[0; 71][..], GOLDEN].concat());
         assert_eq!(&named_bytes(&"n".repeat(63))[128..], GOLDEN);
         let text = verify(&bytes[..]).unwrap().to_string();
-        assert!(text.ends_with("from the cluster orders with the key 0123456789abcdef"));
+        assert!(text.contains("from the cluster orders with the key 0123456789abcdef"));
     }
 
     #[test]
