@@ -156,7 +156,8 @@ fn a_long_snapshot(wal: &Wal, watch: &Watch) {
         block_on(wal.write(Batch::from(piece))).unwrap();
     }
     let most = watch.most();
-    assert!(most <= MIB, "{most} bytes to stage 64 MiB");
+    // A piece of the snapshot, or the zeros after its record while they are written.
+    assert!(most <= MIB + MIB / 8, "{most} bytes to stage 64 MiB");
 }
 
 /// Writes whose futures are dropped while the disk hangs. They wait up to a limit.
@@ -184,7 +185,8 @@ fn a_disk_that_does_not_answer(wal: &Wal, watch: &Watch) {
 
 fn the_zeros_after_a_short_record(wal: &Wal) {
     let before = live();
-    block_on(wal.write(LogRecord::State("term 1".into()).into())).unwrap();
+    let record = LogRecord::Truncate { from: LogIndex(1) };
+    block_on(wal.write(record.into())).unwrap();
     let kept = live().saturating_sub(before);
     assert!(kept < MIB / 16, "{kept} bytes are kept");
 }
