@@ -12,6 +12,7 @@ mod limit_service;
 mod lock_register;
 mod lock_service;
 mod memory;
+mod messages;
 mod named;
 mod released;
 mod start;

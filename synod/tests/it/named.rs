@@ -19,7 +19,11 @@ pub(crate) struct Log(Arc<Mutex<Vec<String>>>);
 impl Log {
     pub(crate) fn of(&self, builder: ServerBuilder, node: impl ToString) -> ServerBuilder {
         let (log, node) = (self.clone(), node.to_string());
-        builder.on_event(move |event| log.0.lock().unwrap().push(format!("{node}: {event}")))
+        builder.on_event(move |event| log.push(format!("{node}: {event}")))
+    }
+
+    pub(crate) fn push(&self, line: String) {
+        self.0.lock().unwrap().push(line);
     }
 
     pub(crate) fn has(&self, parts: &[&str]) -> bool {

@@ -1,0 +1,184 @@
+//! Scenes with the directory, the storage and the state machine of one node.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+
+use bytes::{Bytes, BytesMut};
+use synod::core::frame::{read_frame, write_frame};
+use synod::core::io::StorageError;
+use synod::core::machine::Batch;
+use synod::core::replicated_log::{LogLoad, LogLoaded, LogRecord, Restored};
+use synod::core::{Chunks, LogIndex, StateMachine, StateMachineError, Storage};
+use synod::node::wal::{Wal, WalConfig};
+use synod::{Protocol, RestoreOptions, Server};
+
+use super::{cluster, copy, refused, start, stops};
+use crate::named::Log;
+use crate::support::{PATIENCE, Site};
+
+const SEGMENT: &str = "log-0000000000000001.wal";
+
+pub(super) async fn wrong_directories(log: Log) {
+    let site = Site::new(1);
+    refused(&log, site.node(1)).await;
+    let server = cluster(&log, &site).await.remove(0);
+    refused(&log, site.node(1)).await;
+    refused(&log, site.node(1).data(site.data(2)).found(true)).await;
+    server.shutdown().await.unwrap();
+
+    let address = &site.peers[&synod::NodeId(1)];
+    let named = |name| Server::named("orders", name).peers(format!("{name}={address}"));
+    let server = start(&log, named("p0").data(site.data(3))).await;
+    server.shutdown().await.unwrap();
+    refused(&log, named("p1").data(site.data(3))).await;
+    for builder in [
+        Server::builder("billing", 1).peers(&site.peers),
+        Server::builder("orders", 2).peers(&site.peers),
+        Server::builder("orders", 2).peers(format!("2={address}")),
+        site.node(1).protocol(Protocol::Zab),
+    ] {
+        refused(&log, builder.data(site.data(1))).await;
+    }
+}
+
+pub(super) async fn damaged_directories(log: Log) {
+    let site = Site::new(1);
+    cluster(&log, &site).await[0].shutdown().await.unwrap();
+    let segment = Bytes::from(fs::read(site.data(1).join(SEGMENT)).unwrap());
+    let changed = |id, file: &str, content: &[u8]| {
+        copy(&site.data(1), &site.data(id));
+        fs::write(site.data(id).join(file), content).unwrap();
+        site.node(1).data(site.data(id))
+    };
+    let without_segment = changed(2, SEGMENT, &[]);
+    fs::remove_file(site.data(2).join(SEGMENT)).unwrap();
+    refused(&log, without_segment).await;
+    assert!(log.has(&["is damaged at byte"]), "{}", log.text());
+
+    // The version is the first byte in the frame after the magic.
+    let mut rest = segment.slice(8..);
+    let (group, header) = read_frame(&mut rest, segment.len()).unwrap();
+    let mut later = BytesMut::from(&segment[..8]);
+    write_frame(group, &mut later, |out| {
+        out.extend_from_slice(&[header[0] + 1]);
+        out.extend_from_slice(&header[1..]);
+    });
+    refused(&log, changed(3, SEGMENT, &[&later[..], &rest].concat())).await;
+    refused(&log, changed(4, "addresses", b"nonsense")).await;
+
+    let torn = [&segment[..], &[0xff; 40]].concat();
+    let server = start(&log, changed(5, SEGMENT, &torn)).await;
+    server.shutdown().await.unwrap();
+}
+
+/// A log whose writes fail once the flag is set.
+struct Failing(Wal, Arc<AtomicBool>, StorageError);
+
+#[async_trait::async_trait]
+impl Storage for Failing {
+    type Record = LogRecord;
+    type Load = LogLoad;
+    type Loaded = LogLoaded;
+    type Restored = Restored;
+
+    async fn restore(&self) -> Result<Restored, StorageError> {
+        self.0.restore().await
+    }
+
+    async fn write(&self, records: Batch<LogRecord>) -> Result<(), StorageError> {
+        if self.1.load(SeqCst) {
+            return Err(self.2.clone());
+        }
+        self.0.write(records).await
+    }
+
+    async fn load(&self, load: LogLoad) -> Result<Option<LogLoaded>, StorageError> {
+        self.0.load(load).await
+    }
+}
+
+pub(super) async fn failing_storages(log: Log) {
+    let full = StorageError::Full {
+        place: SEGMENT.into(),
+    };
+    let broken = StorageError::Io {
+        operation: "sync",
+        place: SEGMENT.into(),
+        reason: "Input/output error".into(),
+    };
+    for error in [full, broken] {
+        let (site, fails) = (Site::new(1), Arc::new(AtomicBool::new(false)));
+        let flag = Arc::clone(&fails);
+        let builder = site.node(1).found(true);
+        let builder = builder.wrap_storage(|wal| Box::new(Failing(wal, flag, error)));
+        let server = start(&log, builder).await;
+        fails.store(true, SeqCst);
+        server.client().submit("a".into()).await.unwrap_err();
+        stops(&log, server).await;
+    }
+}
+
+pub(super) async fn full_disk(log: Log) {
+    let (site, limit) = (Site::new(1), 2 << 20);
+    let wal = WalConfig::builder().limit_bytes(limit).build().unwrap();
+    let server = start(&log, site.node(1).found(true).wal(wal)).await;
+    server.ready(PATIENCE).await.unwrap();
+    let other = site.data(1).join("other");
+    fs::File::create(&other).unwrap().set_len(limit).unwrap();
+    log.says(&["the disk is full"]).await;
+    fs::remove_file(other).unwrap();
+    log.says(&["has room on its disk again"]).await;
+}
+
+struct Broken;
+
+impl StateMachine for Broken {
+    fn apply(&mut self, _: LogIndex, _: &Bytes) -> Bytes {
+        std::panic::resume_unwind(Box::new("a bug"))
+    }
+
+    fn query(&self, _: &Bytes) -> Bytes {
+        Bytes::new()
+    }
+
+    fn snapshot(&self) -> Result<Chunks, StateMachineError> {
+        Err(StateMachineError::new("a bug"))
+    }
+
+    fn restore(&mut self, _: Chunks) -> Result<(), StateMachineError> {
+        Err(StateMachineError::new("a bug"))
+    }
+}
+
+pub(super) async fn failing_state_machines(log: Log) {
+    let site = Site::new(1);
+    let broken = async |data: &Path| {
+        let builder = log.of(site.node(1).data(data).found(true), "event");
+        builder.start_raw(Broken).await.unwrap()
+    };
+    let server = broken(&site.data(2)).await;
+    server.ready(PATIENCE).await.unwrap();
+    server.node().snapshot().await.unwrap_err();
+    log.says(&["a snapshot has failed"]).await;
+    server.raw_client().submit("a".into()).await.unwrap_err();
+    stops(&log, server).await;
+
+    let server = cluster(&log, &site).await.remove(0);
+    server.node().snapshot().await.unwrap();
+    server.shutdown().await.unwrap();
+    stops(&log, broken(&site.data(1)).await).await;
+}
+
+pub(super) async fn backups(log: Log) {
+    let (old, new) = (Site::new(1), Site::new(1));
+    let (server, file) = (cluster(&log, &old).await.remove(0), old.data(2));
+    server.node().backup_to(&file).await.unwrap();
+    log.says(&["gives out a backup"]).await;
+    let restore = log.of(new.node(1), "event");
+    let restored = restore.restore(file, RestoreOptions::new("second")).await;
+    restored.unwrap();
+    let _server = start(&log, new.node(1)).await;
+    log.says(&["has restored its state"]).await;
+}

@@ -1,0 +1,206 @@
+//! Scenes with several nodes.
+
+use std::fs;
+use std::time::Duration;
+
+use synod::core::Change;
+use synod::{ClientBuilder, NodeId, Protocol, Server, ServerBuilder};
+
+use super::{cluster, copy, refused, start, stops};
+use crate::named::{Log, Pods};
+use crate::support::{Counters, PATIENCE, Site, free_address};
+
+const SHORT: Duration = Duration::from_millis(50);
+
+/// Starts empty nodes, and ends them when one has given this reason to wait.
+async fn wait(log: &Log, builders: Vec<ServerBuilder>, reason: &str) {
+    let start = |builder| Box::pin(log.of(builder, "event").start(Counters::default()));
+    let starts = futures::future::select_all(builders.into_iter().map(start));
+    let parts = [reason];
+    tokio::select! {
+        (started, ..) = starts => panic!("{started:?} instead of {reason:?}"),
+        () = log.says(&parts) => {}
+    }
+}
+
+fn named(site: &Site, name: &str, list: &str) -> ServerBuilder {
+    let data = site.root.path().join(name);
+    Server::named("orders", name).peers(list).data(data)
+}
+
+pub(super) async fn missing_founder(log: Log) {
+    let site = Site::new(2);
+    refused(&log, site.node(2).found(true).founder_timeout(SHORT)).await;
+    // Like a name that does not resolve, but without a query to a name server.
+    let pod = named(&site, "p0", &format!("p0={}", free_address())).listen("p0");
+    refused(&log, pod.founder_timeout(Duration::from_secs(1))).await;
+}
+
+pub(super) async fn wrong_lists(log: Log) {
+    for (other, third, reason) in [
+        (None, false, "does not answer"),
+        (Some("p2"), false, "is another node than"),
+        (Some("p1"), true, "has other names in its list"),
+    ] {
+        let (site, [a, b, c]) = (Site::new(1), [(); 3].map(|()| free_address()));
+        let mut builders = vec![named(&site, "p0", &format!("p0={a}, p1={b}"))];
+        let rest = if third {
+            format!("p2={c}")
+        } else {
+            String::new()
+        };
+        let list = |name| format!("p0={a}, {name}={b}, {rest}");
+        builders.extend(other.map(|name| named(&site, name, &list(name))));
+        wait(&log, builders, reason).await;
+    }
+
+    let site = Site::new(1);
+    let other = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let list = format!("p0={}, p1={}", free_address(), other.local_addr().unwrap());
+    tokio::select! {
+        () = async { while other.accept().await.is_ok() {} } => panic!("cannot accept"),
+        () = wait(&log, vec![named(&site, "p0", &list)], "closes the connection") => {}
+    }
+}
+
+/// Empties the third of three pods, and waits for the leader's warning.
+async fn empty_a_pod(replaces_lost: bool) -> Pods {
+    let mut pods = Pods::new(Protocol::Raft);
+    pods.replaces_lost = replaces_lost;
+    (0..3).for_each(|k| pods.start(k));
+    for k in 0..3 {
+        pods.ready(k).await;
+    }
+    pods.empty(2).await;
+    pods.start(2);
+    pods.log.says(&["has lost its volume"]).await;
+    pods
+}
+
+fn adopt(log: &Log, pods: &Pods) {
+    for line in pods.log.text().lines() {
+        log.push(format!("event: {line}"));
+    }
+}
+
+pub(super) async fn lost_volume(log: Log) {
+    let mut pods = empty_a_pod(false).await;
+    pods.started(2).await;
+    pods.listed = 4;
+    wait(&log, vec![pods.builder(3)], "members add p3").await;
+    adopt(&log, &pods);
+}
+
+pub(super) async fn lost_volume_replaced(log: Log) {
+    let pods = empty_a_pod(true).await;
+    pods.log.says(&["removed: p2"]).await;
+    adopt(&log, &pods);
+}
+
+pub(super) async fn lost_majority(log: Log) {
+    let mut pods = Pods::with_data(Protocol::Raft).await;
+    let survivor = pods.ready(2).await.node().node().0;
+    pods.empty(0).await;
+    pods.empty(1).await;
+    (0..2).for_each(|k| pods.start(k));
+    pods.log.says(&["a member has its name"]).await;
+    let admin = ClientBuilder::new("orders", &pods.addresses[2][1]).build_admin();
+    let admin = admin.unwrap();
+    while admin.recover(survivor).await.is_err() {
+        tokio::time::sleep(SHORT).await;
+    }
+    pods.started(2).await.stopped().await.unwrap();
+    pods.start(2);
+    pods.votes(0, 3).await;
+    adopt(&log, &pods);
+}
+
+fn alone(site: &Site) -> ServerBuilder {
+    site.node(1).peers(format!("1={}", site.peers[&NodeId(1)]))
+}
+
+pub(super) async fn further_founder(log: Log) {
+    let site = Site::new(2);
+    let first = start(&log, alone(&site).found(true)).await;
+    first.ready(PATIENCE).await.unwrap();
+    log.says(&["knows these members"]).await;
+    let _second = start(&log, site.node(2).found(true)).await;
+    log.says(&["is not a member"]).await;
+}
+
+pub(super) async fn further_founder_unseen(log: Log) {
+    let site = Site::new(2);
+    let paxos = |builder: ServerBuilder| builder.protocol(Protocol::MultiPaxos).found(true);
+    let first = start(&log, paxos(alone(&site))).await;
+    first.ready(PATIENCE).await.unwrap();
+    first.shutdown().await.unwrap();
+    let second = paxos(site.node(2)).founder_timeout(SHORT);
+    let second = start(&log, second.founder_optional(true)).await;
+    let _first = start(&log, paxos(alone(&site))).await;
+    let admin = ClientBuilder::new("orders", &site.servers).build_admin();
+    let admin = admin.unwrap().with_timeout(PATIENCE);
+    admin.add_learner(2, &site.peers[&NodeId(2)]).await.unwrap();
+    stops(&log, second).await;
+}
+
+/// Stops a node, and starts it on an empty directory.
+async fn emptied(log: &Log, site: &Site, server: &Server<Counters>) -> Server<Counters> {
+    let NodeId(id) = server.node().node();
+    server.shutdown().await.unwrap();
+    fs::remove_dir_all(site.data(id)).unwrap();
+    start(log, site.node(id).found(true)).await
+}
+
+pub(super) async fn lost_disk(log: Log) {
+    let site = Site::new(3);
+    let servers = cluster(&log, &site).await;
+    stops(&log, emptied(&log, &site, &servers[2]).await).await;
+    log.says(&["n3 came back with storage"]).await;
+}
+
+pub(super) async fn lost_disks(log: Log) {
+    let site = Site::new(3);
+    let servers = cluster(&log, &site).await;
+    servers[2].shutdown().await.unwrap();
+    let _first = emptied(&log, &site, &servers[0]).await;
+    log.says(&["n2 knows this node with storage"]).await;
+    let _second = emptied(&log, &site, &servers[1]).await;
+    log.says(&["n2 had another storage"]).await;
+}
+
+pub(super) async fn older_copy(log: Log) {
+    let site = Site::new(3);
+    let servers = cluster(&log, &site).await;
+    servers[2].shutdown().await.unwrap();
+    copy(&site.data(3), &site.data(4));
+    let third = start(&log, site.node(3)).await;
+    third.ready(PATIENCE).await.unwrap();
+    third.shutdown().await.unwrap();
+    stops(&log, start(&log, site.node(3).data(site.data(4))).await).await;
+    log.says(&["n3 has a copy of its storage"]).await;
+}
+
+pub(super) async fn other_clusters(log: Log) {
+    let (ours, theirs) = (Site::new(2), Site::new(2));
+    let servers = futures::join!(cluster(&log, &ours), cluster(&log, &theirs));
+    for server in &servers.0 {
+        server.shutdown().await.unwrap();
+    }
+    let (wrong, own) = (&theirs.peers[&NodeId(1)], &ours.peers[&NodeId(2)]);
+    let mixed = format!("1={wrong}, 2={own}");
+    let second = start(&log, ours.node(2).peers(&mixed)).await;
+    log.says(&["refused", "another cluster of the same id"])
+        .await;
+    second.shutdown().await.unwrap();
+    let other = Server::builder("billing", 2).peers(&mixed).join(true);
+    let _other = start(&log, other.data(ours.data(3))).await;
+    log.says(&["refused", "wrong cluster"]).await;
+}
+
+pub(super) async fn missing_address(log: Log) {
+    let site = Site::new(1);
+    let server = cluster(&log, &site).await.remove(0);
+    let added = server.node().reconfigure(Change::AddLearner(NodeId(4)));
+    added.await.unwrap();
+    log.says(&["has no address of node 4"]).await;
+}
