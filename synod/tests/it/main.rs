@@ -3,6 +3,7 @@
 
 mod admin;
 mod balancer;
+mod behind;
 mod clients;
 mod discovery;
 mod evolution;

@@ -1,0 +1,229 @@
+//! Nodes that have not applied the log, are no longer members, or have other lists than the cluster.
+
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::{Duration, Instant};
+
+use futures::future::try_join_all;
+use serde::{Deserialize, Serialize};
+use synod::{Admin, ClientBuilder, NodeId, Protocol, ReadLevel, Replicated, Server, ServerBuilder};
+
+use crate::named::{Log, on_all};
+use crate::support::{PATIENCE, Site, assert_says};
+
+const SHORT: Duration = Duration::from_millis(200);
+
+/// A counter whose second command waits until the sender of its gate is dropped.
+#[derive(Default, Serialize, Deserialize)]
+struct Gated {
+    count: u64,
+    #[serde(skip)]
+    gate: Option<Receiver<()>>,
+}
+
+impl Replicated for Gated {
+    type Command = ();
+    type Response = u64;
+    type Query = ();
+    type Answer = u64;
+
+    fn apply(&mut self, (): ()) -> u64 {
+        if let Some(gate) = self.gate.as_ref().filter(|_| self.count == 1) {
+            gate.recv().ok();
+        }
+        self.count += 1;
+        self.count
+    }
+
+    fn query(&self, (): &()) -> u64 {
+        self.count
+    }
+}
+
+struct Cluster {
+    site: Site,
+    protocol: Protocol,
+    log: Log,
+}
+
+impl Cluster {
+    /// Founds a cluster of the nodes 1 to 3, on a site with addresses for five.
+    async fn found(protocol: Protocol) -> (Self, Vec<Server<Gated>>) {
+        let cluster = Self {
+            site: Site::new(5),
+            protocol,
+            log: Log::default(),
+        };
+        let start = |id| {
+            let builder = cluster.node(id, &[1, 2, 3]).found(true);
+            builder.start(Gated::default())
+        };
+        let servers = try_join_all((1..=3).map(start)).await.unwrap();
+        assert_eq!(count(&servers[0]).await, 1);
+        for server in &servers {
+            server.ready(PATIENCE).await.unwrap();
+        }
+        (cluster, servers)
+    }
+
+    fn address(&self, id: u64) -> &str {
+        &self.site.peers[&NodeId(id)]
+    }
+
+    fn node(&self, id: u64, list: &[u64]) -> ServerBuilder {
+        let list = list.iter().map(|id| format!("{id}={},", self.address(*id)));
+        let builder = self.site.node(id).peers(String::from_iter(list));
+        self.log.of(builder.protocol(self.protocol), id)
+    }
+
+    fn admin(&self) -> Admin {
+        let admin = ClientBuilder::new("orders", &self.site.servers).build_admin();
+        admin.unwrap().with_timeout(PATIENCE)
+    }
+}
+
+async fn count(server: &Server<Gated>) -> u64 {
+    let client = server.client().with_timeout(PATIENCE);
+    client.submit(()).await.unwrap()
+}
+
+async fn count_to_201(server: &Server<Gated>) {
+    futures::future::join_all((0..200).map(|_| count(server))).await;
+}
+
+async fn start_gated(builder: ServerBuilder) -> (Sender<()>, Server<Gated>) {
+    let (sender, gate) = channel();
+    let gate = Some(gate);
+    let server = builder.start(Gated { count: 0, gate }).await.unwrap();
+    (sender, server)
+}
+
+/// Waits until `server` has the whole log of `other`, so that only its state machine lags.
+async fn has_the_log(server: &Server<Gated>, other: &Server<Gated>) {
+    let goal = other.node().status().await.unwrap().committed;
+    let node = server.node();
+    let has_it = node.wait_for_status(|status| status.committed >= goal, PATIENCE);
+    has_it.await.unwrap();
+}
+
+/// Repeats a call until it fails with this text. It may fail otherwise during an election, but never succeed.
+async fn fails_with<E: std::fmt::Display>(call: impl AsyncFn() -> Result<(), E>, text: &str) {
+    let began = Instant::now();
+    loop {
+        let Err(error) = call().await else {
+            panic!("success instead of {text:?}");
+        };
+        if error.to_string().contains(text) {
+            return;
+        }
+        assert!(began.elapsed() < PATIENCE, "{error} lacks {text:?}");
+    }
+}
+
+async fn stale(server: &Server<Gated>) -> Result<u64, synod::RequestError> {
+    let client = server.client().with_timeout(SHORT);
+    client.query_at(&(), ReadLevel::Stale).await
+}
+
+#[tokio::test]
+async fn a_restarted_follower_is_not_ready_before_it_has_applied_the_log() {
+    on_all(|protocol| async move {
+        let (cluster, servers) = Cluster::found(protocol).await;
+        servers[2].shutdown().await.unwrap();
+        count_to_201(&servers[0]).await;
+        let (gate, third) = start_gated(cluster.node(3, &[1, 2, 3])).await;
+        has_the_log(&third, &servers[0]).await;
+
+        let admin = cluster.admin();
+        futures::join!(
+            fails_with(async || third.ready(SHORT).await, "has not applied entry"),
+            fails_with(async || admin.ready(3).await, "has not applied entry"),
+            fails_with(async || stale(&third).await.map(drop), "has caught up"),
+        );
+        drop(gate);
+        third.ready(PATIENCE).await.unwrap();
+        let client = third.client().with_timeout(PATIENCE);
+        assert_eq!(client.query_at(&(), ReadLevel::Stale).await, Ok(201));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_removed_node_says_so_and_answers_no_stale_query() {
+    on_all(|protocol| async move {
+        let (cluster, servers) = Cluster::found(protocol).await;
+        let (admin, third) = (cluster.admin(), &servers[2]);
+        let client = third.client().with_timeout(PATIENCE);
+        assert_eq!(client.query_at(&(), ReadLevel::Stale).await, Ok(1));
+        admin.remove(3).await.unwrap();
+        cluster.log.says(&["3: is not a member"]).await;
+        assert_eq!(count(&servers[0]).await, 2);
+        assert_says(third.ready(SHORT).await, "it was removed");
+        fails_with(async || admin.ready(3).await, "it was removed").await;
+        assert_says(stale(third).await, "it was removed");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_learner_is_not_promoted_before_it_has_applied_the_log() {
+    on_all(|protocol| async move {
+        let (cluster, servers) = Cluster::found(protocol).await;
+        count_to_201(&servers[0]).await;
+        let (gate, fourth) = start_gated(cluster.node(4, &[1, 2, 3, 4]).join(true)).await;
+        let admin = cluster.admin();
+        admin.add_learner(4, cluster.address(4)).await.unwrap();
+        has_the_log(&fourth, &servers[0]).await;
+
+        let hasty = admin.with_timeout(Duration::from_secs(2));
+        assert!(hasty.promote(4).await.is_err(), "{protocol:?}");
+        assert_eq!(admin.members().await.unwrap().learners, [NodeId(4)]);
+        drop(gate);
+        admin.promote(4).await.unwrap();
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn old_and_new_nodes_start_with_the_list_of_five() {
+    on_all(|protocol| async move {
+        let (cluster, mut servers) = Cluster::found(protocol).await;
+        let start = async |id| {
+            let builder = cluster.node(id, &[1, 2, 3, 4, 5]).found(true);
+            builder.start(Gated::default()).await.unwrap()
+        };
+        let new = futures::future::join_all([start(4), start(5)]).await;
+        servers[0].shutdown().await.unwrap();
+        servers[0] = start(1).await;
+        servers[0].ready(PATIENCE).await.unwrap();
+        let admin = cluster.admin();
+        assert_eq!(admin.members().await.unwrap().voters.len(), 3);
+        for id in [4, 5] {
+            admin.add_voter(id, cluster.address(id)).await.unwrap();
+        }
+        for server in &servers[1..] {
+            server.shutdown().await.unwrap();
+        }
+        assert_eq!(count(&new[0]).await, 2);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn two_new_nodes_that_do_not_list_each_other_form_a_quorum() {
+    on_all(|protocol| async move {
+        let (cluster, servers) = Cluster::found(protocol).await;
+        let start = |id| {
+            let builder = cluster.node(id, &[1, 2, 3, id]).join(true);
+            builder.start(Gated::default())
+        };
+        let new = try_join_all([start(4), start(5)]).await.unwrap();
+        let admin = cluster.admin();
+        for (old, id) in [(1, 4), (2, 5)] {
+            admin.replace(old, id, cluster.address(id)).await.unwrap();
+            servers[old as usize - 1].shutdown().await.unwrap();
+        }
+        servers[2].shutdown().await.unwrap();
+        assert_eq!(count(&new[0]).await, 2);
+    })
+    .await;
+}
