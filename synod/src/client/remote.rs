@@ -8,12 +8,13 @@ use std::task::Poll;
 
 use futures::channel::{mpsc, oneshot};
 use futures::{FutureExt as _, StreamExt as _};
-use synod_core::NodeId;
-use synod_core::client::{ClientAnswer, ClientResponse, RequestId};
+use synod_core::client::{ClientAnswer, ClientCall, ClientResponse, RequestId};
+use synod_core::{NodeId, ReadLevel};
 use synod_monitor::Task;
 use synod_node::client::AskError;
 
 use super::dialler::{Connection, Dialler};
+use super::directory::Directory;
 use crate::runtime::lock;
 use crate::wire::{Call, Request, Response, Watchdog};
 
@@ -76,6 +77,7 @@ impl Remote {
                 && link.epoch == epoch
                 && directory.routes.get(node) == Some(&link.address)
         });
+        let to = listed_replica(&directory, to, &call).unwrap_or(to);
         let address = directory.routes.get(&to).ok_or(AskError::Undelivered)?;
         let link = links.entry(to).or_insert_with(|| {
             let (sender, queue) = mpsc::unbounded();
@@ -90,6 +92,26 @@ impl Remote {
         let sent = link.queue.unbounded_send((call, reply));
         sent.map_err(|_| AskError::Undelivered)
     }
+}
+
+/// Returns the receiver of a stale read, if that is not `to`. A user who lists nodes by number may
+/// want the state of exactly these, so learned nodes get such a read only if none of them answers.
+fn listed_replica(directory: &Directory, to: NodeId, call: &Call) -> Option<NodeId> {
+    let Call::Session(request) = call else {
+        return None;
+    };
+    let is_stale =
+        matches!(request.call, ClientCall::Read { level, .. } if level == ReadLevel::Stale);
+    let listed = || {
+        directory
+            .numbered()
+            .map(|(node, _)| node)
+            .filter(|it| directory.routes.contains_key(it))
+    };
+    if !is_stale || listed().any(|node| node == to) {
+        return None;
+    }
+    listed().nth((request.attempt as usize).checked_rem(listed().count())?)
 }
 
 fn refusal(call: &Call, why: &str) -> ClientResponse {

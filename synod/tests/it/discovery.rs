@@ -318,3 +318,18 @@ async fn with_tls_a_bare_address_and_a_new_id_work() {
         assert_eq!(client.query("n").await, Ok(0));
     }
 }
+
+#[tokio::test]
+async fn stale_reads_stay_on_the_numbered_nodes() {
+    let (site, _servers) = cluster("orders", 3, 1).await;
+    let proxy = Balancer::start(&[door(&site, 2)]).await;
+    for _ in 0..6 {
+        let client = client(ClientBuilder::new("orders", format!("2={}", proxy.address)));
+        client.submit("m".into()).await.unwrap();
+        let before = proxy.requests();
+        for _ in 0..10 {
+            assert_eq!(client.query_at("n", ReadLevel::Stale).await, Ok(1));
+        }
+        assert!(proxy.requests() >= before + 10);
+    }
+}
