@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::executor::block_on;
 use futures::{FutureExt, StreamExt};
 use synod_core::replicated_log::EntryKind;
-use synod_core::{LogIndex, Role};
+use synod_core::{Change, LogIndex, NodeId, Role};
 use synod_node::handle::CommittedStream;
 use synod_node::{CommittedError, Config, EventOrGap, NodeEvent, WaitError};
 use synod_raft::RaftEvent;
@@ -119,20 +119,30 @@ fn events_tell_what_happens() {
     let mut events = node.handle.events();
     let index = block_on(node.handle.propose("x".into())).unwrap().index;
     block_on(node.handle.snapshot()).unwrap();
-    let (mut committed, mut taken, mut details) = (false, false, 0);
+    let (mut committed, mut taken) = (false, false);
     while let Some(event) = events.next().now_or_never() {
         let Some(EventOrGap::Event(event)) = event else {
             panic!("nothing is lost");
         };
         committed |= matches!(&event, NodeEvent::Committed(i) if *i == index);
         taken |= matches!(&event, NodeEvent::SnapshotTaken(meta) if meta.index() == index);
-        details += usize::from(event.detail::<RaftEvent>().is_some());
     }
     assert!(committed && taken);
-    assert_eq!(
-        details, 0,
-        "nothing of the protocol's own in this little time"
-    );
+}
+
+#[test]
+fn an_event_of_the_protocol_is_returned_as_its_own_type() {
+    let node = one(Rt::Tokio, Config::default());
+    let mut events = node.handle.events();
+    block_on(node.handle.reconfigure(Change::AddLearner(NodeId(2)))).unwrap();
+    let mut added = Vec::new();
+    while let Some(Some(EventOrGap::Event(event))) = events.next().now_or_never() {
+        assert!(event.detail::<String>().is_none());
+        if let Some(RaftEvent::Membership { learners, .. }) = event.detail() {
+            added.clone_from(learners);
+        }
+    }
+    assert_eq!(added, [NodeId(2)]);
 }
 
 #[test]
