@@ -33,6 +33,10 @@ pub(crate) enum Unready {
     Outside,
     #[error("it has not applied entry {} yet", .0.0)]
     Behind(LogIndex),
+    #[error(
+        "it has not replaced the voter with its name yet; see `synod-ctl members replace --help`"
+    )]
+    Succeeding,
     #[error("no leader has confirmed that it has caught up")]
     Unconfirmed,
 }
@@ -83,14 +87,18 @@ impl Readiness {
                     .await
                     .is_ok()
                 {
-                    break;
+                    self.has_caught_up.store(true, Relaxed);
+                    // The cluster lacks a voter until then, so a rolling restart must not go on.
+                    if !lock(&self.contacts).awaits_succession() {
+                        break;
+                    }
+                    *why = Unready::Succeeding;
                 }
             } else {
                 *why = Unready::Unconfirmed;
             }
             self.runtime.sleep(PAUSES.ceiling(attempt)).await;
         }
-        self.has_caught_up.store(true, Relaxed);
         Some(())
     }
 

@@ -192,6 +192,15 @@ impl Contacts {
         !self.card.view.voters.is_empty() && !self.card.view.has(self.card.own.node)
     }
 
+    /// Returns whether this node does not vote, and a voter has its name.
+    pub(crate) fn awaits_succession(&self) -> bool {
+        let (own, voters) = (&self.card.own, &self.card.view.voters);
+        let mut others = voters.iter().filter_map(|voter| self.others.get(voter));
+        own.name.is_some()
+            && !voters.contains(&own.node)
+            && others.any(|voter| voter.name == own.name)
+    }
+
     /// Returns this node, the members, and the running nodes that are not members.
     pub(crate) fn roster(&self) -> Vec<RosterEntry> {
         let mut nodes = [self.members(), Vec::from_iter(self.heard.keys().copied())].concat();

@@ -87,7 +87,8 @@ impl<S> Server<S> {
         self.running.client_address
     }
 
-    /// Waits until this node is a member and has applied every command that was acknowledged before the call.
+    /// Waits until this node is a member and has applied every command that was acknowledged before the call. A named
+    /// node that has lost its volume must also have replaced its former self.
     ///
     /// # Errors
     ///

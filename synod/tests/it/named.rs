@@ -372,3 +372,42 @@ async fn one_call_recovers_from_the_survivor_of_two_lost_volumes() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn an_emptied_pod_is_a_learner_and_not_ready_until_one_call_replaces_its_former_self() {
+    let mut pods = Pods::new(Protocol::Raft);
+    pods.replaces_lost = false;
+    (0..3).for_each(|k| pods.start(k));
+    for k in 0..3 {
+        pods.ready(k).await;
+    }
+    pods.empty(1).await;
+    pods.start(1);
+    let client = pods.started(1).await.client().with_timeout(PATIENCE);
+    assert_eq!(client.query_at("a", ReadLevel::Stale).await, Ok(0));
+    assert_says(
+        pods.started(1).await.ready(Duration::from_secs(1)).await,
+        "has not replaced",
+    );
+    let admin = synod::ClientBuilder::new("orders", &pods.addresses[0][1])
+        .build_admin()
+        .unwrap();
+    admin.add_named("p1").await.unwrap();
+    pods.votes(1, 3).await;
+}
+
+#[tokio::test]
+async fn stale_reads_go_to_the_nodes_that_a_client_lists_by_number() {
+    let site = Site::new(3);
+    let servers = site.found(|builder| builder).await;
+    servers[1].ready(PATIENCE).await.unwrap();
+    for _ in 0..8 {
+        let list = format!("2={}", site.servers[&synod::NodeId(2)]);
+        let client = synod::Client::<Counters>::connect("orders", list)
+            .await
+            .unwrap();
+        client.submit("a".into()).await.unwrap();
+        client.query_at("a", ReadLevel::Stale).await.unwrap();
+    }
+    assert_eq!([0, 2].map(|k| servers[k].node().metrics().reads), [0, 0]);
+}
