@@ -4,7 +4,8 @@
     python3 .ci/quickstart.py DIR git          synod from the git URL of this checkout
     python3 .ci/quickstart.py DIR PACKAGES     synod from the .crate files in PACKAGES
 
-Each process is killed in turn, so one of them is the leader. The others must keep counting, and no count may repeat.
+Each process is killed in turn, so one of them is the leader. The last one loses its directory.
+The others must keep counting, and no count may repeat.
 """
 import os
 import pathlib
@@ -65,9 +66,9 @@ def operate(crate, program):
     def counts(node):
         return [int(count) for count in re.findall(r"Ok\(Ok\((\d+)\)\)", (crate / f"{node}.log").read_text())]
 
-    def start(node, *flags):
+    def start(node):
         with open(crate / f"{node}.log", "a") as log:
-            running[node] = subprocess.Popen([program, str(node), *flags], cwd=crate, stdout=log)
+            running[node] = subprocess.Popen([program, node], cwd=crate, stdout=log)
 
     def wait_for_progress():
         # The first further count may be from before the kill.
@@ -78,19 +79,22 @@ def operate(crate, program):
             time.sleep(0.05)
 
     try:
-        for node in (3, 2, 1):
-            start(node, "--found")
-        for node in (1, 2, 3):
+        for node in "cba":
+            start(node)
+        for node in "abc":
             wait_for_progress()
             running[node].kill()
             running.pop(node).wait()
             wait_for_progress()
+            if node == "c":
+                shutil.rmtree(crate / "data" / node)
             start(node)
+        wait_for_progress()
     finally:
         for process in running.values():
             process.kill()
             process.wait()
-    seen = sorted(count for node in (1, 2, 3) for count in counts(node))
+    seen = sorted(count for node in "abc" for count in counts(node))
     # Each of the six kills may hide one answer.
     if len(set(seen)) < len(seen) or seen[-1] > len(seen) + 6:
         sys.exit(f"a command was lost or applied twice: {seen}")

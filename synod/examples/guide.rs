@@ -47,6 +47,7 @@ async fn main() -> Outcome {
     let site = Site::new(1)?;
     one_node(&site).await?;
     with_tls(&site).await?;
+    named_node(&Site::new(1)?).await?;
     upgraded_types()?;
 
     let mut site = Site::new(3)?;
@@ -92,6 +93,19 @@ async fn one_node(site: &Site) -> Outcome {
     assert_eq!(server.client().query("bolts").await?, 10);
     server.shutdown().await?;
     Ok(())
+}
+
+async fn named_node(site: &Site) -> Outcome {
+    let (host_name, directory) = ("orders-0", site.path(1));
+    let peers = format!("{host_name}={}", site.peer_address(1));
+    let server = Server::named("orders", host_name)
+        .peers(peers) // "orders-0=a:7000, orders-1=b:7000, orders-2=c:7000"
+        .data(directory)
+        .replace_lost(true)
+        .start(Stock::default())
+        .await?;
+    assert_eq!(server.client().query("bolts").await?, 0);
+    Ok(server.shutdown().await?)
 }
 
 fn settings(site: &Site, id: u64) -> synod::ServerBuilder {

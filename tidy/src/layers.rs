@@ -84,8 +84,8 @@ const FOREIGN: &[&str] = &[
     "xxhash-rust",
 ];
 
-/// Further crates for [`TOP`]: the encoding of typed values, sockets, and the limit on open files.
-const FOREIGN_AT_TOP: &[&str] = &["rmp-serde", "rustix", "serde", "serde_ignored", "socket2"];
+/// Further crates for [`TOP`]: the encoding of typed values, and sockets.
+const FOREIGN_AT_TOP: &[&str] = &["rmp-serde", "serde", "serde_ignored", "socket2"];
 
 /// Further crates for [`PROGRAM`]: arguments, the dashboard, JSON and the runtime.
 const FOREIGN_IN_PROGRAM: &[&str] = &["clap", "ratatui", "serde_json", "tokio"];
