@@ -56,6 +56,8 @@ pub(crate) fn verify(data: &Path) -> Result<(), String> {
                 stored.term,
                 or_dash(stored.cluster)
             ));
+            let (stamp, index) = stored.rank;
+            print_line(&format!("rank {:?}", (stamp.number, stamp.node, index.0)));
             print_line(&format!(
                 "voters {}; learners {}",
                 ids(&stored.voters),

@@ -48,6 +48,16 @@ impl Step {
         Some(Order { survivor, emptied })
     }
 
+    /// Reserves this step until the file is dropped. Returns `None` if the step is done.
+    pub(crate) fn lock(self, directory: &Path) -> io::Result<Option<fs::File>> {
+        let path = directory.join(self.file());
+        let file = fs::File::open(&path)?;
+        file.try_lock().map_err(|error| {
+            io::Error::other(format!("another start is at work on it ({error})"))
+        })?;
+        Ok(path.try_exists()?.then_some(file))
+    }
+
     /// Records that this step is done, after its changes of the directory.
     pub(crate) fn finish(self, directory: &Path) -> io::Result<()> {
         sync_directory(directory)?;

@@ -103,22 +103,13 @@ impl Admin {
             .await
     }
 
-    /// Recovers a cluster of named nodes from the node `survivor`, after at least half of the voters have returned with
-    /// empty volumes. **Acknowledged commands that never reached the survivor are lost**, and the lost volumes must never
-    /// return.
+    /// Recovers a cluster of named nodes from the node `survivor`, after all other voters have returned with empty
+    /// volumes. **Acknowledged commands that never reached the survivor are lost**, and the lost volumes must never return.
     ///
     /// The survivor stops, so its supervisor must start it again. It then becomes a new cluster with its data, and makes
-    /// the emptied nodes voters. The call is refused if another voter runs that has a longer log.
+    /// the emptied nodes voters.
     pub async fn recover(&self, survivor: u64) -> Result<(), AdminError> {
-        let (node, own) = (NodeId(survivor), self.status(survivor).await?);
-        let mut others = self.statuses().await.into_values().flatten();
-        if let Some(better) = others.find(|other| other.durable > own.durable) {
-            let why = format!(
-                "node {} has a longer log; recover from that node",
-                better.node.0
-            );
-            return Err(AdminError::Refused { node, why });
-        }
+        let node = NodeId(survivor);
         match self
             .nodes
             .ask(node, Operation::Recover, self.answer_timeout())

@@ -4,14 +4,14 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use synod_core::{Change, NodeId, Refusal, Role, Status};
+use synod_core::{Change, LogIndex, NodeId, Refusal, Role, Status};
 use synod_node::{Handle, MembershipError, ProposeError, stream};
 
 use super::{Reachability, Readiness};
 use crate::address_book::{AddressBook, Entries};
 use crate::addresses::parse_item;
 use crate::cluster::Cluster;
-use crate::membership::{Contacts, View, emptied_voters};
+use crate::membership::{Contacts, View, successors};
 use crate::recovery_order::Order;
 use crate::runtime::{Runtime, lock};
 use crate::status::{NodeDetails, Roster};
@@ -102,19 +102,29 @@ impl Operations {
         }
     }
 
-    /// Records the order to recover, and stops the node. Empty nodes must have the names of so many voters that the
-    /// others have no majority; otherwise a partition would be enough to split the cluster.
+    /// Records the order to recover, and stops the node. All other voters must have returned empty, so that neither a
+    /// partition nor a second order can split the cluster, and no better log is passed over.
     async fn recover(&self) -> Outcome {
         let status = self.node.status().await?;
-        let emptied = emptied_voters(&View::of(&status), &lock(&self.contacts).roster());
-        if status.leader.is_some() || 2 * emptied.len() < status.voters.len().max(1) {
-            return Err(format!(
-                "a recovery needs a cluster without a leader, in which at least half of the voters have returned empty \
-                 under their names; {} of {} have",
-                emptied.len(),
-                status.voters.len()
-            ).into());
+        if status.leader.is_some() {
+            return Err("the cluster has a leader, and needs no recovery".into());
         }
+        if status.last == LogIndex::START {
+            return Err(
+                "this node has no data to recover; if no node has any, empty all volumes".into(),
+            );
+        }
+        let emptied = {
+            let contacts = lock(&self.contacts);
+            let found = successors(&View::of(&status), &contacts.roster(), status.node).map_err(|voter| {
+                format!("a recovery needs all other voters to have returned empty under their names, and {} has not", contacts.label(voter))
+            })?;
+            // A learner with data belongs to the old cluster.
+            let waiting = found
+                .into_iter()
+                .filter(|entry| contacts.is_waiting(entry.node));
+            waiting.filter_map(|entry| entry.name).collect()
+        };
         let (survivor, directory) = (status.node, self.directory.clone());
         let order = Order { survivor, emptied };
         self.runtime

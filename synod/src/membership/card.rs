@@ -17,6 +17,8 @@ encoded! {
         own: Contact,
         /// The names in the list of a named node that has not started its log. Otherwise empty.
         waits_with: Vec<String>,
+        /// Whether this waiting node has heard from a started one during the last seconds.
+        sees_cluster: bool,
         /// The first voters of a cluster of named nodes, in ascending order.
         founders: Vec<NodeId>,
         /// The key of the cluster, if the log of this node has it.

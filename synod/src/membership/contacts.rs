@@ -1,6 +1,6 @@
 //! The knowledge of one node about the others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_core::{Instant, NodeId};
@@ -28,6 +28,10 @@ pub(crate) struct Contacts {
     in_log: View,
     /// The time of the last card of each running node.
     heard: BTreeMap<NodeId, Instant>,
+    /// The running nodes that have not started their logs.
+    waiting: BTreeSet<NodeId>,
+    /// The peers that have shown data since the start, in any cluster.
+    with_data: BTreeSet<NodeId>,
     linked: Vec<NodeId>,
     /// The key of the cluster whose cards this node accepts while it has no key itself.
     trusted: Option<u64>,
@@ -62,6 +66,8 @@ impl Contacts {
             listed,
             in_log: View::default(),
             heard: BTreeMap::new(),
+            waiting: BTreeSet::new(),
+            with_data: BTreeSet::new(),
             linked: Vec::new(),
             trusted: None,
         }
@@ -87,6 +93,9 @@ impl Contacts {
 
     /// Learns from the card of another node.
     pub(crate) fn meet(&mut self, card: &Card, source: Source, now: Instant) {
+        if card.has_data && self.given.contains_key(&card.own.node) {
+            self.with_data.insert(card.own.node);
+        }
         match self.relation(card, source) {
             Relation::Stranger => return,
             Relation::Newcomer if self.others.len() >= MAX_NEWCOMERS + self.members().len() => {
@@ -107,6 +116,27 @@ impl Contacts {
             self.heard.remove(&former.node);
         }
         self.heard.insert(card.own.node, now);
+        if card.is_waiting() {
+            self.waiting.insert(card.own.node);
+        } else {
+            self.waiting.remove(&card.own.node);
+        }
+        self.expire(now);
+    }
+
+    /// Forgets that nodes run whose last card is too old.
+    pub(crate) fn expire(&mut self, now: Instant) {
+        self.heard.retain(|_, at| now.since(*at) < RUNNING);
+        self.waiting.retain(|node| self.heard.contains_key(node));
+        self.card.sees_cluster = self.card.is_waiting() && self.heard.len() > self.waiting.len();
+    }
+
+    pub(crate) const fn with_data(&self) -> &BTreeSet<NodeId> {
+        &self.with_data
+    }
+
+    pub(crate) fn is_waiting(&self, node: NodeId) -> bool {
+        self.waiting.contains(&node)
     }
 
     /// Ends the wait of a named node, and keeps only what these cards of its cluster say.
@@ -147,7 +177,7 @@ impl Contacts {
                 ..self.in_log.clone()
             });
         }
-        self.heard.retain(|_, at| seen.now.since(*at) < RUNNING);
+        self.expire(seen.now);
         let members = self.members();
         let is_needed = |node: &NodeId| members.contains(node) || self.heard.contains_key(node);
         self.others.retain(|node, _| is_needed(node));

@@ -76,6 +76,10 @@ fn all_waiting(
     answers: &BTreeMap<String, Card>,
 ) -> Result<Vec<NodeId>, String> {
     let mut candidates = vec![own.own.node];
+    // The cluster may have grown beyond the list, and its other nodes may reach only some of the listed ones.
+    if answers.values().chain([own]).any(|card| card.sees_cluster) {
+        return Err("a node with a cluster has called in the last seconds".into());
+    }
     for (name, address) in listed
         .iter()
         .filter(|(name, _)| own.own.name.as_ref() != Some(name))

@@ -38,14 +38,20 @@ pub(crate) fn next_succession(members: &View, roster: &[RosterEntry]) -> Vec<Suc
     steps.collect()
 }
 
-/// Returns the names of the voters that do not run while a node with their name waits to be added.
-pub(crate) fn emptied_voters(members: &View, roster: &[RosterEntry]) -> Vec<String> {
-    let lost = roster
-        .iter()
-        .filter(|entry| members.voters.contains(&entry.node) && !entry.is_running);
-    let names = lost.filter_map(|entry| entry.name.clone());
-    names
-        .filter(|name| running(roster, name).is_some_and(|new| !members.voters.contains(&new)))
+/// Returns the nodes that have the names of all voters other than `survivor`, or else a voter that is not succeeded.
+pub(crate) fn successors(
+    members: &View,
+    roster: &[RosterEntry],
+    survivor: NodeId,
+) -> Result<Vec<RosterEntry>, NodeId> {
+    let entry = |node: NodeId| roster.iter().find(|entry| entry.node == node);
+    let successor = |voter: NodeId| {
+        let lost = entry(voter).filter(|lost| !lost.is_running)?;
+        entry(running(roster, lost.name.as_ref()?)?).cloned()
+    };
+    let others = members.voters.iter().filter(|voter| **voter != survivor);
+    others
+        .map(|voter| successor(*voter).ok_or(*voter))
         .collect()
 }
 

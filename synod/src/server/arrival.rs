@@ -16,6 +16,12 @@ use crate::runtime::lock;
 /// The pauses between surveys.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(500));
 
+/// The time between two looks of a numbered node at the replies.
+const POLL: Duration = Duration::from_millis(10);
+
+/// How long a numbered node waits for the replies of all peers.
+const SURVEY: Duration = Duration::from_secs(1);
+
 /// Waits until a named node is a founder or a member. Returns the first voters, or none if it joins.
 pub(super) async fn of_named(gossip: &mut Gossip, settings: &Settings) -> Vec<NodeId> {
     let (mut founding, mut reported, mut waits) = (Founding::default(), String::new(), 0_u32);
@@ -23,7 +29,8 @@ pub(super) async fn of_named(gossip: &mut Gossip, settings: &Settings) -> Vec<No
         let replies = gossip.survey().await;
         let answers = cards(&replies);
         let (own, listed) = {
-            let contacts = lock(&gossip.contacts);
+            let mut contacts = lock(&gossip.contacts);
+            contacts.expire(gossip.runtime.now());
             (contacts.own().clone(), contacts.listed().clone())
         };
         let enter = |founders: &[NodeId]| {
@@ -41,7 +48,7 @@ pub(super) async fn of_named(gossip: &mut Gossip, settings: &Settings) -> Vec<No
                 enter(&founders);
                 return Vec::new();
             }
-            Arrival::Confirm => {}
+            Arrival::Confirm => gossip.listen().await,
             Arrival::Wait(why) => {
                 let why = format!("{why}{}", failures(&replies));
                 if why != reported {
@@ -78,9 +85,10 @@ pub(super) async fn of_numbered(
     if let Some((first, address)) = first {
         settings.report(&Event::WaitsForFounder(*first, address.clone()));
     }
-    let (began, mut waits) = (gossip.runtime.now(), 0_u32);
+    let began = gossip.runtime.now();
     loop {
-        let replies = gossip.survey().await;
+        gossip.exchange(POLL).await;
+        let (replies, waited) = (gossip.replies(), gossip.runtime.now().since(began));
         let answers = cards(&replies).into_values().filter(|card| card.has_data);
         if let Some(card) = answers.max_by_key(|card| card.view.index) {
             let voters = &card.view.voters;
@@ -91,25 +99,24 @@ pub(super) async fn of_numbered(
                 Numbered::Joiner
             };
         }
-        let Some((&first, address)) = first else {
-            return Numbered::Founder;
-        };
-        match replies.get(address) {
-            Some(Reply::Card(_)) => return Numbered::Founder,
-            // A node of an earlier release shows itself by a link.
-            Some(Reply::Closed) => drop(gossip.links.set(first, address.clone())),
-            Some(Reply::Failed(_)) | None => {}
+        let has_first = first.is_none_or(|(first, address)| match replies.get(address) {
+            Some(Reply::Card(_)) => true,
+            // A node of an earlier release shows itself by a link, and so does one that this node cannot dial.
+            Some(Reply::Closed | Reply::Failed(_)) | None => {
+                gossip.links.linked().contains_key(first)
+            }
+        });
+        if let Some((first, address)) = first
+            && (waited >= SURVEY || matches!(replies.get(address), Some(Reply::Closed)))
+        {
+            gossip.admit(*first, address);
         }
-        let left = settings
-            .founder_timeout
-            .saturating_sub(gossip.runtime.now().since(began));
-        gossip.runtime.sleep(PAUSES.ceiling(waits).min(left)).await;
-        waits = waits.saturating_add(1);
-        if gossip.links.linked().contains_key(&first) {
+        let is_late = waited >= settings.founder_timeout;
+        if has_first && (replies.len() + 1 >= peers.len() || waited >= SURVEY || is_late) {
             return Numbered::Founder;
         }
-        if left.is_zero() {
-            return Numbered::Without(first);
+        if let Some((first, _)) = first.filter(|_| is_late) {
+            return Numbered::Without(*first);
         }
     }
 }

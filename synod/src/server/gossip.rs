@@ -22,6 +22,9 @@ use crate::runtime::{Runtime, lock};
 /// The time between two inquiries to a peer without a link.
 const RETRY: Duration = Duration::from_secs(1);
 
+/// The time after its start in which an empty node expects calls of nodes with data.
+const LISTEN: Duration = Duration::from_millis(1500);
+
 /// The inquiries of a node.
 pub(super) struct Gossip {
     pub(super) contacts: Arc<Mutex<Contacts>>,
@@ -29,8 +32,6 @@ pub(super) struct Gossip {
     pub(super) runtime: Runtime,
     /// Whether this node would vote in a new cluster under an id that an old one may know.
     may_found_again: bool,
-    /// Whether a peer with data has answered.
-    has_met_data: bool,
     began: Instant,
     /// The addresses that the transport has.
     connected: BTreeMap<NodeId, String>,
@@ -68,7 +69,6 @@ impl Gossip {
             began: runtime.now(),
             runtime,
             may_found_again: false,
-            has_met_data: false,
             connected: BTreeMap::new(),
             asked: BTreeMap::new(),
             under_way: FuturesUnordered::new(),
@@ -100,7 +100,6 @@ impl Gossip {
         let (now, linked, targets) = (runtime.now(), self.links.linked(), self.targets());
         self.asked
             .retain(|address, asked| asked.is_under_way || targets.contains_key(address));
-        self.connect();
         for (address, peer) in targets {
             let link = linked.get(&peer).copied();
             if self.is_due(&address, link, &card, now) {
@@ -111,7 +110,6 @@ impl Gossip {
         let replies = async {
             while let Some((address, reply)) = self.under_way.next().await {
                 self.record(&address, &reply);
-                self.connect();
             }
             pending::<()>().await;
         };
@@ -131,30 +129,52 @@ impl Gossip {
             self.links.remove(peer);
         }
         for (peer, address) in peers {
-            if self.connected.get(&peer) != Some(&address)
-                && (has_data || !self.may_found_again || self.is_safe_to_link(&address))
-                && self.links.set(peer, address.clone()).is_ok()
-            {
-                self.connected.insert(peer, address);
+            if has_data || !self.may_found_again || self.is_safe_to_link(peer, &address) {
+                self.admit(peer, &address);
             }
         }
     }
 
-    /// Returns whether an empty voter may link to the node at `address`. Two emptied nodes of three would otherwise
-    /// elect each other beside the third one. A node of an earlier release cannot say whether it has data.
-    fn is_safe_to_link(&self, address: &str) -> bool {
-        let reply = |address: &str| self.asked.get(address)?.reply.as_ref();
-        match reply(address) {
-            Some(Reply::Card(card)) if card.has_data => true,
-            Some(Reply::Closed) => true,
-            Some(Reply::Card(_) | Reply::Failed(_)) | None => {
-                !self.has_met_data
-                    && self
-                        .targets()
-                        .keys()
-                        .all(|address| reply(address).is_some())
-            }
+    /// Lets the transport link to a peer.
+    pub(super) fn admit(&mut self, peer: NodeId, address: &String) {
+        if self.connected.get(&peer) != Some(address)
+            && self.links.set(peer, address.clone()).is_ok()
+        {
+            self.connected.insert(peer, address.clone());
         }
+    }
+
+    /// Returns whether an empty voter may link to a peer. Two emptied nodes of three would otherwise elect each other
+    /// beside the third one. A node of an earlier release cannot say whether it has data.
+    fn is_safe_to_link(&self, peer: NodeId, address: &str) -> bool {
+        let (with_data, replies) = (lock(&self.contacts).with_data().clone(), self.replies());
+        let has_listened = !self.is_young(self.runtime.now());
+        let is_heard = |address: &String| match replies.get(address) {
+            Some(Reply::Card(_) | Reply::Closed) => true,
+            // The peer may be able to call, although it cannot be called.
+            Some(Reply::Failed(_)) => has_listened,
+            None => false,
+        };
+        with_data.contains(&peer)
+            || matches!(replies.get(address), Some(Reply::Closed))
+            || with_data.is_empty() && self.targets().keys().all(is_heard)
+    }
+
+    /// Returns the latest reply of each address.
+    pub(super) fn replies(&self) -> BTreeMap<String, Reply> {
+        let replies = self.asked.iter();
+        replies
+            .filter_map(|(address, asked)| Some((address.clone(), asked.reply.clone()?)))
+            .collect()
+    }
+
+    /// Waits until each node that knows the address of this one has had the time to call.
+    pub(super) async fn listen(&mut self) {
+        self.runtime.sleep_until(self.began + LISTEN).await;
+    }
+
+    fn is_young(&self, now: Instant) -> bool {
+        now < self.began + LISTEN
     }
 
     /// Returns the addresses to ask, with the node that is expected there.
@@ -180,7 +200,13 @@ impl Gossip {
         };
         let has_failed = link.is_none() || !matches!(last.reply, Some(Reply::Card(_)));
         let has_news = last.link != link || last.news != news(card);
-        !last.is_under_way && (has_news || has_failed && now.since(last.at) >= RETRY)
+        // The nodes of a new cluster start at about the same time.
+        let pause = if !card.has_data && self.is_young(now) {
+            RETRY / 20
+        } else {
+            RETRY
+        };
+        !last.is_under_way && (has_news || has_failed && now.since(last.at) >= pause)
     }
 
     fn ask(
@@ -227,7 +253,6 @@ impl Gossip {
 
     fn record(&mut self, address: &str, reply: &Reply) {
         if let Reply::Card(card) = reply {
-            self.has_met_data |= card.has_data;
             lock(&self.contacts).meet(card, Source::Answer, self.runtime.now());
         }
         if let Some(asked) = self.asked.get_mut(address) {

@@ -128,6 +128,10 @@ pub(super) fn first_contacts(
         // The log is lost or belongs to another cluster, so a named node must not keep the id in the file.
         _ => Card::default(),
     };
+    if card.key.is_none() && card.founders.is_empty() {
+        // A wrong list may have led to another cluster, whose members would displace those of the right one.
+        (card.view, card.others) = Default::default();
+    }
     let stored = (card.own.edition > 0).then(|| card.own.clone());
     let (id, listed) = match peers {
         Peers::Numbered(peers) => {

@@ -97,7 +97,12 @@ impl Start {
             // The id must be durable before a peer makes it that of a founder.
             store_card(&runtime, &settings, &contacts).await?;
         }
-        let network = listen_for_peers(&runtime, &settings, &own_address).await?;
+        let (network, _) = listen(
+            &runtime,
+            &settings,
+            settings.listen.as_ref().unwrap_or(&own_address),
+        )
+        .await?;
         let (transport, connections) =
             StreamTransport::new(stream, Arc::new(runtime.clone()), network, protection.peers);
         let links: Arc<dyn Links> = Arc::new((transport.clone(), Arc::clone(&reachability)));
@@ -275,13 +280,12 @@ fn for_both(security: impl Security + 'static) -> [Arc<dyn Security>; 2] {
     [Arc::clone(&security), security]
 }
 
-/// Listens for peers. A named node waits for its own host name, which may appear in the DNS after its start.
-async fn listen_for_peers(
+/// Listens at an address. A named node waits for its own host name, which may appear in the DNS after its start.
+async fn listen(
     runtime: &Runtime,
     settings: &Settings,
-    own: &str,
-) -> Result<Box<dyn Network>, StartError> {
-    let address = settings.listen.as_deref().unwrap_or(own);
+    address: &str,
+) -> Result<(Box<dyn Network>, SocketAddr), StartError> {
     let may_change = settings.name.is_some() && address.parse::<SocketAddr>().is_err();
     let (began, mut is_reported) = (runtime.now(), false);
     loop {
@@ -298,7 +302,7 @@ async fn listen_for_peers(
                 }
                 runtime.sleep(Duration::from_millis(500)).await;
             }
-            outcome => return Ok(outcome?.0),
+            outcome => return outcome,
         }
     }
 }
@@ -311,7 +315,7 @@ async fn listen_for_clients(
     let listening = settings
         .clients
         .as_deref()
-        .map(|address| runtime.listen(address));
+        .map(|address| listen(runtime, settings, address));
     OptionFuture::from(listening).await.transpose()
 }
 

@@ -37,7 +37,7 @@ pub(super) fn rebuild(
 ) -> Result<State, StartError> {
     let state = Arc::new(Mutex::new(state));
     replace_log(settings, config, Lent(Arc::clone(&state))).map_err(|error| {
-        StartError::directory(&settings.data, format!("the recovery has failed: {error}"))
+        StartError::directory(&settings.data, format!("the recovery has failed: {error}; start the node again to continue. To give up, delete its file `recover`, unless `{BACKUP}` exists"))
     })?;
     let state = Arc::into_inner(state).expect("the backup has ended");
     Ok(state
@@ -52,6 +52,10 @@ fn replace_log(
 ) -> Result<(), Box<dyn Error>> {
     let (data, wal) = (&settings.data, settings.wal.clone());
     let (file, new_log) = (data.join(BACKUP), data.join(NEW_LOG));
+    // The start that has begun this work may still run, even if its future was dropped.
+    let Some(_lock) = Step::Rebuild.lock(data)? else {
+        return Ok(());
+    };
     if !file.exists() {
         let survivor = match config {
             ProtocolConfig::Raft(_) => Survivor::open::<Raft>(data, wal.clone()),

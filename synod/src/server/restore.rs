@@ -10,6 +10,7 @@ use super::event::Event;
 use super::identity::{Peers, restored_card};
 use super::protocol::Builders;
 use crate::error::StartError;
+use crate::membership::Card;
 use crate::runtime::Runtime;
 
 impl ServerBuilder {
@@ -55,6 +56,10 @@ impl ServerBuilder {
         let report = config.restore(&file, data, &options);
         let report = report.map_err(StartError::Restore)?;
         directory::record_name(data, &settings.cluster)?;
+        let card = Card {
+            key: Some(report.cluster.0),
+            ..card
+        };
         directory::store_card(data, &card).map_err(|error| StartError::directory(data, error))?;
         settings.report(&Event::Notice(format!(
             "is restored from {file:?}, as a voter of the new cluster {}",

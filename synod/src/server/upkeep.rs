@@ -47,7 +47,7 @@ pub(super) fn run(
             is_automatic.map(|is_automatic| replace_lost(&endpoint, is_automatic, &observer));
         let mut why = Unready::Unconfirmed;
         futures::join!(
-            regrow(&endpoint, Arc::clone(&directory)),
+            regrow(&endpoint, Arc::clone(&directory), &observer),
             follow_members(gossip, &endpoint, directory, &observer),
             endpoint.operations.readiness.catch_up(&mut why),
             OptionFuture::from(replace),
@@ -74,6 +74,7 @@ async fn follow_members(
             (contacts.card(), announcer.events(&contacts, report.uptime))
         };
         events.iter().for_each(&**observer);
+        gossip.connect();
         let store = async {
             if stored != news(&card) {
                 let (directory, copy) = (Arc::clone(&directory), card.clone());
@@ -188,14 +189,18 @@ async fn replace_lost(endpoint: &Endpoint, is_automatic: bool, observer: &Observ
 
 /// Makes the emptied nodes voters of a cluster that this node has recovered. They become voters together, because only
 /// this node has the order, and it may lose the leadership afterwards.
-async fn regrow(endpoint: &Endpoint, directory: Directory) {
+async fn regrow(endpoint: &Endpoint, directory: Directory, observer: &Observer) {
     let (node, runtime, path) = (&endpoint.node, &endpoint.runtime, directory.0.clone());
     let Some(order) = runtime.unblock(move || Step::Regrow.order(&path)).await else {
         return;
     };
+    let names = order.emptied.join(", ");
+    observer(&Event::Warning(format!(
+        "has recovered the cluster, and is its only voter until these nodes have caught up: {names}"
+    )));
     let task = Task::start("recovery", node.node().0);
     while let Ok(status) = node.status().await {
-        if status.voters.len() > 1 && status.committed == status.last {
+        if order.emptied.is_empty() || status.voters.len() > 1 && status.committed == status.last {
             let finished = runtime
                 .unblock(move || Step::Regrow.finish(&directory.0))
                 .await;

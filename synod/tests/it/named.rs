@@ -352,7 +352,7 @@ async fn one_call_recovers_from_the_survivor_of_two_lost_volumes() {
             .build_admin()
             .unwrap();
         let survivor = admin.find("p2").await.unwrap();
-        assert_says(admin.recover(survivor).await, "0 of 3 have");
+        assert_says(admin.recover(survivor).await, "needs no recovery");
         for k in 0..2 {
             pods.empty(k).await;
         }
@@ -410,4 +410,60 @@ async fn stale_reads_go_to_the_nodes_that_a_client_lists_by_number() {
         client.query_at("a", ReadLevel::Stale).await.unwrap();
     }
     assert_eq!([0, 2].map(|k| servers[k].node().metrics().reads), [0, 0]);
+}
+
+#[tokio::test]
+async fn three_emptied_pods_found_nothing_while_a_pod_beyond_their_list_has_data() {
+    let mut pods = Pods::with_data(Protocol::Raft).await;
+    pods.listed = 4;
+    pods.start(3);
+    let admin = synod::ClientBuilder::new("orders", &pods.addresses[0][1])
+        .build_admin()
+        .unwrap();
+    admin.add_named("p3").await.unwrap();
+    pods.votes(3, 4).await;
+    for k in 0..3 {
+        pods.empty(k).await;
+    }
+    pods.listed = 3;
+    pods.log.clear();
+    (0..3).for_each(|k| pods.start(k));
+    for pod in ["p0:", "p1:", "p2:"] {
+        pods.log.says(&[pod, "a member has its name"]).await;
+    }
+    assert!(pods.starting.values().all(|start| !start.is_finished()));
+}
+
+#[tokio::test]
+async fn a_node_forgets_the_members_to_which_a_wrong_list_has_led_it() {
+    let (wrong, right, log) = (Site::new(1), Site::new(2), Log::default());
+    let other = wrong.found(|builder| builder).await.remove(0);
+    for _ in 0..20 {
+        other.client().submit("a".into()).await.unwrap();
+    }
+    let node = |first: &Site| {
+        let [one, two] =
+            [(first, 1), (&right, 2)].map(|(site, id)| &site.peers[&synod::NodeId(id)]);
+        log.of(
+            right.node(2).join(true).peers(format!("1={one}, 2={two}")),
+            2,
+        )
+    };
+    let misled = node(&wrong).start(Counters::default()).await.unwrap();
+    log.says(&["2: is not a member"]).await;
+    misled.shutdown().await.unwrap();
+    let first = right
+        .node(1)
+        .found(true)
+        .peers(format!("1={}", right.peers[&synod::NodeId(1)]));
+    let _first = first.start(Counters::default()).await.unwrap();
+    let second = node(&right).start(Counters::default()).await.unwrap();
+    let admin = synod::ClientBuilder::new("orders", &right.servers)
+        .build_admin()
+        .unwrap();
+    admin
+        .add_voter(2, &right.peers[&synod::NodeId(2)])
+        .await
+        .unwrap();
+    second.ready(PATIENCE).await.unwrap();
 }

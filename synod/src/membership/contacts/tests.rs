@@ -87,10 +87,24 @@ fn a_card_keeps_its_bytes_and_refuses_damage_and_control_characters() {
     let hex = String::from_iter(sealed.iter().map(|byte| format!("{byte:02x}")));
     assert_eq!(
         hex,
-        "54000000fe9da0bc01000000000000000001000000000000000003000000613a310001000000000000000000000000000000000000000107000000000000000001000000000000000100000001000000000000000000000000000000"
+        "5500000008592dbc01000000000000000001000000000000000003000000613a31000100000000000000000000000000000000000000000107000000000000000001000000000000000100000001000000000000000000000000000000"
     );
     assert_eq!(Card::open(sealed.clone()), Some(said.clone()));
     assert!((0..sealed.len()).all(|end| Card::open(sealed.slice(..end)).is_none()));
     said.own.name = Some("a\u{1b}[2J".into());
     assert_eq!(Card::open(said.seal()), None);
+}
+
+#[test]
+fn a_waiting_node_tells_others_for_a_while_that_a_cluster_has_called() {
+    let waiting = Card {
+        own: contact(9, "a:1"),
+        waits_with: vec!["a".into()],
+        ..Card::default()
+    };
+    let mut contacts = Contacts::new(waiting, BTreeMap::new(), Names::new());
+    contacts.meet(&card(contact(2, "d:1"), Some(7)), Source::Call, NOW);
+    assert!(contacts.card().sees_cluster);
+    contacts.expire(NOW + RUNNING);
+    assert!(!contacts.card().sees_cluster);
 }
