@@ -23,8 +23,18 @@ impl Handle {
             // In a new cluster, a session without a time would expire at its first command, and a retry
             // of that command would end as unknown. Any applied command shows this node the time.
             let (client, time) = (ClientId(LogIndex::START), 0);
-            self.serve_command(SessionCommand::Close { client, time })
+            let answer = self
+                .serve_command(SessionCommand::Close { client, time })
                 .await;
+            if !matches!(answer, ClientAnswer::Applied { .. }) {
+                let (id, attempt, leader) = (request.id, request.attempt, self.leader());
+                return ClientResponse {
+                    id,
+                    attempt,
+                    leader,
+                    answer,
+                };
+            }
         }
         let since = SystemTime::now().duration_since(UNIX_EPOCH);
         let ms = since.map_or(0, |since| {
