@@ -103,11 +103,9 @@ fn all_waiting(
 fn waiting_to_be_added<'a>(own: &Card, started: impl Iterator<Item = &'a Card>) -> String {
     let name = own.own.name.as_deref().unwrap_or_default();
     let mut members = started.flat_map(|card| &card.others);
-    if members.any(|member| member.name == own.own.name) {
-        format!(
-            "is empty, and a member has its name: it waits for the leader to add it as a learner. If a majority of the \
-             volumes is lost, there is no leader; see `synod-ctl members recover --help`"
-        )
+    if members.any(|member| member.name == own.own.name && member.node != own.own.node) {
+        "is empty, and a member has its name: it waits for the leader to add it as a learner. If a majority of the \
+             volumes is lost, there is no leader; see `synod-ctl members recover --help`".into()
     } else {
         format!(
             "is empty, and its peers have a cluster: it waits for `synod-ctl members add {name}`"

@@ -48,7 +48,10 @@ pub(super) async fn of_named(gossip: &mut Gossip, settings: &Settings) -> Vec<No
                 enter(&founders);
                 return Vec::new();
             }
-            Arrival::Confirm => gossip.listen().await,
+            Arrival::Confirm => {
+                let until = gossip.listens_until();
+                gossip.runtime.sleep_until(until).await;
+            }
             Arrival::Wait(why) => {
                 let why = format!("{why}{}", failures(&replies));
                 if why != reported {

@@ -168,13 +168,13 @@ impl Gossip {
             .collect()
     }
 
-    /// Waits until each node that knows the address of this one has had the time to call.
-    pub(super) async fn listen(&mut self) {
-        self.runtime.sleep_until(self.began + LISTEN).await;
+    /// Returns the time by which each node that knows the address of this one has called.
+    pub(super) fn listens_until(&self) -> Instant {
+        self.began + LISTEN
     }
 
     fn is_young(&self, now: Instant) -> bool {
-        now < self.began + LISTEN
+        now < self.listens_until()
     }
 
     /// Returns the addresses to ask, with the node that is expected there.

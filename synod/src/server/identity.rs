@@ -147,7 +147,7 @@ pub(super) fn first_contacts(
             }
             let id = log
                 .map(|log| log.node)
-                .or(stored.as_ref().map(|own| own.node));
+                .or_else(|| stored.as_ref().map(|own| own.node));
             (
                 id.unwrap_or_else(|| nine_digits(fresh_seed())),
                 names.clone(),

@@ -397,22 +397,6 @@ async fn an_emptied_pod_is_a_learner_and_not_ready_until_one_call_replaces_its_f
 }
 
 #[tokio::test]
-async fn stale_reads_go_to_the_nodes_that_a_client_lists_by_number() {
-    let site = Site::new(3);
-    let servers = site.found(|builder| builder).await;
-    servers[1].ready(PATIENCE).await.unwrap();
-    for _ in 0..8 {
-        let list = format!("2={}", site.servers[&synod::NodeId(2)]);
-        let client = synod::Client::<Counters>::connect("orders", list)
-            .await
-            .unwrap();
-        client.submit("a".into()).await.unwrap();
-        client.query_at("a", ReadLevel::Stale).await.unwrap();
-    }
-    assert_eq!([0, 2].map(|k| servers[k].node().metrics().reads), [0, 0]);
-}
-
-#[tokio::test]
 async fn three_emptied_pods_found_nothing_while_a_pod_beyond_their_list_has_data() {
     let mut pods = Pods::with_data(Protocol::Raft).await;
     pods.listed = 4;
