@@ -11,10 +11,13 @@ use futures::channel::oneshot;
 use synod_core::client::{ClientAnswer, ClientResponse};
 
 use crate::runtime::{Runtime, lock};
-use crate::wire::{Framed, Request, Response, SMALL, Watchdog};
+use crate::wire::{Call, Framed, Request, Response, SMALL, Watchdog};
 
 /// The bytes of each budget.
 const LIMIT: usize = 64 << 20;
+
+/// The unit in which a connection pays for its small requests, beyond the first [`SMALL`] bytes.
+const BLOCK: usize = 4 * SMALL;
 
 /// A request must be complete after one to two of these periods, whatever arrives of it.
 const REQUEST_PERIOD: Duration = Duration::from_secs(30);
@@ -26,18 +29,23 @@ const PACE_BYTES: u64 = 64 << 10;
 /// The budgets of a server. There are two, or a queue of requests would keep out all long answers.
 #[derive(Default)]
 pub(super) struct Budgets {
-    /// Long requests, from their first [`SMALL`] bytes until their response.
+    /// Long requests, from their first [`SMALL`] bytes until their response, and blocks of small ones.
     requests: Budget,
     /// Responses that a socket has not accepted.
     responses: Budget,
 }
 
-/// The use of the budgets by one connection. Small requests and responses do not touch them.
+/// The use of the budgets by one connection. A few small requests and responses are free.
 pub(super) struct Account<'a> {
     budgets: &'a Budgets,
     /// The share that the unfinished request waits for. The connection is not read meanwhile.
     awaited: Option<oneshot::Receiver<Share>>,
     unfinished: Option<Share>,
+    /// The bytes of the requests under way that have no share of their own.
+    small: usize,
+    blocks: Vec<Share>,
+    /// Whether the connection is not read until one of these requests has its response.
+    is_paused: bool,
     unsent: Option<Share>,
     deadline: Watchdog<'a>,
     pace: Watchdog<'a>,
@@ -49,13 +57,16 @@ impl<'a> Account<'a> {
             budgets,
             awaited: None,
             unfinished: None,
+            small: 0,
+            blocks: Vec::new(),
+            is_paused: false,
             unsent: None,
             deadline: Watchdog::with_period(runtime, REQUEST_PERIOD),
             pace: Watchdog::with_period(runtime, PACE_PERIOD),
         }
     }
 
-    /// Returns the next request, with the share that the caller keeps until the response.
+    /// Returns the next request, with a ticket that the caller [releases](Self::release) at the response.
     ///
     /// A long request reserves its whole length at once, so that half-read requests cannot fill the
     /// budget and wait for each other.
@@ -63,7 +74,14 @@ impl<'a> Account<'a> {
         &mut self,
         cx: &mut Context<'_>,
         framed: &mut Framed,
-    ) -> Poll<io::Result<(Request, Option<Share>)>> {
+    ) -> Poll<io::Result<(Request, Ticket)>> {
+        if self.blocks.len() < self.needed_blocks() {
+            self.is_paused = self.budgets.requests.is_exhausted();
+            if self.is_paused {
+                return Poll::Pending;
+            }
+            self.blocks.push(self.budgets.requests.charge(BLOCK));
+        }
         let request = framed.poll_next_admitted(cx, |cx, bytes| {
             let requests = &self.budgets.requests;
             let awaited = self.awaited.get_or_insert_with(|| requests.reserve(bytes));
@@ -71,7 +89,29 @@ impl<'a> Account<'a> {
             self.awaited = None;
             Poll::Ready(())
         });
-        request.map_ok(|request| (request, self.unfinished.take()))
+        request.map_ok(|request| {
+            let share = self.unfinished.take();
+            let ticket = Ticket {
+                small: if share.is_some() { 0 } else { framed.last_len },
+                is_recent: matches!(request, Request::Call(Call::Recent(_))),
+                _share: share,
+            };
+            self.small += ticket.small;
+            (request, ticket)
+        })
+    }
+
+    /// Returns the memory of an answered request to the budget.
+    pub(super) fn release(&mut self, cx: &Context<'_>, ticket: Ticket) {
+        self.small -= ticket.small;
+        self.blocks.truncate(self.needed_blocks());
+        if std::mem::take(&mut self.is_paused) {
+            cx.waker().wake_by_ref();
+        }
+    }
+
+    const fn needed_blocks(&self) -> usize {
+        self.small.saturating_sub(SMALL).div_ceil(BLOCK)
     }
 
     /// Returns whether the unsent responses of all connections have used up their budget.
@@ -108,16 +148,35 @@ impl<'a> Account<'a> {
     }
 }
 
-/// Replaces a long answer to a query by `Busy` if `must_shed` says so; the client asks again. The
-/// result of a command is kept, because a retry might not find it.
-pub(super) fn shed(mut response: Response, must_shed: impl FnOnce() -> bool) -> Response {
-    if let Response::Call(ClientResponse { answer, .. }) = &mut response
-        && matches!(answer, ClientAnswer::Read { response, .. } if response.len() > SMALL)
-        && must_shed()
-    {
-        *answer = ClientAnswer::Busy;
+/// The memory of a request that is under way.
+pub(super) struct Ticket {
+    /// The bytes of the request, unless it has a share.
+    small: usize,
+    is_recent: bool,
+    _share: Option<Share>,
+}
+
+impl Ticket {
+    /// Drops a long answer to a query if `must_shed` says so; the client asks again after a pause. The
+    /// result of a command is kept, because a retry might not find it.
+    pub(super) fn shed(
+        &self,
+        mut response: Response,
+        must_shed: impl FnOnce() -> bool,
+    ) -> Response {
+        if let Response::Call(ClientResponse { answer, .. }) = &mut response
+            && matches!(answer, ClientAnswer::Read { response, .. } if response.len() > SMALL)
+            && must_shed()
+        {
+            // A watch takes `Busy` for an unchanged answer, and would ask this node again at once.
+            *answer = if self.is_recent {
+                ClientAnswer::NotLeader
+            } else {
+                ClientAnswer::Busy
+            };
+        }
+        response
     }
-    response
 }
 
 /// A number of bytes that connections share. The last share may exceed the limit.
@@ -132,7 +191,7 @@ struct State {
 }
 
 /// A part of a budget, which is returned when this value is dropped.
-pub(super) struct Share {
+struct Share {
     budget: Budget,
     bytes: usize,
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use futures::future::FusedFuture as _;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use synod_core::Clock as _;
@@ -13,7 +14,7 @@ use synod_monitor::Task;
 use synod_node::stream::{BoxStream, Network};
 
 use super::Endpoint;
-use super::budget::{Account, Budgets, shed};
+use super::budget::{Account, Budgets};
 use super::connections::{Activity, Connections, limit};
 use crate::rights::Access;
 use crate::wire::{Framed, Operation, Request, Response, Watchdog};
@@ -86,6 +87,9 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
     let mut under_way = FuturesUnordered::new();
     let mut watchdog = Watchdog::new(&endpoint.runtime);
     let mut account = Account::new(budgets, &endpoint.runtime);
+    // The rights of a connection end with it. In the last part of its age, it ends when it is idle.
+    let max_age = access.security.max_connection_age();
+    let mut aging = max_age.map(|age| endpoint.runtime.sleep(age - age / 16).boxed().fuse());
     let backup = poll_fn(|cx| {
         let mut room = if framed.has_room() {
             BATCH.min(UNDER_WAY - under_way.len())
@@ -93,11 +97,12 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
             0
         };
         while room > 0
-            && let Poll::Ready((request, share)) = account.poll_request(cx, &mut framed)?
+            && let Poll::Ready((request, ticket)) = account.poll_request(cx, &mut framed)?
         {
             room -= 1;
             if let Some(refusal) = grant.refusal(&request, node) {
                 framed.push(&refusal);
+                account.release(cx, ticket);
                 continue;
             }
             if let Request::Admin(Operation::Backup(level)) = request
@@ -105,12 +110,13 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
             {
                 return Poll::Ready(io::Result::Ok(level));
             }
-            under_way.push(endpoint.answer(request).inspect(|_| drop(share)));
+            under_way.push(endpoint.answer(request).map(|it| (it, ticket)));
         }
         while framed.has_room()
-            && let Poll::Ready(Some(response)) = under_way.poll_next_unpin(cx)
+            && let Poll::Ready(Some((response, ticket))) = under_way.poll_next_unpin(cx)
         {
-            framed.push(&shed(response, || account.is_output_exhausted()));
+            framed.push(&ticket.shed(response, || account.is_output_exhausted()));
+            account.release(cx, ticket);
         }
         let has_more = !framed.has_room() || room == 0 && under_way.len() < UNDER_WAY;
         let is_blocked = framed.poll_flush(cx)?.is_pending();
@@ -119,18 +125,29 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
         if account.check(cx, &framed)? && !framed.has_room() {
             // Answers that are not fetched count against `max_response_bytes` of the node, which
             // would refuse the long answers of all other clients.
-            while let Poll::Ready(Some(response)) = under_way.poll_next_unpin(cx) {
-                framed.push(&shed(response, || true));
+            while let Poll::Ready(Some((response, ticket))) = under_way.poll_next_unpin(cx) {
+                framed.push(&ticket.shed(response, || true));
+                account.release(cx, ticket);
             }
             cx.waker().wake_by_ref();
         }
-        activity.set_busy(is_blocked || !under_way.is_empty());
+        let is_busy = is_blocked || !under_way.is_empty();
+        if let Some(aging) = &mut aging
+            && (aging.is_terminated() || aging.poll_unpin(cx).is_ready())
+            && !is_busy
+        {
+            return Poll::Ready(Err(io::Error::other("the connection has reached its age")));
+        }
+        activity.set_busy(is_busy);
         if has_more && framed.has_room() {
             cx.waker().wake_by_ref();
         }
         Poll::Pending
     });
-    let level = backup.await?;
+    let level = match max_age {
+        Some(age) => endpoint.runtime.timeout_io(age, backup).await?,
+        None => backup.await?,
+    };
     drop(account);
     activity.set_busy(true);
     Box::pin(super::backup::send(framed, endpoint, level)).await

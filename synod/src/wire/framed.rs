@@ -37,6 +37,8 @@ pub(crate) struct Framed {
     long: Option<(Vec<u8>, usize)>,
     /// Whether the last poll for a message has ended at the stream.
     awaits_input: bool,
+    /// The length of the last complete frame.
+    pub(crate) last_len: usize,
     output: BytesMut,
     received: u64,
     sent: u64,
@@ -50,6 +52,7 @@ impl Framed {
             input: BytesMut::new(),
             long: None,
             awaits_input: false,
+            last_len: 0,
             output: BytesMut::new(),
             received: 0,
             sent: 0,
@@ -102,6 +105,7 @@ impl Framed {
                 Some(_) | None => ready!(self.poll_read(cx))?,
             }
         };
+        self.last_len = frame.len();
         let message = read_frame(&mut frame, MAX_FRAME).and_then(|(_, body)| T::decode_all(body));
         Poll::Ready(message.map_err(malformed))
     }

@@ -13,7 +13,7 @@ use synod_time::timeout;
 use tokio::time::{Instant, Interval, interval};
 
 use super::*;
-use crate::wire::{Call, RecentQuery};
+use crate::wire::RecentQuery;
 
 const TICK: Duration = Duration::from_millis(100);
 
@@ -55,6 +55,11 @@ impl AsyncWrite for Paced {
 
 /// Returns a connection on which a query of `length` bytes arrives.
 fn connection(length: usize, step: usize) -> Framed {
+    pipeline(1, length, step)
+}
+
+/// Returns a connection on which `count` such queries arrive.
+fn pipeline(count: usize, length: usize, step: usize) -> Framed {
     let request = Request::Call(Call::Recent(RecentQuery {
         id: RequestId(1),
         query: vec![7; length].into(),
@@ -67,7 +72,7 @@ fn connection(length: usize, step: usize) -> Framed {
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     Framed::new(Box::new(Paced {
-        rest: frame.freeze(),
+        rest: frame.repeat(count).into(),
         step,
         ticks,
     }))
@@ -139,6 +144,60 @@ async fn unsent_responses_count_and_end_a_connection_only_in_an_exhausted_budget
     let _most = budgets.responses.charge(LIMIT - SMALL);
     assert_eq!(blocked().await, Err(1));
     assert!(!budgets.responses.is_exhausted());
+}
+
+/// Returns the tickets of the requests that the account takes from a connection.
+async fn take_all(account: &mut Account<'_>, framed: &mut Framed) -> Vec<Ticket> {
+    let mut tickets = Vec::new();
+    loop {
+        let next = poll_fn(|cx| account.poll_request(cx, framed));
+        match tokio::time::timeout(PACE_PERIOD, next).await {
+            Ok(request) => tickets.push(request.unwrap().1),
+            Err(_) => return tickets,
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_small_requests_count_and_pause_only_their_connection() {
+    let budgets = Budgets::default();
+    let runtime = Runtime::current().unwrap();
+    let _most = budgets.requests.charge(LIMIT - BLOCK);
+    let mut account = Account::new(&budgets, &runtime);
+    let mut framed = pipeline(100, 10_000, SMALL);
+    for _ in 0..2 {
+        let tickets = take_all(&mut account, &mut framed).await;
+        // The ninth request exceeds the free bytes and one block.
+        assert_eq!(tickets.len(), 9);
+        assert_eq!(receive(&budgets, connection(1000, SMALL)).await, Ok(0));
+        let cx = Context::from_waker(std::task::Waker::noop());
+        tickets.into_iter().for_each(|it| account.release(&cx, it));
+        assert_eq!(lock(&budgets.requests.0).used, LIMIT - BLOCK);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shed_answer_does_not_look_unchanged_to_a_watch() {
+    let budgets = Budgets::default();
+    let runtime = Runtime::current().unwrap();
+    let mut account = Account::new(&budgets, &runtime);
+    let tickets = take_all(&mut account, &mut connection(1, SMALL)).await;
+    let response = |answer| {
+        Response::Call(ClientResponse {
+            id: RequestId(1),
+            attempt: 1,
+            leader: None,
+            answer,
+        })
+    };
+    let long = response(ClientAnswer::Read {
+        index: LogIndex(1),
+        response: vec![0; 2 * SMALL].into(),
+    });
+    assert_eq!(
+        tickets[0].shed(long, || true),
+        response(ClientAnswer::NotLeader)
+    );
 }
 
 #[test]
