@@ -2,7 +2,7 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::io;
-use std::net::{SocketAddr, TcpListener, ToSocketAddrs as _};
+use std::net::{SocketAddr, TcpListener};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -124,19 +124,12 @@ impl Runtime {
         })
     }
 
-    /// Connects to the first address of a name that answers, beginning with the one whose `turn` it is. The
-    /// addresses share the time equally.
+    /// Connects to the first address that answers. The addresses share the time equally.
     pub(crate) async fn connect(
         &self,
-        name: &str,
-        turn: usize,
+        addresses: &[SocketAddr],
         within: Duration,
     ) -> io::Result<BoxStream> {
-        let name = name.to_owned();
-        let addresses = self.unblock(move || name.to_socket_addrs()).await?;
-        let mut addresses = Vec::from_iter(addresses);
-        let first = turn % addresses.len().max(1);
-        addresses.rotate_left(first);
         let share = within / u32::try_from(addresses.len().max(1)).unwrap_or(u32::MAX);
         let mut failure = io::ErrorKind::NotFound.into();
         for address in addresses {

@@ -58,14 +58,14 @@ pub(super) async fn save(
     saved.or_else(|error| received.and(Err(AdminError::Backup(error))))
 }
 
-/// Returns the name and the key for the file. While a server runs an earlier release, the file must
-/// stay readable for that release.
+/// Returns the name and the key for the file. While a member may run an earlier release, the file
+/// must stay readable for that release.
 fn name(nodes: &Nodes) -> Option<(String, Option<String>)> {
     let directory = nodes.dialler.directory();
     let cluster = directory
         .cluster
         .clone()
-        .filter(|_| directory.has_only_rosters())?;
+        .filter(|_| directory.is_upgraded())?;
     let id = cluster.id?;
     Some((cluster.name.unwrap_or_else(|| id.to_string()), cluster.key))
 }

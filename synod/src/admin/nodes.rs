@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join_all, select};
 use synod_core::NodeId;
-use synod_time::timeout;
 
 use super::AdminError;
 use crate::client::{Connection, Dialler, GRACE};
@@ -42,14 +42,13 @@ impl Nodes {
         self.address(node).is_some()
     }
 
-    /// Waits until the cluster is chosen.
+    /// Waits until the cluster is chosen. The look-up of names does not count against `within`.
     pub(super) async fn start(&self, within: Duration) -> Result<(), AdminError> {
-        let started = timeout(
-            &self.dialler.runtime,
-            within + GRACE / 4,
-            self.dialler.start(),
-        );
-        started.await.ok();
+        let limit = async {
+            self.dialler.wait_for_names(|_| true).await;
+            self.dialler.runtime.sleep(within + GRACE / 4).await;
+        };
+        select(pin!(self.dialler.start()), pin!(limit)).await;
         let directory = self.dialler.directory();
         if let Some(conflict) = &directory.conflict {
             return Err(AdminError::Ambiguous(conflict.clone()));
@@ -160,6 +159,9 @@ impl Nodes {
         self.start(within)
             .await
             .map_err(|error| self.blame(node, error))?;
+        if let Some(address) = self.address(node) {
+            self.dialler.wait_for_names(|it| it == address).await;
+        }
         let request = Request::Admin(operation);
         let exchange = async {
             // The server may have closed the idle connection. Operations are idempotent, so a second attempt is safe.
@@ -205,18 +207,25 @@ impl Nodes {
         }
     }
 
-    /// Tries the addresses of a node, and then those that may lead to any node.
+    /// Tries the addresses of a node, and those that may lead to any node. Learned addresses without
+    /// an answer come last, because each takes a whole time-out behind a NAT.
     async fn connect(&self, node: NodeId) -> Result<Connection, AdminError> {
-        let mut addresses = Vec::new();
+        let mut own = Vec::new();
         for (other, address) in self.dialler.directory().addresses() {
-            if other == node && !addresses.contains(address) {
-                addresses.push(address.clone());
+            if other == node && !own.contains(address) {
+                own.push(address.clone());
             }
         }
-        let own = addresses.len();
-        addresses.extend(self.dialler.directory().detours(node));
+        let mut addresses = [own.clone(), self.dialler.directory().detours(node)].concat();
         let mut first_error = None;
-        for address in addresses {
+        while !addresses.is_empty() {
+            // A probe may have got an answer since the last attempt.
+            addresses.sort_by_cached_key(|it| {
+                let directory = self.dialler.directory();
+                (directory.is_doubtful(it), !own.contains(it))
+            });
+            let address = addresses.remove(0);
+            let is_own = own.contains(&address);
             let error = match self.dialler.connect(&address).await {
                 Ok(connection) if connection.node == node => return Ok(connection),
                 Ok(connection) => {
@@ -226,15 +235,13 @@ impl Nodes {
                 }
                 Err(error) => unreachable(&address, error),
             };
-            first_error.get_or_insert(error);
+            first_error = first_error.or(is_own.then_some(error));
             // A concurrent call may have met this node behind a load balancer.
             if let Some(connection) = self.take_idle(node) {
                 return Ok(connection);
             }
         }
-        Err(first_error
-            .filter(|_| own > 0)
-            .unwrap_or(AdminError::Unlisted(node)))
+        Err(first_error.unwrap_or(AdminError::Unlisted(node)))
     }
 
     fn take_idle(&self, node: NodeId) -> Option<Connection> {
@@ -259,4 +266,61 @@ pub(super) fn best<'a>(statuses: impl Iterator<Item = &'a NodeStatus>) -> Option
 fn unreachable(address: &str, error: io::Error) -> AdminError {
     let address = address.into();
     AdminError::Unreachable { address, error }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::ClientBuilder;
+    use crate::runtime::Runtime;
+    use crate::status::RosterEntry;
+    use crate::wire::Framed;
+
+    /// Starts a node that answers each request with a roster, and returns its address.
+    async fn serve(node: u64, entries: Vec<RosterEntry>) -> String {
+        let runtime = Runtime::current().unwrap();
+        let (network, address) = runtime.listen("127.0.0.1:0").await.unwrap();
+        let roster = Response::Roster(Box::new(Roster {
+            node: NodeId(node),
+            cluster_key: Some("key".into()),
+            entries,
+            ..Roster::default()
+        }));
+        tokio::spawn(async move {
+            while let Ok(incoming) = network.accept().await {
+                let mut framed = Framed::new(incoming.stream);
+                let roster = roster.clone();
+                tokio::spawn(async move {
+                    while framed.receive::<Request>().await.is_ok() {
+                        framed.send(&roster).await.ok();
+                    }
+                });
+            }
+        });
+        address.to_string()
+    }
+
+    #[tokio::test]
+    async fn a_slow_resolver_does_not_use_up_the_time_out() {
+        let second = RosterEntry {
+            node: NodeId(2),
+            client_address: Some(serve(2, Vec::new()).await),
+            ..RosterEntry::default()
+        };
+        let builder = ClientBuilder::any_cluster(serve(1, vec![second]).await);
+        let mut dialler = builder.into_dialler().unwrap();
+        dialler.look_up = |name| {
+            std::thread::sleep(Duration::from_millis(1400));
+            Ok(vec![name.parse().unwrap()])
+        };
+        let nodes = Nodes::new(dialler);
+        // Each call needs a connection of its own.
+        let asked = [1, 1, 2, 2].map(|node| nodes.roster(NodeId(node), Duration::from_secs(1)));
+        for roster in tokio::time::timeout(2 * ANSWER, join_all(asked))
+            .await
+            .unwrap()
+        {
+            roster.unwrap();
+        }
+    }
 }

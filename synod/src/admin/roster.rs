@@ -11,7 +11,8 @@ use crate::wire::{Operation, Response};
 impl Admin {
     /// Returns the names and addresses of the nodes. This needs no leader, and fails on an earlier release.
     ///
-    /// A server at a given address answers, if one runs. With one address, [`Roster::node`] is the node there.
+    /// A server at a given address answers, if one runs, and else any member. To ask exactly one node, give only
+    /// its address, and turn off [`discover`](crate::ClientBuilder::discover).
     pub async fn roster(&self) -> Result<Roster, AdminError> {
         let within = self.answer_timeout();
         self.nodes.start(within).await?;

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
+use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::task::{Poll, ready};
@@ -19,7 +20,7 @@ use synod_core::{Clock as _, Instant, NodeId};
 use synod_monitor::Task;
 use synod_time::{Backoff, timeout};
 
-use super::directory::{Contact, Directory, Probe};
+use super::directory::{Contact, Directory, Probe, copy};
 use super::greeter::{Answer, Greeter};
 use crate::runtime::{Runtime, lock};
 use crate::status::Roster;
@@ -27,6 +28,15 @@ use crate::wire::{Framed, Response};
 
 /// How long the choice of the cluster waits for an address, unless a majority has answered.
 pub(crate) const GRACE: Duration = Duration::from_secs(1);
+
+/// The time-out for the look-up of a name. A resolver waits 5 s for each name server that is down.
+const LOOK_UP: Duration = Duration::from_secs(20);
+
+/// How long a connection waits for a look-up before it uses the result of the previous one.
+const REPEATED_LOOK_UP: Duration = Duration::from_millis(200);
+
+/// A server that closes a spare connection later than this does so for its age, not for room.
+const EVICTION: Duration = Duration::from_secs(600);
 
 /// The pauses between refreshes that follow each other.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
@@ -39,6 +49,8 @@ const RECHECKS: Backoff = Backoff::new(Duration::from_millis(50), Duration::from
 pub(crate) struct Dialler {
     pub(crate) runtime: Runtime,
     greeter: Greeter,
+    /// The resolver, which blocks. Tests replace it.
+    pub(crate) look_up: fn(&str) -> io::Result<Vec<SocketAddr>>,
     directory: Mutex<Directory>,
     schedule: Mutex<Schedule>,
     /// The callers that wait for a change of the directory.
@@ -76,6 +88,7 @@ impl Dialler {
         Self {
             runtime: greeter.runtime.clone(),
             greeter,
+            look_up: |name| name.to_socket_addrs().map(Vec::from_iter),
             directory: Mutex::new(directory),
             schedule: Mutex::default(),
             waiters: Mutex::default(),
@@ -96,11 +109,20 @@ impl Dialler {
         }
     }
 
+    /// Waits for the first look-up of the `wanted` addresses, which their first probe begins.
+    pub(crate) async fn wait_for_names(&self, wanted: impl Fn(&str) -> bool) {
+        let is_done = |(address, it): (&String, &Contact)| it.sockets.is_some() || !wanted(address);
+        self.wait_until(|it| it.contacts.iter().all(is_done)).await;
+    }
+
     /// Connects to an address of the directory, and refuses a server of another cluster.
     pub(crate) async fn connect(self: &Arc<Self>, address: &str) -> io::Result<Connection> {
         let (framed, answer) = match self.take_spare(address) {
             Some(spare) => spare,
-            None => self.greet(address).await.inspect_err(|_| self.refresh())?,
+            None => {
+                let greeted = self.greet(address, self.resolve(address).await).await;
+                greeted.inspect_err(|_| self.refresh())?
+            }
         };
         let may_follow = |directory: &Directory| {
             let cluster = directory.cluster.as_ref();
@@ -145,7 +167,9 @@ impl Dialler {
     pub(super) fn heard_of(self: &Arc<Self>, leader: NodeId) {
         let directory = self.directory();
         let lacks_key = !directory.has_key() && directory.has_only_rosters();
-        let is_unknown = lacks_key || !directory.routes.contains_key(&leader);
+        // An unconfirmed cluster may be the one at a stale address, while the others were down.
+        let is_unknown =
+            lacks_key || !directory.is_confirmed || !directory.routes.contains_key(&leader);
         if !is_unknown && !directory.lacks_route || directory.is_waiting() {
             return;
         }
@@ -209,22 +233,59 @@ impl Dialler {
 
     async fn wait_until(&self, holds: impl Fn(&Directory) -> bool) {
         loop {
-            let (waiter, changed) = oneshot::channel();
-            lock(&self.waiters).push(waiter);
-            if holds(&self.directory()) {
-                return;
-            }
+            let changed = {
+                let directory = self.directory();
+                if holds(&directory) {
+                    return;
+                }
+                let (waiter, changed) = oneshot::channel();
+                lock(&self.waiters).push(waiter);
+                changed
+            };
             changed.await.ok();
         }
     }
 
-    async fn greet(self: &Arc<Self>, address: &str) -> io::Result<(Framed, Answer)> {
+    /// Looks a name up, on one thread at a time. A slow resolver delays only the first connection.
+    async fn resolve(self: &Arc<Self>, address: &str) -> io::Result<Vec<SocketAddr>> {
+        let begin = |it: &mut Contact| !std::mem::replace(&mut it.is_resolving, true);
+        let is_first = self.directory().contacts.get_mut(address).map(begin);
+        if is_first == Some(true) {
+            let look_up = Arc::clone(self).record_look_up(address.into());
+            self.runtime.spawn(look_up);
+        }
+        let has_ended = |it: &Directory| it.contacts.get(address).is_none_or(|it| !it.is_resolving);
+        _ = timeout(&self.runtime, REPEATED_LOOK_UP, self.wait_until(has_ended)).await;
+        self.wait_for_names(|it| it == address).await;
+        let directory = self.directory();
+        let contact = directory.contacts.get(address);
+        let found = contact.and_then(|it| it.sockets.as_ref());
+        let found = found.ok_or(io::ErrorKind::NotFound)?;
+        found.as_ref().map_err(copy).cloned()
+    }
+
+    async fn record_look_up(self: Arc<Self>, address: String) {
+        let look_up = self.look_up;
+        let name = address.clone();
+        let found = self.runtime.unblock(move || look_up(&name));
+        let found = self.runtime.timeout_io(LOOK_UP, found).await;
+        self.update_contact(&address, |contact| {
+            contact.sockets = Some(found);
+            contact.is_resolving = false;
+        });
+    }
+
+    async fn greet(
+        self: &Arc<Self>,
+        address: &str,
+        sockets: io::Result<Vec<SocketAddr>>,
+    ) -> io::Result<(Framed, Answer)> {
         let listed = self
             .directory()
             .contacts
             .get(address)
             .and_then(|it| it.listed());
-        let greeted = self.greeter.greet(address, listed).await;
+        let greeted = async { self.greeter.greet(sockets?, listed).await }.await;
         self.update(|directory| directory.record(address, greeted.as_ref().map(|it| &it.1)));
         if let Some(task) = self.tasks.get(address) {
             task.attempted(self.runtime.now(), &greeted);
@@ -238,7 +299,7 @@ impl Dialler {
             if at > self.runtime.now() {
                 self.runtime.sleep_until(at).await;
             }
-            let mut greeting = pin!(self.greet(&address));
+            let mut greeting = pin!(self.greet(&address, self.resolve(&address).await));
             let greeted = match timeout(&self.runtime, GRACE, &mut greeting).await {
                 Ok(greeted) => greeted,
                 Err(_) => {
@@ -257,7 +318,8 @@ impl Dialler {
                     contact.spare = Some((framed, guard));
                 }
             });
-            let watcher = watch(Arc::downgrade(&self), address.clone(), taken);
+            let began = self.runtime.now();
+            let watcher = watch(Arc::downgrade(&self), address.clone(), began, taken);
             self.runtime.spawn(watcher);
         })
     }
@@ -276,7 +338,12 @@ impl Dialler {
 }
 
 /// Refreshes the directory if the server closes the spare connection before it is `taken`.
-async fn watch(dialler: Weak<Dialler>, address: String, mut taken: oneshot::Receiver<()>) {
+async fn watch(
+    dialler: Weak<Dialler>,
+    address: String,
+    began: Instant,
+    mut taken: oneshot::Receiver<()>,
+) {
     let closed = poll_fn(|cx| {
         let Some(dialler) = dialler.upgrade() else {
             return Poll::Ready(None);
@@ -290,7 +357,7 @@ async fn watch(dialler: Weak<Dialler>, address: String, mut taken: oneshot::Rece
             ready!(framed.poll_next::<Response>(cx)).ok();
         }
         contact.spare = None;
-        contact.has_evicted = true;
+        contact.has_evicted = dialler.runtime.now().since(began) < EVICTION;
         Poll::Ready(Some(Arc::clone(&dialler)))
     });
     if let Some(dialler) = closed.await {

@@ -1,7 +1,8 @@
 //! The knowledge of a client about its cluster, which follows from the last answer of each address.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Weak;
 
 use futures::channel::oneshot;
@@ -24,12 +25,14 @@ pub(crate) struct Directory {
     /// The addresses for clients in the rosters.
     announced: BTreeMap<NodeId, String>,
     pub(crate) cluster: Option<Identity>,
+    /// Whether a majority of the given addresses has led to the cluster at some time.
+    pub(super) is_confirmed: bool,
     /// The reason why no cluster can be chosen.
     pub(crate) conflict: Option<String>,
     /// Counts the changes to a restored cluster.
     pub(crate) epoch: u64,
     /// The best address of each node that has answered and can serve requests.
-    pub(super) routes: BTreeMap<NodeId, String>,
+    pub(crate) routes: BTreeMap<NodeId, String>,
     /// Counts the changes of the routes.
     pub(super) version: u64,
     /// Whether a node with a known address has no route.
@@ -41,6 +44,9 @@ pub(crate) struct Directory {
 pub(super) struct Contact {
     pub(super) origin: Origin,
     pub(super) probe: Probe,
+    /// The result of the last look-up of the name.
+    pub(super) sockets: Option<io::Result<Vec<SocketAddr>>>,
+    pub(super) is_resolving: bool,
     pub(super) answer: Option<Answer>,
     pub(super) failure: Option<io::Error>,
     /// The connection of the last probe, until a request needs it. Dropping the sender ends its watcher.
@@ -122,6 +128,8 @@ impl Directory {
     /// Draws the conclusions from the answers. A new address is due for a probe at `now`.
     pub(super) fn settle(&mut self, now: Instant) {
         self.choose();
+        let votes = self.given().filter(|it| self.leads_here(it)).count();
+        self.is_confirmed |= 2 * votes > self.given().count();
         self.forget_former_nodes();
         for address in self.announced.values() {
             let new = || Contact {
@@ -172,6 +180,20 @@ impl Directory {
     /// Returns whether no server of the cluster has answered as an earlier release does.
     pub(crate) fn has_only_rosters(&self) -> bool {
         self.answers().all(|(.., answer)| answer.roster.is_some())
+    }
+
+    /// Returns whether every node is known to have this release. An earlier one announces nothing.
+    pub(crate) fn is_upgraded(&self) -> bool {
+        let has_announced = |it: &&RosterEntry| it.name.is_some() || it.client_address.is_some();
+        let announcers = self.entries().filter(has_announced).map(|it| it.node);
+        let known = BTreeSet::from_iter(announcers.chain(self.answers().map(|it| it.2.node)));
+        self.has_only_rosters() && self.entries().all(|it| known.contains(&it.node))
+    }
+
+    /// Returns whether this address is learned, and has not answered its last greeting.
+    pub(crate) fn is_doubtful(&self, address: &str) -> bool {
+        let contact = self.contacts.get(address);
+        contact.is_some_and(|it| it.origin == Origin::Learned && !self.leads_here(it))
     }
 
     /// Returns the nodes that the user has listed by number.
@@ -253,15 +275,32 @@ impl Directory {
         self.answers().flat_map(|it| it.2.roster.iter().flatten())
     }
 
+    fn given(&self) -> impl Iterator<Item = &Contact> {
+        let contacts = self.contacts.values();
+        contacts.filter(|it| it.origin != Origin::Learned)
+    }
+
+    /// Returns whether the last greeting of an address has met the client's cluster and key.
+    fn leads_here(&self, contact: &Contact) -> bool {
+        let answer = contact.answer.as_ref().filter(|it| self.admits(it));
+        contact.failure.is_none()
+            && answer.is_some_and(|it| it.cluster.key.is_some() == self.has_key())
+    }
+
+    /// Returns whether a confirmed cluster still answers at most of the addresses that it announces.
+    fn is_still_running(&self) -> bool {
+        let contacts = self.announced.values().flat_map(|it| self.contacts.get(it));
+        let votes = contacts.filter(|it| self.leads_here(it)).count();
+        self.is_confirmed && self.has_key() && 2 * votes > self.announced.len()
+    }
+
+    /// Only given addresses vote for a change of the key: where the client runs, an announced address
+    /// may lead to any cluster. Announced addresses can prevent a change, so that one wrong server
+    /// behind a load balancer does not move the client.
     fn choose(&mut self) {
-        // A node with a given and a learned address has one vote.
-        let is_second = |address: &String| {
-            let mut numbered = self.numbered();
-            numbered.any(|(node, at)| at != address && self.announced.get(&node) == Some(address))
-        };
-        let voters = self.contacts.iter();
-        let voters = voters.filter(|(at, it)| it.origin != Origin::Learned || !is_second(at));
-        let answers = Vec::from_iter(voters.map(|(_, contact)| contact.answer.as_ref()));
+        let voters = self.contacts.values();
+        let voters = voters.filter(|it| it.origin != Origin::Learned || !self.has_key());
+        let answers = Vec::from_iter(voters.map(|contact| contact.answer.as_ref()));
         let ballot = Ballot {
             addresses: answers.len(),
             answers: answers
@@ -271,7 +310,9 @@ impl Directory {
                 .collect(),
             is_complete: !self.is_waiting(),
         };
+        let is_foreign = |chosen| self.cluster.as_ref().is_some_and(|it| !it.admits(chosen));
         match ballot.choose(self.cluster.as_ref()) {
+            Ok(Some(chosen)) if is_foreign(chosen) && self.is_still_running() => {}
             Ok(chosen) if chosen != self.cluster.as_ref() => self.belong_to(chosen.cloned()),
             Ok(_) if self.is_idle() => self.conflict = None,
             Err([one, other]) if self.is_idle() => {
@@ -286,8 +327,12 @@ impl Directory {
 
     fn belong_to(&mut self, cluster: Option<Identity>) {
         let key = |it: &Option<Identity>| it.as_ref().and_then(|it| it.key.clone());
-        if self.has_key() && key(&self.cluster) != key(&cluster) {
-            self.epoch += 1;
+        if key(&self.cluster) != key(&cluster) {
+            self.is_confirmed = false;
+            if self.has_key() {
+                self.epoch += 1;
+                self.announced.clear();
+            }
         }
         self.cluster = cluster;
         self.conflict = None;
@@ -330,6 +375,9 @@ impl Contact {
     }
 }
 
-fn copy(error: &io::Error) -> io::Error {
+pub(super) fn copy(error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), error.to_string())
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,6 +1,7 @@
 //! Opens a connection, and asks the server which node of which cluster it is.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -17,7 +18,7 @@ use crate::wire::{Framed, Operation, Request, Response};
 /// The time-out for TCP. It is shorter than that of a request's first attempt, so that the request is known to be unsent.
 const CONNECT: Duration = Duration::from_millis(800);
 
-/// The time-out for everything: the name, TCP, TLS and the greeting.
+/// The time-out for TCP, TLS and the greeting together.
 const HANDSHAKE: Duration = Duration::from_secs(5);
 
 /// The settings for connections to the servers of a cluster.
@@ -42,14 +43,15 @@ pub(crate) struct Answer {
 type Secured = (Framed, Box<dyn stream::Identity>);
 
 impl Greeter {
-    /// Connects to an address, at which the user expects the node `listed`.
+    /// Connects to one of the addresses of a name, at which the user expects the node `listed`.
     pub(super) async fn greet(
         &self,
-        address: &str,
+        mut sockets: Vec<SocketAddr>,
         listed: Option<NodeId>,
     ) -> io::Result<(Framed, Answer)> {
-        let turn = self.turn.fetch_add(1, Relaxed);
-        let greeted = Box::pin(self.identify(address, listed, turn));
+        let first = self.turn.fetch_add(1, Relaxed) % sockets.len().max(1);
+        sockets.rotate_left(first);
+        let greeted = Box::pin(self.identify(&sockets, listed));
         let ((framed, proof), answer) = self.runtime.timeout_io(HANDSHAKE, greeted).await?;
         if !proof.certifies(answer.node) {
             return Err(io::Error::other("its certificate is for another node"));
@@ -64,11 +66,10 @@ impl Greeter {
     /// the connection at an unknown request.
     async fn identify(
         &self,
-        address: &str,
+        sockets: &[SocketAddr],
         listed: Option<NodeId>,
-        turn: usize,
     ) -> io::Result<(Secured, Answer)> {
-        let open = || self.open(address, listed, turn);
+        let open = || self.open(sockets, listed);
         let mut secured = open().await?;
         match secured.0.exchange(&Request::Admin(Operation::Roster)).await {
             Ok(Response::Roster(roster)) => return Ok((secured, Answer::from(*roster))),
@@ -101,13 +102,8 @@ impl Greeter {
         Ok((secured, answer))
     }
 
-    async fn open(
-        &self,
-        address: &str,
-        listed: Option<NodeId>,
-        turn: usize,
-    ) -> io::Result<Secured> {
-        let dial = || self.runtime.connect(address, turn, CONNECT);
+    async fn open(&self, sockets: &[SocketAddr], listed: Option<NodeId>) -> io::Result<Secured> {
+        let dial = || self.runtime.connect(sockets, CONNECT);
         let expected = listed.unwrap_or(ANY_NODE);
         let secured = match self.security.connect(expected, dial().await?).await {
             // Another node may have replaced the listed one.

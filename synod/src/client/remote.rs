@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::Poll;
 
 use futures::channel::{mpsc, oneshot};
@@ -26,12 +26,13 @@ type Queue = mpsc::UnboundedReceiver<(Call, Reply)>;
 /// The connections of a client. Each is opened on demand, and closed when this value is dropped.
 pub(crate) struct Remote {
     pub(super) dialler: Arc<Dialler>,
-    links: Mutex<BTreeMap<NodeId, Link>>,
+    links: Mutex<BTreeMap<String, Link>>,
 }
 
 /// The sender's end of a connection.
 struct Link {
-    address: String,
+    /// The node that the connection has met. A load balancer may lead to another than the expected one.
+    met: Arc<OnceLock<NodeId>>,
     epoch: u64,
     queue: mpsc::UnboundedSender<(Call, Reply)>,
 }
@@ -72,24 +73,21 @@ impl Remote {
             reply.send(Ok(refusal(&call, why))).ok();
             return Ok(());
         }
-        links.retain(|node, link| {
-            !link.queue.is_closed()
-                && link.epoch == epoch
-                && directory.routes.get(node) == Some(&link.address)
+        links.retain(|address, link| {
+            let is_route = |node| directory.routes.get(node) == Some(address);
+            !link.queue.is_closed() && link.epoch == epoch && link.met.get().is_none_or(is_route)
         });
         let to = listed_replica(&directory, to, &call).unwrap_or(to);
         let address = directory.routes.get(&to).ok_or(AskError::Undelivered)?;
-        let link = links.entry(to).or_insert_with(|| {
-            let (sender, queue) = mpsc::unbounded();
-            let connection = run(Arc::clone(&self.dialler), address.clone(), epoch, queue);
+        if !links.contains_key(address) {
+            let (queue, calls) = mpsc::unbounded();
+            let met = Arc::default();
+            let dialler = Arc::clone(&self.dialler);
+            let connection = run(dialler, address.clone(), epoch, Arc::clone(&met), calls);
             self.dialler.runtime.spawn(connection);
-            Link {
-                address: address.clone(),
-                epoch,
-                queue: sender,
-            }
-        });
-        let sent = link.queue.unbounded_send((call, reply));
+            links.insert(address.clone(), Link { met, epoch, queue });
+        }
+        let sent = links[address].queue.unbounded_send((call, reply));
         sent.map_err(|_| AskError::Undelivered)
     }
 }
@@ -129,10 +127,17 @@ fn refusal(call: &Call, why: &str) -> ClientResponse {
 
 /// Runs one connection, and then fails the calls that it has not sent. Any node at the address will
 /// do, because followers forward requests.
-async fn run(dialler: Arc<Dialler>, address: String, epoch: u64, mut queue: Queue) {
+async fn run(
+    dialler: Arc<Dialler>,
+    address: String,
+    epoch: u64,
+    met: Arc<OnceLock<NodeId>>,
+    mut queue: Queue,
+) {
     if let Ok(connection) = dialler.connect(&address).await
         && connection.serves
         && connection.epoch == epoch
+        && met.set(connection.node).is_ok()
         && let Err(error) = exchange(connection, &mut queue, &dialler).await
     {
         dialler.lost(&address, &error);
@@ -171,7 +176,10 @@ async fn exchange(
             && let Poll::Ready(next) = queue.poll_next_unpin(cx)
         {
             let Some((mut call, reply)) = next else {
-                if sent.values().all(|(_, reply)| reply.is_canceled()) {
+                if sent
+                    .values_mut()
+                    .all(|(_, reply)| reply.poll_canceled(cx).is_ready())
+                {
                     return Poll::Ready(Ok(()));
                 }
                 break;

@@ -23,11 +23,13 @@ pub(crate) struct Balancer {
     servers: Arc<Mutex<Vec<String>>>,
     connections: Arc<AtomicUsize>,
     requests: Arc<AtomicUsize>,
+    relays: Arc<Mutex<Vec<tokio::task::AbortHandle>>>,
     /// The tags of requests at which it closes the connection.
     unknown: &'static [u8],
 }
 
-/// A security layer whose connections work only through a [`Balancer`], as behind a NAT.
+/// A security layer whose connections work only through a [`Balancer`], as behind a NAT. A server
+/// with this layer keeps a connection for half a second.
 pub(crate) struct Tunnel;
 
 impl Balancer {
@@ -47,13 +49,15 @@ impl Balancer {
             servers: Arc::default(),
             connections: Arc::default(),
             requests: Arc::default(),
+            relays: Arc::default(),
             unknown,
         };
         balancer.point_at(servers);
         let running = balancer.clone();
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
-                tokio::spawn(running.clone().relay(client));
+                let relay = tokio::spawn(running.clone().relay(client));
+                running.relays.lock().unwrap().push(relay.abort_handle());
             }
         });
         balancer
@@ -62,6 +66,11 @@ impl Balancer {
     /// Sets the servers for further connections.
     pub(crate) fn point_at(&self, servers: &[&str]) {
         *self.servers.lock().unwrap() = servers.iter().map(ToString::to_string).collect();
+    }
+
+    /// Closes the open connections, as a time-out for idle ones does.
+    pub(crate) fn close_all(&self) {
+        self.relays.lock().unwrap().iter().for_each(|it| it.abort());
     }
 
     pub(crate) fn connections(&self) -> usize {
@@ -112,5 +121,9 @@ impl Security for Tunnel {
 
     async fn accept(&self, stream: BoxStream) -> io::Result<Secured> {
         InsecurePlaintext.accept(stream).await
+    }
+
+    fn max_connection_age(&self) -> Option<std::time::Duration> {
+        Some(std::time::Duration::from_millis(500))
     }
 }

@@ -3,6 +3,7 @@
 use std::net::TcpListener;
 use std::time::Duration;
 
+use futures::StreamExt as _;
 use futures::future::try_join_all;
 use synod::node::backup::verify;
 use synod::{
@@ -97,6 +98,81 @@ async fn a_balancer_serves_if_the_members_cannot_be_reached() {
         assert_eq!(client.submit("n".into()).await, Ok(id));
     }
     assert_eq!(admin.statuses().await.values().flatten().count(), 3);
+}
+
+#[tokio::test]
+async fn a_connection_through_a_balancer_is_kept_whichever_node_it_meets() {
+    let (site, _servers) = cluster("orders", 3, 0).await;
+    let balancer = Balancer::start(&[door(&site, 1)]).await;
+    let builder = ClientBuilder::new("orders", &balancer.address).security(Tunnel);
+    let client = builder.connect::<Counters>().await.unwrap();
+    // The client keeps no spare connection to a node that has closed one.
+    let has_asked_again = async {
+        while balancer.requests() < 2 {
+            if balancer.connections() == 1 {
+                balancer.close_all();
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, has_asked_again)
+        .await
+        .unwrap();
+    balancer.point_at(&[1, 2, 3].map(|id| door(&site, id)));
+    for _ in 0..30 {
+        client.with_timeout(PATIENCE).query("n").await.unwrap();
+    }
+    assert!(balancer.connections() < 20, "{}", balancer.connections());
+}
+
+#[tokio::test]
+async fn a_client_leaves_the_cluster_at_a_stale_address_when_the_others_return() {
+    let ((site, _servers), twin) = tokio::join!(cluster("orders", 1, 1), cluster("orders", 2, 5));
+    let free = crate::support::free_address();
+    let down = [&*free];
+    let proxies = tokio::join!(Balancer::start(&down), Balancer::start(&down));
+    let proxies = <[_; 2]>::from(proxies);
+    let [one, two] = proxies.each_ref().map(|it| &it.address);
+    let list = format!("{one}, {two}, {}", door(&twin.0, 1));
+    let client = client(ClientBuilder::new("orders", list));
+    assert_eq!(client.query("n").await, Ok(5));
+    proxies.iter().for_each(|it| it.point_at(&[door(&site, 1)]));
+    let has_moved = async { while client.query("n").await != Ok(1) {} };
+    tokio::time::timeout(PATIENCE, has_moved).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_backup_has_no_name_while_a_member_has_announced_nothing() {
+    let site = Site::new(2);
+    let silent = Server::builder("orders", 2).peers(&site.peers);
+    let builders = [site.node(1), silent.data(site.data(2))];
+    let started = builders.map(|it| it.found(true).start(Counters::default()));
+    let servers = try_join_all(started).await.unwrap();
+    servers[0].ready(PATIENCE).await.unwrap();
+    let admin = admin_at(door(&site, 1));
+    let info = admin.backup(site.root.path().join("backup")).await;
+    assert_eq!(info.unwrap().cluster, None);
+}
+
+#[tokio::test]
+async fn the_port_for_clients_closes_a_connection_at_its_age() {
+    use futures::AsyncReadExt as _;
+    use synod::node::stream::{InsecurePlaintext, TokioTcp};
+
+    let site = Site::new(1);
+    let _servers = site
+        .found(|it| it.security(InsecurePlaintext, Tunnel))
+        .await;
+    let client = site.client::<Counters>().await;
+    let mut watch = client.watch("n");
+    assert_eq!(watch.next().await, Some(Ok(0)));
+    let submitted = async {
+        let mut stream = TokioTcp::dial(door(&site, 1)).await.unwrap();
+        assert_eq!(stream.read(&mut [0]).await.unwrap(), 0);
+        client.submit("n".into()).await
+    };
+    let both = tokio::time::timeout(PATIENCE, futures::future::join(watch.next(), submitted));
+    assert_eq!(both.await.unwrap(), (Some(Ok(1)), Ok(1)));
 }
 
 #[tokio::test]
