@@ -7,6 +7,7 @@ use bytes::Bytes;
 use synod::{Admin, ClientBuilder, NodeId, NodeStatus, RawClient, RequestError};
 use synod_core::client::ClientError;
 use synod_core::{Decode, Encode as _, ReadLevel};
+use synod_node::stream::ANY_NODE;
 
 use crate::args::{Addresses, address_list};
 use crate::store::{Answer, Change, Query, Summary};
@@ -20,15 +21,20 @@ pub struct KvClient {
 }
 
 impl KvClient {
-    /// Makes a client of these nodes, with a session of its own.
+    /// Makes a client of these nodes, with a session of its own. A client of one node stays with
+    /// that node, unless it is `ANY_NODE`, which stands for a load balancer.
     ///
     /// # Errors
     ///
     /// If `cluster` is empty or has a malformed address.
     pub fn new(cluster: Arc<Addresses>) -> Result<Self, String> {
+        if let Some(balancer) = cluster.get(&ANY_NODE) {
+            return Ok(Self::with(ClientBuilder::any_cluster(balancer)));
+        }
         let servers = address_list(&cluster).parse::<synod::Addresses>();
         let servers = servers.map_err(|error| format!("--cluster {error}"))?;
-        Ok(Self::with(ClientBuilder::any_cluster(servers)))
+        let builder = ClientBuilder::any_cluster(servers);
+        Ok(Self::with(builder.discover(cluster.len() > 1)))
     }
 
     /// Makes a client with these settings.

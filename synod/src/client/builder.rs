@@ -21,6 +21,7 @@ use crate::runtime::Runtime;
 pub struct ClientBuilder {
     cluster: Option<Cluster>,
     servers: String,
+    discovers: bool,
     security: Arc<dyn Security>,
     #[cfg(feature = "tls")]
     tls: Option<crate::tls::TlsFiles>,
@@ -64,6 +65,7 @@ impl ClientBuilder {
         Self {
             cluster: None,
             servers: servers.to_string(),
+            discovers: true,
             security: Arc::new(InsecurePlaintext),
             #[cfg(feature = "tls")]
             tls: None,
@@ -88,6 +90,14 @@ impl ClientBuilder {
     /// Sets a security layer of your own, for example a `Tls` that you reload.
     pub fn security(mut self, security: impl Security + 'static) -> Self {
         self.security = Arc::new(security);
+        self
+    }
+
+    /// Sets whether the client also uses the addresses that the members announce. Default `true`.
+    ///
+    /// To get answers from one node and never from another, give only its address, and turn this off.
+    pub const fn discover(mut self, discovers: bool) -> Self {
+        self.discovers = discovers;
         self
     }
 
@@ -131,8 +141,9 @@ impl ClientBuilder {
 
     pub(crate) fn into_dialler(self) -> Result<Dialler, StartError> {
         self.cluster.iter().try_for_each(Cluster::check)?;
-        let directory = Directory::parse(&self.servers)
+        let mut directory = Directory::parse(&self.servers)
             .map_err(|error| StartError::setting("servers", error))?;
+        directory.is_fixed = !self.discovers;
         let greeter = Greeter {
             security: self.open_security()?,
             cluster: self.cluster,

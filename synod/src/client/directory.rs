@@ -24,6 +24,8 @@ pub(crate) struct Directory {
     pub(super) contacts: BTreeMap<String, Contact>,
     /// The addresses for clients in the rosters.
     announced: BTreeMap<NodeId, String>,
+    /// Whether the client ignores these addresses.
+    pub(super) is_fixed: bool,
     pub(crate) cluster: Option<Identity>,
     /// Whether a majority of the given addresses has led to the cluster at some time.
     pub(super) is_confirmed: bool,
@@ -345,6 +347,7 @@ impl Directory {
             let is_news = entry.is_running || !self.announced.contains_key(&entry.node);
             if let Some(Ok(address)) = entry.client_address.as_deref().map(parse_address)
                 && is_news
+                && !self.is_fixed
                 && self.announced.len() < MAX_LEARNED
             {
                 self.announced.insert(entry.node, address);

@@ -82,6 +82,21 @@ async fn a_listed_address_may_get_another_id() {
 }
 
 #[tokio::test]
+async fn without_discovery_only_the_given_node_answers() {
+    let (site, servers) = cluster("orders", 3, 1).await;
+    let builder = ClientBuilder::new("orders", door(&site, 1));
+    let clients = [client(builder.clone()), client(builder.discover(false))];
+    for client in &clients {
+        assert_eq!(client.query_within("n", PATIENCE).await, Ok(1));
+    }
+    servers[0].shutdown().await.unwrap();
+    let [roaming, fixed] = clients;
+    assert_eq!(roaming.query_within("n", PATIENCE).await, Ok(1));
+    let fixed = fixed.with_timeout(std::time::Duration::from_millis(500));
+    assert!(fixed.query_within("n", PATIENCE).await.is_err());
+}
+
+#[tokio::test]
 async fn a_balancer_serves_if_the_members_cannot_be_reached() {
     let (site, _servers) = cluster("orders", 3, 0).await;
     let balancer = Balancer::start(&[1, 2, 3].map(|id| door(&site, id))).await;
