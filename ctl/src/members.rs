@@ -214,10 +214,11 @@ impl Change {
             } else {
                 ""
             };
-            self.print(&format!("node {}: votes{leads}", voter.0));
+            print_line(&format!("node {}: votes{leads}", self.names.label(voter)));
         }
         for learner in self.names.sorted(view.learners.iter().copied()) {
-            self.print(&format!("node {}: learns, does not vote", learner.0));
+            let learner = self.names.label(learner);
+            print_line(&format!("node {learner}: learns, does not vote"));
         }
         if view.leader.is_none() {
             print_line("no leader is known");

@@ -90,6 +90,24 @@ impl Cluster {
         || self.runtime.block_on(start).unwrap().unwrap().unwrap()
     }
 
+    /// Replaces the directory of a stopped node by that of node 1 in a cluster of its own.
+    pub(crate) fn number(&self, n: usize) {
+        let data = self.dir.path().join(n.to_string());
+        std::fs::remove_dir_all(&data).unwrap();
+        let peers = format!("1={}", self.nodes[n].peer_address);
+        let builder = Server::builder("orders", 1).peers(peers).data(data);
+        let gate = Arc::default();
+        self.runtime.block_on(async {
+            let server = builder
+                .found(true)
+                .start(Sum { sum: 0, gate })
+                .await
+                .unwrap();
+            server.client().submit(1).await.unwrap();
+            server.shutdown().await.unwrap();
+        });
+    }
+
     /// Runs a command in the directory of the cluster, with the address of `orders-0` as its default.
     pub(crate) fn run(&self, command: &str) -> Outcome {
         let output = Command::new(env!("CARGO_BIN_EXE_synod-ctl"))
