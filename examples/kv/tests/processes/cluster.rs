@@ -163,6 +163,33 @@ impl Cluster {
     /// Starts a node that is not running, under `wrapper` (a tracer with its options) if it is
     /// given.
     pub(crate) fn start(&mut self, node: NodeId, wrapper: &[String]) -> Result<(), String> {
+        let peers = self.layout.peers.iter().map(|(peer, address)| {
+            let proxy = self.proxies.as_ref();
+            let proxy = proxy.and_then(|proxies| proxies.address(node, *peer));
+            format!("{}={}", peer.0, proxy.unwrap_or(address))
+        });
+        let arguments = [
+            "serve",
+            "--id",
+            &node.0.to_string(),
+            "--peers",
+            &peers.collect::<Vec<_>>().join(","),
+            "--client-addr",
+            &self.layout.clients[&node],
+            "--data",
+            self.layout.data(node).to_str().unwrap(),
+        ]
+        .map(String::from);
+        self.start_with(node, wrapper, &arguments)
+    }
+
+    /// Starts a node with these arguments, and the protocol and options of the layout.
+    pub(crate) fn start_with(
+        &mut self,
+        node: NodeId,
+        wrapper: &[String],
+        arguments: &[String],
+    ) -> Result<(), String> {
         let failed = |error: std::io::Error| format!("cannot start node {}: {error}", node.0);
         let mut words: Vec<String> = Vec::new();
         if self.dies_with_us {
@@ -172,19 +199,10 @@ impl Cluster {
         words.extend(wrapper.iter().cloned());
         words.push(self.layout.program.display().to_string());
         let log = self.open_log(node).map_err(failed)?;
-        let peers = self.layout.peers.iter().map(|(peer, address)| {
-            let proxy = self.proxies.as_ref();
-            let proxy = proxy.and_then(|proxies| proxies.address(node, *peer));
-            format!("{}={}", peer.0, proxy.unwrap_or(address))
-        });
         let child = Command::new(&words[0])
             .args(&words[1..])
-            .args(["serve", "--exit-with-stdin", "--id", &node.0.to_string()])
-            .args(["--protocol", self.layout.protocol])
-            .args(["--peers", &peers.collect::<Vec<_>>().join(",")])
-            .args(["--client-addr", &self.layout.clients[&node]])
-            .arg("--data")
-            .arg(self.layout.data(node))
+            .args(arguments)
+            .args(["--exit-with-stdin", "--protocol", self.layout.protocol])
             .args(self.layout.options.get(&node).into_iter().flatten())
             .env_remove("SYNOD_KV_CLUSTER")
             .envs(self.layout.env.iter().cloned())

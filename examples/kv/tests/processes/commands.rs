@@ -1,4 +1,4 @@
-//! Commands that are not tests, because they measure time or need the released program.
+//! Commands that are not tests, because they measure time, take long, or need the released program.
 
 use std::num::NonZeroU64;
 use std::path::Path;
@@ -6,13 +6,15 @@ use std::path::Path;
 use crate::measure::{self, Interruption};
 use crate::operator::{self, MACHINES};
 use crate::trial::Settings;
-use crate::upgrade;
+use crate::{pods, upgrade};
 
 const USAGE: &str = "\
 cargo test -p synod-kv --test long_processes -- COMMAND
 
   --upgrade PROGRAM   upgrade a cluster of the released program under load
+  --roll-back PROGRAM upgrade from 4cfb0ae, return to it, upgrade again, and give names
   --record PROGRAM    record the released program in tests/released
+  --empty-volumes N   empty the volumes of N StatefulSets at seeded times
   --measure baseline|hung-leader|transfer|graceful-stop ROUNDS
   --measure sync-stalls SECONDS";
 
@@ -20,9 +22,14 @@ cargo test -p synod-kv --test long_processes -- COMMAND
 pub(crate) fn run(words: &[&str], settings: Settings) -> Option<Result<(), String>> {
     Some(match words {
         ["--upgrade", program] => with_released(program, settings, upgrade::live),
+        ["--roll-back", program] => with_released(program, settings, upgrade::roll_back::run),
+        ["--empty-volumes", count] => empty_volumes(count, settings),
         ["--record", program] => with_released(program, settings, upgrade::record::run),
         ["--measure", what, count] => measure(what, count, settings),
-        ["--upgrade" | "--record" | "--measure", ..] => Err(USAGE.into()),
+        [
+            "--upgrade" | "--roll-back" | "--empty-volumes" | "--record" | "--measure",
+            ..,
+        ] => Err(USAGE.into()),
         _ => return None,
     })
 }
@@ -49,6 +56,24 @@ fn with_released(
         operator::run("released", async |dir| {
             steps(settings, dir, &released).await
         })
+    })
+}
+
+/// Runs `count` seeds from that of `settings` on. A seed also chooses its protocol.
+fn empty_volumes(count: &str, settings: Settings) -> Result<(), String> {
+    let count = count.parse().map(NonZeroU64::get).map_err(|_| USAGE)?;
+    (0..count).try_for_each(|round| {
+        let seed = settings.seed.wrapping_add(round);
+        let protocol = MACHINES[usize::try_from(seed % 3).unwrap()];
+        let settings = Settings {
+            seed,
+            protocol,
+            ..settings
+        };
+        let done = operator::run("empty_volumes", async |dir| {
+            pods::empty_volumes(settings, dir).await
+        });
+        done.map_err(|why| format!("{protocol}, seed {seed}: {why}"))
     })
 }
 

@@ -13,7 +13,7 @@
 //! | `cluster`, `load`, `writer` | the processes and the clients |
 //! | `syncs` | the check of acknowledgements after a failed sync |
 //! | `planted_bugs` | trials that must detect a planted bug |
-//! | `disaster`, `limits`, `names`, `replace`, `slow`, `snapshots`, `storages`, `tls`, `upgrade`, `witness` | trials with a schedule of their own |
+//! | `disaster`, `limits`, `names`, `pods`, `replace`, `slow`, `snapshots`, `storages`, `tls`, `upgrade`, `witness` | trials with a schedule of their own |
 //! | `operator` | the steps that such trials share |
 //! | `commands`, `measure` | commands that are not tests |
 #![allow(clippy::unwrap_used, reason = "tests fail loudly")]
@@ -31,6 +31,7 @@ mod network;
 mod operator;
 mod plan;
 mod planted_bugs;
+mod pods;
 mod proxy;
 mod replace;
 mod schedule;
@@ -337,7 +338,9 @@ fn trials(settings: Settings) -> Vec<Trial> {
         Trial::test(names::NAME, move || names::run(settings)),
         Trial::test(slow::NAME, move || slow::run(settings)),
     ];
-    usual
+    // The longest trial starts first.
+    pods::trials(settings)
+        .chain(usual)
         .chain([zab])
         .chain(limits)
         .chain(own)

@@ -4,6 +4,7 @@
 pub(crate) mod record;
 mod recording;
 pub(crate) mod replay;
+pub(crate) mod roll_back;
 
 use std::path::Path;
 

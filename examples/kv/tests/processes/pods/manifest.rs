@@ -1,0 +1,115 @@
+//! The StatefulSet of the manual. The reader knows only as much YAML as that file uses.
+
+use std::time::Duration;
+
+use synod_core::NodeId;
+
+use crate::cluster::Layout;
+
+const TEXT: &str = include_str!("../../../../../docs/deployment/statefulset.yaml");
+
+/// The text of a manifest.
+#[derive(Clone)]
+pub(super) struct Manifest(String);
+
+impl Manifest {
+    /// Returns the manifest of the manual, and checks the policies that the controller implements.
+    pub(super) fn of_manual() -> Self {
+        let manifest = Self(TEXT.into());
+        assert_eq!(manifest.value("podManagementPolicy"), "Parallel");
+        assert_eq!(manifest.value("publishNotReadyAddresses"), "true");
+        assert_eq!(manifest.value("type"), "RollingUpdate");
+        assert_eq!(TEXT.matches("Probe:").count(), 1, "only readiness");
+        manifest
+    }
+
+    /// Returns the manifest with another number of replicas, and a list of as many peers.
+    pub(super) fn scaled(&self, replicas: u64) -> Self {
+        let item = |k: u64| format!("kv-{k}={}", self.peer_address(k));
+        let list = |count| Vec::from_iter((0..count).map(item)).join(",\n              ");
+        let before = self.number("replicas");
+        assert!(self.0.contains(&list(before)), "one item for each replica");
+        let text = self.0.replace(&list(before), &list(replicas));
+        Self(text.replace(
+            &format!("replicas: {before}"),
+            &format!("replicas: {replicas}"),
+        ))
+    }
+
+    pub(super) fn number(&self, key: &str) -> u64 {
+        self.value(key).parse().unwrap()
+    }
+
+    pub(super) fn seconds(&self, key: &str) -> Duration {
+        Duration::from_secs(self.number(key))
+    }
+
+    /// Returns the arguments of the program in a pod.
+    pub(super) fn arguments(&self, layout: &Layout, pod: NodeId) -> Vec<String> {
+        let mut words = [
+            self.list("containers:", "command:"),
+            self.list("containers:", "args:"),
+        ]
+        .concat();
+        assert_eq!(words.remove(0), "synod-kv");
+        self.localise(words, layout, pod)
+    }
+
+    /// Returns the arguments of the probe. `synod-kv` has the commands of `synod-ctl`.
+    pub(super) fn probe(&self, layout: &Layout, pod: NodeId) -> Vec<String> {
+        let mut words = self.list("readinessProbe:", "command:");
+        assert_eq!(words.remove(0), "synod-ctl");
+        self.localise(words, layout, pod)
+    }
+
+    /// Puts the loopback addresses and the directory of a pod into its arguments.
+    fn localise(&self, words: Vec<String>, layout: &Layout, pod: NodeId) -> Vec<String> {
+        let localise = |mut word: String| {
+            for (peer, address) in &layout.peers {
+                word = word.replace(&self.peer_address(peer.0 - 1), address);
+            }
+            let word = word
+                .replace("$(POD)", &name(pod))
+                .replace("0.0.0.0:7000", &layout.peers[&pod])
+                .replace("0.0.0.0:7001", &layout.clients[&pod])
+                .replace("127.0.0.1:7001", &layout.clients[&pod]);
+            let is_local = word.matches(':').count() == word.matches("127.0.0.1:").count();
+            assert!(is_local && !word.contains(":700"), "{word}");
+            let mount = self.value("mountPath");
+            assert!(!word.contains('/') || word.contains(mount), "{word}");
+            word.replace(mount, layout.data(pod).to_str().unwrap())
+        };
+        words.into_iter().map(localise).collect()
+    }
+
+    fn peer_address(&self, ordinal: u64) -> String {
+        let service = self.value("serviceName");
+        format!("kv-{ordinal}.{service}.$(NAMESPACE).svc:7000")
+    }
+
+    /// Returns the value of the first field with this key.
+    fn value(&self, key: &str) -> &str {
+        let mut lines = self.0.lines().map(str::trim);
+        let value = lines.find_map(|line| line.strip_prefix(key)?.strip_prefix(": "));
+        value.unwrap_or_else(|| panic!("the manifest has no {key}"))
+    }
+
+    /// Returns the items of the first list with this key after `section`.
+    fn list(&self, section: &str, key: &str) -> Vec<String> {
+        let depth = |line: &str| line.len() - line.trim_start().len();
+        let mut lines = self.0.split_once(section).unwrap().1.lines();
+        let head = lines.find(|line| line.trim() == key).unwrap();
+        let lines = lines.take_while(|line| depth(line) > depth(head));
+        let lines = lines.map(str::trim).filter(|line| !line.starts_with('#'));
+        let folded = format!(" {}", Vec::from_iter(lines).join(" "));
+        let items = folded.split(" - ").skip(1);
+        items
+            .map(|item| item.trim_start_matches(">- ").into())
+            .collect()
+    }
+}
+
+/// Returns the name of a pod. The [`Layout`] numbers the pods from 1.
+pub(super) fn name(pod: NodeId) -> String {
+    format!("kv-{}", pod.0 - 1)
+}
