@@ -55,8 +55,11 @@ async fn lateness(target: &Target, Report { view, .. }: &Report, committed: u64)
         ));
     }
     // The first poll may be older than the commit index, as after the restart of all nodes.
-    match target.admin.with_timeout(CATCH_UP).ready(node).await {
-        Err(error) if !poll::is_unknown_request(&error) => Some(not_ready(node, error)),
+    let admin = target.admin.with_timeout(CATCH_UP);
+    match admin.ready(node).await {
+        Err(error) if !poll::is_unknown_request(&admin, node, &error).await => {
+            Some(not_ready(node, error))
+        }
         Ok(()) | Err(_) => None,
     }
 }
@@ -68,9 +71,11 @@ pub(crate) async fn ready(target: &Target) -> Result<(), Failure> {
             "ready needs the address of one node in --cluster".into(),
         ));
     }
-    let admin = target.admin.with_timeout(CATCH_UP);
+    // Another member must neither answer for this node nor delay it.
+    let admin = target.builder.clone().discover(false).build_admin();
+    let admin = admin.map_err(|it| it.to_string())?.with_timeout(CATCH_UP);
     let roster = admin.roster().await.map_err(|error| {
-        let hint = if poll::is_unknown_request(&error) {
+        let hint = if poll::is_closed(&error) {
             "; an earlier release does not answer `ready`"
         } else {
             ""

@@ -39,6 +39,8 @@ pub(crate) struct Target {
     /// The name of the program, for messages.
     pub(crate) program: &'static str,
     pub(crate) admin: Admin,
+    /// The settings of `admin`.
+    pub(crate) builder: ClientBuilder,
     /// The value of `--cluster`.
     pub(crate) servers: String,
 }
@@ -54,10 +56,11 @@ impl Connection {
     pub(crate) fn open(&self, program: &'static str, command: &str) -> Result<Target, Failure> {
         let servers = self.servers(program, command).map_err(Failure::Usage)?;
         let builder = self.builder(program, command).map_err(Failure::Usage)?;
-        let admin = builder.build_admin().map_err(|error| error.to_string())?;
+        let admin = builder.clone().build_admin();
         Ok(Target {
             program,
-            admin,
+            admin: admin.map_err(|error| error.to_string())?,
+            builder,
             servers,
         })
     }

@@ -20,10 +20,14 @@ pub(crate) async fn run(
     let action = action.unwrap_or(Members::List);
     check(&action).map_err(Failure::Usage)?;
     let change = Change::begin(target, within).await;
-    Ok(change
-        .perform(action)
-        .await
-        .map_err(|error| change.explain(error))?)
+    let removes_several = matches!(&action, Members::Remove { nodes } if nodes.len() > 1);
+    let explain = |error| match error {
+        AdminError::UnknownName(_) if removes_several => {
+            change.explain(error) + "; if it is removed already, repeat the command without it"
+        }
+        error => change.explain(error),
+    };
+    Ok(change.perform(action).await.map_err(explain)?)
 }
 
 /// Makes `to` the leader.

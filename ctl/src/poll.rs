@@ -63,14 +63,18 @@ async fn complete(
 ) -> Result<Report, AdminError> {
     let view = status?;
     let details = match admin.details(view.node.0).await {
-        Err(error) if is_unknown_request(&error) => None,
+        Err(error) if is_unknown_request(admin, view.node.0, &error).await => None,
         details => Some(details?),
     };
     Ok(Report { view, details })
 }
 
-/// Returns whether a server has closed the connection, as an earlier release does at a request that
-/// it does not know.
-pub(crate) fn is_unknown_request(error: &AdminError) -> bool {
+/// Returns whether a node has closed the connection and still runs. An earlier release does so at a
+/// request that it does not know.
+pub(crate) async fn is_unknown_request(admin: &Admin, node: u64, error: &AdminError) -> bool {
+    is_closed(error) && admin.status(node).await.is_ok()
+}
+
+pub(crate) fn is_closed(error: &AdminError) -> bool {
     matches!(error, AdminError::Unreachable { error, .. } if error.kind() == ErrorKind::UnexpectedEof)
 }

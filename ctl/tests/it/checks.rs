@@ -1,6 +1,71 @@
 //! Tests of `status --check` and `ready`.
 
+use std::io::{self, Read as _, Write as _};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+
+use synod::core::frame::HEADER;
+
 use crate::support::Cluster;
+
+/// The tag of the request whether a node is ready.
+const READY: u8 = 14;
+
+/// Starts a proxy that closes a connection at each request whose tag `passes` refuses.
+fn proxy(server: &str, passes: impl Fn(u8) -> bool + Send + Sync + 'static) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let server = server.to_owned();
+    let relay = Arc::new(move |mut client: TcpStream| -> io::Result<()> {
+        let mut server = TcpStream::connect(&server)?;
+        let mut responses = server.try_clone()?;
+        let mut back = client.try_clone()?;
+        std::thread::spawn(move || io::copy(&mut responses, &mut back));
+        loop {
+            let mut length = [0; 4];
+            client.read_exact(&mut length)?;
+            let mut frame = length.to_vec();
+            frame.resize(8 + u32::from_le_bytes(length) as usize, 0);
+            client.read_exact(&mut frame[4..])?;
+            if !passes(frame[HEADER]) {
+                return client.shutdown(Shutdown::Both);
+            }
+            server.write_all(&frame)?;
+        }
+    });
+    std::thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            let relay = Arc::clone(&relay);
+            std::thread::spawn(move || relay(client));
+        }
+    });
+    address
+}
+
+#[test]
+fn a_node_that_ends_during_a_check_fails_it() {
+    let (cluster, [_first, _second, third]) = Cluster::found();
+    let door = &cluster.nodes[2].client_address;
+    let requests = AtomicUsize::new(0);
+    let greets_once = proxy(door, move |_| requests.fetch_add(1, SeqCst) == 0);
+    cluster.says(&format!("ready --cluster {greets_once}"), 1, &greets_once);
+
+    let earlier = proxy(door, |tag| tag != READY);
+    let check = |at| format!("status --check --cluster orders-2={at}");
+    cluster.until(&check(earlier), |it| it.code == 0);
+
+    // The first attempt is on an idle connection, so `Admin` repeats it.
+    let attempts = AtomicUsize::new(0);
+    let runtime = cluster.runtime.handle().clone();
+    let dying = proxy(door, move |tag| {
+        if tag == READY && attempts.fetch_add(1, SeqCst) == 1 {
+            runtime.block_on(third.shutdown()).unwrap();
+        }
+        tag != READY
+    });
+    cluster.says(&check(dying), 1, "orders-2");
+}
 
 #[test]
 fn a_member_that_has_not_applied_a_command_fails_both_checks() {

@@ -25,7 +25,7 @@ fn one_command_each_grows_repairs_and_shrinks_a_cluster() {
     cluster.says(
         "members remove orders-2 oders-3",
         1,
-        "knows no node oders-3",
+        "oders-3; `members` lists its nodes; if it is removed already, repeat the command without it",
     );
     cluster.says(
         "members remove orders-2 orders-3 orders-1 orders-0",
