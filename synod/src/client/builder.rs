@@ -52,7 +52,8 @@ impl ClientBuilder {
     ///
     /// The client takes the cluster that a majority of the addresses leads to, or else the only one
     /// that answers. It refuses servers with another key. It follows a restored cluster of the same
-    /// name, with new sessions, once a majority of the addresses that it knows leads there.
+    /// name, with new sessions, once a majority of the given addresses leads there and the old cluster
+    /// has stopped.
     pub fn new(cluster: impl Into<Cluster>, servers: impl fmt::Display) -> Self {
         Self {
             cluster: Some(cluster.into()),
