@@ -92,7 +92,7 @@ async fn without_discovery_only_the_given_node_answers() {
     servers[0].shutdown().await.unwrap();
     let [roaming, fixed] = clients;
     assert_eq!(roaming.query_within("n", PATIENCE).await, Ok(1));
-    let fixed = fixed.with_timeout(std::time::Duration::from_millis(500));
+    let fixed = fixed.with_timeout(Duration::from_millis(500));
     assert!(fixed.query_within("n", PATIENCE).await.is_err());
 }
 
