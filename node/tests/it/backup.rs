@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use futures::StreamExt as _;
 use synod_core::machine::{LogProtocol, StorageId};
@@ -24,6 +25,9 @@ use crate::cluster::SOON;
 use crate::driver_support::Ledger;
 
 const THREE: &[u64] = &[1, 2, 3];
+
+/// A time in which nodes with the default settings elect a leader.
+const ELECTIONS: Duration = Duration::from_secs(1);
 
 macro_rules! on_every_protocol {
     ($($test:ident)*) => {$(
@@ -49,6 +53,7 @@ macro_rules! on_every_protocol {
 on_every_protocol! {
     a_restored_cluster_has_the_writes_and_sessions_of_the_backup_and_grows
     old_empty_and_differently_restored_nodes_are_refused
+    an_empty_majority_founds_no_cluster_beside_a_restored_voter
     a_restored_voter_ignores_a_majority_that_started_empty
     a_recovery_keeps_the_whole_log_and_leaves_the_survivor_unchanged
 }
@@ -162,20 +167,46 @@ async fn old_empty_and_differently_restored_nodes_are_refused<P: Protocol>() {
     assert!(error.contains("older copy"), "{error}");
 }
 
-async fn a_restored_voter_ignores_a_majority_that_started_empty<P: Protocol>() {
+/// Returns a site without running nodes, on which node 1 of three is restored.
+async fn with_one_restored_voter<P: Protocol>() -> Site<P> {
     let mut site = Site::<P>::found(&[1]).await;
     site.write('a').await;
     site.backup(1, "file").await;
     site.kill(&[1]).await;
     site.restore("file", "new", 1, THREE).unwrap();
-    for (word, id) in [("new", 1), ("empty", 2), ("empty", 3)] {
-        site.start(word, id, THREE).await;
-    }
-    site.write('x').await;
+    site
+}
+
+/// Replaces the empty nodes by a second restored voter, and returns the state of the cluster.
+async fn restore_a_second_voter<P: Protocol>(mut site: Site<P>) -> String {
     site.kill(&[2, 3]).await;
     site.restore("file", "new", 2, THREE).unwrap();
     site.start("new", 2, THREE).await;
-    assert_eq!(site.read(1).await, "a");
+    site.read(1).await
+}
+
+async fn an_empty_majority_founds_no_cluster_beside_a_restored_voter<P: Protocol>() {
+    let mut site = with_one_restored_voter::<P>().await;
+    site.start("new", 1, THREE).await;
+    site.start("empty", 2, THREE).await;
+    let empty = site.start("empty", 3, THREE).await;
+    let elected = empty.wait_for_status(|status| status.leader.is_some(), ELECTIONS);
+    elected.await.expect_err("the empty nodes abstain");
+    for (node, _) in site.nodes.values() {
+        assert_eq!(node.status().await.unwrap().leader, None);
+    }
+    assert_eq!(restore_a_second_voter(site).await, "a");
+}
+
+async fn a_restored_voter_ignores_a_majority_that_started_empty<P: Protocol>() {
+    let mut site = with_one_restored_voter::<P>().await;
+    site.start("empty", 2, THREE).await;
+    site.start("empty", 3, THREE).await;
+    site.write('x').await;
+    let restored = site.start("new", 1, THREE).await;
+    let follows = restored.wait_for_status(|status| status.leader.is_some(), ELECTIONS);
+    follows.await.expect_err("the leader has another cluster");
+    assert_eq!(restore_a_second_voter(site).await, "a");
 }
 
 async fn a_recovery_keeps_the_whole_log_and_leaves_the_survivor_unchanged<P: Protocol>() {
