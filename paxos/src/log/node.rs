@@ -50,6 +50,8 @@ pub(crate) struct Node {
     pub(crate) staging: Option<(NodeId, Instant)>,
     /// The value of `chosen` that a restart would find.
     pub(crate) stored_chosen: LogIndex,
+    /// The weight of the chosen entries after `stored_chosen`, in bytes.
+    unstored_bytes: usize,
     /// The slots that are chosen here or accepted in the promised ballot. Votes of the leadership's fast ballot
     /// belong to them only once their value is known to be chosen.
     pub(crate) held: SlotSet,
@@ -77,6 +79,7 @@ impl Node {
             promised: hard.promised,
             staging: None,
             stored_chosen: hard.chosen,
+            unstored_bytes: 0,
             held: SlotSet::up_to(hard.chosen),
             promise_durable: true,
             has_handed_over: false,
@@ -394,6 +397,7 @@ impl ReplicaNode for Node {
 
     fn write_state(&mut self) {
         self.stored_chosen = self.chosen();
+        self.unstored_bytes = 0;
         self.replica.write_state(&HardState {
             promised: self.promised,
             chosen: self.stored_chosen,

@@ -16,6 +16,10 @@ impl Node {
     /// time, instead of fetching or proposing so many slots again.
     const MAX_UNSTORED: u64 = 512;
 
+    /// The same limit in bytes. After all nodes have stopped, the next leader writes these entries
+    /// again, which must fit on a disk that is almost full.
+    const MAX_UNSTORED_BYTES: usize = 1 << 20;
+
     /// Marks everything up to `index`, all of which is held, as chosen: as far as the stop-sign that ends this
     /// configuration, if there is one. Entries beyond a stop-sign were never chosen.
     #[inline]
@@ -36,12 +40,15 @@ impl Node {
         if index <= self.chosen() {
             return;
         }
+        self.unstored_bytes += self.replica.log.weight(self.chosen().next(), index);
         self.replica.pipeline.commit_to(index);
         while let Some((index, entry)) = self.open_configs.take_chosen(index) {
             self.adopt(index, &entry);
         }
         self.settle_fast();
-        if index.since(self.stored_chosen) >= Self::MAX_UNSTORED {
+        if index.since(self.stored_chosen) >= Self::MAX_UNSTORED
+            || self.unstored_bytes >= Self::MAX_UNSTORED_BYTES
+        {
             self.write_state();
         }
     }

@@ -239,3 +239,22 @@ fn spurious_calls_do_nothing() {
     assert_eq!(solo.machine, before);
     assert_eq!(solo.status().role, Role::Leader);
 }
+
+/// The next leader writes all entries again that it does not know to be chosen, which must fit on
+/// a disk that is almost full.
+#[test]
+fn a_restart_knows_all_but_a_mebibyte_of_long_entries_to_be_chosen() {
+    let mut solo = Solo::new(1, 3);
+    let ballot = b(2, 2);
+    let command = "x".repeat(300_000);
+    for slot in 1..=11 {
+        solo.say(
+            2,
+            ballot,
+            accept(votes(slot, ballot, &[&command]), slot - 1, 1),
+        );
+        solo.settle();
+    }
+    assert_eq!(solo.status().committed, i(10));
+    assert_eq!(solo.restarted(3).status().committed, i(8));
+}
