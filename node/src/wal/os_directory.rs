@@ -165,9 +165,9 @@ impl Directory for OsDirectory {
         space.used_bytes = lengths.flatten().sum();
         #[cfg(unix)]
         if let Ok(volume) = rustix::fs::statvfs(&self.directory) {
-            // A file system without a size, such as ramfs, reports no blocks.
+            // A file system without a size, such as ramfs, reports no blocks, or blocks of no size.
             let free = volume.f_bavail.saturating_mul(volume.f_frsize);
-            space.free_bytes = (volume.f_blocks > 0).then_some(free);
+            space.free_bytes = (volume.f_blocks > 0 && volume.f_frsize > 0).then_some(free);
         }
         Ok(Some(space))
     }

@@ -10,6 +10,7 @@ use synod_core::io::StorageSpace;
 
 use super::directory::Directory;
 use super::engine::Engine;
+use super::format::LOCK;
 use super::shared::Shared;
 use crate::sync::lock;
 
@@ -78,8 +79,11 @@ impl Meter {
 }
 
 /// Releases the whole reserve if the disk is almost full. A start calls this before it writes.
+/// The reserve of a log that is open elsewhere stays.
 pub(super) fn release_reserve(directory: &dyn Directory) {
-    if matches!(directory.space(), Ok(Some(space)) if is_almost_full(&space)) {
+    if matches!(directory.space(), Ok(Some(space)) if is_almost_full(&space))
+        && let Ok(Some(_lock)) = directory.lock(LOCK)
+    {
         // The start reports a directory that cannot be changed.
         let _ = directory.remove(RESERVE);
     }

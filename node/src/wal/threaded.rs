@@ -230,7 +230,14 @@ fn write_loop(mut engine: Engine, mut meter: Meter, queue: &Receiver<Write>) {
             };
         }
         let may_free = batches.iter().flat_map(Batch::iter).any(may_free_space);
+        let activates = batches.iter().flat_map(Batch::iter).any(is_activation);
         let written = engine.write_all(batches);
+        if activates && written.is_ok() {
+            // The node reads the space as soon as it is answered. With both snapshots on the disk,
+            // it could find no room for a third, and would begin the next snapshot at once.
+            let _ = engine.collect();
+            meter.measure(&mut engine);
+        }
         meter.poll(&mut engine);
         for done in waiting.drain(..) {
             // The caller may have dropped its future.
@@ -246,12 +253,16 @@ fn write_loop(mut engine: Engine, mut meter: Meter, queue: &Receiver<Write>) {
     }
 }
 
-/// Returns whether `record` may make a snapshot or many entries obsolete.
+/// Returns whether `record` may make many entries or a staged snapshot obsolete.
 const fn may_free_space(record: &LogRecord) -> bool {
     matches!(
         record,
-        LogRecord::Compact { .. } | LogRecord::Activate { .. } | LogRecord::Stage { offset: 0, .. }
+        LogRecord::Compact { .. } | LogRecord::Stage { offset: 0, .. }
     )
+}
+
+const fn is_activation(record: &LogRecord) -> bool {
+    matches!(record, LogRecord::Activate { .. })
 }
 
 fn read_loop(reader: &Reader, queue: &Receiver<(Permit, Read)>) {

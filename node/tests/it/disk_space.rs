@@ -8,11 +8,12 @@ use bytes::Bytes;
 use synod_core::io::{StorageError, StorageSpace};
 use synod_core::machine::Batch;
 use synod_core::mem::MemNetwork;
-use synod_core::replicated_log::{Entries, Entry, LogRecord, Stamp};
+use synod_core::replicated_log::{Entries, Entry, LogRecord, SnapshotSource, Stamp};
 use synod_core::{LogIndex, NodeId, ReadLevel, Refusal, Storage};
 use synod_node::wal::sim_files::SimFiles;
 use synod_node::wal::{Wal, WalConfig};
 use synod_node::{Config, Handle, ProposeError};
+use synod_testkit::records::{snapshot_id, whole_snapshot};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
@@ -31,6 +32,8 @@ struct Volume {
 
 impl Hooks for Volume {
     fn space(&self) -> io::Result<Option<StorageSpace>> {
+        // A caller that is answered before a measurement sees the previous one.
+        std::thread::sleep(Duration::from_millis(2));
         let mut space = StorageSpace::default();
         space.used_bytes = self.used();
         space.free_bytes = Some(self.capacity.saturating_sub(self.used()));
@@ -102,6 +105,38 @@ async fn a_start_on_a_full_disk_releases_the_reserve() {
     drop(wal);
     let wal = volume.leave(0).open();
     wal.write(put(2, 3 * MIB).into()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_second_process_leaves_the_reserve_of_an_open_log() {
+    let volume = Volume::new(64 * MIB);
+    let wal = volume.open();
+    wal.write(put(1, MIB).into()).await.unwrap();
+    until(|| volume.has_reserve()).await;
+    let mut full = volume.clone();
+    full.capacity = 0;
+    let directory = Arc::new(Hooked(volume.files.clone(), full));
+    let second = Wal::open_on(directory, WalConfig::default());
+    assert!(matches!(second, Err(StorageError::InUse { .. })));
+    assert!(volume.has_reserve());
+}
+
+/// With both snapshots in the measurement, a node would find no slack after each snapshot, and
+/// would begin the next one at once.
+#[tokio::test]
+async fn the_space_after_a_snapshot_does_not_count_the_previous_one() {
+    let wal = Volume::new(16 * MIB).open();
+    for index in 1..=3 {
+        wal.write(put(index, 1).into()).await.unwrap();
+        let contents = vec![7; (index * MIB) as usize];
+        let [stage, activate] =
+            whole_snapshot(SnapshotSource::Taken, snapshot_id(1, index), contents);
+        wal.write(stage.into()).await.unwrap();
+        wal.write(activate.into()).await.unwrap();
+        let space = wal.space().unwrap();
+        assert_eq!(space.snapshot_bytes, index * MIB);
+        assert!(space.used_bytes < (index + 1) * MIB + MIB / 8, "{space:?}");
+    }
 }
 
 #[tokio::test]
