@@ -18,6 +18,9 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// some time to delete the files that a snapshot has made obsolete.
 const GRACE: Duration = Duration::from_secs(1);
 
+/// The time between two attempts at a failed snapshot while the disk is full.
+const RETRY: Duration = Duration::from_secs(10);
+
 /// The bytes of committed entries between two marks.
 const MARK_BYTES: u64 = 1 << 20;
 
@@ -57,6 +60,8 @@ pub(super) struct Budget {
     frozen: u64,
     /// The free bytes at the start of the last snapshot, if they were not enough.
     lacked: Option<u64>,
+    /// The earliest time at which a full disk repeats the last snapshot, if that has failed.
+    retry: Option<Instant>,
     /// The last entry of each recent `MARK_BYTES`, and the bytes since the last mark.
     marks: VecDeque<LogIndex>,
     unmarked: u64,
@@ -78,6 +83,7 @@ impl Budget {
             uncovered: 0,
             frozen: 0,
             lacked: None,
+            retry: None,
             marks: VecDeque::new(),
             unmarked: 0,
             retention: Retention::Configured,
@@ -130,6 +136,7 @@ impl Budget {
         self.space = space;
         let mut limit = StorageLimit::default();
         let Some(room) = space.room_bytes() else {
+            self.pressure = Pressure::Low;
             if space.used_bytes > 0 {
                 limit.retention = self.retention;
             }
@@ -157,6 +164,10 @@ impl Budget {
             Pressure::Low | Pressure::Short | Pressure::Stalled(_) => Pressure::Stalled(now),
             Pressure::Full => Pressure::Full,
         };
+        // A node that refuses commands gets no further entry, which would begin a snapshot.
+        if self.pressure == Pressure::Full && self.retry.is_some_and(|at| now >= at) {
+            self.uncovered = self.uncovered.max(1);
+        }
         // The commands of two allowances may be unwritten at the same time.
         let bytes = usize::try_from(slack.div_ceil(4)).unwrap_or(usize::MAX);
         let retained = self.marks.len() as u64 * MARK_BYTES;
@@ -180,6 +191,7 @@ impl Budget {
     /// Takes note that the state machine freezes its state.
     pub(super) const fn on_freeze(&mut self) {
         self.frozen = self.uncovered;
+        self.retry = None;
     }
 
     /// Returns whether the file system has room for `bytes` of a snapshot. If not, the caller gives
@@ -204,6 +216,11 @@ impl Budget {
         self.uncovered = self.uncovered.saturating_sub(mem::take(&mut self.frozen));
     }
 
+    /// Takes note that the snapshot that has ended was a failure.
+    pub(super) fn on_snapshot_failed(&mut self, now: Instant) {
+        self.retry = Some(now + RETRY);
+    }
+
     /// Takes note that a snapshot from the storage replaces the state machine.
     pub(super) const fn on_restore(&mut self) {
         self.uncovered = 0;
@@ -212,5 +229,55 @@ impl Budget {
 
     const fn is_stalled(&self) -> bool {
         matches!(self.pressure, Pressure::Stalled(_) | Pressure::Full)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Reviews a log of 100 MiB, and returns the allowance.
+    fn review(budget: &mut Budget, second: u64, free_bytes: Option<u64>) -> Allowance {
+        let mut space = StorageSpace::default();
+        space.used_bytes = 100 << 20;
+        space.free_bytes = free_bytes;
+        budget.review(at(second), space, None, || 0).allowance
+    }
+
+    fn at(second: u64) -> Instant {
+        Instant::START + Duration::from_secs(second)
+    }
+
+    fn full() -> Budget {
+        let mut budget = Budget::new(&Config::default());
+        budget.count(LogIndex(100), 100 << 20);
+        review(&mut budget, 0, Some(1 << 20));
+        assert_eq!(review(&mut budget, 1, Some(1 << 20)), Allowance::Full);
+        budget
+    }
+
+    #[test]
+    fn a_full_disk_repeats_a_failed_snapshot_until_it_succeeds() {
+        let mut budget = full();
+        let is_due = |budget: &mut Budget, second| {
+            review(budget, second, Some(1 << 20));
+            budget.needs_snapshot(|| false)
+        };
+        budget.on_freeze();
+        budget.on_snapshot_ended();
+        budget.on_snapshot_failed(at(1));
+        assert!(!is_due(&mut budget, 10));
+        assert!(is_due(&mut budget, 11));
+        budget.on_freeze();
+        budget.on_snapshot_ended();
+        assert!(!is_due(&mut budget, 100));
+    }
+
+    #[test]
+    fn a_disk_whose_room_becomes_unknown_is_no_longer_full() {
+        let mut budget = full();
+        assert_eq!(review(&mut budget, 2, None), Allowance::Unlimited);
+        assert!(!budget.needs_snapshot(|| false));
+        assert_eq!(budget.deadline(), None);
     }
 }

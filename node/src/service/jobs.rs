@@ -209,6 +209,7 @@ impl<L: ReplicatedLog> Service<'_, L> {
             }
             Ended::Failed(error) => {
                 if !matches!(error, SnapshotError::Superseded | SnapshotError::Nothing) {
+                    self.budget.on_snapshot_failed(self.requests.now);
                     self.metrics.snapshot_failures += 1;
                     self.monitor.snapshot.last_error = Some(error.to_string());
                 }
