@@ -7,6 +7,7 @@ mod peers;
 mod tls;
 
 use std::path::Path;
+use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::{LocalBoxFuture, join_all};
@@ -123,11 +124,14 @@ async fn stops<S>(log: &Log, server: Server<S>) {
     log.push(format!("stopped: {error}"));
 }
 
-/// Returns the servers of a new cluster once all are ready.
+/// Returns the servers of a new cluster once all are ready and have its key.
 async fn cluster(log: &Log, site: &Site) -> Vec<Server<Counters>> {
     let servers = site.found(|builder| log.of(builder, "event")).await;
     for server in &servers {
         server.ready(PATIENCE).await.unwrap();
+        while server.node().report().await.unwrap().cluster.is_none() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     }
     servers
 }

@@ -73,6 +73,16 @@ pub(super) async fn damaged_directories(log: Log) {
     server.shutdown().await.unwrap();
 }
 
+async fn stops_at_a_command<S>(log: &Log, server: Server<S>) {
+    let client = server.raw_client().with_timeout(PATIENCE);
+    let command = synod::encoding::encode(&"a").unwrap();
+    tokio::select! {
+        biased;
+        () = stops(log, server) => {}
+        Ok(_) = client.submit(command) => panic!("the command has succeeded"),
+    }
+}
+
 /// A log whose writes fail once the flag is set.
 struct Failing(Wal, Arc<AtomicBool>, StorageError);
 
@@ -115,8 +125,7 @@ pub(super) async fn failing_storages(log: Log) {
         let builder = builder.wrap_storage(|wal| Box::new(Failing(wal, flag, error)));
         let server = start(&log, builder).await;
         fails.store(true, SeqCst);
-        server.client().submit("a".into()).await.unwrap_err();
-        stops(&log, server).await;
+        stops_at_a_command(&log, server).await;
     }
 }
 
@@ -162,8 +171,7 @@ pub(super) async fn failing_state_machines(log: Log) {
     server.ready(PATIENCE).await.unwrap();
     server.node().snapshot().await.unwrap_err();
     log.says(&["a snapshot has failed"]).await;
-    server.raw_client().submit("a".into()).await.unwrap_err();
-    stops(&log, server).await;
+    stops_at_a_command(&log, server).await;
 
     let server = cluster(&log, &site).await.remove(0);
     server.node().snapshot().await.unwrap();
