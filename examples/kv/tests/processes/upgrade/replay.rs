@@ -83,8 +83,14 @@ async fn traffic(settings: Settings, dir: &Path) -> Result<(), String> {
             failures.push(why);
             continue;
         }
-        for key in KEYS {
-            operator.holds(FOLLOWER, key, VALUE).await?;
+        // A recording confirms no read, so the follower answers no query. A local backup shows its state.
+        operator.command("backup save state --stale").await?;
+        let state = std::fs::read(operator.cluster.layout.dir.join("state")).unwrap();
+        let state = String::from_utf8_lossy(&state);
+        if !KEYS.iter().all(|key| state.contains(key)) || state.matches(VALUE).count() < KEYS.len()
+        {
+            failures.push(format!("the follower has only {state:?}"));
+            continue;
         }
         return operator.cluster.stop();
     }
