@@ -51,7 +51,7 @@ spec:
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
-  # A new node is ready as a learner, shortly before it votes.
+  # The other nodes learn of a returned voter before the next pod stops.
   minReadySeconds: 5
   selector:
     matchLabels:
