@@ -235,7 +235,7 @@ impl Nodes {
                 }
                 Err(error) => unreachable(&address, error),
             };
-            first_error = first_error.or(is_own.then_some(error));
+            first_error = first_error.or_else(|| is_own.then_some(error));
             // A concurrent call may have met this node behind a load balancer.
             if let Some(connection) = self.take_idle(node) {
                 return Ok(connection);
@@ -316,10 +316,8 @@ mod tests {
         let nodes = Nodes::new(dialler);
         // Each call needs a connection of its own.
         let asked = [1, 1, 2, 2].map(|node| nodes.roster(NodeId(node), Duration::from_secs(1)));
-        for roster in tokio::time::timeout(2 * ANSWER, join_all(asked))
-            .await
-            .unwrap()
-        {
+        let rosters = synod_time::timeout(&nodes.dialler.runtime, 2 * ANSWER, join_all(asked));
+        for roster in rosters.await.unwrap() {
             roster.unwrap();
         }
     }

@@ -148,10 +148,11 @@ async fn unsent_responses_count_and_end_a_connection_only_in_an_exhausted_budget
 
 /// Returns the tickets of the requests that the account takes from a connection.
 async fn take_all(account: &mut Account<'_>, framed: &mut Framed) -> Vec<Ticket> {
+    let runtime = Runtime::current().unwrap();
     let mut tickets = Vec::new();
     loop {
         let next = poll_fn(|cx| account.poll_request(cx, framed));
-        match tokio::time::timeout(PACE_PERIOD, next).await {
+        match timeout(&runtime, PACE_PERIOD, next).await {
             Ok(request) => tickets.push(request.unwrap().1),
             Err(_) => return tickets,
         }
