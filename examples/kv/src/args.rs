@@ -83,6 +83,8 @@ pub(crate) struct ServeArgs {
     pub(crate) rights: Option<String>,
     pub(crate) max_connection_age: Option<Duration>,
     pub(crate) snapshot_every: Option<u64>,
+    pub(crate) disk_limit_bytes: Option<u64>,
+    pub(crate) disk_margin_bytes: Option<u64>,
     pub(crate) tuning: Tuning,
 }
 
@@ -214,6 +216,8 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
         rights: None,
         max_connection_age: None,
         snapshot_every: None,
+        disk_limit_bytes: None,
+        disk_margin_bytes: None,
         tuning: Tuning::default(),
     };
     while let Some(arg) = next(&mut parser)? {
@@ -251,6 +255,12 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
             Long("snapshot-every") => {
                 args.snapshot_every =
                     Some(number(&mut parser, "--snapshot-every", 1, u32::MAX.into())?);
+            }
+            Long("disk-limit") => {
+                args.disk_limit_bytes = Some(number(&mut parser, "--disk-limit", 1, u64::MAX)?);
+            }
+            Long("disk-margin") => {
+                args.disk_margin_bytes = Some(number(&mut parser, "--disk-margin", 0, u64::MAX)?);
             }
             Long("tls-clients") => args.tls_clients = true,
             Long("rights") => args.rights = Some(text(&mut parser)?),

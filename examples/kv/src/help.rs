@@ -57,7 +57,10 @@ synod-kv serve: run one node
   --join                     with --id: join a cluster that runs; see `members --help`
   --exit-with-stdin          stop when standard input ends, as when a parent process dies
   --protocol NAME            raft, multi-paxos, fast-paxos or zab: the same on all nodes (raft)
-  --snapshot-every N         take a snapshot after N entries (1048576), or after 256 MiB
+  --snapshot-every N         take a snapshot after N entries (1048576), or after 32 to 256 MiB
+  --disk-limit BYTES         the most that --data may take on a shared volume (no limit)
+  --disk-margin BYTES        what stays free beside the room for a snapshot (an eighth, at most
+                             256 MiB); 0 lets a leader accept deletions on a full disk
 
 With raft and the two kinds of paxos:
 

@@ -6,6 +6,7 @@ use futures::FutureExt as _;
 use synod::{Event, NodeId, ServerBuilder, StartError};
 use synod_core::ClusterId;
 use synod_node::stream::{ANY_NODE, InsecurePlaintext};
+use synod_node::wal::WalConfig;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
@@ -69,6 +70,13 @@ fn configure(args: &ServeArgs) -> Result<ServerBuilder, String> {
     }
     if let Some(entries) = args.snapshot_every {
         server = server.node(|node| node.snapshot_every_entries(entries));
+    }
+    if let Some(bytes) = args.disk_limit_bytes {
+        let wal = WalConfig::builder().limit_bytes(bytes).build();
+        server = server.wal(wal.map_err(|error| error.to_string())?);
+    }
+    if let Some(bytes) = args.disk_margin_bytes {
+        server = server.node(|node| node.disk_margin_bytes(bytes));
     }
     if let Some(age) = args.max_connection_age {
         server = server.transport(move |transport| transport.max_connection_age(age));

@@ -141,6 +141,23 @@ fn a_node_ends_with_its_standard_input_and_keeps_what_it_has() {
 }
 
 #[test]
+fn a_node_at_its_disk_limit_accepts_commands_without_its_margin() {
+    let cluster = Cluster::new(1);
+    let peers = format!("--peers={}", cluster.peers);
+    let serve = |margin| cluster.serve(1, &["--id=1", &peers, "--disk-limit=8000000", margin]);
+    let node = serve("--disk-margin=8000000");
+    cluster.logged(1, "the disk is full");
+    let refused = cluster.ask(&["put", "k", "v"]);
+    assert!(
+        text(&refused.stderr).contains("the disk is full"),
+        "{refused:?}"
+    );
+    drop(node);
+    let _node = serve("--disk-margin=0");
+    assert_eq!(cluster.told(&["put", "k", "v"]), "ok\n");
+}
+
+#[test]
 fn the_directory_of_another_node_is_refused() {
     let cluster = Cluster::new(2);
     let mut node = cluster.start(1);
