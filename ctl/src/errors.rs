@@ -22,12 +22,15 @@ pub(crate) fn admin(error: AdminError) -> String {
         AdminError::NotAMember(NodeId(id)) => {
             format!("node {id} is not a member; `members add-learner` makes it a learner")
         }
-        AdminError::Unlisted(_) => "it is not in --cluster".into(),
+        AdminError::Unlisted(_) => "it serves no clients yet, or it is not in --cluster".into(),
         AdminError::UnlistedLeader(NodeId(id)) => format!(
             "node {id} leads and is not in --cluster: add its client address and repeat the command"
         ),
         AdminError::WrongNode { address, found } => {
-            format!("{address} is node {}: correct --cluster", found.0)
+            format!(
+                "{address} is node {}: correct --cluster, unless that node replaces this one",
+                found.0
+            )
         }
         AdminError::Unreachable { address, error } if error.kind() == ErrorKind::TimedOut => {
             format!("no answer from {address}: it hangs or is unreachable")

@@ -128,9 +128,6 @@ impl Change {
             Members::Recover { node, .. } => {
                 admin.recover(admin.find(&node).await?).await?;
                 self.print(&format!("node {node} stops now; at its next start it becomes a new cluster and adds the emptied nodes"));
-                print_line(
-                    "a learner that still has data belongs to the old cluster: empty it, and add it",
-                );
             }
             Members::Unknown(_) => unreachable!("`check` refuses it"),
         }

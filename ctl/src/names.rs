@@ -71,7 +71,10 @@ impl Names {
                 .namesakes(node)
                 .any(|other| view.voters.contains(&other))
             {
-                format!("node {label} has returned empty: run `{program} members replace {word}`")
+                let replace = format!("run `{program} members replace {word}`");
+                let recover = format!("; without a leader, see `{program} members recover --help`");
+                let rest = if view.is_leader() { "" } else { &recover };
+                format!("node {label} has returned with another volume: {replace}{rest}")
             } else if view.learners.contains(&node) {
                 return None;
             } else {

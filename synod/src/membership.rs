@@ -11,4 +11,4 @@ mod succession;
 pub(crate) use card::{Card, Contact, View};
 pub(crate) use contacts::{Contacts, Source};
 pub(crate) use founding::{Arrival, Founding};
-pub(crate) use succession::{Succession, next_succession, running, successors};
+pub(crate) use succession::{Succession, emptied_voters, next_succession, running};

@@ -11,7 +11,7 @@ use super::{Reachability, Readiness};
 use crate::address_book::{AddressBook, Entries};
 use crate::addresses::parse_item;
 use crate::cluster::Cluster;
-use crate::membership::{Contacts, View, successors};
+use crate::membership::{Contacts, View, emptied_voters};
 use crate::recovery_order::Order;
 use crate::runtime::{Runtime, lock};
 use crate::status::{NodeDetails, Roster};
@@ -106,8 +106,9 @@ impl Operations {
     /// partition nor a second order can split the cluster, and no better log is passed over.
     async fn recover(&self) -> Outcome {
         let status = self.node.status().await?;
-        if status.leader.is_some() {
-            return Err("the cluster has a leader, and needs no recovery".into());
+        // A learner still names a leader that is gone, so other nodes are judged by the roster.
+        if status.role == Role::Leader {
+            return Err("this node leads, so the cluster needs no recovery".into());
         }
         if status.last == LogIndex::START {
             return Err(
@@ -116,14 +117,18 @@ impl Operations {
         }
         let emptied = {
             let contacts = lock(&self.contacts);
-            let found = successors(&View::of(&status), &contacts.roster(), status.node).map_err(|voter| {
-                format!("a recovery needs all other voters to have returned empty under their names, and {} has not", contacts.label(voter))
-            })?;
-            // A learner with data belongs to the old cluster.
-            let waiting = found
-                .into_iter()
-                .filter(|entry| contacts.is_waiting(entry.node));
-            waiting.filter_map(|entry| entry.name).collect()
+            let is_empty = |node| contacts.is_waiting(node);
+            emptied_voters(
+                &View::of(&status),
+                &contacts.roster(),
+                status.node,
+                is_empty,
+            )
+            .map_err(|voter| {
+                let rule =
+                    "a recovery needs all other voters to have returned empty under their names";
+                format!("{rule}, and node {} has not", voter.0)
+            })?
         };
         let (survivor, directory) = (status.node, self.directory.clone());
         let order = Order { survivor, emptied };

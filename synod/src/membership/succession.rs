@@ -38,21 +38,27 @@ pub(crate) fn next_succession(members: &View, roster: &[RosterEntry]) -> Vec<Suc
     steps.collect()
 }
 
-/// Returns the nodes that have the names of all voters other than `survivor`, or else a voter that is not succeeded.
-pub(crate) fn successors(
+/// Returns the names of the voters that empty nodes have succeeded, or else a node with data that has the name of a voter.
+/// The `survivor` may be a voter, or the learner that succeeds one.
+pub(crate) fn emptied_voters(
     members: &View,
     roster: &[RosterEntry],
     survivor: NodeId,
-) -> Result<Vec<RosterEntry>, NodeId> {
-    let entry = |node: NodeId| roster.iter().find(|entry| entry.node == node);
-    let successor = |voter: NodeId| {
-        let lost = entry(voter).filter(|lost| !lost.is_running)?;
-        entry(running(roster, lost.name.as_ref()?)?).cloned()
-    };
-    let others = members.voters.iter().filter(|voter| **voter != survivor);
-    others
-        .map(|voter| successor(*voter).ok_or(*voter))
-        .collect()
+    is_empty: impl Fn(NodeId) -> bool,
+) -> Result<Vec<String>, NodeId> {
+    let mut names = Vec::new();
+    for &voter in members.voters.iter().filter(|voter| **voter != survivor) {
+        let lost = roster
+            .iter()
+            .find(|entry| entry.node == voter && !entry.is_running);
+        let name = lost.and_then(|lost| lost.name.clone()).ok_or(voter)?;
+        match running(roster, &name).ok_or(voter)? {
+            new if new == survivor => {}
+            new if is_empty(new) => names.push(name),
+            new => return Err(new),
+        }
+    }
+    Ok(names)
 }
 
 /// Returns a running node with this name.

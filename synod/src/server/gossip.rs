@@ -120,7 +120,14 @@ impl Gossip {
     pub(super) fn connect(&mut self) {
         let (peers, has_data) = {
             let contacts = lock(&self.contacts);
-            (contacts.peers(), contacts.own().has_data)
+            // The members refuse a removed node. It keeps asking them, and links again once it is added.
+            let is_removed = contacts.is_outside() && contacts.own().own.name.is_some();
+            let peers = if is_removed {
+                BTreeMap::new()
+            } else {
+                contacts.peers()
+            };
+            (peers, contacts.own().has_data)
         };
         for (peer, _) in self
             .connected
@@ -190,7 +197,10 @@ impl Gossip {
             .peers()
             .into_iter()
             .map(|(peer, address)| (address, peer));
-        listed.chain(peers).collect()
+        let others = listed.chain(peers);
+        others
+            .filter(|(address, _)| *address != own.address)
+            .collect()
     }
 
     fn is_due(&self, address: &str, link: Option<LinkId>, card: &Card, now: Instant) -> bool {

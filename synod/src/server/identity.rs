@@ -114,6 +114,10 @@ pub(super) fn first_contacts(
     mut given: Entries,
 ) -> Result<Contacts, StartError> {
     let key = log.and_then(|log| log.cluster).map(|key| key.0);
+    let name = match peers {
+        Peers::Named(name, _) => Some(name),
+        Peers::Numbered(_) => None,
+    };
     let mut card = match (log, file) {
         (Some(log), Some(file))
             if file.own.node == log.node && file.key.is_none_or(|stored| Some(stored) == key) =>
@@ -121,10 +125,14 @@ pub(super) fn first_contacts(
             file
         }
         // The peers of a waiting node may have made it a founder.
-        (None, Some(file)) if file.own.name.is_some() && !file.has_data => Card {
-            own: file.own,
-            ..Card::default()
-        },
+        (None, Some(file))
+            if name.is_some() && file.own.name.as_ref() == name && !file.has_data =>
+        {
+            Card {
+                own: file.own,
+                ..Card::default()
+            }
+        }
         // The log is lost or belongs to another cluster, so a named node must not keep the id in the file.
         _ => Card::default(),
     };

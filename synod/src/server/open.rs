@@ -1,5 +1,6 @@
 //! The rest of a start, once the directory is open: ports, peers, protocol, node.
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -292,7 +293,7 @@ async fn listen(
         match runtime.listen(address).await {
             Err(StartError::Listen { error, .. })
                 if may_change
-                    && error.kind() != std::io::ErrorKind::AddrInUse
+                    && !matches!(error.kind(), ErrorKind::AddrInUse | ErrorKind::InvalidInput)
                     && runtime.now().since(began) < settings.founder_timeout =>
             {
                 if !std::mem::replace(&mut is_reported, true) {

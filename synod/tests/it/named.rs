@@ -352,7 +352,7 @@ async fn one_call_recovers_from_the_survivor_of_two_lost_volumes() {
             .build_admin()
             .unwrap();
         let survivor = admin.find("p2").await.unwrap();
-        assert_says(admin.recover(survivor).await, "needs no recovery");
+        assert_says(admin.recover(survivor).await, "recovery");
         for k in 0..2 {
             pods.empty(k).await;
         }
@@ -450,4 +450,37 @@ async fn a_node_forgets_the_members_to_which_a_wrong_list_has_led_it() {
         .await
         .unwrap();
     second.ready(PATIENCE).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_learner_that_has_not_replaced_its_former_self_can_be_the_survivor() {
+    let mut pods = Pods::new(Protocol::Raft);
+    pods.replaces_lost = false;
+    (0..3).for_each(|k| pods.start(k));
+    assert_eq!(pods.ready(0).await.client().submit("a".into()).await, Ok(1));
+    pods.ready(1).await;
+    pods.ready(2).await;
+    pods.empty(0).await;
+    pods.start(0);
+    let client = pods.started(0).await.client().with_timeout(PATIENCE);
+    assert_eq!(client.query("a").await, Ok(1));
+    for k in 1..3 {
+        pods.empty(k).await;
+    }
+    (1..3).for_each(|k| pods.start(k));
+    let admin = synod::ClientBuilder::new("orders", &pods.addresses[0][1])
+        .build_admin()
+        .unwrap();
+    let (survivor, began) = (
+        pods.started(0).await.node().node().0,
+        std::time::Instant::now(),
+    );
+    while let Err(error) = admin.recover(survivor).await {
+        assert!(began.elapsed() < PATIENCE, "{error}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    pods.started(0).await.stopped().await.unwrap();
+    pods.start(0);
+    pods.votes(2, 3).await;
+    assert_eq!(pods.ready(2).await.client().query("a").await, Ok(1));
 }

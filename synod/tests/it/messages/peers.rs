@@ -31,8 +31,8 @@ fn named(site: &Site, name: &str, list: &str) -> ServerBuilder {
 pub(super) async fn missing_founder(log: Log) {
     let site = Site::new(2);
     refused(&log, site.node(2).found(true).founder_timeout(SHORT)).await;
-    // Like a name that does not resolve, but without a query to a name server.
-    let pod = named(&site, "p0", &format!("p0={}", free_address())).listen("p0");
+    // A name with an empty label fails without a query to a name server.
+    let pod = named(&site, "p0", &format!("p0={}", free_address())).listen("p0..:1");
     refused(&log, pod.founder_timeout(Duration::from_secs(1))).await;
 }
 
