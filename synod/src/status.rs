@@ -173,6 +173,7 @@ impl NodeDetails {
         let counters = report
             .metrics
             .iter()
+            .chain(report.metrics.levels())
             .chain([("dropped_messages", status.dropped_messages)]);
         Self {
             version: env!("CARGO_PKG_VERSION").into(),

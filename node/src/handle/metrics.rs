@@ -3,14 +3,27 @@
 use core::sync::atomic::{AtomicU64, Ordering};
 
 macro_rules! metrics {
-    (counters { $($(#[doc = $doc:literal])* $name:ident,)* } levels { $($levels:tt)* }) => {
-        metrics! { $($(#[doc = $doc])* $name,)* $($levels)* }
+    (
+        counters { $($(#[doc = $doc:literal])* $name:ident,)* }
+        levels { $($(#[doc = $level_doc:literal])* $level:ident,)* }
+    ) => {
+        metrics! { $($(#[doc = $doc])* $name,)* $($(#[doc = $level_doc])* $level,)* }
 
-        #[cfg(feature = "metrics")]
         impl Metrics {
-            /// The name and the description of each counter. The levels follow them in `iter`.
+            /// The name and the description of each counter.
+            #[cfg(feature = "metrics")]
             pub(crate) const COUNTERS: &[(&str, &str)] =
                 &[$((stringify!($name), concat!($($doc),*)),)*];
+
+            /// Returns the name and the value of each counter. None of them ever decreases.
+            pub fn iter(&self) -> impl Iterator<Item = (&'static str, u64)> + use<> {
+                [$((stringify!($name), self.$name),)*].into_iter()
+            }
+
+            /// Returns the name and the value of each level.
+            pub fn levels(&self) -> impl Iterator<Item = (&'static str, u64)> + use<> {
+                [$((stringify!($level), self.$level),)*].into_iter()
+            }
         }
     };
     ($($(#[doc = $doc:literal])* $name:ident,)*) => {
@@ -20,13 +33,6 @@ macro_rules! metrics {
         #[non_exhaustive]
         pub struct Metrics {
             $($(#[doc = $doc])* pub $name: u64,)*
-        }
-
-        impl Metrics {
-            /// Returns the name and the value of each counter and level.
-            pub fn iter(&self) -> impl Iterator<Item = (&'static str, u64)> + use<> {
-                [$((stringify!($name), self.$name),)*].into_iter()
-            }
         }
 
         /// The same counters, which the driver stores at the end of every turn.
@@ -95,5 +101,25 @@ metrics! {
         disk_free_bytes,
         /// 1 while the node has no room for commands, and refuses them as a leader; else 0.
         disk_full,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Programs subtract the earlier value of each counter from its later one.
+    #[test]
+    fn levels_are_not_among_the_counters() {
+        let metrics = Metrics {
+            disk_free_bytes: 7,
+            ..Metrics::default()
+        };
+        assert!(metrics.iter().all(|(_, value)| value == 0));
+        assert!(
+            metrics
+                .levels()
+                .any(|level| level == ("disk_free_bytes", 7))
+        );
     }
 }
