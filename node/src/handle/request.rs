@@ -66,8 +66,8 @@ pub(crate) enum Request {
     ProposeMany(Vec<Bytes>, Promise<Vec<ProposeResult>>),
     Read(Bytes, ReadLevel, Promise<ReadResult>),
     ReadWithin(Bytes, Duration, Promise<ReadResult>),
-    /// The index of a linearizable read, without a query.
-    ReadIndex(Promise<Result<LogIndex, ReadError>>),
+    /// The index of a read, without a query.
+    ReadIndex(ReadLevel, Promise<Result<LogIndex, ReadError>>),
     Reconfigure(Change, Promise<ProposeResult>),
     /// A change that was derived from this status. It is refused if the members differ by now,
     /// or it would undo a concurrent change.

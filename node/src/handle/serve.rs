@@ -4,7 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use synod_core::client::{ClientAnswer, ClientCall, ClientRequest, ClientResponse};
 use synod_core::session::{ClientId, SessionCommand, SessionResponse};
-use synod_core::{Decode, Encode, LogIndex, Refusal};
+use synod_core::{Decode, Encode, LogIndex, ReadLevel, Refusal};
 
 use super::request::Request;
 use super::{Handle, ProposeError, ProposeResponse, ReadError};
@@ -70,15 +70,17 @@ impl Handle {
         }
     }
 
-    /// Returns an index that covers every write that any node acknowledged before the call. This node has caught up
-    /// when its [`Status::applied`](synod_core::Status::applied) reaches it. Its own commit index is no such measure,
-    /// because that grows only with its log.
+    /// Returns the index that a read at `level` must see. At [`ReadLevel::Linearizable`] it covers every write that any
+    /// node acknowledged before the call, so this node has caught up when its
+    /// [`Status::applied`](synod_core::Status::applied) reaches it. Its own commit index grows only with its log.
     ///
     /// # Errors
     ///
-    /// As for a linearizable [`read`](Self::read).
-    pub async fn read_index(&self) -> Result<LogIndex, ReadError> {
-        let answer = self.shared.send(Cost::ONE, Request::ReadIndex);
+    /// As for [`read`](Self::read).
+    pub async fn read_index(&self, level: ReadLevel) -> Result<LogIndex, ReadError> {
+        let answer = self
+            .shared
+            .send(Cost::ONE, |promise| Request::ReadIndex(level, promise));
         let answer = answer.map_err(|full| {
             self.rejected(full, None)
                 .map_or(ReadError::Stopped, ReadError::from)

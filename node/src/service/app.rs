@@ -256,9 +256,8 @@ impl<L: ReplicatedLog> Service<'_, L> {
                 let admission = self.bounded_reads.read(log, now, max_staleness);
                 requests.add_read(admission, query, promise, wakers);
             }
-            Request::ReadIndex(promise) => {
-                let admission = log.read(now, synod_core::ReadLevel::Linearizable);
-                requests.add_read_index(admission, promise, wakers);
+            Request::ReadIndex(level, promise) => {
+                requests.add_read_index(log.read(now, level), promise, wakers);
             }
             Request::Reconfigure(change, promise) => {
                 requests.add_proposal(log.reconfigure(now, change), promise, wakers);

@@ -146,7 +146,7 @@ impl<L> Service<'_, L> {
                 Request::Transfer(..)
                 | Request::Successor(_)
                 | Request::AppliedBy(..)
-                | Request::ReadIndex(_)
+                | Request::ReadIndex(..)
                 | Request::Fetch(..)
                 | Request::Backup(..)
                 | Request::Shutdown => {}

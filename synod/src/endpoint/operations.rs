@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use synod_core::{Change, LogIndex, NodeId, Refusal, Role, Status};
+use synod_core::{Change, LogIndex, NodeId, ReadLevel, Refusal, Role, Status};
 use synod_node::{Handle, MembershipError, ProposeError, stream};
 
 use super::{Reachability, Readiness};
@@ -12,7 +12,7 @@ use crate::address_book::{AddressBook, Entries};
 use crate::addresses::parse_item;
 use crate::cluster::Cluster;
 use crate::membership::{Contacts, View, emptied_voters};
-use crate::recovery_order::Order;
+use crate::recovery_order::{Order, Step};
 use crate::runtime::{Runtime, lock};
 use crate::status::{NodeDetails, Roster};
 use crate::wire::{ATTEMPT, Operation, Response};
@@ -110,6 +110,9 @@ impl Operations {
         if status.role == Role::Leader {
             return Err("this node leads, so the cluster needs no recovery".into());
         }
+        if self.node.read_index(ReadLevel::Stale).await.is_err() {
+            return Err("a witness cannot be the survivor; start it as a replica first".into());
+        }
         if status.last == LogIndex::START {
             return Err(
                 "this node has no data to recover; if no node has any, empty all volumes".into(),
@@ -142,6 +145,13 @@ impl Operations {
             node.shutdown().await;
         });
         Ok(Response::Done(None))
+    }
+
+    pub(crate) async fn is_recovery_ordered(&self) -> bool {
+        let directory = self.directory.clone();
+        self.runtime
+            .unblock(move || Step::Rebuild.order(&directory).is_some())
+            .await
     }
 
     /// Changes the stored addresses on another thread, or a slow sync would delay heartbeats.

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use synod_core::{LogIndex, Refusal, Status};
+use synod_core::{LogIndex, ReadLevel, Refusal, Status};
 use synod_node::{Handle, ReadError};
 use synod_time::{Backoff, timeout};
 
@@ -104,7 +104,7 @@ impl Readiness {
 
     /// Returns the index to apply, unless there is no leader.
     async fn target(&self) -> Result<Option<LogIndex>, synod_node::Stopped> {
-        match self.node.read_index().await {
+        match self.node.read_index(ReadLevel::Linearizable).await {
             Ok(index) => Ok(Some(index)),
             // A witness, and a follower that forwards nothing, have only their own commit index.
             Err(ReadError::Rejected(rejected))

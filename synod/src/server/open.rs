@@ -191,6 +191,11 @@ impl Start {
             if let Err(error) = endpoint.outcome.get_or_init(|| outcome) {
                 observer(&Event::Failed(error.clone()));
             }
+            if endpoint.operations.is_recovery_ordered().await {
+                observer(&Event::Warning(
+                    "has stopped for a recovery, which begins at its next start".into(),
+                ));
+            }
             stop_background.abort();
             transport.close();
             drop(transport);
@@ -214,6 +219,11 @@ async fn arrive(
             let voters = arrival::of_named(gossip, settings).await;
             // A founder that restarts must still name the others, which may have missed the founding.
             store_card(&gossip.runtime, settings, &gossip.contacts).await?;
+            if !voters.is_empty() {
+                settings.report(&Event::Notice(
+                    "founds a new, empty cluster, because all listed nodes were empty".into(),
+                ));
+            }
             return Ok(builders.voters(&voters));
         }
         Peers::Numbered(_) if settings.join => return Ok(builders),

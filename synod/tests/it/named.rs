@@ -484,3 +484,22 @@ async fn a_learner_that_has_not_replaced_its_former_self_can_be_the_survivor() {
     pods.votes(2, 3).await;
     assert_eq!(pods.ready(2).await.client().query("a").await, Ok(1));
 }
+
+#[tokio::test]
+async fn a_witness_is_no_survivor() {
+    let mut pods = Pods::new(Protocol::Raft);
+    (0..2).for_each(|k| pods.start(k));
+    let witness = pods
+        .builder(2)
+        .raft(|raft| raft.witness(true))
+        .start(Counters::default());
+    let witness = witness.await.unwrap();
+    witness.ready(PATIENCE).await.unwrap();
+    let admin = synod::ClientBuilder::new("orders", &pods.addresses[2][1])
+        .build_admin()
+        .unwrap();
+    assert_says(
+        admin.recover(witness.node().node().0).await,
+        "a witness cannot",
+    );
+}
