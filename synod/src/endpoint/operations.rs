@@ -120,6 +120,9 @@ impl Operations {
         }
         let emptied = {
             let contacts = lock(&self.contacts);
+            if contacts.is_outside() || !View::of(&status).has(status.node) {
+                return Err("this node is not a member, so its log may be far behind".into());
+            }
             let is_empty = |node| contacts.is_waiting(node);
             emptied_voters(
                 &View::of(&status),
@@ -129,8 +132,8 @@ impl Operations {
             )
             .map_err(|voter| {
                 let rule =
-                    "a recovery needs all other voters to have returned empty under their names";
-                format!("{rule}, and node {} has not", voter.0)
+                    "a recovery needs all other voters to have returned empty under their names, and no other learner with data";
+                format!("{rule}; node {} is in the way", voter.0)
             })?
         };
         let (survivor, directory) = (status.node, self.directory.clone());

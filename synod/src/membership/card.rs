@@ -19,6 +19,8 @@ encoded! {
         waits_with: Vec<String>,
         /// Whether this waiting node has heard from a started one during the last seconds.
         sees_cluster: bool,
+        /// Whether this waiting node has run for long enough to be called by every node that knows it.
+        has_listened: bool,
         /// The first voters of a cluster of named nodes, in ascending order.
         founders: Vec<NodeId>,
         /// The key of the cluster, if the log of this node has it.

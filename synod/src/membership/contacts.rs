@@ -93,7 +93,8 @@ impl Contacts {
 
     /// Learns from the card of another node.
     pub(crate) fn meet(&mut self, card: &Card, source: Source, now: Instant) {
-        if card.has_data && self.given.contains_key(&card.own.node) {
+        let is_peer = source == Source::Answer || self.given.contains_key(&card.own.node);
+        if card.has_data && (is_peer || card.view.has(self.card.own.node)) {
             self.with_data.insert(card.own.node);
         }
         match self.relation(card, source) {
@@ -129,6 +130,10 @@ impl Contacts {
         self.heard.retain(|_, at| now.since(*at) < RUNNING);
         self.waiting.retain(|node| self.heard.contains_key(node));
         self.card.sees_cluster = self.card.is_waiting() && self.heard.len() > self.waiting.len();
+    }
+
+    pub(crate) const fn end_listening(&mut self) {
+        self.card.has_listened = true;
     }
 
     pub(crate) const fn with_data(&self) -> &BTreeSet<NodeId> {

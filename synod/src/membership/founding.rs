@@ -31,6 +31,8 @@ pub(crate) enum Arrival {
     Found(Vec<NodeId>),
     /// The node starts without voters, in a cluster that has added it and had these founders.
     Join(Vec<NodeId>),
+    /// All listed nodes are empty, but one has just started, and a node with data may yet call it.
+    Listen,
     /// The next survey may found the cluster.
     Confirm,
     /// The node waits, for this reason.
@@ -57,6 +59,9 @@ impl Founding {
             return Arrival::Wait(waiting_to_be_added(own, started()));
         }
         match all_waiting(own, listed, answers) {
+            Ok(_) if answers.values().chain([own]).any(|card| !card.has_listened) => {
+                Arrival::Listen
+            }
             Ok(candidates) if earlier.as_ref() == Some(&candidates) => Arrival::Found(candidates),
             Ok(candidates) => {
                 self.candidates = Some(candidates);

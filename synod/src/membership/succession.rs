@@ -38,7 +38,7 @@ pub(crate) fn next_succession(members: &View, roster: &[RosterEntry]) -> Vec<Suc
     steps.collect()
 }
 
-/// Returns the names of the voters that empty nodes have succeeded, or else a node with data that has the name of a voter.
+/// Returns the names of the voters that empty nodes have succeeded, or else a node that may have other data.
 /// The `survivor` may be a voter, or the learner that succeeds one.
 pub(crate) fn emptied_voters(
     members: &View,
@@ -58,7 +58,14 @@ pub(crate) fn emptied_voters(
             new => return Err(new),
         }
     }
-    Ok(names)
+    // A learner may have entries that the survivor lacks.
+    let mut running = roster
+        .iter()
+        .filter(|entry| entry.is_running)
+        .map(|entry| entry.node);
+    let learner = running
+        .find(|node| members.learners.contains(node) && *node != survivor && !is_empty(*node));
+    learner.map_or(Ok(names), Err)
 }
 
 /// Returns a running node with this name.
@@ -67,4 +74,37 @@ pub(crate) fn running(roster: &[RosterEntry], name: &str) -> Option<NodeId> {
         .iter()
         .find(|entry| entry.is_running && entry.name.as_deref() == Some(name));
     found.map(|entry| entry.node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_recovery_passes_over_no_node_with_data() {
+        let entry = |(id, name, is_running): (u64, &str, bool)| RosterEntry {
+            node: NodeId(id),
+            name: Some(name.into()),
+            is_running,
+            ..RosterEntry::default()
+        };
+        let members = View {
+            voters: vec![NodeId(1), NodeId(2)],
+            learners: vec![NodeId(3)],
+            ..View::default()
+        };
+        let emptied = |learner_runs, empty: u64| {
+            let roster = [
+                (1, "a", true),
+                (2, "b", false),
+                (3, "c", learner_runs),
+                (4, "b", true),
+            ]
+            .map(entry);
+            emptied_voters(&members, &roster, NodeId(1), |node| node.0 == empty)
+        };
+        assert_eq!(emptied(false, 4), Ok(vec!["b".into()]));
+        assert_eq!(emptied(true, 4), Err(NodeId(3)));
+        assert_eq!(emptied(false, 0), Err(NodeId(4)));
+    }
 }

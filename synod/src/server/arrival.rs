@@ -26,6 +26,9 @@ const SURVEY: Duration = Duration::from_secs(1);
 pub(super) async fn of_named(gossip: &mut Gossip, settings: &Settings) -> Vec<NodeId> {
     let (mut founding, mut reported, mut waits) = (Founding::default(), String::new(), 0_u32);
     loop {
+        if !gossip.is_young(gossip.runtime.now()) {
+            lock(&gossip.contacts).end_listening();
+        }
         let replies = gossip.survey().await;
         let answers = cards(&replies);
         let (own, listed) = {
@@ -48,10 +51,8 @@ pub(super) async fn of_named(gossip: &mut Gossip, settings: &Settings) -> Vec<No
                 enter(&founders);
                 return Vec::new();
             }
-            Arrival::Confirm => {
-                let until = gossip.listens_until();
-                gossip.runtime.sleep_until(until).await;
-            }
+            Arrival::Listen => gossip.runtime.sleep(Duration::from_millis(100)).await,
+            Arrival::Confirm => {}
             Arrival::Wait(why) => {
                 let why = format!("{why}{}", failures(&replies));
                 if why != reported {

@@ -120,14 +120,8 @@ impl Gossip {
     pub(super) fn connect(&mut self) {
         let (peers, has_data) = {
             let contacts = lock(&self.contacts);
-            // The members refuse a removed node. It keeps asking them, and links again once it is added.
-            let is_removed = contacts.is_outside() && contacts.own().own.name.is_some();
-            let peers = if is_removed {
-                BTreeMap::new()
-            } else {
-                contacts.peers()
-            };
-            (peers, contacts.own().has_data)
+            // A removed node keeps its links: on Multi-Paxos, the new voters may still need it to learn that they vote.
+            (contacts.peers(), contacts.own().has_data)
         };
         for (peer, _) in self
             .connected
@@ -175,13 +169,9 @@ impl Gossip {
             .collect()
     }
 
-    /// Returns the time by which each node that knows the address of this one has called.
-    pub(super) fn listens_until(&self) -> Instant {
-        self.began + LISTEN
-    }
-
-    fn is_young(&self, now: Instant) -> bool {
-        now < self.listens_until()
+    /// Returns whether a node that knows the address of this one may not have called yet.
+    pub(super) fn is_young(&self, now: Instant) -> bool {
+        now < self.began + LISTEN
     }
 
     /// Returns the addresses to ask, with the node that is expected there.

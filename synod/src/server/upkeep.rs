@@ -175,6 +175,11 @@ async fn replace_lost(endpoint: &Endpoint, is_automatic: bool, observer: &Observ
                     if !is_automatic {
                         continue;
                     }
+                    if status.voters.contains(&new) {
+                        // An operator has promoted the new node.
+                        task.attempted(endpoint.runtime.now(), &node.demote(former, ATTEMPT).await);
+                        continue;
+                    }
                     node.replace_voter(former, new, ATTEMPT)
                         .await
                         .map_err(|error| error.to_string())

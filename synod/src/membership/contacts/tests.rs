@@ -87,7 +87,7 @@ fn a_card_keeps_its_bytes_and_refuses_damage_and_control_characters() {
     let hex = String::from_iter(sealed.iter().map(|byte| format!("{byte:02x}")));
     assert_eq!(
         hex,
-        "5500000008592dbc01000000000000000001000000000000000003000000613a31000100000000000000000000000000000000000000000107000000000000000001000000000000000100000001000000000000000000000000000000"
+        "56000000adb1b77201000000000000000001000000000000000003000000613a3100010000000000000000000000000000000000000000000107000000000000000001000000000000000100000001000000000000000000000000000000"
     );
     assert_eq!(Card::open(sealed.clone()), Some(said.clone()));
     assert!((0..sealed.len()).all(|end| Card::open(sealed.slice(..end)).is_none()));
@@ -107,4 +107,18 @@ fn a_waiting_node_tells_others_for_a_while_that_a_cluster_has_called() {
     assert!(contacts.card().sees_cluster);
     contacts.expire(NOW + RUNNING);
     assert!(!contacts.card().sees_cluster);
+}
+
+#[test]
+fn data_counts_on_an_unlisted_node_that_answers_or_knows_this_one() {
+    for (source, voter, counts) in [
+        (Source::Answer, 9, true),
+        (Source::Call, 1, true),
+        (Source::Call, 9, false),
+    ] {
+        let (mut contacts, mut said) = (node_1(), card(contact(4, "d:1"), Some(8)));
+        (said.has_data, said.view.voters) = (true, vec![NodeId(voter)]);
+        contacts.meet(&said, source, NOW);
+        assert_eq!(contacts.with_data().contains(&NodeId(4)), counts);
+    }
 }

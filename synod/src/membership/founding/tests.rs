@@ -62,6 +62,7 @@ impl World {
             card: Card {
                 own,
                 waits_with,
+                has_listened: true,
                 ..Card::default()
             },
             unasked: listed.values().cloned().collect(),
@@ -171,6 +172,24 @@ fn the_simulation_finds_planted_bugs() {
         assert!(
             (0..20_000).any(|seed| simulate(seed, Some(bug)) == Err(found)),
             "{found}"
+        );
+    }
+}
+
+#[test]
+fn no_node_founds_while_a_listed_one_has_just_started() {
+    let [a, b] = <[Node; 2]>::try_from(World::new(&[2, 2], None).nodes)
+        .ok()
+        .unwrap();
+    let young = Card {
+        has_listened: false,
+        ..b.card
+    };
+    let (mut founding, answers) = (a.founding, [("1".into(), young)].into());
+    for _ in 0..2 {
+        assert_eq!(
+            founding.decide(&a.card, &a.listed, &answers),
+            Arrival::Listen
         );
     }
 }
