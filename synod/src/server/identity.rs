@@ -126,7 +126,7 @@ pub(super) fn first_contacts(
         }
         // The peers of a waiting node may have made it a founder.
         (None, Some(file))
-            if name.is_some() && file.own.name.as_ref() == name && !file.has_data =>
+            if name.is_some() && file.own.name.as_ref() == name && file.is_waiting() =>
         {
             Card {
                 own: file.own,

@@ -51,6 +51,7 @@ pub(super) fn run(
             follow_members(gossip, &endpoint, directory, &observer),
             endpoint.operations.readiness.catch_up(&mut why),
             OptionFuture::from(replace),
+            leave_full_disk(&endpoint),
         );
     }
 }
@@ -66,7 +67,9 @@ async fn follow_members(
         &endpoint.runtime,
         Task::start("members_file", endpoint.node.node().0),
     );
-    let (mut stored, mut announcer) = (Card::default(), Announcer::default());
+    let path = directory.0.clone();
+    let stored = runtime.unblock(move || directory::read_card(&path)).await;
+    let (mut stored, mut announcer) = (news(&stored.unwrap_or_default()), Announcer::default());
     while let Ok(report) = endpoint.node.report().await {
         let (card, events) = {
             let mut contacts = lock(&gossip.contacts);
@@ -189,6 +192,21 @@ async fn replace_lost(endpoint: &Endpoint, is_automatic: bool, observer: &Observ
         }
         announced = steps;
         endpoint.runtime.sleep(TICK).await;
+    }
+}
+
+/// Hands over when this node has led on a full disk for a while, because other voters may have room. The pause keeps
+/// the leadership from circling quickly if none has.
+async fn leave_full_disk(endpoint: &Endpoint) {
+    let (node, mut full_seconds) = (&endpoint.node, 0_u64);
+    while endpoint.outcome.get().is_none() {
+        let is_full = node.metrics().disk_full == 1;
+        full_seconds = if is_full { full_seconds + 1 } else { 0 };
+        if full_seconds % 60 == 10 && node.leader() == Some(node.node()) {
+            // Without a successor, the node keeps refusing commands and has reported why.
+            node.step_down(ATTEMPT).await.ok();
+        }
+        endpoint.runtime.sleep(Duration::from_secs(1)).await;
     }
 }
 

@@ -84,6 +84,18 @@ async fn a_listed_address_may_get_another_id() {
 #[tokio::test]
 async fn without_discovery_only_the_given_node_answers() {
     let (site, servers) = cluster("orders", 3, 1).await;
+    let (admin, began) = (admin_at(door(&site, 1)), std::time::Instant::now());
+    while admin
+        .roster()
+        .await
+        .unwrap()
+        .entries
+        .iter()
+        .any(|entry| entry.client_address.is_none())
+    {
+        assert!(began.elapsed() < PATIENCE);
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
     let builder = ClientBuilder::new("orders", door(&site, 1));
     let clients = [client(builder.clone()), client(builder.discover(false))];
     for client in &clients {

@@ -118,6 +118,22 @@ async fn every_protocol_keeps_within_its_limit_and_refuses_commands_until_there_
 }
 
 #[tokio::test]
+async fn a_leader_whose_disk_alone_is_full_hands_over() {
+    let site = Site::new(3);
+    let servers = site.found(limited).await;
+    servers[0].ready(PATIENCE).await.unwrap();
+    let (node, full) = (servers[0].node(), servers[0].node().leader().unwrap());
+    let other = fs::File::create(site.data(full.0).join("other")).unwrap();
+    other.set_len(LIMIT).unwrap();
+    let moved = node.wait_for_status(
+        |now| now.leader.is_some_and(|leader| leader != full),
+        PATIENCE,
+    );
+    moved.await.unwrap();
+    assert_eq!(servers[0].client().submit("n".into()).await, Ok(1));
+}
+
+#[tokio::test]
 async fn a_state_that_is_too_large_takes_commands_again_without_the_margin() {
     let site = Site::new(1);
     let server = site.found(limited).await.remove(0);

@@ -216,7 +216,13 @@ impl Faults {
                     what.push_str(&format!(":delay_enter={}", FAILS_AFTER.as_micros()));
                 }
                 self.kill(node, cluster, shared)?;
-                let tracer = cluster.layout.tracer(node, &format!("{what}:when={n}"));
+                let mut tracer = cluster.layout.tracer(node, &format!("{what}:when={n}"));
+                if step.kind == Kind::FailOnlySync {
+                    // The log writes with `fdatasync`. A node outlives a failed `fsync` of the file `members`.
+                    tracer
+                        .iter_mut()
+                        .for_each(|word| *word = word.replace("=fsync,", "="));
+                }
                 cluster.start(node, &tracer)?;
                 self.expected.insert(node, expected);
                 Undo::Traced(node)
@@ -439,6 +445,11 @@ impl crate::cluster::Layout {
     /// Fills the file system of a node.
     fn fill(&self, node: NodeId) -> Result<(), String> {
         use std::io::Write as _;
+        // With its reserve, a node would outlast the trial.
+        let reserve = fs::File::options()
+            .write(true)
+            .open(self.data(node).join("reserve"));
+        reserve.and_then(|file| file.set_len(0)).ok();
         let path = self.ballast(node);
         let file = fs::File::create(&path);
         let mut file = file.map_err(|error| format!("{}: {error}", path.display()))?;
