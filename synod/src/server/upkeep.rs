@@ -15,7 +15,7 @@ use super::directory;
 use super::event::{Event, Observer};
 use super::gossip::{Gossip, news};
 use crate::endpoint::{Endpoint, Unready};
-use crate::membership::{Card, Contacts, Succession, View, next_succession, running};
+use crate::membership::{Contacts, Succession, View, next_succession, running};
 use crate::recovery_order::Step;
 use crate::runtime::lock;
 use crate::wire::ATTEMPT;

@@ -353,7 +353,11 @@ impl Faults {
                 // This is done before the disk has free space again, because the node may be
                 // ending.
                 self.kill(node, cluster, shared)?;
-                self.expected.remove(&node);
+                // A leader refuses commands instead of ending.
+                let is_refusing = cluster.layout.said(node).contains("the disk is full");
+                if self.expected.remove(&node).is_some() && is_refusing {
+                    self.count(Kind::FillDisk);
+                }
                 cluster.layout.empty(node)?;
                 self.start(node, cluster, shared)?;
             }
