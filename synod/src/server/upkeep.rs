@@ -202,7 +202,7 @@ async fn leave_full_disk(endpoint: &Endpoint) {
     while endpoint.outcome.get().is_none() {
         let is_full = node.metrics().disk_full == 1;
         full_seconds = if is_full { full_seconds + 1 } else { 0 };
-        if full_seconds % 60 == 10 && node.leader() == Some(node.node()) {
+        if full_seconds % 60 == 5 && node.leader() == Some(node.node()) {
             // Without a successor, the node keeps refusing commands and has reported why.
             node.step_down(ATTEMPT).await.ok();
         }

@@ -401,6 +401,8 @@ pub(crate) async fn violations(shared: &Shared, found: &Found) -> Result<Vec<Str
         }
         None => return Err("the judge has failed".into()),
     }
+    // A leader on a full disk refuses commands until it hands over.
+    let refused = refused.filter(|why| !why.contains("the disk is full"));
     wrong.extend(refused.map(|why| format!("a request was refused: {why}")));
     Ok(wrong)
 }
