@@ -45,7 +45,7 @@ impl ServerBuilder {
     }
 
     /// Starts the server with a state machine over bytes, which has its own encoding and snapshots. The server wraps it
-    /// in [`Sessions`].
+    /// in [`Sessions`](synod_core::Sessions).
     ///
     /// # Errors
     ///
