@@ -32,6 +32,8 @@ pub(crate) struct Contacts {
     waiting: BTreeSet<NodeId>,
     /// The peers that have shown data since the start, in any cluster.
     with_data: BTreeSet<NodeId>,
+    /// The voters that have announced themselves with the key, and later without any data.
+    emptied: BTreeSet<NodeId>,
     linked: Vec<NodeId>,
     /// The key of the cluster whose cards this node accepts while it has no key itself.
     trusted: Option<u64>,
@@ -68,6 +70,7 @@ impl Contacts {
             heard: BTreeMap::new(),
             waiting: BTreeSet::new(),
             with_data: BTreeSet::new(),
+            emptied: BTreeSet::new(),
             linked: Vec::new(),
             trusted: None,
         }
@@ -96,6 +99,19 @@ impl Contacts {
         let is_peer = source == Source::Answer || self.given.contains_key(&card.own.node);
         if card.has_data && (is_peer || card.view.has(self.card.own.node)) {
             self.with_data.insert(card.own.node);
+        }
+        let node = card.own.node;
+        let had_key = self.card.key.is_some()
+            && self
+                .others
+                .get(&node)
+                .is_some_and(|known| known.edition > 0);
+        if had_key
+            && !card.has_data
+            && card.own.name.is_none()
+            && self.card.view.voters.contains(&node)
+        {
+            self.emptied.insert(node);
         }
         match self.relation(card, source) {
             Relation::Stranger => return,
@@ -134,6 +150,10 @@ impl Contacts {
 
     pub(crate) const fn end_listening(&mut self) {
         self.card.has_listened = true;
+    }
+
+    pub(crate) const fn emptied(&self) -> &BTreeSet<NodeId> {
+        &self.emptied
     }
 
     pub(crate) const fn with_data(&self) -> &BTreeSet<NodeId> {

@@ -1,6 +1,6 @@
 //! The background work of a running server on its members.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -101,6 +101,7 @@ struct Announcer {
     /// The names of these members, which the contacts forget at a removal.
     labels: BTreeMap<NodeId, String>,
     was_outside: bool,
+    emptied: BTreeSet<NodeId>,
     /// The members without an address, with the uptime at which that is reported.
     missing: Vec<(NodeId, Option<Duration>)>,
 }
@@ -134,6 +135,17 @@ impl Announcer {
             events.push(Event::Warning(text.into()));
         }
         self.was_outside = contacts.is_outside();
+        // The log reports this, too, unless the peer stops before it has introduced itself.
+        for node in contacts
+            .emptied()
+            .iter()
+            .filter(|node| self.emptied.insert(**node))
+        {
+            let cause = "it has lost its disk, or a new cluster has a wrong address";
+            events.push(Event::Warning(format!(
+                "{node} came back with storage that is empty instead of its own: {cause}"
+            )));
+        }
         let earlier = std::mem::take(&mut self.missing);
         for node in contacts.missing() {
             let known = earlier.iter().find(|(other, _)| *other == node);

@@ -154,8 +154,17 @@ async fn emptied(log: &Log, site: &Site, server: &Server<Counters>) -> Server<Co
 pub(super) async fn lost_disk(log: Log) {
     let site = Site::new(3);
     let servers = cluster(&log, &site).await;
+    let admin = ClientBuilder::new("orders", &site.servers[&NodeId(1)])
+        .build_admin()
+        .unwrap();
+    while admin.roster().await.unwrap().entries[2]
+        .client_address
+        .is_none()
+    {
+        tokio::time::sleep(SHORT).await;
+    }
     stops(&log, emptied(&log, &site, &servers[2]).await).await;
-    log.says(&["n3 came back with storage"]).await;
+    log.says(&["n3 came back with storage that is empty"]).await;
 }
 
 pub(super) async fn lost_disks(log: Log) {
