@@ -86,6 +86,7 @@ fn adopt(log: &Log, pods: &Pods) {
 pub(super) async fn lost_volume(log: Log) {
     let mut pods = empty_a_pod(false).await;
     pods.started(2).await;
+    pods.log.says(&["; learners: p2"]).await;
     pods.listed = 4;
     wait(&log, vec![pods.builder(3)], "members add p3").await;
     adopt(&log, &pods);
