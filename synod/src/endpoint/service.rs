@@ -10,7 +10,6 @@ use synod_core::{Clock as _, Encode as _, LogIndex, ReadLevel, Status};
 use synod_node::{Handle, NodeError, ReadResponse};
 
 use super::Operations;
-use crate::cluster::Cluster;
 use crate::encoding::EncodingError;
 use crate::runtime::Runtime;
 use crate::wire::{Call, LONG_POLL, MAX_PAYLOAD, RecentQuery, Request, Response, digest};
@@ -23,7 +22,6 @@ pub(crate) type CommandCheck = fn(&[u8]) -> Result<(), EncodingError>;
 
 /// The state that all clients of a server share.
 pub(crate) struct Endpoint {
-    pub(crate) cluster: Cluster,
     pub(crate) node: Handle,
     pub(crate) runtime: Runtime,
     pub(crate) operations: Operations,
@@ -40,7 +38,7 @@ impl Endpoint {
             // Boxed, so that the future of every command stays small.
             Request::Admin(operation) => Box::pin(self.operations.answer(operation)).await,
             Request::Hello(cluster, node)
-                if (cluster, node) == (self.cluster.id, self.node.node()) =>
+                if (cluster, node) == (self.operations.cluster.id, self.node.node()) =>
             {
                 Response::Done(None)
             }
@@ -48,7 +46,7 @@ impl Endpoint {
                 let why = format!(
                     "this is node {} of the cluster {}",
                     self.node.node().0,
-                    self.cluster
+                    self.operations.cluster
                 );
                 Response::Refused(None, why)
             }

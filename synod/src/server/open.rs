@@ -164,7 +164,6 @@ impl Start {
         };
         let endpoint = Arc::new(Endpoint {
             operations,
-            cluster: settings.cluster.clone(),
             node: handle,
             runtime: runtime.clone(),
             check: self.check,
