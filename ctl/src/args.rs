@@ -114,7 +114,7 @@ pub(crate) enum Members {
         #[arg(value_parser = new_node)]
         new: Option<NewNode>,
     },
-    /// Start anew from one node, after all other named voters have returned empty
+    /// Rebuild the cluster from one node, after all other named voters have returned empty
     Recover {
         /// The survivor, which stops and must be started again by its supervisor
         #[arg(value_parser = node)]

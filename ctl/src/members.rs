@@ -176,7 +176,7 @@ impl Change {
                 Ok(id) => self.admin.remove(id).await?,
                 Err(_) => self.admin.remove_named(node).await?,
             }
-            self.print(&format!("node {node} is no member any more: stop it"));
+            self.print(&format!("node {node} is no longer a member: stop it"));
         }
         Ok(())
     }

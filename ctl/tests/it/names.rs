@@ -36,7 +36,7 @@ fn one_command_each_grows_repairs_and_shrinks_a_cluster() {
     cluster.says(
         "members remove orders-2 orders-3",
         0,
-        "orders-3 is no member",
+        "orders-3 is no longer a member",
     );
     let members = cluster.until("members", |it| {
         it.out.lines().count() == 2 && it.out.contains("leads")

@@ -14,7 +14,7 @@ use crate::runtime::{Runtime, lock};
 /// The pauses while a node has no leader.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(50));
 
-/// The time after which the wait for an index begins anew.
+/// The time after which the wait for an index begins again.
 const PATIENCE: Duration = Duration::from_secs(3600);
 
 /// The test of a node against the commit index of its leader.
