@@ -70,6 +70,7 @@
 //! not take received messages, the transport stops reading, and the queue of the peer fills. The
 //! memory for a frame grows with the bytes that arrive, not with the length in its header.
 
+mod chunks;
 mod config;
 mod connection;
 mod dialler;
@@ -92,7 +93,9 @@ mod supervisor;
 mod table;
 mod tcp;
 mod transport;
+mod tunnel;
 
+pub use chunks::byte_stream;
 #[doc(hidden)]
 pub use config::InvalidSetting as BrokenRule;
 pub use config::{InvalidSetting, StreamConfig, StreamConfigBuilder, StreamConfigError};
@@ -106,6 +109,7 @@ pub use tcp::AsyncIoTcp;
 #[cfg(feature = "tokio")]
 pub use tcp::TokioTcp;
 pub use transport::{Connections, StreamTransport};
+pub use tunnel::Tunnel;
 
 /// The first byte in the body of a frame: a message.
 const KIND_MESSAGE: u8 = 0;

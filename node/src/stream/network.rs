@@ -22,7 +22,8 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin + ?Sized> ByteStream for T {}
 pub type BoxStream = Box<dyn ByteStream>;
 
 /// A network that opens streams to peers and accepts streams from them. This crate has `TokioTcp`
-/// and `AsyncIoTcp`; implement the trait for other media.
+/// and `AsyncIoTcp`, and [`Tunnel`](crate::stream::Tunnel) for the streams of a server of the
+/// application. Implement the trait for other media.
 ///
 /// A network does not identify the peer: see [`Security`](crate::stream::Security).
 #[async_trait]
@@ -41,7 +42,7 @@ pub trait Network: Send + Sync {
 
     /// Opens a stream to the peer at `address`, which [`resolve`](Self::resolve) has returned. Each
     /// network has its own form of addresses (`host:port` for TCP). The future may be dropped while
-    /// it waits.
+    /// it waits. A client passes [`ANY_NODE`](crate::stream::ANY_NODE) if it expects no certain node.
     ///
     /// # Errors
     ///

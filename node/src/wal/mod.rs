@@ -132,7 +132,6 @@ mod scan;
 mod segment;
 mod semaphore;
 mod shared;
-#[cfg(feature = "test-util")]
 pub mod sim_files;
 mod snapshot;
 mod space;
