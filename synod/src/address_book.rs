@@ -2,15 +2,14 @@
 //! restarts with an earlier list of peers still reaches the members that were added since. All functions block.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::io;
 use std::sync::Mutex;
-use std::{fs, io};
 
 use synod_core::NodeId;
 
 use crate::addresses::parse_item;
 use crate::error::StartError;
-use crate::files::replace_file;
+use crate::files::DataDirectory;
 use crate::runtime::lock;
 
 /// The name of the file. After the header, each line is `ID=HOST:PORT`.
@@ -26,14 +25,14 @@ pub(crate) type Entries = BTreeMap<NodeId, String>;
 
 /// The stored addresses of a node's peers.
 pub(crate) struct AddressBook {
-    directory: PathBuf,
+    directory: DataDirectory,
     entries: Mutex<Entries>,
 }
 
 impl AddressBook {
     /// Reads the file in `directory`, if there is one.
-    pub(crate) fn open(directory: &Path) -> Result<Self, StartError> {
-        let entries = match fs::read_to_string(directory.join(FILE)) {
+    pub(crate) fn open(directory: &DataDirectory) -> Result<Self, StartError> {
+        let entries = match directory.read_to_string(FILE) {
             Ok(text) => parse(&text),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Entries::new()),
             Err(error) => Err(error.to_string()),
@@ -43,7 +42,7 @@ impl AddressBook {
             why,
         })?;
         Ok(Self {
-            directory: directory.into(),
+            directory: directory.clone(),
             entries: Mutex::new(entries),
         })
     }
@@ -62,7 +61,7 @@ impl AddressBook {
                 next.iter()
                     .map(|(node, address)| format!("{}={address}\n", node.0)),
             );
-            replace_file(&self.directory, FILE, format!("{HEADER}\n{lines}"))?;
+            self.directory.replace(FILE, format!("{HEADER}\n{lines}"))?;
             *entries = next;
         }
         Ok(())

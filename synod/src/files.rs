@@ -1,8 +1,64 @@
-//! Small files beside the log.
+//! The data directory, and the small files beside the log.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::path::Path;
+use std::ops::Deref;
+use std::path::{Path, PathBuf};
+
+use synod_node::wal::sim_files::SimFiles;
+
+/// The data directory of a node. The path of a directory in memory does not exist, and only names
+/// the directory in messages.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DataDirectory {
+    pub(crate) path: PathBuf,
+    pub(crate) memory: Option<SimFiles>,
+}
+
+impl DataDirectory {
+    pub(crate) fn in_memory(host: &str) -> Self {
+        Self {
+            path: format!("<memory of {host}>").into(),
+            memory: Some(SimFiles::new(0)),
+        }
+    }
+
+    pub(crate) fn read(&self, name: &str) -> io::Result<Vec<u8>> {
+        match &self.memory {
+            None => fs::read(self.join(name)),
+            Some(files) if files.files().iter().any(|it| it.0 == name) => Ok(files.contents(name)),
+            Some(_) => Err(io::ErrorKind::NotFound.into()),
+        }
+    }
+
+    pub(crate) fn read_to_string(&self, name: &str) -> io::Result<String> {
+        io::read_to_string(&self.read(name)?[..])
+    }
+
+    /// Writes a file as [`replace_file`] does.
+    pub(crate) fn replace(&self, name: &str, content: impl AsRef<[u8]>) -> io::Result<()> {
+        let Some(files) = &self.memory else {
+            return replace_file(self, name, content);
+        };
+        files.put(name, content.as_ref());
+        Ok(())
+    }
+
+    /// Returns the path for work that needs real files.
+    pub(crate) fn on_disk(&self) -> io::Result<&Path> {
+        let why = "this needs a directory on disk; set one with data()";
+        let path = self.memory.is_none().then_some(&*self.path);
+        path.ok_or_else(|| io::Error::other(why))
+    }
+}
+
+impl Deref for DataDirectory {
+    type Target = Path;
+
+    fn deref(&self) -> &Path {
+        &self.path
+    }
+}
 
 /// Writes a file durably. A crash or an error leaves the old content or the new one. The error names the file.
 pub(crate) fn replace_file(

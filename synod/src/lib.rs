@@ -37,6 +37,7 @@ mod server;
 mod status;
 #[cfg(feature = "store")]
 pub mod store;
+pub mod test;
 #[cfg(feature = "tls")]
 mod tls;
 mod wire;

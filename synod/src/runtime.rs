@@ -2,15 +2,15 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{SocketAddr, TcpListener, ToSocketAddrs as _};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::channel::oneshot;
 use socket2::{SockRef, TcpKeepalive};
-use synod_core::{Clock, Instant};
-use synod_node::stream::{BoxStream, Network};
+use synod_core::{Clock, Instant, NodeId};
+use synod_node::stream::{BoxStream, Incoming, Network};
 use synod_time::timeout;
 
 use crate::error::StartError;
@@ -123,34 +123,28 @@ impl Runtime {
             error,
         })
     }
+}
 
-    /// Connects to the first address that answers. The addresses share the time equally.
-    pub(crate) async fn connect(
-        &self,
-        addresses: &[SocketAddr],
-        within: Duration,
-    ) -> io::Result<BoxStream> {
-        let share = within / u32::try_from(addresses.len().max(1)).unwrap_or(u32::MAX);
-        let mut failure = io::ErrorKind::NotFound.into();
-        for address in addresses {
-            match self
-                .timeout_io(share, self.dial(&address.to_string()))
-                .await
-            {
-                Ok(stream) => return Ok(stream),
-                Err(error) => failure = error,
-            }
-        }
-        Err(failure)
+/// TCP for a client, which does not listen.
+#[async_trait::async_trait]
+impl Network for Runtime {
+    async fn resolve(&self, address: &str) -> io::Result<Vec<String>> {
+        let name = address.to_owned();
+        let found = self.unblock(move || name.to_socket_addrs()).await?;
+        Ok(found.map(|socket| socket.to_string()).collect())
     }
 
-    async fn dial(&self, address: &str) -> io::Result<BoxStream> {
+    async fn connect(&self, _: NodeId, address: &str) -> io::Result<BoxStream> {
         match self.executor {
             #[cfg(feature = "tokio")]
             Executor::Tokio(_) => synod_node::stream::TokioTcp::dial(address).await,
             #[cfg(feature = "smol")]
             Executor::Smol => synod_node::stream::AsyncIoTcp::dial(address).await,
         }
+    }
+
+    async fn accept(&self) -> io::Result<Incoming> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 }
 

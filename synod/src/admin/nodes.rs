@@ -270,6 +270,8 @@ fn unreachable(address: &str, error: io::Error) -> AdminError {
 
 #[cfg(test)]
 mod tests {
+    use synod_node::stream::{BoxStream, Incoming, Network};
+
     use super::*;
     use crate::client::ClientBuilder;
     use crate::runtime::Runtime;
@@ -300,6 +302,24 @@ mod tests {
         address.to_string()
     }
 
+    struct SlowResolver(Runtime);
+
+    #[async_trait::async_trait]
+    impl Network for SlowResolver {
+        async fn resolve(&self, address: &str) -> io::Result<Vec<String>> {
+            self.0.sleep(Duration::from_millis(1400)).await;
+            Ok(vec![address.into()])
+        }
+
+        async fn connect(&self, node: NodeId, address: &str) -> io::Result<BoxStream> {
+            self.0.connect(node, address).await
+        }
+
+        async fn accept(&self) -> io::Result<Incoming> {
+            self.0.accept().await
+        }
+    }
+
     #[tokio::test]
     async fn a_slow_resolver_does_not_use_up_the_time_out() {
         let second = RosterEntry {
@@ -308,12 +328,8 @@ mod tests {
             ..RosterEntry::default()
         };
         let builder = ClientBuilder::any_cluster(serve(1, vec![second]).await);
-        let mut dialler = builder.into_dialler().unwrap();
-        dialler.look_up = |name| {
-            std::thread::sleep(Duration::from_millis(1400));
-            Ok(vec![name.parse().unwrap()])
-        };
-        let nodes = Nodes::new(dialler);
+        let network = SlowResolver(Runtime::current().unwrap());
+        let nodes = Nodes::new(builder.network(network).into_dialler().unwrap());
         // Each call needs a connection of its own.
         let asked = [1, 1, 2, 2].map(|node| nodes.roster(NodeId(node), Duration::from_secs(1)));
         let rosters = synod_time::timeout(&nodes.dialler.runtime, 2 * ANSWER, join_all(asked));

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use synod_node::stream::{InsecurePlaintext, Security};
+use synod_node::stream::{InsecurePlaintext, Network, Security};
 
 use super::dialler::Dialler;
 use super::directory::Directory;
@@ -15,13 +15,14 @@ use crate::error::StartError;
 use crate::replicated::Replicated;
 use crate::runtime::Runtime;
 
-/// A builder of a client that connects over TCP.
+/// A builder of a client that connects over TCP, or a [`network`](Self::network) of your own.
 #[derive(Clone)]
 #[must_use]
 pub struct ClientBuilder {
     cluster: Option<Cluster>,
     servers: String,
     discovers: bool,
+    network: Option<Arc<dyn Network>>,
     security: Arc<dyn Security>,
     #[cfg(feature = "tls")]
     tls: Option<crate::tls::TlsFiles>,
@@ -67,6 +68,7 @@ impl ClientBuilder {
             cluster: None,
             servers: servers.to_string(),
             discovers: true,
+            network: None,
             security: Arc::new(InsecurePlaintext),
             #[cfg(feature = "tls")]
             tls: None,
@@ -91,6 +93,14 @@ impl ClientBuilder {
     /// Sets a security layer of your own, for example a `Tls` that you reload.
     pub fn security(mut self, security: impl Security + 'static) -> Self {
         self.security = Arc::new(security);
+        self
+    }
+
+    /// Sets the network that resolves addresses and opens streams, for servers with a
+    /// [`client_network`](crate::ServerBuilder::client_network). A stream must open within 800 ms.
+    /// Default: TCP.
+    pub fn network(mut self, network: impl Network + 'static) -> Self {
+        self.network = Some(Arc::new(network));
         self
     }
 
@@ -145,10 +155,12 @@ impl ClientBuilder {
         let mut directory = Directory::parse(&self.servers)
             .map_err(|error| StartError::setting("servers", error))?;
         directory.is_fixed = !self.discovers;
+        let runtime = Runtime::current()?;
         let greeter = Greeter {
             security: self.open_security()?,
             cluster: self.cluster,
-            runtime: Runtime::current()?,
+            network: self.network.unwrap_or_else(|| Arc::new(runtime.clone())),
+            runtime,
             turn: 0.into(),
         };
         Ok(Dialler::new(greeter, directory))

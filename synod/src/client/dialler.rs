@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::task::{Poll, ready};
@@ -49,8 +48,6 @@ const RECHECKS: Backoff = Backoff::new(Duration::from_millis(50), Duration::from
 pub(crate) struct Dialler {
     pub(crate) runtime: Runtime,
     greeter: Greeter,
-    /// The resolver, which blocks. Tests replace it.
-    pub(crate) look_up: fn(&str) -> io::Result<Vec<SocketAddr>>,
     directory: Mutex<Directory>,
     schedule: Mutex<Schedule>,
     /// The callers that wait for a change of the directory.
@@ -88,7 +85,6 @@ impl Dialler {
         Self {
             runtime: greeter.runtime.clone(),
             greeter,
-            look_up: |name| name.to_socket_addrs().map(Vec::from_iter),
             directory: Mutex::new(directory),
             schedule: Mutex::default(),
             waiters: Mutex::default(),
@@ -246,8 +242,8 @@ impl Dialler {
         }
     }
 
-    /// Looks a name up, on one thread at a time. A slow resolver delays only the first connection.
-    async fn resolve(self: &Arc<Self>, address: &str) -> io::Result<Vec<SocketAddr>> {
+    /// Looks a name up, once at a time. A slow resolver delays only the first connection.
+    async fn resolve(self: &Arc<Self>, address: &str) -> io::Result<Vec<String>> {
         let begin = |it: &mut Contact| !std::mem::replace(&mut it.is_resolving, true);
         let is_first = self.directory().contacts.get_mut(address).map(begin);
         if is_first == Some(true) {
@@ -265,9 +261,7 @@ impl Dialler {
     }
 
     async fn record_look_up(self: Arc<Self>, address: String) {
-        let look_up = self.look_up;
-        let name = address.clone();
-        let found = self.runtime.unblock(move || look_up(&name));
+        let found = self.greeter.network.resolve(&address);
         let found = self.runtime.timeout_io(LOOK_UP, found).await;
         self.update_contact(&address, |contact| {
             contact.sockets = Some(found);
@@ -278,7 +272,7 @@ impl Dialler {
     async fn greet(
         self: &Arc<Self>,
         address: &str,
-        sockets: io::Result<Vec<SocketAddr>>,
+        sockets: io::Result<Vec<String>>,
     ) -> io::Result<(Framed, Answer)> {
         let listed = self
             .directory()

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Weak;
 
 use futures::channel::oneshot;
@@ -47,7 +46,7 @@ pub(super) struct Contact {
     pub(super) origin: Origin,
     pub(super) probe: Probe,
     /// The result of the last look-up of the name.
-    pub(super) sockets: Option<io::Result<Vec<SocketAddr>>>,
+    pub(super) sockets: Option<io::Result<Vec<String>>>,
     pub(super) is_resolving: bool,
     pub(super) answer: Option<Answer>,
     pub(super) failure: Option<io::Error>,

@@ -1,13 +1,12 @@
 //! Opens a connection, and asks the server which node of which cluster it is.
 
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use synod_core::NodeId;
-use synod_node::stream::{self, ANY_NODE, Security};
+use synod_node::stream::{self, ANY_NODE, BoxStream, Network, Security};
 
 use super::identity::Identity;
 use crate::cluster::Cluster;
@@ -15,16 +14,17 @@ use crate::runtime::Runtime;
 use crate::status::{Roster, RosterEntry};
 use crate::wire::{Framed, Operation, Request, Response};
 
-/// The time-out for TCP. It is shorter than that of a request's first attempt, so that the request is known to be unsent.
+/// The time-out for a stream. It is shorter than that of a request's first attempt, so that the request is known to be unsent.
 const CONNECT: Duration = Duration::from_millis(800);
 
-/// The time-out for TCP, TLS and the greeting together.
+/// The time-out for the stream, TLS and the greeting together.
 const HANDSHAKE: Duration = Duration::from_secs(5);
 
 /// The settings for connections to the servers of a cluster.
 pub(super) struct Greeter {
     pub(super) cluster: Option<Cluster>,
     pub(super) security: Arc<dyn Security>,
+    pub(super) network: Arc<dyn Network>,
     pub(super) runtime: Runtime,
     /// Counts connections, so that they rotate through the addresses of a name.
     pub(super) turn: AtomicUsize,
@@ -46,7 +46,7 @@ impl Greeter {
     /// Connects to one of the addresses of a name, at which the user expects the node `listed`.
     pub(super) async fn greet(
         &self,
-        mut sockets: Vec<SocketAddr>,
+        mut sockets: Vec<String>,
         listed: Option<NodeId>,
     ) -> io::Result<(Framed, Answer)> {
         let first = self.turn.fetch_add(1, Relaxed) % sockets.len().max(1);
@@ -66,7 +66,7 @@ impl Greeter {
     /// the connection at an unknown request.
     async fn identify(
         &self,
-        sockets: &[SocketAddr],
+        sockets: &[String],
         listed: Option<NodeId>,
     ) -> io::Result<(Secured, Answer)> {
         let open = || self.open(sockets, listed);
@@ -102,9 +102,9 @@ impl Greeter {
         Ok((secured, answer))
     }
 
-    async fn open(&self, sockets: &[SocketAddr], listed: Option<NodeId>) -> io::Result<Secured> {
-        let dial = || self.runtime.connect(sockets, CONNECT);
+    async fn open(&self, sockets: &[String], listed: Option<NodeId>) -> io::Result<Secured> {
         let expected = listed.unwrap_or(ANY_NODE);
+        let dial = || self.dial(expected, sockets);
         let secured = match self.security.connect(expected, dial().await?).await {
             // Another node may have replaced the listed one.
             Err(error) if listed.is_some() => {
@@ -114,6 +114,20 @@ impl Greeter {
             secured => secured?,
         };
         Ok((Framed::new(secured.stream), secured.identity))
+    }
+
+    /// Connects to the first address that answers. The addresses share the time equally.
+    async fn dial(&self, node: NodeId, sockets: &[String]) -> io::Result<BoxStream> {
+        let share = CONNECT / u32::try_from(sockets.len().max(1)).unwrap_or(u32::MAX);
+        let mut failure = io::ErrorKind::NotFound.into();
+        for socket in sockets {
+            let connecting = self.network.connect(node, socket);
+            match self.runtime.timeout_io(share, connecting).await {
+                Ok(stream) => return Ok(stream),
+                Err(error) => failure = error,
+            }
+        }
+        Err(failure)
     }
 }
 

@@ -1,6 +1,5 @@
 //! Answers the requests of operators.
 
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -11,6 +10,7 @@ use super::{Reachability, Readiness};
 use crate::address_book::{AddressBook, Entries};
 use crate::addresses::parse_item;
 use crate::cluster::Cluster;
+use crate::files::DataDirectory;
 use crate::membership::{Contacts, View, emptied_voters};
 use crate::recovery_order::{Order, Step};
 use crate::runtime::{Runtime, lock};
@@ -32,7 +32,7 @@ pub(crate) struct Operations {
     pub(crate) runtime: Runtime,
     pub(crate) protocol: &'static str,
     pub(crate) book: Arc<AddressBook>,
-    pub(crate) directory: PathBuf,
+    pub(crate) directory: DataDirectory,
     pub(crate) peers: Arc<Reachability>,
     /// Gives the address of a node to the transport.
     pub(crate) set_peer: Box<dyn Fn(NodeId, String) -> Result<(), stream::Refusal> + Send + Sync>,
@@ -139,7 +139,7 @@ impl Operations {
         let (survivor, directory) = (status.node, self.directory.clone());
         let order = Order { survivor, emptied };
         self.runtime
-            .unblock(move || order.store(&directory))
+            .unblock(move || order.store(directory.on_disk()?))
             .await?;
         let (node, runtime) = (self.node.clone(), self.runtime.clone());
         self.runtime.spawn(async move {

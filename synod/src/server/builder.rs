@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_core::{LogStorage, NodeId};
-use synod_node::stream::{Security, StreamConfigBuilder};
+use synod_node::stream::{Network, Security, StreamConfigBuilder};
 use synod_node::wal::{Wal, WalConfig};
 use synod_paxos::log::ConfigBuilder as PaxosBuilder;
 use synod_raft::ConfigBuilder as RaftBuilder;
@@ -16,6 +16,7 @@ use synod_zab::ConfigBuilder as ZabBuilder;
 use super::event::{self, Event, Observer};
 use super::protocol::{Builders, Protocol};
 use crate::cluster::Cluster;
+use crate::files::DataDirectory;
 
 type Adjustments<T> = Vec<Box<dyn FnOnce(T) -> T + Send>>;
 
@@ -36,12 +37,14 @@ pub(super) struct Settings {
     pub(super) id: NodeId,
     pub(super) name: Option<String>,
     pub(super) peers: String,
-    pub(super) data: PathBuf,
+    pub(super) data: DataDirectory,
     pub(super) found: bool,
     pub(super) join: bool,
     pub(super) protocol: Protocol,
     pub(super) listen: Option<String>,
     pub(super) clients: Option<String>,
+    pub(super) peer_network: Option<Arc<dyn Network>>,
+    pub(super) client_network: Option<Arc<dyn Network>>,
     pub(super) founder_timeout: Duration,
     pub(super) is_founder_optional: bool,
     pub(super) replaces_lost: bool,
@@ -63,12 +66,14 @@ impl ServerBuilder {
             id,
             name: None,
             peers: String::new(),
-            data: PathBuf::new(),
+            data: DataDirectory::default(),
             found: false,
             join: false,
             protocol: Protocol::default(),
             listen: None,
             clients: None,
+            peer_network: None,
+            client_network: None,
             founder_timeout: Duration::from_secs(60),
             is_founder_optional: false,
             replaces_lost: false,
@@ -99,8 +104,13 @@ impl ServerBuilder {
     }
 
     /// Sets the directory for the log and the snapshots of this node.
-    pub fn data(mut self, directory: impl Into<PathBuf>) -> Self {
-        self.settings.data = directory.into();
+    pub fn data(self, directory: impl Into<PathBuf>) -> Self {
+        let path = directory.into();
+        self.directory(DataDirectory { path, memory: None })
+    }
+
+    pub(crate) fn directory(mut self, directory: DataDirectory) -> Self {
+        self.settings.data = directory;
         self
     }
 
@@ -135,6 +145,24 @@ impl ServerBuilder {
     /// address among the peers.
     pub fn listen(mut self, address: impl Into<String>) -> Self {
         self.settings.listen = Some(address.into());
+        self
+    }
+
+    /// Connects to the peers through a network of your own, such as a [`Tunnel`](synod_node::stream::Tunnel)
+    /// in your HTTP or gRPC server. The node then opens no port for peers, and ignores
+    /// [`listen`](Self::listen). Addresses keep the form `HOST:PORT`. Default: TCP.
+    pub fn peer_network(mut self, network: impl Network + 'static) -> Self {
+        self.settings.peer_network = Some(Arc::new(network));
+        self
+    }
+
+    /// Accepts clients from a network of your own instead of a port. The network must be another
+    /// than that for peers. Without [`rights`](Self::rights), each of these clients has all rights.
+    ///
+    /// The node announces the address in [`clients`](Self::clients) to them, or else its own
+    /// address among the peers.
+    pub fn client_network(mut self, network: impl Network + 'static) -> Self {
+        self.settings.client_network = Some(Arc::new(network));
         self
     }
 

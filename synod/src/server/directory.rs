@@ -2,13 +2,13 @@
 
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::sync::Arc;
 
 use synod_node::wal::{OpenReport, Wal, WalConfig};
 
 use crate::cluster::Cluster;
 use crate::error::StartError;
-use crate::files::replace_file;
+use crate::files::DataDirectory;
 use crate::membership::Card;
 
 /// The file with the name of the cluster. The log has the node and the protocol.
@@ -19,20 +19,24 @@ const MEMBERS: &str = "members";
 
 /// Opens the log, unless the directory belongs to another cluster. Creates it only if `may_be_new`.
 pub(super) fn open(
-    path: &Path,
+    path: &DataDirectory,
     cluster: &Cluster,
     may_be_new: bool,
     config: WalConfig,
 ) -> Result<(Wal, OpenReport), StartError> {
-    let is_empty = match fs::read_dir(path) {
+    if let Some(files) = &path.memory {
+        let opened = Wal::open_on(Arc::new(files.clone()), config);
+        return opened.map_err(|error| StartError::directory(path, error));
+    }
+    let is_empty = match fs::read_dir(&path.path) {
         Ok(mut entries) => entries.next().is_none(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => true,
         Err(error) => return Err(StartError::directory(path, error)),
     };
     if is_empty && !may_be_new {
-        return Err(StartError::NoData(path.into()));
+        return Err(StartError::NoData(path.to_path_buf()));
     }
-    match fs::read_to_string(path.join(NAME)) {
+    match path.read_to_string(NAME) {
         Ok(text) => {
             let stored = text.trim_start_matches('\u{feff}').trim();
             if Some(stored) != cluster.name.as_deref() {
@@ -50,23 +54,24 @@ pub(super) fn open(
             ));
         }
     }
-    Wal::open(path, config).map_err(|error| StartError::directory(path, error))
+    Wal::open(&path.path, config).map_err(|error| StartError::directory(path, error))
 }
 
 /// Records the name of the cluster, unless the directory has one.
-pub(super) fn record_name(path: &Path, cluster: &Cluster) -> Result<(), StartError> {
+pub(super) fn record_name(path: &DataDirectory, cluster: &Cluster) -> Result<(), StartError> {
     match &cluster.name {
-        Some(name) if !path.join(NAME).exists() => replace_file(path, NAME, format!("{name}\n"))
+        Some(name) if path.read(NAME).is_err() => path
+            .replace(NAME, format!("{name}\n"))
             .map_err(|error| StartError::directory(path, format!("{error}, then start the node"))),
         Some(_) | None => Ok(()),
     }
 }
 
 /// Returns the stored card. A node learns the content of a missing or damaged one again from its peers.
-pub(super) fn read_card(path: &Path) -> Option<Card> {
-    Card::open(fs::read(path.join(MEMBERS)).ok()?.into())
+pub(super) fn read_card(path: &DataDirectory) -> Option<Card> {
+    Card::open(path.read(MEMBERS).ok()?.into())
 }
 
-pub(super) fn store_card(path: &Path, card: &Card) -> io::Result<()> {
-    replace_file(path, MEMBERS, card.seal())
+pub(super) fn store_card(path: &DataDirectory, card: &Card) -> io::Result<()> {
+    path.replace(MEMBERS, card.seal())
 }

@@ -98,12 +98,11 @@ impl Start {
             // The id must be durable before a peer makes it that of a founder.
             store_card(&runtime, &settings, &contacts).await?;
         }
-        let (network, _) = listen(
-            &runtime,
-            &settings,
-            settings.listen.as_ref().unwrap_or(&own_address),
-        )
-        .await?;
+        let address = settings.listen.as_ref().unwrap_or(&own_address);
+        let network = match &settings.peer_network {
+            Some(network) => Box::new(Arc::clone(network)),
+            None => listen(&runtime, &settings, address).await?.0,
+        };
         let (transport, connections) =
             StreamTransport::new(stream, Arc::new(runtime.clone()), network, protection.peers);
         let links: Arc<dyn Links> = Arc::new((transport.clone(), Arc::clone(&reachability)));
@@ -138,7 +137,8 @@ impl Start {
                 return Err(error);
             }
         };
-        let (clients, client_address) = clients.unzip();
+        let (port, client_address) = clients.unzip();
+        let clients = port.or_else(|| Some(Box::new(settings.client_network.clone()?)));
         announce_clients(&mut lock(&contacts), &settings, client_address);
 
         let environment = Environment {
@@ -171,6 +171,9 @@ impl Start {
         });
         let accept = clients
             .map(|network| endpoint::accept(network, protection.clients, Arc::clone(&endpoint)));
+        let mut accept = accept.map(Box::pin);
+        // A tunnel refuses clients until the first poll, which must not be later than the start.
+        _ = futures::poll!(OptionFuture::from(accept.as_mut()));
         let (end, ended) = oneshot::channel();
         let end = Arc::new(end);
         let upkeep = upkeep::run(gossip, Arc::clone(&endpoint), &settings, Arc::clone(&end));
@@ -273,7 +276,8 @@ impl Protection {
         if settings.security.is_none() || settings.rights.is_some() {
             peers = Arc::new(NodesOnly(peers));
         }
-        if settings.clients.is_some() && settings.rights.is_none() {
+        let has_clients = settings.clients.is_some() || settings.client_network.is_some();
+        if has_clients && settings.rights.is_none() {
             settings.report(&Event::Warning(UNRESTRICTED.into()));
         }
         Ok(Self {
@@ -325,18 +329,22 @@ async fn listen_for_clients(
     let listening = settings
         .clients
         .as_deref()
+        .filter(|_| settings.client_network.is_none())
         .map(|address| listen(runtime, settings, address));
     OptionFuture::from(listening).await.transpose()
 }
 
 fn announce_clients(contacts: &mut Contacts, settings: &Settings, bound: Option<SocketAddr>) {
-    let port = settings.clients.as_deref().zip(bound);
-    let address = port.and_then(|(setting, bound)| {
-        contacts
-            .own()
-            .own
-            .address_for_clients(setting, bound.port())
-    });
+    let own = &contacts.own().own;
+    let setting = settings.clients.as_ref().unwrap_or(&own.address);
+    let port = match settings.client_network {
+        Some(_) => setting
+            .rsplit(':')
+            .next()
+            .and_then(|it| it.trim().parse().ok()),
+        None => bound.map(|bound| bound.port()),
+    };
+    let address = port.and_then(|port| own.address_for_clients(setting, port));
     contacts.serve_clients(address);
 }
 

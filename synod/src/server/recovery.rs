@@ -50,7 +50,7 @@ fn replace_log(
     config: &ProtocolConfig,
     state: Lent,
 ) -> Result<(), Box<dyn Error>> {
-    let (data, wal) = (&settings.data, settings.wal.clone());
+    let (data, wal) = (&*settings.data, settings.wal.clone());
     let (file, new_log) = (data.join(BACKUP), data.join(NEW_LOG));
     // The start that has begun this work may still run, even if its future was dropped.
     let Some(_lock) = Step::Rebuild.lock(data)? else {

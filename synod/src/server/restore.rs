@@ -53,7 +53,10 @@ impl ServerBuilder {
         let options = options.wal(settings.wal.clone());
         let config =
             adjusted(Builders::new(id, voters), self.adjust_protocols).build(settings.protocol)?;
-        let report = config.restore(&file, data, &options);
+        let path = data
+            .on_disk()
+            .map_err(|error| StartError::directory(data, error))?;
+        let report = config.restore(&file, path, &options);
         let report = report.map_err(StartError::Restore)?;
         directory::record_name(data, &settings.cluster)?;
         let card = Card {

@@ -82,6 +82,7 @@ impl<S> Server<S> {
     }
 
     /// Returns the address at which this server accepts clients, with the real port if the setting was 0.
+    /// Returns `None` with a [`client_network`](ServerBuilder::client_network).
     #[must_use]
     pub const fn client_address(&self) -> Option<SocketAddr> {
         self.running.client_address

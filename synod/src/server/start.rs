@@ -165,7 +165,7 @@ async fn open_log(
         .await
         .map_err(|error| StartError::directory(&settings.data, error))?;
     if restored.state.is_none() && !may_be_new {
-        return Err(StartError::NoData(settings.data.clone()));
+        return Err(StartError::NoData(settings.data.to_path_buf()));
     }
     Ok((storage, restored))
 }

@@ -1,7 +1,6 @@
 //! The background work of a running server on its members.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +14,7 @@ use super::directory;
 use super::event::{Event, Observer};
 use super::gossip::{Gossip, news};
 use crate::endpoint::{Endpoint, Unready};
+use crate::files::DataDirectory;
 use crate::membership::{Contacts, Succession, View, next_succession, running};
 use crate::recovery_order::Step;
 use crate::runtime::lock;
@@ -27,7 +27,7 @@ const TICK: Duration = Duration::from_millis(100);
 const ADDRESS_DELAY: Duration = Duration::from_secs(3);
 
 /// The data directory, and the guard that keeps the server from counting as stopped.
-type Directory = Arc<(PathBuf, Arc<oneshot::Sender<()>>)>;
+type Directory = Arc<(DataDirectory, Arc<oneshot::Sender<()>>)>;
 
 /// Does all of this work until the node ends. `in_use` is kept while the directory may be written, also after this
 /// future is dropped.

@@ -8,6 +8,7 @@ mod clients;
 mod discovery;
 mod evolution;
 mod full_disk;
+mod in_memory;
 mod journal;
 mod limit_service;
 mod lock_register;

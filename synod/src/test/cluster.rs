@@ -1,0 +1,219 @@
+//! Servers whose network and directories are in memory.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use futures::StreamExt as _;
+use futures::channel::mpsc;
+use futures::future::{pending, try_join_all};
+use futures::stream::{AbortHandle, abortable};
+use synod_core::NodeId;
+use synod_node::stream::{BoxStream, Incoming, Network, Tunnel, byte_stream};
+
+use crate::client::ClientBuilder;
+use crate::error::StartError;
+use crate::files::DataDirectory;
+use crate::runtime::lock;
+use crate::server::{Server, ServerBuilder};
+
+/// The name of the cluster.
+const NAME: &str = "test";
+
+/// The chunks under way in one direction of a connection.
+const WINDOW: usize = 8;
+
+/// The network and the directories of a cluster in memory. It hands out the builders of real
+/// servers and clients, which open no port and write no file. Clones are the same cluster.
+///
+/// ```
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)]
+/// # struct Sum(u64);
+/// # impl synod::Replicated for Sum {
+/// #     type Command = u64;
+/// #     type Response = u64;
+/// #     type Query = ();
+/// #     type Answer = u64;
+/// #     fn apply(&mut self, n: u64) -> u64 { self.0 += n; self.0 }
+/// #     fn query(&self, (): &()) -> u64 { self.0 }
+/// # }
+/// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let cluster = synod::test::MemoryCluster::new(3);
+/// let mut servers = cluster.start(|_, node| node.start(Sum::default())).await?;
+/// let client = cluster.client().connect::<Sum>().await?;
+/// client.submit(5).await?;
+///
+/// servers[0].shutdown().await?;
+/// servers[0] = cluster.node(1).start(Sum::default()).await?;
+/// assert_eq!(servers[0].client().query(&()).await?, 5);
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug)]
+pub struct MemoryCluster {
+    size: u64,
+    is_named: bool,
+    /// The hosts by their addresses.
+    hosts: Arc<Mutex<BTreeMap<String, Host>>>,
+}
+
+#[derive(Debug)]
+struct Host {
+    data: DataDirectory,
+    /// The listeners, by [`Port`].
+    ports: [Tunnel; 2],
+    is_isolated: bool,
+    /// The handles that end the connections of this host.
+    connections: Vec<AbortHandle>,
+}
+
+#[derive(Clone, Copy)]
+enum Port {
+    Peers,
+    Clients,
+}
+
+impl MemoryCluster {
+    /// Makes the cluster `test` with the voters 1 to `size`. No node runs yet.
+    #[must_use]
+    pub fn new(size: u64) -> Self {
+        Self {
+            size,
+            is_named: false,
+            hosts: Arc::default(),
+        }
+    }
+
+    /// Makes a cluster of [named](Server::named) nodes, `node-1` and so on. The methods of this
+    /// type take the number in the name, which is not the id of the node.
+    #[must_use]
+    pub fn named(size: u64) -> Self {
+        Self {
+            is_named: true,
+            ..Self::new(size)
+        }
+    }
+
+    /// Starts the nodes 1 to `size` together, and returns their servers in this order. `start` gets
+    /// the number and the builder of each node.
+    ///
+    /// # Errors
+    ///
+    /// The first error of a start.
+    pub async fn start<T, F: Future<Output = Result<T, StartError>>>(
+        &self,
+        mut start: impl FnMut(u64, ServerBuilder) -> F,
+    ) -> Result<Vec<T>, StartError> {
+        try_join_all((1..=self.size).map(|node| start(node, self.node(node)))).await
+    }
+
+    /// Returns the builder of a node, which continues with the data of its earlier starts. A node
+    /// beyond `size` [joins](ServerBuilder::join) the cluster.
+    ///
+    /// [`data`](ServerBuilder::data) puts the node on a real directory, which
+    /// [`restore`](ServerBuilder::restore) and [`Admin::recover`](crate::Admin::recover) need.
+    pub fn node(&self, node: u64) -> ServerBuilder {
+        let is_founder = (1..=self.size).contains(&node);
+        let (builder, prefix) = if self.is_named {
+            (Server::named(NAME, format!("node-{node}")), "node-")
+        } else {
+            let builder = Server::builder(NAME, node);
+            (builder.found(is_founder).join(!is_founder), "")
+        };
+        let listed = (1..=self.size).chain((!is_founder).then_some(node));
+        let peers = listed.map(|peer| format!("{prefix}{peer}={},", self.address(peer)));
+        builder
+            .peers(String::from_iter(peers))
+            .peer_network(self.network(self.address(node), Port::Peers))
+            .client_network(self.network(self.address(node), Port::Clients))
+            .directory(self.host(&self.address(node), |host| host.data.clone()))
+    }
+
+    /// Returns the builder of a remote client or an [`Admin`](crate::Admin).
+    pub fn client(&self) -> ClientBuilder {
+        let servers = Vec::from_iter((1..=self.size).map(|node| self.address(node)));
+        let network = self.network("client".into(), Port::Clients);
+        ClientBuilder::new(NAME, servers.join(",")).network(network)
+    }
+
+    /// Returns the address of a node, for peers and for clients.
+    #[must_use]
+    pub fn address(&self, node: u64) -> String {
+        format!("node-{node}:1")
+    }
+
+    /// Closes the connections of a node to its peers and to remote clients, and refuses new ones.
+    /// The node keeps running, and [`Server::client`] still reaches it.
+    pub fn isolate(&self, node: u64) {
+        self.host(&self.address(node), |host| {
+            host.is_isolated = true;
+            host.connections.drain(..).for_each(|it| it.abort());
+        });
+    }
+
+    /// Ends the isolation of a node.
+    pub fn reconnect(&self, node: u64) {
+        self.host(&self.address(node), |host| host.is_isolated = false);
+    }
+
+    /// Gives a node an empty directory for its next start, as after the loss of its disk.
+    pub fn wipe(&self, node: u64) {
+        let address = self.address(node);
+        self.host(&address, |it| it.data = DataDirectory::in_memory(&address));
+    }
+
+    fn network(&self, own: String, port: Port) -> Interface {
+        let cluster = self.clone();
+        Interface { cluster, own, port }
+    }
+
+    fn host<T>(&self, address: &str, access: impl FnOnce(&mut Host) -> T) -> T {
+        let new = || Host {
+            data: DataDirectory::in_memory(address),
+            // These tunnels only accept.
+            ports: [(); 2].map(|()| Tunnel::new(|_| pending())),
+            is_isolated: false,
+            connections: Vec::new(),
+        };
+        access(lock(&self.hosts).entry(address.into()).or_insert_with(new))
+    }
+}
+
+/// The network as one port of the host `own` sees it.
+struct Interface {
+    cluster: MemoryCluster,
+    own: String,
+    port: Port,
+}
+
+impl Interface {
+    fn listener(&self, address: &str) -> Tunnel {
+        let tunnel = |host: &mut Host| host.ports[self.port as usize].clone();
+        self.cluster.host(address, tunnel)
+    }
+}
+
+#[async_trait::async_trait]
+impl Network for Interface {
+    async fn connect(&self, _: NodeId, address: &str) -> io::Result<BoxStream> {
+        let (to_far, from_near) = mpsc::channel(WINDOW);
+        let (to_near, from_far) = mpsc::channel(WINDOW);
+        let (from_near, forth) = abortable(from_near.map(Ok));
+        let (from_far, back) = abortable(from_far.map(Ok));
+        for end in [address, &self.own] {
+            let is_isolated = self.cluster.host(end, |host| {
+                host.connections.extend([forth.clone(), back.clone()]);
+                host.is_isolated
+            });
+            if is_isolated {
+                return Err(io::ErrorKind::HostUnreachable.into());
+            }
+        }
+        let far = byte_stream(from_near, to_near);
+        self.listener(address).deliver(far, &self.own)?;
+        Ok(byte_stream(from_far, to_far))
+    }
+
+    async fn accept(&self) -> io::Result<Incoming> {
+        self.listener(&self.own).accept().await
+    }
+}

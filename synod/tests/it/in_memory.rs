@@ -1,0 +1,105 @@
+//! Servers and clients on a network and on directories in memory.
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use synod::test::MemoryCluster;
+use synod::{NodeId, ReadLevel, RestoreOptions, Server};
+use tokio::time::timeout;
+
+use crate::support::{Counters, PATIENCE, assert_says};
+
+async fn start(cluster: &MemoryCluster) -> Vec<Server<Counters>> {
+    let started = cluster.start(|_, node| node.start(Counters::default()));
+    timeout(PATIENCE, started).await.unwrap().unwrap()
+}
+
+#[tokio::test]
+async fn a_cluster_keeps_its_data_and_its_members_through_a_restart() {
+    let cluster = MemoryCluster::new(2);
+    let mut servers = start(&cluster).await;
+    let client = cluster.client().connect::<Counters>().await.unwrap();
+    let admin = cluster.client().build_admin().unwrap();
+    let mut counts = Box::pin(client.watch("a"));
+    let mut next = async || timeout(PATIENCE, counts.next()).await.unwrap().unwrap();
+    assert_eq!(next().await.unwrap(), 0);
+    client.submit("a".into()).await.unwrap();
+    assert_eq!(next().await.unwrap(), 1);
+
+    servers.push(cluster.node(3).start(Counters::default()).await.unwrap());
+    admin.add_voter(3, &cluster.address(3)).await.unwrap();
+    // The list of the client lacks this node.
+    let discovered =
+        async { while !matches!(admin.statuses().await.get(&NodeId(3)), Some(Ok(_))) {} };
+    timeout(PATIENCE, discovered).await.unwrap();
+    for server in servers {
+        server.shutdown().await.unwrap();
+    }
+    assert_says(cluster.client().connect::<Counters>().await, "refused");
+
+    let _first = cluster.node(1).start(Counters::default()).await.unwrap();
+    let _third = cluster.node(3).start(Counters::default()).await.unwrap();
+    assert_eq!(client.submit("a".into()).await.unwrap(), 2);
+    assert_eq!(next().await.unwrap(), 2);
+}
+
+#[tokio::test]
+async fn an_isolated_leader_is_replaced_and_catches_up() {
+    let cluster = MemoryCluster::new(3);
+    let servers = start(&cluster).await;
+    let client = cluster.client().connect::<Counters>().await.unwrap();
+    let admin = cluster.client().build_admin().unwrap();
+    client.submit("a".into()).await.unwrap();
+    let leader = admin.leader().await.unwrap().node.0;
+    let local = servers[usize::try_from(leader).unwrap() - 1].client();
+    assert_eq!(local.query("a").await.unwrap(), 1);
+
+    cluster.isolate(leader);
+    assert_eq!(client.submit("a".into()).await.unwrap(), 2);
+    assert_eq!(local.query_at("a", ReadLevel::Stale).await.unwrap(), 1);
+    let hasty = admin.with_timeout(Duration::from_millis(200));
+    assert_says(hasty.status(leader).await, "node-");
+
+    cluster.reconnect(leader);
+    assert_eq!(local.query("a").await.unwrap(), 2);
+}
+
+#[tokio::test]
+async fn a_named_node_replaces_itself_after_a_wipe() {
+    let cluster = MemoryCluster::named(3);
+    let launch = |node: synod::ServerBuilder| node.replace_lost(true).start(Counters::default());
+    let started = timeout(PATIENCE, cluster.start(|_, node| launch(node))).await;
+    let servers = started.unwrap().unwrap();
+    servers[0].client().submit("a".into()).await.unwrap();
+    servers[2].ready(PATIENCE).await.unwrap();
+    servers[2].shutdown().await.unwrap();
+
+    cluster.wipe(3);
+    let started = timeout(PATIENCE, launch(cluster.node(3))).await;
+    let returned = started.unwrap().unwrap();
+    returned.ready(PATIENCE).await.unwrap();
+    assert_ne!(returned.node().node(), servers[2].node().node());
+    assert_eq!(returned.client().query("a").await.unwrap(), 1);
+}
+
+#[tokio::test]
+async fn a_backup_is_restored_only_into_a_real_directory() {
+    let root = tempfile::tempdir().unwrap();
+    let file = root.path().join("backup");
+    let old = MemoryCluster::new(1);
+    let servers = start(&old).await;
+    // The backup has several chunks.
+    let key = "k".repeat(300_000);
+    servers[0].client().submit(key.clone()).await.unwrap();
+    let admin = old.client().build_admin().unwrap();
+    admin.backup(&file).await.unwrap();
+
+    let new = MemoryCluster::new(1);
+    let options = || RestoreOptions::new("again");
+    assert_says(new.node(1).restore(&file, options()).await, "on disk");
+    let node = || new.node(1).data(root.path().join("data"));
+    node().restore(&file, options()).await.unwrap();
+    let _server = node().start(Counters::default()).await.unwrap();
+    let client = new.client().connect::<Counters>().await;
+    assert_eq!(client.unwrap().query(&key).await.unwrap(), 1);
+}
