@@ -94,6 +94,35 @@ pub trait StateMachine {
     fn session_table(&self) -> Option<&SessionTable> {
         None
     }
+
+    /// Ends a batch: the entries or the snapshot since the last call, up to the entry `through`.
+    /// A durable state machine commits its transaction here, together with that index. The node
+    /// sends the responses of the batch afterwards, and neither queries nor freezes an open batch.
+    ///
+    /// # Errors
+    ///
+    /// Any error of the application in this batch. The node ends.
+    fn end_batch(&mut self, through: LogIndex) -> Result<(), StateMachineError> {
+        let _ = through;
+        Ok(())
+    }
+
+    /// Returns whether [`end_batch`](Self::end_batch) is expensive. A batch then has all entries
+    /// that wait. Otherwise the node keeps batches short, so that responses leave early.
+    fn is_transactional(&self) -> bool {
+        false
+    }
+
+    /// Captures the state as [`snapshot`](Self::snapshot) does, as bytes that are equal on all
+    /// correct replicas. `synod::Server` compares a hash of them. Return the snapshot if its order
+    /// is fixed, or a hash that you keep up to date. Default: `None`, for no comparison.
+    ///
+    /// # Errors
+    ///
+    /// Any error of the application. The replica takes no part in this comparison.
+    fn comparable_bytes(&self) -> Result<Option<Chunks>, StateMachineError> {
+        Ok(None)
+    }
 }
 
 impl<S: StateMachine + ?Sized> StateMachine for Box<S> {
@@ -119,6 +148,18 @@ impl<S: StateMachine + ?Sized> StateMachine for Box<S> {
 
     fn session_table(&self) -> Option<&SessionTable> {
         (**self).session_table()
+    }
+
+    fn end_batch(&mut self, through: LogIndex) -> Result<(), StateMachineError> {
+        (**self).end_batch(through)
+    }
+
+    fn is_transactional(&self) -> bool {
+        (**self).is_transactional()
+    }
+
+    fn comparable_bytes(&self) -> Result<Option<Chunks>, StateMachineError> {
+        (**self).comparable_bytes()
     }
 }
 
@@ -164,6 +205,26 @@ impl Chunks {
             all.extend_from_slice(&chunk?);
         }
         Ok(all.into())
+    }
+
+    /// Removes the first `len` bytes and returns them. The chunks of a restore may have other
+    /// borders than when they were written.
+    ///
+    /// # Errors
+    ///
+    /// The error of a chunk, or the snapshot is shorter.
+    pub fn split_to(&mut self, len: usize) -> Result<Bytes, StateMachineError> {
+        let mut front = alloc::vec::Vec::new();
+        while front.len() < len {
+            let short = || StateMachineError::new("the snapshot ends early");
+            let mut chunk = self.next().ok_or_else(short)??;
+            front.extend_from_slice(&chunk.split_to(chunk.len().min(len - front.len())));
+            if !chunk.is_empty() {
+                let later = core::mem::replace(self, Self::new(core::iter::empty()));
+                *self = Self::new(Self::from(chunk).chain(later));
+            }
+        }
+        Ok(front.into())
     }
 }
 

@@ -2,7 +2,7 @@
 
 mod snapshot;
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 
@@ -34,7 +34,7 @@ pub(crate) const fn protected_session_nonce(random: u64) -> u64 {
 /// [`Sessions`](crate::Sessions) has a table for state machines that are rebuilt from a snapshot
 /// and the log. A durable state machine has a table of its own, and stores it in the same
 /// transaction as its data: call [`admit`](Self::admit), apply the command, call
-/// [`done`](Self::done), and commit the transaction.
+/// [`done`](Self::done), and commit the transaction with [`take_changes`](Self::take_changes).
 ///
 /// ```
 /// use synod_core::{LogIndex, SessionLimits};
@@ -67,6 +67,8 @@ pub struct SessionTable {
     all_used_since: u64,
     by_nonce: BTreeMap<u64, ClientId>,
     cached_bytes: u64,
+    /// The sessions whose records are outdated, once [`Self::take_changes`] was called.
+    changed: Option<BTreeSet<ClientId>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -113,6 +115,7 @@ impl SessionTable {
             all_used_since: 0,
             by_nonce: BTreeMap::new(),
             cached_bytes: 0,
+            changed: None,
         }
     }
 
@@ -170,6 +173,7 @@ impl SessionTable {
         };
         self.cached_bytes += cost(Some(&response));
         session.done.insert(seq, Some(response));
+        self.mark_changed(client);
         self.enforce_cache_limit(Some(client));
     }
 
@@ -227,6 +231,7 @@ impl SessionTable {
         self.by_use.insert(session.used, client);
         self.cached_bytes += session.cost();
         self.sessions.insert(client, session);
+        self.mark_changed(client);
     }
 
     /// Returns the response to a command that must not be applied, or `None` if it must be.
@@ -332,6 +337,10 @@ impl SessionTable {
         holders.sort_unstable_by(|one, other| other.cmp(one));
         let holders = holders.into_iter().filter(|(cost, _)| *cost > 0);
         for (_, client) in holders {
+            if self.cached_bytes <= enough {
+                return;
+            }
+            self.mark_changed(client);
             let Some(session) = self.sessions.get_mut(&client) else {
                 continue;
             };
@@ -351,6 +360,13 @@ impl SessionTable {
             }
             session.used = index;
             session.used_at = self.clock;
+            self.mark_changed(client);
+        }
+    }
+
+    fn mark_changed(&mut self, client: ClientId) {
+        if let Some(changed) = &mut self.changed {
+            changed.insert(client);
         }
     }
 
@@ -367,6 +383,7 @@ impl SessionTable {
             self.by_use.remove(&session.used);
             self.by_nonce.remove(&session.nonce);
             self.cached_bytes -= session.cost();
+            self.mark_changed(client);
         }
     }
 

@@ -1,7 +1,6 @@
 //! [`Sessions`]: a wrapper that adds a session table to any state machine and its snapshots.
 
 use alloc::format;
-use alloc::vec::Vec;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -144,31 +143,20 @@ impl<S: StateMachine> Sessions<S> {
         }
     }
 
-    /// Returns the table as part of a snapshot: the version, the length and the table.
-    fn frozen_table(&self) -> Bytes {
-        let mut out = BytesMut::new();
-        out.put_u8(VERSION);
-        out.put_u64_le(0);
-        self.encode_table(&mut out);
-        let len = (out.len() - HEADER) as u64;
-        out[1..HEADER].copy_from_slice(&len.to_le_bytes());
-        out.freeze()
-    }
-
     #[cfg(not(feature = "planted"))]
-    fn encode_table(&self, out: &mut BytesMut) {
-        self.table.encode(out);
+    fn frozen_table(&self) -> Chunks {
+        self.table.to_snapshot()
     }
 
     #[cfg(feature = "planted")]
-    fn encode_table(&self, out: &mut BytesMut) {
+    fn frozen_table(&self) -> Chunks {
         let mut table = self.table.clone();
         match self.planted {
             Some(Planted::ForgetSessions) => table.forget_sessions(),
             Some(Planted::ForgetResponses) => table.forget_responses(),
             None => {}
         }
-        table.encode(out);
+        table.to_snapshot()
     }
 }
 
@@ -188,17 +176,55 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
     /// Copies the table, whose limits bound its size.
     fn snapshot(&self) -> Result<Chunks, StateMachineError> {
         let inner = self.inner.snapshot()?;
-        let table = self.frozen_table();
-        let starts = (0..table.len()).step_by(CHUNK);
-        let chunks: Vec<_> = starts
-            .map(|start| Ok(table.slice(start..table.len().min(start + CHUNK))))
-            .collect();
-        Ok(Chunks::new(chunks.into_iter().chain(inner)))
+        Ok(Chunks::new(self.frozen_table().chain(inner)))
     }
 
     fn restore(&mut self, mut snapshot: Chunks) -> Result<(), StateMachineError> {
-        let mut front = Front::default();
-        let header = front.take(&mut snapshot, HEADER)?;
+        let table = SessionTable::from_snapshot(&mut snapshot)?;
+        self.inner.restore(snapshot)?;
+        self.table = table;
+        Ok(())
+    }
+
+    fn session_table(&self) -> Option<&SessionTable> {
+        Some(&self.table)
+    }
+
+    fn end_batch(&mut self, through: LogIndex) -> Result<(), StateMachineError> {
+        self.inner.end_batch(through)
+    }
+
+    fn is_transactional(&self) -> bool {
+        self.inner.is_transactional()
+    }
+
+    fn comparable_bytes(&self) -> Result<Option<Chunks>, StateMachineError> {
+        self.inner.comparable_bytes()
+    }
+}
+
+impl SessionTable {
+    /// Returns the table as the start of a snapshot: a version, the length and the table.
+    #[must_use]
+    pub fn to_snapshot(&self) -> Chunks {
+        let mut out = BytesMut::new();
+        out.put_u8(VERSION);
+        out.put_u64_le(0);
+        self.encode(&mut out);
+        let len = (out.len() - HEADER) as u64;
+        out[1..HEADER].copy_from_slice(&len.to_le_bytes());
+        let table = out.freeze();
+        let starts = (0..table.len()).step_by(CHUNK);
+        Chunks::new(starts.map(move |at| Ok(table.slice(at..table.len().min(at + CHUNK)))))
+    }
+
+    /// Removes the table from the start of a snapshot.
+    ///
+    /// # Errors
+    ///
+    /// The error of a chunk, or the bytes are not those of [`to_snapshot`](Self::to_snapshot).
+    pub fn from_snapshot(snapshot: &mut Chunks) -> Result<Self, StateMachineError> {
+        let header = snapshot.split_to(HEADER)?;
         if header[0] != VERSION {
             let found = header[0];
             let what = format!("the sessions have version {found} in this snapshot, not {VERSION}");
@@ -207,39 +233,7 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
         let len = u64::decode(&mut header.slice(1..)).unwrap_or(u64::MAX);
         let len = usize::try_from(len)
             .map_err(|_| StateMachineError::new("the sessions do not fit into memory"))?;
-        let table = SessionTable::decode_all(front.take(&mut snapshot, len)?).map_err(|error| {
-            StateMachineError::new(format!("the sessions are damaged: {error}"))
-        })?;
-        let rest = (!front.0.is_empty()).then_some(Ok(front.0));
-        self.inner
-            .restore(Chunks::new(rest.into_iter().chain(snapshot)))?;
-        self.table = table;
-        Ok(())
-    }
-
-    fn session_table(&self) -> Option<&SessionTable> {
-        Some(&self.table)
-    }
-}
-
-/// The bytes of a snapshot that are read and not used yet. The chunks may have other borders than
-/// when they were written.
-#[derive(Default)]
-struct Front(Bytes);
-
-impl Front {
-    /// Returns the next `len` bytes.
-    fn take(&mut self, snapshot: &mut Chunks, len: usize) -> Result<Bytes, StateMachineError> {
-        if self.0.len() < len {
-            let mut all = BytesMut::from(&self.0[..]);
-            while all.len() < len {
-                let chunk = snapshot.next().ok_or_else(|| {
-                    StateMachineError::new("the snapshot ends within its sessions")
-                })?;
-                all.extend_from_slice(&chunk?);
-            }
-            self.0 = all.freeze();
-        }
-        Ok(self.0.split_to(len))
+        Self::decode_all(snapshot.split_to(len)?)
+            .map_err(|error| StateMachineError::new(format!("the sessions are damaged: {error}")))
     }
 }

@@ -183,11 +183,30 @@ fn work(mut worker: Worker, queue: &Queue, results: &Results) {
             mem::swap(&mut state.jobs, &mut jobs);
         }
         pace.begin();
-        for job in jobs.drain(..) {
+        let mut waiting = jobs.drain(..).peekable();
+        while let Some(job) = waiting.next() {
             if worker.has_failed() || lock(&queue.state).abandoned {
                 return;
             }
             match job {
+                Job::Apply(first) if worker.is_transactional() => {
+                    results.append(&mut answers);
+                    // A query may see later entries, so it need not end the batch.
+                    let (mut runs, mut queries) = (alloc::vec![first], Vec::new());
+                    let joins = |job: &Job| matches!(job, Job::Apply(_) | Job::Query(..));
+                    while let Some(job) = waiting.next_if(joins) {
+                        match job {
+                            Job::Apply(run) => runs.push(run),
+                            query => queries.push(query),
+                        }
+                    }
+                    results.append(&mut worker.apply_together(&runs));
+                    for query in queries {
+                        if !worker.has_failed() {
+                            results.push(worker.run(query));
+                        }
+                    }
+                }
                 Job::Apply(committed) => {
                     results.append(&mut answers);
                     let (mut at, end) = (0, committed.entries.len());

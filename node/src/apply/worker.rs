@@ -95,10 +95,42 @@ impl Worker {
         self.applied
     }
 
-    /// Applies `count` entries from the one at `offset` on.
+    pub(super) fn is_transactional(&self) -> bool {
+        self.machine.is_transactional()
+    }
+
+    /// Applies `count` entries from the one at `offset` on, as one batch.
     pub(super) fn apply(&mut self, committed: &Committed, offset: usize, count: usize) -> Done {
         let done = guarded(|| self.try_apply(committed, offset, count));
+        let done = self.end_batch(done);
         self.note(done)
+    }
+
+    /// Applies several runs as one batch. A failure replaces all results.
+    pub(super) fn apply_together(&mut self, runs: &[Committed]) -> Vec<Done> {
+        let mut results = Vec::with_capacity(runs.len());
+        for (at, run) in runs.iter().enumerate() {
+            let mut done = guarded(|| self.try_apply(run, 0, run.entries.len()));
+            if at + 1 == runs.len() {
+                done = self.end_batch(done);
+            }
+            results.push(self.note(done));
+            if self.failed {
+                return results.split_off(at);
+            }
+        }
+        results
+    }
+
+    /// Ends the batch whose last result is `done`, unless it has left no usable state.
+    fn end_batch(&mut self, done: Done) -> Done {
+        if self.void || matches!(done, Done::Failed(_)) {
+            return done;
+        }
+        guarded(|| match self.machine.end_batch(self.applied) {
+            Ok(()) => done,
+            Err(error) => Done::Failed(NodeError::Batch(error)),
+        })
     }
 
     fn note(&mut self, done: Done) -> Done {
@@ -155,9 +187,7 @@ impl Worker {
 
     fn try_run(&mut self, job: Job) -> Done {
         match job {
-            Job::Apply(committed) => {
-                guarded(|| self.try_apply(&committed, 0, committed.entries.len()))
-            }
+            Job::Apply(committed) => self.apply(&committed, 0, committed.entries.len()),
             // There is no state that could answer.
             Job::Query(_, promise) if self.void => Done::Answered(promise, Err(ReadError::Unknown)),
             Job::Query(query, promise) => guarded(|| {
@@ -202,7 +232,7 @@ impl Worker {
         match restored {
             Ok(()) => {
                 self.applied = meta.index();
-                Done::Restored(meta)
+                self.end_batch(Done::Restored(meta))
             }
             Err(error) => Done::Failed(NodeError::Restore { meta, error }),
         }

@@ -8,7 +8,9 @@ use synod_core::{LogIndex, StateMachineError};
 
 /// The error that ended a node or a driver. Requests under way were answered as unknown. To
 /// continue, start the node again from its storage.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+///
+/// `Debug` prints the message, because `main` prints its error that way.
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NodeError {
     /// The storage failed. All acknowledged writes are durable.
@@ -31,6 +33,9 @@ pub enum NodeError {
         /// The error of the application.
         error: StateMachineError,
     },
+    /// The application could not complete a batch, for example because its database has failed.
+    #[error("the state machine has failed: {0}")]
+    Batch(StateMachineError),
     /// At the start, a durable state machine has applied entries that the log storage does not
     /// have. Entries in between could be missing, so the node has changed nothing.
     #[error(
@@ -48,4 +53,10 @@ pub enum NodeError {
     /// The thread of the state machine could not be started.
     #[error("no thread for the state machine: {0}")]
     Thread(String),
+}
+
+impl core::fmt::Debug for NodeError {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        core::fmt::Display::fmt(self, f)
+    }
 }

@@ -109,17 +109,21 @@ impl Handle {
         if !self.shared.sessions.accepts(&command) {
             return Proposal::failed(self.not_a_session_command(command));
         }
-        self.propose_accepted(command)
+        self.propose_accepted(command, Request::Propose)
     }
 
-    fn propose_accepted(&self, command: Bytes) -> Proposal {
+    fn propose_accepted(
+        &self,
+        command: Bytes,
+        request: impl FnOnce(Bytes, Promise<ProposeResult>) -> Request,
+    ) -> Proposal {
         let cost = Cost {
             bytes: command.len() + Entry::OVERHEAD,
             ..Cost::ONE
         };
         let mut command = Some(command);
         let sent = self.shared.send(cost, |promise| {
-            Request::Propose(command.take().unwrap_or_default(), promise)
+            request(command.take().unwrap_or_default(), promise)
         });
         match sent {
             Ok(answer) => Proposal::waiting(answer),

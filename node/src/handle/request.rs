@@ -63,6 +63,8 @@ pub(crate) type FetchResult = Result<Vec<Entries>, Compacted>;
 /// A request to the driver, with the promise of its answer.
 pub(crate) enum Request {
     Propose(Bytes, Promise<ProposeResult>),
+    /// A proposal for which this node must lead in the given term.
+    ProposeIn(u64, Bytes, Promise<ProposeResult>),
     ProposeMany(Vec<Bytes>, Promise<Vec<ProposeResult>>),
     Read(Bytes, ReadLevel, Promise<ReadResult>),
     ReadWithin(Bytes, Duration, Promise<ReadResult>),

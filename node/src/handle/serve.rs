@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use synod_core::client::{ClientAnswer, ClientCall, ClientRequest, ClientResponse};
+use synod_core::client::{ClientAnswer, ClientCall, ClientRequest, ClientResponse, RequestId};
 use synod_core::session::{ClientId, SessionCommand, SessionResponse};
 use synod_core::{Decode, Encode, LogIndex, ReadLevel, Refusal};
 
@@ -27,21 +27,48 @@ impl Handle {
                 .serve_command(SessionCommand::Close { client, time })
                 .await;
             if !matches!(answer, ClientAnswer::Applied { .. }) {
-                let (id, attempt, leader) = (request.id, request.attempt, self.leader());
-                return ClientResponse {
-                    id,
-                    attempt,
-                    leader,
-                    answer,
-                };
+                return self.respond(request.id, request.attempt, answer);
             }
         }
+        self.serve_at(request, self.session_time()).await
+    }
+
+    /// Returns the time that [`serve`](Self::serve) gives to a command now, in ms since the Unix
+    /// epoch: the clock of this server, but at most the time of an applied command plus the time
+    /// since this node has applied it.
+    #[must_use]
+    pub fn session_time(&self) -> u64 {
         let since = SystemTime::now().duration_since(UNIX_EPOCH);
         let ms = since.map_or(0, |since| {
             u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
         });
-        let ms = self.shared.sessions.limit(ms, self.shared.clock.now());
-        self.serve_at(request, ms).await
+        self.shared.sessions.limit(ms, self.shared.clock.now())
+    }
+
+    /// Lets [`session_time`](Self::session_time) reach `unix_ms`, which the clocks of a majority
+    /// have passed. Without this, the time of sessions omits each outage of the cluster.
+    pub fn confirm_time(&self, unix_ms: u64) {
+        let now = self.shared.clock.now();
+        self.shared.sessions.confirm(unix_ms, now);
+    }
+
+    /// Answers a client's request as [`serve`](Self::serve) does, but refuses a command unless this
+    /// node leads in `term` when the log receives it. Such a command is never forwarded.
+    pub async fn serve_as_leader(&self, request: ClientRequest, term: u64) -> ClientResponse {
+        if !matches!(request.call, ClientCall::Command { .. }) {
+            return self.serve(request).await;
+        }
+        let command = request.call.into_command(self.session_time());
+        let command = command.map(|it| it.to_bytes()).unwrap_or_default();
+        let propose = |command, promise| Request::ProposeIn(term, command, promise);
+        let answer = match self.propose_accepted(command, propose).await {
+            Ok(ProposeResponse { index, response }) => ClientAnswer::Applied { index, response },
+            Err(ProposeError::Refused(Refusal::NotLeader)) => ClientAnswer::Refused(
+                alloc::format!("node {} no longer leads in term {term}", self.node.0),
+            ),
+            Err(error) => write_failed(error),
+        };
+        self.respond(request.id, request.attempt, answer)
     }
 
     /// Answers a client's request as [`serve`](Self::serve) does, at the given time in ms since the
@@ -62,6 +89,10 @@ impl Handle {
                 None => ClientAnswer::Refused("a read is no command".into()),
             },
         };
+        self.respond(id, attempt, answer)
+    }
+
+    fn respond(&self, id: RequestId, attempt: u32, answer: ClientAnswer) -> ClientResponse {
         ClientResponse {
             id,
             attempt,
@@ -94,7 +125,10 @@ impl Handle {
             return ClientAnswer::Refused(NO_SESSIONS.into());
         }
         let opens = matches!(command, SessionCommand::Open { .. });
-        match self.propose_accepted(command.to_bytes()).await {
+        match self
+            .propose_accepted(command.to_bytes(), Request::Propose)
+            .await
+        {
             Ok(ProposeResponse { response, .. })
                 if opens && SessionResponse::decode_all(response.clone()).is_err() =>
             {

@@ -1,6 +1,6 @@
 //! The sessions of the state machine, as far as the node knows them.
 
-use core::sync::atomic::{AtomicBool, Ordering};
+use core::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::Mutex;
 
 use bytes::Bytes;
@@ -18,6 +18,8 @@ pub(crate) struct SessionSupport {
     /// Whether the state machine has answered the opening of a session with something else.
     absent: AtomicBool,
     time: Mutex<SessionTime>,
+    /// How many ms a confirmed time is ahead of the node's own clock.
+    confirmed: AtomicI64,
 }
 
 /// The time by which sessions expire, as far as this node knows it.
@@ -39,6 +41,7 @@ impl SessionSupport {
             declared: state_machine.session_table().is_some(),
             absent: AtomicBool::new(false),
             time: Mutex::new(SessionTime::Unknown),
+            confirmed: AtomicI64::new(i64::MIN),
         }
     }
 
@@ -73,6 +76,12 @@ impl SessionSupport {
         };
     }
 
+    /// Records a time that is known to have come.
+    pub(super) fn confirm(&self, unix_ms: u64, now: Instant) {
+        self.confirmed
+            .store(signed(unix_ms) - millis(now), Ordering::Relaxed);
+    }
+
     /// Returns the time for a new command when this server's clock shows `unix_ms`: at most the
     /// time of earlier commands plus the time that has passed since. Sessions expire by the latest
     /// time in any command, so without this limit one fast clock would expire the sessions of all
@@ -85,6 +94,7 @@ impl SessionSupport {
             SessionTime::Unknown => 0,
             SessionTime::Unset => unix_ms,
             SessionTime::Ahead(ahead) => {
+                let ahead = ahead.max(self.confirmed.load(Ordering::Relaxed));
                 let most = millis(now).saturating_add(ahead);
                 unix_ms.min(u64::try_from(most).unwrap_or(0))
             }
@@ -144,6 +154,8 @@ mod tests {
         assert_eq!(sessions.limit(fast + 60_000, at(60_010)), real + 60_000);
         // A clock that is right or slow is not changed.
         assert_eq!(sessions.limit(real + 5, at(60_010)), real + 5);
+        sessions.confirm(real + HOUR, at(60_010));
+        assert_eq!(sessions.limit(fast, at(60_020)), real + HOUR + 10);
     }
 
     #[test]

@@ -245,6 +245,15 @@ impl<L: ReplicatedLog> Service<'_, L> {
             Request::Propose(command, promise) => {
                 requests.add_command(log.propose(now, command), promise, wakers);
             }
+            Request::ProposeIn(term, command, promise) => {
+                let status = log.status();
+                if status.role == synod_core::Role::Leader && status.era == term {
+                    requests.add_command(log.propose(now, command), promise, wakers);
+                } else {
+                    let refusal = synod_core::Refusal::NotLeader;
+                    promise.resolve(Err(ProposeError::Refused(refusal)), wakers);
+                }
+            }
             Request::ProposeMany(commands, promise) => {
                 let propose = |command| log.propose(now, command);
                 requests.add_group(commands.into_iter().map(propose), promise, wakers);

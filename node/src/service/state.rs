@@ -130,6 +130,7 @@ impl<L> Service<'_, L> {
         for request in taken.into_iter().map(|(request, _)| request).chain(queued) {
             match request {
                 Request::Propose(_, promise)
+                | Request::ProposeIn(_, _, promise)
                 | Request::Reconfigure(_, promise)
                 | Request::ReconfigureFrom(_, _, promise) => {
                     promise.resolve(Err(ProposeError::Stopped), wakers);

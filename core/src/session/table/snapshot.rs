@@ -1,6 +1,6 @@
-//! The session table as part of a snapshot.
+//! The session table as part of a snapshot, and as records in a database.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
@@ -9,6 +9,42 @@ use super::{Session, SessionTable};
 use crate::codec::{Decode, DecodeError, Encode, decode_count, encode_len};
 use crate::machine::LogIndex;
 use crate::session::{ClientId, SessionLimits};
+
+/// The key of the record with the limits and the clock. No session has it.
+const HEAD: ClientId = ClientId(LogIndex::START);
+
+impl SessionTable {
+    /// Returns the records that have changed since the last call, and all of them at the first
+    /// call. `None` deletes a record. There is one record for each session, and one for the table.
+    pub fn take_changes(&mut self) -> Vec<(ClientId, Option<Bytes>)> {
+        let changed = self.changed.replace(BTreeSet::new());
+        let changed = changed.unwrap_or_else(|| self.sessions.keys().copied().collect());
+        let record = |client| (client, self.sessions.get(&client).map(Encode::to_bytes));
+        let head = (HEAD, Some((self.limits, self.clock).to_bytes()));
+        changed.into_iter().map(record).chain([head]).collect()
+    }
+
+    /// Rebuilds a table from the records of [`take_changes`](Self::take_changes), in any order.
+    ///
+    /// # Errors
+    ///
+    /// A record is damaged, or the records do not belong together.
+    pub fn from_records(
+        records: impl IntoIterator<Item = (ClientId, Bytes)>,
+    ) -> Result<Self, DecodeError> {
+        let mut records = BTreeMap::from_iter(records);
+        let (limits, clock) = Decode::decode_all(records.remove(&HEAD).unwrap_or_default())?;
+        let mut table = Self::new(limits);
+        table.clock = clock;
+        for (client, record) in records {
+            table.insert(client, Session::decode_all(record)?);
+        }
+        // The encoding of the whole table checks the rules between sessions.
+        table = Self::decode_all(table.to_bytes())?;
+        table.changed = Some(BTreeSet::new());
+        Ok(table)
+    }
+}
 
 /// Sessions are encoded in the order of their last use.
 impl Encode for SessionTable {
