@@ -3,14 +3,16 @@
 mod backup;
 mod budget;
 mod connections;
+mod gate;
 mod listener;
 mod operations;
 mod reachability;
 mod readiness;
 mod service;
 
+pub(crate) use gate::{Gate, Rules};
 pub(crate) use listener::accept;
 pub(crate) use operations::Operations;
 pub(crate) use reachability::{ADVICE, Reachability};
 pub(crate) use readiness::{Readiness, Unready};
-pub(crate) use service::{CommandCheck, Endpoint};
+pub(crate) use service::Endpoint;

@@ -3,6 +3,7 @@
 //! # Where to start
 //!
 //! - Implement [`Replicated`] for your state. [`encoding`] says how its types may change.
+//! - [`durable`] is for a state in a database, and [`test`](mod@test) for clusters in tests.
 //! - [`Server::builder`] starts a node, and [`ClientBuilder`] connects a [`Client`] to a cluster.
 //! - [`Admin`] changes the members and takes backups.
 //! - [`lock`] and [`limit`] are complete services.
@@ -14,11 +15,15 @@ compile_error!("synod needs a runtime: enable its feature `tokio` or `smol`");
 mod address_book;
 mod addresses;
 mod admin;
+mod api;
 mod client;
 mod cluster;
+pub mod durable;
 pub mod encoding;
 mod endpoint;
+mod engine;
 mod error;
+mod feed;
 mod files;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
@@ -44,13 +49,15 @@ mod wire;
 
 pub use addresses::{AddressError, Addresses};
 pub use admin::{Admin, AdminError, Uninformed};
+pub use api::{Api, Context};
 pub use client::{Client, ClientBuilder, RawClient};
 pub use cluster::Cluster;
 pub use error::{RequestError, StartError};
+pub use feed::{Applied, FeedError};
 pub use replicated::{Replicated, Typed};
 pub use server::{Event, Protocol, Server, ServerBuilder};
 pub use status::{NodeDetails, NodeStatus, PeerDetails, Roster, RosterEntry};
-pub use synod_core::{NodeId, ReadLevel, Role, SessionToken};
+pub use synod_core::{LogIndex, NodeId, ReadLevel, Role, SessionToken};
 pub use synod_node::NodeError;
 pub use synod_node::backup::RestoreOptions;
 // The lower layers, in the versions that this crate uses.

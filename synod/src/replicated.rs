@@ -1,19 +1,26 @@
 //! The typed state machine of an application.
 
+use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_core::{Chunks, LogIndex, StateMachine, StateMachineError};
 
-use crate::encoding::{decode, encode, failure};
+use crate::api::{Api, Context};
+use crate::encoding::{
+    self, EncodingError, decode, decode_state, encode_answer, encode_state, failure,
+};
 
 /// The state of a replicated service. Every node applies the same commands in the same order.
 ///
-/// A snapshot is the serialised state. Commands wait while it is encoded, so a state of gigabytes should implement
-/// [`StateMachine`] and use [`start_raw`](crate::ServerBuilder::start_raw). [`encoding`](crate::encoding) says how the
-/// types may change between releases.
+/// Implement the four types, [`query`](Self::query), and either [`apply`](Self::apply) or
+/// [`apply_with`](Self::apply_with).
+///
+/// A snapshot is the serialised state. Commands wait while it is encoded, so a state of gigabytes should be
+/// [`Durable`](crate::durable::Durable). [`encoding`] says how the types may change between releases.
 pub trait Replicated: Serialize + DeserializeOwned + Send + 'static {
     /// A request to change the state.
     type Command: Serialize + DeserializeOwned;
@@ -24,23 +31,125 @@ pub trait Replicated: Serialize + DeserializeOwned + Send + 'static {
     /// The result of a query.
     type Answer: Serialize + DeserializeOwned;
 
+    /// The version of this release: see [`Api::VERSION`].
+    const VERSION: u32 = 0;
+
     /// Applies a committed command.
     ///
     /// The result must depend on the state and the command only: use no clock, random number or order of a `HashMap`.
     /// Return an error for a bad command. A panic, also of an arithmetic overflow, stops every node, and does so again
-    /// after each restart until the code is fixed.
-    fn apply(&mut self, command: Self::Command) -> Self::Response;
+    /// after each restart until the code is fixed or the entry is [skipped](crate::ServerBuilder::skip_entry).
+    fn apply(&mut self, command: Self::Command) -> Self::Response {
+        let mut cx = Context::new(LogIndex::START, UNIX_EPOCH);
+        cx.step.is_implicit = true;
+        self.apply_with(command, &mut cx)
+    }
+
+    /// Applies a committed command as [`apply`](Self::apply) does, with its index, the time, the version of the cluster,
+    /// random numbers and timers. A server calls this method, whose default calls `apply`.
+    fn apply_with(&mut self, command: Self::Command, cx: &mut Context<Self>) -> Self::Response {
+        assert!(
+            !cx.step.is_implicit,
+            "implement `Replicated::apply` or `Replicated::apply_with`"
+        );
+        self.apply(command)
+    }
 
     /// Answers a query. A panic fails only this query.
     fn query(&self, query: &Self::Query) -> Self::Answer;
+
+    /// Checks a command before it enters the log.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Api::validate`].
+    fn validate(command: &Self::Command) -> Result<(), String> {
+        let _ = command;
+        Ok(())
+    }
+
+    /// Returns the first version that knows a command: see [`Api::since`].
+    fn since(command: &Self::Command) -> u32 {
+        let _ = command;
+        0
+    }
+
+    /// Changes the state for the version [`cx.version()`](Context::version), at the same entry on all nodes. It runs once
+    /// for each version from 1 on, also in a new cluster.
+    fn upgrade(&mut self, cx: &mut Context<Self>) {
+        let _ = cx;
+    }
+
+    /// Reads a snapshot that is not a value of this type: [`decode`] it as the type of an earlier release, and convert it.
+    /// Nodes do so at different times, so the conversion must not change the result of any command.
+    #[must_use]
+    fn migrate(snapshot: &[u8]) -> Option<Self> {
+        let _ = snapshot;
+        None
+    }
+
+    /// Completes a state that was read from a snapshot and replaces `old`. Fill the fields that serde skips: move local
+    /// handles out of `old`, and rebuild indexes from the other fields.
+    fn restored(&mut self, old: Self) {
+        drop(old);
+        LACKS_HOOK.set(true);
+    }
+
+    /// Returns the hash by which nodes compare their states, and a snapshot is compared with its decoded copy. Override
+    /// it to leave out a field, or to return a hash that you keep up to date in the state.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`encoding::digest`], which is the default.
+    fn digest(&self) -> Result<u64, EncodingError> {
+        encoding::digest(self)
+    }
 }
 
-/// A [`Replicated`] state as a [`StateMachine`] over bytes, for the simulator and the lower layers.
+thread_local! {
+    /// Whether the default of [`Replicated::restored`] has run.
+    static LACKS_HOOK: Cell<bool> = const { Cell::new(false) };
+}
+
+impl<S: Replicated> Api for S {
+    type Command = S::Command;
+    type Response = S::Response;
+    type Query = S::Query;
+    type Answer = S::Answer;
+
+    const VERSION: u32 = <S as Replicated>::VERSION;
+
+    fn since(command: &S::Command) -> u32 {
+        <S as Replicated>::since(command)
+    }
+
+    fn validate(command: &S::Command) -> Result<(), String> {
+        <S as Replicated>::validate(command)
+    }
+}
+
+/// A [`Replicated`] state as a [`StateMachine`] over bytes, for the lower layers. They have no time, no timers and no
+/// upgrades, so the [`Context`] has only the index.
 #[derive(Clone, Debug, Default)]
 pub struct Typed<S>(pub S);
 
 /// The advice for data that this release cannot decode.
-const UPGRADE: &str = "start this node with a release of the application that knows this data";
+pub(crate) const UPGRADE: &str =
+    "start this node with a release of the application that knows this data";
+
+impl<S: Replicated> Typed<S> {
+    /// Restores a snapshot. Returns whether the state has a [`Replicated::restored`] of its own.
+    pub(crate) fn replace(&mut self, snapshot: Chunks) -> Result<bool, StateMachineError> {
+        let bytes = snapshot.collect_bytes()?;
+        let state = decode_state(&bytes).or_else(|error| {
+            S::migrate(&bytes).ok_or_else(|| StateMachineError::new(format!("{error}; {UPGRADE}")))
+        })?;
+        let old = std::mem::replace(&mut self.0, state);
+        LACKS_HOOK.set(false);
+        self.0.restored(old);
+        Ok(!LACKS_HOOK.get())
+    }
+}
 
 impl<S: Replicated> StateMachine for Typed<S> {
     fn apply(&mut self, index: LogIndex, command: &Bytes) -> Bytes {
@@ -48,35 +157,58 @@ impl<S: Replicated> StateMachine for Typed<S> {
         // state machine stops its node.
         let command =
             decode(command).unwrap_or_else(|error| panic!("entry {index}: {error}; {UPGRADE}"));
-        encode(&self.0.apply(command)).unwrap_or_else(failure)
+        let mut cx = Context::new(index, UNIX_EPOCH);
+        encode_answer(&self.0.apply_with(command, &mut cx)).unwrap_or_else(failure)
     }
 
     fn query(&self, query: &Bytes) -> Bytes {
-        let answer = || {
-            decode(query)
-                .and_then(|query| encode(&self.0.query(&query)))
-                .unwrap_or_else(failure)
-        };
-        // A query changes nothing. If its panic stopped this node, the client's retries would stop the others.
-        catch_unwind(AssertUnwindSafe(answer)).unwrap_or_else(|_| failure("the query has panicked"))
+        answer::<S>(query, |query| Ok(self.0.query(query)))
     }
 
     fn snapshot(&self) -> Result<Chunks, StateMachineError> {
-        let state = encode(&self.0).map_err(|error| StateMachineError::new(error.to_string()))?;
+        let unusable = |error: EncodingError| StateMachineError::new(error.to_string());
+        let state = encode_state(&self.0).map_err(unusable)?;
+        let digest = self.0.digest().map_err(unusable)?;
         // A snapshot replaces the log, so it must be readable. This runs on the snapshot's thread and delays no command.
         Ok(Chunks::new(std::iter::once_with(move || {
-            match decode::<S>(&state) {
-                Ok(_) => Ok(state),
-                Err(error) => Err(StateMachineError::new(format!(
-                    "the snapshot could not be restored: {error}"
-                ))),
-            }
+            let why = match decode_state::<S>(&state).and_then(|copy| copy.digest()) {
+                Ok(copy) if copy == digest => return Ok(state),
+                Ok(_) => {
+                    "the decoded state differs; check the serde attributes of its types".into()
+                }
+                Err(error) => error.to_string(),
+            };
+            Err(StateMachineError::new(format!(
+                "the snapshot could not be restored: {why}"
+            )))
         })))
     }
 
     fn restore(&mut self, snapshot: Chunks) -> Result<(), StateMachineError> {
-        let state = decode(&snapshot.collect_bytes()?);
-        self.0 = state.map_err(|error| StateMachineError::new(format!("{error}; {UPGRADE}")))?;
-        Ok(())
+        self.replace(snapshot).map(drop)
+    }
+
+    fn comparable_bytes(&self) -> Result<Option<Chunks>, StateMachineError> {
+        let digest = self.0.digest();
+        let digest = digest.map_err(|error| StateMachineError::new(error.to_string()))?;
+        Ok(Some(Bytes::copy_from_slice(&digest.to_le_bytes()).into()))
+    }
+}
+
+/// Decodes a command from the log. A panic is how a state machine stops its node.
+pub(crate) fn decode_entry<C: DeserializeOwned>(command: &[u8]) -> C {
+    decode(command).unwrap_or_else(|error| panic!("{error}; {UPGRADE}"))
+}
+
+/// Answers an encoded query, or returns the reason why that has failed.
+pub(crate) fn answer<S: Api>(
+    query: &[u8],
+    ask: impl FnOnce(&S::Query) -> crate::durable::Result<S::Answer>,
+) -> Bytes {
+    let answer = || -> crate::durable::Result<Bytes> { Ok(encode_answer(&ask(&decode(query)?)?)?) };
+    // A query changes nothing. If its panic stopped this node, the client's retries would stop the others.
+    match catch_unwind(AssertUnwindSafe(answer)) {
+        Ok(answer) => answer.unwrap_or_else(failure),
+        Err(_) => failure("the query has panicked"),
     }
 }

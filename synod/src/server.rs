@@ -3,9 +3,11 @@
 mod arrival;
 mod builder;
 mod directory;
+mod duties;
 mod event;
 mod gossip;
 mod identity;
+mod leadership;
 mod links;
 mod open;
 mod protocol;

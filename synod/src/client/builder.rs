@@ -10,9 +10,9 @@ use super::directory::Directory;
 use super::greeter::Greeter;
 use super::remote::Remote;
 use super::{Client, RawClient, Route};
+use crate::api::Api;
 use crate::cluster::Cluster;
 use crate::error::StartError;
-use crate::replicated::Replicated;
 use crate::runtime::Runtime;
 
 /// A builder of a client that connects over TCP, or a [`network`](Self::network) of your own.
@@ -28,7 +28,7 @@ pub struct ClientBuilder {
     tls: Option<crate::tls::TlsFiles>,
 }
 
-impl<S: Replicated> Client<S> {
+impl<S: Api> Client<S> {
     /// Connects to a cluster without TLS. `servers` has one or more
     /// [addresses for clients](crate::ServerBuilder::clients), as for [`ClientBuilder::new`], which has further settings.
     ///
@@ -117,7 +117,7 @@ impl ClientBuilder {
     /// # Errors
     ///
     /// [`StartError`] for a bad setting, or with the failure of each server.
-    pub async fn connect<S: Replicated>(self) -> Result<Client<S>, StartError> {
+    pub async fn connect<S: Api>(self) -> Result<Client<S>, StartError> {
         let remote = Remote::new(self.into_dialler()?);
         remote.dialler.start().await;
         let directory = remote.dialler.directory();
@@ -135,7 +135,7 @@ impl ClientBuilder {
     /// # Errors
     ///
     /// [`StartError`] for a bad setting.
-    pub fn build<S: Replicated>(self) -> Result<Client<S>, StartError> {
+    pub fn build<S: Api>(self) -> Result<Client<S>, StartError> {
         self.build_raw().map(Client::from)
     }
 

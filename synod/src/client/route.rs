@@ -19,8 +19,9 @@ type Asking<'a> = BoxFuture<'a, Result<ClientResponse, AskError>>;
 
 /// The servers that a client asks.
 pub(crate) enum Route {
-    /// The server in this process, which forwards requests to the leader.
-    Local(Arc<Endpoint>),
+    /// The server in this process, which forwards requests to the leader. With a term, it accepts commands only while it
+    /// leads in that term.
+    Local(Arc<Endpoint>, Option<u64>),
     Remote(Remote),
 }
 
@@ -28,7 +29,7 @@ impl Route {
     /// Returns the future of a call. Each route has a box of its own size, because a local call is much larger.
     pub(super) fn call(&self, epoch: u64, to: NodeId, call: Call) -> Asking<'_> {
         match self {
-            Self::Local(endpoint) => endpoint.call(call).map(Ok).boxed(),
+            Self::Local(endpoint, term) => endpoint.call(call, *term).map(Ok).boxed(),
             Self::Remote(remote) if to == ANY_NODE => Box::pin(async move {
                 remote.dialler.start().await;
                 remote.call(epoch, to, call).await
@@ -40,17 +41,17 @@ impl Route {
     /// Refuses a new request if the only server has ended. A command that was sent earlier may have had an effect.
     pub(super) fn check_running(&self) -> Result<(), RequestError> {
         match self {
-            Self::Local(endpoint) if endpoint.outcome.get().is_some() => {
+            Self::Local(endpoint, _) if endpoint.outcome.get().is_some() => {
                 Err(RequestError::Stopped(endpoint.hint()))
             }
-            Self::Local(_) | Self::Remote(_) => Ok(()),
+            Self::Local(..) | Self::Remote(_) => Ok(()),
         }
     }
 
     /// Returns the number of restored clusters that the client has followed.
     pub(super) fn epoch(&self) -> u64 {
         match self {
-            Self::Local(_) => 0,
+            Self::Local(..) => 0,
             Self::Remote(remote) => remote.dialler.directory().epoch,
         }
     }
@@ -65,7 +66,7 @@ impl Route {
     /// Returns the nodes to ask. While there are none, a call to `ANY_NODE` starts a search, and then fails.
     pub(super) fn nodes(&self) -> Vec<NodeId> {
         match self {
-            Self::Local(endpoint) => vec![endpoint.node.node()],
+            Self::Local(endpoint, _) => vec![endpoint.node.node()],
             Self::Remote(remote) => {
                 let nodes = Vec::from_iter(remote.dialler.directory().routes.keys().copied());
                 if nodes.is_empty() {
@@ -79,7 +80,7 @@ impl Route {
 
     pub(super) fn runtime(&self) -> &Runtime {
         match self {
-            Self::Local(endpoint) => &endpoint.runtime,
+            Self::Local(endpoint, _) => &endpoint.runtime,
             Self::Remote(remote) => &remote.dialler.runtime,
         }
     }
@@ -87,7 +88,7 @@ impl Route {
     /// Returns the probable reason for a request without an answer.
     pub(super) fn hint(&self) -> String {
         match self {
-            Self::Local(endpoint) => endpoint.hint(),
+            Self::Local(endpoint, _) => endpoint.hint(),
             Self::Remote(remote) => remote.dialler.directory().hint(),
         }
     }

@@ -1,4 +1,4 @@
-//! The client of a [`Replicated`] state.
+//! The client of a service with an [`Api`].
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -12,9 +12,9 @@ use serde::de::DeserializeOwned;
 use synod_core::{ReadLevel, SessionToken};
 
 use super::RawClient;
+use crate::api::Api;
 use crate::encoding;
 use crate::error::RequestError;
-use crate::replicated::Replicated;
 
 /// A client of a replicated service. It finds the leader and retries until its time-out, 10 s by default.
 ///
@@ -25,7 +25,7 @@ pub struct Client<S> {
     state: PhantomData<fn() -> S>,
 }
 
-impl<S: Replicated> Client<S> {
+impl<S: Api> Client<S> {
     /// Returns a clone with another time-out for its requests.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {

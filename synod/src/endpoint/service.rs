@@ -9,23 +9,20 @@ use synod_core::session::SessionResponse;
 use synod_core::{Clock as _, Encode as _, LogIndex, ReadLevel, Status};
 use synod_node::{Handle, NodeError, ReadResponse};
 
-use super::Operations;
-use crate::encoding::EncodingError;
+use super::{Gate, Operations};
+use crate::engine::SESSION;
 use crate::runtime::Runtime;
 use crate::wire::{Call, LONG_POLL, MAX_PAYLOAD, RecentQuery, Request, Response, digest};
 
 /// The shortest time between two evaluations of a watched query whose answer stays the same.
 const WATCH_PAUSE: Duration = Duration::from_millis(10);
 
-/// A function that refuses commands that the state machine could not decode.
-pub(crate) type CommandCheck = fn(&[u8]) -> Result<(), EncodingError>;
-
 /// The state that all clients of a server share.
 pub(crate) struct Endpoint {
     pub(crate) node: Handle,
     pub(crate) runtime: Runtime,
     pub(crate) operations: Operations,
-    pub(crate) check: CommandCheck,
+    pub(crate) gate: Gate,
     /// The outcome of the node, once it has ended.
     pub(crate) outcome: OnceLock<Result<(), NodeError>>,
 }
@@ -34,7 +31,7 @@ impl Endpoint {
     /// Answers a request from the network.
     pub(super) async fn answer(&self, request: Request) -> Response {
         match request {
-            Request::Call(call) => Response::Call(fit_frame(self.call(call).await)),
+            Request::Call(call) => Response::Call(fit_frame(self.call(call, None).await)),
             // Boxed, so that the future of every command stays small.
             Request::Admin(operation) => Box::pin(self.operations.answer(operation)).await,
             Request::Hello(cluster, node)
@@ -53,30 +50,16 @@ impl Endpoint {
         }
     }
 
-    pub(crate) async fn call(&self, call: Call) -> ClientResponse {
+    /// Answers a call. With a term, this node must lead in it to accept a command.
+    pub(crate) async fn call(&self, call: Call, term: Option<u64>) -> ClientResponse {
         let (id, attempt, answer) = match call {
-            Call::Session(request) => {
-                // A committed command that cannot be decoded would stop every node.
-                if let ClientCall::Command { command, .. } = &request.call
-                    && let Err(error) = (self.check)(command)
-                {
-                    (
-                        request.id,
-                        request.attempt,
-                        ClientAnswer::Refused(error.to_string()),
-                    )
-                } else if let ClientCall::Read {
-                    level: ReadLevel::Stale | ReadLevel::Session(_),
-                    ..
-                } = request.call
-                    && self.operations.readiness.check_local_reads().is_err()
-                {
-                    // The client asks another node, or this one again.
-                    (request.id, request.attempt, ClientAnswer::NotLeader)
-                } else {
-                    return self.node.serve(request).await;
+            Call::Session(request) => match (self.objection(&request.call).await, term) {
+                (Some(answer), _) => (request.id, request.attempt, answer),
+                (None, None) => return self.node.serve(request).await,
+                (None, Some(term)) => {
+                    return Box::pin(self.node.serve_as_leader(request, term)).await;
                 }
-            }
+            },
             // Boxed, so that the future of every command stays small.
             Call::Recent(query) => (query.id, 1, Box::pin(self.read_recent(query)).await),
         };
@@ -85,6 +68,25 @@ impl Endpoint {
             attempt,
             leader: self.node.leader(),
             answer,
+        }
+    }
+
+    /// Returns the answer to a call that must not reach the node. After `NotLeader`, the client asks another node, or this
+    /// one again.
+    async fn objection(&self, call: &ClientCall) -> Option<ClientAnswer> {
+        let readiness = &self.operations.readiness;
+        match call {
+            ClientCall::Command {
+                client: SESSION, ..
+            } => Some(ClientAnswer::Refused("the session 0 is reserved".into())),
+            ClientCall::Command { command, .. } => self.gate.check(command, readiness).await,
+            ClientCall::Read {
+                level: ReadLevel::Stale | ReadLevel::Session(_),
+                ..
+            } if readiness.check_local_reads().is_err() => Some(ClientAnswer::NotLeader),
+            ClientCall::Open { .. } | ClientCall::Read { .. } | ClientCall::Close { .. } => {
+                (!self.gate.begin().await).then_some(ClientAnswer::NotLeader)
+            }
         }
     }
 
@@ -107,6 +109,9 @@ impl Endpoint {
     /// Returns the first answer that is new to the client, `Busy` if there is none, or `NotLeader` if the client should
     /// ask another node.
     async fn read_recent(&self, asked: RecentQuery) -> ClientAnswer {
+        if !self.gate.begin().await {
+            return ClientAnswer::NotLeader;
+        }
         let until = self.runtime.now() + LONG_POLL;
         let mut max_staleness = asked.max_staleness;
         loop {
@@ -171,7 +176,8 @@ mod tests {
     #[test]
     fn operations_do_not_enlarge_the_future_of_a_command() {
         // The future keeps the request as an argument, as a variable and as a binding.
-        let limit = future_size(Endpoint::call) + 3 * size_of::<Request>();
+        let limit =
+            future_size(|it: &Endpoint, call| it.call(call, None)) + 3 * size_of::<Request>();
         let sizes = [
             future_size(Endpoint::answer),
             limit,

@@ -30,6 +30,8 @@ encoded! {
         view: View,
         /// The other members.
         others: Vec<Contact>,
+        /// The sender's clock, in ms since the Unix epoch; 0 in the file.
+        unix_ms: u64,
     }
 }
 
@@ -44,6 +46,16 @@ encoded! {
         edition: u64,
         /// Earlier addresses for peers. An entry of a list that has one of them is outdated.
         former: Vec<String>,
+        release: Release,
+    }
+}
+
+encoded! {
+    /// The release of the application on a node.
+    pub(crate) Release {
+        version: u32,
+        /// The variants of its commands. Empty if they are unknown.
+        commands: Vec<String>,
     }
 }
 

@@ -1,11 +1,13 @@
 //! The knowledge of one node about the others.
 
+mod agreement;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_core::{Instant, NodeId};
 
-use super::{Card, Contact, View};
+use super::{Card, Contact, Release, View};
 use crate::addresses::Names;
 use crate::status::RosterEntry;
 
@@ -37,6 +39,10 @@ pub(crate) struct Contacts {
     linked: Vec<NodeId>,
     /// The key of the cluster whose cards this node accepts while it has no key itself.
     trusted: Option<u64>,
+    /// A reading of each member's clock, in ms since the Unix epoch, and its time on this node.
+    clocks: BTreeMap<NodeId, (u64, Instant)>,
+    /// Whether a peer has closed the last inquiry, as a release of synod without cards does.
+    pub(crate) has_silent_peer: bool,
 }
 
 /// The way in which a card has arrived.
@@ -73,6 +79,8 @@ impl Contacts {
             emptied: BTreeSet::new(),
             linked: Vec::new(),
             trusted: None,
+            clocks: BTreeMap::new(),
+            has_silent_peer: false,
         }
     }
 
@@ -133,6 +141,7 @@ impl Contacts {
             self.heard.remove(&former.node);
         }
         self.heard.insert(card.own.node, now);
+        self.read_clock(node, card.unix_ms, now);
         if card.is_waiting() {
             self.waiting.insert(card.own.node);
         } else {
@@ -206,12 +215,21 @@ impl Contacts {
         let members = self.members();
         let is_needed = |node: &NodeId| members.contains(node) || self.heard.contains_key(node);
         self.others.retain(|node, _| is_needed(node));
+        self.clocks
+            .retain(|node, _| is_needed(node) || *node == self.card.own.node);
     }
 
     /// Announces the address at which this node accepts clients.
     pub(crate) fn serve_clients(&mut self, address: Option<String>) {
         let earlier = self.card.own.clone();
         self.card.own.client_address = address;
+        self.card.own.supersede(&earlier);
+    }
+
+    /// Announces the release of the application.
+    pub(crate) fn run_release(&mut self, release: Release) {
+        let earlier = self.card.own.clone();
+        self.card.own.release = release;
         self.card.own.supersede(&earlier);
     }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_core::{LogStorage, NodeId};
+use synod_core::{LogIndex, LogStorage, NodeId};
 use synod_node::stream::{Network, Security, StreamConfigBuilder};
 use synod_node::wal::{Wal, WalConfig};
 use synod_paxos::log::ConfigBuilder as PaxosBuilder;
@@ -16,6 +16,7 @@ use synod_zab::ConfigBuilder as ZabBuilder;
 use super::event::{self, Event, Observer};
 use super::protocol::{Builders, Protocol};
 use crate::cluster::Cluster;
+use crate::engine::Options;
 use crate::files::DataDirectory;
 
 type Adjustments<T> = Vec<Box<dyn FnOnce(T) -> T + Send>>;
@@ -48,6 +49,7 @@ pub(super) struct Settings {
     pub(super) founder_timeout: Duration,
     pub(super) is_founder_optional: bool,
     pub(super) replaces_lost: bool,
+    pub(super) engine: Options,
     pub(super) observer: Option<Observer>,
     pub(super) node: synod_node::ConfigBuilder,
     pub(super) wal: WalConfig,
@@ -77,6 +79,7 @@ impl ServerBuilder {
             founder_timeout: Duration::from_secs(60),
             is_founder_optional: false,
             replaces_lost: false,
+            engine: Options::default(),
             observer: None,
             wal: WalConfig::default(),
             security: None,
@@ -214,6 +217,20 @@ impl ServerBuilder {
     /// operator, once it has caught up. The leader decides, so set it on all nodes. Default: `false`.
     pub fn replace_lost(mut self, is_automatic: bool) -> Self {
         self.settings.replaces_lost = is_automatic;
+        self
+    }
+
+    /// Keeps the latest commands and their responses for [`Server::feed`](crate::Server::feed), up to this many bytes.
+    /// They are in memory, in snapshots, and in the database of a durable state. Set it on all nodes. Default: 0.
+    pub const fn keep_feed(mut self, limit_bytes: u64) -> Self {
+        self.settings.engine.feed_bytes = limit_bytes;
+        self
+    }
+
+    /// Leaves out the command of this entry, which has stopped the nodes with a panic. Set it on all nodes, or their
+    /// states differ. Each node then takes a snapshot, and no longer needs the setting.
+    pub fn skip_entry(mut self, index: u64) -> Self {
+        self.settings.engine.skipped.insert(LogIndex(index));
         self
     }
 

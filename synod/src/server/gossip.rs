@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures::StreamExt as _;
 use futures::future::{BoxFuture, join_all, pending};
@@ -16,6 +16,7 @@ use synod_node::stream::{ANY_NODE, HandshakeError};
 use synod_time::timeout_at;
 
 use super::links::Links;
+use crate::api::unix_ms;
 use crate::membership::{Card, Contacts, Source};
 use crate::runtime::{Runtime, lock};
 
@@ -226,7 +227,7 @@ impl Gossip {
         self.asked.insert(address.clone(), asked);
         let (links, question, is_named) = (
             Arc::clone(&self.links),
-            card.seal(),
+            stamped(card.clone()),
             card.own.name.is_some(),
         );
         Box::pin(async move {
@@ -259,6 +260,8 @@ impl Gossip {
             asked.is_under_way = false;
             asked.reply = Some(reply.clone());
         }
+        let is_silent = |asked: &Asked| matches!(asked.reply, Some(Reply::Closed));
+        lock(&self.contacts).has_silent_peer = self.asked.values().any(is_silent);
     }
 }
 
@@ -271,8 +274,14 @@ pub(super) fn respond(
         let card = open(from, question)?;
         let mut contacts = lock(&contacts);
         contacts.meet(&card, Source::Call, runtime.now());
-        Some(contacts.card().seal())
+        Some(stamped(contacts.card()))
     }
+}
+
+/// Seals a card with the present time.
+fn stamped(mut card: Card) -> bytes::Bytes {
+    card.unix_ms = unix_ms(SystemTime::now());
+    card.seal()
 }
 
 /// Returns the part of a card whose change peers must learn.

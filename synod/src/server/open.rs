@@ -9,9 +9,7 @@ use futures::FutureExt as _;
 use futures::channel::oneshot;
 use futures::future::{OptionFuture, RemoteHandle, abortable};
 use synod_core::replicated_log::{LogConfig, Restored};
-use synod_core::{
-    Clock as _, Decode, Encode, LogStorage, ReplicatedLog, SessionLimits, Sessions, StateMachine,
-};
+use synod_core::{Clock as _, Decode, Encode, LogStorage, ReplicatedLog};
 use synod_node::stream::{
     InsecurePlaintext, Network, Security, StreamConfigBuilder, StreamTransport,
 };
@@ -28,7 +26,8 @@ use super::running::Running;
 use super::{directory, upkeep};
 use crate::address_book::AddressBook;
 use crate::client::{RawClient, Route};
-use crate::endpoint::{self, CommandCheck, Endpoint, Operations, Reachability, Readiness};
+use crate::endpoint::{self, Endpoint, Gate, Operations, Reachability, Readiness, Rules};
+use crate::engine::Engine;
 use crate::error::StartError;
 use crate::membership::Contacts;
 use crate::rights::{Access, NodesOnly, UNRESTRICTED};
@@ -45,8 +44,8 @@ pub(super) struct Start {
     pub(super) restored: Restored,
     pub(super) book: AddressBook,
     pub(super) contacts: Contacts,
-    pub(super) state: Box<dyn StateMachine + Send>,
-    pub(super) check: CommandCheck,
+    pub(super) state: Engine,
+    pub(super) rules: Rules,
 }
 
 impl Start {
@@ -146,8 +145,15 @@ impl Start {
             transport: transport.clone(),
             clock: runtime.clone(),
         };
-        let state = Sessions::new(self.state, SessionLimits::default());
-        let (node, handle) = Node::new(log, state, environment, config);
+        let engine = Arc::clone(&self.state.shared);
+        let (node, handle) = Node::new(log, self.state, environment, config);
+        let gate = Gate {
+            rules: self.rules,
+            engine,
+            contacts: Arc::clone(&contacts),
+            node: handle.clone(),
+            runtime: runtime.clone(),
+        };
         let observer = settings.observer();
         runtime.spawn(event::report(handle.events(), Arc::clone(&observer)));
         let operations = Operations {
@@ -166,7 +172,7 @@ impl Start {
             operations,
             node: handle,
             runtime: runtime.clone(),
-            check: self.check,
+            gate,
             outcome: OnceLock::new(),
         });
         let accept = clients
@@ -181,9 +187,10 @@ impl Start {
             abortable(futures::future::join(OptionFuture::from(accept), upkeep));
         let background = spawn(&runtime, background.map(drop));
         let running = Running {
-            client: RawClient::new(Route::Local(Arc::clone(&endpoint))),
+            client: RawClient::new(Route::Local(Arc::clone(&endpoint), None)),
             endpoint: Arc::clone(&endpoint),
             client_address,
+            keeps_feed: settings.engine.feed_bytes > 0,
             ended: ended.shared(),
             #[cfg(feature = "tls")]
             tls: settings.tls.zip(protection.tls),

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use synod_core::{Chunks, LogIndex, SessionLimits, Sessions, StateMachine, StateMachineError};
+use synod_core::{Chunks, LogIndex, StateMachine, StateMachineError};
 use synod_node::backup::{self, RestoreOptions, Survivor};
 use synod_paxos::log::MultiPaxos;
 use synod_raft::Raft;
@@ -19,6 +19,7 @@ use synod_zab::Zab;
 use super::builder::Settings;
 use super::event::Event;
 use super::protocol::ProtocolConfig;
+use crate::engine::Engine;
 use crate::error::StartError;
 use crate::recovery_order::{BACKUP, Step};
 use crate::runtime::lock;
@@ -26,17 +27,15 @@ use crate::runtime::lock;
 /// The directory in which the new log is made.
 const NEW_LOG: &str = "recover.log";
 
-type State = Box<dyn StateMachine + Send>;
-
 /// Replaces the log by that of a new cluster with the voter in `config`. Returns the state machine, which the start then
 /// restores from that log. This function blocks.
 pub(super) fn rebuild(
     settings: &Settings,
     config: &ProtocolConfig,
-    state: State,
-) -> Result<State, StartError> {
+    state: Engine,
+) -> Result<Engine, StartError> {
     let state = Arc::new(Mutex::new(state));
-    replace_log(settings, config, Lent(Arc::clone(&state))).map_err(|error| {
+    replace_log(settings, config, Lent(Arc::clone(&state), LogIndex::START)).map_err(|error| {
         StartError::directory(&settings.data, format!("the recovery has failed: {error}; start the node again to continue. To give up, delete its file `recover`, unless `{BACKUP}` exists"))
     })?;
     let state = Arc::into_inner(state).expect("the backup has ended");
@@ -66,7 +65,6 @@ fn replace_log(
         settings.report(&Event::Warning(format!(
             "recovers the cluster from its own log: {report}"
         )));
-        let state = Sessions::new(state, SessionLimits::default());
         backup::save(survivor.into_backup(state)?, &file)?;
     }
     if new_log.exists() {
@@ -96,11 +94,13 @@ fn log_files(directory: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// The state machine of the server, while a backup uses it.
-struct Lent(Arc<Mutex<State>>);
+/// The state machine of the server, while a backup uses it, and the last command. It is offered the whole log, also
+/// if it is durable.
+struct Lent(Arc<Mutex<Engine>>, LogIndex);
 
 impl StateMachine for Lent {
     fn apply(&mut self, index: LogIndex, command: &Bytes) -> Bytes {
+        self.1 = index;
         lock(&self.0).apply(index, command)
     }
 
@@ -109,14 +109,12 @@ impl StateMachine for Lent {
     }
 
     fn snapshot(&self) -> Result<Chunks, StateMachineError> {
-        lock(&self.0).snapshot()
+        let mut engine = lock(&self.0);
+        engine.end_batch(self.1)?;
+        engine.snapshot()
     }
 
     fn restore(&mut self, snapshot: Chunks) -> Result<(), StateMachineError> {
         lock(&self.0).restore(snapshot)
-    }
-
-    fn applied(&self) -> LogIndex {
-        lock(&self.0).applied()
     }
 }

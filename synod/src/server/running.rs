@@ -6,17 +6,19 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::Stream;
 use futures::channel::oneshot;
 use futures::future::Shared;
-use synod_core::NodeId;
+use synod_core::{LogIndex, NodeId};
 use synod_node::{Handle, NodeError};
 
-use super::ServerBuilder;
+use super::{ServerBuilder, leadership};
+use crate::api::Api;
 use crate::client::{Client, RawClient};
 use crate::cluster::Cluster;
 use crate::endpoint::Endpoint;
 use crate::error::StartError;
-use crate::replicated::Replicated;
+use crate::feed::{self, Applied, FeedError};
 
 /// A running node of a replicated service with the state `S`. Dropping it starts a graceful shutdown.
 #[must_use = "dropping a server shuts it down"]
@@ -30,6 +32,7 @@ pub(super) struct Running {
     pub(super) endpoint: Arc<Endpoint>,
     pub(super) client: RawClient,
     pub(super) client_address: Option<SocketAddr>,
+    pub(super) keeps_feed: bool,
     /// Resolves when the ports and the directory are free.
     pub(super) ended: Shared<oneshot::Receiver<()>>,
     #[cfg(feature = "tls")]
@@ -64,7 +67,7 @@ impl<S> Server<S> {
     #[must_use]
     pub fn client(&self) -> Client<S>
     where
-        S: Replicated,
+        S: Api,
     {
         self.raw_client().into()
     }
@@ -75,7 +78,45 @@ impl<S> Server<S> {
         self.running.client.clone()
     }
 
-    /// Returns the lower layer: status, metrics, events, snapshots, backups and the stream of committed entries.
+    /// Runs `task` whenever this node becomes the leader, and drops its future when the node no longer leads. A task that
+    /// has returned runs again in the next term. The returned future ends with the server: spawn or await it.
+    ///
+    /// The client of a task submits only while this node leads in that term, and is refused afterwards. A leader that
+    /// is cut off learns that late, so two tasks may run at once; only one of them can commit.
+    pub fn while_leader<T, F>(&self, mut task: T) -> impl Future<Output = ()> + use<S, T, F>
+    where
+        S: Api,
+        T: FnMut(Client<S>) -> F,
+        F: Future<Output = ()>,
+    {
+        let endpoint = Arc::clone(&self.running.endpoint);
+        leadership::while_leader(endpoint, move |client| task(client.into()))
+    }
+
+    /// Returns the applied commands with their responses, from the entry `from` on: each once, in order, and the same on
+    /// all nodes. To resume, on any node, pass the index after the last one that you have processed.
+    ///
+    /// The server must [keep a feed](ServerBuilder::keep_feed). A slow reader does not delay it, and gets
+    /// [`FeedError::Expired`] instead. The stream ends with the server.
+    pub fn feed(
+        &self,
+        from: LogIndex,
+    ) -> impl Stream<Item = Result<Applied<S::Command, S::Response>, FeedError>> + Send + Unpin + use<S>
+    where
+        S: Api,
+    {
+        let engine = || Arc::clone(&self.running.endpoint.gate.engine);
+        feed::read::<S>(self.running.keeps_feed.then(engine), from)
+    }
+
+    /// Returns the [version](Api::VERSION) of the cluster, as far as this node has applied the log.
+    #[must_use]
+    pub fn cluster_version(&self) -> u32 {
+        self.running.endpoint.gate.engine.version()
+    }
+
+    /// Returns the lower layer: status, metrics, events, snapshots and backups. Its committed entries include retries and
+    /// the server's own entries; [`feed`](Self::feed) has the commands that were applied.
     #[must_use]
     pub fn node(&self) -> &Handle {
         &self.running.endpoint.node

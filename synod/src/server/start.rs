@@ -1,10 +1,11 @@
 //! The start of a server: its settings and its directory.
 
 use std::marker::PhantomData;
+use std::time::SystemTime;
 
 use futures::future::BoxFuture;
 use synod_core::replicated_log::Restored;
-use synod_core::{LogStorage, NodeId, StateMachine};
+use synod_core::{Clock as _, LogStorage, NodeId, StateMachine};
 use synod_node::stream::StreamConfig;
 
 use super::builder::{ServerBuilder, Settings, adjusted};
@@ -15,8 +16,11 @@ use super::protocol::{Builders, Protocol, examine};
 use super::running::{Running, Server};
 use super::{directory, recovery};
 use crate::address_book::AddressBook;
-use crate::encoding::{decode, encode};
-use crate::endpoint::CommandCheck;
+use crate::api::{Api, unix_ms};
+use crate::durable::Durable;
+use crate::encoding::{decode_state, encode_state};
+use crate::endpoint::Rules;
+use crate::engine::{App, Engine, OnDisk, Raw};
 use crate::error::StartError;
 use crate::recovery_order::Step;
 use crate::replicated::{Replicated, Typed};
@@ -33,19 +37,31 @@ impl ServerBuilder {
     ///
     /// [`StartError`], with the value and the fix. Stored data is unchanged.
     pub async fn start<S: Replicated>(self, initial: S) -> Result<Server<S>, StartError> {
-        encode(&initial)
-            .and_then(|bytes| decode::<S>(&bytes))
+        encode_state(&initial)
+            .and_then(|bytes| decode_state::<S>(&bytes))
             .map_err(|error| StartError::setting("start", error))?;
-        let check = |command: &[u8]| decode::<S::Command>(command).map(drop);
-        let running = self.launch(Box::new(Typed(initial)), check).await?;
+        self.start_typed(Box::new(Typed(initial))).await
+    }
+
+    /// Starts the server with a state in a database. The database must be empty if the data directory is, and otherwise
+    /// empty or that of this cluster.
+    ///
+    /// # Errors
+    ///
+    /// As for [`start`](Self::start).
+    pub async fn start_durable<D: Durable>(self, database: D) -> Result<Server<D>, StartError> {
+        self.start_typed(Box::new(OnDisk(database))).await
+    }
+
+    async fn start_typed<S: Api>(self, app: Box<dyn App>) -> Result<Server<S>, StartError> {
         Ok(Server {
-            running,
+            running: self.launch(app, Rules::of::<S>()).await?,
             state: PhantomData,
         })
     }
 
-    /// Starts the server with a state machine over bytes, which has its own encoding and snapshots. The server wraps it
-    /// in [`Sessions`](synod_core::Sessions).
+    /// Starts the server with a state machine over bytes, which has its own encoding and snapshots. The server adds
+    /// sessions in memory, so the state must be rebuilt at each start, too.
     ///
     /// # Errors
     ///
@@ -54,7 +70,15 @@ impl ServerBuilder {
         self,
         state: impl StateMachine + Send + 'static,
     ) -> Result<Server, StartError> {
-        let running = self.launch(Box::new(state), |_| Ok(())).await?;
+        if state.applied().0 > 0 {
+            let why = format!(
+                "the state machine has applied entry {} already, but its sessions are lost; \
+                 start with an empty one, or implement `Durable` and use `start_durable`",
+                state.applied().0
+            );
+            return Err(StartError::setting("start_raw", why));
+        }
+        let running = self.launch(Box::new(Raw(state)), Rules::none()).await?;
         Ok(Server {
             running,
             state: PhantomData,
@@ -65,8 +89,8 @@ impl ServerBuilder {
     #[inline(never)]
     fn launch(
         self,
-        state: Box<dyn StateMachine + Send>,
-        check: CommandCheck,
+        app: Box<dyn App>,
+        rules: Rules,
     ) -> BoxFuture<'static, Result<Running, StartError>> {
         Box::pin(async move {
             let (runtime, mut settings) = (Runtime::current()?, self.settings);
@@ -85,7 +109,12 @@ impl ServerBuilder {
                     .build(settings.protocol)?;
             }
 
-            let (path, mut state) = (settings.data.clone(), state);
+            let (cluster, options) = (settings.cluster.id, settings.engine.clone());
+            let state = runtime.unblock(move || Engine::new(app, cluster, options));
+            let mut state = state
+                .await
+                .map_err(|why| StartError::setting("start_durable", why))?;
+            let path = settings.data.clone();
             if let Some(order) = runtime.unblock(move || Step::Rebuild.order(&path)).await {
                 if known.is_some() {
                     let why = "it has an order to recover a cluster of named nodes; start it with its name";
@@ -110,8 +139,12 @@ impl ServerBuilder {
             let log = examine(settings.protocol, &restored)
                 .map_err(|error| StartError::directory(&settings.data, error))?;
             let book = book?;
-            let contacts = first_contacts(&peers, &settings, log.as_ref(), card, book.entries())?;
+            let mut contacts =
+                first_contacts(&peers, &settings, log.as_ref(), card, book.entries())?;
             settings.id = contacts.own().own.node;
+            contacts.run_release(rules.release.clone());
+            // Read once, so that a later jump of the clock cannot move the time of a cluster with one voter.
+            contacts.read_clock(settings.id, unix_ms(SystemTime::now()), runtime.now());
             let builders = known.unwrap_or_else(|| builders(settings.id, &[]));
             let transport = adjusted(
                 StreamConfig::builder(settings.id, settings.cluster.id),
@@ -129,7 +162,7 @@ impl ServerBuilder {
                 book,
                 contacts,
                 state,
-                check,
+                rules,
             };
             match protocol {
                 Protocol::Raft => start.run(Builders::raft).await,

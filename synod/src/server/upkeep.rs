@@ -10,9 +10,9 @@ use synod_core::{Change, Clock as _, NodeId, Role};
 use synod_monitor::Task;
 
 use super::builder::Settings;
-use super::directory;
 use super::event::{Event, Observer};
 use super::gossip::{Gossip, news};
+use super::{directory, duties};
 use crate::endpoint::{Endpoint, Unready};
 use crate::files::DataDirectory;
 use crate::membership::{Contacts, Succession, View, next_succession, running};
@@ -52,6 +52,7 @@ pub(super) fn run(
             endpoint.operations.readiness.catch_up(&mut why),
             OptionFuture::from(replace),
             leave_full_disk(&endpoint),
+            duties::run(&endpoint, &observer),
         );
     }
 }
@@ -74,6 +75,9 @@ async fn follow_members(
         let (card, events) = {
             let mut contacts = lock(&gossip.contacts);
             contacts.observe(&report);
+            if let Some(time) = contacts.agreed_time(runtime.now()) {
+                endpoint.node.confirm_time(time);
+            }
             (contacts.card(), announcer.events(&contacts, report.uptime))
         };
         events.iter().for_each(&**observer);

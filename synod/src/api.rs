@@ -1,0 +1,153 @@
+//! What clients and servers know of a service, and what a command knows of its cluster.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use synod_core::{Encode as _, LogIndex};
+
+use crate::encoding::encode;
+
+/// The requests of a service, without its state. A [`Client`](crate::Client) needs only these.
+///
+/// Every [`Replicated`](crate::Replicated) state has this trait. Implement it for a
+/// [`Durable`](crate::durable::Durable) state, or for an empty type in a program that is only a client.
+pub trait Api: Sized + 'static {
+    /// A request to change the state.
+    type Command: Serialize + DeserializeOwned;
+    /// The result of a command.
+    type Response: Serialize + DeserializeOwned;
+    /// A request to read the state.
+    type Query: Serialize + DeserializeOwned;
+    /// The result of a query.
+    type Answer: Serialize + DeserializeOwned;
+
+    /// The version of this release. Raise it by one when you add to the commands or change their effect. The
+    /// [version of the cluster](Context::version) follows once all members have the release.
+    const VERSION: u32 = 0;
+
+    /// Returns the first version that knows a command. Servers refuse the command until the cluster has that version.
+    fn since(command: &Self::Command) -> u32 {
+        let _ = command;
+        0
+    }
+
+    /// Checks a command on the server that receives it, before the command enters the log.
+    ///
+    /// # Errors
+    ///
+    /// The reason for the refusal, which the client gets as [`RequestError::Refused`](crate::RequestError::Refused).
+    fn validate(command: &Self::Command) -> Result<(), String> {
+        let _ = command;
+        Ok(())
+    }
+}
+
+/// The circumstances of one command of the service `S`. They are equal on all nodes, and at every replay.
+pub struct Context<S> {
+    pub(crate) step: Step,
+    service: PhantomData<fn() -> S>,
+}
+
+/// A context without the type of its commands.
+#[derive(Default, Debug)]
+pub(crate) struct Step {
+    pub(crate) index: LogIndex,
+    pub(crate) unix_ms: u64,
+    pub(crate) version: u32,
+    /// The timers to set, with their time and command, or to cancel.
+    pub(crate) timers: Vec<(String, Option<(u64, Bytes)>)>,
+    /// The number of random numbers so far.
+    pub(crate) draws: u64,
+    /// Whether the default of `Replicated::apply` has made this context.
+    pub(crate) is_implicit: bool,
+}
+
+impl<S: Api> Context<S> {
+    /// Returns a context for a unit test, with the version [`Api::VERSION`]. Its timers never fire.
+    #[must_use]
+    pub fn new(index: LogIndex, now: SystemTime) -> Self {
+        let step = Step {
+            index,
+            unix_ms: unix_ms(now),
+            version: S::VERSION,
+            ..Step::default()
+        };
+        Self {
+            step,
+            service: PhantomData,
+        }
+    }
+
+    /// Returns the index of the command in the log. It grows with each command, and so is a unique id or a fencing token.
+    #[must_use]
+    pub const fn index(&self) -> LogIndex {
+        self.step.index
+    }
+
+    /// Returns the time of the cluster, in whole milliseconds. It follows the clocks of the servers, and never goes back.
+    #[must_use]
+    pub fn now(&self) -> SystemTime {
+        UNIX_EPOCH + Duration::from_millis(self.step.unix_ms)
+    }
+
+    /// Returns the version of the cluster at this command. Keep the effect that a command had in earlier versions.
+    #[must_use]
+    pub const fn version(&self) -> u32 {
+        self.step.version
+    }
+
+    /// Returns the next random number. It follows from the index and the time, so do not use it as a secret.
+    pub fn random(&mut self) -> u64 {
+        self.step.draws += 1;
+        let seed = ((self.step.index, self.step.unix_ms), self.step.draws);
+        xxhash_rust::xxh3::xxh3_64(&seed.to_bytes())
+    }
+
+    /// Has `command` applied once, when `after` has passed in the time of the cluster. It replaces a timer of the same
+    /// name. Timers survive restarts and changes of the leader, and fire late while there is no leader.
+    ///
+    /// # Panics
+    ///
+    /// If the command cannot be [encoded](crate::encoding::encode).
+    pub fn set_timer(&mut self, name: impl Into<String>, after: Duration, command: &S::Command) {
+        let command = encode(command).unwrap_or_else(|error| panic!("{error}"));
+        let after = u64::try_from(after.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
+        let due = self.step.unix_ms.saturating_add(after);
+        self.step.timers.push((name.into(), Some((due, command))));
+    }
+
+    /// Removes the timer of this name, if there is one.
+    pub fn cancel_timer(&mut self, name: impl Into<String>) {
+        self.step.timers.push((name.into(), None));
+    }
+}
+
+impl Step {
+    /// Lends this step to the application.
+    pub(crate) fn lend<S, T>(&mut self, to: impl FnOnce(&mut Context<S>) -> T) -> T {
+        let mut context = Context {
+            step: std::mem::take(self),
+            service: PhantomData,
+        };
+        let result = to(&mut context);
+        *self = context.step;
+        result
+    }
+}
+
+pub(crate) fn unix_ms(time: SystemTime) -> u64 {
+    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}
+
+impl<S> fmt::Debug for Context<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Context")
+            .field("index", &self.step.index)
+            .finish_non_exhaustive()
+    }
+}

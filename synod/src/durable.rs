@@ -1,0 +1,64 @@
+//! A state in a database of your own, to which each command is applied exactly once.
+//!
+//! The server applies all waiting commands in one transaction: [`begin`](Durable::begin), [`apply`](Durable::apply) for
+//! each, and [`commit`](Durable::commit). With the commit you store a few *records* of the server: the applied index,
+//! the sessions that have changed, and timers. After a restart the server reads them, and continues with the next entry.
+//!
+//! A commit must be atomic. It need not be synced, because the log has the commands: a database that loses its last
+//! transactions, or that was deleted, catches up again. `docs/durable.md` in the repository has an example on SQLite.
+
+use std::io::{Read, Write};
+
+use bytes::Bytes;
+
+use crate::api::{Api, Context};
+
+/// The result of an access to the database.
+pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// A function that writes a frozen state. It runs on a thread of its own, while commands continue.
+pub type Export = Box<dyn FnOnce(&mut dyn Write) -> Result<()> + Send>;
+
+/// A replicated state on disk, for [`start_durable`](crate::ServerBuilder::start_durable). All methods may block.
+///
+/// An error means that this copy of the database has failed, as by a full disk. It stops the node, and the transaction
+/// under way must not be committed. The errors of [`query`](Self::query), [`snapshot`](Self::snapshot) and
+/// [`digest`](Self::digest) fail only that request.
+#[allow(clippy::missing_errors_doc, reason = "stated once for the trait")]
+pub trait Durable: Api + Send {
+    /// Returns all records that [`commit`](Self::commit) has stored, as keys and values in any order.
+    fn records(&self) -> Result<Vec<(Vec<u8>, Vec<u8>)>>;
+
+    /// Begins a transaction.
+    fn begin(&mut self) -> Result<()>;
+
+    /// Applies a committed command in the transaction, by the rules of [`Replicated::apply`](crate::Replicated::apply).
+    ///
+    /// A failure that every replica would have, such as a violated constraint, belongs into the response. As an error
+    /// it would stop all nodes.
+    fn apply(&mut self, command: Self::Command, cx: &mut Context<Self>) -> Result<Self::Response>;
+
+    /// Migrates the database in the transaction, as [`Replicated::upgrade`](crate::Replicated::upgrade) describes.
+    fn upgrade(&mut self, cx: &mut Context<Self>) -> Result<()> {
+        let _ = cx;
+        Ok(())
+    }
+
+    /// Stores the records of the server in the transaction, and commits it. A key with `None` is to be deleted.
+    fn commit(&mut self, records: &[(Vec<u8>, Option<Bytes>)]) -> Result<()>;
+
+    /// Answers a query, between two transactions.
+    fn query(&self, query: &Self::Query) -> Result<Self::Answer>;
+
+    /// Freezes the data between two transactions, for example in a read transaction, and returns the function that
+    /// writes it. Commands wait for this method, and not for that function. Leave out the records of the server.
+    fn snapshot(&self) -> Result<Export>;
+
+    /// Replaces all data by that of a snapshot, in the transaction. If `snapshot` fails because a newer one has arrived,
+    /// the server calls this again in the same transaction.
+    fn restore(&mut self, snapshot: &mut dyn Read) -> Result<()>;
+
+    /// Freezes the data as [`snapshot`](Self::snapshot) does, for bytes that are equal on all correct replicas. The nodes
+    /// compare a hash of them. Return the snapshot if its order is fixed, or write a hash that you keep up to date.
+    fn digest(&self) -> Result<Export>;
+}

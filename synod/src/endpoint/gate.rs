@@ -1,0 +1,163 @@
+//! The check of commands before they enter the log. A committed command that a member cannot apply would stop it.
+
+use std::panic::catch_unwind;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use synod_core::client::{ClientAnswer, ClientRequest, RequestId};
+use synod_node::Handle;
+use synod_time::timeout;
+
+use super::Readiness;
+use crate::api::Api;
+use crate::encoding::{decode, variant, variants};
+use crate::engine::{Control, Shared};
+use crate::membership::{Contacts, Release};
+use crate::runtime::{Runtime, lock};
+use crate::wire::ATTEMPT;
+
+/// The time in which a node learns the release of a peer that has just restarted.
+const GOSSIP: Duration = Duration::from_millis(250);
+
+/// What a server knows of its application's commands.
+#[derive(Clone)]
+pub(crate) struct Rules {
+    pub(crate) release: Release,
+    /// Returns the version that a valid command needs.
+    check: fn(&[u8]) -> Result<u32, String>,
+}
+
+/// The rules, and the versions of the members and the cluster.
+pub(crate) struct Gate {
+    pub(crate) rules: Rules,
+    pub(crate) engine: Arc<Shared>,
+    pub(crate) contacts: Arc<Mutex<Contacts>>,
+    pub(crate) node: Handle,
+    pub(crate) runtime: Runtime,
+}
+
+impl Rules {
+    pub(crate) fn of<S: Api>() -> Self {
+        let commands = variants::<S::Command>().iter().map(ToString::to_string);
+        let check = |command: &[u8]| {
+            let command = decode(command).map_err(|error| error.to_string())?;
+            S::validate(&command).map(|()| S::since(&command))
+        };
+        let release = Release {
+            version: S::VERSION,
+            commands: commands.collect(),
+        };
+        Self { release, check }
+    }
+
+    /// Returns the rules for bytes, which accept everything.
+    pub(crate) fn none() -> Self {
+        Self {
+            release: Release::default(),
+            check: |_| Ok(0),
+        }
+    }
+}
+
+impl Gate {
+    /// Returns the answer to a command that must not be proposed.
+    pub(super) async fn check(
+        &self,
+        command: &[u8],
+        readiness: &Readiness,
+    ) -> Option<ClientAnswer> {
+        let check = self.rules.check;
+        let panicked = |_| Err("the check of the command has panicked".into());
+        let since = match catch_unwind(|| check(command)).unwrap_or_else(panicked) {
+            Ok(since) => since,
+            Err(why) => return Some(ClientAnswer::Refused(why)),
+        };
+        if self.obstacle(command, since).is_none() && self.upgrade().is_none() {
+            return None;
+        }
+        // Boxed, so that the future of every command stays small.
+        Box::pin(self.check_again(command, since, readiness)).await
+    }
+
+    /// Repeats the check with the latest knowledge, so that a refusal is not due to a restart.
+    async fn check_again(
+        &self,
+        command: &[u8],
+        since: u32,
+        readiness: &Readiness,
+    ) -> Option<ClientAnswer> {
+        if self.upgrade().is_none() {
+            self.runtime.sleep(GOSSIP).await;
+        }
+        if readiness.wait(ATTEMPT).await.is_err() || self.raise().await.is_err() {
+            return Some(ClientAnswer::NotLeader);
+        }
+        self.obstacle(command, since).map(ClientAnswer::Refused)
+    }
+
+    /// Returns why not all members could apply a command.
+    fn obstacle(&self, command: &[u8], since: u32) -> Option<String> {
+        let (cluster, own) = (self.engine.version(), self.rules.release.version);
+        if since > own {
+            return Some(format!(
+                "`since` of the command is {since}, but `VERSION` is {own}; raise `VERSION`"
+            ));
+        }
+        if since > cluster {
+            let earlier = lock(&self.contacts).earlier_than(since).join(", ");
+            return Some(format!(
+                "the command needs version {since} of the application, and the cluster has version {cluster}; \
+                 upgrade or remove these members: {earlier}"
+            ));
+        }
+        // This protects an application that has forgotten `since`.
+        let name = variant(command).filter(|_| !self.rules.release.commands.is_empty())?;
+        let member = lock(&self.contacts).without_command(name)?;
+        Some(format!(
+            "{member} does not know the command `{name}`; upgrade or remove it"
+        ))
+    }
+
+    /// Returns the entry that would raise the version of the cluster.
+    pub(crate) fn upgrade(&self) -> Option<Control> {
+        let cluster = self.engine.version();
+        if cluster >= self.rules.release.version {
+            return None;
+        }
+        let (common, first) = lock(&self.contacts).versions();
+        let next = if self.engine.has_begun() {
+            common
+        } else {
+            first
+        };
+        (next > cluster).then_some(Control::Upgrade { common, first })
+    }
+
+    /// Raises the version of the cluster as far as the members allow.
+    pub(crate) async fn raise(&self) -> Result<(), String> {
+        match self.upgrade() {
+            Some(upgrade) => self.propose(&upgrade).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Gives a new cluster its first version, before a session or a query sees it. Returns whether that is done.
+    pub(super) async fn begin(&self) -> bool {
+        self.engine.has_begun() || Box::pin(self.raise()).await.is_ok()
+    }
+
+    /// Proposes a control, and waits until this node has applied it.
+    pub(crate) async fn propose(&self, control: &Control) -> Result<(), String> {
+        let request = ClientRequest {
+            id: RequestId(0),
+            attempt: 1,
+            call: control.call(),
+        };
+        let response = timeout(&self.runtime, ATTEMPT, self.node.serve(request)).await;
+        match response.map(|response| response.answer) {
+            Ok(ClientAnswer::Applied { .. }) => Ok(()),
+            Ok(ClientAnswer::Refused(why)) => Err(why),
+            Ok(_) | Err(_) => Err("no leader has committed the entry".into()),
+        }
+    }
+}

@@ -1,0 +1,333 @@
+//! The state machine of a server. Around the state of the application it keeps the sessions, the version of the cluster,
+//! the timers and the feed. It starts no task and reads no clock.
+
+mod app;
+mod control;
+mod records;
+mod shared;
+mod stored;
+mod stream;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+use synod_core::session::{Admission, SessionCommand, SessionResponse, SessionTable};
+use synod_core::{
+    Chunks, ClusterId, Decode as _, Encode as _, LogIndex, StateMachine, StateMachineError,
+};
+
+use crate::api::Step;
+use crate::durable::Result;
+use crate::encoding::{describe, failure};
+use crate::replicated::UPGRADE;
+pub(crate) use app::{App, OnDisk, Raw};
+pub(crate) use control::{Control, SESSION};
+use records::Records;
+pub(crate) use shared::{News, Shared, State};
+
+/// The settings of an engine.
+#[derive(Clone, Default)]
+pub(crate) struct Options {
+    /// The size of the feed, or 0 for none.
+    pub(crate) feed_bytes: u64,
+    /// The entries whose commands are not applied.
+    pub(crate) skipped: BTreeSet<LogIndex>,
+}
+
+/// An application with the state that the server keeps for it.
+pub(crate) struct Engine {
+    app: Box<dyn App>,
+    options: Options,
+    cluster: ClusterId,
+    sessions: SessionTable,
+    pub(crate) shared: Arc<Shared>,
+    is_durable: bool,
+    /// The last entry that the database has committed.
+    stored: LogIndex,
+    batch: Batch,
+}
+
+/// The state of the transaction.
+enum Batch {
+    None,
+    Open,
+    /// A snapshot has replaced the state, so all earlier records are void.
+    Restored,
+    /// Later entries are ignored, and the end of the batch stops the node.
+    Failed(String),
+}
+
+impl Engine {
+    /// Continues from the records of a database, if the application has one. This blocks.
+    pub(crate) fn new(app: Box<dyn App>, cluster: ClusterId, options: Options) -> Result<Self> {
+        let records = app.records()?;
+        let is_durable = records.is_some();
+        let (mut records, sessions, stored) = stored::load(records.unwrap_or_default(), cluster)
+            .map_err(|why| format!("the records of the server in the database are unusable: {why}; correct its path, or start with an empty database"))?;
+        if stored == LogIndex::START {
+            records.begin_feed(stored);
+        }
+        let engine = Self {
+            app,
+            options,
+            cluster,
+            sessions,
+            shared: Arc::default(),
+            is_durable,
+            stored,
+            batch: Batch::None,
+        };
+        engine.check_version(records.version())?;
+        engine.publish(records);
+        Ok(engine)
+    }
+
+    fn check_version(&self, cluster: u32) -> Result<()> {
+        match self.app.version() {
+            own if own < cluster => Err(format!(
+                "the cluster has version {cluster} of the application, and this node has version {own}; {UPGRADE}"
+            ))?,
+            _ => Ok(()),
+        }
+    }
+
+    /// Replaces all records.
+    fn publish(&self, mut records: Records) {
+        if self.options.feed_bytes == 0 {
+            records.end_feed();
+        }
+        self.shared.version.store(records.version(), Relaxed);
+        self.shared
+            .has_begun
+            .store(self.sessions.clock() > 0, Relaxed);
+        self.shared.change(|state| state.records = records);
+    }
+
+    fn begin(&mut self) -> Result<()> {
+        match &self.batch {
+            Batch::None => self.app.begin().map(|()| self.batch = Batch::Open),
+            Batch::Open | Batch::Restored => Ok(()),
+            Batch::Failed(why) => Err(why.as_str().into()),
+        }
+    }
+
+    fn answer(&mut self, index: LogIndex, entry: SessionCommand) -> Result<SessionResponse> {
+        self.begin()?;
+        let had_begun = self.sessions.clock() > 0;
+        let control = match &entry {
+            SessionCommand::Command {
+                client: SESSION,
+                command,
+                ..
+            } => Control::decode_all(command.clone()).ok(),
+            _ => None,
+        };
+        let admission = self.sessions.admit(index, entry);
+        if let Some(control) = control {
+            self.control(index, control, had_begun)?;
+        }
+        if !had_begun {
+            self.shared
+                .has_begun
+                .store(self.sessions.clock() > 0, Relaxed);
+        }
+        Ok(match admission {
+            Admission::Answer(answer) => answer,
+            Admission::ApplyPlain(command) => SessionResponse::Plain(self.run(index, &command)?),
+            Admission::Apply {
+                client,
+                seq,
+                command,
+            } => {
+                let response = self.run(index, &command)?;
+                self.sessions.done(client, seq, response.clone());
+                SessionResponse::Done(response)
+            }
+        })
+    }
+
+    fn control(&mut self, index: LogIndex, control: Control, had_begun: bool) -> Result<()> {
+        match control {
+            Control::Upgrade { common, first } => {
+                let version = if had_begun { common } else { first };
+                if version > self.shared.version() {
+                    self.upgrade(index, version)?;
+                    let is_first = !had_begun;
+                    self.shared.tell(News::Upgraded {
+                        index,
+                        version,
+                        is_first,
+                    });
+                }
+                Ok(())
+            }
+            Control::Timer => {
+                let due = self.shared.lock().records.take_timer(self.sessions.clock());
+                due.map_or(Ok(()), |command| self.run(index, &command).map(drop))
+            }
+        }
+    }
+
+    fn upgrade(&mut self, index: LogIndex, to: u32) -> Result<()> {
+        self.check_version(to)?;
+        let mut step = self.step(index);
+        for version in self.shared.version() + 1..=to {
+            step.version = version;
+            let what = || format!("entry {}, the upgrade to version {version}", index.0);
+            naming(what, || self.app.upgrade(&mut step))?;
+        }
+        self.set_timers(step);
+        self.shared.lock().records.set_version(to);
+        self.shared.version.store(to, Relaxed);
+        Ok(())
+    }
+
+    /// Applies a command of the application.
+    fn run(&mut self, index: LogIndex, command: &Bytes) -> Result<Bytes> {
+        if self.options.skipped.contains(&index) {
+            self.shared.tell(News::Skipped(index));
+            return Ok(failure("an operator has had the command skipped"));
+        }
+        let mut step = self.step(index);
+        let what = || format!("entry {}, command {}", index.0, describe(command));
+        let response = naming(what, || self.app.apply(command, &mut step))?;
+        self.set_timers(step);
+        if self.options.feed_bytes > 0 {
+            let item = (command.clone(), response.clone()).to_bytes();
+            let limit = self.options.feed_bytes;
+            self.shared.lock().records.feed(index, item, limit);
+        }
+        Ok(response)
+    }
+
+    fn step(&self, index: LogIndex) -> Step {
+        Step {
+            index,
+            unix_ms: self.sessions.clock(),
+            version: self.shared.version(),
+            ..Step::default()
+        }
+    }
+
+    fn set_timers(&self, step: Step) {
+        for (name, timer) in step.timers {
+            self.shared.lock().records.set_timer(name.as_bytes(), timer);
+        }
+    }
+
+    fn replace(&mut self, snapshot: Chunks) -> Result<()> {
+        let (records, sessions, data) = stored::thaw(snapshot)?;
+        self.check_version(records.version())?;
+        self.begin()?;
+        (self.batch, self.stored) = (Batch::Restored, LogIndex::START);
+        if let Some(warning) = self.app.restore(data)? {
+            self.shared.tell(News::Warning(warning));
+        }
+        self.sessions = sessions;
+        self.publish(records);
+        Ok(())
+    }
+
+    fn commit(&mut self, through: LogIndex) -> Result<()> {
+        // Also without a command: a snapshot beyond the stored index would be restored at each start.
+        self.begin()?;
+        let mut changes = BTreeMap::new();
+        if self.is_durable {
+            if matches!(self.batch, Batch::Restored) {
+                let void = self.app.records()?.into_iter().flatten();
+                changes.extend(void.map(|(key, _)| (key, None)));
+            }
+            let records = &self.shared.lock().records;
+            changes.append(&mut stored::changes(
+                records,
+                &mut self.sessions,
+                self.cluster,
+                through,
+            ));
+            self.stored = through;
+        }
+        self.app.commit(through, &Vec::from_iter(changes))?;
+        self.batch = Batch::None;
+        if !self.shared.lock().records.changed.is_empty() {
+            self.shared.change(|state| state.records.changed.clear());
+        }
+        Ok(())
+    }
+}
+
+impl StateMachine for Engine {
+    fn apply(&mut self, index: LogIndex, command: &Bytes) -> Bytes {
+        // A recovery offers the whole log.
+        if index <= self.stored {
+            return Bytes::new();
+        }
+        let Ok(entry) = SessionCommand::decode_all(command.clone()) else {
+            return SessionResponse::Malformed.to_bytes();
+        };
+        match self.answer(index, entry) {
+            Ok(response) => response.to_bytes(),
+            Err(error) => {
+                self.batch = Batch::Failed(error.to_string());
+                Bytes::new()
+            }
+        }
+    }
+
+    fn query(&self, query: &Bytes) -> Bytes {
+        self.app.query(query)
+    }
+
+    fn snapshot(&self) -> std::result::Result<Chunks, StateMachineError> {
+        let data = self.app.snapshot().map_err(flatten)?;
+        let front = stored::freeze(&self.shared.lock().records, &self.sessions);
+        Ok(Chunks::new(front.chain(data)))
+    }
+
+    fn restore(&mut self, snapshot: Chunks) -> std::result::Result<(), StateMachineError> {
+        self.replace(snapshot).map_err(flatten)
+    }
+
+    fn applied(&self) -> LogIndex {
+        self.stored
+    }
+
+    fn session_table(&self) -> Option<&SessionTable> {
+        Some(&self.sessions)
+    }
+
+    fn end_batch(&mut self, through: LogIndex) -> std::result::Result<(), StateMachineError> {
+        self.commit(through.max(self.stored)).map_err(flatten)
+    }
+
+    fn is_transactional(&self) -> bool {
+        self.is_durable
+    }
+
+    fn comparable_bytes(&self) -> std::result::Result<Option<Chunks>, StateMachineError> {
+        self.app.comparable_bytes().map_err(flatten)
+    }
+}
+
+impl Drop for Engine {
+    fn drop(&mut self) {
+        self.shared.change(|state| state.has_ended = true);
+    }
+}
+
+/// Puts `what` before the error or the panic of `work`. The panic goes on, and stops the node.
+fn naming<T>(what: impl Fn() -> String, work: impl FnOnce() -> Result<T>) -> Result<T> {
+    let result = catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
+        let text = panic.downcast_ref::<String>().map(String::as_str);
+        let text = text.or_else(|| panic.downcast_ref().copied());
+        let text = text.unwrap_or("without a message");
+        resume_unwind(Box::new(format!("{}: {text}", what())))
+    });
+    result.map_err(|error| format!("{}: {error}", what()).into())
+}
+
+fn flatten(error: impl ToString) -> StateMachineError {
+    StateMachineError::new(error.to_string())
+}

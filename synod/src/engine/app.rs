@@ -1,0 +1,168 @@
+//! The three kinds of states behind one trait over bytes.
+
+use std::io::Read as _;
+
+use bytes::Bytes;
+use synod_core::{Chunks, LogIndex, StateMachine};
+
+use super::stream::{Reader, chunks_of};
+use crate::api::Step;
+use crate::durable::{Durable, Result};
+use crate::encoding::{encode_answer, failure, skipping_type};
+use crate::replicated::{Replicated, Typed, answer, decode_entry};
+
+/// The state of an application. [`Durable`] describes the methods.
+pub(crate) trait App: Send {
+    /// Returns the version of the release.
+    fn version(&self) -> u32 {
+        0
+    }
+
+    /// Returns the stored records, or `None` for a state in memory.
+    fn records(&self) -> Result<Option<Vec<(Vec<u8>, Vec<u8>)>>> {
+        Ok(None)
+    }
+
+    fn begin(&mut self) -> Result<()> {
+        Ok(())
+    }
+
+    fn apply(&mut self, command: &Bytes, step: &mut Step) -> Result<Bytes>;
+
+    fn upgrade(&mut self, _: &mut Step) -> Result<()> {
+        Ok(())
+    }
+
+    fn commit(&mut self, _through: LogIndex, _records: &[(Vec<u8>, Option<Bytes>)]) -> Result<()> {
+        Ok(())
+    }
+
+    fn query(&self, query: &Bytes) -> Bytes;
+
+    fn snapshot(&self) -> Result<Chunks>;
+
+    /// Returns a warning if the restore may have lost something.
+    fn restore(&mut self, snapshot: Chunks) -> Result<Option<String>>;
+
+    /// Returns bytes that are equal on all correct replicas, if the state has such.
+    fn comparable_bytes(&self) -> Result<Option<Chunks>>;
+}
+
+/// A state machine over bytes.
+pub(crate) struct Raw<M>(pub(crate) M);
+
+/// A state in a database.
+pub(crate) struct OnDisk<D>(pub(crate) D);
+
+impl<M: StateMachine + Send> App for Raw<M> {
+    fn apply(&mut self, command: &Bytes, step: &mut Step) -> Result<Bytes> {
+        Ok(self.0.apply(step.index, command))
+    }
+
+    fn commit(&mut self, through: LogIndex, _: &[(Vec<u8>, Option<Bytes>)]) -> Result<()> {
+        Ok(self.0.end_batch(through)?)
+    }
+
+    fn query(&self, query: &Bytes) -> Bytes {
+        self.0.query(query)
+    }
+
+    fn snapshot(&self) -> Result<Chunks> {
+        Ok(self.0.snapshot()?)
+    }
+
+    fn restore(&mut self, snapshot: Chunks) -> Result<Option<String>> {
+        self.0.restore(snapshot)?;
+        Ok(None)
+    }
+
+    fn comparable_bytes(&self) -> Result<Option<Chunks>> {
+        Ok(self.0.comparable_bytes()?)
+    }
+}
+
+impl<S: Replicated> App for Typed<S> {
+    fn version(&self) -> u32 {
+        <S as Replicated>::VERSION
+    }
+
+    fn apply(&mut self, command: &Bytes, step: &mut Step) -> Result<Bytes> {
+        let command = decode_entry(command);
+        let response = step.lend(|cx| self.0.apply_with(command, cx));
+        Ok(encode_answer(&response).unwrap_or_else(failure))
+    }
+
+    fn upgrade(&mut self, step: &mut Step) -> Result<()> {
+        step.lend(|cx| self.0.upgrade(cx));
+        Ok(())
+    }
+
+    fn query(&self, query: &Bytes) -> Bytes {
+        StateMachine::query(self, query)
+    }
+
+    fn snapshot(&self) -> Result<Chunks> {
+        Ok(StateMachine::snapshot(self)?)
+    }
+
+    fn restore(&mut self, snapshot: Chunks) -> Result<Option<String>> {
+        let has_hook = self.replace(snapshot)?;
+        let skipping = (!has_hook).then(|| skipping_type(&self.0)).flatten();
+        Ok(skipping.map(|name| {
+            format!("a snapshot has reset a field of `{name}` that serde skips; fill it in `Replicated::restored`")
+        }))
+    }
+
+    fn comparable_bytes(&self) -> Result<Option<Chunks>> {
+        Ok(StateMachine::comparable_bytes(self)?)
+    }
+}
+
+impl<D: Durable> App for OnDisk<D> {
+    fn version(&self) -> u32 {
+        D::VERSION
+    }
+
+    fn records(&self) -> Result<Option<Vec<(Vec<u8>, Vec<u8>)>>> {
+        self.0.records().map(Some)
+    }
+
+    fn begin(&mut self) -> Result<()> {
+        self.0.begin()
+    }
+
+    fn apply(&mut self, command: &Bytes, step: &mut Step) -> Result<Bytes> {
+        let command = decode_entry(command);
+        let response = step.lend(|cx| self.0.apply(command, cx))?;
+        Ok(encode_answer(&response).unwrap_or_else(failure))
+    }
+
+    fn upgrade(&mut self, step: &mut Step) -> Result<()> {
+        step.lend(|cx| self.0.upgrade(cx))
+    }
+
+    fn commit(&mut self, _: LogIndex, records: &[(Vec<u8>, Option<Bytes>)]) -> Result<()> {
+        self.0.commit(records)
+    }
+
+    fn query(&self, query: &Bytes) -> Bytes {
+        answer::<D>(query, |query| self.0.query(query))
+    }
+
+    fn snapshot(&self) -> Result<Chunks> {
+        Ok(chunks_of(self.0.snapshot()?)?)
+    }
+
+    fn restore(&mut self, snapshot: Chunks) -> Result<Option<String>> {
+        let mut reader = Reader::new(snapshot);
+        self.0.restore(&mut reader)?;
+        if reader.read(&mut [0])? > 0 {
+            return Err("`restore` has not read the snapshot to its end".into());
+        }
+        Ok(None)
+    }
+
+    fn comparable_bytes(&self) -> Result<Option<Chunks>> {
+        Ok(Some(chunks_of(self.0.digest()?)?))
+    }
+}

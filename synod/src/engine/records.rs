@@ -1,0 +1,127 @@
+//! The state of the engine as keys and values, which go into snapshots and databases as they are.
+//!
+//! The first byte of a key is its kind. Numbers in keys are big-endian, so that they sort.
+//!
+//! | key | value |
+//! |---|---|
+//! | `v` | the version of the cluster |
+//! | `t`, name | the time of a timer |
+//! | `d`, time, name | the command of that timer |
+//! | `f`, index | a command and its response in the feed |
+//! | `F` | the index after which the feed is complete, and its size |
+//! | `h`; `s`, session | only in a database: see `stored.rs` |
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use synod_core::{Decode, Encode as _, LogIndex};
+
+/// The size of an item of the feed in addition to its bytes.
+const OVERHEAD: u64 = 128;
+
+/// The version, the timers and the feed.
+#[derive(Default)]
+pub(crate) struct Records {
+    pub(super) all: BTreeMap<Vec<u8>, Bytes>,
+    /// The keys that have changed in this batch.
+    pub(super) changed: BTreeSet<Vec<u8>>,
+}
+
+impl Records {
+    pub(super) fn version(&self) -> u32 {
+        self.get(b"v").unwrap_or(0)
+    }
+
+    pub(super) fn set_version(&mut self, version: u32) {
+        self.set(b"v".into(), Some(version.to_bytes()));
+    }
+
+    /// Replaces or removes a timer.
+    pub(super) fn set_timer(&mut self, name: &[u8], timer: Option<(u64, Bytes)>) {
+        let by_name = [b"t", name].concat();
+        if let Some(due) = self.get(&by_name) {
+            self.set(key(b'd', due, name), None);
+        }
+        self.set(by_name, timer.as_ref().map(|(due, _)| due.to_bytes()));
+        if let Some((due, command)) = timer {
+            self.set(key(b'd', due, name), Some(command));
+        }
+    }
+
+    /// Returns the time, the name and the command of each timer, the earliest first.
+    pub(crate) fn timers(&self) -> impl Iterator<Item = (u64, &[u8], &Bytes)> {
+        self.numbered(b'd', 0)
+    }
+
+    /// Removes the earliest timer if it is due, and returns its command.
+    pub(super) fn take_timer(&mut self, unix_ms: u64) -> Option<Bytes> {
+        let (_, name, command) = self.timers().next().filter(|(due, ..)| *due <= unix_ms)?;
+        let (name, command) = (name.to_vec(), command.clone());
+        self.set_timer(&name, None);
+        Some(command)
+    }
+
+    /// Begins a feed that will have all commands after `index`.
+    pub(super) fn begin_feed(&mut self, index: LogIndex) {
+        self.set(b"F".into(), Some((index, 0_u64).to_bytes()));
+    }
+
+    /// Adds to the feed, and removes its oldest items beyond `limit` bytes. The new item stays.
+    pub(super) fn feed(&mut self, index: LogIndex, item: Bytes, limit: u64) {
+        let (mut after, mut size) = self.get(b"F").unwrap_or((index.previous(), 0_u64));
+        size += OVERHEAD + item.len() as u64;
+        while size > limit
+            && let Some((oldest, gone)) = self.feed_from(LogIndex::START)
+        {
+            (after, size) = (oldest, size - OVERHEAD - gone.len() as u64);
+            self.set(key(b'f', oldest.0, b""), None);
+        }
+        self.set(key(b'f', index.0, b""), Some(item));
+        self.set(b"F".into(), Some((after, size).to_bytes()));
+    }
+
+    /// Removes the feed, which would otherwise have a gap when a later start continues it.
+    pub(super) fn end_feed(&mut self) {
+        while let Some((oldest, _)) = self.feed_from(LogIndex::START) {
+            self.set(key(b'f', oldest.0, b""), None);
+        }
+        self.set(b"F".into(), None);
+    }
+
+    /// Returns the index after which the feed has all commands.
+    pub(crate) fn feed_start(&self) -> Option<LogIndex> {
+        self.get::<(LogIndex, u64)>(b"F").map(|(after, _)| after)
+    }
+
+    /// Returns the first item of the feed from `index` on.
+    pub(crate) fn feed_from(&self, index: LogIndex) -> Option<(LogIndex, Bytes)> {
+        let (index, _, item) = self.numbered(b'f', index.0).next()?;
+        Some((LogIndex(index), item.clone()))
+    }
+
+    fn numbered(&self, kind: u8, from: u64) -> impl Iterator<Item = (u64, &[u8], &Bytes)> {
+        let range = self.all.range(key(kind, from, b"")..vec![kind + 1]);
+        range.filter_map(|(key, value)| {
+            let (number, rest) = key[1..].split_first_chunk()?;
+            Some((u64::from_be_bytes(*number), rest, value))
+        })
+    }
+
+    fn get<T: Decode>(&self, key: &[u8]) -> Option<T> {
+        T::decode_all(self.all.get(key)?.clone()).ok()
+    }
+
+    fn set(&mut self, key: Vec<u8>, value: Option<Bytes>) {
+        let has_changed = match value {
+            Some(value) => self.all.insert(key.clone(), value.clone()) != Some(value),
+            None => self.all.remove(&key).is_some(),
+        };
+        if has_changed {
+            self.changed.insert(key);
+        }
+    }
+}
+
+pub(super) fn key(kind: u8, number: u64, rest: &[u8]) -> Vec<u8> {
+    [&[kind][..], &number.to_be_bytes(), rest].concat()
+}

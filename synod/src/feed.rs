@@ -1,0 +1,89 @@
+//! The applied commands of a server, for side effects.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::stream::{self, Stream, StreamExt as _};
+use synod_core::{Decode as _, LogIndex};
+
+use crate::api::Api;
+use crate::encoding::{decode, decode_result};
+use crate::engine::Shared;
+
+/// A command that was applied.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Applied<C, R> {
+    /// The index of the command, the same on all nodes.
+    pub index: LogIndex,
+    /// The command of a client or a timer.
+    pub command: C,
+    /// Its response.
+    pub response: R,
+}
+
+/// The error of a [feed](crate::Server::feed).
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum FeedError {
+    /// The server keeps no feed. The stream ends.
+    #[error("this server keeps no feed; set `keep_feed` on all nodes")]
+    Off,
+    /// Commands are no longer kept. The stream ends.
+    #[error("entry {} is no longer in the feed, which begins at entry {}; raise `keep_feed`", wanted.0, first.0)]
+    Expired {
+        /// The next index of the stream.
+        wanted: LogIndex,
+        /// The first index at which a stream can begin.
+        first: LogIndex,
+    },
+    /// A command or its response does not have the types of this release. The stream continues.
+    #[error("entry {}: {why}", index.0)]
+    Undecodable {
+        /// The index of the command.
+        index: LogIndex,
+        /// The reason.
+        why: String,
+    },
+}
+
+pub(crate) type Item<S> = Result<Applied<<S as Api>::Command, <S as Api>::Response>, FeedError>;
+
+/// Returns the items from `from` on.
+pub(crate) fn read<S: Api>(
+    shared: Option<Arc<Shared>>,
+    from: LogIndex,
+) -> impl Stream<Item = Item<S>> + Send + Unpin + use<S> {
+    let next = |state: Option<(Option<Arc<Shared>>, LogIndex)>| async {
+        let (Some(shared), wanted) = state? else {
+            return Some((Err(FeedError::Off), None));
+        };
+        let item = shared.wait(|state| match state.records.feed_start()?.next() {
+            first if first > wanted => Some(Err(FeedError::Expired { wanted, first })),
+            _ => state.records.feed_from(wanted).map(Ok),
+        });
+        let item = item.await?;
+        let later = item.as_ref().ok().map(|(index, _)| index.next());
+        Some((item, later.map(|later| (Some(shared), later))))
+    };
+    let items = stream::unfold(Some((shared, from.max(LogIndex(1)))), next);
+    items.fuse().boxed().map(|item| {
+        let (index, item) = item?;
+        typed::<S>(index, item).map_err(|why| FeedError::Undecodable {
+            index,
+            why: why.to_string(),
+        })
+    })
+}
+
+fn typed<S: Api>(
+    index: LogIndex,
+    item: Bytes,
+) -> crate::durable::Result<Applied<S::Command, S::Response>> {
+    let (command, response) = <(Bytes, Bytes)>::decode_all(item)?;
+    Ok(Applied {
+        index,
+        command: decode(&command)?,
+        response: decode_result(&response)?,
+    })
+}

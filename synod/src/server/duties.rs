@@ -1,0 +1,123 @@
+//! The background work of a running server for its application.
+
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use synod_core::{Clock as _, LogIndex};
+use synod_monitor::Task;
+use synod_time::timeout;
+
+use super::event::{Event, Observer};
+use crate::endpoint::Endpoint;
+use crate::engine::{Control, News, State};
+
+/// The pause after a failure, and between two looks at the versions of the members during an upgrade.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The most timers that a leader proposes at once.
+const TIMERS: usize = 1024;
+
+/// Does all of this work until the node ends.
+pub(super) async fn run(endpoint: &Endpoint, observer: &Observer) {
+    futures::join!(
+        act_on_news(endpoint, observer),
+        raise_version(endpoint),
+        fire_timers(endpoint),
+    );
+}
+
+/// Reports the news of the engine. A snapshot follows an upgrade or a skipped command, so that the next start needs
+/// neither the earlier rules nor the setting.
+async fn act_on_news(endpoint: &Endpoint, observer: &Observer) {
+    let engine = &endpoint.gate.engine;
+    let take =
+        |state: &mut State| (!state.news.is_empty()).then(|| std::mem::take(&mut state.news));
+    while let Some(all) = engine.wait(take).await {
+        let mut to_cover = LogIndex::START;
+        for news in all {
+            observer(&match news {
+                News::Upgraded {
+                    index,
+                    version,
+                    is_first,
+                } => {
+                    if !is_first {
+                        to_cover = index;
+                    }
+                    Event::Notice(format!(
+                        "uses version {version} of the application from entry {} on",
+                        index.0
+                    ))
+                }
+                News::Skipped(index) => {
+                    to_cover = index;
+                    Event::Warning(format!("has skipped the command of entry {}", index.0))
+                }
+                News::Warning(text) => Event::Warning(text),
+            });
+        }
+        if to_cover > LogIndex::START {
+            cover(endpoint, to_cover).await;
+        }
+    }
+}
+
+/// Takes a snapshot that covers `index`. The node reports a failure.
+pub(super) async fn cover(endpoint: &Endpoint, index: LogIndex) {
+    let node = &endpoint.node;
+    _ = node
+        .wait_for_status(|status| status.applied >= index, Duration::from_secs(3600))
+        .await;
+    // An earlier snapshot may be under way.
+    while node
+        .snapshot()
+        .await
+        .is_ok_and(|taken| taken.index() < index)
+    {}
+}
+
+/// While this node leads, raises the version of the cluster until it is that of this release.
+async fn raise_version(endpoint: &Endpoint) {
+    let (gate, node) = (&endpoint.gate, &endpoint.node);
+    let task = Task::start("upgrade", node.node().0);
+    while gate.engine.version() < gate.rules.release.version && endpoint.outcome.get().is_none() {
+        if node.leader() == Some(node.node()) {
+            task.attempted(endpoint.runtime.now(), &gate.raise().await);
+        }
+        endpoint.runtime.sleep(PAUSE).await;
+    }
+    task.finished();
+}
+
+/// Sleeps until a timer is due. The leader then proposes an entry for each such timer.
+async fn fire_timers(endpoint: &Endpoint) {
+    let task = Task::start("timers", endpoint.node.node().0);
+    let (gate, runtime) = (&endpoint.gate, &endpoint.runtime);
+    let earliest = |state: &mut State| Some(state.records.timers().next()?.0);
+    while let Some(next) = gate.engine.wait(earliest).await {
+        let now = endpoint.node.session_time();
+        if next > now {
+            let sooner = gate
+                .engine
+                .wait(|state| earliest(state).filter(|due| *due < next));
+            // The time may jump ahead, as after the restart of a cluster.
+            let within = Duration::from_millis((next - now).min(1000));
+            _ = timeout(runtime, within, sooner).await;
+            continue;
+        }
+        if endpoint.node.leader() != Some(endpoint.node.node()) {
+            runtime.sleep(PAUSE).await;
+            continue;
+        }
+        let due = {
+            let state = gate.engine.lock();
+            let timers = state.records.timers().take(TIMERS);
+            timers.take_while(|(due, ..)| *due <= now).count()
+        };
+        let fired = try_join_all((0..due).map(|_| gate.propose(&Control::Timer))).await;
+        task.attempted(runtime.now(), &fired);
+        if fired.is_err() {
+            runtime.sleep(PAUSE).await;
+        }
+    }
+}

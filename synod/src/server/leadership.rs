@@ -1,0 +1,45 @@
+//! Work that runs on the leader only.
+
+use std::pin::pin;
+use std::sync::Arc;
+
+use futures::StreamExt as _;
+use futures::future::{pending, select};
+use synod_core::Role;
+use synod_node::{EventOrGap, Events, NodeEvent};
+
+use crate::client::{RawClient, Route};
+use crate::endpoint::Endpoint;
+
+/// Runs `work` once for each term in which this node leads, until the node ends.
+pub(super) async fn while_leader<F: Future<Output = ()>>(
+    endpoint: Arc<Endpoint>,
+    mut work: impl FnMut(RawClient) -> F,
+) {
+    let mut events = endpoint.node.events();
+    let leading = || async {
+        let status = endpoint.node.status().await.ok()?;
+        Some((status.role == Role::Leader).then_some(status.era))
+    };
+    while let Some(term) = leading().await {
+        let changed =
+            async { while next_role(&mut events).await && leading().await == Some(term) {} };
+        let working = async {
+            if term.is_some() {
+                work(RawClient::new(Route::Local(Arc::clone(&endpoint), term))).await;
+            }
+            pending::<()>().await;
+        };
+        select(pin!(changed), pin!(working)).await;
+    }
+}
+
+/// Waits for an event after which the role may differ. Returns `false` at the end of the node.
+async fn next_role(events: &mut Events) -> bool {
+    while let Some(event) = events.next().await {
+        if let EventOrGap::Event(NodeEvent::Role(_)) | EventOrGap::Missed(_) = event {
+            return true;
+        }
+    }
+    false
+}
