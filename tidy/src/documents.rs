@@ -168,6 +168,8 @@ pub(crate) fn quotations(tree: &Tree) -> Vec<String> {
         ("docs/backup.md", "synod/examples/guide.rs"),
         ("docs/operations.md", "synod/examples/guide.rs"),
         ("docs/tls.md", "synod/examples/guide.rs"),
+        ("docs/upgrades.md", "synod/tests/it/upgrades.rs"),
+        ("docs/effects.md", "synod/tests/it/effects.rs"),
         ("README.md", "synod/README.md"),
     ] {
         let compiled = bare(tree.text(source).unwrap_or_default());

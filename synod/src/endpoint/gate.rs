@@ -135,10 +135,14 @@ impl Gate {
 
     /// Raises the version of the cluster as far as the members allow.
     pub(crate) async fn raise(&self) -> Result<(), String> {
-        match self.upgrade() {
-            Some(upgrade) => self.propose(&upgrade).await,
-            None => Ok(()),
+        let Some(upgrade) = self.upgrade() else {
+            return Ok(());
+        };
+        if self.node.session_time() == 0 {
+            // The upgrade must carry a time, which this node knows once it has applied any entry.
+            self.propose(&Control::Timer).await?;
         }
+        self.propose(&upgrade).await
     }
 
     /// Gives a new cluster its first version, before a session or a query sees it. Returns whether that is done.

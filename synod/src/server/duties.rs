@@ -102,7 +102,9 @@ async fn fire_timers(endpoint: &Endpoint) {
                 .wait(|state| earliest(state).filter(|due| *due < next));
             // The time may jump ahead, as after the restart of a cluster.
             let within = Duration::from_millis((next - now).min(1000));
-            _ = timeout(runtime, within, sooner).await;
+            if timeout(runtime, within, sooner).await == Ok(None) {
+                break;
+            }
             continue;
         }
         if endpoint.node.leader() != Some(endpoint.node.node()) {

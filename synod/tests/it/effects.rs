@@ -1,0 +1,358 @@
+//! Time, timers, work on the leader, the feed and local handles. `docs/effects.md` quotes this file.
+
+use std::collections::BTreeMap;
+use std::sync::mpsc::Sender;
+use std::time::{Duration, SystemTime};
+
+use futures::StreamExt as _;
+use futures::channel::mpsc::unbounded;
+use serde::{Deserialize, Serialize};
+use synod::test::MemoryCluster;
+use synod::{Context, FeedError, LogIndex, Replicated, RequestError, Server};
+use tokio::time::timeout;
+
+use crate::named::{Log, on_all};
+use crate::support::{Counters, PATIENCE};
+
+#[derive(Default, Serialize, Deserialize)]
+struct Holds(BTreeMap<String, (u64, SystemTime)>);
+
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+enum Command {
+    Hold { seat: String, time: Duration },
+    Release { seat: String },
+}
+
+impl Replicated for Holds {
+    type Command = Command;
+    type Response = ();
+    type Query = String;
+    type Answer = Option<(u64, SystemTime)>;
+
+    fn apply_with(&mut self, command: Command, cx: &mut Context<Self>) {
+        match command {
+            Command::Hold { seat, time } => {
+                self.0.insert(seat.clone(), (cx.random(), cx.now()));
+                cx.set_timer(seat.clone(), time, &Command::Release { seat });
+            }
+            Command::Release { seat } => {
+                self.0.remove(&seat);
+                cx.cancel_timer(seat);
+            }
+        }
+    }
+
+    fn query(&self, seat: &String) -> Self::Answer {
+        self.0.get(seat).copied()
+    }
+}
+
+fn hold(seat: &str, ms: u64) -> Command {
+    let (seat, time) = (seat.into(), Duration::from_millis(ms));
+    Command::Hold { seat, time }
+}
+
+fn release(seat: &str) -> Command {
+    Command::Release { seat: seat.into() }
+}
+
+async fn commands(
+    server: &Server<Holds>,
+    from: LogIndex,
+    count: usize,
+) -> Vec<(LogIndex, Command)> {
+    let items = server.feed(from).take(count).map(Result::unwrap);
+    let items = items.map(|item| (item.index, item.command)).collect();
+    timeout(PATIENCE, items).await.unwrap()
+}
+
+#[tokio::test]
+async fn timers_fire_once_after_a_snapshot_and_a_restart_of_all_nodes() {
+    on_all(|protocol| async move {
+        let cluster = MemoryCluster::new(3);
+        let start = || {
+            cluster.start(|_, builder| {
+                let builder = builder.keep_feed(16 << 20);
+                builder.protocol(protocol).start(Holds::default())
+            })
+        };
+        let servers = start().await.unwrap();
+        let began = SystemTime::now() - Duration::from_millis(1);
+        let given = [
+            hold("renewed", 400_000),
+            hold("later", 3_600_000),
+            hold("cancelled", 3_600_000),
+            release("cancelled"),
+            hold("renewed", 300),
+        ];
+        for command in given.clone() {
+            servers[0].client().submit(command).await.unwrap();
+        }
+        let later = servers[0].client().query("later").await.unwrap().unwrap();
+        assert!((began..=SystemTime::now()).contains(&later.1), "{later:?}");
+        servers[0].node().snapshot().await.unwrap();
+        for server in servers {
+            server.shutdown().await.unwrap();
+        }
+
+        let servers = start().await.unwrap();
+        let applied = commands(&servers[0], LogIndex::START, 6).await;
+        let expected = given.into_iter().chain([release("renewed")]);
+        assert!(
+            applied.iter().map(|it| it.1.clone()).eq(expected),
+            "{applied:?}"
+        );
+        servers[1].client().submit(release("last")).await.unwrap();
+        for server in &servers {
+            assert_eq!(server.client().query("later").await, Ok(Some(later)));
+            let rest = commands(server, applied[4].0.next(), 2).await;
+            assert_eq!((&rest[0], &rest[1].1), (&applied[5], &release("last")));
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_waiting_timer_writes_nothing_and_the_time_includes_an_outage() {
+    let cluster = MemoryCluster::new(1);
+    let server = cluster.node(1).start(Holds::default()).await.unwrap();
+    server.client().submit(hold("a", 3_600_000)).await.unwrap();
+    let last = server.node().status().await.unwrap().last;
+    // The subject of this test is that time passes.
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    assert_eq!(server.node().status().await.unwrap().last, last);
+    server.shutdown().await.unwrap();
+
+    let restarted = SystemTime::now() - Duration::from_millis(100);
+    let server = cluster.node(1).start(Holds::default()).await.unwrap();
+    server.client().submit(hold("b", 3_600_000)).await.unwrap();
+    let a = server.client().query("a").await.unwrap().unwrap();
+    let b = server.client().query("b").await.unwrap().unwrap();
+    assert!(b.1 >= restarted && a.0 != b.0, "{a:?} {b:?} {restarted:?}");
+}
+
+#[tokio::test]
+async fn the_feed_omits_retries_and_reports_what_it_has_dropped() {
+    use synod::core::client::{ClientCall, ClientRequest, RequestId};
+    let cluster = MemoryCluster::new(1);
+    let server = cluster.node(1).keep_feed(1000).start(Counters::default());
+    let server = server.await.unwrap();
+    server.ready(PATIENCE).await.unwrap();
+    let serve = |call| {
+        let (id, attempt) = (RequestId(0), 1);
+        server.node().serve(ClientRequest { id, attempt, call })
+    };
+    serve(ClientCall::Open { nonce: 1 }).await;
+    let client = synod::core::session::ClientId(server.node().status().await.unwrap().last);
+    for seq in [0, 0, 1, 0, 2] {
+        let (below, command) = (0, synod::encoding::encode("a").unwrap());
+        serve(ClientCall::Command {
+            client,
+            seq,
+            below,
+            command,
+        })
+        .await;
+    }
+    let responses = server
+        .feed(LogIndex::START)
+        .map(|item| item.unwrap().response);
+    let responses = timeout(PATIENCE, responses.take(3).collect::<Vec<_>>()).await;
+    assert_eq!(responses.unwrap(), [1, 2, 3]);
+
+    for _ in 0..10 {
+        server.client().submit("a".into()).await.unwrap();
+    }
+    let mut late = server.feed(LogIndex::START);
+    let Some(Err(FeedError::Expired { first, .. })) = late.next().await else {
+        panic!("the first commands are kept");
+    };
+    assert_eq!(late.next().await, None);
+    server.shutdown().await.unwrap();
+    let mut responses = Vec::new();
+    let mut send_mail = async |_: &String, response| responses.push(response);
+    let mut next = first;
+    let mut follow = async || {
+        let mut feed = server.feed(next);
+        while let Some(applied) = feed.next().await {
+            let applied = applied?;
+            send_mail(&applied.command, applied.response).await;
+            next = applied.index.next(); // Store this with the effect.
+        }
+        Ok::<_, FeedError>(())
+    };
+    follow().await.unwrap();
+    assert_eq!(responses, [7, 8, 9, 10, 11, 12, 13]);
+
+    let without = cluster.node(1).start(Counters::default()).await.unwrap();
+    assert_eq!(without.feed(next).next().await, Some(Err(FeedError::Off)));
+}
+
+#[tokio::test]
+async fn a_task_moves_with_the_leadership_and_its_client_is_refused_afterwards() {
+    on_all(|protocol| async move {
+        let cluster = MemoryCluster::new(3);
+        let servers = cluster.start(|_, node| node.protocol(protocol).start(Counters::default()));
+        let servers = servers.await.unwrap();
+        let (started, mut tasks) = unbounded();
+        for (id, server) in (1..).zip(&servers) {
+            let started = started.clone();
+            tokio::spawn(server.while_leader(move |client| {
+                let (running, dropped) = futures::channel::oneshot::channel::<()>();
+                started.unbounded_send((id, client, dropped)).unwrap();
+                async move {
+                    let _running = running;
+                    std::future::pending().await
+                }
+            }));
+        }
+        // Under load, a leader may lose its term early.
+        let mut working = async |except| loop {
+            let (id, client, dropped) = timeout(PATIENCE, tasks.next()).await.unwrap().unwrap();
+            if id != except && client.submit("run".into()).await.is_ok() {
+                break (id, client, dropped);
+            }
+        };
+        let (first, old, dropped) = working(0).await;
+        let admin = cluster.client().build_admin().unwrap();
+        admin.transfer(first % 3 + 1).await.unwrap();
+        let (_, new, _) = working(first).await;
+        timeout(PATIENCE, dropped).await.unwrap().unwrap_err();
+        let late = old.submit("late".into()).await;
+        let is_deposed = |why: &str| why.contains("no longer leads");
+        assert!(
+            matches!(&late, Err(RequestError::Refused(why)) if is_deposed(why)),
+            "{late:?}"
+        );
+        assert_eq!(new.query("late").await, Ok(0));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_work_for_a_leader_ends_with_its_server() {
+    let cluster = MemoryCluster::new(1);
+    let server = cluster.node(1).start(Counters::default()).await.unwrap();
+    let work = tokio::spawn(server.while_leader(|client| async move {
+        while client.submit("report".into()).await.is_ok() {
+            tokio::time::sleep(Duration::from_secs(60)).await;
+        }
+    }));
+    let reported = server
+        .client()
+        .watch("report")
+        .any(async |count| count == Ok(1));
+    assert!(timeout(PATIENCE, reported).await.unwrap());
+    server.shutdown().await.unwrap();
+    timeout(PATIENCE, work).await.unwrap().unwrap();
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Users {
+    names: Vec<String>,
+    #[serde(skip)]
+    sorted: std::collections::BTreeSet<String>,
+    #[serde(skip)]
+    metrics: Option<Sender<usize>>,
+}
+
+impl Replicated for Users {
+    type Command = String;
+    type Response = ();
+    type Query = ();
+    type Answer = ();
+
+    fn apply(&mut self, name: String) {
+        self.names
+            .extend(self.sorted.insert(name.clone()).then_some(name));
+        self.metrics
+            .iter()
+            .for_each(|it| _ = it.send(self.names.len()));
+    }
+
+    fn restored(&mut self, old: Self) {
+        self.sorted = self.names.iter().cloned().collect();
+        self.metrics = old.metrics;
+    }
+
+    fn query(&self, (): &()) {}
+}
+
+/// The same data without the hook.
+#[derive(Default, Serialize, Deserialize)]
+struct Forgetful {
+    names: Vec<String>,
+    #[serde(skip)]
+    sorted: std::collections::BTreeSet<String>,
+}
+
+impl Replicated for Forgetful {
+    type Command = String;
+    type Response = ();
+    type Query = ();
+    type Answer = ();
+
+    fn apply(&mut self, name: String) {
+        self.sorted.insert(name);
+    }
+
+    fn query(&self, (): &()) {}
+}
+
+#[tokio::test]
+async fn skipped_fields_survive_a_restore_by_the_hook_and_are_reported_without_it() {
+    let (cluster, log) = (MemoryCluster::new(1), Log::default());
+    let (sender, sizes) = std::sync::mpsc::channel();
+    for _ in 0..2 {
+        let metrics = Some(sender.clone());
+        let users = Users {
+            metrics,
+            ..Users::default()
+        };
+        let server = log.of(cluster.node(1), 1).start(users).await.unwrap();
+        server.client().submit("ada".into()).await.unwrap();
+        server.node().snapshot().await.unwrap();
+        server.shutdown().await.unwrap();
+    }
+    assert_eq!(Vec::from_iter(sizes.try_iter()), [1, 1]);
+    assert!(!log.has(&["serde skips"]), "{}", log.text());
+    let _server = log
+        .of(cluster.node(1), 1)
+        .start(Forgetful::default())
+        .await
+        .unwrap();
+    log.says(&["Forgetful", "serde skips"]).await;
+}
+
+#[tokio::test]
+async fn a_watch_ignores_the_order_of_a_map() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Size(u8);
+
+    impl Replicated for Size {
+        type Command = u8;
+        type Response = ();
+        type Query = ();
+        type Answer = std::collections::HashMap<u8, std::collections::HashSet<u8>>;
+
+        fn apply(&mut self, size: u8) {
+            self.0 = size;
+        }
+
+        fn query(&self, (): &()) -> Self::Answer {
+            (0..self.0).map(|key| (key, (0..key).collect())).collect()
+        }
+    }
+
+    let cluster = MemoryCluster::new(1);
+    let server = cluster.node(1).start(Size(20)).await.unwrap();
+    let mut watch = server.client().watch(&());
+    assert_eq!(watch.next().await.unwrap().unwrap().len(), 20);
+    let change = async {
+        for size in [20, 20, 21] {
+            server.client().submit(size).await.unwrap();
+        }
+    };
+    let (next, ()) = futures::join!(watch.next(), change);
+    assert_eq!(next.unwrap().unwrap().len(), 21);
+}

@@ -1,0 +1,281 @@
+//! Releases of an application, and commands that it cannot apply. `docs/upgrades.md` quotes this file.
+
+use serde::{Deserialize, Serialize};
+use synod::test::MemoryCluster;
+use synod::{Context, Replicated, RequestError, Server};
+
+use crate::named::{Log, on_all};
+use crate::support::{PATIENCE, Site, assert_says};
+
+mod first {
+    use super::*;
+
+    #[derive(Default, Serialize, Deserialize)]
+    pub(super) struct Till {
+        pub(super) fees: u64,
+    }
+
+    #[derive(Serialize, Deserialize)]
+    pub(super) enum Command {
+        Pay(u64),
+    }
+
+    impl Replicated for Till {
+        type Command = Command;
+        type Response = u64;
+        type Query = ();
+        type Answer = u64;
+
+        fn apply(&mut self, Command::Pay(amount): Command) -> u64 {
+            self.fees += amount * 2 / 100;
+            self.fees
+        }
+
+        fn query(&self, (): &()) -> u64 {
+            self.fees
+        }
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Till {
+    fees: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    fees_at_old_rate: Option<u64>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Command {
+    Pay(u64),
+    Clear,
+}
+
+impl Replicated for Till {
+    type Command = Command;
+    type Response = u64;
+    type Query = ();
+    type Answer = (u64, Option<u64>);
+
+    const VERSION: u32 = 1;
+
+    fn since(command: &Command) -> u32 {
+        match command {
+            Command::Pay(_) => 0,
+            Command::Clear => 1,
+        }
+    }
+
+    fn apply_with(&mut self, command: Command, cx: &mut Context<Self>) -> u64 {
+        let percent = if cx.version() >= 1 { 3 } else { 2 };
+        match command {
+            Command::Pay(amount) => self.fees += amount * percent / 100,
+            Command::Clear => self.fees = 0,
+        }
+        self.fees
+    }
+
+    fn upgrade(&mut self, cx: &mut Context<Self>) {
+        if cx.version() == 1 {
+            self.fees_at_old_rate = Some(self.fees);
+        }
+    }
+
+    fn validate(command: &Command) -> Result<(), String> {
+        match command {
+            Command::Pay(amount @ 1_000_001..) => Err(format!("{amount} exceeds 1000000")),
+            Command::Pay(_) | Command::Clear => Ok(()),
+        }
+    }
+
+    fn query(&self, (): &()) -> Self::Answer {
+        (self.fees, self.fees_at_old_rate)
+    }
+}
+
+/// A release with a new command that declares no version. It divides by the amount.
+#[derive(Default, Serialize, Deserialize)]
+struct Careless {
+    fees: u64,
+}
+
+impl Replicated for Careless {
+    type Command = Command;
+    type Response = u64;
+    type Query = ();
+    type Answer = u64;
+
+    fn apply(&mut self, command: Command) -> u64 {
+        match command {
+            Command::Pay(amount) => self.fees += 100 / amount,
+            Command::Clear => self.fees = 0,
+        }
+        self.fees
+    }
+
+    fn query(&self, (): &()) -> u64 {
+        self.fees
+    }
+}
+
+/// A release whose state has another shape.
+#[derive(Default, Serialize, Deserialize)]
+struct Cents {
+    cents: u64,
+}
+
+impl Replicated for Cents {
+    type Command = first::Command;
+    type Response = ();
+    type Query = ();
+    type Answer = u64;
+
+    fn apply(&mut self, first::Command::Pay(amount): first::Command) {
+        self.cents += amount * 2 / 100 * 100;
+    }
+
+    fn migrate(snapshot: &[u8]) -> Option<Self> {
+        let old: first::Till = synod::encoding::decode(snapshot).ok()?;
+        Some(Self {
+            cents: old.fees * 100,
+        })
+    }
+
+    fn query(&self, (): &()) -> u64 {
+        self.cents
+    }
+}
+
+fn refusal<T: std::fmt::Debug>(result: Result<T, RequestError>) -> String {
+    match result {
+        Err(RequestError::Refused(why)) => why,
+        other => panic!("not a refusal: {other:?}"),
+    }
+}
+
+#[tokio::test]
+async fn the_version_rises_with_the_last_member_and_old_commands_keep_their_effect() {
+    on_all(|protocol| async move {
+        let (cluster, log) = (MemoryCluster::new(3), Log::default());
+        let node = |id| log.of(cluster.node(id).protocol(protocol), id);
+        let old = cluster.start(|_, node| node.protocol(protocol).start(first::Till::default()));
+        let old = old.await.unwrap();
+        let pay = first::Command::Pay(100);
+        assert_eq!(old[0].client().submit(pay).await, Ok(2));
+
+        let mut new: Vec<Server<Till>> = Vec::new();
+        for (id, old) in (1..).zip(&old) {
+            if let Some(upgraded) = new.last() {
+                let why = refusal(upgraded.client().submit(Command::Clear).await);
+                assert!(
+                    why.contains("needs version 1") && why.ends_with("node 3"),
+                    "{why}"
+                );
+                let fees = upgraded.client().submit(Command::Pay(100)).await;
+                assert_eq!((fees, upgraded.cluster_version()), (Ok(2 * id), 0));
+            }
+            old.shutdown().await.unwrap();
+            new.push(node(id).start(Till::default()).await.unwrap());
+            new.last().unwrap().ready(PATIENCE).await.unwrap();
+        }
+        log.says(&["1", "uses version 1"]).await;
+        assert_eq!(new[0].client().submit(Command::Pay(100)).await, Ok(9));
+        for server in &new {
+            assert_eq!(server.client().query(&()).await, Ok((9, Some(6))));
+        }
+        assert_eq!(new[1].client().submit(Command::Clear).await, Ok(0));
+
+        new[2].shutdown().await.unwrap();
+        let downgraded = node(3).start(first::Till::default()).await.unwrap();
+        assert_says(downgraded.stopped().await, "the cluster has version 1");
+        let again = node(3).start(Till::default()).await.unwrap();
+        assert_eq!(again.client().query(&()).await, Ok((0, Some(6))));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_new_cluster_has_its_version_from_the_first_request_without_its_absent_member() {
+    let site = Site::new(3);
+    let start = |id| site.node(id).found(true).start(Till::default());
+    let (one, _two) = futures::try_join!(start(1), start(2)).unwrap();
+    assert_eq!(one.client().query(&()).await, Ok((0, Some(0))));
+    assert_eq!(one.client().submit(Command::Pay(100)).await, Ok(3));
+    let why = refusal(one.client().submit(Command::Pay(1_000_001)).await);
+    assert_eq!(why, "1000001 exceeds 1000000");
+}
+
+#[tokio::test]
+async fn a_new_variant_is_refused_without_a_version_while_a_member_lacks_it() {
+    let cluster = Site::new(2);
+    let start = |id| cluster.node(id).found(true).start(first::Till::default());
+    let old = futures::future::try_join_all([1, 2].map(start))
+        .await
+        .unwrap();
+    let knows_both = async {
+        let file = || std::fs::read(cluster.data(1).join("members")).unwrap_or_default();
+        while file().windows(3).filter(|name| name == b"Pay").count() < 2 {
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, knows_both).await.unwrap();
+    old[0].shutdown().await.unwrap();
+    let one = cluster.node(1).start(Careless::default()).await.unwrap();
+    let why = refusal(one.client().submit(Command::Clear).await);
+    assert_eq!(
+        why,
+        "node 2 does not know the command `Clear`; upgrade or remove it"
+    );
+
+    old[1].shutdown().await.unwrap();
+    let two = cluster.node(2).start(Careless::default()).await.unwrap();
+    two.ready(PATIENCE).await.unwrap();
+    assert_eq!(one.client().submit(Command::Clear).await, Ok(0));
+}
+
+#[tokio::test]
+async fn a_panic_names_its_entry_and_the_node_continues_without_that_command() {
+    let (cluster, log) = (MemoryCluster::new(1), Log::default());
+    let server = cluster.node(1).start(Careless::default()).await.unwrap();
+    assert_eq!(server.client().submit(Command::Pay(50)).await, Ok(2));
+    let index = server.node().status().await.unwrap().last.0 + 1;
+    let client = server.client();
+    let submitted = tokio::spawn(async move { client.submit(Command::Pay(0)).await });
+    let told = server.stopped().await.unwrap_err().to_string();
+    submitted.abort();
+    let parts = [&format!("entry {index}, command"), "Pay", "divide by zero"];
+    assert!(parts.iter().all(|part| told.contains(part)), "{told}");
+
+    let builder = log.of(cluster.node(1), 1);
+    let server = builder
+        .skip_entry(index)
+        .start(Careless::default())
+        .await
+        .unwrap();
+    let is_covered = |status: &synod::core::Status| status.snapshot.0 >= index;
+    server
+        .node()
+        .wait_for_status(is_covered, PATIENCE)
+        .await
+        .unwrap();
+    assert!(log.has(&[&format!("skipped the command of entry {index}")]));
+    server.shutdown().await.unwrap();
+    let server = cluster.node(1).start(Careless::default()).await.unwrap();
+    assert_eq!(server.client().query(&()).await, Ok(2));
+}
+
+#[tokio::test]
+async fn a_snapshot_of_an_earlier_type_is_migrated() {
+    let cluster = MemoryCluster::new(1);
+    let old = cluster.node(1).start(first::Till::default()).await.unwrap();
+    old.client().submit(first::Command::Pay(100)).await.unwrap();
+    old.node().snapshot().await.unwrap();
+    old.client().submit(first::Command::Pay(50)).await.unwrap();
+    old.shutdown().await.unwrap();
+    let new = cluster.node(1).start(Cents::default()).await.unwrap();
+    assert_eq!(new.client().query(&()).await, Ok(300));
+}
+
+#[test]
+fn apply_calls_apply_with_in_the_latest_version() {
+    assert_eq!(Till::default().apply(Command::Pay(100)), 3);
+}
