@@ -48,7 +48,6 @@ async fn main() -> Outcome {
     one_node(&site).await?;
     with_tls(&site).await?;
     named_node(&Site::new(1)?).await?;
-    upgraded_types()?;
 
     let mut site = Site::new(3)?;
     let mut servers = Vec::new();
@@ -178,13 +177,12 @@ async fn restore(backup_file: std::path::PathBuf) -> Outcome<Site> {
 fn recover(site: &Site) -> Outcome<std::path::PathBuf> {
     let directory = site.path(1);
     let backup_file = site.path("recovered.backup");
-    use synod::core::{SessionLimits, Sessions};
     use synod::node::{backup, wal::WalConfig};
 
     let survivor = backup::Survivor::open::<synod::raft::Raft>(directory, WalConfig::default())?;
     println!("{}", survivor.report());
     // The state before the first command, wrapped as a server wraps it.
-    let empty = Sessions::new(synod::Typed(Stock::default()), SessionLimits::default());
+    let empty = Server::builder("orders", 1).state_machine(Stock::default())?;
     backup::save(survivor.into_backup(empty)?, &backup_file)?;
     Ok(backup_file)
 }
@@ -202,29 +200,6 @@ async fn with_tls(site: &Site) -> Outcome {
     server.reload_tls()?;
     assert_eq!(client.query("bolts").await?, 10);
     Ok(server.shutdown().await?)
-}
-
-fn upgraded_types() -> Outcome {
-    #[derive(Serialize, Deserialize)]
-    enum NextCommand {
-        Add {
-            item: String,
-            count: u64,
-            #[serde(default, skip_serializing_if = "Option::is_none")]
-            supplier: Option<String>,
-        },
-        Take {
-            item: String,
-            count: u64,
-        },
-        Clear,
-    }
-
-    let (item, count) = ("bolts".into(), 1);
-    let stored = synod::encoding::encode(&Command::Add { item, count })?;
-    let read: NextCommand = synod::encoding::decode(&stored)?;
-    assert!(matches!(read, NextCommand::Add { supplier: None, .. }));
-    Ok(())
 }
 
 async fn operate(site: &Site, server: &Server<Stock>) -> Outcome {

@@ -124,6 +124,7 @@ impl Survivor {
                 }
             }
         }
+        state_machine.end_batch(self.through)?;
         let info = BackupInfo::new(
             BackupKind::Recovered,
             self.report.stored.node,

@@ -35,7 +35,7 @@ pub(super) fn rebuild(
     state: Engine,
 ) -> Result<Engine, StartError> {
     let state = Arc::new(Mutex::new(state));
-    replace_log(settings, config, Lent(Arc::clone(&state), LogIndex::START)).map_err(|error| {
+    replace_log(settings, config, Lent(Arc::clone(&state))).map_err(|error| {
         StartError::directory(&settings.data, format!("the recovery has failed: {error}; start the node again to continue. To give up, delete its file `recover`, unless `{BACKUP}` exists"))
     })?;
     let state = Arc::into_inner(state).expect("the backup has ended");
@@ -94,13 +94,11 @@ fn log_files(directory: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// The state machine of the server, while a backup uses it, and the last command. It is offered the whole log, also
-/// if it is durable.
-struct Lent(Arc<Mutex<Engine>>, LogIndex);
+/// The state machine of the server, while a backup uses it. It is offered the whole log, also if it is durable.
+struct Lent(Arc<Mutex<Engine>>);
 
 impl StateMachine for Lent {
     fn apply(&mut self, index: LogIndex, command: &Bytes) -> Bytes {
-        self.1 = index;
         lock(&self.0).apply(index, command)
     }
 
@@ -109,9 +107,11 @@ impl StateMachine for Lent {
     }
 
     fn snapshot(&self) -> Result<Chunks, StateMachineError> {
-        let mut engine = lock(&self.0);
-        engine.end_batch(self.1)?;
-        engine.snapshot()
+        lock(&self.0).snapshot()
+    }
+
+    fn end_batch(&mut self, through: LogIndex) -> Result<(), StateMachineError> {
+        lock(&self.0).end_batch(through)
     }
 
     fn restore(&mut self, snapshot: Chunks) -> Result<(), StateMachineError> {

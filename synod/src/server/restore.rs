@@ -1,7 +1,8 @@
-//! The directory of a new cluster's voter, made from a backup.
+//! The directory of a new cluster's voter, made from a backup, and the state machine that makes a backup from a log.
 
 use std::path::PathBuf;
 
+use synod_core::StateMachine;
 use synod_node::backup::{RestoreOptions, RestoreReport};
 
 use super::builder::{ServerBuilder, adjusted};
@@ -9,8 +10,11 @@ use super::directory;
 use super::event::Event;
 use super::identity::{Peers, restored_card};
 use super::protocol::Builders;
+use crate::durable::Durable;
+use crate::engine::{App, Engine, OnDisk};
 use crate::error::StartError;
 use crate::membership::Card;
+use crate::replicated::{Replicated, Typed};
 use crate::runtime::Runtime;
 
 impl ServerBuilder {
@@ -33,6 +37,38 @@ impl ServerBuilder {
         Runtime::current()?
             .unblock(move || self.fill_directory(file, options))
             .await
+    }
+
+    /// Returns the state machine that [`start`](Self::start) would run, with sessions, versions, time and timers. Pass it
+    /// to [`Survivor::into_backup`](synod_node::backup::Survivor::into_backup).
+    ///
+    /// # Errors
+    ///
+    /// As for [`durable_state_machine`](Self::durable_state_machine).
+    pub fn state_machine<S: Replicated>(
+        &self,
+        initial: S,
+    ) -> Result<Box<dyn StateMachine + Send>, StartError> {
+        self.engine(Box::new(Typed(initial)))
+    }
+
+    /// Returns the same for [`start_durable`](Self::start_durable). A recovery needs an empty database. This blocks.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError::Setting`] if the state is unusable.
+    pub fn durable_state_machine(
+        &self,
+        database: impl Durable,
+    ) -> Result<Box<dyn StateMachine + Send>, StartError> {
+        self.engine(Box::new(OnDisk(database)))
+    }
+
+    fn engine(&self, app: Box<dyn App>) -> Result<Box<dyn StateMachine + Send>, StartError> {
+        let engine = Engine::new(app, self.settings.cluster.id, self.settings.engine.clone());
+        Ok(Box::new(engine.map_err(|why| {
+            StartError::setting("state_machine", why)
+        })?))
     }
 
     fn fill_directory(
