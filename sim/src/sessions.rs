@@ -57,8 +57,11 @@ pub(crate) enum Effect {
 #[derive(Debug)]
 pub(crate) struct Sessions<M> {
     pub(crate) inner: M,
-    last: BTreeMap<u64, (u64, Bytes)>,
+    last: Table,
 }
+
+/// The sequence number and the response of the last operation, by client.
+type Table = BTreeMap<u64, (u64, Bytes)>;
 
 impl<M: StateMachine> Sessions<M> {
     pub(crate) const fn new(inner: M) -> Self {
@@ -98,6 +101,14 @@ impl<M: StateMachine> Sessions<M> {
         }
         out.put_slice(&self.inner.snapshot()?.collect_bytes()?);
         Ok(out.freeze())
+    }
+
+    /// Returns the table, and bytes that are equal on all correct nodes. By default, these are the
+    /// snapshot.
+    pub(crate) fn comparable(&self) -> Result<(&Table, Bytes), StateMachineError> {
+        let state = self.inner.comparable_bytes()?;
+        let state = state.map_or_else(|| self.inner.snapshot(), Ok)?;
+        Ok((&self.last, state.collect_bytes()?))
     }
 
     pub(crate) fn restore(&mut self, mut bytes: Bytes) -> Result<(), StateMachineError> {

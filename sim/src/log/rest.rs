@@ -57,15 +57,16 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
 
     /// Checks that all nodes are equal after all work is done.
     pub(super) fn compare(&self, stage: &mut SimContext<'_, S>) {
-        let expected = self.oracle.reference.snapshot();
+        let expected = self.oracle.reference.comparable();
         let differs = |i: &usize| {
             let replica = self.replicas[*i].as_ref();
             let replica = replica.filter(|_| stage.machine(*i).is_some());
             !stage.subject().is_witness(stage.plan(), stage.id(*i))
-                && replica.is_some_and(|replica| replica.machine.snapshot() != expected)
+                && replica.is_some_and(|replica| replica.machine.comparable() != expected)
         };
         if let Some(i) = self.core(stage).into_iter().find(differs) {
-            let evidence = format!("{} differs at {}", stage.id(i), self.oracle.ledger.last());
+            let (id, last) = (stage.id(i), self.oracle.ledger.last());
+            let evidence = format!("{id} differs at {last}, in `comparable_bytes` or its snapshot");
             stage.fail(InvariantViolation::new(
                 "all state machines end alike",
                 evidence,

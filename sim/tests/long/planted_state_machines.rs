@@ -19,9 +19,14 @@ enum Wrong {
     Guesses,
     /// The answers to queries come from an older state.
     Lags,
+    /// The snapshots of equal states differ.
+    Varies,
+    /// No error: the snapshots differ as well, and `comparable_bytes` does not.
+    VariesComparably,
 }
 
 static GUESS: AtomicU64 = AtomicU64::new(0);
+static NOISE: AtomicU64 = AtomicU64::new(0);
 
 struct BadStore {
     store: KvStore,
@@ -50,12 +55,25 @@ impl StateMachine for BadStore {
     fn snapshot(&self) -> Result<Chunks, StateMachineError> {
         match self.wrong {
             Wrong::Forgets => Ok(Bytes::new().into()),
+            Wrong::Varies | Wrong::VariesComparably => {
+                let noise = NOISE.fetch_add(1, Ordering::Relaxed).to_le_bytes();
+                let noise = Chunks::from(Bytes::copy_from_slice(&noise));
+                Ok(Chunks::new(noise.chain(self.store.snapshot()?)))
+            }
             _ => self.store.snapshot(),
         }
     }
 
-    fn restore(&mut self, snapshot: Chunks) -> Result<(), StateMachineError> {
+    fn restore(&mut self, mut snapshot: Chunks) -> Result<(), StateMachineError> {
+        if matches!(self.wrong, Wrong::Varies | Wrong::VariesComparably) {
+            snapshot.split_to(8)?;
+        }
         self.store.restore(snapshot)
+    }
+
+    fn comparable_bytes(&self) -> Result<Option<Chunks>, StateMachineError> {
+        let compares = self.wrong == Wrong::VariesComparably;
+        compares.then(|| self.store.snapshot()).transpose()
     }
 }
 
@@ -111,4 +129,11 @@ fn a_state_machine_that_is_not_deterministic_is_found() {
 #[test]
 fn stale_answers_are_found() {
     assert_eq!(found(Wrong::Lags), "histories are linearizable");
+}
+
+#[test]
+fn snapshots_may_differ_only_if_the_comparable_bytes_agree() {
+    assert_eq!(found(Wrong::Varies), "all state machines end alike");
+    let simulation = Simulation::new(OnRaft, Bad(Wrong::VariesComparably));
+    simulation.run(0).unwrap();
 }
