@@ -91,6 +91,10 @@ pub fn typed(data: &[u8]) {
     let Ok(value) = lenient else {
         return assert!(strict.is_err());
     };
+    // The reference does not know the prefix of `Some(None)`.
+    if data.windows(5).any(|bytes| bytes == b"\x92\xc8\0\0S") {
+        return;
+    }
     let mut is_known = true;
     let mut reference = rmp_serde::Deserializer::from_read_ref(&data[1..]);
     let expected = serde_ignored::deserialize(&mut reference, |_| is_known = false);
@@ -111,6 +115,8 @@ pub fn typed_seeds() -> Vec<Vec<u8>> {
         Value::Map([("key".into(), link(Value::Unit))].into()),
         (0..70).fold(Value::Unit, |next, _| link(next)),
     ];
-    let encoded = values.map(|value| encode(&value).expect("a value has an encoding").to_vec());
+    // `encode` refuses the deep one.
+    let plain = |value| rmp_serde::to_vec_named(&value).expect("a value has an encoding");
+    let encoded = values.map(|value| [vec![1], plain(value)].concat());
     [&encoded[..], &[b"\0why\n".to_vec()]].concat()
 }

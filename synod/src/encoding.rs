@@ -1,37 +1,69 @@
-//! The encoding of typed values: a format byte, then `MessagePack` with the names of fields and variants.
+//! The encoding of typed values: a format byte, then `MessagePack` with the names of fields and
+//! variants.
 //!
-//! Commands stay in the log and states stay in snapshots, so each release of an application must read what earlier ones
-//! have written. Test that with [`decode`] on bytes from [`encode`] that you keep.
+//! # Changes of types
+//!
+//! Commands stay in the log and states stay in snapshots, so each release of an application must
+//! read what earlier ones have written. Test that with [`decode`] on bytes from [`encode`] that you
+//! keep.
 //!
 //! | change | later releases read earlier data | earlier releases read later data |
 //! |---|---|---|
 //! | reorder fields or variants; rename a type | yes | yes |
 //! | add a variant | yes | until the variant is used |
 //! | add a field with `#[serde(default, skip_serializing_if = "...")]` | yes | until the field is set |
-//! | widen an integer; change `T` to `Option<T>` | yes | until a new value is used |
+//! | widen an integer up to 64 bits; change `T` to `Option<T>` | yes | until a new value is used |
+//! | widen an integer to 128 bits | yes | no |
 //! | rename a field or variant | with `#[serde(rename = "old")]` | the same |
 //! | remove a field or variant of a command or state | no | |
 //!
-//! A server refuses a command with an unknown field or variant. If it meets one in the log or in a snapshot, it stops:
-//! to skip it would give the replicas different states. So upgrade all nodes first, and use the addition afterwards.
-//! Clients ignore unknown fields of responses and answers.
+//! A server refuses a command with an unknown field or variant. If it meets one in the log or in a
+//! snapshot, it stops: to skip it would give the replicas different states. So raise
+//! [`Replicated::VERSION`](crate::Replicated::VERSION) with each addition, and use the addition only in that version of the
+//! cluster. `docs/upgrades.md` in the repository has the procedure. Clients ignore unknown fields of
+//! responses and answers.
 //!
-//! Serde hides unknown fields inside of `flatten`, `untagged` and `tag` types; use `deny_unknown_fields` there where
-//! possible. `Some(())` and `Some(None)` are read as `None`.
+//! # Limits
+//!
+//! A command, a query and a result may have 128 levels, and a state 256. The innermost value is one
+//! level. Each struct, tuple and collection around it adds one, and so does a variant with content.
+//! In a debug build, the deepest state of a recursive struct of ten fields fits a stack of 2 MiB. A
+//! struct with more fields needs more.
+//!
+//! # Attributes of serde
+//!
+//! Values arrive unchanged, including `Some(None)`, `Some(())`, 128-bit integers, NaN and maps with
+//! keys of any type. So do types with `default`, `rename`, `transparent`, `flatten`, `tag` or
+//! `untagged`, with these exceptions:
+//!
+//! - Within `flatten`, `untagged` and `tag` without `content`, serde reads from a buffer. A 128-bit
+//!   integer fails to decode there, and so does a type with another form for humans, such as
+//!   `IpAddr`. The buffer hides unknown fields; use `deny_unknown_fields` where possible.
+//! - `untagged` reads the first variant that fits, and `other` replaces an unknown variant. Neither
+//!   is an error.
+//! - `skip_deserializing` fails to decode, as an unknown field. `skip_serializing` and
+//!   `skip_serializing_if` fail without `default`.
+//! - A field with `skip`, or with `skip_serializing` and `default`, arrives as its default. After it
+//!   has restored a snapshot, a node warns of a struct with such a field.
+//! - `with`, `from` and `into` must be inverse to each other, and `skip_serializing_if` must omit
+//!   only the `default`. A node refuses to take a snapshot that reads back with another [`digest`].
+//!   Commands and results have no such check.
 
-#![allow(dead_code, reason = "the engine does not call everything yet")]
+mod place;
+mod reader;
+#[cfg(test)]
+mod tests;
+mod writer;
 
-mod watched;
-
-use std::cell::Cell;
+use std::any::type_name;
+use std::fmt::Debug;
 
 use bytes::Bytes;
-use rmp_serde::Deserializer;
-use rmp_serde::decode::ReadRefReader;
 use serde::Serialize;
-use serde::de::{Deserialize as _, DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 
-use watched::Watched;
+use reader::{Head, Reader};
+use writer::{Mode, Writer};
 
 /// The first byte of a value.
 const FORMAT: u8 = 1;
@@ -39,139 +71,145 @@ const FORMAT: u8 = 1;
 /// The first byte of an error text that replaces a response or an answer.
 const FAILURE: u8 = 0;
 
-/// The deepest nesting of a value. Deeper ones could overflow the stack.
+/// `None` and `()`.
+const NIL: u8 = 0xc0;
+
+/// The header of a map with one entry, which is the form of a variant with content.
+const VARIANT: u8 = 0x81;
+
+/// The bytes for each `Some` directly around [`NIL`]; other values need none. They begin a pair whose
+/// first item is an empty extension value, in a longer form than `rmp_serde` ever writes.
+const SOME: &[u8] = &[0x92, 0xc8, 0, 0, b'S'];
+
+/// The most levels of a command, a query or a result. All releases must agree on it.
 const MAX_DEPTH: usize = 128;
+
+/// The most levels of a state. See `the_deepest_state_leaves_half_of_the_stack_free`.
+const MAX_STATE_DEPTH: usize = 256;
+
+/// The most characters from [`describe`].
+const DESCRIPTION_CHARS: usize = 300;
 
 /// A value that cannot be encoded, or bytes that are not a value of the expected type.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct EncodingError(String);
 
-/// Encodes a value.
+/// Encodes a command or a query.
 ///
 /// # Errors
 ///
-/// The error of the value's `Serialize`.
+/// The value is nested more than 128 levels deep, or its `Serialize` fails.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, EncodingError> {
-    let mut out = Vec::with_capacity(64);
-    out.push(FORMAT);
-    match rmp_serde::encode::write_named(&mut out, value) {
-        Ok(()) => Ok(out.into()),
-        Err(error) => Err(EncodingError(format!(
-            "cannot encode {}: {error}",
-            std::any::type_name::<T>()
-        ))),
-    }
+    Ok(write(value, Mode::Plain, MAX_DEPTH)?.out.into())
 }
 
-/// Decodes a command, a query or a state as a server does.
+/// Decodes a value as a server decodes a command.
 ///
 /// # Errors
 ///
-/// The bytes are not a `T`, have an unknown field, or are nested more than 128 levels deep.
+/// The bytes are not exactly one `T`, have an unknown field, or are nested more than 128 levels deep.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
-    let has_skipped = Cell::new(false);
-    let value =
-        T::deserialize(Watched(&mut open::<T>(bytes)?, &has_skipped)).map_err(undecodable::<T>)?;
-    if !has_skipped.get() {
-        return Ok(value);
-    }
-    drop(value);
-    let mut unknown = None;
-    let _: Result<T, _> = serde_ignored::deserialize(&mut open::<T>(bytes)?, |path| {
-        unknown.get_or_insert_with(|| format!("unknown field `{path}`"));
-    });
-    // `serde_ignored` does not look into keys.
-    Err(undecodable::<T>(
-        unknown
-            .as_deref()
-            .unwrap_or("unknown field in the key of a map"),
-    ))
+    read_strictly(bytes, MAX_DEPTH)
 }
 
-/// Returns a hash by which nodes compare their states.
+/// Returns the hash by which nodes compare their states. It is the same on all platforms and in all
+/// releases, and is not cryptographic.
+///
+/// The digest covers what `Serialize` shows. It does not depend on the changes of types that
+/// [the table](self#changes-of-types) allows, on the bits of a NaN, or on the sign of a zero.
+///
+/// The order of items counts in a tuple, in an array, and in a `Vec`, `VecDeque`, `LinkedList` or
+/// slice that the value stores. It does not count in a map, a set, a heap or a collection of another
+/// crate. Neither does it count in a list that `Serialize` may have built from a set: behind
+/// `serialize_with`, `into` or `transparent`, or in a temporary of a manual implementation. So the
+/// digest changes if a field becomes another kind of collection, or gains such an attribute.
+///
+/// A manual `Serialize` must sort a set that it writes as a string, as bytes or as a tuple, or that
+/// it copies into a `Vec` within a temporary on the heap and writes as a field.
+///
+/// ```
+/// use std::collections::HashSet;
+/// use synod::encoding::digest;
+///
+/// assert_eq!(digest(&HashSet::from([1, 2, 3]))?, digest(&HashSet::from([3, 2, 1]))?);
+/// assert_ne!(digest(&vec![1, 2, 3])?, digest(&vec![3, 2, 1])?);
+/// # Ok::<(), synod::encoding::EncodingError>(())
+/// ```
 ///
 /// # Errors
 ///
-/// The error of the value's `Serialize`.
+/// The value is nested more than 256 levels deep, or its `Serialize` fails.
+#[inline(never)]
 pub fn digest<T: Serialize + ?Sized>(value: &T) -> Result<u64, EncodingError> {
-    let add = |sum: u64, byte: &u8| sum.wrapping_add(xxhash_rust::xxh3::xxh3_64(&[*byte]));
-    Ok(encode(value)?.iter().fold(0, add))
+    let writer = write(value, Mode::Digest, MAX_STATE_DEPTH)?;
+    Ok(xxhash_rust::xxh3::xxh3_64(&writer.out))
 }
 
-/// Encodes a response or an answer.
+/// Encodes a response or an answer. The items of a `HashMap` or a `HashSet` are sorted, because a
+/// watch compares bytes. That needs the declared type, which `flatten`, `transparent`, `into` and
+/// `serialize_with` hide.
 pub(crate) fn encode_answer<T: Serialize>(value: &T) -> Result<Bytes, EncodingError> {
-    encode(value)
+    Ok(write(value, Mode::Sorted, MAX_DEPTH)?.out.into())
 }
 
-/// Encodes a state.
+/// Encodes a state, which may be deeper than a command.
 pub(crate) fn encode_state<T: Serialize>(state: &T) -> Result<Bytes, EncodingError> {
-    encode(state)
+    Ok(write(state, Mode::Plain, MAX_STATE_DEPTH)?.out.into())
 }
 
-/// Decodes a state.
+/// Decodes the bytes from [`encode_state`].
 pub(crate) fn decode_state<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
-    decode(bytes)
-}
-
-/// Returns an encoded value as a short text.
-pub(crate) fn describe(bytes: &[u8]) -> String {
-    let escaped = bytes.escape_ascii();
-    escaped.take(300).map(char::from).collect()
-}
-
-/// Returns the name of a struct in the state that has a field which snapshots omit.
-pub(crate) fn skipping_type<T: Serialize + DeserializeOwned>(_: &T) -> Option<&'static str> {
-    None
-}
-
-/// Returns the names of the variants of an enum, and none for another type.
-pub(crate) fn variants<T: DeserializeOwned>() -> &'static [&'static str] {
-    let mut names: &[&str] = &[];
-    let _ = T::deserialize(Variants(&mut names));
-    names
-}
-
-/// Returns the outermost variant of an encoded enum.
-pub(crate) fn variant(bytes: &[u8]) -> Option<&str> {
-    let ([FORMAT, 0x81, name @ ..] | [FORMAT, name @ ..]) = bytes else {
-        return None;
-    };
-    rmp_serde::from_slice(name).ok()
-}
-
-/// A deserializer that notes the variants of an enum, and always fails.
-struct Variants<'a>(&'a mut &'static [&'static str]);
-
-impl<'de> serde::Deserializer<'de> for Variants<'_> {
-    type Error = serde::de::value::Error;
-
-    fn deserialize_any<V: serde::de::Visitor<'de>>(self, _: V) -> Result<V::Value, Self::Error> {
-        Err(serde::de::Error::custom("no value"))
-    }
-
-    fn deserialize_enum<V: serde::de::Visitor<'de>>(
-        self,
-        _: &'static str,
-        names: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, Self::Error> {
-        *self.0 = names;
-        self.deserialize_any(visitor)
-    }
-
-    serde::forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit
-        unit_struct newtype_struct seq tuple tuple_struct map struct identifier ignored_any
-    }
+    read_strictly(bytes, MAX_STATE_DEPTH)
 }
 
 /// Decodes a response or an answer, and ignores unknown fields.
 pub(crate) fn decode_result<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
     match bytes {
         [FAILURE, why @ ..] => Err(EncodingError(printable(&String::from_utf8_lossy(why)))),
-        _ => T::deserialize(&mut open::<T>(bytes)?).map_err(undecodable::<T>),
+        _ => read(&mut open::<T>(bytes, MAX_DEPTH)?),
     }
+}
+
+/// Returns the name of a struct in the state that has a field which snapshots omit. This encodes and
+/// decodes the state.
+///
+/// It misses a field that fits into padding, a field of a variant or a tuple struct, and a struct
+/// that serde buffers or that currently omits a field by `skip_serializing_if`.
+pub(crate) fn skipping_type<T: Serialize + DeserializeOwned>(state: &T) -> Option<&'static str> {
+    let writer = write(state, Mode::Audit, MAX_STATE_DEPTH).ok()?;
+    let mut reader = open::<T>(&writer.out, MAX_STATE_DEPTH).ok()?;
+    reader.omitted = Some(&writer.omitted);
+    read::<T>(&mut reader).ok()?;
+    reader.skipping
+}
+
+/// Returns the names of the variants of an enum or of a newtype around one, and none for another type.
+pub(crate) fn variants<T: DeserializeOwned>() -> &'static [&'static str] {
+    let mut reader = Reader::default();
+    let _ = T::deserialize(&mut reader);
+    reader.variants
+}
+
+/// Returns the outermost variant of an encoded enum. A string and a struct of one field look the same,
+/// so look the result up in [`variants`].
+pub(crate) fn variant(bytes: &[u8]) -> Option<&str> {
+    let ([FORMAT, VARIANT, name @ ..] | [FORMAT, name @ ..]) = bytes else {
+        return None;
+    };
+    // Without the bound, a long string would be checked for UTF-8.
+    rmp_serde::from_slice(&name[..name.len().min(1024)]).ok()
+}
+
+/// Returns an encoded value as a short, printable text that resembles JSON.
+pub(crate) fn describe(bytes: &[u8]) -> String {
+    let mut text = String::new();
+    let shown = open::<()>(bytes, 0).map(|mut reader| show(&mut reader, &mut text));
+    if shown != Ok(Some(())) || text.len() > DESCRIPTION_CHARS {
+        text.truncate(text.floor_char_boundary(DESCRIPTION_CHARS - 3));
+        text += "...";
+    }
+    text
 }
 
 /// Returns the bytes that report an error to [`decode_result`].
@@ -179,42 +217,86 @@ pub(crate) fn failure(error: impl ToString) -> Bytes {
     [&[FAILURE], error.to_string().as_bytes()].concat().into()
 }
 
-/// Checks the format and the depth, and returns a deserializer. Errors name the type `T`.
-fn open<T>(bytes: &[u8]) -> Result<Deserializer<ReadRefReader<'_, [u8]>>, EncodingError> {
-    let [FORMAT, value @ ..] = bytes else {
-        return Err(undecodable::<T>(format!(
-            "the format is {:?}, not {FORMAT}",
-            bytes.first()
-        )));
+fn write<T: Serialize + ?Sized>(it: &T, mode: Mode, depth: usize) -> Result<Writer, EncodingError> {
+    Writer::run(it, mode, depth)
+        .map_err(|error| EncodingError(format!("cannot encode {}: {error}", type_name::<T>())))
+}
+
+/// Checks the format, and returns a deserializer. Errors name the type `T`.
+fn open<T>(bytes: &[u8], levels: usize) -> Result<Reader<'_>, EncodingError> {
+    let [FORMAT, rest @ ..] = bytes else {
+        let why = format!("the format is {:?}, not {FORMAT}", bytes.first());
+        return Err(undecodable::<T>(why));
     };
-    let start = || {
-        let mut deserializer = Deserializer::from_read_ref(value);
-        deserializer.set_max_depth(MAX_DEPTH);
-        deserializer
-    };
-    // The limit counts the variants of enums only in a pass without types. Each takes at least two bytes.
-    if value.len() > 2 * MAX_DEPTH {
-        IgnoredAny::deserialize(&mut start()).map_err(undecodable::<T>)?;
+    Ok(Reader {
+        rest,
+        levels,
+        ..Reader::default()
+    })
+}
+
+fn read<T: DeserializeOwned>(reader: &mut Reader<'_>) -> Result<T, EncodingError> {
+    let value = T::deserialize(&mut *reader).map_err(undecodable::<T>)?;
+    match reader.rest.len() {
+        0 => Ok(value),
+        excess => Err(undecodable::<T>(format!("excess bytes: {excess}"))),
     }
-    Ok(start())
+}
+
+/// Reads a value, and refuses unknown fields.
+fn read_strictly<T: DeserializeOwned>(bytes: &[u8], levels: usize) -> Result<T, EncodingError> {
+    let mut reader = open::<T>(bytes, levels)?;
+    let value = read(&mut reader)?;
+    if !reader.has_ignored {
+        return Ok(value);
+    }
+    drop(value);
+    // `serde_ignored` copies every key, so it runs only to name the field.
+    let mut unknown = None;
+    let _: Result<T, _> = serde_ignored::deserialize(&mut open::<T>(bytes, levels)?, |path| {
+        unknown.get_or_insert_with(|| format!("unknown field `{path}`"));
+    });
+    // `serde_ignored` does not look into keys.
+    let why = unknown.unwrap_or_else(|| "unknown field in the key of a map".into());
+    Err(undecodable::<T>(why))
+}
+
+/// Appends the next value to `text`. Fails if the value is incomplete or the text is full.
+fn show(reader: &mut Reader<'_>, text: &mut String) -> Option<()> {
+    let (open, parts, separators, close) = match reader.head().ok()? {
+        _ if text.len() > DESCRIPTION_CHARS => return None,
+        Head::Leaf(leaf) => (&*show_leaf(leaf), 0, ["", ""], ""),
+        Head::Some => ("Some(", 1, ["", ""], ")"),
+        Head::Seq(len) => ("[", len, [", ", ", "], "]"),
+        Head::Map(len) => ("{", len.saturating_mul(2), [", ", ": "], "}"),
+    };
+    *text += open;
+    for part in 0..parts {
+        *text += if part == 0 { "" } else { separators[part % 2] };
+        show(reader, text)?;
+    }
+    *text += close;
+    Some(())
+}
+
+fn show_leaf(leaf: &[u8]) -> String {
+    let scalars = [show_as::<i128>, show_as::<f64>, show_as::<bool>];
+    let others = [show_as::<Option<()>>, show_as::<String>, show_as::<Vec<()>>];
+    let shown = scalars.iter().chain(&others).find_map(|show| show(leaf));
+    shown.unwrap_or_else(|| format!("<{} bytes>", leaf.len()))
+}
+
+fn show_as<T: DeserializeOwned + Debug>(leaf: &[u8]) -> Option<String> {
+    Some(format!("{:?}", rmp_serde::from_slice::<T>(leaf).ok()?))
 }
 
 fn undecodable<T>(why: impl ToString) -> EncodingError {
-    EncodingError(format!(
-        "cannot decode {}: {}",
-        std::any::type_name::<T>(),
-        printable(&why.to_string())
-    ))
+    let why = printable(&why.to_string());
+    EncodingError(format!("cannot decode {}: {why}", type_name::<T>()))
 }
 
 /// Shortens a text that quotes the input, and replaces its control characters.
 fn printable(text: &str) -> String {
-    let replace = |c: char| {
-        if c.is_control() {
-            char::REPLACEMENT_CHARACTER
-        } else {
-            c
-        }
-    };
-    text.chars().take(1000).map(replace).collect()
+    let start = String::from_iter(text.chars().take(1000));
+    start.replace(char::is_control, "\u{fffd}")
 }

@@ -1,0 +1,206 @@
+//! Correct states have equal digests, and other states do not.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BinaryHeap, HashMap, HashSet, LinkedList, VecDeque};
+use std::sync::Mutex;
+
+use serde::ser::{SerializeMap as _, SerializeSeq as _, SerializeStruct as _};
+use serde::{Serialize, Serializer};
+
+use super::{Adjacent, Command, Field, Flat, Internal, Newtype, Unit, Untagged};
+use crate::encoding::digest;
+
+type Set = HashSet<u32>;
+
+/// Returns the same items, in another order at each call.
+fn set() -> Set {
+    (0..40).collect()
+}
+
+fn list() -> Vec<u32> {
+    set().into_iter().collect()
+}
+
+#[track_caller]
+fn of<T: Serialize>(value: T) -> u64 {
+    digest(&value).unwrap()
+}
+
+/// Returns the digests of a value in each kind of position.
+fn everywhere<T: Serialize>(make: impl Fn() -> T) -> [u64; 12] {
+    let field = || Field { x: make() };
+    [
+        of(make()),
+        of(field()),
+        of(Box::new(field())),
+        of((&field(), 1)),
+        of(Some(Newtype(make()))),
+        of(Ok::<_, ()>([make()])),
+        of(vec![make()]),
+        of(HashMap::from([(1, field())])),
+        of(BTreeMap::from([(1, vec![Some(Box::new(field()))])])),
+        of(Flat { inner: field() }),
+        of(Internal::Only { x: make() }),
+        of(Mutex::new(Untagged::Only { x: make() })),
+    ]
+}
+
+#[track_caller]
+fn agrees<T: Serialize>(make: impl Fn() -> T) {
+    assert_eq!(everywhere(&make), everywhere(&make));
+}
+
+#[track_caller]
+fn differs<T: Serialize>(make: impl Fn() -> T) {
+    let pairs = everywhere(&make).into_iter().zip(everywhere(&make));
+    for (position, (one, other)) in pairs.enumerate() {
+        assert_ne!(one, other, "position {position}");
+    }
+}
+
+#[test]
+fn the_order_of_a_set_does_not_count() {
+    agrees(set);
+    agrees(|| BinaryHeap::from(list()));
+    agrees(|| HashMap::<_, _>::from_iter(set().into_iter().map(|key| (key, set()))));
+}
+
+#[test]
+fn the_order_of_a_copy_of_a_set_does_not_count() {
+    fn copy(set: &Set) -> Vec<u32> {
+        set.iter().copied().collect()
+    }
+    fn as_list<S: Serializer>(set: &Set, to: S) -> Result<S::Ok, S::Error> {
+        copy(set).serialize(to)
+    }
+    #[derive(Serialize)]
+    struct With {
+        #[serde(serialize_with = "as_list")]
+        set: Set,
+    }
+    #[derive(Clone, Serialize)]
+    #[serde(into = "Field<Vec<u32>>")]
+    struct Converted(Set);
+    impl From<Converted> for Field<Vec<u32>> {
+        fn from(it: Converted) -> Self {
+            Self { x: copy(&it.0) }
+        }
+    }
+    struct Manual(Set, u8);
+    impl Serialize for Manual {
+        fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+            let list = copy(&self.0);
+            let lists = vec![Field { x: list.clone() }];
+            match self.1 {
+                0 => list.serialize(to),
+                1 => lists.serialize(to),
+                2 => Some(&list).serialize(to),
+                3 => (1, Newtype(&list[..])).serialize(to),
+                4 => to.collect_seq(&lists),
+                5 => {
+                    let mut fields = to.serialize_struct("Manual", 3)?;
+                    fields.serialize_field("list", &list)?;
+                    fields.serialize_field("slice", &list[..])?;
+                    fields.serialize_field("lists", &lists)?;
+                    fields.end()
+                }
+                6 => {
+                    let mut map = to.serialize_map(None)?;
+                    map.serialize_entry("a", &lists[0].x)?;
+                    map.end()
+                }
+                _ => {
+                    let mut seq = to.serialize_seq(None)?;
+                    seq.serialize_element(&lists[0])?;
+                    seq.end()
+                }
+            }
+        }
+    }
+    agrees(|| With { set: set() });
+    agrees(|| Converted(set()));
+    for form in 0..8 {
+        agrees(|| Manual(set(), form));
+    }
+}
+
+#[test]
+fn the_order_of_a_stored_list_counts() {
+    differs(list);
+    differs(|| VecDeque::from(list()));
+    differs(|| LinkedList::from_iter(list()));
+    differs(|| list().into_boxed_slice());
+    differs(|| Cow::<[u32]>::Owned(list()));
+    differs(|| <[u32; 32]>::try_from(&list()[..32]).unwrap());
+    let stored = Field { x: list() };
+    assert_eq!(of(Cow::Borrowed(&stored)), of(stored.clone()));
+}
+
+#[test]
+fn allowed_changes_of_types_keep_the_digest() {
+    #[derive(Serialize)]
+    enum First {
+        Add { a: u8, b: i16, c: Vec<f32> },
+    }
+    #[derive(Serialize)]
+    enum Second {
+        _Clear,
+        Add {
+            c: Option<Vec<f64>>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            d: Option<u8>,
+            b: i128,
+            a: Option<u128>,
+        },
+    }
+    let first = || First::Add {
+        a: 200,
+        b: -200,
+        c: vec![1.5, 0.0, f32::NAN],
+    };
+    let second = || Second::Add {
+        c: Some(vec![1.5, -0.0, -f64::NAN]),
+        d: None,
+        b: -200,
+        a: Some(200),
+    };
+    assert_eq!(everywhere(first), everywhere(second));
+    assert_eq!(of(u64::MAX), of(i128::from(u64::MAX)));
+    let flat = || Flat {
+        inner: Field { x: vec![1, 2] },
+    };
+    assert_eq!(everywhere(flat), everywhere(|| Some(flat())));
+}
+
+#[test]
+fn different_values_have_different_digests() {
+    let digests = [
+        of(None::<()>),
+        of(Some(())),
+        of(Some(Some(()))),
+        of(BinaryHeap::from([1, 1])),
+        of(BinaryHeap::from([2, 2])),
+        of(BinaryHeap::from([0, 2])),
+        of(BTreeMap::from([(1, 2), (3, 4)])),
+        of(BTreeMap::from([(1, 4), (3, 2)])),
+        of(BTreeMap::from([(2, 1), (4, 3)])),
+        of((vec![1], vec![2, 3])),
+        of((vec![1, 2], vec![3])),
+        of(("a", "bc")),
+        of(("ab", "c")),
+        of(Ok::<u8, u8>(1)),
+        of(Err::<u8, u8>(1)),
+    ];
+    assert_eq!(HashSet::from(digests).len(), digests.len());
+}
+
+#[test]
+fn the_digest_never_changes() {
+    let state = (
+        (true, 'é', -300, u128::MAX, 1.5, f64::NAN, c"bytes", Unit),
+        [Command::Clear, Command::Add { item: Some(None) }],
+        (Command::Pair(1, 2.0), Adjacent::Only { x: set() }),
+        BTreeMap::from([("key", Field { x: vec![2, 1] })]),
+    );
+    assert_eq!(of(state), 8_601_606_240_868_748_211);
+}

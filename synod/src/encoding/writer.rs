@@ -1,0 +1,393 @@
+//! The serializer for bytes and for digests.
+//!
+//! A digest is the hash of an encoding in which each unordered group has shrunk to the sum of the
+//! hashes of its items. A sum, unlike an exclusive or, does not cancel duplicates.
+//!
+//! Forced inlining keeps a small command cheap. A debug build goes without it, because its frames
+//! would grow and limit the depth of a state.
+
+use std::any::type_name;
+use std::collections::BTreeSet;
+use std::ptr;
+
+use rmp_serde::MSGPACK_EXT_STRUCT_NAME as EXTENSION;
+use rmp_serde::encode::Error;
+use serde::ser::{self, Serialize, Serializer};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::place::{Collection, Region};
+use super::{FORMAT, MAX_DEPTH, NIL, SOME, VARIANT};
+
+type Result<T = ()> = std::result::Result<T, Error>;
+
+/// A serializer that writes what `rmp_serde` writes, except for [`SOME`], and limits the depth.
+pub(super) struct Writer {
+    pub(super) out: Vec<u8>,
+    mode: Mode,
+    /// The levels that the current value may have, including its own.
+    levels: usize,
+    /// The number of `Some` directly around the current value.
+    somes: usize,
+    /// The declared type of the current value.
+    name: &'static str,
+    /// The region of its stored fields, in [`Mode::Digest`].
+    region: Region,
+    /// The fields that `skip_serializing_if` has omitted, in [`Mode::Audit`].
+    pub(super) omitted: BTreeSet<&'static str>,
+}
+
+/// The purpose of a [`Writer`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mode {
+    Plain,
+    /// Sorts the items of hash maps and hash sets.
+    Sorted,
+    /// Notes omitted fields.
+    Audit,
+    Digest,
+}
+
+/// A sequence or a map that is being written.
+pub(super) struct Group<'a> {
+    writer: &'a mut Writer,
+    markers: Markers,
+    order: Order,
+    region: Region,
+    /// The levels that an item may have.
+    levels: usize,
+    /// The position of the header, which has the length `announced`.
+    header: usize,
+    announced: usize,
+    /// The position of the first item.
+    start: usize,
+    count: usize,
+}
+
+/// The markers of a header with a length of 4, 16 and 32 bits.
+type Markers = [u8; 3];
+const SEQ: Markers = [0x90, 0xdc, 0xdd];
+const MAP: Markers = [0x80, 0xde, 0xdf];
+
+/// The treatment of the items of a [`Group`].
+enum Order {
+    Kept,
+    /// The items are sorted by their bytes. The list has the end of each item.
+    Sorted(Vec<usize>),
+    /// The hashes of the items are added.
+    Summed(u64),
+}
+
+impl Writer {
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub(super) fn run<T: Serialize + ?Sized>(value: &T, mode: Mode, levels: usize) -> Result<Self> {
+        let mut writer = Self {
+            out: Vec::with_capacity(64),
+            mode,
+            levels,
+            somes: 0,
+            name: "",
+            region: Region::Nowhere,
+            omitted: BTreeSet::new(),
+        };
+        writer.out.push(FORMAT);
+        writer.root(value)?;
+        Ok(writer)
+    }
+
+    /// Has a frame of its own, as has `digest`, so that the writer lies on the stack between the
+    /// value and the temporaries of its `Serialize`.
+    #[inline(never)]
+    fn root<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        self.part(value, Region::Everywhere)
+    }
+
+    fn part<T: Serialize + ?Sized>(&mut self, value: &T, region: Region) -> Result {
+        self.name = type_name::<T>();
+        if self.mode == Mode::Digest {
+            self.region = region.of_part(value, ptr::from_ref(self).addr());
+        }
+        value.serialize(self)
+    }
+
+    #[inline]
+    fn plain(&mut self) -> rmp_serde::Serializer<&mut Vec<u8>> {
+        rmp_serde::Serializer::new(&mut self.out)
+    }
+
+    /// Writes `value`. A digest has the `canonical` form instead, if there is one.
+    fn number(&mut self, value: impl Serialize, canonical: Option<impl Serialize>) -> Result {
+        match canonical.filter(|_| self.mode == Mode::Digest) {
+            Some(canonical) => canonical.serialize(&mut self.plain()),
+            None => value.serialize(&mut self.plain()),
+        }
+    }
+
+    /// Begins a sequence or a map. Its header is corrected if `announced` proves wrong.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn open(&mut self, markers: Markers, announced: usize) -> Result<Group<'_>> {
+        self.descend()?;
+        let header = self.out.len();
+        write_header(markers, announced, &mut self.out)?;
+        Ok(Group {
+            markers,
+            order: match (self.mode, markers) {
+                (Mode::Digest, MAP) => Order::Summed(0),
+                _ => Order::Kept,
+            },
+            region: self.region,
+            levels: self.levels,
+            header,
+            announced,
+            start: self.out.len(),
+            count: 0,
+            writer: self,
+        })
+    }
+
+    /// Begins a collection. The addresses of its items prove nothing: those of a small vector lie
+    /// within it or not, depending on its history.
+    fn open_collection(&mut self, markers: Markers, announced: usize) -> Result<Group<'_>> {
+        let mut group = self.open(markers, announced)?;
+        let collection = match group.writer.mode {
+            Mode::Plain | Mode::Audit => return Ok(group),
+            Mode::Digest if group.region == Region::Nowhere => Collection::Unknown,
+            Mode::Digest | Mode::Sorted => Collection::named(group.writer.name),
+        };
+        (group.order, group.region) = match (group.writer.mode, collection) {
+            (Mode::Sorted, Collection::Hashed) => (Order::Sorted(vec![0]), Region::Nowhere),
+            (Mode::Sorted, _) | (_, Collection::List) => (Order::Kept, Region::Everywhere),
+            (_, Collection::Hashed | Collection::Keyed) => (Order::Summed(0), Region::Everywhere),
+            (_, Collection::Unknown) => (Order::Summed(0), Region::Nowhere),
+        };
+        Ok(group)
+    }
+
+    /// Begins a variant with content, which is a map of one entry.
+    #[inline]
+    fn variant(&mut self, name: &str) -> Result<&mut Self> {
+        self.descend()?;
+        self.out.push(VARIANT);
+        self.serialize_str(name)?;
+        Ok(self)
+    }
+
+    #[inline]
+    fn descend(&mut self) -> Result {
+        self.somes = 0;
+        self.levels -= 1;
+        if self.levels == 0 {
+            return Err(Error::DepthLimitExceeded);
+        }
+        Ok(())
+    }
+}
+
+impl Group<'_> {
+    fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        self.writer.levels = self.levels;
+        self.writer.somes = 0;
+        self.writer.part(value, self.region)
+    }
+
+    /// Writes an element of a sequence, or the value of an entry.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn item<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        self.part(value)?;
+        self.count += 1;
+        match &mut self.order {
+            Order::Sorted(ends) => ends.push(self.writer.out.len() - self.start),
+            Order::Summed(sum) => {
+                *sum = sum.wrapping_add(xxh3_64(&self.writer.out[self.start..]));
+                self.writer.out.truncate(self.start);
+            }
+            Order::Kept => {}
+        }
+        Ok(())
+    }
+
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn close(self) -> Result {
+        match self.order {
+            Order::Sorted(ends) => {
+                let bytes = self.writer.out.split_off(self.start);
+                let mut items = Vec::from_iter(ends.windows(2).map(|at| &bytes[at[0]..at[1]]));
+                items.sort_unstable();
+                self.writer.out.extend(items.concat());
+            }
+            Order::Summed(sum) => self.writer.out.extend(sum.to_le_bytes()),
+            Order::Kept => {}
+        }
+        if self.count != self.announced {
+            let mut header = Vec::new();
+            write_header(self.markers, self.count, &mut header)?;
+            self.writer.out.splice(self.header..self.start, header);
+        }
+        Ok(())
+    }
+}
+
+#[inline]
+fn write_header([short, medium, long]: Markers, len: usize, out: &mut Vec<u8>) -> Result {
+    let len = u32::try_from(len).map_err(|_| Error::UnknownLength)?;
+    match len.to_be_bytes() {
+        [0, 0, 0, len @ ..16] => out.push(short + len),
+        [0, 0, high, low] => out.extend([medium, high, low]),
+        [a, b, c, d] => out.extend([long, a, b, c, d]),
+    }
+    Ok(())
+}
+
+/// Returns `None` for a NaN, and drops the sign of a zero. Processors differ in the bits of a NaN and
+/// in the result of `0.0.max(-0.0)`.
+fn portable(value: f64) -> Option<f64> {
+    (!value.is_nan()).then_some(value + 0.0)
+}
+
+/// Defines methods that take no generic value. Each has the form `name(parameters) -> T = body;`.
+macro_rules! methods {
+    ($self:ident: $($method:ident($($name:tt: $type:ty),*) -> $output:ty = $body:expr;)*) => {$(
+        #[cfg_attr(not(debug_assertions), inline(always))]
+        fn $method($self, $($name: $type),*) -> Result<$output> {
+            $body
+        }
+    )*};
+}
+
+/// Leaves values without parts to `rmp_serde`, which writes an integer in its shortest form.
+macro_rules! scalars {
+    ($($method:ident($type:ty))*) => {
+        methods! { self: $($method(value: $type) -> () = self.plain().$method(value);)* }
+    };
+}
+
+impl<'a> Serializer for &'a mut Writer {
+    type Ok = ();
+    type Error = Error;
+    type SerializeSeq = Group<'a>;
+    type SerializeTuple = Group<'a>;
+    type SerializeTupleStruct = Group<'a>;
+    type SerializeTupleVariant = Group<'a>;
+    type SerializeMap = Group<'a>;
+    type SerializeStruct = Group<'a>;
+    type SerializeStructVariant = Group<'a>;
+
+    scalars! {
+        serialize_i8(i8) serialize_i16(i16) serialize_i32(i32) serialize_i64(i64)
+        serialize_u8(u8) serialize_u16(u16) serialize_u32(u32) serialize_u64(u64)
+        serialize_bool(bool) serialize_char(char) serialize_bytes(&[u8])
+    }
+
+    methods! { self:
+        serialize_u128(value: u128) -> () = self.number(value, u64::try_from(value).ok());
+        serialize_i128(value: i128) -> () = match u128::try_from(value) {
+            Ok(unsigned) => self.serialize_u128(unsigned),
+            Err(_) => self.number(value, i64::try_from(value).ok()),
+        };
+        serialize_f32(value: f32) -> () = self.number(value, Some(portable(value.into())));
+        serialize_f64(value: f64) -> () = self.number(value, Some(portable(value)));
+        serialize_unit_struct(_: &str) -> () = self.open(SEQ, 0)?.close();
+        serialize_none() -> () = self.serialize_unit();
+        serialize_unit_variant(_: &str, _: u32, name: &str) -> () = self.serialize_str(name);
+        serialize_seq(len: Option<usize>) -> Group<'a> =
+            self.open_collection(SEQ, len.unwrap_or(0));
+        serialize_tuple(len: usize) -> Group<'a> = self.open(SEQ, len);
+        serialize_tuple_struct(_: &str, len: usize) -> Group<'a> = self.open(SEQ, len);
+        serialize_struct(_: &str, len: usize) -> Group<'a> = self.open(MAP, len);
+        serialize_tuple_variant(_: &str, _: u32, name: &str, len: usize) -> Group<'a> =
+            self.variant(name)?.open(SEQ, len);
+        serialize_struct_variant(_: &str, _: u32, name: &str, len: usize) -> Group<'a> =
+            self.variant(name)?.open(MAP, len);
+    }
+
+    fn is_human_readable(&self) -> bool {
+        false
+    }
+
+    /// Names are constants, for which this code shrinks to a few instructions.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn serialize_str(self, text: &str) -> Result {
+        let Ok(len @ ..32) = u8::try_from(text.len()) else {
+            return self.plain().serialize_str(text);
+        };
+        self.out.push(0xa0 + len);
+        self.out.extend_from_slice(text.as_bytes());
+        Ok(())
+    }
+
+    #[inline]
+    fn serialize_unit(self) -> Result {
+        for _ in 0..self.somes {
+            self.descend()?;
+            self.out.extend(SOME);
+        }
+        self.out.push(NIL);
+        Ok(())
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result {
+        // `struct Chain(Option<Box<Chain>>)` is deep without a sequence or a map.
+        self.somes += 1;
+        if self.somes > MAX_DEPTH {
+            return Err(Error::DepthLimitExceeded);
+        }
+        self.part(value, self.region)
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &str, value: &T) -> Result {
+        if name == EXTENSION {
+            return self.plain().serialize_newtype_struct(EXTENSION, value);
+        }
+        self.part(value, self.region)
+    }
+
+    fn serialize_newtype_variant<T>(self, _: &str, _: u32, name: &str, value: &T) -> Result
+    where
+        T: Serialize + ?Sized,
+    {
+        self.variant(name)?;
+        self.part(value, self.region)
+    }
+
+    fn serialize_map(self, len: Option<usize>) -> Result<Group<'a>> {
+        match (len, self.region) {
+            // A struct with `flatten`.
+            (None, Region::Within(..)) => self.open(MAP, 0),
+            _ => self.open_collection(MAP, len.unwrap_or(0)),
+        }
+    }
+}
+
+/// Implements one of serde's traits for [`Group`]. Each method has the form `name(key) = target;`.
+macro_rules! group {
+    ($trait:ident: $($method:ident($($key:ident)?) = $target:ident;)* $({ $($more:tt)* })?) => {
+        impl ser::$trait for Group<'_> {
+            type Ok = ();
+            type Error = Error;
+
+            $(#[cfg_attr(not(debug_assertions), inline(always))]
+            fn $method<T: Serialize + ?Sized>(&mut self, $($key: &str,)? value: &T) -> Result {
+                $(self.writer.serialize_str($key)?;)?
+                self.$target(value)
+            })*
+
+            methods! { self: end() -> () = self.close(); }
+
+            $($($more)*)?
+        }
+    };
+}
+
+group! { SerializeSeq: serialize_element() = item; }
+group! { SerializeTuple: serialize_element() = item; }
+group! { SerializeTupleStruct: serialize_field() = item; }
+group! { SerializeTupleVariant: serialize_field() = item; }
+group! { SerializeMap: serialize_key() = part; serialize_value() = item; }
+group! { SerializeStructVariant: serialize_field(key) = item; }
+group! { SerializeStruct: serialize_field(key) = item; {
+    fn skip_field(&mut self, key: &'static str) -> Result {
+        if self.writer.mode == Mode::Audit {
+            self.writer.omitted.insert(key);
+        }
+        Ok(())
+    }
+}}
