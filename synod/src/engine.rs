@@ -82,6 +82,10 @@ impl Engine {
         };
         engine.check_version(records.version())?;
         engine.publish(records);
+        // The snapshot after a skipped command may have been lost in a crash.
+        for index in engine.options.skipped.range(..=stored) {
+            engine.shared.tell(News::Skipped(*index));
+        }
         Ok(engine)
     }
 
@@ -100,9 +104,7 @@ impl Engine {
             records.end_feed();
         }
         self.shared.version.store(records.version(), Relaxed);
-        self.shared
-            .has_begun
-            .store(self.sessions.clock() > 0, Relaxed);
+        self.shared.clock.store(self.sessions.clock(), Relaxed);
         self.shared.change(|state| state.records = records);
     }
 
@@ -129,11 +131,7 @@ impl Engine {
         if let Some(control) = control {
             self.control(index, control, had_begun)?;
         }
-        if !had_begun {
-            self.shared
-                .has_begun
-                .store(self.sessions.clock() > 0, Relaxed);
-        }
+        self.shared.clock.store(self.sessions.clock(), Relaxed);
         Ok(match admission {
             Admission::Answer(answer) => answer,
             Admission::ApplyPlain(command) => SessionResponse::Plain(self.run(index, &command)?),

@@ -90,15 +90,14 @@ impl SessionSupport {
         if !self.declared {
             return unix_ms;
         }
-        match *lock(&self.time) {
-            SessionTime::Unknown => 0,
-            SessionTime::Unset => unix_ms,
-            SessionTime::Ahead(ahead) => {
-                let ahead = ahead.max(self.confirmed.load(Ordering::Relaxed));
-                let most = millis(now).saturating_add(ahead);
-                unix_ms.min(u64::try_from(most).unwrap_or(0))
-            }
-        }
+        let confirmed = self.confirmed.load(Ordering::Relaxed);
+        let ahead = match *lock(&self.time) {
+            SessionTime::Unknown => confirmed,
+            SessionTime::Unset => return unix_ms,
+            SessionTime::Ahead(ahead) => ahead.max(confirmed),
+        };
+        let most = millis(now).saturating_add(ahead);
+        unix_ms.min(u64::try_from(most).unwrap_or(0))
     }
 }
 

@@ -1,9 +1,11 @@
 //! The check of commands before they enter the log. A committed command that a member cannot apply would stop it.
 
 use std::panic::catch_unwind;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use synod_core::Clock as _;
 use synod_core::client::{ClientAnswer, ClientRequest, RequestId};
 use synod_node::Handle;
 use synod_time::timeout;
@@ -34,6 +36,8 @@ pub(crate) struct Gate {
     pub(crate) contacts: Arc<Mutex<Contacts>>,
     pub(crate) node: Handle,
     pub(crate) runtime: Runtime,
+    /// Whether the time of this node includes the time in which it was down.
+    pub(crate) has_time: AtomicBool,
 }
 
 impl Rules {
@@ -72,6 +76,9 @@ impl Gate {
             Ok(since) => since,
             Err(why) => return Some(ClientAnswer::Refused(why)),
         };
+        if !self.await_time().await {
+            return Some(ClientAnswer::NotLeader);
+        }
         if self.obstacle(command, since).is_none() && self.upgrade().is_none() {
             return None;
         }
@@ -107,7 +114,7 @@ impl Gate {
             let earlier = lock(&self.contacts).earlier_than(since).join(", ");
             return Some(format!(
                 "the command needs version {since} of the application, and the cluster has version {cluster}; \
-                 upgrade or remove these members: {earlier}"
+                 upgrade, start or remove these members: {earlier}"
             ));
         }
         // This protects an application that has forgotten `since`.
@@ -138,6 +145,9 @@ impl Gate {
         let Some(upgrade) = self.upgrade() else {
             return Ok(());
         };
+        if !self.await_time().await {
+            return Err("there is no leader".into());
+        }
         if self.node.session_time() == 0 {
             // The upgrade must carry a time, which this node knows once it has applied any entry.
             self.propose(&Control::Timer).await?;
@@ -148,6 +158,34 @@ impl Gate {
     /// Gives a new cluster its first version, before a session or a query sees it. Returns whether that is done.
     pub(super) async fn begin(&self) -> bool {
         self.engine.has_begun() || Box::pin(self.raise()).await.is_ok()
+    }
+
+    /// Passes the time of a majority to the node.
+    pub(crate) fn confirm_time(&self) {
+        if let Some(time) = lock(&self.contacts).agreed_time(self.runtime.now()) {
+            self.node.confirm_time(time);
+            self.has_time.store(true, Relaxed);
+        }
+    }
+
+    /// Waits for the time after a restart. A command would otherwise get the time of the last one, and its timers would
+    /// be due at once. Returns `false` if there is no leader to wait for.
+    pub(super) async fn await_time(&self) -> bool {
+        if self.has_time.load(Relaxed) {
+            return true;
+        }
+        // Peers of earlier releases never tell their time.
+        let until = self.runtime.now() + 2 * GOSSIP;
+        self.confirm_time();
+        while !self.has_time.load(Relaxed) && self.runtime.now() < until {
+            if self.node.leader().is_none() {
+                return false;
+            }
+            Box::pin(self.runtime.sleep(GOSSIP / 50)).await;
+            self.confirm_time();
+        }
+        self.has_time.store(true, Relaxed);
+        true
     }
 
     /// Proposes a control, and waits until this node has applied it.

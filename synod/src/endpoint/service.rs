@@ -84,6 +84,9 @@ impl Endpoint {
                 level: ReadLevel::Stale | ReadLevel::Session(_),
                 ..
             } if readiness.check_local_reads().is_err() => Some(ClientAnswer::NotLeader),
+            ClientCall::Open { .. } if !self.gate.await_time().await => {
+                Some(ClientAnswer::NotLeader)
+            }
             ClientCall::Open { .. } | ClientCall::Read { .. } | ClientCall::Close { .. } => {
                 (!self.gate.begin().await).then_some(ClientAnswer::NotLeader)
             }

@@ -1,7 +1,8 @@
 //! The part of the engine that other threads read.
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard};
 use std::task::{Poll, Waker};
 
@@ -14,8 +15,8 @@ use crate::runtime::lock;
 #[derive(Default)]
 pub(crate) struct Shared {
     pub(super) version: AtomicU32,
-    /// Whether an entry has carried a time, as the first request of a client does.
-    pub(super) has_begun: AtomicBool,
+    /// The latest time of an applied entry, in ms since the Unix epoch.
+    pub(super) clock: AtomicU64,
     state: Mutex<State>,
 }
 
@@ -24,7 +25,8 @@ pub(crate) struct State {
     pub(crate) records: Records,
     pub(crate) news: Vec<News>,
     pub(crate) has_ended: bool,
-    waiting: Vec<Waker>,
+    waiting: BTreeMap<u64, Waker>,
+    last_waiter: u64,
 }
 
 /// An event on which the server acts.
@@ -46,8 +48,13 @@ impl Shared {
         self.version.load(Relaxed)
     }
 
+    pub(crate) fn clock(&self) -> u64 {
+        self.clock.load(Relaxed)
+    }
+
+    /// Returns whether an entry has carried a time, as the first request of a client does.
     pub(crate) fn has_begun(&self) -> bool {
-        self.has_begun.load(Relaxed)
+        self.clock() > 0
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
@@ -57,15 +64,14 @@ impl Shared {
     /// Waits until `find` returns a value. It runs again after each change of the records or the news. Returns `None` once
     /// the engine has ended.
     pub(crate) async fn wait<T>(&self, mut find: impl FnMut(&mut State) -> Option<T>) -> Option<T> {
-        poll_fn(move |cx| {
+        let waiter = Waiter::new(self);
+        poll_fn(|cx| {
             let mut state = self.lock();
             let found = find(&mut state);
             if found.is_some() || state.has_ended {
                 return Poll::Ready(found);
             }
-            if !state.waiting.iter().any(|it| it.will_wake(cx.waker())) {
-                state.waiting.push(cx.waker().clone());
-            }
+            state.waiting.insert(waiter.id, cx.waker().clone());
             Poll::Pending
         })
         .await
@@ -77,10 +83,31 @@ impl Shared {
         change(&mut state);
         let waiting = std::mem::take(&mut state.waiting);
         drop(state);
-        waiting.into_iter().for_each(Waker::wake);
+        waiting.into_values().for_each(Waker::wake);
     }
 
     pub(crate) fn tell(&self, news: News) {
         self.change(|state| state.news.push(news));
+    }
+}
+
+/// The place of a future among those that wait, which it gives up when it is dropped.
+struct Waiter<'a> {
+    shared: &'a Shared,
+    id: u64,
+}
+
+impl<'a> Waiter<'a> {
+    fn new(shared: &'a Shared) -> Self {
+        let mut state = shared.lock();
+        state.last_waiter += 1;
+        let id = state.last_waiter;
+        Self { shared, id }
+    }
+}
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        self.shared.lock().waiting.remove(&self.id);
     }
 }

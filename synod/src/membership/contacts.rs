@@ -41,8 +41,9 @@ pub(crate) struct Contacts {
     trusted: Option<u64>,
     /// A reading of each member's clock, in ms since the Unix epoch, and its time on this node.
     clocks: BTreeMap<NodeId, (u64, Instant)>,
-    /// Whether a peer has closed the last inquiry, as a release of synod without cards does.
-    pub(crate) has_silent_peer: bool,
+    /// The peers that have sent their own card since their link was last down. Another contact may be from before a
+    /// downgrade.
+    current: BTreeSet<NodeId>,
 }
 
 /// The way in which a card has arrived.
@@ -80,7 +81,7 @@ impl Contacts {
             linked: Vec::new(),
             trusted: None,
             clocks: BTreeMap::new(),
-            has_silent_peer: false,
+            current: BTreeSet::new(),
         }
     }
 
@@ -142,6 +143,7 @@ impl Contacts {
         }
         self.heard.insert(card.own.node, now);
         self.read_clock(node, card.unix_ms, now);
+        self.current.insert(node);
         if card.is_waiting() {
             self.waiting.insert(card.own.node);
         } else {
@@ -200,6 +202,7 @@ impl Contacts {
         self.card.key = key;
         self.card.has_data = key.is_some() || status.last.0 > 0;
         self.linked.clone_from(&seen.links);
+        self.current.retain(|node| seen.links.contains(node));
         let members = View::of(status);
         if !members.has_members_of(&self.in_log) {
             self.in_log = members;

@@ -95,7 +95,8 @@ async fn fire_timers(endpoint: &Endpoint) {
     let (gate, runtime) = (&endpoint.gate, &endpoint.runtime);
     let earliest = |state: &mut State| Some(state.records.timers().next()?.0);
     while let Some(next) = gate.engine.wait(earliest).await {
-        let now = endpoint.node.session_time();
+        // Another server may have a faster clock.
+        let now = endpoint.node.session_time().max(gate.engine.clock());
         if next > now {
             let sooner = gate
                 .engine

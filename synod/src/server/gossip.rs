@@ -260,8 +260,6 @@ impl Gossip {
             asked.is_under_way = false;
             asked.reply = Some(reply.clone());
         }
-        let is_silent = |asked: &Asked| matches!(asked.reply, Some(Reply::Closed));
-        lock(&self.contacts).has_silent_peer = self.asked.values().any(is_silent);
     }
 }
 

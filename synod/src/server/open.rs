@@ -149,6 +149,7 @@ impl Start {
         let (node, handle) = Node::new(log, self.state, environment, config);
         let gate = Gate {
             rules: self.rules,
+            has_time: self.restored.state.is_none().into(),
             engine,
             contacts: Arc::clone(&contacts),
             node: handle.clone(),

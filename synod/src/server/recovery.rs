@@ -36,7 +36,7 @@ pub(super) fn rebuild(
 ) -> Result<Engine, StartError> {
     let state = Arc::new(Mutex::new(state));
     replace_log(settings, config, Lent(Arc::clone(&state))).map_err(|error| {
-        StartError::directory(&settings.data, format!("the recovery has failed: {error}; start the node again to continue. To give up, delete its file `recover`, unless `{BACKUP}` exists"))
+        StartError::directory(&settings.data, format!("the recovery has failed: {error}; start the node again to continue. To give up, delete its file `recover` and the database of a durable state, unless `{BACKUP}` exists"))
     })?;
     let state = Arc::into_inner(state).expect("the backup has ended");
     Ok(state

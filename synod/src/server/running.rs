@@ -82,7 +82,7 @@ impl<S> Server<S> {
     /// has returned runs again in the next term. The returned future ends with the server: spawn or await it.
     ///
     /// The client of a task submits only while this node leads in that term, and is refused afterwards. A leader that
-    /// is cut off learns that late, so two tasks may run at once; only one of them can commit.
+    /// is cut off learns that late, so two tasks may run at once; it cannot commit meanwhile.
     pub fn while_leader<T, F>(&self, mut task: T) -> impl Future<Output = ()> + use<S, T, F>
     where
         S: Api,

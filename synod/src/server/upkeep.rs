@@ -75,13 +75,11 @@ async fn follow_members(
         let (card, events) = {
             let mut contacts = lock(&gossip.contacts);
             contacts.observe(&report);
-            if let Some(time) = contacts.agreed_time(runtime.now()) {
-                endpoint.node.confirm_time(time);
-            }
             (contacts.card(), announcer.events(&contacts, report.uptime))
         };
         events.iter().for_each(&**observer);
         gossip.connect();
+        endpoint.gate.confirm_time();
         let store = async {
             if stored != news(&card) {
                 let (directory, copy) = (Arc::clone(&directory), card.clone());

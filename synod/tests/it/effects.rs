@@ -113,22 +113,49 @@ async fn timers_fire_once_after_a_snapshot_and_a_restart_of_all_nodes() {
 }
 
 #[tokio::test]
-async fn a_waiting_timer_writes_nothing_and_the_time_includes_an_outage() {
-    let cluster = MemoryCluster::new(1);
-    let server = cluster.node(1).start(Holds::default()).await.unwrap();
-    server.client().submit(hold("a", 3_600_000)).await.unwrap();
-    let last = server.node().status().await.unwrap().last;
+async fn a_waiting_timer_writes_nothing_and_the_first_command_after_a_restart_has_the_time() {
+    let cluster = MemoryCluster::new(2);
+    let start = || cluster.start(|_, node| node.start(Holds::default()));
+    let servers = start().await.unwrap();
+    let client = cluster.client().connect::<Holds>().await.unwrap();
+    client.submit(hold("a", 3_600_000)).await.unwrap();
+    let before = servers[0].node().status().await.unwrap();
     // The subject of this test is that time passes.
     tokio::time::sleep(Duration::from_millis(500)).await;
-    assert_eq!(server.node().status().await.unwrap().last, last);
-    server.shutdown().await.unwrap();
+    let after = servers[0].node().status().await.unwrap();
+    // A new leader writes an entry.
+    assert!(after.last.0 - before.last.0 <= 1 + after.era - before.era);
+    for server in servers {
+        server.shutdown().await.unwrap();
+    }
 
     let restarted = SystemTime::now() - Duration::from_millis(100);
-    let server = cluster.node(1).start(Holds::default()).await.unwrap();
-    server.client().submit(hold("b", 3_600_000)).await.unwrap();
-    let a = server.client().query("a").await.unwrap().unwrap();
-    let b = server.client().query("b").await.unwrap().unwrap();
+    let _servers = start().await.unwrap();
+    client.submit(hold("b", 3_600_000)).await.unwrap();
+    let a = client.query("a").await.unwrap().unwrap();
+    let b = client.query("b").await.unwrap().unwrap();
     assert!(b.1 >= restarted && a.0 != b.0, "{a:?} {b:?} {restarted:?}");
+}
+
+#[tokio::test]
+async fn a_timer_fires_after_a_restart_without_an_entry_to_replay() {
+    on_all(|protocol| async move {
+        let cluster = MemoryCluster::new(1);
+        let start = || cluster.node(1).protocol(protocol).start(Holds::default());
+        let server = start().await.unwrap();
+        server.client().submit(hold("a", 400)).await.unwrap();
+        // The client keeps its session, whose end would be a further entry.
+        let _client = server.client();
+        server.node().snapshot().await.unwrap();
+        server.shutdown().await.unwrap();
+        let server = start().await.unwrap();
+        let released = server
+            .client()
+            .watch("a")
+            .any(async |hold| hold == Ok(None));
+        assert!(timeout(PATIENCE, released).await.unwrap());
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -234,7 +261,10 @@ async fn the_work_for_a_leader_ends_with_its_server() {
     let cluster = MemoryCluster::new(1);
     let server = cluster.node(1).start(Counters::default()).await.unwrap();
     let work = tokio::spawn(server.while_leader(|client| async move {
-        while client.submit("report".into()).await.is_ok() {
+        loop {
+            if let Err(error) = client.submit("report".into()).await {
+                tracing::warn!("no report: {error}");
+            }
             tokio::time::sleep(Duration::from_secs(60)).await;
         }
     }));

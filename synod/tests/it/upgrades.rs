@@ -205,6 +205,31 @@ async fn a_new_cluster_has_its_version_from_the_first_request_without_its_absent
 }
 
 #[tokio::test]
+async fn the_version_does_not_rise_for_a_member_that_may_have_been_downgraded() {
+    let cluster = MemoryCluster::new(3);
+    let old = cluster.start(|_, node| node.start(first::Till::default()));
+    let old = old.await.unwrap();
+    old[0]
+        .client()
+        .submit(first::Command::Pay(100))
+        .await
+        .unwrap();
+    let upgrade = async |id: u64| {
+        old[id as usize - 1].shutdown().await.unwrap();
+        let new = cluster.node(id).start(Till::default()).await.unwrap();
+        new.ready(PATIENCE).await.unwrap();
+        new
+    };
+    let (one, two) = (upgrade(1).await, upgrade(2).await);
+    assert!(refusal(two.client().submit(Command::Clear).await).ends_with(": node 3"));
+    one.shutdown().await.unwrap();
+    let _three = upgrade(3).await;
+    assert!(refusal(two.client().submit(Command::Clear).await).ends_with(": node 1"));
+    let one = cluster.node(1).start(first::Till::default()).await.unwrap();
+    assert_eq!(one.client().submit(first::Command::Pay(100)).await, Ok(4));
+}
+
+#[tokio::test]
 async fn a_new_variant_is_refused_without_a_version_while_a_member_lacks_it() {
     let cluster = Site::new(2);
     let start = |id| cluster.node(id).found(true).start(first::Till::default());

@@ -5,27 +5,24 @@ use synod_core::{Instant, NodeId};
 use super::{Contacts, Release};
 
 impl Contacts {
-    /// Returns the lowest version of all members, and that of the members whose release is known.
+    /// Returns the lowest version of all members, or 0 if one does not run, and that of the members whose release is known.
     pub(crate) fn versions(&self) -> (u32, u32) {
-        // The contact of a silent peer may be from before its downgrade.
-        if self.has_silent_peer {
-            return (0, 0);
-        }
-        let versions = self.members().into_iter();
-        let versions = Vec::from_iter(versions.map(|node| Some(self.release(node)?.version)));
-        let own = self.card.own.release.version;
-        let known = versions
-            .iter()
-            .flatten()
-            .fold(own, |least, it| least.min(*it));
-        let is_complete = !self.card.view.voters.is_empty() && !versions.contains(&None);
+        let members = self.members();
+        let known = members.iter().filter_map(|node| self.release(*node));
+        let known = known.fold(self.card.own.release.version, |least, it| {
+            least.min(it.version)
+        });
+        let is_complete = !self.card.view.voters.is_empty() && self.earlier_than(known).is_empty();
         (if is_complete { known } else { 0 }, known)
     }
 
-    /// Returns the labels of the members that are not known to have a version.
+    /// Returns the labels of the members that are not known to run a version.
     pub(crate) fn earlier_than(&self, version: u32) -> Vec<String> {
         let mut members = self.members();
-        members.retain(|node| self.release(*node).is_none_or(|it| it.version < version));
+        members.retain(|node| {
+            !self.current.contains(node)
+                || self.release(*node).is_none_or(|it| it.version < version)
+        });
         members.into_iter().map(|node| self.label(node)).collect()
     }
 
