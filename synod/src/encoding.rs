@@ -19,9 +19,9 @@
 //!
 //! A server refuses a command with an unknown field or variant. If it meets one in the log or in a
 //! snapshot, it stops: to skip it would give the replicas different states. So raise
-//! [`Replicated::VERSION`](crate::Replicated::VERSION) with each addition, and use the addition only in that version of the
-//! cluster. `docs/upgrades.md` in the repository has the procedure. Clients ignore unknown fields of
-//! responses and answers.
+//! [`Replicated::VERSION`](crate::Replicated::VERSION) with each addition, and use the addition
+//! only in that version of the cluster. `docs/upgrades.md` in the repository has the procedure.
+//! Clients ignore unknown fields of responses and answers.
 //!
 //! # Limits
 //!
@@ -43,8 +43,8 @@
 //!   is an error.
 //! - `skip_deserializing` fails to decode, as an unknown field. `skip_serializing` and
 //!   `skip_serializing_if` fail without `default`.
-//! - A field with `skip`, or with `skip_serializing` and `default`, arrives as its default. After it
-//!   has restored a snapshot, a node warns of a struct with such a field.
+//! - A field with `skip`, or with `skip_serializing` and `default`, arrives as its default. After
+//!   it has restored a snapshot, a node warns of a struct with such a field.
 //! - `with`, `from` and `into` must be inverse to each other, and `skip_serializing_if` must omit
 //!   only the `default`. A node refuses to take a snapshot that reads back with another [`digest`].
 //!   Commands and results have no such check.
@@ -77,8 +77,8 @@ const NIL: u8 = 0xc0;
 /// The header of a map with one entry, which is the form of a variant with content.
 const VARIANT: u8 = 0x81;
 
-/// The bytes for each `Some` directly around [`NIL`]; other values need none. They begin a pair whose
-/// first item is an empty extension value, in a longer form than `rmp_serde` ever writes.
+/// The bytes for each `Some` directly around [`NIL`]; other values need none. They begin a pair
+/// whose first item is an empty extension value, in a longer form than `rmp_serde` ever writes.
 const SOME: &[u8] = &[0x92, 0xc8, 0, 0, b'S'];
 
 /// The most levels of a command, a query or a result. All releases must agree on it.
@@ -108,7 +108,8 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, EncodingError> 
 ///
 /// # Errors
 ///
-/// The bytes are not exactly one `T`, have an unknown field, or are nested more than 128 levels deep.
+/// The bytes are not exactly one `T`, have an unknown field, or are nested more than 128 levels
+/// deep.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
     read_strictly(bytes, MAX_DEPTH)
 }
@@ -120,10 +121,10 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
 /// [the table](self#changes-of-types) allows, on the bits of a NaN, or on the sign of a zero.
 ///
 /// The order of items counts in a tuple, in an array, and in a `Vec`, `VecDeque`, `LinkedList` or
-/// slice that the value stores. It does not count in a map, a set, a heap or a collection of another
-/// crate. Neither does it count in a list that `Serialize` may have built from a set: behind
-/// `serialize_with`, `into` or `transparent`, or in a temporary of a manual implementation. So the
-/// digest changes if a field becomes another kind of collection, or gains such an attribute.
+/// slice that the value stores. It does not count in a map, a set, a heap or a collection of
+/// another crate. Neither does it count in a list that `Serialize` may have built from a set:
+/// behind `serialize_with`, `into` or `transparent`, or in a temporary of a manual implementation.
+/// So the digest changes if a field becomes another kind of collection, or gains such an attribute.
 ///
 /// A manual `Serialize` must sort a set that it writes as a string, as bytes or as a tuple, or that
 /// it copies into a `Vec` within a temporary on the heap and writes as a field.
@@ -171,8 +172,8 @@ pub(crate) fn decode_result<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Enco
     }
 }
 
-/// Returns the name of a struct in the state that has a field which snapshots omit. This encodes and
-/// decodes the state.
+/// Returns the name of a struct in the state that has a field which snapshots omit. This encodes
+/// and decodes the state.
 ///
 /// It misses a field that fits into padding, a field of a variant or a tuple struct, and a struct
 /// that serde buffers or that currently omits a field by `skip_serializing_if`.
@@ -184,15 +185,16 @@ pub(crate) fn skipping_type<T: Serialize + DeserializeOwned>(state: &T) -> Optio
     reader.skipping
 }
 
-/// Returns the names of the variants of an enum or of a newtype around one, and none for another type.
+/// Returns the names of the variants of an enum or of a newtype around one, and none for another
+/// type.
 pub(crate) fn variants<T: DeserializeOwned>() -> &'static [&'static str] {
     let mut reader = Reader::default();
     let _ = T::deserialize(&mut reader);
     reader.variants
 }
 
-/// Returns the outermost variant of an encoded enum. A string and a struct of one field look the same,
-/// so look the result up in [`variants`].
+/// Returns the outermost variant of an encoded enum. A string and a struct of one field look the
+/// same, so look the result up in [`variants`].
 pub(crate) fn variant(bytes: &[u8]) -> Option<&str> {
     let ([FORMAT, VARIANT, name @ ..] | [FORMAT, name @ ..]) = bytes else {
         return None;

@@ -229,7 +229,8 @@ impl<'de> de::MapAccess<'de> for Items<'_, 'de> {
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value> {
         if self.reader.omitted.is_some() {
-            // An enum with `tag` and `content` poses as a struct, and a unit variant has only a tag.
+            // An enum with `tag` and `content` poses as a struct, and a unit variant has only a
+            // tag.
             let is_tag = type_name::<S::Value>().ends_with("__Field");
             let size = size_of::<S::Value>().next_multiple_of(self.align);
             self.size = self.size.saturating_add(if is_tag { !0 } else { size });

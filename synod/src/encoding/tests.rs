@@ -25,8 +25,8 @@ types! {
     #[serde(tag = "t")] enum Internal<T> { Only { x: T } }
     #[serde(tag = "t", content = "c")] enum Adjacent<T> { Empty, Only { x: T } }
     enum Command { Clear, Put(String), Pair(i8, f32), Add { item: Option<Option<u8>> } }
-    enum Chain { End, Next(Box<Chain>) }
-    struct Tree { name: String, size: u64, children: BTreeMap<u8, Tree> }
+    enum Chain { End, Next(Box<Self>) }
+    struct Tree { name: String, size: u64, children: BTreeMap<u8, Self> }
 }
 
 #[track_caller]
@@ -168,7 +168,7 @@ fn encoding_and_decoding_have_the_same_limits() {
 
 #[test]
 fn a_very_deep_value_is_an_error() {
-    types! { struct Options(Option<Box<Options>>); }
+    types! { struct Options(Option<Box<Self>>); }
     let options = (0..50_000).fold(Options(None), |next, _| Options(Some(next.into())));
     let value = (chain(50_000), options);
     assert!(encode(&value.0).is_err() && encode_state(&value.0).is_err());
@@ -179,7 +179,7 @@ fn a_very_deep_value_is_an_error() {
 
 #[test]
 fn the_deepest_state_leaves_half_of_the_stack_free() {
-    types! { #[serde(untagged)] enum Json { Number(u64), List(Vec<Json>) } }
+    types! { #[serde(untagged)] enum Json { Number(u64), List(Vec<Self>) } }
     fn check<T: Serialize + DeserializeOwned>(state: T) {
         assert!(encode_state(&[[&state]]).is_err());
         digest(&state).unwrap();
@@ -256,7 +256,8 @@ fn variants_are_named() {
     assert_eq!(variant(&encode(&Command::Clear).unwrap()), Some("Clear"));
     let put = encode(&Command::Put("a".repeat(5000))).unwrap();
     assert_eq!(variant(&put), Some("Put"));
-    assert_eq!(variant(&encode(&7).unwrap()).or(variant(b"")), None);
+    assert_eq!(variant(&encode(&7).unwrap()), None);
+    assert_eq!(variant(b""), None);
 }
 
 #[test]

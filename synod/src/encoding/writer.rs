@@ -237,8 +237,8 @@ fn write_header([short, medium, long]: Markers, len: usize, out: &mut Vec<u8>) -
     Ok(())
 }
 
-/// Returns `None` for a NaN, and drops the sign of a zero. Processors differ in the bits of a NaN and
-/// in the result of `0.0.max(-0.0)`.
+/// Returns `None` for a NaN, and drops the sign of a zero. Processors differ in the bits of a NaN
+/// and in the result of `0.0.max(-0.0)`.
 fn portable(value: f64) -> Option<f64> {
     (!value.is_nan()).then_some(value + 0.0)
 }
