@@ -61,6 +61,16 @@ After a time-out or an interruption, repeat the command to continue.")]
         #[arg(long, value_name = "SECS", default_value = "5", value_parser = seconds(86_400))]
         timeout: Duration,
     },
+    /// Compare the states of the members; exit with 1 unless at least two agree and none differs
+    #[command(after_help = "\
+A member that is down, far behind or of another version is listed, and is not a difference. To
+repair a node in the minority, transfer the leadership to the majority, and replace that node by
+an empty one. If the service isolates such nodes, a comparison that they pass ends the isolation.")]
+    Verify {
+        /// How long the command waits for the digests
+        #[arg(long, value_name = "SECS", default_value = "60", value_parser = seconds(86_400))]
+        timeout: Duration,
+    },
     /// Save the state of a running cluster in a file, or verify such a file
     #[command(subcommand)]
     Backup(Backup),

@@ -1,4 +1,4 @@
-//! The verdicts of `status --check` and `ready`.
+//! The verdicts of `status --check`, `ready` and `verify`.
 
 use std::time::Duration;
 
@@ -88,6 +88,21 @@ pub(crate) async fn ready(target: &Target) -> Result<(), Failure> {
     ready.map_err(|error| names.insert(&not_ready(node, error)))?;
     print_line(&names.insert(&format!("node {node} is ready")));
     Ok(())
+}
+
+/// Compares the replicas, and prints a line for each digest and each member without one.
+pub(crate) async fn verify(target: &Target, timeout: Duration) -> Result<(), String> {
+    let outcome = target.admin.with_timeout(timeout).verify().await;
+    let names = poll::names(target).await;
+    let (found, verdict) = match outcome {
+        Ok(found) => (found, Ok(())),
+        Err(AdminError::Diverged(found)) => (*found, Err("the replicas differ")),
+        Err(AdminError::NotCompared(found)) => (*found, Err("nothing was compared")),
+        Err(error) => return Err(names.insert(&errors::admin(error))),
+    };
+    let text = names.insert(&found.to_string());
+    text.split("; ").for_each(print_line);
+    Ok(verdict?)
 }
 
 fn not_ready(node: u64, error: AdminError) -> String {

@@ -127,6 +127,7 @@ impl Program {
             Command::Transfer { node, timeout } => {
                 members::transfer(&connect("transfer")?, &node, timeout).await?;
             }
+            Command::Verify { timeout } => check::verify(&connect("verify")?, timeout).await?,
             Command::Backup(Backup::Save(args)) => backup::save(&connect("backup")?, args).await?,
             Command::Backup(Backup::Verify { file }) => backup::verify(&file)?,
             Command::Log(Log::Verify(directory)) => directory::verify(directory.path())?,

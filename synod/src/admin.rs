@@ -7,6 +7,7 @@ mod handle;
 mod leader;
 mod nodes;
 mod roster;
+mod verify;
 
 pub use error::AdminError;
 pub use handle::{Admin, Uninformed};

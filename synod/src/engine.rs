@@ -1,7 +1,8 @@
 //! The state machine of a server. Around the state of the application it keeps the sessions, the version of the cluster,
-//! the timers and the feed. It starts no task and reads no clock.
+//! the timers and the feed. It starts no task, and its state depends on no clock.
 
 mod app;
+mod comparison;
 mod control;
 mod records;
 mod shared;
@@ -12,21 +13,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use bytes::Bytes;
 use synod_core::session::{Admission, SessionCommand, SessionResponse, SessionTable};
 use synod_core::{
-    Chunks, ClusterId, Decode as _, Encode as _, LogIndex, StateMachine, StateMachineError,
+    Chunks, ClusterId, Decode as _, Encode as _, LogIndex, NodeId, StateMachine, StateMachineError,
 };
 
 use crate::api::Step;
 use crate::durable::Result;
 use crate::encoding::{describe, failure};
 use crate::replicated::UPGRADE;
+use crate::verification::Divergence;
 pub(crate) use app::{App, OnDisk, Raw};
+pub(crate) use comparison::{Comparisons, contained};
 pub(crate) use control::{Control, SESSION};
 use records::Records;
 pub(crate) use shared::{News, Shared, State};
+pub(crate) use stream::Reader;
 
 /// The settings of an engine.
 #[derive(Clone, Default)]
@@ -35,6 +40,9 @@ pub(crate) struct Options {
     pub(crate) feed_bytes: u64,
     /// The entries whose commands are not applied.
     pub(crate) skipped: BTreeSet<LogIndex>,
+    /// The least time between two regular comparisons, if there are any.
+    pub(crate) verify_every: Option<Duration>,
+    pub(crate) divergence: Divergence,
 }
 
 /// An application with the state that the server keeps for it.
@@ -42,6 +50,8 @@ pub(crate) struct Engine {
     app: Box<dyn App>,
     options: Options,
     cluster: ClusterId,
+    /// The id of this node, once it runs.
+    node: Option<NodeId>,
     sessions: SessionTable,
     pub(crate) shared: Arc<Shared>,
     is_durable: bool,
@@ -74,6 +84,7 @@ impl Engine {
             app,
             options,
             cluster,
+            node: None,
             sessions,
             shared: Arc::default(),
             is_durable,
@@ -106,6 +117,8 @@ impl Engine {
         self.shared.version.store(records.version(), Relaxed);
         self.shared.clock.store(self.sessions.clock(), Relaxed);
         self.shared.change(|state| state.records = records);
+        self.shared.has_changed.store(true, Relaxed);
+        self.update_isolation();
     }
 
     fn begin(&mut self) -> Result<()> {
@@ -166,6 +179,14 @@ impl Engine {
                 let due = self.shared.lock().records.take_timer(self.sessions.clock());
                 due.map_or(Ok(()), |command| self.run(index, &command).map(drop))
             }
+            Control::Compare => {
+                self.shared.has_changed.store(false, Relaxed);
+                self.freeze(index)
+            }
+            Control::Verdict(found) => {
+                self.judge(found);
+                Ok(())
+            }
         }
     }
 
@@ -202,6 +223,7 @@ impl Engine {
     }
 
     fn step(&self, index: LogIndex) -> Step {
+        self.shared.has_changed.store(true, Relaxed);
         Step {
             index,
             unix_ms: self.sessions.clock(),
@@ -311,6 +333,8 @@ impl StateMachine for Engine {
 
 impl Drop for Engine {
     fn drop(&mut self) {
+        // A frozen state may hold a transaction of the database.
+        self.shared.lock().comparisons.frozen = None;
         self.shared.change(|state| state.has_ended = true);
     }
 }

@@ -45,6 +45,7 @@ pub mod store;
 pub mod test;
 #[cfg(feature = "tls")]
 mod tls;
+mod verification;
 mod wire;
 
 pub use addresses::{AddressError, Addresses};
@@ -60,6 +61,7 @@ pub use status::{NodeDetails, NodeStatus, PeerDetails, Roster, RosterEntry};
 pub use synod_core::{LogIndex, NodeId, ReadLevel, Role, SessionToken};
 pub use synod_node::NodeError;
 pub use synod_node::backup::RestoreOptions;
+pub use verification::{Divergence, Verification};
 // The lower layers, in the versions that this crate uses.
 pub use {
     bytes, futures, synod_core as core, synod_node as node, synod_paxos as paxos,

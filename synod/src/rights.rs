@@ -126,6 +126,7 @@ const fn needs(request: &Request) -> &'static [Right] {
             | Operation::Transfer(_)
             | Operation::Forget(_)
             | Operation::Recover
+            | Operation::Verify(_)
             | Operation::StepDown => &[Right::Admin],
         },
     }

@@ -2,11 +2,13 @@
 
 mod arrival;
 mod builder;
+mod comparison;
 mod directory;
 mod duties;
 mod event;
 mod gossip;
 mod identity;
+mod inquiries;
 mod leadership;
 mod links;
 mod open;

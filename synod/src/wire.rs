@@ -12,6 +12,7 @@ use synod_core::client::{ClientRequest, ClientResponse, RequestId};
 use synod_core::{ClusterId, Decode, DecodeError, Encode, LogIndex, NodeId, ReadLevel};
 
 use crate::status::{NodeDetails, NodeStatus, Roster};
+use crate::verification::Verification;
 
 pub(crate) use framed::{Framed, MAX_PAYLOAD, SMALL};
 pub(crate) use watchdog::Watchdog;
@@ -60,6 +61,8 @@ pub(crate) enum Operation {
     Ready,
     /// Makes the server stop, and become a new cluster with its data at its next start.
     Recover,
+    /// Asks for a comparison of the replicas at an entry after this one.
+    Verify(LogIndex),
 }
 
 /// A request for the state machine, which a [`ClientResponse`] answers.
@@ -99,6 +102,7 @@ pub(crate) enum Response {
     Details(Box<NodeDetails>),
     Chunk(Bytes),
     Roster(Box<Roster>),
+    Verified(Box<Verification>),
 }
 
 impl Call {
@@ -143,6 +147,7 @@ impl Encode for Request {
             Self::Admin(Operation::Roster) => put!(out, 13),
             Self::Admin(Operation::Ready) => put!(out, 14),
             Self::Admin(Operation::Recover) => put!(out, 15),
+            Self::Admin(Operation::Verify(after)) => put!(out, 16, after),
             Self::Hello(cluster, node) => put!(out, 32, cluster, node),
             Self::Call(Call::Recent(it)) => {
                 let nanos = u64::try_from(it.max_staleness.as_nanos()).unwrap_or(u64::MAX);
@@ -177,6 +182,7 @@ impl Decode for Request {
             13 => Self::Admin(Operation::Roster),
             14 => Self::Admin(Operation::Ready),
             15 => Self::Admin(Operation::Recover),
+            16 => Self::Admin(Operation::Verify(Decode::decode(input)?)),
             32 => Self::Hello(Decode::decode(input)?, Decode::decode(input)?),
             33 => Self::Call(Call::Recent(RecentQuery {
                 id: RequestId(Decode::decode(input)?),
@@ -207,6 +213,7 @@ impl Encode for Response {
             Self::Details(details) => put!(out, 6, details),
             Self::Chunk(chunk) => put!(out, 7, chunk),
             Self::Roster(roster) => put!(out, 8, roster),
+            Self::Verified(found) => put!(out, 9, found),
         }
     }
 }
@@ -224,6 +231,7 @@ impl Decode for Response {
             6 => Self::Details(Box::new(Decode::decode(&mut std::mem::take(input))?)),
             7 => Self::Chunk(Decode::decode(input)?),
             8 => Self::Roster(Box::new(Decode::decode(&mut std::mem::take(input))?)),
+            9 => Self::Verified(Box::new(Decode::decode(&mut std::mem::take(input))?)),
             tag => {
                 return Err(DecodeError::Tag {
                     what: "response",

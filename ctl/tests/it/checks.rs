@@ -1,4 +1,4 @@
-//! Tests of `status --check` and `ready`.
+//! Tests of `status --check`, `ready` and `verify`.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -101,4 +101,15 @@ fn a_member_that_has_not_applied_a_command_fails_both_checks() {
         2,
         "the address of one node",
     );
+}
+
+#[test]
+fn verify_names_a_node_that_differs_and_one_that_is_down() {
+    let (cluster, [_first, _second, third]) = Cluster::found();
+    cluster.says("verify", 0, "the replicas agree at entry");
+    cluster.runtime.block_on(third.shutdown()).unwrap();
+    cluster.says("verify", 0, "orders-2 was not compared");
+    let _third = cluster.start_with(2, 3, 1)();
+    cluster.until("status --check", |it| it.code == 0);
+    cluster.says("verify", 1, "orders-2 (minority)");
 }

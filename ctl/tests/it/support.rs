@@ -77,13 +77,23 @@ impl Cluster {
     /// Begins the start of a node with a list of `listed` nodes, and returns a function that waits
     /// for its end.
     pub(crate) fn start(&self, n: usize, listed: usize) -> impl FnOnce() -> Server<Sum> {
+        self.start_with(n, listed, 0)
+    }
+
+    /// Begins a start with this sum as the initial state.
+    pub(crate) fn start_with(
+        &self,
+        n: usize,
+        listed: usize,
+        sum: u64,
+    ) -> impl FnOnce() -> Server<Sum> {
         let peers = (0..listed).map(|n| format!("orders-{n}={},", self.nodes[n].peer_address));
         let builder = Server::named("orders", format!("orders-{n}"))
             .peers(String::from_iter(peers))
             .clients(&self.nodes[n].client_address)
             .data(self.dir.path().join(n.to_string()));
         let gate = Arc::clone(&self.nodes[n].gate);
-        let start = builder.start(Sum { sum: 0, gate });
+        let start = builder.start(Sum { sum, gate });
         let start = self
             .runtime
             .spawn(async { tokio::time::timeout(Duration::from_secs(30), start).await });

@@ -95,6 +95,10 @@ impl StateMachine for Store {
         })?;
         Ok(())
     }
+
+    fn comparable_bytes(&self) -> Result<Option<Chunks>, StateMachineError> {
+        self.snapshot().map(Some)
+    }
 }
 
 impl Store {

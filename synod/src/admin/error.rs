@@ -6,6 +6,7 @@ use synod_core::NodeId;
 use synod_node::backup::BackupError;
 
 use crate::addresses::AddressError;
+use crate::verification::Verification;
 use crate::wire::Response;
 
 /// The reason why a call of an [`Admin`](crate::Admin) has failed. Completed steps stay in effect, and every call can be
@@ -86,6 +87,12 @@ pub enum AdminError {
     /// The file for a backup exists or cannot be written.
     #[error(transparent)]
     Backup(BackupError),
+    /// The states of the replicas differ.
+    #[error("{0}")]
+    Diverged(Box<Verification>),
+    /// Fewer than two replicas had a digest, so the comparison proves nothing.
+    #[error("{0}")]
+    NotCompared(Box<Verification>),
 }
 
 impl AdminError {
@@ -102,6 +109,8 @@ impl AdminError {
             | Self::NoLeader
             | Self::Refused { .. }
             | Self::TimedOut(_)
+            | Self::Diverged(_)
+            | Self::NotCompared(_)
             | Self::Backup(_) => true,
             Self::Address(_)
             | Self::NotAVoter { .. }
@@ -140,6 +149,7 @@ pub(super) fn reason(response: Response) -> String {
         | Response::Status(_)
         | Response::Details(_)
         | Response::Roster(_)
+        | Response::Verified(_)
         | Response::Chunk(_) => "its response does not fit the request".into(),
     }
 }

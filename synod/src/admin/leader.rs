@@ -62,12 +62,17 @@ impl Leader<'_> {
 
     /// Sends an operation to each successive leader until it is complete or refused.
     pub(super) async fn complete(&self, operation: Operation) -> Result<(), AdminError> {
+        self.obtain(operation).await.map(drop)
+    }
+
+    /// Completes an operation, and returns the response.
+    pub(super) async fn obtain(&self, operation: Operation) -> Result<Response, AdminError> {
         let runtime = &self.nodes.dialler.runtime;
         let mut reported = String::new();
         loop {
             let (leader, began) = (self.find().await?.node, runtime.now());
             let why = match self.nodes.ask(leader, operation.clone(), ANSWER).await {
-                Ok(Response::Done(_)) => return Ok(()),
+                Ok(done @ (Response::Done(_) | Response::Verified(_))) => return Ok(done),
                 Ok(refusal @ Response::Refused(Some(named), _)) if named == leader => {
                     return Err(AdminError::refused(leader, refusal));
                 }

@@ -7,7 +7,7 @@ use synod_core::ReadLevel;
 use synod_node::backup::Backup;
 use synod_time::timeout;
 
-use super::Endpoint;
+use super::{Endpoint, Unready};
 use crate::wire::{CHUNK_TIMEOUT, Framed, Response};
 
 /// The most bytes of a backup in one response.
@@ -23,6 +23,7 @@ pub(super) async fn send(
     let refused = |why| Response::Refused(None, why);
     let last = match timeout(runtime, CHUNK_TIMEOUT, endpoint.node.backup(level)).await {
         Err(_) => refused("the node has not frozen its state in time".into()),
+        Ok(_) if endpoint.gate.engine.is_isolated() => refused(Unready::Diverged.to_string()),
         Ok(Err(error)) => refused(error.to_string()),
         Ok(Ok(mut backup)) => loop {
             match runtime.unblock(move || next_chunk(backup)).await {

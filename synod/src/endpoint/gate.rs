@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use synod_core::Clock as _;
 use synod_core::client::{ClientAnswer, ClientRequest, RequestId};
+use synod_core::{Clock as _, LogIndex};
 use synod_node::Handle;
 use synod_time::timeout;
 
@@ -152,7 +152,7 @@ impl Gate {
             // The upgrade must carry a time, which this node knows once it has applied any entry.
             self.propose(&Control::Timer).await?;
         }
-        self.propose(&upgrade).await
+        self.propose(&upgrade).await.map(drop)
     }
 
     /// Gives a new cluster its first version, before a session or a query sees it. Returns whether that is done.
@@ -188,8 +188,8 @@ impl Gate {
         true
     }
 
-    /// Proposes a control, and waits until this node has applied it.
-    pub(crate) async fn propose(&self, control: &Control) -> Result<(), String> {
+    /// Proposes a control, and waits until this node has applied it. Returns its index.
+    pub(crate) async fn propose(&self, control: &Control) -> Result<LogIndex, String> {
         let request = ClientRequest {
             id: RequestId(0),
             attempt: 1,
@@ -197,7 +197,7 @@ impl Gate {
         };
         let response = timeout(&self.runtime, ATTEMPT, self.node.serve(request)).await;
         match response.map(|response| response.answer) {
-            Ok(ClientAnswer::Applied { .. }) => Ok(()),
+            Ok(ClientAnswer::Applied { index, .. }) => Ok(index),
             Ok(ClientAnswer::Refused(why)) => Err(why),
             Ok(_) | Err(_) => Err("no leader has committed the entry".into()),
         }

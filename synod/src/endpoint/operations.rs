@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use synod_core::{Change, LogIndex, NodeId, ReadLevel, Refusal, Role, Status};
 use synod_node::{Handle, MembershipError, ProposeError, stream};
+use synod_time::timeout;
 
 use super::{Reachability, Readiness};
 use crate::address_book::{AddressBook, Entries};
@@ -98,6 +99,13 @@ impl Operations {
                 Ok(Response::Done(None))
             }
             Operation::Recover => self.recover().await,
+            Operation::Verify(after) => {
+                let found = self.readiness.engine.comparison_after(after);
+                Ok(match timeout(&self.runtime, ATTEMPT, found).await {
+                    Ok(Some(found)) => Response::Verified(Box::new(found)),
+                    Ok(None) | Err(_) => Response::Unfinished("the comparison is under way".into()),
+                })
+            }
             Operation::Backup(_) => Err("a backup needs a connection of its own".into()),
         }
     }

@@ -8,6 +8,8 @@ use synod_core::{LogIndex, ReadLevel, Refusal, Status};
 use synod_node::{Handle, ReadError};
 use synod_time::{Backoff, timeout};
 
+use super::Gate;
+use crate::engine::Shared;
 use crate::membership::Contacts;
 use crate::runtime::{Runtime, lock};
 
@@ -22,6 +24,7 @@ pub(crate) struct Readiness {
     node: Handle,
     runtime: Runtime,
     contacts: Arc<Mutex<Contacts>>,
+    pub(super) engine: Arc<Shared>,
     /// Whether a test has succeeded since the start.
     has_caught_up: AtomicBool,
 }
@@ -39,18 +42,17 @@ pub(crate) enum Unready {
     Succeeding,
     #[error("no leader has confirmed that it has caught up")]
     Unconfirmed,
+    #[error("its state differs from that of the majority; see `synod-ctl verify --help`")]
+    Diverged,
 }
 
 impl Readiness {
-    pub(crate) const fn new(
-        node: Handle,
-        runtime: Runtime,
-        contacts: Arc<Mutex<Contacts>>,
-    ) -> Self {
+    pub(crate) fn new(gate: &Gate) -> Self {
         Self {
-            node,
-            runtime,
-            contacts,
+            node: gate.node.clone(),
+            runtime: gate.runtime.clone(),
+            contacts: Arc::clone(&gate.contacts),
+            engine: Arc::clone(&gate.engine),
             has_caught_up: AtomicBool::new(false),
         }
     }
@@ -59,13 +61,18 @@ impl Readiness {
     pub(crate) async fn wait(&self, within: Duration) -> Result<(), Unready> {
         let mut why = Unready::Unconfirmed;
         let outcome = timeout(&self.runtime, within, self.catch_up(&mut why)).await;
-        outcome.ok().flatten().ok_or(why)
+        let isolation = self.engine.is_isolated().then_some(Unready::Diverged);
+        let reason = isolation.unwrap_or(why);
+        outcome.ok().flatten().ok_or(reason)
     }
 
     /// Refuses to answer from the state alone, if that is frozen or has never been complete.
     pub(crate) fn check_local_reads(&self) -> Result<(), Unready> {
         if lock(&self.contacts).is_outside() {
             return Err(Unready::Outside);
+        }
+        if self.engine.is_isolated() {
+            return Err(Unready::Diverged);
         }
         self.has_caught_up
             .load(Relaxed)
@@ -89,7 +96,7 @@ impl Readiness {
                 {
                     self.has_caught_up.store(true, Relaxed);
                     // The cluster lacks a voter until then, so a rolling restart must not go on.
-                    if !lock(&self.contacts).awaits_succession() {
+                    if !lock(&self.contacts).awaits_succession() && !self.engine.is_isolated() {
                         break;
                     }
                     *why = Unready::Succeeding;

@@ -76,6 +76,7 @@ impl Endpoint {
     async fn objection(&self, call: &ClientCall) -> Option<ClientAnswer> {
         let readiness = &self.operations.readiness;
         match call {
+            _ if self.gate.engine.is_isolated() => Some(ClientAnswer::NotLeader),
             ClientCall::Command {
                 client: SESSION, ..
             } => Some(ClientAnswer::Refused("the session 0 is reserved".into())),
@@ -125,6 +126,9 @@ impl Endpoint {
             else {
                 return ClientAnswer::NotLeader;
             };
+            if self.gate.engine.is_isolated() {
+                return ClientAnswer::NotLeader;
+            }
             if index < asked.seen && !max_staleness.is_zero() {
                 // A linearizable read sees all that the client has seen on other nodes.
                 max_staleness = Duration::ZERO;

@@ -5,6 +5,7 @@ use std::io::Read as _;
 use bytes::Bytes;
 use synod_core::{Chunks, LogIndex, StateMachine};
 
+use super::contained;
 use super::stream::{Reader, chunks_of};
 use crate::api::Step;
 use crate::durable::{Durable, Result};
@@ -46,6 +47,11 @@ pub(crate) trait App: Send {
 
     /// Returns bytes that are equal on all correct replicas, if the state has such.
     fn comparable_bytes(&self) -> Result<Option<Chunks>>;
+
+    /// Returns whether the state has such bytes. The server asks before the first command.
+    fn is_comparable(&self) -> bool {
+        true
+    }
 }
 
 /// A state machine over bytes.
@@ -78,6 +84,10 @@ impl<M: StateMachine + Send> App for Raw<M> {
 
     fn comparable_bytes(&self) -> Result<Option<Chunks>> {
         Ok(self.0.comparable_bytes()?)
+    }
+
+    fn is_comparable(&self) -> bool {
+        !matches!(contained(|| self.comparable_bytes()), Ok(None))
     }
 }
 

@@ -8,6 +8,8 @@ use synod_core::client::ClientCall;
 use synod_core::session::ClientId;
 use synod_core::{Decode, DecodeError, Encode, LogIndex};
 
+use crate::verification::Verification;
+
 /// The session of all controls. A server refuses clients that claim it.
 pub(crate) const SESSION: ClientId = ClientId(LogIndex::START);
 
@@ -23,6 +25,10 @@ pub(crate) enum Control {
     },
     /// Applies the earliest timer, if it is due. One entry for each timer gives each command an index of its own.
     Timer,
+    /// Freezes the state for its digest.
+    Compare,
+    /// Announces the result of a comparison.
+    Verdict(Verification),
 }
 
 impl Control {
@@ -41,6 +47,8 @@ impl Encode for Control {
         match self {
             Self::Upgrade { common, first } => (0_u8, (*common, *first)).encode(out),
             Self::Timer => out.put_u8(1),
+            Self::Compare => out.put_u8(2),
+            Self::Verdict(found) => (3_u8, found.clone()).encode(out),
         }
     }
 }
@@ -50,10 +58,28 @@ impl Decode for Control {
         match u8::decode(input)? {
             0 => Decode::decode(input).map(|(common, first)| Self::Upgrade { common, first }),
             1 => Ok(Self::Timer),
+            2 => Ok(Self::Compare),
+            3 => Decode::decode(input).map(Self::Verdict),
             tag => Err(DecodeError::Tag {
                 what: "control",
                 tag,
             }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_entries_of_a_comparison_keep_their_bytes() {
+        for (control, tag, body) in [
+            (Control::Compare, 2, &[][..]),
+            (Control::Verdict(Verification::default()), 3, &[0; 21]),
+        ] {
+            assert_eq!(control.to_bytes(), [&[tag], body].concat());
+            assert_eq!(Control::decode_all(control.to_bytes()), Ok(control));
         }
     }
 }

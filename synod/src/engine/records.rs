@@ -9,12 +9,13 @@
 //! | `d`, time, name | the command of that timer |
 //! | `f`, index | a command and its response in the feed |
 //! | `F` | the index after which the feed is complete, and its size |
+//! | `m`, node | none: the node was last found in the minority |
 //! | `h`; `s`, session | only in a database: see `stored.rs` |
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use synod_core::{Decode, Encode as _, LogIndex};
+use synod_core::{Decode, Encode as _, LogIndex, NodeId};
 
 /// The size of an item of the feed in addition to its bytes.
 const OVERHEAD: u64 = 128;
@@ -97,6 +98,15 @@ impl Records {
     pub(crate) fn feed_from(&self, index: LogIndex) -> Option<(LogIndex, Bytes)> {
         let (index, _, item) = self.numbered(b'f', index.0).next()?;
         Some((LogIndex(index), item.clone()))
+    }
+
+    /// Returns the nodes that were found in the minority, and not in the majority since.
+    pub(super) fn suspects(&self) -> impl Iterator<Item = NodeId> {
+        self.numbered(b'm', 0).map(|(node, ..)| NodeId(node))
+    }
+
+    pub(super) fn set_suspect(&mut self, node: NodeId, is_suspect: bool) {
+        self.set(key(b'm', node.0, b""), is_suspect.then(Bytes::new));
     }
 
     fn numbered(&self, kind: u8, from: u64) -> impl Iterator<Item = (u64, &[u8], &Bytes)> {

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard};
 use std::task::{Poll, Waker};
 
 use synod_core::LogIndex;
 
+use super::Comparisons;
 use super::records::Records;
 use crate::runtime::lock;
+use crate::verification::Verification;
 
 /// The progress of an engine.
 #[derive(Default)]
@@ -17,6 +19,9 @@ pub(crate) struct Shared {
     pub(super) version: AtomicU32,
     /// The latest time of an applied entry, in ms since the Unix epoch.
     pub(super) clock: AtomicU64,
+    /// Whether the state may have changed since the last comparison.
+    pub(super) has_changed: AtomicBool,
+    pub(super) is_isolated: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -24,6 +29,7 @@ pub(crate) struct Shared {
 pub(crate) struct State {
     pub(crate) records: Records,
     pub(crate) news: Vec<News>,
+    pub(crate) comparisons: Comparisons,
     pub(crate) has_ended: bool,
     waiting: BTreeMap<u64, Waker>,
     last_waiter: u64,
@@ -40,6 +46,7 @@ pub(crate) enum News {
     },
     Skipped(LogIndex),
     Warning(String),
+    Compared(Verification),
 }
 
 impl Shared {
@@ -55,6 +62,21 @@ impl Shared {
     /// Returns whether an entry has carried a time, as the first request of a client does.
     pub(crate) fn has_begun(&self) -> bool {
         self.clock() > 0
+    }
+
+    pub(crate) fn has_changed(&self) -> bool {
+        self.has_changed.load(Relaxed)
+    }
+
+    /// Returns whether this node must not answer, because its state differs from the majority's.
+    pub(crate) fn is_isolated(&self) -> bool {
+        self.is_isolated.load(Relaxed)
+    }
+
+    /// Waits until this node is isolated. Returns `None` once the engine has ended.
+    pub(crate) async fn isolation(&self) -> Option<()> {
+        let holds = |state: &mut State| (self.is_isolated() && !state.has_ended).then_some(());
+        self.wait(holds).await
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {

@@ -18,6 +18,7 @@ use super::protocol::{Builders, Protocol};
 use crate::cluster::Cluster;
 use crate::engine::Options;
 use crate::files::DataDirectory;
+use crate::verification::Divergence;
 
 type Adjustments<T> = Vec<Box<dyn FnOnce(T) -> T + Send>>;
 
@@ -79,7 +80,10 @@ impl ServerBuilder {
             founder_timeout: Duration::from_secs(60),
             is_founder_optional: false,
             replaces_lost: false,
-            engine: Options::default(),
+            engine: Options {
+                verify_every: Some(Duration::from_secs(60)),
+                ..Options::default()
+            },
             observer: None,
             wal: WalConfig::default(),
             security: None,
@@ -231,6 +235,23 @@ impl ServerBuilder {
     /// states differ. Each node then takes a snapshot, and no longer needs the setting.
     pub fn skip_entry(mut self, index: u64) -> Self {
         self.settings.engine.skipped.insert(LogIndex(index));
+        self
+    }
+
+    /// Sets the time between the comparisons of the replicas that this node starts as the leader,
+    /// or `None` for only those of [`Admin::verify`](crate::Admin::verify). The leader waits at
+    /// least 200 times as long as its digest takes, and skips an idle cluster. Default: 60 s.
+    pub fn verify_every(mut self, interval: impl Into<Option<Duration>>) -> Self {
+        // A shorter time would keep an idle node busy.
+        let least = Duration::from_millis(10);
+        self.settings.engine.verify_every = interval.into().map(|it| it.max(least));
+        self
+    }
+
+    /// Sets what this node does if its state differs from that of a majority of the voters. Set it
+    /// on all nodes. Default: [`Divergence::Report`].
+    pub const fn on_divergence(mut self, reaction: Divergence) -> Self {
+        self.settings.engine.divergence = reaction;
         self
     }
 

@@ -30,6 +30,7 @@ pub(super) async fn run(endpoint: &Endpoint, observer: &Observer) {
 /// neither the earlier rules nor the setting.
 async fn act_on_news(endpoint: &Endpoint, observer: &Observer) {
     let engine = &endpoint.gate.engine;
+    let agreement = Task::start("agreement", endpoint.node.node().0);
     let take =
         |state: &mut State| (!state.news.is_empty()).then(|| std::mem::take(&mut state.news));
     while let Some(all) = engine.wait(take).await {
@@ -54,6 +55,15 @@ async fn act_on_news(endpoint: &Endpoint, observer: &Observer) {
                     Event::Warning(format!("has skipped the command of entry {}", index.0))
                 }
                 News::Warning(text) => Event::Warning(text),
+                News::Compared(found) if found.has_difference() => {
+                    agreement.failed(endpoint.runtime.now(), &found);
+                    agreement.incident(endpoint.runtime.now(), "divergence", &found);
+                    Event::Diverged(found)
+                }
+                News::Compared(_) => {
+                    agreement.succeeded();
+                    continue;
+                }
             });
         }
         if to_cover > LogIndex::START {

@@ -11,6 +11,7 @@ use synod_node::stream::TransportEvent;
 use synod_node::{EventOrGap, Events, NodeError, NodeEvent};
 
 use super::protocol::identity_event;
+use crate::verification::Verification;
 
 /// An event that an operator should be able to find in a log.
 #[derive(Clone, Debug)]
@@ -32,6 +33,8 @@ pub enum Event {
     Warning(String),
     /// This node has stopped because of an error.
     Failed(NodeError),
+    /// The states of the replicas differ. Each node that has taken part reports the comparison.
+    Diverged(Verification),
 }
 
 /// The receiver of a server's events.
@@ -50,7 +53,7 @@ pub(super) fn to_tracing(NodeId(node): NodeId) -> Observer {
         Event::Identity(_) | Event::MissingAddress(_) | Event::Warning(_) => {
             tracing::warn!(target: "synod", node, "{event}")
         }
-        Event::Failed(_) => tracing::error!(target: "synod", node, "{event}"),
+        Event::Failed(_) | Event::Diverged(_) => tracing::error!(target: "synod", node, "{event}"),
     })
 }
 
@@ -107,6 +110,7 @@ impl fmt::Display for Event {
             ),
             Self::Notice(text) | Self::Warning(text) => f.write_str(text),
             Self::Failed(error) => write!(f, "has ended: {error}"),
+            Self::Diverged(found) => found.fmt(f),
         }
     }
 }

@@ -23,7 +23,7 @@ use super::identity::Peers;
 use super::links::{self, Links};
 use super::protocol::Builders;
 use super::running::Running;
-use super::{directory, upkeep};
+use super::{directory, inquiries, upkeep};
 use crate::address_book::AddressBook;
 use crate::client::{RawClient, Route};
 use crate::endpoint::{self, Endpoint, Gate, Operations, Reachability, Readiness, Rules};
@@ -83,9 +83,12 @@ impl Start {
         let contacts = Arc::new(Mutex::new(self.contacts));
         let reachability = Arc::new(Reachability::new(&Default::default()));
         let (observer, hints) = (settings.observer(), Arc::clone(&reachability));
-        let stream = self
-            .transport
-            .on_inquiry(gossip::respond(Arc::clone(&contacts), runtime.clone()));
+        let engine = Arc::clone(&self.state.shared);
+        let cards = gossip::respond(Arc::clone(&contacts), runtime.clone());
+        let (shared, version) = (Arc::clone(&engine), self.rules.release.version);
+        let stream = self.transport.on_inquiry(move |from, question| {
+            inquiries::answer(&shared, version, question.clone()).or_else(|| cards(from, question))
+        });
         let stream = stream.on_event(move |event| {
             links::note(&hints, event);
             observer(&Event::Transport(event.clone()));
@@ -145,8 +148,7 @@ impl Start {
             transport: transport.clone(),
             clock: runtime.clone(),
         };
-        let engine = Arc::clone(&self.state.shared);
-        let (node, handle) = Node::new(log, self.state, environment, config);
+        let (node, handle) = Node::new(log, self.state.run_as(settings.id), environment, config);
         let gate = Gate {
             rules: self.rules,
             has_time: self.restored.state.is_none().into(),
@@ -160,7 +162,7 @@ impl Start {
         let operations = Operations {
             cluster: settings.cluster.clone(),
             node: handle.clone(),
-            readiness: Readiness::new(handle.clone(), runtime.clone(), Arc::clone(&contacts)),
+            readiness: Readiness::new(&gate),
             contacts,
             runtime: runtime.clone(),
             protocol: settings.protocol.as_str(),

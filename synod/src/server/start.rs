@@ -109,6 +109,10 @@ impl ServerBuilder {
                     .build(settings.protocol)?;
             }
 
+            settings
+                .engine
+                .verify_every
+                .take_if(|_| !app.is_comparable());
             let (cluster, options) = (settings.cluster.id, settings.engine.clone());
             let state = runtime.unblock(move || Engine::new(app, cluster, options));
             let mut state = state

@@ -12,7 +12,8 @@ use synod_monitor::Task;
 use super::builder::Settings;
 use super::event::{Event, Observer};
 use super::gossip::{Gossip, news};
-use super::{directory, duties};
+use super::inquiries::Members;
+use super::{comparison, directory, duties};
 use crate::endpoint::{Endpoint, Unready};
 use crate::files::DataDirectory;
 use crate::membership::{Contacts, Succession, View, next_succession, running};
@@ -42,7 +43,12 @@ pub(super) fn run(
         settings.observer(),
     );
     let is_automatic = settings.name.as_ref().map(|_| settings.replaces_lost);
+    let (options, links) = (settings.engine.clone(), Arc::clone(&gossip.links));
     async move {
+        let members = Members {
+            endpoint: &endpoint,
+            links: &*links,
+        };
         let replace =
             is_automatic.map(|is_automatic| replace_lost(&endpoint, is_automatic, &observer));
         let mut why = Unready::Unconfirmed;
@@ -53,6 +59,7 @@ pub(super) fn run(
             OptionFuture::from(replace),
             leave_full_disk(&endpoint),
             duties::run(&endpoint, &observer),
+            comparison::run(members, &options),
         );
     }
 }

@@ -43,6 +43,7 @@ fn requests_keep_their_bytes() {
         (Operation::Backup(ReadLevel::Linearizable), "0c 00"),
         (Operation::Roster, "0d"),
         (Operation::Ready, "0e"),
+        (Operation::Verify(LogIndex(4)), "10 0400000000000000"),
     ] {
         pin(Request::Admin(operation), golden);
     }
@@ -104,6 +105,12 @@ fn responses_keep_their_bytes() {
     pin(
         Response::Refused(leader, "w".into()),
         "03 01 0300000000000000 01000000 77",
+    );
+    let outcomes = vec![(NodeId(1), Ok(7)), (NodeId(2), Err("w".into()))];
+    pin(
+        Response::Verified(Verification::new(LogIndex(5), &[NodeId(1)], outcomes).into()),
+        "09 0500000000000000 00 01000000 0100000000000000 0700000000000000 \
+         01000000 0200000000000000 01000000 77 01000000 0100000000000000",
     );
     pin(Response::Unknown, "04");
     pin(Response::Unfinished("w".into()), "05 01000000 77");

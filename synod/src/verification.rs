@@ -1,0 +1,155 @@
+//! The result of a comparison of the replicas, and the reaction to a difference.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use synod_core::{LogIndex, NodeId};
+
+use crate::record::encoded;
+
+/// The reaction of a node whose state differs from that of a majority of the voters. Without such
+/// a majority, all nodes only report the difference.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+pub enum Divergence {
+    /// The node reports the difference, as all nodes do, and keeps answering.
+    #[default]
+    Report,
+    /// The node also answers no client, is not ready and hands over the leadership, until a later
+    /// comparison finds it in the majority. It keeps voting.
+    Isolate,
+}
+
+encoded! {
+    /// A comparison of the states that the members had at one entry.
+    pub Verification {
+        /// The entry.
+        index: LogIndex,
+        /// The entry of the last earlier comparison without a difference, if one is known that
+        /// covers these nodes.
+        agreed: Option<LogIndex>,
+        /// The nodes that were compared, with the hashes of their states.
+        digests: Vec<(NodeId, u64)>,
+        /// The other members, with the reasons. They do not count as a difference.
+        not_compared: Vec<(NodeId, String)>,
+        /// The nodes with the digest on which a majority of the voters agree, if there is one.
+        majority: Vec<NodeId>,
+    }
+}
+
+impl Verification {
+    pub(crate) fn new(
+        index: LogIndex,
+        voters: &[NodeId],
+        outcomes: Vec<(NodeId, Result<u64, String>)>,
+    ) -> Self {
+        let mut new = Self::default();
+        for (node, outcome) in outcomes {
+            match outcome {
+                Ok(digest) => new.digests.push((node, digest)),
+                Err(why) => new.not_compared.push((node, why)),
+            }
+        }
+        let is_majority = |side: &Vec<NodeId>| {
+            2 * side.iter().filter(|node| voters.contains(node)).count() > voters.len()
+        };
+        let majority = new.sides().into_values().find(is_majority);
+        new.majority = majority.unwrap_or_default();
+        Self { index, ..new }
+    }
+
+    /// Returns whether the nodes that were compared have different states.
+    #[must_use]
+    pub fn has_difference(&self) -> bool {
+        self.sides().len() > 1
+    }
+
+    /// Returns the nodes that differ from the majority, and none if there is no majority.
+    #[must_use]
+    pub fn minority(&self) -> Vec<NodeId> {
+        let differs = |node: &NodeId| !self.majority.is_empty() && !self.majority.contains(node);
+        self.compared().filter(differs).collect()
+    }
+
+    pub(crate) fn compared(&self) -> impl Iterator<Item = NodeId> {
+        self.digests.iter().map(|(node, _)| *node)
+    }
+
+    fn sides(&self) -> BTreeMap<u64, Vec<NodeId>> {
+        let mut sides = BTreeMap::<_, Vec<_>>::new();
+        for (node, digest) in &self.digests {
+            sides.entry(*digest).or_default().push(*node);
+        }
+        sides
+    }
+}
+
+impl fmt::Display for Verification {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let finding = match self.digests.len() {
+            0 | 1 => "fewer than two replicas were compared",
+            _ if self.has_difference() => "the replicas differ",
+            _ => "the replicas agree",
+        };
+        write!(f, "{finding} at entry {}", self.index.0)?;
+        if let Some(agreed) = self.agreed.filter(|_| self.has_difference()) {
+            write!(f, ", and last agreed at entry {}", agreed.0)?;
+        }
+        for (digest, nodes) in self.sides() {
+            let names = Vec::from_iter(nodes.iter().map(|node| format!("node {}", node.0)));
+            write!(f, "; digest {digest:016x} on {}", names.join(", "))?;
+            if self.minority().contains(&nodes[0]) {
+                f.write_str(" (minority)")?;
+            }
+        }
+        self.not_compared.iter().try_for_each(|(node, why)| {
+            write!(f, "; node {} was not compared: ", node.0)?;
+            // The text of another node may be printed to a terminal.
+            f.write_str(&why.replace(char::is_control, " "))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Compares the nodes from 1 on, of which the first three vote. The digest 0 is a failure.
+    fn compare(digests: &[u64]) -> Verification {
+        let outcome = |digest: &u64| match digest {
+            0 => Err("a\nb".into()),
+            _ => Ok(*digest),
+        };
+        let outcomes = (1..).map(NodeId).zip(digests.iter().map(outcome));
+        Verification::new(LogIndex(9), &[1, 2, 3].map(NodeId), outcomes.collect())
+    }
+
+    #[test]
+    fn only_a_majority_of_all_voters_makes_a_minority() {
+        for (digests, differs, minority) in [
+            (&[7, 7, 7][..], false, &[][..]),
+            (&[7, 7, 0], false, &[]),
+            (&[7, 8, 7], true, &[NodeId(2)]),
+            (&[7, 8, 9], true, &[]),
+            (&[7, 8, 0], true, &[]),
+            (&[7, 8, 0, 7, 7], true, &[]),
+            (&[7, 7, 0, 8], true, &[NodeId(4)]),
+        ] {
+            let found = compare(digests);
+            assert_eq!(found.has_difference(), differs, "{found}");
+            assert_eq!(found.minority(), minority, "{found}");
+        }
+    }
+
+    #[test]
+    fn the_text_has_both_entries_and_all_members() {
+        let mut found = compare(&[7, 7, 0, 8]);
+        found.agreed = Some(LogIndex(5));
+        assert_eq!(
+            found.to_string(),
+            "the replicas differ at entry 9, and last agreed at entry 5; \
+             digest 0000000000000007 on node 1, node 2; \
+             digest 0000000000000008 on node 4 (minority); node 3 was not compared: a b"
+        );
+    }
+}

@@ -1,0 +1,424 @@
+//! The comparison of replicas, and the isolation of one that differs.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::io::Read;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, UNIX_EPOCH};
+
+use futures::StreamExt as _;
+use serde::{Deserialize, Serialize};
+use synod::bytes::Bytes;
+use synod::core::{Chunks, StateMachine, StateMachineError};
+use synod::durable::{Durable, Export, Result};
+use synod::encoding::{self, EncodingError};
+use synod::test::MemoryCluster;
+use synod::{
+    Admin, AdminError, Api, Context, Divergence, Event, LogIndex, NodeId, Protocol, ReadLevel,
+    Replicated, Server, ServerBuilder, Verification,
+};
+use tokio::time::{sleep, timeout};
+
+use crate::support::{PATIENCE, assert_says};
+
+const OFTEN: Duration = Duration::from_millis(10);
+
+#[derive(Default, Serialize, Deserialize)]
+struct State<const VERSION: u32 = 0> {
+    seats: HashMap<u32, HashSet<u32>>,
+    list: Vec<u64>,
+    #[serde(skip)]
+    listed: BTreeSet<u64>,
+    #[serde(skip)]
+    has_no_digest: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Command {
+    Fill,
+    Later(HashSet<u32>),
+    TakeAnySeats,
+    Stamp,
+    Clear,
+    AddOnce(u64),
+}
+
+impl<const VERSION: u32> Replicated for State<VERSION> {
+    type Command = Command;
+    type Response = ();
+    type Query = ();
+    type Answer = Vec<u64>;
+
+    const VERSION: u32 = VERSION;
+
+    fn apply_with(&mut self, command: Command, cx: &mut Context<Self>) {
+        match command {
+            Command::Fill => {
+                self.seats = (0..100).map(|it| (it, (0..10).collect())).collect();
+                let later = Command::Later((0..50).collect());
+                cx.set_timer("later", Duration::from_secs(3600), &later);
+            }
+            Command::Later(_) => {}
+            Command::Clear => self.list.clear(),
+            Command::TakeAnySeats => {
+                let seats = self.seats.keys().take(10);
+                self.list.extend(seats.map(|it| u64::from(*it)));
+            }
+            Command::Stamp => {
+                let now = UNIX_EPOCH.elapsed().unwrap().as_nanos();
+                self.list.push(now.try_into().unwrap());
+            }
+            Command::AddOnce(it) => self.list.extend(self.listed.insert(it).then_some(it)),
+        }
+    }
+
+    fn query(&self, (): &()) -> Vec<u64> {
+        self.list.clone()
+    }
+
+    fn digest(&self) -> std::result::Result<u64, EncodingError> {
+        assert!(!self.has_no_digest, "planted");
+        encoding::digest(self)
+    }
+}
+
+/// A cluster of three nodes, and the differences that they have reported.
+struct Lab {
+    cluster: MemoryCluster,
+    admin: Admin,
+    alarms: Arc<Mutex<Vec<(u64, Verification)>>>,
+    configure: Box<dyn Fn(ServerBuilder) -> ServerBuilder>,
+}
+
+impl Lab {
+    fn new(configure: impl Fn(ServerBuilder) -> ServerBuilder + 'static) -> Self {
+        let cluster = MemoryCluster::new(3);
+        Self {
+            admin: cluster.client().build_admin().unwrap(),
+            cluster,
+            alarms: Arc::default(),
+            configure: Box::new(configure),
+        }
+    }
+
+    fn node(&self, id: u64) -> ServerBuilder {
+        let alarms = Arc::clone(&self.alarms);
+        (self.configure)(self.cluster.node(id)).on_event(move |event| {
+            if let Event::Diverged(found) = event {
+                alarms.lock().unwrap().push((id, found.clone()));
+            }
+        })
+    }
+
+    async fn start(&self) -> Vec<Server<State>> {
+        let start = |id, _| self.node(id).start(State::default());
+        all_ready(self.cluster.start(start).await.unwrap()).await
+    }
+
+    async fn restart(&self, servers: &mut [Server<State>]) {
+        servers[2].shutdown().await.unwrap();
+        servers[2] = self.node(3).start(State::default()).await.unwrap();
+    }
+
+    /// Makes node 3 differ, by a field that its snapshot lacks. Returns the last equal entry.
+    async fn spoil(&self, servers: &mut [Server<State>]) -> LogIndex {
+        let client = servers[2].client();
+        client.submit(Command::AddOnce(7)).await.unwrap();
+        servers[2].node().snapshot().await.unwrap();
+        self.restart(servers).await;
+        servers[2].ready(PATIENCE).await.unwrap();
+        let agreed = self.admin.verify().await.unwrap();
+        assert_eq!(agreed.digests.len(), 3, "{agreed}");
+        let client = servers[0].client();
+        client.submit(Command::AddOnce(7)).await.unwrap();
+        agreed.index
+    }
+
+    async fn difference(&self) -> Verification {
+        match self.admin.verify().await {
+            Err(AdminError::Diverged(found)) => *found,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    async fn alarms(&self, count: usize) -> BTreeMap<u64, Verification> {
+        until(async || self.alarms.lock().unwrap().len() >= count).await;
+        self.alarms.lock().unwrap().drain(..).collect()
+    }
+}
+
+async fn all_ready<S>(servers: Vec<Server<S>>) -> Vec<Server<S>> {
+    for server in &servers {
+        server.ready(PATIENCE).await.unwrap();
+    }
+    servers
+}
+
+async fn until(mut holds: impl AsyncFnMut() -> bool) {
+    let poll = async {
+        while !holds().await {
+            sleep(OFTEN).await;
+        }
+    };
+    timeout(PATIENCE, poll).await.unwrap();
+}
+
+async fn is_isolated<S>(server: &Server<S>) -> bool {
+    let ready = server.ready(Duration::from_millis(50)).await;
+    ready.is_err_and(|why| why.to_string().contains("its state differs"))
+}
+
+/// Returns the entries that a node gets in the time of 20 regular comparisons.
+async fn entries_while_idle<S>(server: &Server<S>) -> u64 {
+    let before = server.node().status().await.unwrap().last;
+    sleep(20 * OFTEN).await;
+    server.node().status().await.unwrap().last.0 - before.0
+}
+
+#[tokio::test]
+async fn each_protocol_passes_hash_maps_and_finds_their_iteration() {
+    use Protocol::{FastPaxos, MultiPaxos, Raft, Zab};
+    let run = async |protocol| {
+        let lab = Lab::new(move |it| it.protocol(protocol).on_divergence(Divergence::Isolate));
+        let servers = lab.start().await;
+        let client = servers[0].client();
+        client.submit(Command::Fill).await.unwrap();
+        let agreed = lab.admin.verify().await.unwrap();
+        assert_eq!(agreed.majority.len(), 3, "{agreed}");
+
+        client.submit(Command::TakeAnySeats).await.unwrap();
+        let found = lab.difference().await;
+        assert_eq!(found.agreed, Some(agreed.index));
+        assert!(lab.alarms(3).await.values().eq([&found; 3]));
+        // Without a majority, no node stops.
+        all_ready(servers).await;
+    };
+    futures::future::join_all([Raft, MultiPaxos, FastPaxos, Zab].map(run)).await;
+}
+
+#[tokio::test]
+async fn the_leader_finds_a_clock_by_itself_and_leaves_an_idle_cluster_alone() {
+    let lab = Lab::new(|it| it.verify_every(OFTEN));
+    let servers = lab.start().await;
+    servers[0].client().submit(Command::Stamp).await.unwrap();
+    assert!(lab.alarms(3).await.keys().eq(&[1, 2, 3]));
+    assert_eq!(entries_while_idle(&servers[0]).await, 0);
+}
+
+#[tokio::test]
+async fn a_skipped_field_is_reported_and_a_replay_raises_no_alarm() {
+    let lab = Lab::new(|it| it.verify_every(None));
+    let mut servers = lab.start().await;
+    let agreed = lab.spoil(&mut servers).await;
+    let found = lab.difference().await;
+    assert_eq!(found.minority(), [NodeId(3)]);
+    assert_eq!(found.agreed, Some(agreed));
+    lab.alarms(3).await;
+
+    lab.restart(&mut servers).await;
+    assert_eq!(servers[2].client().query(&()).await.unwrap(), [7, 7]);
+    servers.push(lab.node(4).start(State::default()).await.unwrap());
+    let address = lab.cluster.address(4);
+    lab.admin.add_learner(4, &address).await.unwrap();
+    servers[3].ready(PATIENCE).await.unwrap();
+    assert_eq!(*lab.alarms.lock().unwrap(), []);
+}
+
+#[tokio::test]
+async fn a_node_without_a_comparable_digest_is_not_a_difference() {
+    let lab = Lab::new(|it| it);
+    let broken = State::<0> {
+        has_no_digest: true,
+        ..State::default()
+    };
+    let (first, second, third) = futures::try_join!(
+        lab.node(1).start(State::<0>::default()),
+        lab.node(2).start(State::<0>::default()),
+        lab.node(3).start(broken),
+    )
+    .unwrap();
+    let servers = all_ready(vec![first, second, third]).await;
+    let text = async || lab.admin.verify().await.unwrap().to_string();
+    let says = |text: String, why| assert!(text.contains(why), "{text}");
+    says(
+        text().await,
+        "3 was not compared: the state machine has pan",
+    );
+    servers[2].shutdown().await.unwrap();
+    says(text().await, "3 was not compared: it is unreachable");
+    let later = lab.node(3).start(State::<1>::default()).await.unwrap();
+    later.ready(PATIENCE).await.unwrap();
+    says(text().await, "3 was not compared: it has version 1");
+}
+
+struct Opaque;
+
+impl StateMachine for Opaque {
+    fn apply(&mut self, _: LogIndex, _: &Bytes) -> Bytes {
+        Bytes::new()
+    }
+
+    fn query(&self, _: &Bytes) -> Bytes {
+        Bytes::new()
+    }
+
+    fn snapshot(&self) -> std::result::Result<Chunks, StateMachineError> {
+        Ok(Bytes::new().into())
+    }
+
+    fn restore(&mut self, _: Chunks) -> std::result::Result<(), StateMachineError> {
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn a_state_without_comparable_bytes_causes_no_entries_and_is_not_verified() {
+    let lab = Lab::new(|it| it.verify_every(OFTEN));
+    let start = lab.cluster.start(|id, _| lab.node(id).start_raw(Opaque));
+    let servers = all_ready(start.await.unwrap()).await;
+    servers[0].raw_client().submit(Bytes::new()).await.unwrap();
+    assert_eq!(entries_while_idle(&servers[0]).await, 0);
+    let outcome = lab.admin.verify().await;
+    assert!(matches!(outcome, Err(AdminError::NotCompared(_))));
+    assert_says(outcome, "no `comparable_bytes`");
+}
+
+#[tokio::test]
+async fn an_isolated_node_only_votes_until_it_agrees_again() {
+    let lab = Lab::new(|it| it.on_divergence(Divergence::Isolate));
+    let mut servers = lab.start().await;
+    lab.spoil(&mut servers).await;
+    lab.admin.transfer(3).await.unwrap();
+    lab.difference().await;
+    until(async || lab.admin.leader().await.unwrap().node != NodeId(3)).await;
+
+    // The isolation outlasts a snapshot and a restart.
+    servers[2].node().snapshot().await.unwrap();
+    lab.restart(&mut servers).await;
+    until(async || is_isolated(&servers[2]).await).await;
+    let brief = Duration::from_millis(100);
+    let local = servers[2].client().with_timeout(brief);
+    assert_says(local.query(&()).await, "its state differs");
+    assert!(local.query_at(&(), ReadLevel::Stale).await.is_err());
+    assert!(local.submit(Command::Fill).await.is_err());
+    let answer = timeout(brief, Box::pin(local.watch(&())).next()).await;
+    assert!(!matches!(answer, Ok(Some(Ok(_)))));
+    lab.cluster.isolate(1);
+    lab.cluster.isolate(2);
+    let root = tempfile::tempdir().unwrap();
+    let backup = lab.admin.backup_at(root.path().join("b"), ReadLevel::Stale);
+    assert!(!matches!(timeout(3 * brief, backup).await, Ok(Ok(_))));
+    lab.cluster.reconnect(1);
+    lab.cluster.reconnect(2);
+
+    servers[1].shutdown().await.unwrap();
+    let remote = lab.cluster.client().connect::<State>().await.unwrap();
+    let remote = remote.with_timeout(PATIENCE);
+    remote.submit(Command::AddOnce(8)).await.unwrap();
+    assert_eq!(remote.query(&()).await.unwrap(), [7, 8]);
+
+    servers[1] = lab.node(2).start(State::default()).await.unwrap();
+    servers[1].ready(PATIENCE).await.unwrap();
+    remote.submit(Command::Clear).await.unwrap();
+    assert!(is_isolated(&servers[2]).await);
+    lab.admin.verify().await.unwrap();
+    servers[2].ready(PATIENCE).await.unwrap();
+}
+
+/// The content of a database.
+#[derive(Clone, Default)]
+struct Tables {
+    data: Vec<u8>,
+    records: BTreeMap<Vec<u8>, Vec<u8>>,
+}
+
+#[derive(Clone, Default)]
+struct Database {
+    committed: Arc<Mutex<Tables>>,
+    open: Option<Tables>,
+}
+
+impl Database {
+    fn data(&self) -> Vec<u8> {
+        assert!(self.open.is_none());
+        self.committed.lock().unwrap().data.clone()
+    }
+}
+
+impl Api for Database {
+    type Command = usize;
+    type Response = ();
+    type Query = ();
+    type Answer = usize;
+}
+
+impl Durable for Database {
+    fn records(&self) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
+        Ok(Vec::from_iter(
+            self.committed.lock().unwrap().records.clone(),
+        ))
+    }
+
+    fn begin(&mut self) -> Result<()> {
+        let earlier = self.open.replace(self.committed.lock().unwrap().clone());
+        assert!(earlier.is_none());
+        Ok(())
+    }
+
+    fn apply(&mut self, len: usize, _: &mut Context<Self>) -> Result<()> {
+        self.open.as_mut().unwrap().data.append(&mut vec![0; len]);
+        Ok(())
+    }
+
+    fn commit(&mut self, records: &[(Vec<u8>, Option<Bytes>)]) -> Result<()> {
+        let mut tables = self.open.take().unwrap();
+        for (key, value) in records {
+            match value {
+                Some(value) => tables.records.insert(key.clone(), value.to_vec()),
+                None => tables.records.remove(key),
+            };
+        }
+        *self.committed.lock().unwrap() = tables;
+        Ok(())
+    }
+
+    fn query(&self, (): &()) -> Result<usize> {
+        Ok(self.data().len())
+    }
+
+    fn snapshot(&self) -> Result<Export> {
+        self.digest()
+    }
+
+    fn restore(&mut self, snapshot: &mut dyn Read) -> Result<()> {
+        let data = &mut self.open.as_mut().unwrap().data;
+        data.clear();
+        Ok(snapshot.read_to_end(data).map(drop)?)
+    }
+
+    fn digest(&self) -> Result<Export> {
+        let data = self.data();
+        Ok(Box::new(move |out| Ok(out.write_all(&data)?)))
+    }
+}
+
+#[tokio::test]
+async fn a_damaged_database_is_found() {
+    const LEN: usize = 1_500_000;
+    let lab = Lab::new(|it| it.on_divergence(Divergence::Isolate));
+    let databases = [(); 3].map(|()| Database::default());
+    let start = |id, _| {
+        let database = databases[usize::try_from(id).unwrap() - 1].clone();
+        lab.node(id).start_durable(database)
+    };
+    let servers = all_ready(lab.cluster.start(start).await.unwrap()).await;
+    let client = lab.cluster.client().connect::<Database>().await.unwrap();
+    let client = client.with_timeout(PATIENCE);
+    client.submit(LEN).await.unwrap();
+    lab.admin.verify().await.unwrap();
+    let servers = all_ready(servers).await;
+
+    let damaged = &databases[2];
+    damaged.committed.lock().unwrap().data[0] = 1;
+    assert_eq!(lab.difference().await.minority(), [NodeId(3)]);
+    until(async || is_isolated(&servers[2]).await).await;
+}
