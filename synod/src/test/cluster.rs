@@ -20,11 +20,16 @@ use crate::server::{Server, ServerBuilder};
 /// The name of the cluster.
 const NAME: &str = "test";
 
+/// The indexes of the ports of a host.
+const PEERS: usize = 0;
+const CLIENTS: usize = 1;
+
 /// The chunks under way in one direction of a connection.
 const WINDOW: usize = 8;
 
 /// The network and the directories of a cluster in memory. It hands out the builders of real
 /// servers and clients, which open no port and write no file. Clones are the same cluster.
+/// The servers have threads, so a test must not pause the clock of tokio.
 ///
 /// ```
 /// # #[derive(Default, serde::Serialize, serde::Deserialize)]
@@ -59,17 +64,10 @@ pub struct MemoryCluster {
 #[derive(Debug)]
 struct Host {
     data: DataDirectory,
-    /// The listeners, by [`Port`].
     ports: [Tunnel; 2],
     is_isolated: bool,
     /// The handles that end the connections of this host.
     connections: Vec<AbortHandle>,
-}
-
-#[derive(Clone, Copy)]
-enum Port {
-    Peers,
-    Clients,
 }
 
 impl MemoryCluster {
@@ -123,15 +121,15 @@ impl MemoryCluster {
         let peers = listed.map(|peer| format!("{prefix}{peer}={},", self.address(peer)));
         builder
             .peers(String::from_iter(peers))
-            .peer_network(self.network(self.address(node), Port::Peers))
-            .client_network(self.network(self.address(node), Port::Clients))
+            .peer_network(self.network(node))
+            .client_network(self.interface(self.address(node), CLIENTS))
             .directory(self.host(&self.address(node), |host| host.data.clone()))
     }
 
     /// Returns the builder of a remote client or an [`Admin`](crate::Admin).
     pub fn client(&self) -> ClientBuilder {
         let servers = Vec::from_iter((1..=self.size).map(|node| self.address(node)));
-        let network = self.network("client".into(), Port::Clients);
+        let network = self.interface("client".into(), CLIENTS);
         ClientBuilder::new(NAME, servers.join(",")).network(network)
     }
 
@@ -161,7 +159,13 @@ impl MemoryCluster {
         self.host(&address, |it| it.data = DataDirectory::in_memory(&address));
     }
 
-    fn network(&self, own: String, port: Port) -> Interface {
+    /// Returns the network on which a node reaches its peers. To inject faults, wrap it and pass it
+    /// to [`peer_network`](ServerBuilder::peer_network).
+    pub fn network(&self, node: u64) -> impl Network + use<> {
+        self.interface(self.address(node), PEERS)
+    }
+
+    fn interface(&self, own: String, port: usize) -> Interface {
         let cluster = self.clone();
         Interface { cluster, own, port }
     }
@@ -178,29 +182,23 @@ impl MemoryCluster {
     }
 }
 
-/// The network as one port of the host `own` sees it.
+/// The network of a cluster, as one port of the host at the address `own` sees it.
 struct Interface {
     cluster: MemoryCluster,
     own: String,
-    port: Port,
-}
-
-impl Interface {
-    fn listener(&self, address: &str) -> Tunnel {
-        let tunnel = |host: &mut Host| host.ports[self.port as usize].clone();
-        self.cluster.host(address, tunnel)
-    }
+    port: usize,
 }
 
 #[async_trait::async_trait]
 impl Network for Interface {
     async fn connect(&self, _: NodeId, address: &str) -> io::Result<BoxStream> {
+        let Self { cluster, own, port } = self;
         let (to_far, from_near) = mpsc::channel(WINDOW);
         let (to_near, from_far) = mpsc::channel(WINDOW);
         let (from_near, forth) = abortable(from_near.map(Ok));
         let (from_far, back) = abortable(from_far.map(Ok));
-        for end in [address, &self.own] {
-            let is_isolated = self.cluster.host(end, |host| {
+        for end in [address, own] {
+            let is_isolated = cluster.host(end, |host| {
                 host.connections.extend([forth.clone(), back.clone()]);
                 host.is_isolated
             });
@@ -208,12 +206,14 @@ impl Network for Interface {
                 return Err(io::ErrorKind::HostUnreachable.into());
             }
         }
-        let far = byte_stream(from_near, to_near);
-        self.listener(address).deliver(far, &self.own)?;
+        let listener = cluster.host(address, |host| host.ports[*port].clone());
+        listener.deliver(byte_stream(from_near, to_near), own)?;
         Ok(byte_stream(from_far, to_far))
     }
 
     async fn accept(&self) -> io::Result<Incoming> {
-        self.listener(&self.own).accept().await
+        let Self { cluster, own, port } = self;
+        let listener = cluster.host(own, |host| host.ports[*port].clone());
+        listener.accept().await
     }
 }

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use futures::StreamExt as _;
+use futures::channel::mpsc;
+use futures::future::pending;
+use futures::{AsyncWriteExt as _, FutureExt as _, StreamExt as _, stream};
+use synod::node::stream::{Network as _, Tunnel, byte_stream};
 use synod::test::MemoryCluster;
 use synod::{NodeId, ReadLevel, RestoreOptions, Server};
 use tokio::time::timeout;
@@ -102,4 +105,32 @@ async fn a_backup_is_restored_only_into_a_real_directory() {
     let _server = node().start(Counters::default()).await.unwrap();
     let client = new.client().connect::<Counters>().await;
     assert_eq!(client.unwrap().query(&key).await.unwrap(), 1);
+}
+
+#[test]
+fn a_tunnel_takes_a_limited_number_of_streams_and_only_while_a_node_listens() {
+    let tunnel = Tunnel::new(|_| pending());
+    let deliver = || tunnel.deliver(Box::new(futures::io::Cursor::new(Vec::new())), "far");
+    assert!(deliver().is_err());
+    let mut accept = tunnel.accept();
+    assert!((&mut accept).now_or_never().is_none());
+    assert_eq!((0..2000).filter(|_| deliver().is_ok()).count(), 1024);
+    assert_eq!(accept.now_or_never().unwrap().unwrap().remote, "far");
+    assert!(deliver().is_ok());
+    // The last of these calls waits, and is dropped.
+    while tunnel.accept().now_or_never().is_some() {}
+    assert!(!tunnel.is_open() && deliver().is_err());
+}
+
+#[test]
+fn a_byte_stream_waits_for_its_sink() {
+    let (outgoing, mut chunks) = mpsc::channel(0);
+    let mut stream = byte_stream(stream::pending(), outgoing);
+    let mut write = || stream.write(&vec![7; 100_000]).now_or_never();
+    assert_eq!(write().unwrap().unwrap(), 64 << 10);
+    assert!(write().is_none());
+    assert_eq!(chunks.next().now_or_never().unwrap().unwrap()[0], 7);
+    assert!(write().unwrap().is_ok());
+    drop(chunks);
+    assert!(write().unwrap().is_err());
 }

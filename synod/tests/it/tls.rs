@@ -12,6 +12,7 @@ use rcgen::{
 };
 use synod::node::stream::{InsecurePlaintext, Security as _, TokioTcp};
 use synod::node::tls::{NodeNames, Tls, TlsMaterial};
+use synod::test::MemoryCluster;
 use synod::{ClientBuilder, Event, NodeId, RequestError, ServerBuilder};
 use tokio::time::timeout;
 
@@ -280,4 +281,31 @@ async fn the_port_for_peers_refuses_the_certificate_of_a_client() {
         let is_reported = async { while !lines.next().await.unwrap().contains(&expected) {} };
         timeout(PATIENCE, is_reported).await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn tls_and_announced_addresses_work_on_another_network() {
+    let site = Site::new(2);
+    let files = issue(site.root.path());
+    let memory = MemoryCluster::new(2);
+    let start = |id: u64, [certificate, key, authority]: &[PathBuf; 3]| {
+        site.node(id)
+            .found(true)
+            .peers(format!("1={}, 2={}", memory.address(1), memory.address(2)))
+            .peer_network(memory.network(id))
+            .clients(memory.address(10 + id))
+            .client_network(memory.network(10 + id))
+            .tls(certificate, key, authority)
+            .start(Counters::default())
+    };
+    let both = futures::future::try_join(start(1, &files[1]), start(2, &files[2]));
+    let _servers = timeout(PATIENCE, both).await.unwrap().unwrap();
+    let plain = ClientBuilder::new("orders", memory.address(11)).network(memory.network(20));
+    let secure = plain.clone().tls(&files[0][0], &files[0][1], &files[0][2]);
+    let admin = secure.clone().build_admin().unwrap();
+    let client = secure.connect::<Counters>().await.unwrap();
+    assert_eq!(client.submit("a".into()).await.unwrap(), 1);
+    let discovered = async { while admin.statuses().await.values().flatten().count() < 2 {} };
+    timeout(PATIENCE, discovered).await.unwrap();
+    assert_says(plain.connect::<Counters>().await, "TLS");
 }
