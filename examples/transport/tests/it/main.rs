@@ -1,0 +1,123 @@
+//! Both examples on loopback: the conformance suite, and a cluster with the whole API.
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+mod suite;
+
+use std::time::Duration;
+
+use synod::futures::StreamExt as _;
+use synod::futures::future::try_join_all;
+use synod::node::stream::{Network as _, Tunnel};
+use synod::test::MemoryCluster;
+use synod::{ClientBuilder, NodeId, Server};
+use synod_transport::{App, Sum, on_axum, on_tonic};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
+
+use crate::suite::check_network;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Starts three servers of the application, and returns them with their addresses.
+async fn hosts(serve: fn(TcpListener) -> App) -> [(App, String); 3] {
+    let host = async || {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        (serve(listener), address)
+    };
+    [host().await, host().await, host().await]
+}
+
+async fn conforms(serve: fn(TcpListener) -> App) {
+    let networks = hosts(serve).await.map(|(app, at)| (app.peers, at));
+    assert_eq!(check_network(networks).await.unwrap().skipped, [""; 0]);
+}
+
+/// Runs a cluster. `sum` calls the application's own service at an address.
+async fn serves(serve: fn(TcpListener) -> App, network: Tunnel, sum: impl AsyncFn(&str) -> u64) {
+    let root = tempfile::tempdir().unwrap();
+    let hosts = hosts(serve).await;
+    let peers = String::from_iter((1..).zip(&hosts).map(|(id, it)| format!("{id}={},", it.1)));
+    let host = |id: u64| &hosts[usize::try_from(id).unwrap() - 1];
+    let start = |id: u64| {
+        let node = Server::builder("sum", id).peers(&peers).found(true);
+        host(id)
+            .0
+            .start(node.data(root.path().join(id.to_string())))
+    };
+    let servers = try_join_all([1, 2, 3].map(start)).await.unwrap();
+
+    // One address is enough.
+    let remote = ClientBuilder::new("sum", &host(1).1).network(network.clone());
+    let client = remote.clone().connect::<Sum>().await.unwrap();
+    let admin = remote.build_admin().unwrap();
+    assert_eq!(client.submit(5).await.unwrap(), 5);
+    let mut sums = Box::pin(client.watch(&()));
+    assert_eq!(sums.next().await.unwrap().unwrap(), 5);
+    while admin.statuses().await.values().flatten().count() < 3 {}
+    admin.transfer(2).await.unwrap();
+    admin.backup(root.path().join("backup")).await.unwrap();
+
+    servers[1].shutdown().await.unwrap();
+    assert!(network.connect(NodeId(2), &host(2).1).await.is_err());
+    assert_eq!(client.submit(6).await.unwrap(), 11);
+    assert_eq!(sums.next().await.unwrap().unwrap(), 11);
+
+    let restarted = start(2).await.unwrap();
+    restarted.ready(PATIENCE).await.unwrap();
+    admin.ready(2).await.unwrap();
+    assert_eq!(sum(&host(2).1).await, 11);
+}
+
+async fn get(address: &str, path: &str) -> String {
+    let mut tcp = TcpStream::connect(address).await.unwrap();
+    let request = format!("GET {path} HTTP/1.0\r\n\r\n");
+    tcp.write_all(request.as_bytes()).await.unwrap();
+    let mut response = String::new();
+    tcp.read_to_string(&mut response).await.unwrap();
+    response
+}
+
+#[tokio::test]
+async fn the_network_in_memory_conforms() {
+    let cluster = MemoryCluster::new(3);
+    let networks = [1, 2, 3].map(|node| (cluster.network(node), cluster.address(node)));
+    assert_eq!(check_network(networks).await.unwrap().skipped, [""; 0]);
+}
+
+#[tokio::test]
+async fn axum_conforms() {
+    conforms(on_axum::serve).await;
+}
+
+#[tokio::test]
+async fn tonic_conforms() {
+    conforms(on_tonic::serve).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_runs_inside_axum() {
+    let sum = async |address: &str| {
+        assert!(get(address, on_axum::PEERS).await.contains(" 426 "));
+        let response = get(address, "/sum").await;
+        response.lines().last().unwrap().parse().unwrap()
+    };
+    let cluster = serves(on_axum::serve, on_axum::tunnel(on_axum::CLIENTS), sum);
+    timeout(PATIENCE, cluster).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_runs_inside_tonic() {
+    let sum = async |address: &str| {
+        let endpoint = tonic::transport::Endpoint::new(format!("http://{address}")).unwrap();
+        let mut grpc = tonic::client::Grpc::new(endpoint.connect().await.unwrap());
+        grpc.ready().await.unwrap();
+        let path = "/example.Sum/Get".parse().unwrap();
+        let codec = tonic_prost::ProstCodec::default();
+        let response = grpc.unary(tonic::Request::new(()), path, codec).await;
+        response.unwrap().into_inner()
+    };
+    let cluster = serves(on_tonic::serve, on_tonic::tunnel(on_tonic::CLIENTS), sum);
+    timeout(PATIENCE, cluster).await.unwrap();
+}
