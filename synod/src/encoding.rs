@@ -44,7 +44,8 @@
 //! - `skip_deserializing` fails to decode, as an unknown field. `skip_serializing` and
 //!   `skip_serializing_if` fail without `default`.
 //! - A field with `skip`, or with `skip_serializing` and `default`, arrives as its default. After
-//!   it has restored a snapshot, a node warns of a struct with such a field.
+//!   it has restored a snapshot, a node warns of a struct with such a field, unless the snapshot
+//!   exceeds 32 MiB.
 //! - `with`, `from` and `into` must be inverse to each other, and `skip_serializing_if` must omit
 //!   only the `default`. A node refuses to take a snapshot that reads back with another [`digest`].
 //!   Commands and results have no such check.
@@ -201,6 +202,11 @@ pub(crate) fn variant(bytes: &[u8]) -> Option<&str> {
     };
     // Without the bound, a long string would be checked for UTF-8.
     rmp_serde::from_slice(&name[..name.len().min(1024)]).ok()
+}
+
+/// Returns whether a value may have the form of `Some(None)`, which `4cfb0ae` cannot decode.
+pub(crate) fn may_have_nested_option(bytes: &[u8]) -> bool {
+    bytes.windows(SOME.len()).any(|window| window == SOME)
 }
 
 /// Returns an encoded value as a short, printable text that resembles JSON.

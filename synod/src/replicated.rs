@@ -11,7 +11,7 @@ use synod_core::{Chunks, LogIndex, StateMachine, StateMachineError};
 
 use crate::api::{Api, Context};
 use crate::encoding::{
-    self, EncodingError, decode, decode_state, encode_answer, encode_state, failure,
+    self, EncodingError, decode, decode_state, encode_answer, encode_state, failure, skipping_type,
 };
 
 /// The state of a replicated service. Every node applies the same commands in the same order.
@@ -137,9 +137,15 @@ pub struct Typed<S>(pub S);
 pub(crate) const UPGRADE: &str =
     "start this node with a release of the application that knows this data";
 
+/// The largest snapshot that is searched for skipped fields. The search takes longer than the restore.
+const AUDITED_BYTES: usize = 32 << 20;
+
 impl<S: Replicated> Typed<S> {
-    /// Restores a snapshot. Returns whether the state has a [`Replicated::restored`] of its own.
-    pub(crate) fn replace(&mut self, snapshot: Chunks) -> Result<bool, StateMachineError> {
+    /// Restores a snapshot. Returns the name of a type whose skipped field was reset without [`Replicated::restored`].
+    pub(crate) fn replace(
+        &mut self,
+        snapshot: Chunks,
+    ) -> Result<Option<&'static str>, StateMachineError> {
         let bytes = snapshot.collect_bytes()?;
         let state = decode_state(&bytes).or_else(|error| {
             S::migrate(&bytes).ok_or_else(|| StateMachineError::new(format!("{error}; {UPGRADE}")))
@@ -147,7 +153,8 @@ impl<S: Replicated> Typed<S> {
         let old = std::mem::replace(&mut self.0, state);
         LACKS_HOOK.set(false);
         self.0.restored(old);
-        Ok(!LACKS_HOOK.get())
+        let is_audited = LACKS_HOOK.get() && bytes.len() <= AUDITED_BYTES;
+        Ok(is_audited.then(|| skipping_type(&self.0)).flatten())
     }
 }
 

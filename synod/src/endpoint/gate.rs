@@ -12,7 +12,7 @@ use synod_time::timeout;
 
 use super::Readiness;
 use crate::api::Api;
-use crate::encoding::{decode, variant, variants};
+use crate::encoding::{decode, may_have_nested_option, variant, variants};
 use crate::engine::{Control, Shared};
 use crate::membership::{Contacts, Release};
 use crate::runtime::{Runtime, lock};
@@ -117,9 +117,15 @@ impl Gate {
                  upgrade, start or remove these members: {earlier}"
             ));
         }
+        let contacts = lock(&self.contacts);
+        if let Some(member) = contacts.without_card(|| may_have_nested_option(command)) {
+            return Some(format!(
+                "{member} has a release of synod that cannot decode `Some(None)` or `Some(())`; upgrade or remove it"
+            ));
+        }
         // This protects an application that has forgotten `since`.
         let name = variant(command).filter(|_| !self.rules.release.commands.is_empty())?;
-        let member = lock(&self.contacts).without_command(name)?;
+        let member = contacts.without_command(name)?;
         Some(format!(
             "{member} does not know the command `{name}`; upgrade or remove it"
         ))

@@ -9,7 +9,7 @@ use super::contained;
 use super::stream::{Reader, chunks_of};
 use crate::api::Step;
 use crate::durable::{Durable, Result};
-use crate::encoding::{encode_answer, failure, skipping_type};
+use crate::encoding::{encode_answer, failure};
 use crate::replicated::{Replicated, Typed, answer, decode_entry};
 
 /// The state of an application. [`Durable`] describes the methods.
@@ -116,9 +116,7 @@ impl<S: Replicated> App for Typed<S> {
     }
 
     fn restore(&mut self, snapshot: Chunks) -> Result<Option<String>> {
-        let has_hook = self.replace(snapshot)?;
-        let skipping = (!has_hook).then(|| skipping_type(&self.0)).flatten();
-        Ok(skipping.map(|name| {
+        Ok(self.replace(snapshot)?.map(|name| {
             format!("a snapshot has reset a field of `{name}` that serde skips; fill it in `Replicated::restored`")
         }))
     }

@@ -36,6 +36,15 @@ impl Contacts {
         Some(self.label(member.node))
     }
 
+    /// Returns the label of a peer that has a link and no card, as a node of `4cfb0ae` does, if that `matters`.
+    pub(crate) fn without_card(&self, matters: impl FnOnce() -> bool) -> Option<String> {
+        let peer = self
+            .linked
+            .iter()
+            .find(|peer| !self.current.contains(peer) && self.release(**peer).is_none())?;
+        matters().then(|| self.label(*peer))
+    }
+
     pub(crate) fn read_clock(&mut self, node: NodeId, unix_ms: u64, now: Instant) {
         self.clocks.insert(node, (unix_ms, now));
     }

@@ -122,3 +122,25 @@ fn data_counts_on_an_unlisted_node_that_answers_or_knows_this_one() {
         assert_eq!(contacts.with_data().contains(&NodeId(4)), counts);
     }
 }
+
+#[test]
+fn a_linked_peer_counts_as_an_earlier_release_until_its_card_arrives() {
+    let mut contacts = node_1();
+    contacts.linked.push(NodeId(9));
+    assert_eq!(contacts.without_card(|| true).as_deref(), Some("node 9"));
+    assert_eq!(contacts.without_card(|| false), None);
+    contacts.meet(&card(contact(9, "i:1"), Some(7)), Source::Answer, NOW);
+    assert_eq!(contacts.without_card(|| true), None);
+}
+
+#[test]
+fn the_agreed_time_needs_a_majority_and_ignores_one_fast_clock() {
+    let mut contacts = node_1();
+    contacts.card.view.voters = [1, 2, 3].map(NodeId).into();
+    contacts.read_clock(NodeId(1), 9_000_000, NOW);
+    assert_eq!(contacts.agreed_time(NOW), None);
+    contacts.read_clock(NodeId(2), 1_000, NOW);
+    assert_eq!(contacts.agreed_time(NOW), Some(1_000));
+    contacts.read_clock(NodeId(3), 1_020, NOW);
+    assert_eq!(contacts.agreed_time(NOW + RUNNING), Some(6_020));
+}
