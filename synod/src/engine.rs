@@ -6,7 +6,7 @@ mod comparison;
 mod control;
 mod records;
 mod shared;
-mod stored;
+pub(crate) mod stored;
 mod stream;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,9 @@
 //! Tools for the tests of an application. `docs/testing.md` in the repository introduces them.
 
+#[cfg(feature = "test")]
+mod check;
 mod cluster;
 
+#[cfg(feature = "test")]
+pub use check::{check, check_with};
 pub use cluster::MemoryCluster;

@@ -48,6 +48,7 @@ const LAYERS: &[Layer] = &[
             "synod-node",
             "synod-paxos",
             "synod-raft",
+            "synod-sim",
             "synod-zab",
         ],
         false,

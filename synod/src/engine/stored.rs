@@ -34,7 +34,7 @@ pub(super) fn freeze(records: &Records, sessions: &SessionTable) -> Chunks {
 }
 
 /// Reads the start of a snapshot, and returns the rest. All records count as changed.
-pub(super) fn thaw(mut snapshot: Chunks) -> Result<(Records, SessionTable, Chunks)> {
+pub(crate) fn thaw(mut snapshot: Chunks) -> Result<(Records, SessionTable, Chunks)> {
     let mut records = Records::default();
     let first = snapshot.split_to(1)?;
     if first[0] == WITH_RECORDS {

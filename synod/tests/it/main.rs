@@ -4,6 +4,7 @@
 mod admin;
 mod balancer;
 mod behind;
+mod check;
 mod clients;
 mod discovery;
 mod effects;

@@ -1,0 +1,175 @@
+//! The search for a history after which two nodes of an application differ.
+
+mod replay;
+mod simulation;
+
+use std::collections::{BinaryHeap, VecDeque};
+use std::fmt::Debug;
+use std::time::{Duration, Instant};
+
+use synod_core::machine::Rng;
+
+use crate::encoding::{decode, encode};
+use crate::replicated::Replicated;
+use replay::{Failure, Replay, SERDE, Step};
+
+/// The time between two nodes that shows a clock of whole milliseconds.
+const BRIEF: Duration = Duration::from_millis(2);
+
+/// The time between two nodes that shows a clock of whole seconds.
+const LONG: Duration = Duration::from_secs(1);
+
+/// The time after which a failure is reported, although it might become shorter.
+const SHRINKING: Duration = Duration::from_secs(10);
+
+/// The histories of one call, as the most entries of the simulated log that each one covers.
+const LENGTHS: [usize; 12] = [10, 10, 20, 20, 20, 20, 40, 40, 40, 40, 80, 300];
+
+/// Checks that all nodes agree on the state `S` after crashes, partitions, snapshots and upgrades.
+///
+/// `command` draws a random command. Draw keys from a small range, so that commands meet. The call
+/// takes one or two seconds. `docs/testing.md` in the repository says what is simulated.
+///
+/// ```
+/// #[derive(Default, serde::Serialize, serde::Deserialize)]
+/// struct Stock(u64);
+///
+/// impl synod::Replicated for Stock {
+///     type Command = i64;
+///     type Response = Option<u64>;
+///     type Query = ();
+///     type Answer = u64;
+///
+///     fn apply(&mut self, change: i64) -> Option<u64> {
+///         self.0 = self.0.checked_add_signed(change)?;
+///         Some(self.0)
+///     }
+///
+///     fn query(&self, (): &()) -> u64 {
+///         self.0
+///     }
+/// }
+///
+/// synod::test::check::<Stock>(|rng| rng.below(20) as i64 - 10);
+/// ```
+///
+/// # Panics
+///
+/// With the shortest history found after which two nodes differ, a node panics, or a value cannot
+/// be decoded. Also if a command changes in the log, or if servers would refuse all commands.
+#[track_caller]
+pub fn check<S>(command: impl FnMut(&mut Rng) -> S::Command)
+where
+    S: Replicated<Command: Debug, Response: Debug> + Default,
+{
+    check_with(0, S::default, command, |_| None);
+}
+
+/// Runs [`check`] with another seed and initial state, and also compares the answers to queries.
+///
+/// `query` may draw a query after each command. Its answer must be equal on all nodes, which shows
+/// a skipped field that only queries read. For a longer search, call this with many seeds.
+///
+/// # Panics
+///
+/// As [`check`].
+#[track_caller]
+pub fn check_with<S: Replicated<Command: Debug, Response: Debug>>(
+    seed: u64,
+    initial: impl Fn() -> S,
+    mut command: impl FnMut(&mut Rng) -> S::Command,
+    mut query: impl FnMut(&mut Rng) -> Option<S::Query>,
+) {
+    let log = simulation::restores_by_entry(seed);
+    let rng = &mut Rng::new(seed);
+    let upgrade = |rng: &mut Rng| Step::Upgrade(rng.within(0, S::VERSION.into()) as u32);
+    let histories = LENGTHS.map(|len| {
+        let mut steps = vec![upgrade(rng)];
+        // The longest pause of a history is between milliseconds and days.
+        let pause_bits = rng.within(4, 30);
+        for is_restored in log.iter().cycle().skip(rng.below(300) as usize).take(len) {
+            steps.extend(admit::<S>(&command(rng)));
+            // A later command may hide the effect of a snapshot, so add to those of the simulator.
+            steps.extend((rng.below(8) == 0 || *is_restored).then_some(Step::Restart));
+            steps.extend(query(rng).map(|it| Step::Query(encode(&it).expect("a valid query"))));
+            match rng.below(12) {
+                0 => steps.push(upgrade(rng)),
+                1..4 => steps.push(Step::Wait(rng.below(1 << pause_bits))),
+                4..7 => steps.push(Step::Timer),
+                _ => {}
+            }
+        }
+        steps
+    });
+    let is_command = |step: &Step| matches!(step, Step::Command(..));
+    let has_commands = histories.iter().flatten().any(is_command);
+    assert!(has_commands, "`validate` has refused all commands");
+    let replay = |steps: &[Step], restarts| replay::run(&initial, steps, restarts);
+    // Most faults show without the wait for the next second.
+    let prompt = find(&replay, histories[..4].to_vec(), BRIEF);
+    if let Some(failure) = prompt.or_else(|| find(&replay, histories, LONG)) {
+        let report = shrink(&replay, failure).report(&replay);
+        panic!("with seed {seed}, this history fails:\n{report}");
+    }
+}
+
+/// Treats a command as the server that receives it does.
+fn admit<S: Replicated<Command: Debug>>(command: &S::Command) -> Option<Step> {
+    S::validate(command).ok()?;
+    let is_known = S::since(command) <= S::VERSION;
+    assert!(is_known, "`since` of {command:?} is beyond `VERSION`");
+    let both = encode(command).and_then(|bytes| Ok((decode::<S::Command>(&bytes)?, bytes)));
+    let (copy, bytes) = both.unwrap_or_else(|error| panic!("{command:?}: {error}\n{SERDE}"));
+    // A digest would miss a skipped field. Sort, because the copy of a `HashMap` has another order.
+    let letters = |it: &S::Command| BinaryHeap::from_iter(format!("{it:?}").bytes());
+    let is_intact = letters(command).into_sorted_vec() == letters(&copy).into_sorted_vec();
+    assert!(is_intact, "{command:?} is applied as {copy:?}\n{SERDE}");
+    Some(Step::Command(bytes, format!("{command:?}")))
+}
+
+/// Returns the first failure. One node runs each history without restarts, and a second node runs
+/// all of it at least `delay` later. The first node fills that time with further histories.
+fn find(
+    replay: Replay<'_>,
+    histories: impl IntoIterator<Item = Vec<Step>>,
+    delay: Duration,
+) -> Option<Failure> {
+    let mut histories = histories.into_iter();
+    let mut waiting = VecDeque::new();
+    loop {
+        while waiting.front().is_none_or(|(due, _)| Instant::now() < *due)
+            && let Some(steps) = histories.next()
+        {
+            let expected = replay(&steps, false);
+            waiting.push_back((Instant::now() + delay, (steps, expected)));
+        }
+        let (due, (steps, expected)) = waiting.pop_front()?;
+        std::thread::sleep(due.saturating_duration_since(Instant::now()));
+        if let Some(failure) = Failure::between(&steps, expected, replay(&steps, true)) {
+            return Some(failure);
+        }
+    }
+}
+
+/// Removes ever smaller runs of steps while the history still fails.
+fn shrink(replay: Replay<'_>, mut failure: Failure) -> Failure {
+    let deadline = Instant::now() + SHRINKING;
+    // Two faulty nodes may agree by chance. A long history has more steps at which they can differ.
+    let repeated = |steps: Vec<Step>| vec![steps.clone(); (256 / steps.len()).clamp(1, 32)];
+    // Twice, because the next second may begin during one attempt.
+    let is_prompt = (0..2).all(|_| find(replay, repeated(failure.steps.clone()), BRIEF).is_some());
+    let delay = if is_prompt { BRIEF } else { LONG };
+    let mut size = failure.steps.len() / 2;
+    while size > 0 {
+        let steps = &failure.steps;
+        let without = |at: usize| [&steps[..at], &steps[steps.len().min(at + size)..]].concat();
+        let candidates = (0..steps.len()).step_by(size).map(without);
+        let candidates = candidates.take_while(|_| Instant::now() < deadline);
+        match find(replay, candidates.flat_map(repeated), delay) {
+            Some(shorter) => failure = shorter,
+            None => size /= 2,
+        }
+        size = size.min(failure.steps.len() / 2);
+    }
+    failure
+}

@@ -1,0 +1,237 @@
+//! A node that goes through a history on the engine of a real server, and the report of a failure.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
+use std::panic::{self, AssertUnwindSafe, catch_unwind};
+
+use bytes::Bytes;
+use serde::de::{Deserialize as _, IgnoredAny};
+use synod_core::session::{SessionCommand, SessionResponse};
+use synod_core::{ClusterId, Decode as _, Encode as _, LogIndex, StateMachine as _};
+
+use crate::encoding::{decode, decode_result, decode_state, describe, digest, encode_answer};
+use crate::engine::{Control, Engine, Options, SESSION, stored::thaw};
+use crate::{Replicated, Typed, durable::Result};
+
+pub(super) const SERDE: &str = "hint: serde must read exactly what it writes; check its attributes";
+const PANIC: &str = "hint: return an error, or refuse the command in `validate`";
+const SKIP: &str = "hint: a snapshot loses a field that serde skips; fill it in `restored`";
+const ORDER: &str = "hint: the order of a `HashMap` or `HashSet` differs; use a `BTreeMap`";
+const CLOCK: &str = "hint: a clock, a random number or a global differs; use the `Context`";
+
+/// The time of the cluster at the start of a history, in January 2027.
+const START_MS: u64 = 1_800_000_000_000;
+
+/// The time from which timers never fire, a century later.
+const NEVER_MS: u64 = START_MS + 100 * 365 * 86_400_000;
+
+/// A step of a history. Its position, from 1 on, is its index in the log.
+#[derive(Clone)]
+pub(super) enum Step {
+    /// Applies a command, given as bytes and as text, unless it needs a later version of the cluster.
+    Command(Bytes, String),
+    Query(Bytes),
+    /// Raises the version of the cluster to this one.
+    Upgrade(u32),
+    /// Advances the time by these milliseconds.
+    Wait(u64),
+    /// Advances the time to the earliest timer, and fires it.
+    Timer,
+    /// Restores the present state from a snapshot, over the initial state.
+    Restart,
+}
+
+/// A function that runs a history on a new node, with or without its restarts.
+pub(super) type Replay<'a> = &'a dyn Fn(&[Step], bool) -> Vec<Outcome>;
+
+/// The result of a step, or the text of its error or panic.
+type Outcome = std::result::Result<Seen, String>;
+
+/// The response, answer or timer of a step, and the state after it, each with its digest.
+pub(super) struct Seen {
+    output: (u64, String),
+    state: (u64, Bytes),
+}
+
+thread_local! {
+    /// While a step runs on this thread: the location and the text of its panic.
+    static PANICKED: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+/// Runs a history on a new node.
+pub(super) fn run<S>(initial: &dyn Fn() -> S, steps: &[Step], restarts: bool) -> Vec<Outcome>
+where
+    S: Replicated<Command: Debug, Response: Debug>,
+{
+    let start = || Engine::new(Box::new(Typed(initial())), ClusterId(0), Options::default());
+    let mut engine = start().expect("a state in memory has no records to refuse");
+    let mut take = |index, step: &Step| {
+        if restarts && matches!(step, Step::Restart) {
+            let snapshot = engine.snapshot()?;
+            engine = start()?;
+            engine.restore(snapshot)?;
+        }
+        let output = apply::<S>(&mut engine, index, step)?;
+        engine.end_batch(index)?;
+        // A snapshot fails unless its decoded state has the digest of the original.
+        let (.., data) = thaw(engine.snapshot()?)?;
+        let state: S = decode_state(&data.collect_bytes()?)?;
+        let state = (state.digest()?, encode_answer(&state).unwrap_or_default());
+        Ok(Seen { output, state })
+    };
+    let outcome = |(index, step)| quietly(|| take(LogIndex(index), step));
+    (1..).zip(steps).map(outcome).collect()
+}
+
+/// Gives the entries of a step to the engine, and returns the digest and the text of the output.
+fn apply<S>(engine: &mut Engine, index: LogIndex, step: &Step) -> Result<(u64, String)>
+where
+    S: Replicated<Command: Debug, Response: Debug>,
+{
+    let now = START_MS.max(engine.session_table().map_or(0, |table| table.clock()));
+    // An entry of the servers without a control only sets the time.
+    let own = |time, command| SessionCommand::Command {
+        client: SESSION,
+        seq: 0,
+        below: 0,
+        time,
+        command,
+    };
+    engine.apply(index, &own(now, Bytes::new()).to_bytes());
+    let mut output = (0, String::new());
+    let entry = match step {
+        Step::Command(command, _) if S::since(&decode(command)?) <= engine.shared.version() => {
+            SessionCommand::Plain(command.clone())
+        }
+        Step::Query(query) => {
+            let bytes = engine.query(query);
+            let answer: S::Answer = decode_result(&bytes)?;
+            return Ok((digest(&answer)?, describe(&bytes)));
+        }
+        &Step::Upgrade(common @ first) => own(now, Control::Upgrade { common, first }.to_bytes()),
+        Step::Wait(ms) => own(now + ms, Bytes::new()),
+        Step::Timer => match engine.shared.lock().records.timers().next() {
+            Some((due @ ..NEVER_MS, _, command)) => {
+                let timer = (due - START_MS, decode::<S::Command>(command)?);
+                output = (digest(&timer)?, format!("{:?} at {} ms", timer.1, timer.0));
+                own(due, Control::Timer.to_bytes())
+            }
+            Some(_) | None => return Ok(output),
+        },
+        Step::Command(..) | Step::Restart => return Ok(output),
+    };
+    let response = SessionResponse::decode_all(engine.apply(index, &entry.to_bytes()))?;
+    if let SessionResponse::Plain(response) = response {
+        let response: S::Response = decode_result(&response)?;
+        output = (digest(&response)?, format!("{response:?}"));
+    }
+    Ok(output)
+}
+
+/// Catches a panic without printing it, because shrinking repeats it hundreds of times.
+fn quietly(step: impl FnOnce() -> Result<Seen>) -> Outcome {
+    static HOOK: std::sync::Once = std::sync::Once::new();
+    HOOK.call_once(|| {
+        let earlier = panic::take_hook();
+        panic::set_hook(Box::new(move |it| match PANICKED.try_with(RefCell::take) {
+            Ok(Some(_)) => PANICKED.set(Some(it.to_string())),
+            Ok(None) | Err(_) => earlier(it),
+        }));
+    });
+    PANICKED.set(Some(String::new()));
+    let result = catch_unwind(AssertUnwindSafe(step));
+    let panicked = PANICKED.take().unwrap_or_default();
+    match result {
+        Ok(Ok(seen)) => Ok(seen),
+        // The engine turns the panic of a query into an error.
+        Ok(Err(error)) if panicked.is_empty() => Err(format!("{error}\n{SERDE}")),
+        Ok(Err(_)) | Err(_) => Err(format!("the node {panicked}\n{PANIC}")),
+    }
+}
+
+/// A history whose last step fails, with its outcomes on the node without and with restarts.
+pub(super) struct Failure {
+    pub(super) steps: Vec<Step>,
+    outcomes: Vec<(Outcome, Outcome)>,
+}
+
+impl Failure {
+    /// Cuts a history after the first step at which a node fails or the two nodes differ.
+    pub(super) fn between(steps: &[Step], one: Vec<Outcome>, other: Vec<Outcome>) -> Option<Self> {
+        let outcomes = Vec::from_iter(one.into_iter().zip(other));
+        let fails = |(one, two): &(Outcome, _)| one.is_err() || digests(one) != digests(two);
+        let steps = steps[..=outcomes.iter().position(fails)?].to_vec();
+        Some(Self { steps, outcomes })
+    }
+
+    /// Returns the history, the difference and a hint.
+    pub(super) fn report(&self, replay: Replay<'_>) -> String {
+        let mut text = String::new();
+        for (index, (step, (expected, _))) in (1..).zip(self.steps.iter().zip(&self.outcomes)) {
+            let step = match step {
+                Step::Command(_, command) => command.clone(),
+                Step::Query(query) => format!("query {}", describe(query)),
+                Step::Upgrade(version) => format!("the cluster has version {version}"),
+                Step::Wait(ms) => format!("{ms} ms pass"),
+                Step::Timer => "a timer fires".into(),
+                Step::Restart => "one node restarts from a snapshot".into(),
+            };
+            let output = expected.as_ref().map_or("", |seen| &seen.output.1);
+            text += format!("{index:4}. {step} -> {output}").trim_end_matches(" -> ");
+            text += "\n";
+        }
+        let [what, expected, actual] = match &self.outcomes[self.steps.len() - 1] {
+            (Err(error), _) | (_, Err(error)) => return text + error,
+            (Ok(one), Ok(other)) if one.output.0 != other.output.0 => {
+                ["the result", &one.output.1, &other.output.1].map(String::from)
+            }
+            (Ok(one), Ok(other)) => contrast("state".into(), &one.state.1, &other.state.1),
+        };
+        // A few items have few orders, which recur. The reading of a clock does not.
+        let again = |_| digests(replay(&self.steps, false).last()?);
+        let mut results = Vec::from_iter((0..64).map(again));
+        results.dedup();
+        let hint = match BTreeSet::from_iter(&results).len() {
+            kinds if kinds < results.len() => ORDER,
+            _ if self.steps.iter().any(|step| matches!(step, Step::Restart)) => SKIP,
+            _ => CLOCK,
+        };
+        format!("{text}{what} is {expected} on one node, and {actual} on another\n{hint}")
+    }
+}
+
+fn digests(outcome: &Outcome) -> Option<(u64, u64)> {
+    outcome.as_ref().ok().map(|it| (it.output.0, it.state.0))
+}
+
+/// Returns the path to the first part in which two encoded values differ, and the two parts.
+fn contrast(path: String, one: &[u8], other: &[u8]) -> [String; 3] {
+    if let (Some(ones), Some(others)) = (parts(one), parts(other))
+        && ones.keys().eq(others.keys())
+        && let Some((key, part)) = ones.iter().find(|(key, part)| others[*key] != **part)
+    {
+        return contrast(format!("{path}.{key}"), part, &others[key]);
+    }
+    [path, describe(one), describe(other)]
+}
+
+/// Splits an encoded struct, map or list into encoded values by their field, key or position.
+fn parts(value: &[u8]) -> Option<BTreeMap<String, Vec<u8>>> {
+    let (format, value) = value.split_first()?;
+    let (kind, mut rest) = match value {
+        [kind @ 0x80..0xa0, rest @ ..] => (kind, rest),
+        [kind @ (0xdc | 0xde), _, _, rest @ ..] => (kind, rest),
+        _ => return None,
+    };
+    let mut next = || {
+        let before = rest;
+        IgnoredAny::deserialize(&mut rmp_serde::Deserializer::new(&mut rest)).ok()?;
+        Some([&[*format], &before[..before.len() - rest.len()]].concat())
+    };
+    let entry = |position: usize| match kind {
+        0x80..0x90 | 0xde => Some((describe(&next()?).replace('"', ""), next()?)),
+        _ => Some((position.to_string(), next()?)),
+    };
+    Some((0..).map_while(entry).collect())
+}
