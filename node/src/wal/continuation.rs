@@ -82,7 +82,7 @@ impl Continuation {
             Err(StorageError::Full { .. }) => return Ok(None),
             written => written?,
         };
-        let tail = Tail::publish(dir, config, &self.header, &file, self.bytes.len() as u64)?;
+        let tail = Tail::publish(dir, config, &self.header, &file, &self.bytes)?;
         Ok(Some((tail, self.catalog)))
     }
 }

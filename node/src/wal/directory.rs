@@ -10,6 +10,9 @@ use std::io;
 
 use synod_core::io::StorageSpace;
 
+/// The alignment of direct writes, in bytes.
+pub(super) const DIRECT_BLOCK: usize = 4096;
+
 /// A directory of files with plain names.
 ///
 /// The log assumes only these guarantees:
@@ -48,6 +51,16 @@ pub trait Directory: fmt::Debug + Send + Sync {
     /// [`io::ErrorKind::NotFound`] if the file does not exist, or another error of the operating
     /// system.
     fn open(&self, name: &str) -> io::Result<Arc<dyn File>>;
+
+    /// Opens an existing file a second time, for writes that bypass the cache. Their offsets,
+    /// lengths and addresses in memory are multiples of 4096. The log reads and syncs these writes
+    /// through the first handle.
+    ///
+    /// The default is `None`, with which the log writes through the first handle. The log also
+    /// returns to that handle if a write fails with [`io::ErrorKind::InvalidInput`].
+    fn open_direct(&self, _name: &str) -> Option<Arc<dyn File>> {
+        None
+    }
 
     /// Renames a file. An existing file with the new name is replaced.
     ///

@@ -91,6 +91,10 @@ impl LogDirectory {
             .map_err(|e| self.failed("open", name, &e))
     }
 
+    pub(super) fn open_direct(&self, name: &str) -> Option<LogFile> {
+        Some(self.handle(name, self.directory.open_direct(name)?))
+    }
+
     pub(super) fn rename(&self, from: &str, to: &str) -> Result<(), StorageError> {
         let renamed = self.directory.rename(from, to);
         renamed.map_err(|e| self.failed("rename", from, &e))
@@ -161,6 +165,21 @@ impl LogFile {
         Counters::add(&self.counters.bytes, bytes.len() as u64);
         let written = self.file.write_at(bytes, offset);
         written.map_err(|e| self.failed("write", &e))
+    }
+
+    /// Writes to a file of [`Directory::open_direct`]. Returns `false` if the file system refuses
+    /// the alignment.
+    pub(super) fn write_unless_refused(
+        &self,
+        bytes: &[u8],
+        offset: u64,
+    ) -> Result<bool, StorageError> {
+        Counters::add(&self.counters.bytes, bytes.len() as u64);
+        match self.file.write_at(bytes, offset) {
+            Ok(()) => Ok(true),
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(false),
+            Err(error) => Err(self.failed("write", &error)),
+        }
     }
 
     pub(super) fn set_len(&self, len: u64) -> Result<(), StorageError> {

@@ -69,6 +69,10 @@
 //! records are durable. Segments are opened when they are read, so the limit on open files does not
 //! limit their number.
 //!
+//! On Linux, records are written past the cache of the operating system (`O_DIRECT`) and then
+//! synced, which takes less processor time. So the first read of an entry comes from the disk. On a
+//! file system without direct writes, the log writes through the cache.
+//!
 //! A start never appends to a file that it finds. If the records of the newest segment have less
 //! than 1 MiB and less than half of [`WalConfig::segment_bytes`], the start replaces the segment
 //! with a copy and continues that. Otherwise, or if the disk has no room for the copy, it begins a
@@ -114,6 +118,7 @@ mod config;
 mod continuation;
 mod damage;
 mod descriptors;
+mod direct;
 mod directory;
 mod engine;
 mod format;

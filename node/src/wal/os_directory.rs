@@ -135,6 +135,16 @@ impl Directory for OsDirectory {
         Ok(self.file(file))
     }
 
+    #[cfg(target_os = "linux")]
+    fn open_direct(&self, name: &str) -> Option<Arc<dyn File>> {
+        use std::os::unix::fs::OpenOptionsExt;
+        let direct = rustix::fs::OFlags::DIRECT.bits().cast_signed();
+        let path = self.directory.join(name);
+        // The log works without this descriptor, so it takes none from the reserve.
+        let file = Self::options().custom_flags(direct).open(path);
+        Some(self.file(file.ok()?))
+    }
+
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         fs::rename(self.directory.join(from), self.directory.join(to))
     }

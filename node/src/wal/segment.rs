@@ -10,6 +10,7 @@ use synod_core::{DecodeError, GroupId};
 
 use super::PlantedBug;
 use super::config::WalConfig;
+use super::direct::DirectWriter;
 use super::format::{
     FileName, NEW_SEGMENT, RecordHead, SEGMENT_MAGIC, SegmentHeader, Seq, Stored, advise, read_head,
 };
@@ -114,6 +115,8 @@ pub(super) struct Tail {
     pub(super) end: u64,
     /// The end of the zeros that were written ahead, in bytes.
     filled: u64,
+    /// `None` if appends go through the cache.
+    direct: Option<DirectWriter>,
 }
 
 impl Tail {
@@ -127,7 +130,7 @@ impl Tail {
         bytes: &[u8],
     ) -> Result<Self, StorageError> {
         let file = Self::write_temporary(dir, bytes)?;
-        Self::publish(dir, config, header, &file, bytes.len() as u64)
+        Self::publish(dir, config, header, &file, bytes)
     }
 
     /// Makes `bytes` durable under the temporary name.
@@ -141,13 +144,13 @@ impl Tail {
         Ok(file)
     }
 
-    /// Gives the temporary file of `len` bytes its final name.
+    /// Gives the temporary file, which has `bytes`, its final name.
     pub(super) fn publish(
         dir: &LogDirectory,
         config: &WalConfig,
         header: &SegmentHeader,
         file: &LogFile,
-        len: u64,
+        bytes: &[u8],
     ) -> Result<Self, StorageError> {
         let name = FileName::Segment(header.seq).to_string();
         dir.rename(NEW_SEGMENT, &name)?;
@@ -160,8 +163,9 @@ impl Tail {
             seq: header.seq,
             salt: header.salt,
             empty: header.kept < header.first,
-            end: len,
-            filled: len,
+            end: bytes.len() as u64,
+            filled: bytes.len() as u64,
+            direct: DirectWriter::open(dir, &name, bytes),
         })
     }
 
@@ -173,20 +177,33 @@ impl Tail {
         segment_bytes: u64,
     ) -> Result<(), StorageError> {
         let end = self.end + records.len() as u64;
+        let mut len = records.len();
         // A long write extends the file once for many records, and zeros would only make it longer.
-        if end > self.filled && records.len() < SHORT {
+        if end > self.filled && len < SHORT {
             self.filled = end.next_multiple_of(AHEAD.min(segment_bytes));
-            // A buffer of its own, so that an idle log does not keep the zeros in memory.
-            let len = usize::try_from(self.filled - self.end).unwrap_or(records.len());
-            let mut padded = alloc::vec![0; len];
-            padded[..records.len()].copy_from_slice(records);
-            self.file.write(&padded, self.end)?;
-        } else {
-            self.file.write(records, self.end)?;
+            len = usize::try_from(self.filled - self.end).unwrap_or(len);
         }
+        self.write(records, len)?;
         self.end = end;
         self.empty = false;
         Ok(())
+    }
+
+    /// Writes `records` at the end, and zeros after them until `len` bytes are written.
+    fn write(&mut self, records: &[u8], len: usize) -> Result<(), StorageError> {
+        if let Some(direct) = &mut self.direct
+            && direct.append(records, self.end, len)?
+        {
+            return Ok(());
+        }
+        self.direct = None;
+        if len == records.len() {
+            return self.file.write(records, self.end);
+        }
+        // A buffer of its own, so that an idle log does not keep the zeros in memory.
+        let mut padded = alloc::vec![0; len];
+        padded[..records.len()].copy_from_slice(records);
+        self.file.write(&padded, self.end)
     }
 
     /// Completes the segment and removes the zeros after its records.

@@ -52,6 +52,7 @@ mod tls_trust;
 mod trace;
 mod wal_conform;
 mod wal_crash;
+mod wal_direct;
 mod wal_disk;
 mod wal_exact;
 mod wal_files;

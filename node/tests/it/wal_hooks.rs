@@ -13,6 +13,16 @@ pub(crate) trait Hooks: Clone + Debug + Send + Sync + 'static {
     fn before_read(&self) {}
     fn before_write(&self) {}
 
+    /// Opens the file for direct writes, which are not offered by default.
+    fn open_direct(&self, _: &dyn Directory, _name: &str) -> Option<Arc<dyn File>> {
+        None
+    }
+
+    /// Checks or fails a direct write.
+    fn before_direct_write(&self, _bytes: &[u8], _offset: u64) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Runs or skips the sync of a file.
     fn sync_file(&self, file: &dyn File) -> io::Result<()> {
         file.sync_data()
@@ -56,6 +66,11 @@ impl<D: Directory, H: Hooks> Directory for Hooked<D, H> {
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn File>> {
         self.0.open(name).map(|file| self.file(file))
+    }
+
+    fn open_direct(&self, name: &str) -> Option<Arc<dyn File>> {
+        let file = self.1.open_direct(&self.0, name)?;
+        Some(Arc::new(DirectFile(file, self.1.clone())))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -104,5 +119,32 @@ impl<H: Hooks> File for Hooked<Arc<dyn File>, H> {
 
     fn sync_data(&self) -> io::Result<()> {
         self.1.sync_file(&*self.0)
+    }
+}
+
+/// A file for direct writes, which the log uses for nothing else.
+#[derive(Debug)]
+struct DirectFile<H>(Arc<dyn File>, H);
+
+impl<H: Hooks> File for DirectFile<H> {
+    fn size(&self) -> io::Result<u64> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn read_at(&self, _: &mut [u8], _: u64) -> io::Result<usize> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        self.1.before_direct_write(bytes, offset)?;
+        self.0.write_at(bytes, offset)
+    }
+
+    fn set_len(&self, _: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 }

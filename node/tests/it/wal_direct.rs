@@ -1,0 +1,132 @@
+//! Tests of direct writes. They leave the same bytes as ordinary writes, with the same operations
+//! in between, so the tests of crashes hold for both.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use synod_core::LogIndex;
+use synod_core::io::StorageError;
+use synod_core::machine::Batch;
+use synod_core::replicated_log::{Entries, Entry, LogLoad, LogRecord, Stamp};
+use synod_node::wal::sim_files::SimFiles;
+use synod_node::wal::{Directory, Engine, File, OsDirectory, WalConfig};
+
+use crate::wal_hooks::{Hooked, Hooks};
+use crate::wal_support::{Workload, config, flat_answer};
+
+/// Hooks that offer direct writes, and fail those after the first `limit`.
+#[derive(Clone, Debug)]
+struct Direct {
+    writes: Arc<AtomicU64>,
+    limit: u64,
+    error: io::ErrorKind,
+}
+
+impl Hooks for Direct {
+    fn open_direct(&self, directory: &dyn Directory, name: &str) -> Option<Arc<dyn File>> {
+        Some(directory.open(name).unwrap())
+    }
+
+    fn before_direct_write(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        let aligned = [bytes.as_ptr().addr() as u64, bytes.len() as u64, offset];
+        assert_eq!(aligned.map(|number| number % 4096), [0; 3]);
+        match self.writes.fetch_add(1, Relaxed) < self.limit {
+            true => Ok(()),
+            false => Err(self.error.into()),
+        }
+    }
+}
+
+fn open(files: &SimFiles, limit: u64, error: io::ErrorKind) -> (Engine, Arc<AtomicU64>) {
+    let writes = Arc::<AtomicU64>::default();
+    let hooks = Direct {
+        writes: Arc::clone(&writes),
+        limit,
+        error,
+    };
+    let directory = Arc::new(Hooked(files.clone(), hooks));
+    (Engine::open(directory, config(None)).unwrap().0, writes)
+}
+
+/// Returns the files without the zeros at their ends.
+fn contents(files: &SimFiles) -> Vec<(String, Vec<u8>)> {
+    let trimmed = |(name, _): (String, u64)| {
+        let mut bytes = files.contents(&name);
+        bytes.truncate(bytes.iter().rposition(|b| *b != 0).map_or(0, |at| at + 1));
+        (name, bytes)
+    };
+    files.files().into_iter().map(trimmed).collect()
+}
+
+fn changes(files: &SimFiles) -> Vec<String> {
+    let trace = files.trace().into_iter().filter(|op| op.kind != "open");
+    trace.map(|op| format!("{} {}", op.kind, op.name)).collect()
+}
+
+#[test]
+fn direct_writes_and_their_refusal_leave_the_bytes_of_ordinary_writes() {
+    for (seed, limit) in [(1, u64::MAX), (2, u64::MAX), (3, 0), (4, 3), (5, 10)] {
+        let (mut direct, mut plain) = (SimFiles::new(seed), SimFiles::new(seed));
+        let mut workload = Workload::random(seed, 20);
+        // The second start continues a copy of the last segment, or begins a new one.
+        for _ in 0..2 {
+            let (mut tested, writes) = open(&direct, limit, io::ErrorKind::InvalidInput);
+            let (mut model, _) = Engine::open(Arc::new(plain.clone()), config(None)).unwrap();
+            for batch in &workload.batches {
+                tested.write(batch.clone()).unwrap();
+                model.write(batch.clone()).unwrap();
+                assert!(contents(&direct) == contents(&plain), "seed {seed}");
+            }
+            assert!(writes.load(Relaxed) > limit.min(19), "seed {seed}");
+            assert_eq!(changes(&direct), changes(&plain));
+            (direct, plain) = (direct.kill(), plain.kill());
+            let mut image = workload.images.pop().unwrap();
+            image.restart();
+            workload = Workload::after(image, seed + 10, 20);
+        }
+    }
+}
+
+fn put(index: u64, len: u64) -> Entries {
+    let payload = index
+        .to_le_bytes()
+        .repeat(usize::try_from(len / 8).unwrap());
+    Entries::new(
+        LogIndex(index),
+        Stamp::of(1),
+        [Entry::command(payload.into())],
+    )
+}
+
+#[test]
+fn a_failed_direct_write_is_final() {
+    let (mut engine, _) = open(&SimFiles::new(1), 0, io::ErrorKind::Other);
+    let mut write = || engine.write(Batch::from(LogRecord::Put(put(1, 8))));
+    assert!(matches!(write(), Err(StorageError::Io { .. })));
+    assert!(matches!(write(), Err(StorageError::Failed(_))));
+}
+
+/// Each read brings the last block into the cache, and the next write goes past the cache.
+#[test]
+fn reads_through_the_cache_see_each_write_on_a_real_disk() {
+    let directory = tempfile::tempdir().unwrap();
+    let disk = Arc::new(OsDirectory::new(directory.path()).unwrap());
+    let (mut engine, _) = Engine::open(disk.clone(), WalConfig::default()).unwrap();
+    for (index, len) in (1..=40).zip([8, 1000, 5000, 70_000].into_iter().cycle()) {
+        let entries = put(index, len);
+        let expected = entries.as_slice()[0].clone();
+        engine.write(Batch::from(LogRecord::Put(entries))).unwrap();
+        let load = LogLoad::Entries {
+            after: LogIndex(index - 1),
+            through: LogIndex(index),
+            max_bytes: usize::MAX,
+        };
+        let (_, loaded) = flat_answer(engine.reader().load(&load).unwrap()).unwrap();
+        assert!(loaded[0].2 == expected, "entry {index}");
+    }
+    drop(engine);
+    let (engine, report) = Engine::open(disk, WalConfig::default()).unwrap();
+    assert!(report.repaired.is_none());
+    assert_eq!(engine.restored().unwrap().last(), LogIndex(40));
+}
