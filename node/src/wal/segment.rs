@@ -18,8 +18,9 @@ use super::log_files::{Counters, LogDirectory, LogFile};
 use super::scan::{Found, Scan};
 
 /// The most bytes of zeros that are written ahead of the records. A sync of bytes inside of the
-/// file needs no change of the file system's metadata.
-const AHEAD: u64 = 1 << 20;
+/// file needs no change of the file system's metadata. One batch waits for the zeros, at the same
+/// time on all nodes, so more of them would raise the tail of the latency.
+const AHEAD: u64 = 256 << 10;
 
 /// Zeros are written ahead only with writes shorter than this many bytes.
 const SHORT: usize = 64 << 10;

@@ -129,14 +129,14 @@ fn short_writes_are_filled_ahead_for_and_long_ones_are_not() {
 }
 
 #[test]
-fn the_room_ahead_of_a_usual_segment_is_a_mebibyte() {
+fn the_room_ahead_of_a_usual_segment_is_256_kib() {
     let files = SimFiles::new(1);
     let (mut engine, _) = open_wide(&files);
     write(&mut engine, [put(1, &[10])]);
-    assert_eq!(size(&files, FIRST), 1 << 20);
+    assert_eq!(size(&files, FIRST), 256 << 10);
     // A record of just under 64 KiB is short. With the header of its frame the other one is long.
     write(&mut engine, [put(2, &[(64 << 10) - 100])]);
-    assert_eq!(size(&files, FIRST), 1 << 20);
+    assert_eq!(size(&files, FIRST), 256 << 10);
     write(&mut engine, [put(3, &[1 << 20])]);
     let end = frames_of(&files, FIRST).last().unwrap().end as u64;
     assert_eq!(size(&files, FIRST), end);
