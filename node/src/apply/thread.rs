@@ -31,11 +31,11 @@ struct Queue {
 }
 
 /// Entries without a waiting request are passed to the thread in groups of this size.
-const GROUP: usize = 1024;
+const GROUP: usize = 256;
 
 /// A smaller group is passed on after this time. So the state machine of a follower lags by at most
-/// 1 ms, and its thread is woken at most a thousand times per second.
-const MAX_DELAY: Duration = Duration::from_millis(1);
+/// 5 ms unless a read or a watch waits, and a low rate of commits costs few timers and wake-ups.
+const MAX_DELAY: Duration = Duration::from_millis(5);
 
 /// The driver's side of the thread. Dropping it ends the thread after its present job.
 pub(super) struct Thread {
