@@ -9,13 +9,13 @@ use core::task::{Context, Poll, ready};
 use core::time::Duration;
 
 use futures::StreamExt;
-use futures::future::{AbortHandle, Abortable, BoxFuture, FutureExt, abortable};
+use futures::future::FutureExt;
 use futures::stream::FuturesUnordered;
 use synod_core::client::{ClientFull, ClientOutput, ClientRequest, ClientResponse, RequestId};
 use synod_core::{Client, Clock, Instant, NodeId};
 
 use super::handle::{ClientCallError, ClientReply, Request, RequestResult, Shared};
-use super::{AskError, ClientTransport};
+use super::{AskError, Asking, ClientTransport};
 use crate::driver::Timer;
 use crate::mailbox::Promise;
 use crate::sync::Wakers;
@@ -34,8 +34,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most rounds in one turn, after which other tasks of the executor run.
 const ROUNDS: usize = 64;
 
-/// The result of an attempt; `None` if the attempt was dropped.
-type AttemptResult = Option<(NodeId, ClientRequest, Result<ClientResponse, AskError>)>;
+/// The result of an attempt.
+type AttemptResult = (NodeId, ClientRequest, Result<ClientResponse, AskError>);
 
 /// The driver of a client; see [`connect`](super::connect).
 #[must_use = "a client does nothing until it is run"]
@@ -61,8 +61,6 @@ struct Requests {
 /// The requests that the transport works on.
 struct Attempts<'a> {
     open: FuturesUnordered<Attempt<'a>>,
-    /// The handles that abort them, the oldest first.
-    handles: BTreeMap<u64, AbortHandle>,
     serial: u64,
 }
 
@@ -71,7 +69,7 @@ struct Attempt<'a> {
     serial: u64,
     /// The receiver and the request, until the attempt ends.
     sent: Option<(NodeId, ClientRequest)>,
-    asking: Abortable<BoxFuture<'a, Result<ClientResponse, AskError>>>,
+    asking: Asking<'a>,
 }
 
 impl<T: ClientTransport, C: Clock> ClientDriver<T, C> {
@@ -101,7 +99,6 @@ impl<T: ClientTransport, C: Clock> ClientDriver<T, C> {
         } = self;
         let mut attempts = Attempts {
             open: FuturesUnordered::new(),
-            handles: BTreeMap::new(),
             serial: 0,
         };
         let mut timer = Timer::new();
@@ -222,16 +219,12 @@ impl<'a> Attempts<'a> {
     /// Tells the machine the results of attempts.
     fn poll(&mut self, cx: &mut Context<'_>, now: Instant, machine: &mut Client) -> bool {
         let mut busy = false;
-        while let Poll::Ready(Some((serial, answered))) = self.open.poll_next_unpin(cx) {
+        while let Poll::Ready(Some((to, request, answer))) = self.open.poll_next_unpin(cx) {
             busy = true;
-            self.handles.remove(&serial);
-            match answered {
-                Some((from, _, Ok(response))) => machine.answer(now, from, response),
-                Some((to, request, Err(AskError::Undelivered))) => {
-                    machine.undelivered(now, to, &request);
-                }
-                Some((to, _, Err(AskError::Broken))) => machine.unreachable(now, to),
-                None => {}
+            match answer {
+                Ok(response) => machine.answer(now, to, response),
+                Err(AskError::Undelivered) => machine.undelivered(now, to, &request),
+                Err(AskError::Broken) => machine.unreachable(now, to),
             }
         }
         busy
@@ -248,7 +241,7 @@ impl<'a> Attempts<'a> {
         if requests.closing && requests.pending.is_empty() && requests.end_by.is_none() {
             requests.end_by = Some(now + CLOSE_TIMEOUT);
             // All requests are answered, so no result of these attempts is needed.
-            self.handles.values().for_each(AbortHandle::abort);
+            self.open.clear();
             requests.machine.close();
             busy = true;
         }
@@ -268,32 +261,28 @@ impl<'a> Attempts<'a> {
     }
 
     fn send<T: ClientTransport>(&mut self, transport: &'a T, to: NodeId, request: ClientRequest) {
-        while self.handles.len() >= ATTEMPTS
-            && let Some((_, oldest)) = self.handles.pop_first()
-        {
-            oldest.abort();
+        if self.open.len() >= ATTEMPTS {
+            // This is rare, and cheaper than a handle that could abort each attempt.
+            let oldest = self.open.iter().map(|attempt| attempt.serial).min();
+            let open = core::mem::take(&mut self.open).into_iter();
+            self.open = open.filter(|it| Some(it.serial) != oldest).collect();
         }
         self.serial += 1;
-        let serial = self.serial;
-        let (asking, handle) = abortable(transport.ask(to, request.clone()));
-        self.handles.insert(serial, handle);
-        let sent = Some((to, request));
         self.open.push(Attempt {
-            serial,
-            sent,
-            asking,
+            serial: self.serial,
+            asking: transport.ask(to, request.clone()),
+            sent: Some((to, request)),
         });
     }
 }
 
 impl Future for Attempt<'_> {
-    type Output = (u64, AttemptResult);
+    type Output = AttemptResult;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let answer = ready!(self.asking.poll_unpin(cx)).ok();
-        let answered = self.sent.take().zip(answer);
-        let result = answered.map(|((to, request), answer)| (to, request, answer));
-        Poll::Ready((self.serial, result))
+        let answer = ready!(self.asking.poll_unpin(cx));
+        let (to, request) = self.sent.take().expect("an attempt ends only once");
+        Poll::Ready((to, request, answer))
     }
 }
 

@@ -69,10 +69,17 @@ pub trait ClientTransport: Send + Sync {
     }
 }
 
-#[async_trait::async_trait]
+/// The future of [`ClientTransport::ask`]. A pointer passes it on, where `async_trait` would box it
+/// a second time.
+type Asking<'a> = futures::future::BoxFuture<'a, Result<ClientResponse, AskError>>;
+
 impl<T: ClientTransport + ?Sized> ClientTransport for Box<T> {
-    async fn ask(&self, to: NodeId, request: ClientRequest) -> Result<ClientResponse, AskError> {
-        (**self).ask(to, request).await
+    fn ask<'a, 'f>(&'a self, to: NodeId, request: ClientRequest) -> Asking<'f>
+    where
+        'a: 'f,
+        Self: 'f,
+    {
+        (**self).ask(to, request)
     }
 
     fn changed_nodes(&self) -> Option<Vec<NodeId>> {
@@ -80,10 +87,13 @@ impl<T: ClientTransport + ?Sized> ClientTransport for Box<T> {
     }
 }
 
-#[async_trait::async_trait]
 impl<T: ClientTransport + ?Sized> ClientTransport for Arc<T> {
-    async fn ask(&self, to: NodeId, request: ClientRequest) -> Result<ClientResponse, AskError> {
-        (**self).ask(to, request).await
+    fn ask<'a, 'f>(&'a self, to: NodeId, request: ClientRequest) -> Asking<'f>
+    where
+        'a: 'f,
+        Self: 'f,
+    {
+        (**self).ask(to, request)
     }
 
     fn changed_nodes(&self) -> Option<Vec<NodeId>> {
