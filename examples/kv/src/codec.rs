@@ -57,6 +57,16 @@ impl Encode for Answer {
             Self::Malformed => out.put_u8(3),
         }
     }
+
+    /// Returns the answer to a put without an allocation.
+    fn to_bytes(&self) -> Bytes {
+        if *self == Self::Done {
+            return Bytes::from_static(&[0]);
+        }
+        let mut out = BytesMut::new();
+        self.encode(&mut out);
+        out.freeze()
+    }
 }
 
 impl Decode for Answer {

@@ -5,15 +5,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::channel::oneshot;
 use futures::executor::block_on;
 use futures::future::join_all;
-use synod_core::client::{ClientError, ClientRequest, ClientResponse};
+use synod_core::client::{ClientAnswer, ClientError, ClientRequest, ClientResponse};
 use synod_core::io::StorageError;
 use synod_core::machine::mix;
 use synod_core::mem::{MemNetwork, MemStorage};
 use synod_core::session::{SessionCommand, SessionResponse};
 use synod_core::{
-    Client, ClientConfig, Decode, Encode, NodeId, ReadLevel, Refusal, SessionLimits, Sessions,
+    Client, ClientConfig, Decode, Encode, LogIndex, NodeId, ReadLevel, Refusal, SessionLimits,
+    Sessions,
 };
 use synod_node::client::{
     AskError, ClientCallError, ClientHandle, ClientTransport, Local, connect,
@@ -227,6 +229,47 @@ fn a_deadline_is_kept_and_says_what_is_known() {
     // The last handle is dropped, so the client ends although its transport still hangs.
     drop(client);
     running.join();
+}
+
+#[test]
+fn the_oldest_attempts_are_dropped_and_the_others_still_get_answers() {
+    type Asked = (ClientRequest, oneshot::Sender<ClientResponse>);
+    struct Manual(std::sync::mpsc::Sender<Asked>);
+
+    #[async_trait::async_trait]
+    impl ClientTransport for Manual {
+        async fn ask(&self, _: NodeId, request: ClientRequest) -> Result<ClientResponse, AskError> {
+            let (answer, answered) = oneshot::channel();
+            self.0.send((request, answer)).unwrap();
+            answered.await.map_err(|_| AskError::Broken)
+        }
+    }
+
+    let mut config = ClientConfig::new(vec![NodeId(1)], 7);
+    config.in_flight = 258;
+    config.attempt_timeout = SOON;
+    let (sender, asked) = std::sync::mpsc::channel();
+    let machine = Client::new(config).unwrap();
+    let (driver, client) = connect(machine, Manual(sender), WallClock::new());
+    let _running = spawn(Rt::Tokio, driver.run());
+    let ask = |_| {
+        let read = client.read(Bytes::new(), ReadLevel::Stale, SOON);
+        (read, asked.recv_timeout(SOON).unwrap())
+    };
+    let open: Vec<_> = (0..258).map(ask).collect();
+    for (position, (read, (request, answer))) in open.into_iter().enumerate() {
+        let response = ClientResponse {
+            id: request.id,
+            attempt: request.attempt,
+            leader: None,
+            answer: ClientAnswer::Read {
+                index: LogIndex(1),
+                response: Bytes::new(),
+            },
+        };
+        assert_eq!(answer.send(response).is_ok(), position >= 2);
+        assert!(position < 2 || block_on(read).is_ok());
+    }
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! An ordered map of byte strings that takes little more memory than its contents.
 
 use std::collections::BTreeMap;
-use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -21,7 +21,29 @@ const MIN_PAGE: usize = MAX_PAGE / 4;
 #[derive(Default)]
 pub(super) struct Map {
     /// The pages by their first key. No page is empty.
-    pages: BTreeMap<Box<[u8]>, Arc<[u8]>>,
+    pages: BTreeMap<Key, Arc<[u8]>>,
+}
+
+/// A key with the order of its bytes. Most comparisons end at the head, and follow no pointer.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    /// The first 15 bytes, filled up with zeros, and their number.
+    head: [u64; 2],
+    rest: Box<[u8]>,
+}
+
+impl From<&[u8]> for Key {
+    fn from(key: &[u8]) -> Self {
+        let (first, rest) = key.split_at(key.len().min(15));
+        let mut head = [0; 16];
+        head[..first.len()].copy_from_slice(first);
+        head[15] = u8::try_from(first.len()).expect("at most 15");
+        let (words, _) = head.as_chunks();
+        Self {
+            head: [words[0], words[1]].map(u64::from_be_bytes),
+            rest: rest.into(),
+        }
+    }
 }
 
 /// A key and its value in a page.
@@ -33,10 +55,7 @@ struct Pair<'a> {
 
 impl Map {
     pub(super) fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        let (_, page) = self
-            .pages
-            .range::<[u8], _>((Unbounded, Included(key)))
-            .next_back()?;
+        let (_, page) = self.pages.range(..=Key::from(key)).next_back()?;
         pairs(page)
             .find(|pair| pair.key == key)
             .map(|pair| pair.value)
@@ -95,12 +114,10 @@ impl Map {
 
     /// Makes `encoded`, which is one pair or empty, the only content for `key`.
     fn replace(&mut self, key: &[u8], encoded: &[u8]) {
-        let found = self
-            .pages
-            .range_mut::<[u8], _>((Unbounded, Included(key)))
-            .next_back();
+        let sought = Key::from(key);
+        let found = self.pages.range_mut(..=&sought).next_back();
         // A long pair has its own page, so that changes of other keys do not copy it.
-        let found = found.filter(|(first, page)| page.len() <= MAX_PAGE || first[..] == *key);
+        let found = found.filter(|(first, page)| page.len() <= MAX_PAGE || **first == sought);
         let Some((first, page)) = found else {
             return self.rebalance(key, encoded.to_vec());
         };
@@ -128,7 +145,7 @@ impl Map {
         if encoded.len() < MIN_PAGE
             && let Some((first, next)) = self
                 .pages
-                .range::<[u8], _>((Excluded(key), Unbounded))
+                .range((Excluded(Key::from(key)), Unbounded))
                 .next()
             && next.len() <= MAX_PAGE
         {
@@ -198,6 +215,19 @@ mod tests {
                     .flatten()
                     .eq(before.into_iter().flat_map(|pair| pair.to_bytes()))
             );
+        }
+    }
+
+    #[test]
+    fn keys_have_the_order_of_their_bytes() {
+        let mut keys = Vec::new();
+        for (len, fill, last) in (0..18).flat_map(|n| [(n, 0, 0), (n, 0, 255), (n, 7, 0)]) {
+            keys.push(vec![fill; len]);
+            keys.push([vec![fill; len], vec![last]].concat());
+        }
+        for (a, b) in keys.iter().flat_map(|a| keys.iter().map(move |b| (a, b))) {
+            let order = Key::from(&a[..]).cmp(&Key::from(&b[..]));
+            assert_eq!(order, a.cmp(b), "{a:?} {b:?}");
         }
     }
 
