@@ -213,7 +213,8 @@ impl ConfigBuilder {
     }
 
     /// Sets how long the leader waits for an append that can carry a new commit index. After that, it sends the index
-    /// to the followers in a message of its own. Default: 500 µs.
+    /// to the followers in a message of its own. A follower that waits for a forwarded command is told at once.
+    /// Default: 500 µs.
     #[must_use]
     pub const fn commit_delay(mut self, delay: Duration) -> Self {
         self.config.timing.commit_delay = delay;

@@ -201,6 +201,9 @@ impl Leader {
                 Some(_) => self.accept(node, commands),
                 None => Err(ForwardRefusal::NotLeader),
             };
+            if let (Ok(_), Some(peer)) = (&accepted, self.peer(from)) {
+                peer.last_forwarded = Some(node.replica.log.last());
+            }
             accepted.map_or_else(ForwardOutcome::Refused, ForwardOutcome::Accepted)
         };
         // Safe before any write: the answer only names the index and the term of the first entry, and promises nothing.
@@ -328,6 +331,7 @@ impl Leader {
                 .min(self.uncommitted);
             node.replica.pipeline.commit_to(index);
             self.changes.on_commit(node);
+            self.replication_due |= self.peers.iter().any(|peer| peer.last_forwarded.is_some());
             if self.commit_at.is_none() {
                 self.commit_at = Some(node.replica.now + node.config.timing.commit_delay);
             }

@@ -34,6 +34,8 @@ pub(crate) struct Peer {
     pub(crate) round_acked: Round,
     /// The latest commit index that the peer was told.
     pub(crate) commit_sent: LogIndex,
+    /// The last command that the peer has forwarded, until the peer is told of its commit.
+    pub(crate) last_forwarded: Option<LogIndex>,
     /// When the peer last answered. The start of the term counts as an answer.
     pub(crate) heard: Instant,
     /// Whether nothing has been sent since the last heartbeat.
@@ -127,6 +129,7 @@ impl Peer {
             round_sent: Round(0),
             round_acked: Round(0),
             commit_sent: LogIndex::START,
+            last_forwarded: None,
             heard: now,
             quiet: true,
             sent_at: Instant::START,

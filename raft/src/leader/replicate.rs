@@ -104,7 +104,8 @@ impl Leader {
             // just after one heartbeat would replace the next, and the peer would hear nothing for almost two
             // intervals.
             || (self.heartbeat_due && node.replica.now.since(peer.sent_at) >= node.config.timing.heartbeat / 2)
-            || (self.commit_due && lacks_commit(node, peer));
+            // A caller on the follower waits for the commit of a forwarded command.
+            || ((self.commit_due || peer.last_forwarded.is_some()) && lacks_commit(node, peer));
         if wanted {
             send_empty(node, peer, round);
         }
@@ -320,6 +321,8 @@ fn send_append(node: &mut Node, peer: &mut Peer, append: Append) {
     );
     peer.round_sent = append.round;
     peer.commit_sent = append.commit.min(append.entries.last());
+    peer.last_forwarded
+        .take_if(|last| *last <= peer.commit_sent);
     peer.quiet = false;
     peer.sent_at = node.replica.now;
     // Safe for the reasons at `send_entries`.

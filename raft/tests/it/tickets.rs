@@ -283,3 +283,25 @@ fn a_repeated_link_event_does_not_make_a_repeated_proposal_new() {
     solo.settle();
     assert_eq!(solo.status().last, LogIndex(2));
 }
+
+#[test]
+fn a_follower_learns_at_once_that_its_forwarded_command_is_committed() {
+    let mut solo = Solo::leading(|builder| builder.commit_delay(ms(20)));
+    let forwarded = Body::Propose {
+        life: 1,
+        first: Ticket(1),
+        commands: vec![Bytes::new()],
+    };
+    let commit = |solo: &mut Solo| {
+        solo.settle();
+        solo.take();
+        solo.say(3, 1, appended(solo.status().last.0, 0));
+        solo.settle();
+        let sent = solo.take();
+        [2, 3].map(|peer| crate::solo::appends(&sent, peer))
+    };
+    solo.say(2, 1, forwarded);
+    assert_eq!(commit(&mut solo), [vec![(2, 0, 2)], vec![]]);
+    solo.propose("of the leader").unwrap();
+    assert_eq!(commit(&mut solo), [[], []]);
+}
