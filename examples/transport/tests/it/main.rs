@@ -1,6 +1,7 @@
 //! Both examples on loopback: the conformance suite, and a cluster with the whole API.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+mod page;
 mod suite;
 
 use std::time::Duration;

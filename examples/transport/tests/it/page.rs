@@ -1,0 +1,39 @@
+//! The program of `docs/transport.md`, which is only compiled.
+#![allow(dead_code, unused_variables, reason = "the page shows no use")]
+
+use std::error::Error;
+use std::io;
+
+use synod::node::stream::{BoxStream, Tunnel};
+use synod::{ClientBuilder, Server};
+use synod_transport::Sum as Stock;
+use tokio::net::TcpListener;
+
+async fn page(listener: TcpListener, is_first_start: bool) -> Result<(), Box<dyn Error>> {
+    let peers = Tunnel::new(|address| connect(address, "/synod/peers"));
+    let clients = Tunnel::new(|address| connect(address, "/synod/clients"));
+    // The handler of each path calls `peers.deliver(stream, remote)` or `clients.deliver(stream, remote)`.
+    tokio::spawn(serve(listener, peers.clone(), clients.clone()));
+
+    let server = Server::builder("orders", 1)
+        .peers("1=a:8080, 2=b:8080, 3=c:8080")
+        .peer_network(peers)
+        .client_network(clients)
+        .data("/var/lib/orders")
+        .found(is_first_start)
+        .start(Stock::default())
+        .await?;
+
+    // In another process:
+    let network = Tunnel::new(|address| connect(address, "/synod/clients"));
+    let remote = ClientBuilder::new("orders", "a:8080").network(network);
+    let client = remote.clone().connect::<Stock>().await?;
+    let admin = remote.build_admin()?;
+    Ok(())
+}
+
+async fn connect(address: String, path: &str) -> io::Result<BoxStream> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+async fn serve(listener: TcpListener, peers: Tunnel, clients: Tunnel) {}
