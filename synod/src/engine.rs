@@ -31,7 +31,6 @@ pub(crate) use comparison::{Comparisons, contained};
 pub(crate) use control::{Control, SESSION};
 use records::Records;
 pub(crate) use shared::{News, Shared, State};
-pub(crate) use stream::Reader;
 
 /// The settings of an engine.
 #[derive(Clone, Default)]

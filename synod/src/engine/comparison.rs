@@ -38,7 +38,8 @@ pub(crate) struct Comparisons {
 /// A state as it was at one entry.
 pub(crate) struct Frozen {
     pub(crate) chunks: durable::Result<Chunks>,
-    pub(crate) began: Instant,
+    /// The time for which commands have waited.
+    pub(crate) took: Duration,
 }
 
 impl Shared {
@@ -87,7 +88,8 @@ impl Engine {
         self.commit(index)?;
         let began = Instant::now();
         let chunks = contained(|| self.comparable());
-        let frozen = Frozen { chunks, began };
+        let took = began.elapsed();
+        let frozen = Frozen { chunks, took };
         self.shared
             .change(|state| state.comparisons.frozen = Some(frozen));
         Ok(())

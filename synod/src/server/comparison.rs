@@ -4,12 +4,10 @@
 //! digest, and proposes the result. So all nodes act on the same result, at the same entry.
 
 use std::collections::BTreeMap;
-use std::io::Read as _;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use futures::future::join_all;
-use futures::stream::{Stream, TryStreamExt as _, try_unfold};
 use synod_core::{Chunks, Clock as _};
 use synod_monitor::Task;
 use synod_time::timeout;
@@ -18,16 +16,12 @@ use xxhash_rust::xxh3::Xxh3;
 use super::inquiries::Members;
 use crate::durable::Result;
 use crate::endpoint::Endpoint;
-use crate::engine::{Control, Options, Reader, State, contained};
-use crate::runtime::Runtime;
+use crate::engine::{Control, Options, Shared, State, contained};
 use crate::verification::Verification;
 use crate::wire::ATTEMPT;
 
 /// The least ratio of the pause between two regular comparisons to the time for a digest.
 const REST: u32 = 200;
-
-/// The most bytes that are read from a frozen state at once.
-const BLOCK: u64 = 1 << 20;
 
 /// Does the work for comparisons until the node ends.
 pub(super) async fn run(members: Members<'_>, options: &Options) {
@@ -45,32 +39,31 @@ async fn use_frozen_states(endpoint: &Endpoint) -> Option<()> {
     engine.lock().comparisons.freezes_after = Some(replayed);
     loop {
         let frozen = engine.wait(|state| state.comparisons.frozen.take()).await?;
-        let digest = hash(blocks(&endpoint.runtime, frozen.chunks)).await;
+        let shared = Arc::clone(engine);
+        let hashing = endpoint.runtime.unblock(move || {
+            let began = Instant::now();
+            let digest = contained(|| hash(&shared, frozen.chunks));
+            shared.lock().comparisons.cost = frozen.took + began.elapsed();
+            digest.map_err(|error| error.to_string())
+        });
+        let digest = hashing.await;
         // A node that catches up would otherwise stop at each comparison that it has missed.
         let committed = node.status().await.ok()?.committed;
         let own = &mut engine.lock().comparisons;
         own.freezes_after = Some(committed);
-        own.digest = Some(digest.map_err(|error| error.to_string()));
-        own.cost = frozen.began.elapsed();
+        own.digest = Some(digest);
     }
 }
 
-/// Reads a frozen state on other threads. A server that ends does not wait for all of it.
-fn blocks(runtime: &Runtime, chunks: Result<Chunks>) -> impl Stream<Item = Result<Bytes>> {
-    let next = |reader: Result<Reader>| {
-        let (mut reader, mut block) = (reader?, Vec::new());
-        let len = reader.by_ref().take(BLOCK).read_to_end(&mut block)?;
-        Ok((len > 0).then(|| (block.into(), Ok(reader))))
-    };
-    try_unfold(chunks.map(Reader::new), move |reader| {
-        runtime.unblock(move || contained(|| next(reader)))
-    })
-}
-
-async fn hash(blocks: impl Stream<Item = Result<Bytes>>) -> Result<u64> {
-    let mut hasher = Box::new(Xxh3::new());
-    let hashed = blocks.map_ok(|block| hasher.update(&block));
-    hashed.try_collect::<()>().await?;
+/// Hashes a frozen state. This blocks, and gives up when the node has ended.
+fn hash(engine: &Shared, chunks: Result<Chunks>) -> Result<u64> {
+    let mut hasher = Xxh3::new();
+    for chunk in chunks? {
+        if engine.lock().has_ended {
+            return Err("the node has stopped".into());
+        }
+        hasher.update(&chunk?);
+    }
     Ok(hasher.digest())
 }
 
