@@ -86,7 +86,7 @@ pub fn check_with<S: Replicated<Command: Debug, Response: Debug>>(
     let histories = LENGTHS.map(|len| {
         let mut steps = vec![upgrade(rng)];
         // The longest pause of a history is between milliseconds and days.
-        let pause_bits = rng.within(4, 30);
+        let longest_ms: u64 = 1 << rng.within(4, 30);
         for is_restored in log.iter().cycle().skip(rng.below(300) as usize).take(len) {
             steps.extend(admit::<S>(&command(rng)));
             // A later command may hide the effect of a snapshot, so add to those of the simulator.
@@ -94,7 +94,7 @@ pub fn check_with<S: Replicated<Command: Debug, Response: Debug>>(
             steps.extend(query(rng).map(|it| Step::Query(encode(&it).expect("a valid query"))));
             match rng.below(12) {
                 0 => steps.push(upgrade(rng)),
-                1..4 => steps.push(Step::Wait(rng.below(1 << pause_bits))),
+                1..4 => steps.push(Step::Wait(rng.below(longest_ms))),
                 4..7 => steps.push(Step::Timer),
                 _ => {}
             }
