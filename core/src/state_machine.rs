@@ -176,14 +176,21 @@ impl StateMachineError {
 }
 
 /// The contents of a snapshot, in chunks.
-pub struct Chunks(Box<dyn Iterator<Item = Result<Bytes, StateMachineError>> + Send>);
+pub struct Chunks {
+    /// The part of a chunk that [`split_to`](Self::split_to) has left.
+    front: Option<Bytes>,
+    later: Box<dyn Iterator<Item = Result<Bytes, StateMachineError>> + Send>,
+}
 
 impl Chunks {
     /// Creates a snapshot from chunks of any length.
     pub fn new(
         chunks: impl Iterator<Item = Result<Bytes, StateMachineError>> + Send + 'static,
     ) -> Self {
-        Self(Box::new(chunks))
+        Self {
+            front: None,
+            later: Box::new(chunks),
+        }
     }
 
     /// Joins all chunks into one buffer, for small snapshots.
@@ -219,10 +226,7 @@ impl Chunks {
             let short = || StateMachineError::new("the snapshot ends early");
             let mut chunk = self.next().ok_or_else(short)??;
             front.extend_from_slice(&chunk.split_to(chunk.len().min(len - front.len())));
-            if !chunk.is_empty() {
-                let later = core::mem::replace(self, Self::new(core::iter::empty()));
-                *self = Self::new(Self::from(chunk).chain(later));
-            }
+            self.front = Some(chunk).filter(|rest| !rest.is_empty());
         }
         Ok(front.into())
     }
@@ -238,7 +242,7 @@ impl Iterator for Chunks {
     type Item = Result<Bytes, StateMachineError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.0.next()
+        self.front.take().map(Ok).or_else(|| self.later.next())
     }
 }
 
