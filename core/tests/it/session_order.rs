@@ -1,4 +1,7 @@
-//! Replicas of different releases evict the same sessions and write the same snapshots.
+//! Replicas evict the same sessions and write the same snapshots, whatever their release, and also
+//! after a restart from records.
+
+use std::collections::BTreeMap;
 
 use synod_core::{
     Admission, ClientId, Decode, Encode, LogIndex, Rng, SessionCommand, SessionLimits,
@@ -58,4 +61,61 @@ fn responses_and_snapshots_are_those_of_the_first_release() {
         assert_eq!(SessionTable::decode_all(snapshot).as_ref(), Ok(&table));
     }
     assert_eq!(digest, 0xf8c2_1ab1_e526_5cd5);
+}
+
+/// Applies a command that returns itself, and returns a session that it has opened.
+fn give(table: &mut SessionTable, index: u64, command: SessionCommand) -> Option<ClientId> {
+    match table.admit(LogIndex(index), command) {
+        Admission::Apply {
+            client,
+            seq,
+            command,
+        } => table.done(client, seq, command),
+        Admission::Answer(SessionResponse::Opened(client)) => return Some(client),
+        Admission::ApplyPlain(_) | Admission::Answer(_) => {}
+    }
+    None
+}
+
+#[test]
+fn the_changed_records_rebuild_the_table() {
+    /// The upper half of the nonce of a session that loses responses instead of being evicted.
+    const PROTECTED: u64 = 0x5359_4e44 << 32;
+    for seed in 0..8 {
+        let mut rng = Rng::new(seed);
+        let mut reference = SessionTable::new(SessionLimits::default());
+        let mut table = reference.clone();
+        let mut stored = BTreeMap::new();
+        let mut clients = [ClientId(LogIndex(1)); 6];
+        let mut deletions = 0;
+        for index in 1..2000 {
+            let client = &mut clients[rng.below(6) as usize];
+            let mut command = draw(&mut rng, *client, index);
+            match &mut command {
+                SessionCommand::Open { nonce, .. } if *nonce % 2 == 0 => *nonce |= PROTECTED,
+                SessionCommand::Limits(limits) => limits.cached_bytes /= 1 + seed % 4,
+                _ => {}
+            }
+            give(&mut reference, index, command.clone());
+            *client = give(&mut table, index, command).unwrap_or(*client);
+            if rng.below(3) > 0 {
+                continue;
+            }
+            for (client, record) in table.take_changes() {
+                deletions += u32::from(record.is_none());
+                match record {
+                    Some(record) => stored.insert(client, record),
+                    None => stored.remove(&client),
+                };
+            }
+            assert_eq!(table.take_changes().len(), 1, "only the table's own record");
+            let rebuilt = SessionTable::from_records(stored.clone()).unwrap();
+            assert_eq!(rebuilt, reference, "seed {seed}, entry {index}");
+            assert_eq!(rebuilt.cached_bytes(), reference.cached_bytes());
+            if rng.below(10) == 0 {
+                table = rebuilt;
+            }
+        }
+        assert!(deletions > 0, "seed {seed} evicts no session");
+    }
 }

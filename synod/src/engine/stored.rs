@@ -99,3 +99,98 @@ pub(super) fn load(
     }
     Ok((records, SessionTable::from_records(sessions)?, applied))
 }
+
+#[cfg(test)]
+mod tests {
+    use synod_core::session::SessionCommand;
+    use synod_testkit::formats::{self, hex};
+
+    use super::*;
+
+    const CLUSTER: ClusterId = ClusterId(7);
+
+    fn unhex(text: &str) -> Bytes {
+        formats::unhex(&String::from_iter(text.split_whitespace()))
+    }
+
+    /// Returns a version, a timer, an item of the feed, and a session with a response.
+    fn sample() -> (Records, SessionTable) {
+        let mut records = Records::default();
+        records.set_version(3);
+        records.set_timer(b"n", Some((9, "T".into())));
+        records.feed(LogIndex(5), "I".into(), 1000);
+        let mut sessions = SessionTable::new(SessionLimits::default());
+        sessions.admit(LogIndex(4), SessionCommand::Open { nonce: 6, time: 8 });
+        sessions.done(ClientId(LogIndex(4)), 0, "R".into());
+        (records, sessions)
+    }
+
+    const LIMITS_AND_CLOCK: &str =
+        "80ee360000000000 10270000 40000000 0000000400000000 0800000000000000";
+    const SESSION: &str = "0600000000000000 0400000000000000 0800000000000000 0000000000000000
+        01000000 0000000000000000 01 01000000 52";
+
+    /// The keys and values of the sample without its sessions.
+    const RECORDS: [(&str, &str); 5] = [
+        ("46", "0400000000000000 8100000000000000"),
+        ("64 0000000000000009 6e", "54"),
+        ("66 0000000000000005", "49"),
+        ("74 6e", "0900000000000000"),
+        ("76", "03000000"),
+    ];
+
+    #[test]
+    fn the_records_of_a_database_have_these_bytes() {
+        let further = [
+            ("68", "01 0700000000000000 0500000000000000"),
+            ("73 0000000000000000", LIMITS_AND_CLOCK),
+            ("73 0000000000000004", SESSION),
+        ];
+        let golden = RECORDS.into_iter().chain(further);
+        let golden = BTreeMap::from_iter(golden.map(|(k, v)| (unhex(k).into(), unhex(v).into())));
+        let (records, mut sessions) = sample();
+        let written = changes(&records, &mut sessions, CLUSTER, LogIndex(5)).into_iter();
+        let written = written.map(|(key, value)| (key, Vec::from(value.unwrap())));
+        assert_eq!(BTreeMap::from_iter(written), golden);
+
+        let (read, table, applied) = load(Vec::from_iter(golden), CLUSTER).unwrap();
+        assert_eq!((read.all, table), (records.all, sessions));
+        assert_eq!(applied, LogIndex(5));
+    }
+
+    #[test]
+    fn a_snapshot_with_records_has_these_bytes() {
+        let golden = unhex(&format!(
+            "02 0500000000000000
+            0100000000000000 1000000000000000 46 0400000000000000 8100000000000000
+            0a00000000000000 0100000000000000 64 0000000000000009 6e 54
+            0900000000000000 0100000000000000 66 0000000000000005 49
+            0200000000000000 0800000000000000 74 6e 0900000000000000
+            0100000000000000 0400000000000000 76 03000000
+            01 5e00000000000000 {LIMITS_AND_CLOCK} 01000000 0400000000000000 {SESSION}"
+        ));
+        let (records, sessions) = sample();
+        let written = freeze(&records, &sessions).collect_bytes().unwrap();
+        assert_eq!(hex(&written), hex(&golden));
+
+        let with_data = Bytes::from([&golden[..], b"data"].concat());
+        let (read, table, data) = thaw(with_data.into()).unwrap();
+        assert_eq!((read.all, table), (records.all, sessions));
+        assert_eq!(data.collect_bytes().unwrap(), "data");
+        for length in 0..golden.len() {
+            assert!(thaw(golden.slice(..length).into()).is_err());
+        }
+    }
+
+    #[test]
+    fn a_snapshot_with_many_records_needs_no_deep_stack() {
+        let (mut records, sessions) = sample();
+        for index in 6..30_000 {
+            records.feed(LogIndex(index), "I".into(), u64::MAX);
+        }
+        let snapshot = freeze(&records, &sessions).collect_bytes().unwrap();
+        let (read, _, data) = thaw(snapshot.into()).unwrap();
+        assert!(read.all == records.all);
+        assert_eq!(data.count(), 0);
+    }
+}
