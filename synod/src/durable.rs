@@ -26,7 +26,8 @@ pub type Export = Box<dyn FnOnce(&mut dyn Write) -> Result<()> + Send>;
 /// [`digest`](Self::digest) fail only that request.
 #[allow(clippy::missing_errors_doc, reason = "stated once for the trait")]
 pub trait Durable: Api + Send {
-    /// Returns all records that [`commit`](Self::commit) has stored, as keys and values in any order.
+    /// Returns all records that [`commit`](Self::commit) has stored, as keys and values in any order. The server
+    /// calls this at its start, and in the transaction of a restore.
     fn records(&self) -> Result<Vec<(Vec<u8>, Vec<u8>)>>;
 
     /// Begins a transaction.
@@ -55,7 +56,7 @@ pub trait Durable: Api + Send {
     fn snapshot(&self) -> Result<Export>;
 
     /// Replaces all data by that of a snapshot, in the transaction. If `snapshot` fails because a newer one has arrived,
-    /// the server calls this again in the same transaction.
+    /// the server calls this again in the same transaction. Read `snapshot` to its end.
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<()>;
 
     /// Freezes the data as [`snapshot`](Self::snapshot) does, for bytes that are equal on all correct replicas. The nodes

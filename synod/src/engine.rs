@@ -120,16 +120,17 @@ impl Engine {
         self.update_isolation();
     }
 
-    fn begin(&mut self) -> Result<()> {
+    fn begin(&mut self, index: LogIndex) -> Result<()> {
+        let what = || format!("entry {}, the start of its transaction", index.0);
         match &self.batch {
-            Batch::None => self.app.begin().map(|()| self.batch = Batch::Open),
+            Batch::None => naming(what, || self.app.begin()).map(|()| self.batch = Batch::Open),
             Batch::Open | Batch::Restored => Ok(()),
             Batch::Failed(why) => Err(why.as_str().into()),
         }
     }
 
     fn answer(&mut self, index: LogIndex, entry: SessionCommand) -> Result<SessionResponse> {
-        self.begin()?;
+        self.begin(index)?;
         let had_begun = self.sessions.clock() > 0;
         let control = match &entry {
             SessionCommand::Command {
@@ -240,7 +241,9 @@ impl Engine {
     fn replace(&mut self, snapshot: Chunks) -> Result<()> {
         let (records, sessions, data) = stored::thaw(snapshot)?;
         self.check_version(records.version())?;
-        self.begin()?;
+        if matches!(self.batch, Batch::None) {
+            self.app.begin()?;
+        }
         (self.batch, self.stored) = (Batch::Restored, LogIndex::START);
         if let Some(warning) = self.app.restore(data)? {
             self.shared.tell(News::Warning(warning));
@@ -252,7 +255,7 @@ impl Engine {
 
     fn commit(&mut self, through: LogIndex) -> Result<()> {
         // Also without a command: a snapshot beyond the stored index would be restored at each start.
-        self.begin()?;
+        self.begin(through)?;
         let mut changes = BTreeMap::new();
         if self.is_durable {
             if matches!(self.batch, Batch::Restored) {
@@ -268,7 +271,8 @@ impl Engine {
             ));
             self.stored = through;
         }
-        self.app.commit(through, &Vec::from_iter(changes))?;
+        let what = || format!("entry {}, the end of its batch", through.0);
+        naming(what, || self.app.commit(through, &Vec::from_iter(changes)))?;
         self.batch = Batch::None;
         if !self.shared.lock().records.changed.is_empty() {
             self.shared.change(|state| state.records.changed.clear());

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::str::FromStr;
 
 use synod_core::NodeId;
-use synod_core::replicated_log::Restored;
+use synod_core::replicated_log::{LogLimits, Restored};
 use synod_core::replication::{IdentityEvent, Recoverable as _, RestoreError, StoredNode};
 use synod_node::NodeEvent;
 use synod_node::backup::{BackupError, RestoreOptions, RestoreReport, restore};
@@ -113,6 +113,20 @@ impl Builders {
             raft: self.raft.voters(voters()),
             paxos: self.paxos.voters(voters()),
             zab: self.zab.voters(voters()),
+        }
+    }
+
+    /// Keeps few entries in memory, for a state that is on disk because memory is short.
+    pub(super) fn frugal(self) -> Self {
+        let limits = LogLimits {
+            log_bytes: 8 << 20,
+            unapplied_bytes: 8 << 20,
+            ..LogLimits::default()
+        };
+        Self {
+            raft: self.raft.limits(limits.clone()),
+            paxos: self.paxos.limits(limits.clone()),
+            zab: self.zab.limits(limits),
         }
     }
 

@@ -44,13 +44,18 @@ impl ServerBuilder {
     }
 
     /// Starts the server with a state in a database. The database must be empty if the data directory is, and otherwise
-    /// empty or that of this cluster.
+    /// empty or that of this node.
+    ///
+    /// The log keeps 8 MiB of entries in memory, unless you set the `limits` of the protocol. Raft's `apply_before_write`
+    /// has no effect, because a crash could leave the database ahead of the log.
     ///
     /// # Errors
     ///
     /// As for [`start`](Self::start).
-    pub async fn start_durable<D: Durable>(self, database: D) -> Result<Server<D>, StartError> {
-        self.start_typed(Box::new(OnDisk(database))).await
+    pub async fn start_durable<D: Durable>(mut self, database: D) -> Result<Server<D>, StartError> {
+        self.adjust_protocols.insert(0, Box::new(Builders::frugal));
+        let builder = self.raft(|raft| raft.apply_before_write(false));
+        builder.start_typed(Box::new(OnDisk(database))).await
     }
 
     async fn start_typed<S: Api>(self, app: Box<dyn App>) -> Result<Server<S>, StartError> {
@@ -136,6 +141,7 @@ impl ServerBuilder {
             }
 
             let (storage, restored) = open_log(&runtime, &settings, self.wrap_storage).await?;
+            check_database(&state, &restored, &settings)?;
             let path = settings.data.clone();
             let (book, card) = runtime
                 .unblock(move || (AddressBook::open(&path), directory::read_card(&path)))
@@ -176,6 +182,19 @@ impl ServerBuilder {
             }
         })
     }
+}
+
+/// Refuses a database that is ahead of the log, before the node records anything or contacts a peer.
+fn check_database(state: &Engine, log: &Restored, settings: &Settings) -> Result<(), StartError> {
+    let (applied, last) = (state.applied().0, log.last().0);
+    if applied <= last {
+        return Ok(());
+    }
+    let why = format!(
+        "its log ends at entry {last}, and the database has applied entry {applied}; \
+         correct the path of either, or delete the database, which the cluster then rebuilds"
+    );
+    Err(StartError::directory(&settings.data, why))
 }
 
 /// Opens the log, and reads it.

@@ -7,6 +7,7 @@ mod behind;
 mod check;
 mod clients;
 mod discovery;
+mod durable;
 mod effects;
 mod evolution;
 mod full_disk;

@@ -1,0 +1,194 @@
+//! A database that fails, or does not belong to its log.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::lock::Mutex;
+use synod::bytes::Bytes;
+use synod::core::io::{Storage, StorageError};
+use synod::core::machine::Batch;
+use synod::core::replicated_log::{LogLoad, LogLoaded, LogRecord, Restored};
+use synod::core::{Chunks, StateMachine, StateMachineError};
+use synod::node::wal::Wal;
+use synod::test::MemoryCluster;
+use synod::{LogIndex, Server};
+
+use super::{add, follower, found, rows, single, soon, start, submit};
+use crate::support::{PATIENCE, assert_says, free_address};
+
+#[tokio::test]
+async fn an_error_stops_only_its_node_names_the_entry_and_commits_nothing() {
+    let cluster = MemoryCluster::new(3);
+    let (mut servers, disks) = found(&cluster, |_, node| node).await;
+    let at = follower(&servers);
+    let (disk, other) = (&disks[at], (at + 1) % 3);
+    // The first command of a client has a further entry.
+    submit(&servers[other], add("b")).await;
+    let mut expected = rows(&servers[at]).await;
+    for call in ["begin", "apply", "commit"] {
+        let before = disk.lock().committed.clone();
+        let next = servers[at].node().status().await.unwrap().applied.next();
+        disk.lock().failing = call;
+        submit(&servers[other], add(call)).await;
+        let outcome = soon(servers[at].stopped()).await;
+        assert_says(outcome.clone(), &format!("entry {}, ", next.0));
+        assert_says(outcome, &format!("{call} fails"));
+        assert_eq!(disk.lock().committed, before);
+
+        disk.lock().failing = "";
+        servers[at] = start(cluster.node(at as u64 + 1), disk).await;
+        expected = format!("{expected} {call}");
+        assert_eq!(rows(&servers[at]).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_failed_restore_names_its_snapshot_and_commits_nothing() {
+    let (cluster, server, disk) = single().await;
+    let earlier = disk.lock().committed.clone();
+    submit(&server, add("b")).await;
+    let index = server.node().snapshot().await.unwrap().index();
+    server.shutdown().await.unwrap();
+    disk.lock().committed = earlier.clone();
+    for call in ["begin", "restore", "restored", "commit"] {
+        disk.lock().failing = call;
+        let server = start(cluster.node(1), &disk).await;
+        let outcome = soon(server.stopped()).await;
+        let entry = match call {
+            "commit" => format!("entry {}, ", index.0),
+            _ => format!("snapshot of {index} "),
+        };
+        assert_says(outcome.clone(), &entry);
+        assert_says(outcome, &format!("{call} fails"));
+        assert_eq!(disk.lock().committed, earlier);
+    }
+}
+
+#[tokio::test]
+async fn a_failed_export_or_query_fails_only_its_request() {
+    let root = tempfile::tempdir().unwrap();
+    let file = root.path().join("backup");
+    let (cluster, server, disk) = single().await;
+    let admin = cluster.client().build_admin().unwrap();
+    for call in ["snapshot", "export"] {
+        disk.lock().failing = call;
+        let text = format!("{call} fails");
+        assert_says(soon(server.node().snapshot()).await, &text);
+        assert_says(admin.backup(&file).await, &text);
+    }
+    disk.lock().failing = "query";
+    assert_says(server.client().query(&()).await, "query fails");
+    disk.lock().failing = "";
+    disk.lock().panicking = "export";
+    assert_says(soon(server.node().snapshot()).await, "has panicked");
+    assert!(!file.exists());
+    let status = server.node().status().await.unwrap();
+    assert_eq!(status.snapshot, LogIndex::START);
+
+    disk.lock().panicking = "";
+    assert_eq!(submit(&server, add("b")).await, 3);
+    server.node().snapshot().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_database_that_does_not_belong_to_the_log_is_refused() {
+    let root = tempfile::tempdir().unwrap();
+    let (cluster, server, disk) = single().await;
+    server.shutdown().await.unwrap();
+    let before = disk.lock().committed.clone();
+    let refusal = async |node: synod::ServerBuilder| soon(node.start_durable(disk.open())).await;
+
+    let other = Server::builder("other", 1).peers(format!("1={}", free_address()));
+    let other = other.data(root.path()).found(true);
+    assert_says(refusal(other).await, "a cluster with another name");
+
+    disk.lock().failing = "records";
+    assert_says(refusal(cluster.node(1)).await, "records fails");
+    disk.lock().failing = "";
+    disk.lock().committed.records.remove(&b"h"[..]);
+    assert_says(refusal(cluster.node(1)).await, "unusable");
+    disk.lock().committed = before.clone();
+
+    cluster.wipe(1);
+    let named = MemoryCluster::named(3).node(1);
+    for emptied in [cluster.node(1), cluster.node(2), named] {
+        let text = "its log ends at entry 0, and the database has applied entry";
+        assert_says(refusal(emptied).await, text);
+    }
+    assert_eq!(disk.lock().committed, before);
+}
+
+#[tokio::test]
+async fn a_durable_machine_over_bytes_is_refused() {
+    struct Applied;
+    impl StateMachine for Applied {
+        fn apply(&mut self, _: LogIndex, _: &Bytes) -> Bytes {
+            unreachable!()
+        }
+        fn query(&self, _: &Bytes) -> Bytes {
+            unreachable!()
+        }
+        fn snapshot(&self) -> Result<Chunks, StateMachineError> {
+            unreachable!()
+        }
+        fn restore(&mut self, _: Chunks) -> Result<(), StateMachineError> {
+            unreachable!()
+        }
+        fn applied(&self) -> LogIndex {
+            LogIndex(3)
+        }
+    }
+    let started = MemoryCluster::new(1).node(1).start_raw(Applied).await;
+    assert_says(started, "use `start_durable`");
+}
+
+/// A log whose writes wait while the test holds the lock.
+struct Slow(Wal, Arc<Mutex<()>>);
+
+#[async_trait::async_trait]
+impl Storage for Slow {
+    type Record = LogRecord;
+    type Load = LogLoad;
+    type Loaded = LogLoaded;
+    type Restored = Restored;
+
+    async fn restore(&self) -> Result<Restored, StorageError> {
+        self.0.restore().await
+    }
+
+    async fn write(&self, records: Batch<LogRecord>) -> Result<(), StorageError> {
+        drop(self.1.lock().await);
+        self.0.write(records).await
+    }
+
+    async fn load(&self, load: LogLoad) -> Result<Option<LogLoaded>, StorageError> {
+        self.0.load(load).await
+    }
+}
+
+#[tokio::test]
+async fn a_database_never_gets_ahead_of_its_log() {
+    let cluster = MemoryCluster::new(3);
+    let locks = [(); 3].map(|()| Arc::new(Mutex::new(())));
+    let (servers, disks) = found(&cluster, |id, node| {
+        let lock = Arc::clone(&locks[id as usize - 1]);
+        let node = node.raft(|raft| raft.apply_before_write(true));
+        node.wrap_storage(|wal| Box::new(Slow(wal, lock)))
+    })
+    .await;
+    let at = servers[0].node().leader().unwrap().0 as usize - 1;
+    let other = &servers[(at + 1) % 3];
+    submit(other, add("b")).await;
+    assert_eq!(rows(&servers[at]).await, "v1 a b");
+
+    let held = locks[at].lock().await;
+    submit(other, add("c")).await;
+    let node = servers[at].node();
+    let ahead = node.wait_for_status(|it| it.applied > it.durable, Duration::from_millis(100));
+    assert!(ahead.await.is_err());
+    let status = node.wait_for_status(|it| it.committed > it.durable, PATIENCE);
+    status.await.unwrap();
+    assert_eq!(disks[at].count("apply"), 2);
+    drop(held);
+    assert_eq!(rows(&servers[at]).await, "v1 a b c");
+}

@@ -1,0 +1,171 @@
+//! A database in memory that outlives its server, counts its calls, and fails or waits on request.
+
+use std::collections::BTreeMap;
+use std::io::Read;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use synod::bytes::Bytes;
+use synod::durable::{Durable, Export, Result};
+use synod::{Api, Context};
+
+use crate::support::PATIENCE;
+
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub(super) enum Command {
+    Add(String),
+    AddAfter(String, Duration),
+}
+
+/// A connection. Dropping it loses the open transaction.
+pub(super) struct Fake {
+    disk: Disk,
+    transaction: Option<Tables>,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Disk(Arc<(Mutex<Contents>, Condvar)>);
+
+#[derive(Default)]
+pub(super) struct Contents {
+    pub(super) committed: Tables,
+    /// The names of the calls so far.
+    pub(super) calls: Vec<&'static str>,
+    /// The keys of the records in the last commit.
+    pub(super) written: Vec<Vec<u8>>,
+    /// The call that returns an error, and the one that panics.
+    pub(super) failing: &'static str,
+    pub(super) panicking: &'static str,
+    held: &'static str,
+}
+
+#[derive(Clone, Default, PartialEq, Debug)]
+pub(super) struct Tables {
+    pub(super) rows: Vec<String>,
+    pub(super) records: BTreeMap<Vec<u8>, Vec<u8>>,
+}
+
+impl Disk {
+    pub(super) fn open(&self) -> Fake {
+        Fake {
+            disk: self.clone(),
+            transaction: None,
+        }
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, Contents> {
+        self.0.0.lock().unwrap()
+    }
+
+    pub(super) fn count(&self, call: &str) -> usize {
+        self.lock().calls.iter().filter(|it| **it == call).count()
+    }
+
+    /// Makes a call wait, until another one or `""` is named.
+    pub(super) fn hold(&self, call: &'static str) {
+        self.lock().held = call;
+        self.0.1.notify_all();
+    }
+
+    fn call(&self, name: &'static str) -> Result<()> {
+        self.lock().calls.push(name);
+        let is_held = |contents: &mut Contents| contents.held == name;
+        drop(self.0.1.wait_timeout_while(self.lock(), PATIENCE, is_held));
+        let panics = self.lock().panicking == name;
+        assert!(!panics, "{name} panics");
+        if self.lock().failing == name {
+            return Err(format!("{name} fails").into());
+        }
+        Ok(())
+    }
+}
+
+impl Fake {
+    fn rows(&mut self) -> &mut Vec<String> {
+        &mut self.transaction.as_mut().expect("a transaction").rows
+    }
+}
+
+impl Api for Fake {
+    type Command = Command;
+    /// The number of rows.
+    type Response = usize;
+    type Query = ();
+    /// The rows, separated by blanks.
+    type Answer = String;
+    const VERSION: u32 = 1;
+}
+
+impl Durable for Fake {
+    fn records(&self) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
+        self.disk.call("records")?;
+        Ok(Vec::from_iter(self.disk.lock().committed.records.clone()))
+    }
+
+    fn begin(&mut self) -> Result<()> {
+        assert!(self.transaction.is_none());
+        self.disk.call("begin")?;
+        self.transaction = Some(self.disk.lock().committed.clone());
+        Ok(())
+    }
+
+    fn apply(&mut self, command: Command, cx: &mut Context<Self>) -> Result<usize> {
+        match command {
+            Command::Add(row) => self.rows().push(row),
+            Command::AddAfter(row, after) => cx.set_timer(row.clone(), after, &Command::Add(row)),
+        }
+        self.disk.call("apply")?;
+        Ok(self.rows().len())
+    }
+
+    fn upgrade(&mut self, cx: &mut Context<Self>) -> Result<()> {
+        self.rows().push(format!("v{}", cx.version()));
+        self.disk.call("upgrade")
+    }
+
+    fn commit(&mut self, records: &[(Vec<u8>, Option<Bytes>)]) -> Result<()> {
+        let mut tables = self.transaction.take().expect("a transaction");
+        self.disk.call("commit")?;
+        for (key, value) in records {
+            match value {
+                Some(value) => tables.records.insert(key.clone(), value.to_vec()),
+                None => tables.records.remove(key),
+            };
+        }
+        let mut contents = self.disk.lock();
+        contents.committed = tables;
+        contents.written = Vec::from_iter(records.iter().map(|(key, _)| key.clone()));
+        Ok(())
+    }
+
+    fn query(&self, (): &()) -> Result<String> {
+        assert!(self.transaction.is_none());
+        self.disk.call("query")?;
+        Ok(self.disk.lock().committed.rows.join(" "))
+    }
+
+    fn snapshot(&self) -> Result<Export> {
+        assert!(self.transaction.is_none());
+        self.disk.call("snapshot")?;
+        let text = self.disk.lock().committed.rows.join(" ");
+        let disk = self.disk.clone();
+        Ok(Box::new(move |out| {
+            out.write_all(text.as_bytes())?;
+            disk.call("export")
+        }))
+    }
+
+    fn restore(&mut self, snapshot: &mut dyn Read) -> Result<()> {
+        *self.rows() = vec!["half restored".into()];
+        self.disk.call("restore")?;
+        let text = std::io::read_to_string(snapshot)?;
+        *self.rows() = Vec::from_iter(text.split(' ').map(String::from));
+        self.disk.call("restored")
+    }
+
+    fn digest(&self) -> Result<Export> {
+        let text = self.disk.lock().committed.rows.join(" ");
+        Ok(Box::new(move |out| Ok(out.write_all(text.as_bytes())?)))
+    }
+}
