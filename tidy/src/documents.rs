@@ -171,6 +171,7 @@ pub(crate) fn quotations(tree: &Tree) -> Vec<String> {
         ("docs/upgrades.md", "synod/tests/it/upgrades.rs"),
         ("docs/effects.md", "synod/tests/it/effects.rs"),
         ("docs/transport.md", "examples/transport/tests/it/page.rs"),
+        ("docs/durable.md", "examples/sqlite/src/lib.rs"),
         ("README.md", "synod/README.md"),
     ] {
         let compiled = bare(tree.text(source).unwrap_or_default());

@@ -1,0 +1,26 @@
+//! A node of the replicated stock, and its client.
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program")]
+
+use synod_sqlite::{Command, Database};
+
+#[tokio::main]
+async fn main() -> synod::durable::Result<()> {
+    let words = Vec::from_iter(std::env::args().skip(1));
+    let connect = |nodes| synod::Client::<Database>::connect("stock", nodes);
+    match Vec::from_iter(words.iter().map(String::as_str))[..] {
+        ["serve", name, peers, clients] => {
+            let database = Database::open(format!("{name}.sqlite"))?;
+            let node = synod::Server::named("stock", name).peers(peers);
+            let node = node.data(name).clients(clients).replace_lost(true);
+            let node = node.on_event(|event| eprintln!("{event}"));
+            node.start_durable(database).await?.stopped().await?;
+        }
+        ["move", nodes, item, change, note] => {
+            let command = Command::Move(item.into(), change.parse()?, note.into());
+            println!("{}", connect(nodes).await?.submit(command).await??);
+        }
+        ["count", nodes, item] => println!("{:?}", connect(nodes).await?.query(item).await?),
+        _ => Err("usage: serve NAME PEERS CLIENTS | move NODES ITEM N NOTE | count NODES ITEM")?,
+    }
+    Ok(())
+}

@@ -1,0 +1,103 @@
+//! The commands, the errors and the snapshots of the example.
+
+use std::time::UNIX_EPOCH;
+
+use synod::durable::{Durable as _, Export};
+use synod::{Context, LogIndex};
+use synod_sqlite::{Command, Database};
+use tempfile::TempDir;
+
+use crate::cluster::{Cluster, PROGRAM};
+
+pub(crate) async fn refuses_a_negative_count() {
+    let mut cluster = Cluster::start(&[]);
+    cluster.ready().await;
+    let run = |verb: &str, words: &[&str]| {
+        let mut program = std::process::Command::new(PROGRAM);
+        let output = program.args([verb, &cluster.servers()]).args(words);
+        let output = output.output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat());
+        (output.status.success(), text.unwrap())
+    };
+    assert!(run("move", &["bolts", "5", "delivered"]).0);
+    for item in ["bolts", "nuts"] {
+        let (is_done, text) = run("move", &[item, "-6", "sold"]);
+        assert!(!is_done && text.contains("CHECK constraint"), "{text}");
+    }
+    assert_eq!(run("count", &["bolts"]).1, "Some(5)\n");
+    assert_eq!(run("count", &["nuts"]).1, "None\n", "all or nothing");
+}
+
+fn context(index: u64) -> Context<Database> {
+    Context::new(LogIndex(index), UNIX_EPOCH)
+}
+
+/// Returns a database with the schema and one move of `item`.
+fn database(root: &TempDir, item: &str) -> Database {
+    let mut database = Database::open(root.path().join(item)).unwrap();
+    database.begin().unwrap();
+    database.upgrade(&mut context(1)).unwrap();
+    let command = Command::Move(item.into(), 5, String::new());
+    assert_eq!(database.apply(command, &mut context(2)).unwrap(), Ok(2));
+    let record = (item.into(), Some("record".into()));
+    database.commit(&[record]).unwrap();
+    database
+}
+
+pub(crate) fn full_database() {
+    let root = TempDir::new().unwrap();
+    let mut database = database(&root, "bolts");
+    database.0.pragma_update(None, "max_page_count", 1).unwrap();
+    database.begin().unwrap();
+    let command = Command::Move("bolts".into(), 1, "x".repeat(100_000));
+    let error = database.apply(command, &mut context(3)).unwrap_err();
+    assert_eq!(error.to_string(), "database or disk is full");
+}
+
+pub(crate) fn snapshot() {
+    let bytes = |export: Export| {
+        let mut bytes = Vec::new();
+        export(&mut bytes).map(|()| bytes).unwrap()
+    };
+    let root = TempDir::new().unwrap();
+    let source = database(&root, "bolts");
+    let further = "
+        CREATE TABLE \"odd ones\" (id INTEGER PRIMARY KEY, value ANY) STRICT;
+        INSERT INTO \"odd ones\" (value) VALUES (NULL), (-1), (0.1), (x'00ff'), ('a' || char(0) || 'b');
+        CREATE INDEX by_item ON moves (item);
+        CREATE VIEW totals AS SELECT sum(count) FROM items;
+        CREATE TRIGGER once AFTER INSERT ON moves BEGIN UPDATE items SET count = 0; END;";
+    source.0.execute_batch(further).unwrap();
+    let expected = bytes(source.digest().unwrap());
+    let frozen = source.snapshot().unwrap();
+    source.0.execute_batch("DELETE FROM moves").unwrap();
+    assert_ne!(bytes(source.digest().unwrap()), expected);
+    let snapshot = bytes(frozen);
+    std::fs::remove_file(source.0.path().unwrap()).unwrap();
+    assert!(source.snapshot().is_err(), "a lost file is not empty data");
+
+    let mut target = database(&root, "nuts");
+    target.0.execute_batch(further).unwrap();
+    target.begin().unwrap();
+    // A newer snapshot may interrupt a restore at any byte.
+    for length in (0..snapshot.len()).step_by(37) {
+        target.restore(&mut &snapshot[..length]).unwrap_err();
+    }
+    target.restore(&mut &snapshot[..]).unwrap();
+    target.commit(&[]).unwrap();
+    assert_eq!(bytes(target.digest().unwrap()), expected);
+    assert_eq!(target.query(&"bolts".into()).unwrap(), Some(5));
+    let sql = "SELECT group_concat(typeof(value) || hex(value)) FROM \"odd ones\"";
+    let values = target.0.query_one(sql, (), |row| row.get::<_, String>(0));
+    let original = "null,integer2D31,real302E31,blob00FF,text610062";
+    assert_eq!(values.unwrap(), original);
+}
+
+pub(crate) fn length() {
+    let files = [
+        include_str!("../../src/lib.rs"),
+        include_str!("../../src/main.rs"),
+    ];
+    let lines = files.concat().lines().count();
+    assert!(lines < 200, "{lines} lines");
+}
