@@ -12,6 +12,9 @@ use crate::durable::{Durable, Result};
 use crate::encoding::{encode_answer, failure};
 use crate::replicated::{Replicated, Typed, answer, decode_entry};
 
+/// A key and its value.
+type Record = (Vec<u8>, Vec<u8>);
+
 /// The state of an application. [`Durable`] describes the methods.
 pub(crate) trait App: Send {
     /// Returns the version of the release.
@@ -20,7 +23,7 @@ pub(crate) trait App: Send {
     }
 
     /// Returns the stored records, or `None` for a state in memory.
-    fn records(&self) -> Result<Option<Vec<(Vec<u8>, Vec<u8>)>>> {
+    fn records(&self) -> Result<Option<Vec<Record>>> {
         Ok(None)
     }
 
@@ -131,7 +134,7 @@ impl<D: Durable> App for OnDisk<D> {
         D::VERSION
     }
 
-    fn records(&self) -> Result<Option<Vec<(Vec<u8>, Vec<u8>)>>> {
+    fn records(&self) -> Result<Option<Vec<Record>>> {
         self.0.records().map(Some)
     }
 

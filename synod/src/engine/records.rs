@@ -69,7 +69,7 @@ impl Records {
 
     /// Adds to the feed, and removes its oldest items beyond `limit` bytes. The new item stays.
     pub(super) fn feed(&mut self, index: LogIndex, item: Bytes, limit: u64) {
-        let (mut after, mut size) = self.get(b"F").unwrap_or((index.previous(), 0_u64));
+        let (mut after, mut size) = self.get(b"F").unwrap_or_else(|| (index.previous(), 0_u64));
         size += OVERHEAD + item.len() as u64;
         while size > limit
             && let Some((oldest, gone)) = self.feed_from(LogIndex::START)
