@@ -27,10 +27,10 @@ use crate::encoding::{describe, failure};
 use crate::replicated::UPGRADE;
 use crate::verification::Divergence;
 pub(crate) use app::{App, OnDisk, Raw};
-pub(crate) use comparison::{Comparisons, contained};
+pub(crate) use comparison::contained;
 pub(crate) use control::{Control, SESSION};
 use records::Records;
-pub(crate) use shared::{News, Shared, State};
+pub(crate) use shared::{Comparisons, News, Shared, State};
 
 /// The settings of an engine.
 #[derive(Clone, Default)]

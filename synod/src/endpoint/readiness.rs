@@ -8,7 +8,6 @@ use synod_core::{LogIndex, ReadLevel, Refusal, Status};
 use synod_node::{Handle, ReadError};
 use synod_time::{Backoff, timeout};
 
-use super::Gate;
 use crate::engine::Shared;
 use crate::membership::Contacts;
 use crate::runtime::{Runtime, lock};
@@ -47,12 +46,17 @@ pub(crate) enum Unready {
 }
 
 impl Readiness {
-    pub(crate) fn new(gate: &Gate) -> Self {
+    pub(crate) const fn new(
+        node: Handle,
+        runtime: Runtime,
+        contacts: Arc<Mutex<Contacts>>,
+        engine: Arc<Shared>,
+    ) -> Self {
         Self {
-            node: gate.node.clone(),
-            runtime: gate.runtime.clone(),
-            contacts: Arc::clone(&gate.contacts),
-            engine: Arc::clone(&gate.engine),
+            node,
+            runtime,
+            contacts,
+            engine,
             has_caught_up: AtomicBool::new(false),
         }
     }

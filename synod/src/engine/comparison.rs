@@ -1,58 +1,17 @@
 //! The entries with which replicas are compared. `server/comparison.rs` proposes them, and does the
 //! work that takes long.
 
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::BytesMut;
 use synod_core::{Chunks, Encode as _, LogIndex, NodeId};
 
-use super::{Engine, News, Shared, State};
+use super::Engine;
+use super::shared::{Frozen, News};
 use crate::durable;
 use crate::verification::{Divergence, Verification};
-
-/// The part of a node in comparisons. A restart loses it.
-#[derive(Default)]
-pub(crate) struct Comparisons {
-    /// The last entry at which the engine freezes nothing, because the node replays it or catches
-    /// up. `None` while an earlier frozen state is in use.
-    pub(crate) freezes_after: Option<LogIndex>,
-    pub(crate) frozen: Option<Frozen>,
-    /// The last entry that has asked for a digest.
-    pub(crate) asked: LogIndex,
-    /// The last entry at which this node has frozen its state for a digest.
-    pub(crate) taken: LogIndex,
-    /// The digest at that entry, once it is known.
-    pub(crate) digest: Option<Result<u64, String>>,
-    /// The time that the last digest has taken.
-    pub(crate) cost: Duration,
-    pub(crate) latest: Verification,
-    /// The last comparison without a difference in which each node took part.
-    pub(crate) agreed: BTreeMap<NodeId, LogIndex>,
-    /// The entry after which an operator wants a comparison.
-    pub(crate) wanted: Option<LogIndex>,
-}
-
-/// A state as it was at one entry.
-pub(crate) struct Frozen {
-    pub(crate) chunks: durable::Result<Chunks>,
-    /// The time for which commands have waited.
-    pub(crate) took: Duration,
-}
-
-impl Shared {
-    /// Waits for a comparison at an entry after `index`, which this node starts if there is none.
-    pub(crate) async fn comparison_after(&self, index: LogIndex) -> Option<Verification> {
-        self.change(|state| state.comparisons.wanted = state.comparisons.wanted.max(Some(index)));
-        let found = |state: &mut State| {
-            let latest = &state.comparisons.latest;
-            (latest.index > index).then(|| latest.clone())
-        };
-        self.wait(found).await
-    }
-}
 
 impl Engine {
     /// Sets the id of this node, which a named node does not know when it makes its engine.

@@ -5,11 +5,12 @@ use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard};
 use std::task::{Poll, Waker};
+use std::time::Duration;
 
-use synod_core::LogIndex;
+use synod_core::{Chunks, LogIndex, NodeId};
 
-use super::Comparisons;
 use super::records::Records;
+use crate::durable;
 use crate::runtime::lock;
 use crate::verification::Verification;
 
@@ -33,6 +34,35 @@ pub(crate) struct State {
     pub(crate) has_ended: bool,
     waiting: BTreeMap<u64, Waker>,
     last_waiter: u64,
+}
+
+/// The part of a node in comparisons. A restart loses it.
+#[derive(Default)]
+pub(crate) struct Comparisons {
+    /// The last entry at which the engine freezes nothing, because the node replays it or catches
+    /// up. `None` while an earlier frozen state is in use.
+    pub(crate) freezes_after: Option<LogIndex>,
+    pub(crate) frozen: Option<Frozen>,
+    /// The last entry that has asked for a digest.
+    pub(crate) asked: LogIndex,
+    /// The last entry at which this node has frozen its state for a digest.
+    pub(crate) taken: LogIndex,
+    /// The digest at that entry, once it is known.
+    pub(crate) digest: Option<Result<u64, String>>,
+    /// The time that the last digest has taken.
+    pub(crate) cost: Duration,
+    pub(crate) latest: Verification,
+    /// The last comparison without a difference in which each node took part.
+    pub(crate) agreed: BTreeMap<NodeId, LogIndex>,
+    /// The entry after which an operator wants a comparison.
+    pub(crate) wanted: Option<LogIndex>,
+}
+
+/// A state as it was at one entry.
+pub(crate) struct Frozen {
+    pub(crate) chunks: durable::Result<Chunks>,
+    /// The time for which commands have waited.
+    pub(crate) took: Duration,
 }
 
 /// An event on which the server acts.
@@ -77,6 +107,16 @@ impl Shared {
     pub(crate) async fn isolation(&self) -> Option<()> {
         let holds = |state: &mut State| (self.is_isolated() && !state.has_ended).then_some(());
         self.wait(holds).await
+    }
+
+    /// Waits for a comparison at an entry after `index`, which this node starts if there is none.
+    pub(crate) async fn comparison_after(&self, index: LogIndex) -> Option<Verification> {
+        self.change(|state| state.comparisons.wanted = state.comparisons.wanted.max(Some(index)));
+        let found = |state: &mut State| {
+            let latest = &state.comparisons.latest;
+            (latest.index > index).then(|| latest.clone())
+        };
+        self.wait(found).await
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {

@@ -162,7 +162,12 @@ impl Start {
         let operations = Operations {
             cluster: settings.cluster.clone(),
             node: handle.clone(),
-            readiness: Readiness::new(&gate),
+            readiness: Readiness::new(
+                handle.clone(),
+                runtime.clone(),
+                Arc::clone(&contacts),
+                Arc::clone(&gate.engine),
+            ),
             contacts,
             runtime: runtime.clone(),
             protocol: settings.protocol.as_str(),
