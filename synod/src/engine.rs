@@ -116,7 +116,6 @@ impl Engine {
         self.shared.version.store(records.version(), Relaxed);
         self.shared.clock.store(self.sessions.clock(), Relaxed);
         self.shared.change(|state| state.records = records);
-        self.shared.has_changed.store(true, Relaxed);
         self.update_isolation();
     }
 
