@@ -28,9 +28,10 @@ use crate::replicated::UPGRADE;
 use crate::verification::Divergence;
 pub(crate) use app::{App, OnDisk, Raw};
 pub(crate) use comparison::contained;
-pub(crate) use control::{Control, SESSION};
+pub(crate) use control::{Control, SESSION, Transfer};
 use records::Records;
-pub(crate) use shared::{Comparisons, News, Shared, State};
+pub(crate) use shared::{Comparisons, Intake, News, Part, Shared, State};
+pub(crate) use stream::Reader;
 
 /// The settings of an engine.
 #[derive(Clone, Default)]
@@ -67,6 +68,8 @@ enum Batch {
     Restored,
     /// Later entries are ignored, and the end of the batch stops the node.
     Failed(String),
+    /// A repair has broken off. Nothing is applied or committed until a restore succeeds.
+    Void,
 }
 
 impl Engine {
@@ -123,7 +126,7 @@ impl Engine {
         let what = || format!("entry {}, the start of its transaction", index.0);
         match &self.batch {
             Batch::None => naming(what, || self.app.begin()).map(|()| self.batch = Batch::Open),
-            Batch::Open | Batch::Restored => Ok(()),
+            Batch::Open | Batch::Restored | Batch::Void => Ok(()),
             Batch::Failed(why) => Err(why.as_str().into()),
         }
     }
@@ -139,6 +142,12 @@ impl Engine {
             } => Control::decode_all(command.clone()).ok(),
             _ => None,
         };
+        if matches!(self.batch, Batch::Void) {
+            if let Some(control @ (Control::Compare | Control::Repair(_))) = control {
+                self.control(index, control, had_begun)?;
+            }
+            return Ok(SessionResponse::Stale);
+        }
         let admission = self.sessions.admit(index, entry);
         if let Some(control) = control {
             self.control(index, control, had_begun)?;
@@ -180,12 +189,13 @@ impl Engine {
             }
             Control::Compare => {
                 self.shared.has_changed.store(false, Relaxed);
-                self.freeze(index)
+                self.freeze(index, None)
             }
             Control::Verdict(found) => {
                 self.judge(found);
                 Ok(())
             }
+            Control::Repair(transfer) => self.repair(index, transfer),
         }
     }
 
@@ -253,6 +263,9 @@ impl Engine {
     }
 
     fn commit(&mut self, through: LogIndex) -> Result<()> {
+        if matches!(self.batch, Batch::Void) {
+            return Ok(());
+        }
         // Also without a command: a snapshot beyond the stored index would be restored at each start.
         self.begin(through)?;
         let mut changes = BTreeMap::new();
@@ -299,10 +312,12 @@ impl StateMachine for Engine {
     }
 
     fn query(&self, query: &Bytes) -> Bytes {
-        self.app.query(query)
+        self.check_whole()
+            .map_or_else(failure, |()| self.app.query(query))
     }
 
     fn snapshot(&self) -> std::result::Result<Chunks, StateMachineError> {
+        self.check_whole().map_err(flatten)?;
         let data = self.app.snapshot().map_err(flatten)?;
         let front = stored::freeze(&self.shared.lock().records, &self.sessions);
         Ok(Chunks::new(front.chain(data)))

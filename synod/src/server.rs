@@ -14,6 +14,7 @@ mod links;
 mod open;
 mod protocol;
 mod recovery;
+mod repair;
 mod restore;
 mod running;
 mod start;

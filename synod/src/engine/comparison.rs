@@ -1,17 +1,21 @@
-//! The entries with which replicas are compared. `server/comparison.rs` proposes them, and does the
-//! work that takes long.
+//! The entries with which replicas are compared and repaired. `server/comparison.rs` and
+//! `server/repair.rs` propose them, and do the work that takes long.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::mpsc::Receiver;
 use std::time::Instant;
 
-use bytes::BytesMut;
-use synod_core::{Chunks, Encode as _, LogIndex, NodeId};
+use bytes::{Bytes, BytesMut};
+use synod_core::{Chunks, Encode as _, LogIndex, NodeId, StateMachine, StateMachineError};
 
-use super::Engine;
-use super::shared::{Frozen, News};
+use super::control::Transfer;
+use super::shared::{Frozen, News, Part};
+use super::{Batch, Engine};
 use crate::durable;
 use crate::verification::{Divergence, Verification};
+use crate::wire::CHUNK_TIMEOUT;
 
 impl Engine {
     /// Sets the id of this node, which a named node does not know when it makes its engine.
@@ -23,16 +27,21 @@ impl Engine {
 
     pub(super) fn update_isolation(&self) {
         self.shared.change(|state| {
-            let isolates = self.options.divergence != Divergence::Report;
             let is_suspect = state.records.suspects().any(|it| Some(it) == self.node);
+            let is_isolated = is_suspect && self.options.divergence != Divergence::Report;
+            let is_void = matches!(self.batch, Batch::Void);
             self.shared
                 .is_isolated
-                .store(is_suspect && isolates, Relaxed);
+                .store(is_isolated || is_void, Relaxed);
         });
     }
 
-    /// Freezes the state for its digest.
-    pub(super) fn freeze(&mut self, index: LogIndex) -> durable::Result<()> {
+    /// Freezes the state for its digest, or for the receiver of a transfer.
+    pub(super) fn freeze(
+        &mut self,
+        index: LogIndex,
+        transfer: Option<Transfer>,
+    ) -> durable::Result<()> {
         {
             let own = &mut self.shared.lock().comparisons;
             let may_freeze = own.freezes_after.take_if(|it| *it < index).is_some();
@@ -40,15 +49,23 @@ impl Engine {
             if !may_freeze {
                 return Ok(());
             }
-            own.taken = index;
-            own.digest = None;
+            if transfer.is_none() {
+                own.taken = index;
+                own.digest = None;
+            }
         }
         // A database is frozen between two transactions.
         self.commit(index)?;
         let began = Instant::now();
-        let chunks = contained(|| self.comparable());
-        let took = began.elapsed();
-        let frozen = Frozen { chunks, took };
+        let chunks = contained(|| match transfer {
+            Some(_) => Ok(self.snapshot()?),
+            None => self.comparable(),
+        });
+        let frozen = Frozen {
+            chunks,
+            took: began.elapsed(),
+            transfer,
+        };
         self.shared
             .change(|state| state.comparisons.frozen = Some(frozen));
         Ok(())
@@ -57,6 +74,7 @@ impl Engine {
     /// Returns the version, the timers and the state. It leaves out the commands of timers, the
     /// sessions and the feed, in whose bytes a correct map may have any order.
     fn comparable(&self) -> durable::Result<Chunks> {
+        self.check_whole()?;
         let data = self.app.comparable_bytes()?;
         let data = data.ok_or("its state machine has no `comparable_bytes`")?;
         let mut front = BytesMut::new();
@@ -96,6 +114,61 @@ impl Engine {
         state.comparisons.latest = found;
         drop(state);
         self.update_isolation();
+    }
+
+    /// Gives or takes the state at this entry, if this node is an end of the transfer. At a
+    /// replay, the receiver has no inbox.
+    pub(super) fn repair(&mut self, index: LogIndex, transfer: Transfer) -> durable::Result<()> {
+        if Some(transfer.from) == self.node {
+            return self.freeze(index, Some(transfer));
+        }
+        let is_this = |(expected, _): &mut (Transfer, _)| *expected == transfer;
+        let Some((_, parts)) = self.shared.lock().comparisons.inbox.take_if(is_this) else {
+            return Ok(());
+        };
+        let outcome = if self.receive(parts)? {
+            self.commit(index)?;
+            Ok(index)
+        } else {
+            Err(format!(
+                "node {} has not sent all of its state",
+                transfer.from.0
+            ))
+        };
+        self.shared
+            .change(|state| state.comparisons.repaired = Some(outcome));
+        Ok(())
+    }
+
+    /// Restores the snapshot in `parts`, and returns whether all of it has arrived. This blocks.
+    fn receive(&mut self, parts: Receiver<Part>) -> durable::Result<bool> {
+        let next = move || parts.recv_timeout(CHUNK_TIMEOUT).ok().flatten();
+        let Some(first) = next() else {
+            return Ok(false);
+        };
+        let is_cut = Arc::new(AtomicBool::new(false));
+        let cut = Arc::clone(&is_cut);
+        let rest = std::iter::from_fn(move || {
+            let part = (!cut.load(Relaxed)).then(&next).flatten();
+            cut.store(part.is_none(), Relaxed);
+            let part = part.ok_or_else(|| StateMachineError::new("the donor has failed"));
+            Some(part).filter(|part| !part.as_ref().is_ok_and(Bytes::is_empty))
+        });
+        let restored = self.replace(Chunks::new(Chunks::from(first).chain(rest.fuse())));
+        if !is_cut.load(Relaxed) {
+            return restored.map(|()| true);
+        }
+        // The node does not stop: with the donor down, the cluster may need its vote.
+        self.batch = Batch::Void;
+        self.update_isolation();
+        Ok(false)
+    }
+
+    pub(super) fn check_whole(&self) -> durable::Result<()> {
+        match self.batch {
+            Batch::Void => Err("a repair of the state has not been completed".into()),
+            Batch::None | Batch::Open | Batch::Restored | Batch::Failed(_) => Ok(()),
+        }
     }
 }
 

@@ -6,8 +6,9 @@
 use bytes::{BufMut as _, Bytes, BytesMut};
 use synod_core::client::ClientCall;
 use synod_core::session::ClientId;
-use synod_core::{Decode, DecodeError, Encode, LogIndex};
+use synod_core::{Decode, DecodeError, Encode, LogIndex, NodeId};
 
+use crate::record::encoded;
 use crate::verification::Verification;
 
 /// The session of all controls. A server refuses clients that claim it.
@@ -29,6 +30,18 @@ pub(crate) enum Control {
     Compare,
     /// Announces the result of a comparison.
     Verdict(Verification),
+    /// Replaces the state of one node by the state that another has at this entry.
+    Repair(Transfer),
+}
+
+encoded! {
+    /// The transfer of a state from a donor to a receiver.
+    pub(crate) Transfer {
+        from: NodeId,
+        to: NodeId,
+        /// Tells this attempt from earlier ones.
+        nonce: u64,
+    }
 }
 
 impl Control {
@@ -49,6 +62,7 @@ impl Encode for Control {
             Self::Timer => out.put_u8(1),
             Self::Compare => out.put_u8(2),
             Self::Verdict(found) => (3_u8, found.clone()).encode(out),
+            Self::Repair(transfer) => (4_u8, transfer.clone()).encode(out),
         }
     }
 }
@@ -60,6 +74,7 @@ impl Decode for Control {
             1 => Ok(Self::Timer),
             2 => Ok(Self::Compare),
             3 => Decode::decode(input).map(Self::Verdict),
+            4 => Decode::decode(input).map(Self::Repair),
             tag => Err(DecodeError::Tag {
                 what: "control",
                 tag,
@@ -74,9 +89,16 @@ mod tests {
 
     #[test]
     fn the_entries_of_a_comparison_keep_their_bytes() {
+        let transfer = Transfer {
+            from: NodeId(1),
+            to: NodeId(2),
+            nonce: 3,
+        };
+        let numbers = [1_u64, 2, 3].map(u64::to_le_bytes).concat();
         for (control, tag, body) in [
             (Control::Compare, 2, &[][..]),
             (Control::Verdict(Verification::default()), 3, &[0; 21]),
+            (Control::Repair(transfer), 4, &numbers),
         ] {
             assert_eq!(control.to_bytes(), [&[tag], body].concat());
             assert_eq!(Control::decode_all(control.to_bytes()), Ok(control));

@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::mpsc::{Receiver, SyncSender};
+use std::sync::{Mutex, MutexGuard, Weak};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use bytes::Bytes;
 use synod_core::{Chunks, LogIndex, NodeId};
 
+use super::control::Transfer;
 use super::records::Records;
 use crate::durable;
 use crate::runtime::lock;
@@ -36,7 +39,7 @@ pub(crate) struct State {
     last_waiter: u64,
 }
 
-/// The part of a node in comparisons. A restart loses it.
+/// The part of a node in comparisons and repairs. A restart loses it.
 #[derive(Default)]
 pub(crate) struct Comparisons {
     /// The last entry at which the engine freezes nothing, because the node replays it or catches
@@ -56,6 +59,11 @@ pub(crate) struct Comparisons {
     pub(crate) agreed: BTreeMap<NodeId, LogIndex>,
     /// The entry after which an operator wants a comparison.
     pub(crate) wanted: Option<LogIndex>,
+    /// The two ends of the queue for the repair that this node has proposed.
+    pub(crate) inbox: Option<(Transfer, Receiver<Part>)>,
+    pub(crate) intake: Weak<Mutex<Intake>>,
+    /// The entry of that repair once it has ended, or the reason why it has failed.
+    pub(crate) repaired: Option<Result<LogIndex, String>>,
 }
 
 /// A state as it was at one entry.
@@ -63,6 +71,18 @@ pub(crate) struct Frozen {
     pub(crate) chunks: durable::Result<Chunks>,
     /// The time for which commands have waited.
     pub(crate) took: Duration,
+    /// The repair that needs this snapshot. Without one, the chunks are to be hashed.
+    pub(crate) transfer: Option<Transfer>,
+}
+
+/// A part of a snapshot. An empty one is the end, and `None` a failure of the donor.
+pub(crate) type Part = Option<Bytes>;
+
+/// The end of the queue into which the parts of a donor are put.
+pub(crate) struct Intake {
+    pub(crate) transfer: Transfer,
+    pub(crate) received: u64,
+    pub(crate) queue: SyncSender<Part>,
 }
 
 /// An event on which the server acts.

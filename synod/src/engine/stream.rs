@@ -46,13 +46,13 @@ impl Write for Pipe {
 }
 
 /// A reader of chunks. It repeats their error, which the application may have ignored.
-pub(super) struct Reader {
+pub(crate) struct Reader {
     chunks: std::iter::Fuse<Chunks>,
     front: Result<Bytes, StateMachineError>,
 }
 
 impl Reader {
-    pub(super) fn new(chunks: Chunks) -> Self {
+    pub(crate) fn new(chunks: Chunks) -> Self {
         Self {
             chunks: chunks.fuse(),
             front: Ok(Bytes::new()),

@@ -7,51 +7,55 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::future::join_all;
 use synod_core::{Chunks, Clock as _};
 use synod_monitor::Task;
 use synod_time::timeout;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::inquiries::Members;
+use super::event::Observer;
+use super::inquiries::{Members, compare};
+use super::repair;
 use crate::durable::Result;
-use crate::endpoint::Endpoint;
-use crate::engine::{Control, Options, Shared, State, contained};
-use crate::verification::Verification;
-use crate::wire::ATTEMPT;
+use crate::engine::{Options, Shared, State, contained};
 
 /// The least ratio of the pause between two regular comparisons to the time for a digest.
 const REST: u32 = 200;
 
-/// Does the work for comparisons until the node ends.
-pub(super) async fn run(members: Members<'_>, options: &Options) {
+/// Does the work for comparisons and repairs until the node ends.
+pub(super) async fn run(members: Members<'_>, options: &Options, observer: &Observer) {
     futures::join!(
-        use_frozen_states(members.endpoint),
+        use_frozen_states(members),
         schedule(members, options.verify_every),
-        hand_over(members.endpoint),
+        repair::hand_over(members.endpoint),
+        repair::run(members, options.divergence, observer),
     );
 }
 
-/// Hashes the states that the engine freezes, one at a time.
-async fn use_frozen_states(endpoint: &Endpoint) -> Option<()> {
-    let (node, engine) = (&endpoint.node, &endpoint.gate.engine);
+/// Hashes or sends the states that the engine freezes, one at a time.
+async fn use_frozen_states(members: Members<'_>) -> Option<()> {
+    let (node, engine) = (&members.endpoint.node, &members.endpoint.gate.engine);
     let replayed = node.status().await.ok()?.last;
     engine.lock().comparisons.freezes_after = Some(replayed);
     loop {
         let frozen = engine.wait(|state| state.comparisons.frozen.take()).await?;
-        let shared = Arc::clone(engine);
-        let hashing = endpoint.runtime.unblock(move || {
-            let began = Instant::now();
-            let digest = contained(|| hash(&shared, frozen.chunks));
-            shared.lock().comparisons.cost = frozen.took + began.elapsed();
-            digest.map_err(|error| error.to_string())
-        });
-        let digest = hashing.await;
+        let mut digest = None;
+        if let Some(transfer) = frozen.transfer {
+            repair::donate(members, &transfer, frozen.chunks).await;
+        } else {
+            let shared = Arc::clone(engine);
+            let hashing = members.endpoint.runtime.unblock(move || {
+                let began = Instant::now();
+                let digest = contained(|| hash(&shared, frozen.chunks));
+                shared.lock().comparisons.cost = frozen.took + began.elapsed();
+                digest.map_err(|error| error.to_string())
+            });
+            digest = Some(hashing.await);
+        }
         // A node that catches up would otherwise stop at each comparison that it has missed.
         let committed = node.status().await.ok()?.committed;
         let own = &mut engine.lock().comparisons;
         own.freezes_after = Some(committed);
-        own.digest = Some(digest);
+        own.digest = digest.or_else(|| own.digest.take());
     }
 }
 
@@ -94,34 +98,5 @@ async fn schedule(members: Members<'_>, every: Option<Duration>) -> Option<()> {
         let outcome = compare(members).await;
         task.attempted(endpoint.runtime.now(), &outcome);
         compared_links = outcome.map(|_| links).unwrap_or_default();
-    }
-}
-
-/// Compares the members, and returns the result once this node has applied it.
-async fn compare(members: Members<'_>) -> Result<Verification> {
-    let gate = &members.endpoint.gate;
-    // The first entry with a time must be the one that sets the version.
-    gate.raise().await?;
-    let index = gate.propose(&Control::Compare).await?;
-    let status = gate.node.status().await?;
-    let nodes = status.voters.iter().chain(&status.learners);
-    let ask = async |node: &_| (*node, members.digest(*node, index).await);
-    let mut found = Verification::new(index, &status.voters, join_all(nodes.map(ask)).await);
-    let agreed = gate.engine.lock().comparisons.agreed.clone();
-    let earlier = found.compared().map(|node| agreed.get(&node).copied());
-    found.agreed = earlier.min().flatten();
-    gate.propose(&Control::Verdict(found.clone())).await?;
-    Ok(found)
-}
-
-/// Gives up the leadership while this node is isolated, because its snapshots would spread the
-/// fault.
-async fn hand_over(endpoint: &Endpoint) {
-    let node = &endpoint.node;
-    while endpoint.gate.engine.isolation().await.is_some() {
-        if node.leader() == Some(node.node()) {
-            node.step_down(ATTEMPT).await.ok();
-        }
-        endpoint.runtime.sleep(Duration::from_millis(100)).await;
     }
 }

@@ -6,6 +6,7 @@ use std::time::SystemTime;
 use futures::future::BoxFuture;
 use synod_core::replicated_log::Restored;
 use synod_core::{Clock as _, LogStorage, NodeId, StateMachine};
+use synod_node::ApplyOn;
 use synod_node::stream::StreamConfig;
 
 use super::builder::{ServerBuilder, Settings, adjusted};
@@ -25,6 +26,7 @@ use crate::error::StartError;
 use crate::recovery_order::Step;
 use crate::replicated::{Replicated, Typed};
 use crate::runtime::Runtime;
+use crate::verification::Divergence;
 
 impl ServerBuilder {
     /// Starts the server. `initial` is the state before the first command, and must be the same on all nodes and at all
@@ -118,6 +120,10 @@ impl ServerBuilder {
                 .engine
                 .verify_every
                 .take_if(|_| !app.is_comparable());
+            if settings.engine.divergence == Divergence::Repair {
+                // The engine blocks during a repair, and the driver must not.
+                settings.node = settings.node.apply_on(ApplyOn::Thread);
+            }
             let (cluster, options) = (settings.cluster.id, settings.engine.clone());
             let state = runtime.unblock(move || Engine::new(app, cluster, options));
             let mut state = state

@@ -59,7 +59,7 @@ pub(super) fn run(
             OptionFuture::from(replace),
             leave_full_disk(&endpoint),
             duties::run(&endpoint, &observer),
-            comparison::run(members, &options),
+            comparison::run(members, &options, &observer),
         );
     }
 }

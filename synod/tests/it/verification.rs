@@ -1,7 +1,8 @@
-//! The comparison of replicas, and the isolation of one that differs.
+//! The comparison of replicas, and the isolation and repair of one that differs.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io::Read;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -11,6 +12,7 @@ use synod::bytes::Bytes;
 use synod::core::{Chunks, StateMachine, StateMachineError};
 use synod::durable::{Durable, Export, Result};
 use synod::encoding::{self, EncodingError};
+use synod::node::ApplyOn;
 use synod::test::MemoryCluster;
 use synod::{
     Admin, AdminError, Api, Context, Divergence, Event, LogIndex, NodeId, Protocol, ReadLevel,
@@ -178,7 +180,7 @@ async fn entries_while_idle<S>(server: &Server<S>) -> u64 {
 async fn each_protocol_passes_hash_maps_and_finds_their_iteration() {
     use Protocol::{FastPaxos, MultiPaxos, Raft, Zab};
     let run = async |protocol| {
-        let lab = Lab::new(move |it| it.protocol(protocol).on_divergence(Divergence::Isolate));
+        let lab = Lab::new(move |it| it.protocol(protocol).on_divergence(Divergence::Repair));
         let servers = lab.start().await;
         let client = servers[0].client();
         client.submit(Command::Fill).await.unwrap();
@@ -324,6 +326,24 @@ async fn an_isolated_node_only_votes_until_it_agrees_again() {
     servers[2].ready(PATIENCE).await.unwrap();
 }
 
+#[tokio::test]
+async fn a_repair_replaces_the_state_and_the_snapshot() {
+    let lab = Lab::new(|it| {
+        let inline = it.node(|node| node.apply_on(ApplyOn::Driver));
+        inline.on_divergence(Divergence::Repair)
+    });
+    let mut servers = lab.start().await;
+    lab.spoil(&mut servers).await;
+    lab.difference().await;
+    lab.alarms(3).await;
+    for _ in 0..2 {
+        servers[2].ready(PATIENCE).await.unwrap();
+        assert_eq!(servers[2].client().query(&()).await.unwrap(), [7]);
+        assert_eq!(servers[2].node().metrics().restores, 1);
+        lab.restart(&mut servers).await;
+    }
+}
+
 /// The content of a database.
 #[derive(Clone, Default)]
 struct Tables {
@@ -335,6 +355,9 @@ struct Tables {
 struct Database {
     committed: Arc<Mutex<Tables>>,
     open: Option<Tables>,
+    /// The number of snapshots that fail after most of their data.
+    failures: Arc<AtomicU64>,
+    restores: Arc<AtomicU64>,
 }
 
 impl Database {
@@ -386,10 +409,17 @@ impl Durable for Database {
     }
 
     fn snapshot(&self) -> Result<Export> {
-        self.digest()
+        let one_less = |left: u64| left.checked_sub(1);
+        let fails = self.failures.fetch_update(SeqCst, SeqCst, one_less).is_ok();
+        let export = self.digest()?;
+        Ok(Box::new(move |out| {
+            export(out)?;
+            Ok((!fails).then_some(()).ok_or("planted")?)
+        }))
     }
 
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<()> {
+        self.restores.fetch_add(1, SeqCst);
         let data = &mut self.open.as_mut().unwrap().data;
         data.clear();
         Ok(snapshot.read_to_end(data).map(drop)?)
@@ -402,10 +432,14 @@ impl Durable for Database {
 }
 
 #[tokio::test]
-async fn a_damaged_database_is_found() {
+async fn a_database_is_repaired_under_load_although_a_donor_fails_midway() {
     const LEN: usize = 1_500_000;
-    let lab = Lab::new(|it| it.on_divergence(Divergence::Isolate));
-    let databases = [(); 3].map(|()| Database::default());
+    let lab = Lab::new(|it| it.on_divergence(Divergence::Repair));
+    let failures = Arc::new(AtomicU64::new(1));
+    let databases = [(); 3].map(|()| Database {
+        failures: Arc::clone(&failures),
+        ..Database::default()
+    });
     let start = |id, _| {
         let database = databases[usize::try_from(id).unwrap() - 1].clone();
         lab.node(id).start_durable(database)
@@ -420,5 +454,19 @@ async fn a_damaged_database_is_found() {
     let damaged = &databases[2];
     damaged.committed.lock().unwrap().data[0] = 1;
     assert_eq!(lab.difference().await.minority(), [NodeId(3)]);
-    until(async || is_isolated(&servers[2]).await).await;
+    let mut len = LEN;
+    until(async || {
+        client.submit(1).await.unwrap();
+        len += 1;
+        assert!(damaged.data().len() >= LEN, "a part was committed");
+        damaged.data()[0] == 0
+    })
+    .await;
+    assert_eq!(damaged.restores.load(SeqCst), 2);
+    servers[2].ready(PATIENCE).await.unwrap();
+    assert_eq!(servers[2].client().query(&()).await.unwrap(), len);
+
+    servers[2].shutdown().await.unwrap();
+    let again = lab.node(3).start_durable(damaged.clone()).await.unwrap();
+    assert_eq!(again.client().query(&()).await.unwrap(), len);
 }

@@ -1,0 +1,153 @@
+//! The work of a node that is isolated because its state differs, and of the donor that repairs it.
+
+use std::io::Read as _;
+use std::pin::pin;
+use std::sync::mpsc::sync_channel;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::{Stream, TryStreamExt as _, try_unfold};
+use synod_core::{Chunks, Clock as _, NodeId};
+use synod_monitor::Task;
+use synod_time::Backoff;
+
+use super::duties::cover;
+use super::event::{Event, Observer};
+use super::inquiries::{Members, compare};
+use crate::durable::Result;
+use crate::endpoint::Endpoint;
+use crate::engine::{Control, Intake, Part, Reader, Transfer, contained};
+use crate::runtime::{Runtime, fresh_seed};
+use crate::verification::Divergence;
+use crate::wire::ATTEMPT;
+
+/// The most bytes of a snapshot in one inquiry.
+const PART: usize = 64_000;
+
+/// The most bytes that are read from a frozen state at once.
+const BLOCK: u64 = 1 << 20;
+
+/// The most parts that wait for the engine of the receiver.
+const QUEUE: usize = 64;
+
+/// The pauses between repairs. They grow, because a fault of the application may return at once.
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(600));
+
+/// Gives up the leadership while this node is isolated, because its snapshots would spread the
+/// fault.
+pub(super) async fn hand_over(endpoint: &Endpoint) {
+    let node = &endpoint.node;
+    while endpoint.gate.engine.isolation().await.is_some() {
+        if node.leader() == Some(node.node()) {
+            node.step_down(ATTEMPT).await.ok();
+        }
+        endpoint.runtime.sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// Repairs this node whenever it is isolated, if that is the setting.
+pub(super) async fn run(members: Members<'_>, setting: Divergence, observer: &Observer) {
+    let (endpoint, engine) = (members.endpoint, &members.endpoint.gate.engine);
+    if setting != Divergence::Repair {
+        return;
+    }
+    let task = Task::start("repair", endpoint.node.node().0);
+    let mut attempt = 0;
+    while engine.isolation().await.is_some() {
+        let outcome = repair(members, observer).await;
+        task.attempted(endpoint.runtime.now(), &outcome);
+        attempt = if engine.is_isolated() { attempt + 1 } else { 0 };
+        let pause = PAUSES.delay(attempt, fresh_seed());
+        endpoint.runtime.sleep(pause).await;
+    }
+}
+
+async fn repair(members: Members<'_>, observer: &Observer) -> Result<()> {
+    let engine = &members.endpoint.gate.engine;
+    // The isolation may date from before a restart, and the majority of that time may be gone.
+    let donors = compare(members).await?.majority;
+    if !engine.is_isolated() {
+        return Ok(());
+    }
+    let choice = (fresh_seed() as usize).checked_rem(donors.len());
+    let donor = donors[choice.ok_or("no majority of the voters agrees on a state")?];
+    receive(members.endpoint, donor).await?;
+    let text = format!("has replaced its state by that of node {}", donor.0);
+    observer(&Event::Warning(text));
+    let found = compare(members).await?;
+    if engine.is_isolated() {
+        return Err(format!("after the repair, {found}").into());
+    }
+    Ok(())
+}
+
+/// Replaces the state of this node, and its snapshot.
+async fn receive(endpoint: &Endpoint, from: NodeId) -> Result<()> {
+    let engine = &endpoint.gate.engine;
+    let transfer = Transfer {
+        from,
+        to: endpoint.node.node(),
+        nonce: fresh_seed(),
+    };
+    let (queue, parts) = sync_channel(QUEUE);
+    // Only this future owns the queue, so the engine stops waiting when the server ends.
+    let intake = Arc::new(Mutex::new(Intake {
+        transfer: transfer.clone(),
+        received: 0,
+        queue,
+    }));
+    engine.change(|state| {
+        state.comparisons.intake = Arc::downgrade(&intake);
+        state.comparisons.inbox = Some((transfer.clone(), parts));
+    });
+    // This times out during a long restore. The inbox shows whether the engine has begun.
+    endpoint.gate.propose(&Control::Repair(transfer)).await.ok();
+    if engine.lock().comparisons.inbox.take().is_some() {
+        return Err("no leader has committed the entry".into());
+    }
+    let repaired = engine.wait(|state| state.comparisons.repaired.take()).await;
+    cover(endpoint, repaired.ok_or("the node has stopped")??).await;
+    Ok(())
+}
+
+/// Sends a snapshot to the receiver of a transfer, and then its end or its failure.
+pub(super) async fn donate(members: Members<'_>, transfer: &Transfer, snapshot: Result<Chunks>) {
+    let blocks = blocks(&members.endpoint.runtime, snapshot);
+    let (mut blocks, mut number) = (pin!(blocks), 0);
+    let sending = async {
+        while let Some(mut block) = blocks.try_next().await? {
+            while !block.is_empty() {
+                let part = block.split_to(block.len().min(PART));
+                number = send(members, transfer, number, Some(part)).await?;
+            }
+        }
+        Result::Ok(Bytes::new())
+    };
+    let end = sending.await.inspect_err(|why| {
+        tracing::warn!(target: "synod", "cannot repair node {}: {why}", transfer.to.0);
+    });
+    send(members, transfer, number, end.ok()).await.ok();
+}
+
+/// Sends a part, and returns the number of the next one. One failed connection does not end a
+/// long transfer.
+async fn send(members: Members<'_>, transfer: &Transfer, number: u64, part: Part) -> Result<u64> {
+    if members.send(transfer, number, part.clone()).await.is_err() {
+        members.endpoint.runtime.sleep(ATTEMPT).await;
+        members.send(transfer, number, part).await?;
+    }
+    Ok(number + 1)
+}
+
+/// Reads a frozen state on other threads. A server that ends does not wait for all of it.
+fn blocks(runtime: &Runtime, chunks: Result<Chunks>) -> impl Stream<Item = Result<Bytes>> {
+    let next = |reader: Result<Reader>| {
+        let (mut reader, mut block) = (reader?, Vec::new());
+        let len = reader.by_ref().take(BLOCK).read_to_end(&mut block)?;
+        Ok((len > 0).then(|| (block.into(), Ok(reader))))
+    };
+    try_unfold(chunks.map(Reader::new), move |reader| {
+        runtime.unblock(move || contained(|| next(reader)))
+    })
+}
