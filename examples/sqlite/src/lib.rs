@@ -110,7 +110,8 @@ impl Durable for Database {
     }
 
     fn snapshot(&self) -> Result<Export> {
-        let path = self.0.path().ok_or("the database has no file")?;
+        let path = self.0.path().filter(|path| !path.is_empty());
+        let path = path.ok_or("a snapshot needs a database in a file")?;
         let reader = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
         // A transaction sees the data as of its first read, so that read must happen here.
         reader.execute_batch("BEGIN")?;
@@ -143,20 +144,19 @@ fn schema(db: &Connection) -> rusqlite::Result<Vec<(String, String, String)>> {
 
 /// Writes the statements that rebuild the database, with their parameters, and then `None`.
 fn dump(db: &Connection, schema: &[(String, String, String)], out: &mut dyn Write) -> Result<()> {
-    let mut write = |item: Option<(&str, Vec<Cell>)>| rmp_serde::encode::write(out, &item);
-    for (kind, name, create) in schema {
-        write(Some((create, Vec::new())))?;
-        if kind == "table" {
-            let mut select = db.prepare(&format!("SELECT * FROM `{name}` ORDER BY rowid"))?;
-            let width = select.column_count();
-            let marks = vec!["?"; width].join(",");
-            let insert = format!("INSERT INTO `{name}` VALUES ({marks})");
-            for row in select.query_map((), |r| (0..width).map(|k| r.get(k).map(Cell)).collect())? {
-                write(Some((&insert, row?)))?;
-            }
+    let mut write = |sql: &str, row: Vec<Cell>| rmp_serde::encode::write(out, &Some((sql, row)));
+    let (tables, others) = schema.split_at(schema.partition_point(|it| it.0 == "table"));
+    tables.iter().try_for_each(|it| write(&it.2, vec![]))?;
+    for (_, name, _) in tables {
+        let mut select = db.prepare(&format!("SELECT * FROM `{name}` ORDER BY rowid"))?;
+        let width = select.column_count();
+        let insert = format!("INSERT INTO `{name}` VALUES (?{})", ",?".repeat(width - 1));
+        for row in select.query_map((), |r| (0..width).map(|k| r.get(k).map(Cell)).collect())? {
+            write(&insert, row?)?;
         }
     }
-    Ok(write(None)?)
+    others.iter().try_for_each(|it| write(&it.2, vec![]))?;
+    Ok(rmp_serde::encode::write(out, &None::<()>)?)
 }
 
 #[derive(Serialize, Deserialize)]

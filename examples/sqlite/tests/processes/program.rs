@@ -64,6 +64,8 @@ pub(crate) fn snapshot() {
     let further = "
         CREATE TABLE \"odd ones\" (id INTEGER PRIMARY KEY, value ANY) STRICT;
         INSERT INTO \"odd ones\" (value) VALUES (NULL), (-1), (0.1), (x'00ff'), ('a' || char(0) || 'b');
+        ALTER TABLE items ADD COLUMN odd INT REFERENCES \"odd ones\" (id);
+        UPDATE items SET odd = 1;
         CREATE INDEX by_item ON moves (item);
         CREATE VIEW totals AS SELECT sum(count) FROM items;
         CREATE TRIGGER once AFTER INSERT ON moves BEGIN UPDATE items SET count = 0; END;";
@@ -75,6 +77,7 @@ pub(crate) fn snapshot() {
     let snapshot = bytes(frozen);
     std::fs::remove_file(source.0.path().unwrap()).unwrap();
     assert!(source.snapshot().is_err(), "a lost file is not empty data");
+    assert!(Database::open(":memory:").unwrap().snapshot().is_err());
 
     let mut target = database(&root, "nuts");
     target.0.execute_batch(further).unwrap();
