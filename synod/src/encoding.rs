@@ -49,6 +49,9 @@
 //! - `with`, `from` and `into` must be inverse to each other, and `skip_serializing_if` must omit
 //!   only the `default`. A node refuses to take a snapshot that reads back with another [`digest`].
 //!   Commands and results have no such check.
+//!
+//! A collection that reuses keys, such as `Slab`, does not serialise the order of its free keys. It
+//! hands out other keys after a restore, and nothing detects that beforehand. Use a counter and a map.
 
 mod place;
 mod reader;
@@ -124,7 +127,8 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
 /// The order of items counts in a tuple, in an array, and in a `Vec`, `VecDeque`, `LinkedList` or
 /// slice that the value stores. It does not count in a map, a set, a heap or a collection of
 /// another crate. Neither does it count in a list that `Serialize` may have built from a set:
-/// behind `serialize_with`, `into` or `transparent`, or in a temporary of a manual implementation.
+/// behind `serialize_with`, `into`, `transparent`, `flatten`, `untagged` or `content`, below a
+/// collection of another crate or a lock, or in a manual implementation such as `serde_json::Value`.
 /// So the digest changes if a field becomes another kind of collection, or gains such an attribute.
 ///
 /// A manual `Serialize` must sort a set that it writes as a string, as bytes or as a tuple, or that
@@ -160,8 +164,12 @@ pub(crate) fn encode_state<T: Serialize>(state: &T) -> Result<Bytes, EncodingErr
     Ok(write(state, Mode::Plain, MAX_STATE_DEPTH)?.out.into())
 }
 
-/// Decodes the bytes from [`encode_state`].
-pub(crate) fn decode_state<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
+/// Decodes a state from a snapshot, for [`Replicated::migrate`](crate::Replicated::migrate).
+///
+/// # Errors
+///
+/// As for [`decode`], with a limit of 256 levels.
+pub fn decode_state<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
     read_strictly(bytes, MAX_STATE_DEPTH)
 }
 

@@ -80,7 +80,7 @@ pub trait Replicated: Serialize + DeserializeOwned + Send + 'static {
         let _ = cx;
     }
 
-    /// Reads a snapshot that is not a value of this type: [`decode`] it as the type of an earlier release, and convert it.
+    /// Reads a snapshot that is not a value of this type: [`decode_state`] reads it as the type of an earlier release.
     /// Nodes do so at different times, so the conversion must not change the result of any command.
     #[must_use]
     fn migrate(snapshot: &[u8]) -> Option<Self> {
@@ -181,7 +181,7 @@ impl<S: Replicated> StateMachine for Typed<S> {
             let why = match decode_state::<S>(&state).and_then(|copy| copy.digest()) {
                 Ok(copy) if copy == digest => return Ok(state),
                 Ok(_) => {
-                    "the decoded state differs; check the serde attributes of its types".into()
+                    "the decoded state differs; check the serde attributes of its types, or leave the field out of `Replicated::digest`".into()
                 }
                 Err(error) => error.to_string(),
             };

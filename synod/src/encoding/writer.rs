@@ -306,6 +306,11 @@ impl<'a> Serializer for &'a mut Writer {
     /// Names are constants, for which this code shrinks to a few instructions.
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn serialize_str(self, text: &str) -> Result {
+        // Decimal types write a negative zero as text, and read it without its sign.
+        let text = match text.strip_prefix('-') {
+            Some(zero) if self.mode == Mode::Digest && is_zero(zero) => zero,
+            Some(_) | None => text,
+        };
         let Ok(len @ ..32) = u8::try_from(text.len()) else {
             return self.plain().serialize_str(text);
         };
@@ -391,3 +396,7 @@ group! { SerializeStruct: serialize_field(key) = item; {
         Ok(())
     }
 }}
+
+fn is_zero(decimal: &str) -> bool {
+    decimal.starts_with('0') && decimal.bytes().all(|byte| matches!(byte, b'0' | b'.'))
+}

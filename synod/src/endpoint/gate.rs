@@ -2,11 +2,11 @@
 
 use std::panic::catch_unwind;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use synod_core::client::{ClientAnswer, ClientRequest, RequestId};
-use synod_core::{Clock as _, LogIndex};
+use synod_core::{Clock as _, Instant, LogIndex};
 use synod_node::Handle;
 use synod_time::timeout;
 
@@ -38,6 +38,8 @@ pub(crate) struct Gate {
     pub(crate) runtime: Runtime,
     /// Whether the time of this node includes the time in which it was down.
     pub(crate) has_time: AtomicBool,
+    /// The end of the wait for that time, because peers of earlier releases never tell theirs.
+    pub(crate) time_deadline: OnceLock<Instant>,
 }
 
 impl Rules {
@@ -180,12 +182,14 @@ impl Gate {
         if self.has_time.load(Relaxed) {
             return true;
         }
-        // Peers of earlier releases never tell their time.
-        let until = self.runtime.now() + 2 * GOSSIP;
         self.confirm_time();
-        while !self.has_time.load(Relaxed) && self.runtime.now() < until {
+        while !self.has_time.load(Relaxed) {
             if self.node.leader().is_none() {
                 return false;
+            }
+            let now = self.runtime.now();
+            if now >= *self.time_deadline.get_or_init(|| now + 2 * GOSSIP) {
+                break;
             }
             Box::pin(self.runtime.sleep(GOSSIP / 50)).await;
             self.confirm_time();

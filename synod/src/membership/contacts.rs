@@ -41,9 +41,9 @@ pub(crate) struct Contacts {
     trusted: Option<u64>,
     /// A reading of each member's clock, in ms since the Unix epoch, and its time on this node.
     clocks: BTreeMap<NodeId, (u64, Instant)>,
-    /// The peers that have sent their own card since their link was last down. Another contact may be from before a
-    /// downgrade.
-    current: BTreeSet<NodeId>,
+    /// The releases in the cards that peers have sent since their links were last down. A contact may be from before a
+    /// downgrade, and a node that lists itself as `0.0.0.0` has none.
+    current: BTreeMap<NodeId, Release>,
 }
 
 /// The way in which a card has arrived.
@@ -81,7 +81,7 @@ impl Contacts {
             linked: Vec::new(),
             trusted: None,
             clocks: BTreeMap::new(),
-            current: BTreeSet::new(),
+            current: BTreeMap::new(),
         }
     }
 
@@ -143,7 +143,7 @@ impl Contacts {
         }
         self.heard.insert(card.own.node, now);
         self.read_clock(node, card.unix_ms, now);
-        self.current.insert(node);
+        self.current.insert(node, card.own.release.clone());
         if card.is_waiting() {
             self.waiting.insert(card.own.node);
         } else {
@@ -202,7 +202,7 @@ impl Contacts {
         self.card.key = key;
         self.card.has_data = key.is_some() || status.last.0 > 0;
         self.linked.clone_from(&seen.links);
-        self.current.retain(|node| seen.links.contains(node));
+        self.current.retain(|node, _| seen.links.contains(node));
         let members = View::of(status);
         if !members.has_members_of(&self.in_log) {
             self.in_log = members;

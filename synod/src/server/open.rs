@@ -151,6 +151,7 @@ impl Start {
         let (node, handle) = Node::new(log, self.state.run_as(settings.id), environment, config);
         let gate = Gate {
             rules: self.rules,
+            time_deadline: OnceLock::new(),
             has_time: self.restored.state.is_none().into(),
             engine,
             contacts: Arc::clone(&contacts),

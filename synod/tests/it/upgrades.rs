@@ -134,7 +134,7 @@ impl Replicated for Cents {
     }
 
     fn migrate(snapshot: &[u8]) -> Option<Self> {
-        let old: first::Till = synod::encoding::decode(snapshot).ok()?;
+        let old: first::Till = synod::encoding::decode_state(snapshot).ok()?;
         Some(Self {
             cents: old.fees * 100,
         })

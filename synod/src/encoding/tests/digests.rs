@@ -195,6 +195,13 @@ fn different_values_have_different_digests() {
 }
 
 #[test]
+fn a_decimal_zero_has_no_sign() {
+    assert_eq!(of("-0.00"), of("0.00"));
+    assert_ne!(of("-0.01"), of("0.01"));
+    assert_ne!(of("-"), of(""));
+}
+
+#[test]
 fn the_digest_never_changes() {
     let state = (
         (true, 'é', -300, u128::MAX, 1.5, f64::NAN, c"bytes", Unit),

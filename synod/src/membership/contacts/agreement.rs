@@ -19,10 +19,7 @@ impl Contacts {
     /// Returns the labels of the members that are not known to run a version.
     pub(crate) fn earlier_than(&self, version: u32) -> Vec<String> {
         let mut members = self.members();
-        members.retain(|node| {
-            !self.current.contains(node)
-                || self.release(*node).is_none_or(|it| it.version < version)
-        });
+        members.retain(|node| self.current.get(node).is_none_or(|it| it.version < version));
         members.into_iter().map(|node| self.label(node)).collect()
     }
 
@@ -30,10 +27,9 @@ impl Contacts {
     pub(crate) fn without_command(&self, name: &str) -> Option<String> {
         let lacks =
             |commands: &[String]| !commands.is_empty() && !commands.iter().any(|it| it == name);
-        let others = self.others.values();
-        let mut lacking = others.filter(|other| lacks(&other.release.commands));
-        let member = lacking.find(|it| self.card.view.has(it.node) || self.in_log.has(it.node))?;
-        Some(self.label(member.node))
+        let mut members = self.card.view.members().chain(self.in_log.members());
+        let member = members.find(|it| self.release(*it).is_some_and(|it| lacks(&it.commands)))?;
+        Some(self.label(member))
     }
 
     /// Returns the label of a peer that has a link and no card, as a node of `4cfb0ae` does, if that `matters`.
@@ -41,7 +37,7 @@ impl Contacts {
         let peer = self
             .linked
             .iter()
-            .find(|peer| !self.current.contains(peer) && self.release(**peer).is_none())?;
+            .find(|peer| !self.current.contains_key(peer))?;
         matters().then(|| self.label(*peer))
     }
 
@@ -63,6 +59,8 @@ impl Contacts {
 
     fn release(&self, node: NodeId) -> Option<&Release> {
         let contact = self.others.get(&node).filter(|it| it.edition > 0);
-        contact.map(|contact| &contact.release)
+        self.current
+            .get(&node)
+            .or_else(|| contact.map(|contact| &contact.release))
     }
 }

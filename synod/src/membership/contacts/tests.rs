@@ -144,3 +144,14 @@ fn the_agreed_time_needs_a_majority_and_ignores_one_fast_clock() {
     contacts.read_clock(NodeId(3), 1_020, NOW);
     assert_eq!(contacts.agreed_time(NOW + RUNNING), Some(6_020));
 }
+
+#[test]
+fn a_release_counts_from_the_own_card_of_a_peer_without_a_usable_address() {
+    let (mut contacts, mut said) = (node_1(), card(contact(2, "0.0.0.0:1"), Some(7)));
+    contacts.card.view.voters = [1, 2].map(NodeId).into();
+    said.view = View::default();
+    (contacts.card.own.release.version, said.own.release.version) = (2, 1);
+    assert_eq!(contacts.versions().0, 0);
+    contacts.meet(&said, Source::Call, NOW);
+    assert_eq!(contacts.versions(), (1, 1));
+}
