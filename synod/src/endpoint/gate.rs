@@ -150,9 +150,9 @@ impl Gate {
 
     /// Raises the version of the cluster as far as the members allow.
     pub(crate) async fn raise(&self) -> Result<(), String> {
-        let Some(upgrade) = self.upgrade() else {
+        if self.upgrade().is_none() {
             return Ok(());
-        };
+        }
         if !self.await_time().await {
             return Err("there is no leader".into());
         }
@@ -160,6 +160,12 @@ impl Gate {
             // The upgrade must carry a time, which this node knows once it has applied any entry.
             self.propose(&Control::Timer).await?;
         }
+        // A member may have stopped since the last look at the links.
+        let report = self.node.report().await.map_err(|it| it.to_string())?;
+        lock(&self.contacts).observe(&report);
+        let Some(upgrade) = self.upgrade() else {
+            return Ok(());
+        };
         self.propose(&upgrade).await.map(drop)
     }
 

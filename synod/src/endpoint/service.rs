@@ -55,9 +55,9 @@ impl Endpoint {
         let (id, attempt, answer) = match call {
             Call::Session(request) => match (self.objection(&request.call).await, term) {
                 (Some(answer), _) => (request.id, request.attempt, answer),
-                (None, None) => return self.node.serve(request).await,
+                (None, None) => return self.withhold(self.node.serve(request).await),
                 (None, Some(term)) => {
-                    return Box::pin(self.node.serve_as_leader(request, term)).await;
+                    return self.withhold(Box::pin(self.node.serve_as_leader(request, term)).await);
                 }
             },
             // Boxed, so that the future of every command stays small.
@@ -69,6 +69,14 @@ impl Endpoint {
             leader: self.node.leader(),
             answer,
         }
+    }
+
+    /// Withholds the result of an isolated node. A request may have waited for the replay of the entry that isolates it.
+    fn withhold(&self, mut response: ClientResponse) -> ClientResponse {
+        if self.gate.engine.is_isolated() {
+            response.answer = ClientAnswer::Unknown;
+        }
+        response
     }
 
     /// Returns the answer to a call that must not reach the node. After `NotLeader`, the client asks another node, or this

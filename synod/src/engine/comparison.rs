@@ -89,8 +89,12 @@ impl Engine {
     /// Takes note of the result of a comparison, unless a later one has overtaken it.
     pub(super) fn judge(&self, found: Verification) {
         let mut state = self.shared.lock();
-        if found.index < state.comparisons.latest.index {
+        if found.index < state.comparisons.decided {
             return;
+        }
+        // A comparison in which all nodes were busy must not hide the slow one before it.
+        if found.digests.len() > 1 {
+            state.comparisons.decided = found.index;
         }
         for node in found.compared().filter(|_| !found.majority.is_empty()) {
             // A release without records cannot read a snapshot that has one.
@@ -111,7 +115,9 @@ impl Engine {
         if found.digests.len() > 1 && own.is_some_and(|own| found.digests.contains(&own)) {
             state.news.push(News::Compared(found.clone()));
         }
-        state.comparisons.latest = found;
+        if found.index >= state.comparisons.latest.index {
+            state.comparisons.latest = found;
+        }
         drop(state);
         self.update_isolation();
     }

@@ -55,6 +55,8 @@ pub(crate) struct Comparisons {
     /// The time that the last digest has taken.
     pub(crate) cost: Duration,
     pub(crate) latest: Verification,
+    /// The entry of the last comparison of two or more nodes.
+    pub(crate) decided: LogIndex,
     /// The last comparison without a difference in which each node took part.
     pub(crate) agreed: BTreeMap<NodeId, LogIndex>,
     /// The entry after which an operator wants a comparison.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use synod_core::{Clock as _, LogIndex};
 use synod_monitor::Task;
+use synod_node::SnapshotError;
 use synod_time::timeout;
 
 use super::event::{Event, Observer};
@@ -67,23 +68,20 @@ async fn act_on_news(endpoint: &Endpoint, observer: &Observer) {
             });
         }
         if to_cover > LogIndex::START {
-            cover(endpoint, to_cover).await;
+            cover(endpoint, to_cover).await.ok();
         }
     }
 }
 
-/// Takes a snapshot that covers `index`. The node reports a failure.
-pub(super) async fn cover(endpoint: &Endpoint, index: LogIndex) {
+/// Takes a snapshot that covers `index`. The node also reports a failure.
+pub(super) async fn cover(endpoint: &Endpoint, index: LogIndex) -> Result<(), SnapshotError> {
     let node = &endpoint.node;
     _ = node
         .wait_for_status(|status| status.applied >= index, Duration::from_secs(3600))
         .await;
     // An earlier snapshot may be under way.
-    while node
-        .snapshot()
-        .await
-        .is_ok_and(|taken| taken.index() < index)
-    {}
+    while node.snapshot().await?.index() < index {}
+    Ok(())
 }
 
 /// While this node leads, raises the version of the cluster until it is that of this release.

@@ -68,7 +68,12 @@ impl Members<'_> {
     async fn inquire(self, node: NodeId, question: Bytes) -> Result<Bytes, String> {
         let gate = &self.endpoint.gate;
         if node == gate.node.node() {
-            let own = answer(&gate.engine, gate.rules.release.version, question);
+            let own = answer(
+                &gate.engine,
+                gate.rules.release.version,
+                gate.node.node(),
+                question,
+            );
             return Ok(own.expect("a node knows its own questions"));
         }
         let address = lock(&gate.contacts).peers().remove(&node);
@@ -101,14 +106,22 @@ pub(super) async fn compare(members: Members<'_>) -> durable::Result<Verificatio
 }
 
 /// Answers a question, or returns `None` if it is none of these.
-pub(super) fn answer(engine: &Shared, version: u32, mut question: Bytes) -> Option<Bytes> {
+pub(super) fn answer(
+    engine: &Shared,
+    version: u32,
+    from: NodeId,
+    mut question: Bytes,
+) -> Option<Bytes> {
     let outcome = match &question.split_to(DIGEST.len().min(question.len()))[..] {
         DIGEST => match <(LogIndex, u32)>::decode_all(question).ok()? {
             (index, theirs) if theirs == version => digest(&engine.lock().comparisons, index),
             _ => Err((format!("it has version {version} of the application"), 0)),
         },
         PART => {
-            let (transfer, (number, part)) = Decode::decode_all(question).ok()?;
+            let (transfer, (number, part)) = <(Transfer, _)>::decode_all(question).ok()?;
+            if transfer.from != from {
+                return None;
+            }
             accept(&engine.lock().comparisons, &transfer, number, part)
         }
         _ => return None,
@@ -157,13 +170,15 @@ mod tests {
         let engine = Shared::default();
         engine.lock().comparisons.taken = LogIndex(5);
         engine.lock().comparisons.digest = Some(Ok(7));
-        let ask = |question: &[u8]| answer(&engine, 2, Bytes::copy_from_slice(question));
+        let donor = NodeId(u64::from_le_bytes([1; 8]));
+        let ask = |question: &[u8]| answer(&engine, 2, donor, Bytes::copy_from_slice(question));
         let digest = b"digest 1\x05\0\0\0\0\0\0\0\x02\0\0\0";
         let reply = [&b"\x01\x07"[..], &[0; 19]].concat();
         assert_eq!(ask(digest), Some(reply.into()));
         let part = [&b"repair 1"[..], &[1; 32], b"\x01\x01\0\0\0x"].concat();
         let reply = [&b"\0\x19\0\0\0the receiver has given up"[..], &[0; 8]].concat();
         assert_eq!(ask(&part), Some(reply.into()));
+        assert_eq!(answer(&engine, 2, NodeId(9), part.clone().into()), None);
         for question in [&digest[..], &part] {
             assert!((0..question.len()).all(|end| ask(&question[..end]).is_none()));
         }

@@ -87,7 +87,8 @@ impl Start {
         let cards = gossip::respond(Arc::clone(&contacts), runtime.clone());
         let (shared, version) = (Arc::clone(&engine), self.rules.release.version);
         let stream = self.transport.on_inquiry(move |from, question| {
-            inquiries::answer(&shared, version, question.clone()).or_else(|| cards(from, question))
+            inquiries::answer(&shared, version, from, question.clone())
+                .or_else(|| cards(from, question))
         });
         let stream = stream.on_event(move |event| {
             links::note(&hints, event);

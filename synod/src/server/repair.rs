@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{Stream, TryStreamExt as _, try_unfold};
-use synod_core::{Chunks, Clock as _, NodeId};
+use synod_core::{Chunks, Clock as _, LogIndex, NodeId};
 use synod_monitor::Task;
+use synod_node::SnapshotError;
 use synod_time::Backoff;
 
 use super::duties::cover;
@@ -40,7 +41,20 @@ pub(super) async fn hand_over(endpoint: &Endpoint) {
     let node = &endpoint.node;
     while endpoint.gate.engine.isolation().await.is_some() {
         if node.leader() == Some(node.node()) {
-            node.step_down(ATTEMPT).await.ok();
+            // The usual successor may be isolated, too.
+            let mut others = endpoint
+                .gate
+                .engine
+                .lock()
+                .comparisons
+                .latest
+                .majority
+                .clone();
+            others.retain(|other| *other != node.node());
+            match (fresh_seed() as usize).checked_rem(others.len()) {
+                Some(choice) => _ = node.transfer(others[choice]).await,
+                None => _ = node.step_down(ATTEMPT).await,
+            }
         }
         endpoint.runtime.sleep(Duration::from_millis(100)).await;
     }
@@ -50,6 +64,13 @@ pub(super) async fn hand_over(endpoint: &Endpoint) {
 pub(super) async fn run(members: Members<'_>, setting: Divergence, observer: &Observer) {
     let (endpoint, engine) = (members.endpoint, &members.endpoint.gate.engine);
     if setting != Divergence::Repair {
+        // An isolation from a backup concerns the node of another cluster, and only a comparison ends it.
+        while engine.isolation().await.is_some()
+            && engine.lock().comparisons.taken == LogIndex::START
+            && compare(members).await.is_err()
+        {
+            endpoint.runtime.sleep(ATTEMPT).await;
+        }
         return;
     }
     let task = Task::start("repair", endpoint.node.node().0);
@@ -107,7 +128,15 @@ async fn receive(endpoint: &Endpoint, from: NodeId) -> Result<()> {
         return Err("no leader has committed the entry".into());
     }
     let repaired = engine.wait(|state| state.comparisons.repaired.take()).await;
-    cover(endpoint, repaired.ok_or("the node has stopped")??).await;
+    let index = repaired.ok_or("the node has stopped")??;
+    // The intake keeps this node out of comparisons, which would end its isolation.
+    for attempt in 0.. {
+        match cover(endpoint, index).await {
+            Err(SnapshotError::Stopped) => return Err("the node has stopped".into()),
+            Err(_) => endpoint.runtime.sleep(PAUSES.ceiling(attempt)).await,
+            Ok(()) => break,
+        }
+    }
     Ok(())
 }
 

@@ -56,6 +56,7 @@ async fn an_isolated_leader_is_replaced_and_catches_up() {
     let leader = admin.leader().await.unwrap().node.0;
     let local = servers[usize::try_from(leader).unwrap() - 1].client();
     assert_eq!(local.query("a").await.unwrap(), 1);
+    local.query_at("a", ReadLevel::Stale).await.unwrap();
 
     cluster.isolate(leader);
     assert_eq!(client.submit("a".into()).await.unwrap(), 2);

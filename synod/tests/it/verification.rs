@@ -293,7 +293,11 @@ async fn an_isolated_node_only_votes_until_it_agrees_again() {
     lab.difference().await;
     until(async || lab.admin.leader().await.unwrap().node != NodeId(3)).await;
 
-    // The isolation outlasts a snapshot and a restart.
+    // The isolation outlasts a restart, also for a query that waits for the replay.
+    lab.restart(&mut servers).await;
+    let early = servers[2].client().with_timeout(Duration::from_millis(500));
+    assert!(early.query(&()).await.is_err());
+    until(async || is_isolated(&servers[2]).await).await;
     servers[2].node().snapshot().await.unwrap();
     lab.restart(&mut servers).await;
     until(async || is_isolated(&servers[2]).await).await;
