@@ -8,7 +8,11 @@
 //! Records without a proof that they are durable, at most the last batch, are written again to the
 //! new segment. After a failed sync the operating system may have bytes in its cache that are read
 //! correctly, but that no later sync writes (Rebello et al., ATC 2020). They are written to a new
-//! file, because overwriting durable bytes could tear them.
+//! file, because the old one may have other bytes on the disk than in the cache.
+//!
+//! An append writes the acknowledged bytes of its first block again, with the same content.
+//! [`Directory`] requires that a torn write leaves them intact. If a disk damages them, the start
+//! treats that like any other damage.
 //!
 //! Obsolete files are deleted before anything is written, which makes room on a full disk.
 

@@ -159,6 +159,10 @@ impl Tail {
             dir.sync()?;
         }
         Counters::add(&dir.counters.segments, 1);
+        let direct = match config.planted(PlantedBug::ZeroedPrefix) {
+            true => DirectWriter::open(dir, &name, &alloc::vec![0; bytes.len()]),
+            false => DirectWriter::open(dir, &name, bytes),
+        };
         Ok(Self {
             file: file.renamed(dir.place(&name)),
             seq: header.seq,
@@ -166,7 +170,7 @@ impl Tail {
             empty: header.kept < header.first,
             end: bytes.len() as u64,
             filled: bytes.len() as u64,
-            direct: DirectWriter::open(dir, &name, bytes),
+            direct,
         })
     }
 

@@ -58,6 +58,14 @@ impl SimFiles {
         }
     }
 
+    /// Offers [`Directory::open_direct`] from now on, as a directory on Linux does. A torn write
+    /// then spares its leading bytes that the file already had, and may still damage all others.
+    #[must_use]
+    pub fn with_direct_writes(self) -> Self {
+        self.lock().has_direct_writes = true;
+        self
+    }
+
     /// Ends the process but not the machine, and returns the directory for the next process. It
     /// sees all written data, of which only synced data are durable.
     #[must_use]
@@ -203,6 +211,11 @@ impl Directory for SimFiles {
         Ok(self.file(inode))
     }
 
+    fn open_direct(&self, name: &str) -> Option<Arc<dyn File>> {
+        let is_offered = self.lock().has_direct_writes;
+        is_offered.then(|| self.open(name).ok())?
+    }
+
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let mut world = self.lock();
         world.attempt(self.life, "rename", to)?;
@@ -287,7 +300,12 @@ impl File for SimFile {
             Err(_) if world.is_alive(self.files.life) => world.below(fits as u64 + 1),
             Err(_) => 0,
         };
-        world.inode(self.inode).write(&bytes[..part], offset);
+        let spared = match world.has_direct_writes {
+            true => world.inode(self.inode).repeated(&bytes[..part], offset),
+            false => 0,
+        };
+        let inode = world.inode(self.inode);
+        inode.write(&bytes[spared..part], offset + spared as u64);
         failed?;
         if part < bytes.len() {
             return Err(io::ErrorKind::StorageFull.into());

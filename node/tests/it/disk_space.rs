@@ -11,8 +11,9 @@ use synod_core::mem::MemNetwork;
 use synod_core::replicated_log::{Entries, Entry, LogRecord, SnapshotSource, Stamp};
 use synod_core::{LogIndex, NodeId, ReadLevel, Refusal, Storage};
 use synod_node::wal::sim_files::SimFiles;
-use synod_node::wal::{Wal, WalConfig};
+use synod_node::wal::{Directory, File, Wal, WalConfig};
 use synod_node::{Config, Handle, ProposeError};
+use synod_sim::test_shard;
 use synod_testkit::records::{snapshot_id, whole_snapshot};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -20,6 +21,7 @@ use tokio::time::{sleep, timeout};
 use crate::cluster::{SOON, raft, start_on};
 use crate::driver_support::Ledger;
 use crate::wal_hooks::{Hooked, Hooks};
+use crate::wal_support::sim_files;
 
 const MIB: u64 = 1 << 20;
 
@@ -31,6 +33,10 @@ struct Volume {
 }
 
 impl Hooks for Volume {
+    fn open_direct(&self, directory: &dyn Directory, name: &str) -> Option<Arc<dyn File>> {
+        directory.open_direct(name)
+    }
+
     fn space(&self) -> io::Result<Option<StorageSpace>> {
         // A caller that is answered before a measurement sees the previous one.
         std::thread::sleep(Duration::from_millis(2));
@@ -43,7 +49,10 @@ impl Hooks for Volume {
 
 impl Volume {
     fn new(capacity: u64) -> Self {
-        let files = SimFiles::new(1);
+        Self::of(SimFiles::new(1).with_direct_writes(), capacity)
+    }
+
+    fn of(files: SimFiles, capacity: u64) -> Self {
         files.set_capacity(capacity);
         Self { files, capacity }
     }
@@ -141,31 +150,35 @@ async fn the_space_after_a_snapshot_does_not_count_the_previous_one() {
 
 #[tokio::test]
 async fn a_crash_loop_on_a_full_disk_without_a_reserve_takes_no_more_space() {
-    let mut volume = Volume::new(8 * MIB);
-    let wal = volume.open();
-    // The second write leaves zeros, which are all that a start can free.
-    wal.write(put(1, MIB).into()).await.unwrap();
-    wal.write(put(2, 1).into()).await.unwrap();
-    drop(wal);
-    volume = volume.leave(0);
-    for _ in 0..50 {
+    for seed in test_shard(2, [1, 2]) {
+        let mut volume = Volume::of(sim_files(seed), 8 * MIB);
         let wal = volume.open();
-        let state = LogRecord::State("term".into());
-        wal.write(state.into()).await.unwrap();
-        assert_eq!(wal.restore().await.unwrap().last(), LogIndex(2));
+        // The second write leaves zeros, which are all that a start can free.
+        wal.write(put(1, MIB).into()).await.unwrap();
+        wal.write(put(2, 1).into()).await.unwrap();
+        drop(wal);
+        volume = volume.leave(0);
+        for _ in 0..50 {
+            let wal = volume.open();
+            let state = LogRecord::State("term".into());
+            wal.write(state.into()).await.unwrap();
+            assert_eq!(wal.restore().await.unwrap().last(), LogIndex(2));
+        }
+        assert!(volume.used() < MIB + MIB / 8, "{}", volume.used());
     }
-    assert!(volume.used() < MIB + MIB / 8, "{}", volume.used());
 }
 
 #[tokio::test]
 async fn a_batch_that_fills_the_disk_leaves_room_for_the_next_start() {
-    let volume = Volume::new(MIB);
-    let wal = volume.open();
-    let batch = Batch::from_iter((1..=12).map(|index| put(index, 100_000)));
-    let written = wal.write(batch).await;
-    assert!(matches!(written, Err(StorageError::Full { .. })));
-    drop(wal);
-    assert_eq!(volume.open().restore().await.unwrap().last(), LogIndex(0));
+    for seed in test_shard(2, [1, 2]) {
+        let volume = Volume::of(sim_files(seed), MIB);
+        let wal = volume.open();
+        let batch = Batch::from_iter((1..=12).map(|index| put(index, 100_000)));
+        let written = wal.write(batch).await;
+        assert!(matches!(written, Err(StorageError::Full { .. })));
+        drop(wal);
+        assert_eq!(volume.open().restore().await.unwrap().last(), LogIndex(0));
+    }
 }
 
 #[tokio::test]

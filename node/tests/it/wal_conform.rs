@@ -12,6 +12,8 @@ use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_node::wal::{PlantedBug, Wal, WalConfig};
 use tempfile::TempDir;
 
+use crate::wal_support::sim_files;
+
 /// Logs on a real disk.
 struct OnDisk(Option<TempDir>);
 
@@ -52,7 +54,7 @@ struct Simulated {
 impl Simulated {
     fn new(seed: u64, plant: Option<PlantedBug>) -> Self {
         Self {
-            files: SimFiles::new(seed),
+            files: sim_files(seed),
             rng: Rng::new(seed),
             plant,
         }
@@ -72,7 +74,7 @@ impl ReopenStorage for Simulated {
     type Storage = Wal;
 
     async fn fresh(&mut self) -> Result<Wal, StorageError> {
-        self.files = SimFiles::new(self.rng.next_u64());
+        self.files = sim_files(self.rng.next_u64());
         self.open()
     }
 

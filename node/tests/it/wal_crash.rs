@@ -1,14 +1,16 @@
 //! Tests with a crash or a failure at every operation. All acknowledged records must be there.
+//! Even seeds use direct writes.
 
+use synod_core::LogIndex;
 use synod_core::io::StorageError;
 use synod_core::machine::{Rng, mix};
-use synod_core::replicated_log::MemoryLog;
+use synod_core::replicated_log::{Entries, Entry, LogRecord, MemoryLog, Stamp};
 use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_node::wal::{Engine, PlantedBug};
 use synod_sim::test_shard;
 use synod_testkit::cases;
 
-use crate::wal_support::{Dump, Progress, Workload, open, prefix};
+use crate::wal_support::{Dump, Progress, Workload, open, prefix, sim_files};
 
 /// The number of random power losses for each story.
 const POWER_LOSSES: u64 = 2;
@@ -25,7 +27,7 @@ pub(crate) struct Story {
 impl Story {
     /// Runs the workload and all possible ends. Returns the first error.
     fn tell(&self, workload: &Workload) -> Result<(), String> {
-        let files = SimFiles::new(self.seed);
+        let files = sim_files(self.seed);
         let (mut engine, _) = open(&files, self.plant).map_err(|error| error.to_string())?;
         files.fault_at(self.operation, self.fault);
         let progress = workload.run(&mut engine);
@@ -149,8 +151,17 @@ pub(crate) fn tell_all(
     fault: Fault,
     plant: Option<PlantedBug>,
 ) -> Result<(), (Story, String)> {
-    let workload = Workload::random(seed, 25);
-    let files = SimFiles::new(seed);
+    tell_all_of(&Workload::random(seed, 25), seed, fault, plant)
+}
+
+/// As [`tell_all`], for a given workload.
+fn tell_all_of(
+    workload: &Workload,
+    seed: u64,
+    fault: Fault,
+    plant: Option<PlantedBug>,
+) -> Result<(), (Story, String)> {
+    let files = sim_files(seed);
     let story = |operation| Story {
         seed,
         operation,
@@ -166,7 +177,7 @@ pub(crate) fn tell_all(
     }
     for operation in from..=files.operations() {
         let story = story(operation);
-        if let Err(error) = story.tell(&workload) {
+        if let Err(error) = story.tell(workload) {
             let trace = files.trace();
             let what = usize::try_from(operation).ok().and_then(|at| trace.get(at));
             return Err((story, format!("{what:?}: {error}")));
@@ -209,13 +220,13 @@ pub(crate) fn tell_starts(
     plant: Option<PlantedBug>,
 ) -> Result<u64, String> {
     let workload = Workload::random(seed, batches);
-    let whole = SimFiles::new(seed);
+    let whole = sim_files(seed);
     let (mut engine, _) = open(&whole, plant).map_err(|error| error.to_string())?;
     let from = whole.operations();
     workload.run(&mut engine);
     let mut cut = 0;
     for operation in from..=whole.operations() {
-        let files = SimFiles::new(seed);
+        let files = sim_files(seed);
         let (mut engine, _) = open(&files, plant).map_err(|error| error.to_string())?;
         files.fault_at(operation, Fault::Crash);
         let progress = workload.run(&mut engine);
@@ -255,9 +266,11 @@ pub(crate) fn tell_starts(
 
 #[test]
 fn a_crash_at_any_operation_of_the_start_after_a_crash_loses_nothing() {
-    let cut = tell_starts(60, cases!(2, 8), None).unwrap();
-    println!("{cut} starts cut short");
-    assert!(cut > cases!(100, 1000), "{cut}");
+    for seed in test_shard(2, [60, 61]) {
+        let cut = tell_starts(seed, cases!(2, 8), None).unwrap();
+        println!("{cut} starts cut short");
+        assert!(cut > cases!(100, 1000), "{cut}");
+    }
 }
 
 #[test]
@@ -283,24 +296,57 @@ fn a_full_disk_at_any_operation_loses_nothing_acknowledged() {
 #[test]
 fn a_disk_that_fills_up_keeps_what_was_acknowledged() {
     for seed in 30..40 {
-        let workload = Workload::random(seed, 60);
-        let files = SimFiles::new(seed);
-        let (mut engine, _) = open(&files, None).unwrap();
-        files.set_capacity(40_000);
-        let progress = workload.run(&mut engine);
-        let Some(error) = &progress.error else {
-            continue;
-        };
+        fill_up(&Workload::random(seed, 60), seed, 40_000);
+    }
+}
+
+/// Runs a workload on a disk of `capacity` bytes. Returns whether the disk became full.
+fn fill_up(workload: &Workload, seed: u64, capacity: u64) -> bool {
+    let files = sim_files(seed);
+    let (mut engine, _) = open(&files, None).unwrap();
+    files.set_capacity(capacity);
+    let progress = workload.run(&mut engine);
+    let Some(error) = &progress.error else {
+        return false;
+    };
+    assert!(matches!(error, StorageError::Full { .. }), "{error}");
+    drop(engine);
+    let files = files.kill();
+    if let Err(error) = open(&files, None) {
         assert!(matches!(error, StorageError::Full { .. }), "{error}");
-        drop(engine);
-        let files = files.kill();
-        if let Err(error) = open(&files, None) {
-            assert!(matches!(error, StorageError::Full { .. }), "{error}");
-        }
-        let files = files.power_loss(&mut Rng::new(seed));
-        files.set_capacity(u64::MAX);
-        let (engine, _) = open(&files, None).unwrap();
-        let dump = Dump::of_log(&engine.reader()).unwrap();
-        prefix(&workload, &progress, &dump).unwrap();
+    }
+    let files = files.power_loss(&mut Rng::new(seed));
+    files.set_capacity(u64::MAX);
+    let (engine, _) = open(&files, None).unwrap();
+    let dump = Dump::of_log(&engine.reader()).unwrap();
+    prefix(workload, &progress, &dump).unwrap();
+    true
+}
+
+/// A workload whose long write has no zeros ahead, so that only a direct write pads its last block.
+fn with_a_long_write() -> Workload {
+    let put = |index, len| {
+        let entry = Entry::command(vec![7; len].into());
+        let entries = Entries::new(LogIndex(index), Stamp::of(1), [entry]);
+        vec![LogRecord::Put(entries)]
+    };
+    Workload::of(vec![put(1, 600), put(2, 66_000), put(3, 10)])
+}
+
+#[test]
+fn no_fault_around_a_padded_block_loses_anything_acknowledged() {
+    for fault in test_shard(cases!(3, 1), [Fault::Crash, Fault::Fail, Fault::Full]) {
+        tell_all_of(&with_a_long_write(), 0, fault, None).unwrap();
+    }
+}
+
+#[test]
+fn a_disk_with_room_for_the_records_but_not_their_padding_keeps_what_was_acknowledged() {
+    let mut workload = with_a_long_write();
+    workload.batches.pop();
+    let capacity = 73_000;
+    assert!(!fill_up(&workload, 1, capacity));
+    for seed in (0..16).step_by(2) {
+        assert!(fill_up(&workload, seed, capacity));
     }
 }

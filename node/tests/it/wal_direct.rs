@@ -1,5 +1,5 @@
-//! Tests of direct writes. They leave the same bytes as ordinary writes, with the same operations
-//! in between, so the tests of crashes hold for both.
+//! Tests of direct writes. Except for zeros at the end of a segment, they leave the same bytes as
+//! ordinary writes. The tests of crashes use them with even seeds.
 
 use std::io;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use synod_core::LogIndex;
 use synod_core::io::StorageError;
-use synod_core::machine::Batch;
+use synod_core::machine::{Batch, Rng};
 use synod_core::replicated_log::{Entries, Entry, LogLoad, LogRecord, Stamp};
 use synod_node::wal::sim_files::SimFiles;
 use synod_node::wal::{Directory, Engine, File, OsDirectory, WalConfig};
@@ -129,4 +129,23 @@ fn reads_through_the_cache_see_each_write_on_a_real_disk() {
     let (engine, report) = Engine::open(disk, WalConfig::default()).unwrap();
     assert!(report.repaired.is_none());
     assert_eq!(engine.restored().unwrap().last(), LogIndex(40));
+}
+
+#[test]
+fn a_torn_write_spares_only_repeated_bytes_and_only_with_direct_writes() {
+    assert!(SimFiles::new(1).open_direct("file").is_none());
+    let damage = |files: SimFiles| {
+        let file = files.create("file").unwrap();
+        files.sync_dir().unwrap();
+        file.write_at(&[1; 100], 0).unwrap();
+        file.sync_data().unwrap();
+        file.write_at(&[[1; 100], [2; 100], [0; 100]].concat(), 0)
+            .unwrap();
+        let left = (0..300).map(|seed| files.fork().power_loss(&mut Rng::new(seed)));
+        let left: Vec<_> = left.map(|files| files.contents("file")).collect();
+        [0, 100, 200].map(|at| left.iter().any(|bytes| bytes.get(at) > Some(&2)))
+    };
+    assert_eq!(damage(SimFiles::new(1)), [true; 3]);
+    let direct = SimFiles::new(1).with_direct_writes();
+    assert_eq!(damage(direct), [false, true, true]);
 }

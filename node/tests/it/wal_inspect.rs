@@ -9,17 +9,17 @@ use synod_core::machine::Rng;
 use synod_core::replicated_log::{
     Entries, Entry, LogDisposition, LogRecord, SnapshotMeta, SnapshotSource, Stamp,
 };
-use synod_node::wal::sim_files::{Fault, SimFiles};
+use synod_node::wal::sim_files::Fault;
 use synod_node::wal::{self, Engine, Inspection, OsDirectory, WalConfig};
 use synod_testkit::records::{snapshot_id, stage};
 
-use crate::wal_support::{Workload, config, flat, open};
+use crate::wal_support::{Workload, config, flat, open, sim_files};
 
 #[test]
 fn an_inspection_after_a_crash_agrees_with_the_next_start_and_changes_no_byte() {
     let mut torn = 0;
     for seed in 0..200 {
-        let (files, mut rng) = (SimFiles::new(seed), Rng::new(seed));
+        let (files, mut rng) = (sim_files(seed), Rng::new(seed));
         let (mut engine, _) = open(&files, None).unwrap();
         files.fault_at(files.operations() + rng.below(80), Fault::Crash);
         Workload::random(seed, 20).run(&mut engine);

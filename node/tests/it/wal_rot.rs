@@ -13,7 +13,7 @@ use synod_sim::test_shard;
 use synod_testkit::cases;
 
 use crate::wal_crash::Story;
-use crate::wal_support::{Dump, Progress, Workload, open, open_new_segment, prefix};
+use crate::wal_support::{Dump, Progress, Workload, open, open_new_segment, prefix, sim_files};
 
 /// The result of opening a log and reading all of it.
 pub(crate) enum Outcome {
@@ -76,7 +76,7 @@ pub(crate) fn flip_all(seed: u64, plant: Option<PlantedBug>) -> Result<(), (Stor
         plant,
     };
     let workload = Workload::random(seed, 25);
-    let files = SimFiles::new(seed);
+    let files = sim_files(seed);
     let (mut engine, _) = open(&files, plant).map_err(|error| (story(0), error.to_string()))?;
     if let Some(error) = workload.run(&mut engine).error {
         return Err((story(0), error.to_string()));
@@ -123,7 +123,7 @@ fn a_flipped_bit_changes_nothing_or_is_named() {
 fn without_the_watermark_only_the_last_batch_can_pass_for_torn() {
     for seed in 0..cases!(1, 4) {
         let workload = Workload::random(seed, 25);
-        let files = SimFiles::new(seed);
+        let files = sim_files(seed);
         let (mut engine, _) = open(&files, None).unwrap();
         workload.run(&mut engine);
         drop(engine);
@@ -160,7 +160,7 @@ fn without_the_watermark_only_the_last_batch_can_pass_for_torn() {
 fn a_lost_file_is_named() {
     for seed in 0..6 {
         let workload = Workload::random(seed, 40);
-        let files = SimFiles::new(seed);
+        let files = sim_files(seed);
         let (mut engine, _) = open(&files, None).unwrap();
         workload.run(&mut engine);
         drop(engine);
@@ -197,7 +197,7 @@ fn a_lost_file_is_named() {
 fn a_cut_file_is_named() {
     for seed in 0..cases!(1, 4) {
         let workload = Workload::random(seed, 25);
-        let files = SimFiles::new(seed);
+        let files = sim_files(seed);
         let (mut engine, _) = open(&files, None).unwrap();
         workload.run(&mut engine);
         drop(engine);
@@ -283,7 +283,7 @@ fn mangled_files_are_read_or_refused() {
     for seed in 0..500 {
         let mut rng = Rng::new(mix(seed, 10));
         let workload = Workload::random(seed % 10, 15);
-        let files = SimFiles::new(seed);
+        let files = sim_files(seed);
         let (mut engine, _) = open(&files, None).unwrap();
         workload.run(&mut engine);
         drop(engine);

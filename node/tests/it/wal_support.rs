@@ -26,6 +26,14 @@ pub(crate) fn config(plant: Option<PlantedBug>) -> WalConfig {
     builder.build().unwrap()
 }
 
+/// Returns an empty directory, which has direct writes if `seed` is even.
+pub(crate) fn sim_files(seed: u64) -> SimFiles {
+    match seed % 2 {
+        0 => SimFiles::new(seed).with_direct_writes(),
+        _ => SimFiles::new(seed),
+    }
+}
+
 pub(crate) fn open(
     files: &SimFiles,
     plant: Option<PlantedBug>,
@@ -85,7 +93,6 @@ impl Workload {
     }
 
     /// Makes a workload of these batches.
-    #[allow(dead_code, reason = "only the long tests use it")]
     pub(crate) fn of(batches: Vec<Vec<LogRecord>>) -> Self {
         let mut images = vec![MemoryLog::new()];
         for record in batches.iter().flatten() {

@@ -17,7 +17,9 @@ use synod_sim::test_shard;
 use synod_testkit::records::{self, snapshot_id, snapshot_meta};
 
 use crate::wal_rot::{Outcome, look, names};
-use crate::wal_support::{Dump, Progress, SEGMENT, Workload, open, open_new_segment, prefix};
+use crate::wal_support::{
+    Dump, Progress, SEGMENT, Workload, open, open_new_segment, prefix, sim_files,
+};
 
 /// The most groups into which the unsynced data of each file and the unsynced names are divided,
 /// after the crash of the workload and after those of the first and second start. With `2`, the old
@@ -250,6 +252,7 @@ impl Explorer<'_> {
 
 /// Explores all states within the bounds, or returns the first failure with its history.
 fn explore(
+    seed: u64,
     workload: &Workload,
     bounds: Bounds,
     plant: Option<PlantedBug>,
@@ -261,7 +264,7 @@ fn explore(
         repaired: 0,
     };
     let mut visited = Visited::default();
-    let files = SimFiles::new(1);
+    let files = sim_files(seed);
     let mut ends = Vec::new();
     let mut note = |explorer: &mut Explorer<'_>, step: &str, low, high| {
         let end = End {
@@ -384,20 +387,20 @@ fn little(len: usize) -> Workload {
     ])
 }
 
-fn no_crash_within_bounds_loses_anything_acknowledged() {
-    let visited = explore(&everything(), &[3], None).unwrap();
+fn no_crash_within_bounds_loses_anything_acknowledged(seed: u64) {
+    let visited = explore(seed, &everything(), &[3], None).unwrap();
     println!("{visited:?}");
     assert!(visited.crashes >= 70 && visited.starts >= 1_000 && visited.torn >= 2_000);
     assert!(visited.repaired >= 1_000);
 }
 
-fn no_crashes_of_three_lives_in_a_row_lose_anything_acknowledged() {
-    let visited = explore(&little(10), &[3, 1, 1], None).unwrap();
+fn no_crashes_of_three_lives_in_a_row_lose_anything_acknowledged(seed: u64) {
+    let visited = explore(seed, &little(10), &[3, 1, 1], None).unwrap();
     println!("{visited:?}");
     assert!(visited.crashes >= 20 && visited.starts >= 100 && visited.torn >= 700);
     assert!(visited.later[0] >= 800 && visited.later[1] >= 2_500);
     // This segment is too long to be continued, so a start begins a new one.
-    let visited = explore(&little(SEGMENT as usize / 2), &[3, 1, 1], None).unwrap();
+    let visited = explore(seed, &little(SEGMENT as usize / 2), &[3, 1, 1], None).unwrap();
     println!("{visited:?}");
     assert!(visited.later[0] >= 1_000 && visited.later[1] >= 5_000);
 }
@@ -485,24 +488,28 @@ fn no_flipped_bit_of_a_small_log_goes_unnoticed() {
     assert!(alone[0] >= 10_000 && alone[1] >= 5_000 && alone[2] >= 500);
 }
 
-/// Each commit runs one of these searches, and `SYNOD_SHARD=all` runs every one.
+/// Each commit runs one of these searches, and `SYNOD_SHARD=all` runs every one. The seed 2 uses
+/// direct writes.
 #[test]
 fn no_crash_loses_anything_and_no_damage_goes_unnoticed() {
-    let searches: [fn(); 3] = [
-        no_crash_within_bounds_loses_anything_acknowledged,
-        no_crashes_of_three_lives_in_a_row_lose_anything_acknowledged,
+    let searches: [fn(); 5] = [
+        || no_crash_within_bounds_loses_anything_acknowledged(1),
+        || no_crash_within_bounds_loses_anything_acknowledged(2),
+        || no_crashes_of_three_lives_in_a_row_lose_anything_acknowledged(1),
+        || no_crashes_of_three_lives_in_a_row_lose_anything_acknowledged(2),
         no_flipped_bit_of_a_small_log_goes_unnoticed,
     ];
-    test_shard(3, searches)
+    test_shard(5, searches)
         .into_iter()
         .for_each(|search| search());
 }
 
-/// Detects the bug by crashes within these bounds, or without bounds by flipped bits.
+/// Detects the bug by crashes with direct writes within these bounds, or without bounds by flipped
+/// bits.
 fn caught(plant: PlantedBug, workload: &Workload, bounds: Bounds) {
     let found = match bounds {
         [] => flip_every_bit(Some(plant), true).err(),
-        _ => explore(workload, bounds, Some(plant)).err(),
+        _ => explore(2, workload, bounds, Some(plant)).err(),
     };
     let Some(error) = found else {
         panic!("{plant:?} went unnoticed");
@@ -514,12 +521,13 @@ fn caught(plant: PlantedBug, workload: &Workload, bounds: Bounds) {
 #[test]
 fn exploration_catches_the_planted_bugs() {
     let (little, everything) = (&little(10), &everything());
-    let bugs: [(PlantedBug, &Workload, Bounds); 10] = [
+    let bugs: [(PlantedBug, &Workload, Bounds); 11] = [
         (PlantedBug::SkipSync, little, &[3]),
         (PlantedBug::AckBeforeSync, little, &[3]),
         (PlantedBug::SkipDirSync, little, &[3, 1]),
         (PlantedBug::UnsyncedSnapshot, little, &[3]),
         (PlantedBug::TrustCache, little, &[3, 1]),
+        (PlantedBug::ZeroedPrefix, little, &[3]),
         (PlantedBug::DeleteEarly, everything, &[3]),
         (PlantedBug::KeepParts, everything, &[3]),
         (PlantedBug::BareCheckpoint, everything, &[3]),

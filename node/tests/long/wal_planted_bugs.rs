@@ -58,6 +58,12 @@ fn an_unsynced_snapshot_is_caught() {
     caught_by(PlantedBug::UnsyncedSnapshot, Fault::Crash);
 }
 
+/// This also shows that the tests of crashes reach the direct writes.
+#[test]
+fn a_direct_write_that_zeroes_earlier_bytes_is_caught() {
+    caught_by(PlantedBug::ZeroedPrefix, Fault::Crash);
+}
+
 #[test]
 fn a_segment_without_the_state_is_caught() {
     let told = state_outlives_its_segment(Some(PlantedBug::BareCheckpoint));

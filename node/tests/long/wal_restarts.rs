@@ -5,9 +5,10 @@ use synod_core::LogIndex;
 use synod_core::machine::Rng;
 use synod_core::replicated_log::{Entries, Entry, LogRecord, SnapshotSource, Stamp};
 use synod_node::wal::sim_files::{Fault, SimFiles};
+use synod_sim::test_shard;
 use synod_testkit::records::{snapshot_id, stage};
 
-use crate::wal_support::{Dump, Progress, SEGMENT, Workload, open, prefix};
+use crate::wal_support::{Dump, Progress, SEGMENT, Workload, open, prefix, sim_files};
 
 fn put(index: u64, len: usize) -> LogRecord {
     let entry = Entry::command(vec![7; len].into());
@@ -22,11 +23,11 @@ fn segments(files: &SimFiles) -> (u64, u64) {
 }
 
 /// Writes one record after each start, and checks the size and the contents of the log.
-fn crash_loop(records: impl Iterator<Item = LogRecord>) {
+fn crash_loop(seed: u64, records: impl Iterator<Item = LogRecord>) {
     // The live entry prevents the deletion of all later segments.
     let records = core::iter::once(put(1, 10)).chain(records);
     let workload = Workload::of(records.map(|record| vec![record]).collect());
-    let (mut files, mut rng) = (SimFiles::new(1), Rng::new(1));
+    let (mut files, mut rng) = (sim_files(seed), Rng::new(1));
     for batch in &workload.batches {
         let (mut engine, _) = open(&files, None).unwrap();
         engine.write(batch.clone()).unwrap();
@@ -48,15 +49,21 @@ fn crash_loop(records: impl Iterator<Item = LogRecord>) {
 
 #[test]
 fn hundreds_of_starts_use_files_in_proportion_to_their_records() {
-    crash_loop((1..300).map(|start| match start % 10 {
-        0 => put(1 + start / 10, 10),
-        _ => LogRecord::State(format!("term {start}").into()),
-    }));
+    crash_loop(
+        2,
+        (1..300).map(|start| match start % 10 {
+            0 => put(1 + start / 10, 10),
+            _ => LogRecord::State(format!("term {start}").into()),
+        }),
+    );
 }
 
 #[test]
 fn crashes_during_snapshots_use_files_in_proportion_to_their_records() {
-    crash_loop((1..100).map(|_| stage(SnapshotSource::Taken, snapshot_id(1, 1), 0, "contents")));
+    crash_loop(
+        1,
+        (1..100).map(|_| stage(SnapshotSource::Taken, snapshot_id(1, 1), 0, "contents")),
+    );
 }
 
 /// A log of two records whose process has ended because the sync of the second one failed.
@@ -66,8 +73,8 @@ struct Stopped {
 }
 
 impl Stopped {
-    fn new(first: LogRecord, second: LogRecord) -> Self {
-        let files = SimFiles::new(1);
+    fn new(seed: u64, first: LogRecord, second: LogRecord) -> Self {
+        let files = sim_files(seed);
         let (mut engine, _) = open(&files, None).unwrap();
         engine.write(first.clone().into()).unwrap();
         files.keep_moments();
@@ -132,25 +139,31 @@ impl Stopped {
 
 #[test]
 fn no_fault_of_a_start_that_continues_a_segment_loses_a_record() {
-    let log = Stopped::new(put(1, 600), put(2, 10));
-    log.check_faults();
-    drop(open(&log.files, None).unwrap());
-    assert_eq!(segments(&log.files).0, 1);
+    for seed in test_shard(2, [1, 2]) {
+        let log = Stopped::new(seed, put(1, 600), put(2, 10));
+        log.check_faults();
+        drop(open(&log.files, None).unwrap());
+        assert_eq!(segments(&log.files).0, 1);
+    }
 }
 
 #[test]
 fn a_start_without_room_for_the_copy_begins_a_new_segment() {
-    let log = Stopped::new(put(1, 600), put(2, 10));
-    log.fill_disk();
-    log.check_faults();
-    drop(open(&log.files, None).unwrap());
-    assert_eq!(segments(&log.files).0, 2);
+    for seed in test_shard(2, [1, 2]) {
+        let log = Stopped::new(seed, put(1, 600), put(2, 10));
+        log.fill_disk();
+        log.check_faults();
+        drop(open(&log.files, None).unwrap());
+        assert_eq!(segments(&log.files).0, 2);
+    }
 }
 
 /// The first start names a segment and ends before it syncs the directory. If the second start
 /// deleted the obsolete segment at once, a loss of power could leave neither of them.
 #[test]
 fn a_start_does_not_rely_on_a_name_that_is_not_durable() {
-    let state = LogRecord::State(vec![7; SEGMENT as usize / 2].into());
-    Stopped::new(state, put(1, 10)).check_faults();
+    for seed in test_shard(2, [1, 2]) {
+        let state = LogRecord::State(vec![7; SEGMENT as usize / 2].into());
+        Stopped::new(seed, state, put(1, 10)).check_faults();
+    }
 }
