@@ -170,6 +170,10 @@ impl Engine {
 
     fn control(&mut self, index: LogIndex, control: Control, had_begun: bool) -> Result<()> {
         match control {
+            Control::Upgrade { .. } if self.options.skipped.contains(&index) => {
+                self.shared.tell(News::Skipped(index));
+                Ok(())
+            }
             Control::Upgrade { common, first } => {
                 let version = if had_begun { common } else { first };
                 if version > self.shared.version() {
@@ -217,7 +221,9 @@ impl Engine {
     fn run(&mut self, index: LogIndex, command: &Bytes) -> Result<Bytes> {
         if self.options.skipped.contains(&index) {
             self.shared.tell(News::Skipped(index));
-            return Ok(failure("an operator has had the command skipped"));
+            return Ok(failure(
+                "an operator has had it skipped, so it has changed nothing",
+            ));
         }
         let mut step = self.step(index);
         let what = || format!("entry {}, command {}", index.0, describe(command));

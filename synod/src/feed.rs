@@ -30,7 +30,7 @@ pub enum FeedError {
     #[error("this server keeps no feed; set `keep_feed` on all nodes")]
     Off,
     /// Commands are no longer kept. The stream ends.
-    #[error("entry {} is no longer in the feed, which begins at entry {}; raise `keep_feed`", wanted.0, first.0)]
+    #[error("entry {} is no longer in the feed, which begins at entry {}; it exceeded `keep_feed`, or the feed was off", wanted.0, first.0)]
     Expired {
         /// The next index of the stream.
         wanted: LogIndex,

@@ -25,14 +25,25 @@ impl Engine {
         self
     }
 
+    /// Isolates this node while it is in the minority, or has its state from a node that was.
     pub(super) fn update_isolation(&self) {
+        let Some(node) = self.node else { return };
         self.shared.change(|state| {
-            let is_suspect = state.records.suspects().any(|it| Some(it) == self.node);
-            let is_isolated = is_suspect && self.options.divergence != Divergence::Report;
-            let is_void = matches!(self.batch, Batch::Void);
-            self.shared
-                .is_isolated
-                .store(is_isolated || is_void, Relaxed);
+            let is_suspect = state.records.suspects().any(|it| it == node);
+            let before = state.records.faulty_origin();
+            let inherited = before.filter(|origin| *origin != node);
+            let origin = inherited.or_else(|| is_suspect.then_some(node));
+            let origin = origin.filter(|_| self.options.divergence != Divergence::Report);
+            state.records.set_faulty_origin(origin);
+            let is_isolated = origin.is_some() || matches!(self.batch, Batch::Void);
+            let was_isolated = self.shared.is_isolated.swap(is_isolated, Relaxed);
+            if is_isolated != was_isolated || origin != before {
+                let needs_snapshot = origin != before;
+                state.news.push(News::Isolation {
+                    is_isolated,
+                    needs_snapshot,
+                });
+            }
         });
     }
 
@@ -75,6 +86,11 @@ impl Engine {
     /// sessions and the feed, in whose bytes a correct map may have any order.
     fn comparable(&self) -> durable::Result<Chunks> {
         self.check_whole()?;
+        // Together with its origin, such a copy could outvote the correct state.
+        let origin = self.shared.lock().records.faulty_origin();
+        if let Some(NodeId(origin)) = origin.filter(|it| Some(*it) != self.node) {
+            return Err(format!("it has restored a snapshot of the isolated node {origin}").into());
+        }
         let data = self.app.comparable_bytes()?;
         let data = data.ok_or("its state machine has no `comparable_bytes`")?;
         let mut front = BytesMut::new();

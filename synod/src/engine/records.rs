@@ -10,6 +10,7 @@
 //! | `f`, index | a command and its response in the feed |
 //! | `F` | the index after which the feed is complete, and its size |
 //! | `m`, node | none: the node was last found in the minority |
+//! | `x` | the isolated node whose state this is; unlike the others, it differs between nodes |
 //! | `h`; `s`, session | only in a database: see `stored.rs` |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -107,6 +108,15 @@ impl Records {
 
     pub(super) fn set_suspect(&mut self, node: NodeId, is_suspect: bool) {
         self.set(key(b'm', node.0, b""), is_suspect.then(Bytes::new));
+    }
+
+    /// Returns the node that had this state while it was isolated. A snapshot takes the mark to its receiver.
+    pub(super) fn faulty_origin(&self) -> Option<NodeId> {
+        self.get(b"x")
+    }
+
+    pub(super) fn set_faulty_origin(&mut self, node: Option<NodeId>) {
+        self.set(b"x".into(), node.map(|node| node.to_bytes()));
     }
 
     fn numbered(&self, kind: u8, from: u64) -> impl Iterator<Item = (u64, &[u8], &Bytes)> {

@@ -99,6 +99,11 @@ pub(crate) enum News {
     Skipped(LogIndex),
     Warning(String),
     Compared(Verification),
+    Isolation {
+        is_isolated: bool,
+        /// Whether the stored snapshot has an outdated mark of its origin.
+        needs_snapshot: bool,
+    },
 }
 
 impl Shared {

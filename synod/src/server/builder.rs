@@ -231,7 +231,7 @@ impl ServerBuilder {
         self
     }
 
-    /// Leaves out the command of this entry, which has stopped the nodes with a panic. Set it on all nodes, or their
+    /// Leaves out the command or the upgrade of this entry, which has stopped the nodes. Set it on all nodes, or their
     /// states differ. Each node then takes a snapshot, and no longer needs the setting.
     pub fn skip_entry(mut self, index: u64) -> Self {
         self.settings.engine.skipped.insert(LogIndex(index));

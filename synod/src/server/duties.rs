@@ -44,7 +44,7 @@ async fn act_on_news(endpoint: &Endpoint, observer: &Observer) {
                     is_first,
                 } => {
                     if !is_first {
-                        to_cover = index;
+                        to_cover = to_cover.max(index);
                     }
                     Event::Notice(format!(
                         "uses version {version} of the application from entry {} on",
@@ -52,8 +52,21 @@ async fn act_on_news(endpoint: &Endpoint, observer: &Observer) {
                     ))
                 }
                 News::Skipped(index) => {
-                    to_cover = index;
+                    to_cover = to_cover.max(index);
                     Event::Warning(format!("has skipped the command of entry {}", index.0))
+                }
+                News::Isolation {
+                    is_isolated,
+                    needs_snapshot,
+                } => {
+                    if needs_snapshot && let Ok(status) = endpoint.node.status().await {
+                        to_cover = status.committed;
+                    }
+                    if is_isolated {
+                        Event::Warning("is isolated and answers no client, because its state differs; see `synod-ctl verify`".into())
+                    } else {
+                        Event::Notice("is no longer isolated".into())
+                    }
                 }
                 News::Warning(text) => Event::Warning(text),
                 News::Compared(found) if found.has_difference() => {

@@ -25,7 +25,9 @@ pub(super) async fn while_leader<F: Future<Output = ()>>(
         let changed =
             async { while next_role(&mut events).await && leading().await == Some(term) {} };
         let working = async {
-            if term.is_some() {
+            let engine = &endpoint.gate.engine;
+            let may_work = engine.wait(|_| (!engine.is_isolated()).then_some(()));
+            if term.is_some() && may_work.await.is_some() {
                 work(RawClient::new(Route::Local(Arc::clone(&endpoint), term))).await;
             }
             pending::<()>().await;

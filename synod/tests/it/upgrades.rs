@@ -289,6 +289,40 @@ async fn a_panic_names_its_entry_and_the_node_continues_without_that_command() {
 }
 
 #[tokio::test]
+async fn the_earlier_release_continues_after_an_upgrade_that_panics() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Broken;
+
+    impl Replicated for Broken {
+        type Command = first::Command;
+        type Response = ();
+        type Query = ();
+        type Answer = ();
+        const VERSION: u32 = 1;
+
+        fn apply(&mut self, _: first::Command) {}
+
+        fn upgrade(&mut self, _: &mut Context<Self>) {
+            panic!("duplicates");
+        }
+
+        fn query(&self, (): &()) {}
+    }
+
+    let cluster = MemoryCluster::new(1);
+    let old = cluster.node(1).start(first::Till::default()).await.unwrap();
+    old.client().submit(first::Command::Pay(100)).await.unwrap();
+    old.shutdown().await.unwrap();
+    let new = cluster.node(1).start(Broken).await.unwrap();
+    let told = new.stopped().await.unwrap_err().to_string();
+    let index = told.strip_suffix(", the upgrade to version 1: duplicates");
+    let index = index.unwrap().rsplit(' ').next().unwrap().parse().unwrap();
+    let old = cluster.node(1).skip_entry(index);
+    let old = old.start(first::Till::default()).await.unwrap();
+    assert_eq!(old.client().submit(first::Command::Pay(100)).await, Ok(4));
+}
+
+#[tokio::test]
 async fn a_snapshot_of_an_earlier_type_is_migrated() {
     let cluster = MemoryCluster::new(1);
     let old = cluster.node(1).start(first::Till::default()).await.unwrap();

@@ -1,5 +1,7 @@
 //! The comparison of replicas, and the isolation and repair of one that differs.
 
+mod spread;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io::Read;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -440,8 +442,8 @@ async fn a_database_is_repaired_under_load_although_a_donor_fails_midway() {
     const LEN: usize = 1_500_000;
     let lab = Lab::new(|it| it.on_divergence(Divergence::Repair));
     let failures = Arc::new(AtomicU64::new(1));
-    let databases = [(); 3].map(|()| Database {
-        failures: Arc::clone(&failures),
+    let databases = [failures.clone(), failures, Arc::default()].map(|failures| Database {
+        failures,
         ..Database::default()
     });
     let start = |id, _| {
