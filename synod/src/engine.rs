@@ -116,6 +116,10 @@ impl Engine {
         if self.options.feed_bytes == 0 {
             records.end_feed();
         }
+        // The faulty state of this node may return through another one, after its repair.
+        if let Some(own) = records.faulty_origin().filter(|it| Some(*it) == self.node) {
+            records.set_suspect(own, self.options.divergence != Divergence::Report);
+        }
         self.shared.version.store(records.version(), Relaxed);
         self.shared.clock.store(self.sessions.clock(), Relaxed);
         self.shared.change(|state| state.records = records);
@@ -204,12 +208,12 @@ impl Engine {
     }
 
     fn upgrade(&mut self, index: LogIndex, to: u32) -> Result<()> {
-        self.check_version(to)?;
+        let what = |version| move || format!("entry {}, the upgrade to version {version}", index.0);
+        naming(what(to), || self.check_version(to))?;
         let mut step = self.step(index);
         for version in self.shared.version() + 1..=to {
             step.version = version;
-            let what = || format!("entry {}, the upgrade to version {version}", index.0);
-            naming(what, || self.app.upgrade(&mut step))?;
+            naming(what(version), || self.app.upgrade(&mut step))?;
         }
         self.set_timers(step);
         self.shared.lock().records.set_version(to);

@@ -14,7 +14,7 @@ use super::Readiness;
 use crate::api::Api;
 use crate::encoding::{decode, may_have_nested_option, variant, variants};
 use crate::engine::{Control, Shared};
-use crate::membership::{Contacts, Release};
+use crate::membership::{Contacts, Release, View};
 use crate::runtime::{Runtime, lock};
 use crate::wire::ATTEMPT;
 
@@ -95,11 +95,12 @@ impl Gate {
         since: u32,
         readiness: &Readiness,
     ) -> Option<ClientAnswer> {
-        if self.upgrade().is_none() {
-            self.runtime.sleep(GOSSIP).await;
-        }
-        if readiness.wait(ATTEMPT).await.is_err() || self.raise().await.is_err() {
-            return Some(ClientAnswer::NotLeader);
+        for pause in [Duration::ZERO, GOSSIP] {
+            self.runtime.sleep(pause).await;
+            if readiness.wait(ATTEMPT).await.is_err() || self.raise().await.is_err() {
+                return Some(ClientAnswer::NotLeader);
+            }
+            self.obstacle(command, since)?;
         }
         self.obstacle(command, since).map(ClientAnswer::Refused)
     }
@@ -162,11 +163,14 @@ impl Gate {
         }
         // A member may have stopped since the last look at the links.
         let report = self.node.report().await.map_err(|it| it.to_string())?;
-        lock(&self.contacts).observe(&report);
-        let Some(upgrade) = self.upgrade() else {
-            return Ok(());
-        };
-        self.propose(&upgrade).await.map(drop)
+        let is_linked = |node| node == report.status.node || report.links.contains(&node);
+        let is_whole = View::of(&report.status).members().all(is_linked);
+        match self.upgrade() {
+            Some(upgrade) if is_whole || !self.engine.has_begun() => {
+                self.propose(&upgrade).await.map(drop)
+            }
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// Gives a new cluster its first version, before a session or a query sees it. Returns whether that is done.

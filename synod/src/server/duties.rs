@@ -15,6 +15,9 @@ use crate::engine::{Control, News, State};
 /// The pause after a failure, and between two looks at the versions of the members during an upgrade.
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// The pause before a failed snapshot is tried again.
+const SNAPSHOT_PAUSE: Duration = Duration::from_secs(30);
+
 /// The most timers that a leader proposes at once.
 const TIMERS: usize = 1024;
 
@@ -34,8 +37,17 @@ async fn act_on_news(endpoint: &Endpoint, observer: &Observer) {
     let agreement = Task::start("agreement", endpoint.node.node().0);
     let take =
         |state: &mut State| (!state.news.is_empty()).then(|| std::mem::take(&mut state.news));
-    while let Some(all) = engine.wait(take).await {
-        let mut to_cover = LogIndex::START;
+    let mut to_cover = LogIndex::START;
+    loop {
+        let within = if to_cover > LogIndex::START {
+            SNAPSHOT_PAUSE
+        } else {
+            Duration::MAX
+        };
+        let news = timeout(&endpoint.runtime, within, engine.wait(take)).await;
+        let Some(all) = news.unwrap_or_else(|_| Some(Vec::new())) else {
+            return;
+        };
         for news in all {
             observer(&match news {
                 News::Upgraded {
@@ -60,7 +72,7 @@ async fn act_on_news(endpoint: &Endpoint, observer: &Observer) {
                     needs_snapshot,
                 } => {
                     if needs_snapshot && let Ok(status) = endpoint.node.status().await {
-                        to_cover = status.committed;
+                        to_cover = to_cover.max(status.committed).max(status.applied);
                     }
                     if is_isolated {
                         Event::Warning("is isolated and answers no client, because its state differs; see `synod-ctl verify`".into())
@@ -80,8 +92,8 @@ async fn act_on_news(endpoint: &Endpoint, observer: &Observer) {
                 }
             });
         }
-        if to_cover > LogIndex::START {
-            cover(endpoint, to_cover).await.ok();
+        if to_cover > LogIndex::START && cover(endpoint, to_cover).await.is_ok() {
+            to_cover = LogIndex::START;
         }
     }
 }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::OptionFuture;
 use futures::stream::{Stream, TryStreamExt as _, try_unfold};
 use synod_core::{Chunks, Clock as _, LogIndex, NodeId};
 use synod_monitor::Task;
@@ -51,9 +52,10 @@ pub(super) async fn hand_over(endpoint: &Endpoint) {
                 .majority
                 .clone();
             others.retain(|other| *other != node.node());
-            match (fresh_seed() as usize).checked_rem(others.len()) {
-                Some(choice) => _ = node.transfer(others[choice]).await,
-                None => _ = node.step_down(ATTEMPT).await,
+            let choice = (fresh_seed() as usize).checked_rem(others.len());
+            let transfer = OptionFuture::from(choice.map(|choice| node.transfer(others[choice])));
+            if transfer.await.is_none_or(|begun| begun.is_err()) {
+                node.step_down(ATTEMPT).await.ok();
             }
         }
         endpoint.runtime.sleep(Duration::from_millis(100)).await;

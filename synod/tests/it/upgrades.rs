@@ -224,7 +224,8 @@ async fn the_version_does_not_rise_for_a_member_that_may_have_been_downgraded() 
     assert!(refusal(two.client().submit(Command::Clear).await).ends_with(": node 3"));
     one.shutdown().await.unwrap();
     let _three = upgrade(3).await;
-    assert!(refusal(two.client().submit(Command::Clear).await).ends_with(": node 1"));
+    let why = refusal(two.client().submit(Command::Clear).await);
+    assert!(why.ends_with(": node 1"), "{why}");
     let one = cluster.node(1).start(first::Till::default()).await.unwrap();
     assert_eq!(one.client().submit(first::Command::Pay(100)).await, Ok(4));
 }
