@@ -112,7 +112,7 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
         "serve" => serve(parser),
         "put" => clients::put(parser),
         "get" => clients::get(parser),
-        "status" | "ready" | "members" | "transfer" | "top" | "backup" | "log" => {
+        "status" | "ready" | "members" | "transfer" | "verify" | "top" | "backup" | "log" => {
             Ok(Action::Operate)
         }
         "restore" => offline::restore(parser),
@@ -120,7 +120,7 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
         "help" => Ok(Action::Help(crate::help::MAIN)),
         other => Err(format!(
             "there is no command `{other}`; there are: demo, serve, put, get, status, ready, members, transfer, \
-             top, backup, restore, recover, log"
+             verify, top, backup, restore, recover, log"
         )),
     }
 }

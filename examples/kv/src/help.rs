@@ -9,6 +9,7 @@ synod-kv: a key-value service that survives the loss of its leader
   synod-kv get      read a key
   synod-kv status   what each node is doing
   synod-kv ready    whether one node is a member and has caught up
+  synod-kv verify   whether all members have the same state
   synod-kv top      a live dashboard of the cluster
   synod-kv members  who belongs to the cluster; add, remove and replace nodes
   synod-kv transfer make another voter the leader
