@@ -331,6 +331,8 @@ impl Leader {
                 .min(self.uncommitted);
             node.replica.pipeline.commit_to(index);
             self.changes.on_commit(node);
+            // A follower that has forwarded a command does not wait for `commit_delay`. Any append
+            // may carry the commit index (Raft §5.3), so this changes only when it is sent.
             self.replication_due |= self.peers.iter().any(|peer| peer.last_forwarded.is_some());
             if self.commit_at.is_none() {
                 self.commit_at = Some(node.replica.now + node.config.timing.commit_delay);

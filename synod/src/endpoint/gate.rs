@@ -100,6 +100,7 @@ impl Gate {
             if readiness.wait(ATTEMPT).await.is_err() || self.raise().await.is_err() {
                 return Some(ClientAnswer::NotLeader);
             }
+            // Without an obstacle, the command is admitted at once.
             self.obstacle(command, since)?;
         }
         self.obstacle(command, since).map(ClientAnswer::Refused)
