@@ -154,6 +154,10 @@ async fn a_removed_node_says_so_and_answers_no_stale_query() {
         let (admin, third) = (cluster.admin(), &servers[2]);
         let client = third.client().with_timeout(PATIENCE);
         assert_eq!(client.query_at(&(), ReadLevel::Stale).await, Ok(1));
+        // Multi-Paxos removes a voter to demote it, and the node may warn of that, too.
+        admin.demote(3).await.unwrap();
+        cluster.log.says(&["3: knows", "learners: node 3"]).await;
+        cluster.log.clear();
         admin.remove(3).await.unwrap();
         cluster.log.says(&["3: is not a member"]).await;
         assert_eq!(count(&servers[0]).await, 2);
