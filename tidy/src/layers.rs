@@ -32,6 +32,13 @@ const LAYERS: &[Layer] = &[
     layer("synod-lock", &["synod-core", "synod-quorum"], true),
     // Its transaction manager also takes the stores that implement only `LockStore`.
     layer("synod-commit", &["synod-core", "synod-lock"], true),
+    // Only the feature of a runtime brings `synod-node`.
+    layer("synod-gossip", &["synod-core", "synod-node"], true),
+    layer(
+        "synod-replicate",
+        &["synod-core", "synod-hashring", "synod-node", "synod-quorum"],
+        true,
+    ),
     // Users add these by themselves. Only a feature brings `synod-lock`.
     layer("synod-limit", &[], true),
     layer("synod-id", &["synod-lock"], true),
