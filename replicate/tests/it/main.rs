@@ -1,0 +1,4 @@
+//! The quick tests of `synod-replicate`.
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+mod committed;
