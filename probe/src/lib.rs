@@ -67,6 +67,16 @@ pub fn hashring_crate(key: &[u8]) -> Option<u64> {
     Some(new.locate(KeyHash::of(key)).0)
 }
 
+/// `synod-replicate`: the first write of a register, and a message.
+#[must_use]
+pub fn replicate_crate(message: Bytes) -> Option<Bytes> {
+    use synod_replicate::register::{Abd, Config, Message, Stored};
+    let quorums = synod_quorum::ReadWriteQuorums::majority([NodeId(1)]).ok()?;
+    let config = Config::new(NodeId(1), quorums).ok()?.seed(7);
+    Abd::new(config, Stored::default()).ok()?.poll()?;
+    Some(Message::decode_all(message).ok()?.to_bytes())
+}
+
 /// `synod-lock`: a request on a new lock.
 #[must_use]
 pub fn lock_crate(request: bytes::Bytes) -> Option<bytes::Bytes> {
