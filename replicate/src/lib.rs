@@ -7,5 +7,29 @@ extern crate alloc;
 #[cfg(any(test, feature = "std"))]
 extern crate std;
 
+mod codec;
 pub mod committed;
+mod copies;
+mod entry;
+mod error;
+mod layout;
+pub mod machine;
+mod partition;
 pub mod register;
+mod token;
+#[cfg(feature = "std")]
+mod values;
+mod vector;
+mod versions;
+
+pub use copies::{Copies, CopiesBuilder};
+pub use error::{
+    CopiesError, Error, Exceeded, Limit, MAX_KEY_BYTES, MAX_SIBLINGS, MAX_VALUE_BYTES, Missing,
+};
+pub use layout::Layout;
+pub use machine::Status;
+pub use synod_core::NodeId;
+pub use token::{Level, Token};
+#[cfg(feature = "std")]
+pub use values::{Session, Values};
+pub use versions::{Seen, Versions};

@@ -1,0 +1,187 @@
+//! The bytes of keys, entries and contexts, and the text of those that clients keep.
+
+use alloc::vec::Vec;
+use core::fmt;
+use core::str::FromStr;
+
+use bytes::{Bytes, BytesMut};
+use synod_core::{Decode, DecodeError, Encode};
+use synod_hashring::KeyHash;
+
+use crate::entry::{Entry, Key, Sibling};
+use crate::error::{Exceeded, Limit};
+use crate::token::Token;
+use crate::vector::{Actor, Dot, Vector};
+use crate::versions::Seen;
+
+/// Encodes and decodes a struct as these fields, in this order.
+macro_rules! fields {
+    ($type:ty: $($field:ident),*) => {
+        impl synod_core::Encode for $type {
+            fn encode(&self, out: &mut bytes::BytesMut) {
+                $(synod_core::Encode::encode(&self.$field, out);)*
+            }
+        }
+
+        impl synod_core::Decode for $type {
+            fn decode(input: &mut bytes::Bytes) -> Result<Self, synod_core::DecodeError> {
+                Ok(Self { $($field: synod_core::Decode::decode(input)?),* })
+            }
+        }
+    };
+}
+
+/// Encodes and decodes an enum as a tag and the fields of the variant.
+macro_rules! variants {
+    ($type:ty, $what:literal: $($tag:literal => $variant:ident { $($field:ident),* },)*) => {
+        impl synod_core::Encode for $type {
+            fn encode(&self, out: &mut bytes::BytesMut) {
+                match self {$(
+                    Self::$variant { $($field),* } => {
+                        <u8 as synod_core::Encode>::encode(&$tag, out);
+                        $(synod_core::Encode::encode($field, out);)*
+                    }
+                )*}
+            }
+        }
+
+        impl synod_core::Decode for $type {
+            fn decode(input: &mut bytes::Bytes) -> Result<Self, synod_core::DecodeError> {
+                match <u8 as synod_core::Decode>::decode(input)? {
+                    $($tag => Ok(Self::$variant {
+                        $($field: synod_core::Decode::decode(input)?),*
+                    }),)*
+                    tag => Err(synod_core::DecodeError::Tag { what: $what, tag }),
+                }
+            }
+        }
+    };
+}
+
+/// Writes and reads a type as text. The tag names the type and the version of its format.
+macro_rules! text {
+    ($type:ty, $what:literal, $tag:literal) => {
+        impl fmt::Display for $type {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                write_text($tag, &self.to_bytes(), f)
+            }
+        }
+
+        impl FromStr for $type {
+            type Err = DecodeError;
+
+            fn from_str(text: &str) -> Result<Self, DecodeError> {
+                Self::decode_all(read_text($what, $tag, text)?)
+            }
+        }
+    };
+}
+
+pub(crate) use {fields, variants};
+
+fields!(Entry: siblings, context, dependencies);
+fields!(Exceeded: what, value, limit);
+fields!(Seen: key_hash, context, timestamp);
+fields!(Token: written, read, timestamp);
+text!(Seen, "the text of a `Seen`", "s1");
+text!(Token, "the text of a `Token`", "t1");
+
+variants! { Limit, "a limit":
+    0 => Key {},
+    1 => Value {},
+    2 => Siblings {},
+    3 => SiblingBytes {},
+    4 => StoredBytes {},
+    5 => Requests {},
+}
+
+impl Encode for Dot {
+    fn encode(&self, out: &mut BytesMut) {
+        (self.actor.0, self.counter).encode(out);
+    }
+}
+
+impl Decode for Dot {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        let actor = Actor(u64::decode(input)?);
+        match u64::decode(input)? {
+            0 => Err(invalid("a dot", "its counter must not be 0")),
+            counter => Ok(Self { actor, counter }),
+        }
+    }
+}
+
+impl Encode for Vector {
+    fn encode(&self, out: &mut BytesMut) {
+        self.dots().encode(out);
+    }
+}
+
+impl Decode for Vector {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        let vector = Self::from_sorted(Vec::decode(input)?);
+        vector.ok_or_else(|| invalid("a version vector", "its actors must ascend"))
+    }
+}
+
+impl Encode for Key {
+    fn encode(&self, out: &mut BytesMut) {
+        self.bytes.encode(out);
+    }
+}
+
+impl Decode for Key {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        decode_copy(input).map(Self::new)
+    }
+}
+
+impl Encode for Sibling {
+    fn encode(&self, out: &mut BytesMut) {
+        (self.dot, self.timestamp).encode(out);
+        self.value.encode(out);
+    }
+}
+
+impl Decode for Sibling {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        Ok(Self {
+            dot: Dot::decode(input)?,
+            timestamp: u64::decode(input)?,
+            value: decode_copy(input)?,
+        })
+    }
+}
+
+/// Copies bytes that may be stored for long. A slice would keep the whole buffer of the input alive.
+fn decode_copy(input: &mut Bytes) -> Result<Bytes, DecodeError> {
+    Bytes::decode(input).map(|slice| Bytes::copy_from_slice(&slice))
+}
+
+fn write_text(tag: &str, bytes: &[u8], f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    f.write_str(tag)?;
+    let checksum = checksum(bytes);
+    let mut bytes = bytes.iter().chain(&checksum);
+    bytes.try_for_each(|byte| write!(f, "{byte:02x}"))
+}
+
+fn read_text(what: &'static str, tag: &str, text: &str) -> Result<Bytes, DecodeError> {
+    let digit = |digit: u8| char::from(digit).to_digit(16);
+    let byte = |pair: &[u8]| Some((digit(pair[0])? << 4 | digit(*pair.get(1)?)?) as u8);
+    let digits = text.trim().strip_prefix(tag);
+    let bytes: Option<Vec<u8>> =
+        digits.and_then(|digits| digits.as_bytes().chunks(2).map(byte).collect());
+    let bytes = bytes.ok_or_else(|| invalid(what, "it must be the result of `to_string`"))?;
+    match bytes.split_last_chunk() {
+        Some((content, found)) if *found == checksum(content) => Ok(content.to_vec().into()),
+        _ => Err(invalid(what, "it was cut off or changed")),
+    }
+}
+
+fn checksum(bytes: &[u8]) -> [u8; 4] {
+    (KeyHash::of(bytes).0 as u32).to_le_bytes()
+}
+
+const fn invalid(what: &'static str, why: &'static str) -> DecodeError {
+    DecodeError::Invalid { what, why }
+}

@@ -1,0 +1,180 @@
+//! N, W and R.
+
+use alloc::sync::Arc;
+
+use synod_core::NodeId;
+use synod_hashring::MAX_REPLICAS;
+use synod_quorum::{NodeSet, Quorum, ReadWriteQuorums};
+
+use crate::error::CopiesError;
+
+/// The number of copies of a key (N), and the sets of them that a write (W) and a read (R) wait for.
+///
+/// ```
+/// use synod_replicate::Copies;
+///
+/// assert_eq!(Copies::new(3).write(2).read(2)?, Copies::majority(3)?);
+/// let error = Copies::new(3).write(1).read(2).unwrap_err();
+/// assert!(error.to_string().contains("have no node in common"));
+/// let fast = Copies::new(3).write(1).read_weakly(1)?;
+/// # Ok::<(), synod_replicate::CopiesError>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Copies {
+    quorums: Arc<Quorums>,
+    is_sloppy: bool,
+}
+
+#[derive(PartialEq, Eq, Debug)]
+struct Quorums {
+    reads: Quorum,
+    writes: Quorum,
+    overlap: bool,
+}
+
+/// N and W, which become [`Copies`] with R.
+#[derive(Clone, Copy, Debug)]
+#[must_use = "`read` completes the copies"]
+pub struct CopiesBuilder {
+    copies: usize,
+    write: usize,
+}
+
+impl Copies {
+    /// Begins with N, at most 16. W is a majority unless [`write`](CopiesBuilder::write) sets it.
+    #[allow(
+        clippy::new_ret_no_self,
+        reason = "the three numbers are checked together"
+    )]
+    pub const fn new(copies: usize) -> CopiesBuilder {
+        let write = copies / 2 + 1;
+        CopiesBuilder { copies, write }
+    }
+
+    /// Returns N copies, of which writes and reads wait for a majority.
+    ///
+    /// # Errors
+    ///
+    /// N is not between 1 and 16.
+    pub fn majority(copies: usize) -> Result<Self, CopiesError> {
+        Self::new(copies).read(copies / 2 + 1)
+    }
+
+    /// Returns N copies, of which a write waits for all and a read for one.
+    ///
+    /// # Errors
+    ///
+    /// N is not between 1 and 16.
+    pub fn write_all(copies: usize) -> Result<Self, CopiesError> {
+        Self::new(copies).write(copies).read(1)
+    }
+
+    /// Returns a copy for each member of a quorum system, such as a grid or weighted votes.
+    ///
+    /// The members stand for the replicas of a key, both in ascending order of their ids. If the
+    /// layout has exactly these members, each stands for itself.
+    ///
+    /// # Errors
+    ///
+    /// The system has more than 16 members.
+    pub fn of(quorums: &ReadWriteQuorums) -> Result<Self, CopiesError> {
+        check_copies(quorums.members().len())?;
+        let reads = quorums.reads().clone();
+        Ok(Self::from_parts(reads, quorums.writes().clone(), true))
+    }
+
+    /// Lets other members stand in for replicas without a link, and counts their answers.
+    ///
+    /// Requests then succeed on each side of a partition that has enough members, and a read can
+    /// miss a write until the stand-ins have handed it over.
+    #[must_use]
+    pub const fn sloppy(mut self) -> Self {
+        self.is_sloppy = true;
+        self
+    }
+
+    /// Returns N.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.quorums.reads.members().len()
+    }
+
+    pub(crate) const fn is_sloppy(&self) -> bool {
+        self.is_sloppy
+    }
+
+    /// Returns whether every read meets every earlier write.
+    pub(crate) fn overlap(&self) -> bool {
+        self.quorums.overlap && !self.is_sloppy
+    }
+
+    pub(crate) fn is_read_quorum(&self, positions: NodeSet) -> bool {
+        self.quorums.reads.is_quorum(positions)
+    }
+
+    pub(crate) fn is_write_quorum(&self, positions: NodeSet) -> bool {
+        self.quorums.writes.is_quorum(positions)
+    }
+
+    fn from_parts(reads: Quorum, writes: Quorum, overlap: bool) -> Self {
+        let quorums = Quorums {
+            reads,
+            writes,
+            overlap,
+        };
+        Self {
+            quorums: Arc::new(quorums),
+            is_sloppy: false,
+        }
+    }
+}
+
+impl CopiesBuilder {
+    /// Sets W, the number of replicas that have a write on their disks before it is acknowledged.
+    pub const fn write(mut self, replicas: usize) -> Self {
+        self.write = replicas;
+        self
+    }
+
+    /// Sets R, the number of replicas whose values a read returns.
+    ///
+    /// # Errors
+    ///
+    /// A number is out of range, or R + W is not greater than N. The error then names a set of
+    /// readers and a set of writers that miss each other.
+    pub fn read(self, replicas: usize) -> Result<Copies, CopiesError> {
+        let copies = self.read_weakly(replicas)?;
+        let Quorums { reads, writes, .. } = &*copies.quorums;
+        ReadWriteQuorums::new(reads, writes).map_err(CopiesError::Disjoint)?;
+        Ok(copies)
+    }
+
+    /// Sets R, and accepts that a read can miss an acknowledged write if R + W is at most N.
+    ///
+    /// # Errors
+    ///
+    /// A number is out of range.
+    pub fn read_weakly(self, replicas: usize) -> Result<Copies, CopiesError> {
+        check_copies(self.copies)?;
+        let writes = self.quorum('W', self.write)?;
+        let reads = self.quorum('R', replicas)?;
+        let overlap = replicas + self.write > self.copies;
+        Ok(Copies::from_parts(reads, writes, overlap))
+    }
+
+    fn quorum(self, name: char, value: usize) -> Result<Quorum, CopiesError> {
+        let copies = self.copies;
+        Quorum::count(value, (1..=copies as u64).map(NodeId)).map_err(|_| CopiesError::Count {
+            name,
+            value,
+            copies,
+        })
+    }
+}
+
+const fn check_copies(copies: usize) -> Result<(), CopiesError> {
+    match copies {
+        1..=MAX_REPLICAS => Ok(()),
+        _ => Err(CopiesError::Copies(copies)),
+    }
+}

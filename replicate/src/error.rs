@@ -1,0 +1,187 @@
+//! The errors of settings and requests.
+
+use alloc::vec::Vec;
+use core::fmt;
+
+use synod_core::NodeId;
+use synod_hashring::MAX_REPLICAS;
+use synod_quorum::SystemError;
+
+/// The longest key, in bytes.
+pub const MAX_KEY_BYTES: usize = 1024;
+
+/// The longest value, in bytes.
+pub const MAX_VALUE_BYTES: usize = 1 << 20;
+
+/// The most concurrent values that a replica lets a write leave under one key. Replicas that were
+/// cut off from each other may together have more.
+pub const MAX_SIBLINGS: usize = 64;
+
+/// The reason why a request has failed. Only after [`Unknown`](Self::Unknown) may a write appear.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The request would exceed a limit.
+    #[error(transparent)]
+    Exceeded(#[from] Exceeded),
+    /// The [`Seen`](crate::Seen) of a write comes from a read of another key.
+    #[error(
+        "the context was read from another key; pass `seen()` of this key, or `Seen::default()`"
+    )]
+    OtherKey,
+    /// The [`Copies`](crate::Copies) of the request have another N than those of the node.
+    #[error("the request asks for {asked} copies, and keys have {kept}; only W and R can differ")]
+    OtherCopies {
+        /// N of the request.
+        asked: usize,
+        /// N of the node.
+        kept: usize,
+    },
+    /// The level is [`Strong`](crate::Level::Strong), and the copies are weak or sloppy.
+    #[error("the level `Strong` needs quorums that overlap, and these are weak or sloppy")]
+    Weak,
+    /// No quorum has answered within the time-out.
+    #[error("no quorum has answered in time, and nothing was written: {0}")]
+    Unavailable(Missing),
+    /// The replicas that have answered lack a write that the session has made or seen.
+    #[error("the replicas that answer lack a write of this session: {0}")]
+    Behind(Missing),
+    /// A replica may have the write, but no quorum has confirmed it. It may appear at any time, as
+    /// a value beside those that were written without seeing it.
+    #[error("no quorum has confirmed the write, which may still appear: {0}")]
+    Unknown(Missing),
+    /// The node has stopped.
+    #[error("the node has stopped")]
+    Stopped,
+}
+
+/// A limit that a request would exceed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, thiserror::Error)]
+#[error("{} is {value}, and the limit is {limit}; {}", .what.texts().0, .what.texts().1)]
+pub struct Exceeded {
+    /// The quantity.
+    pub what: Limit,
+    /// The value that the quantity would have.
+    pub value: u64,
+    /// The greatest value that is allowed.
+    pub limit: u64,
+}
+
+/// A quantity with a limit.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[non_exhaustive]
+pub enum Limit {
+    /// The bytes of a key: [`MAX_KEY_BYTES`].
+    Key,
+    /// The bytes of a value: [`MAX_VALUE_BYTES`].
+    Value,
+    /// The concurrent values of a key: [`MAX_SIBLINGS`].
+    Siblings,
+    /// The bytes of all values of a key: 4 MiB, or less on a transport with short messages.
+    SiblingBytes,
+    /// The bytes that a node stores: [`Config::max_bytes`](crate::machine::Config::max_bytes).
+    StoredBytes,
+    /// The requests that a node coordinates at a time: 4,096.
+    Requests,
+}
+
+/// The replicas whose answers a request lacks.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Missing {
+    /// The replicas that have not answered.
+    pub silent: Vec<NodeId>,
+    /// The replicas that have answered, but are still receiving the key's partition or have another
+    /// layout.
+    pub filling: Vec<NodeId>,
+    /// The number of copies for which the layout has no member.
+    pub vacant: usize,
+}
+
+/// The reason why [`Copies`](crate::Copies) cannot be built.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum CopiesError {
+    /// N is 0 or too great.
+    #[error("N is {0}, and must be between 1 and {MAX_REPLICAS}")]
+    Copies(usize),
+    /// W or R is 0 or above N.
+    #[error("{name} is {value}, and must be between 1 and N ({copies})")]
+    Count {
+        /// `'W'` or `'R'`.
+        name: char,
+        /// Its value.
+        value: usize,
+        /// N.
+        copies: usize,
+    },
+    /// A read can miss a write. The error shows two such sets of replicas, numbered from 1.
+    #[error("{0}, so a read can miss a write; choose R + W > N, or accept that by `read_weakly`")]
+    Disjoint(SystemError),
+}
+
+impl Error {
+    /// Returns whether the write may have taken effect, or may still.
+    #[must_use]
+    pub const fn may_have_effect(&self) -> bool {
+        match self {
+            Self::Unknown(_) => true,
+            Self::Exceeded(_)
+            | Self::OtherKey
+            | Self::OtherCopies { .. }
+            | Self::Weak
+            | Self::Unavailable(_)
+            | Self::Behind(_)
+            | Self::Stopped => false,
+        }
+    }
+}
+
+impl Limit {
+    pub(crate) const fn check(self, value: usize, limit: usize) -> Result<(), Exceeded> {
+        if value <= limit {
+            return Ok(());
+        }
+        Err(Exceeded {
+            what: self,
+            value: value as u64,
+            limit: limit as u64,
+        })
+    }
+
+    /// Returns the name of the quantity, and the remedy.
+    const fn texts(self) -> (&'static str, &'static str) {
+        const MERGE: &str = "read the key, merge its values, and write with `seen()`";
+        match self {
+            Self::Key => ("the length of the key in bytes", "shorten or hash it"),
+            Self::Value => ("the length of the value in bytes", "split it"),
+            Self::Siblings => ("the number of concurrent values of the key", MERGE),
+            Self::SiblingBytes => ("the size of all values of the key in bytes", MERGE),
+            Self::StoredBytes => (
+                "the size of the replica's data in bytes",
+                "delete keys, add members, or raise `max_bytes`",
+            ),
+            Self::Requests => ("the number of open requests", "try again later"),
+        }
+    }
+}
+
+impl fmt::Display for Missing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if *self == Self::default() {
+            return write!(f, "the node has stopped");
+        }
+        write!(f, "no answer from {:?}", self.silent)?;
+        if !self.filling.is_empty() {
+            write!(f, "; {:?} do not have the partition yet", self.filling)?;
+        }
+        if self.vacant > 0 {
+            write!(
+                f,
+                "; the layout has no member for {} of the copies",
+                self.vacant
+            )?;
+        }
+        Ok(())
+    }
+}

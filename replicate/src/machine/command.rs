@@ -1,0 +1,123 @@
+//! What the application asks of a node, and what it learns.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use synod_core::NodeId;
+use synod_core::machine::Ticket;
+
+use crate::copies::Copies;
+use crate::error::Error;
+use crate::layout::Layout;
+use crate::token::{Level, Token};
+use crate::versions::{Seen, Versions};
+
+/// A command of the application. The reply is a ticket, which one [`Event`] ends.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Command {
+    /// Reads or writes a key. It ends with [`Event::Done`], and the others with [`Event::Status`].
+    Request(Request),
+    /// Changes the layout.
+    Place(Layout),
+    /// Asks for the status.
+    Status,
+    /// Stores the actors of this node, so that its next start can continue them.
+    Close,
+}
+
+/// A read or write of one key.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Request {
+    /// The key.
+    pub key: Bytes,
+    /// What to do with it.
+    pub action: Action,
+    /// W and R, if they differ from those of the node.
+    pub copies: Option<Copies>,
+    /// The level and the token, if the request belongs to a session.
+    pub session: Option<(Level, Token)>,
+    /// The wall clock, which orders concurrent values and nothing else.
+    pub wall_micros: u64,
+}
+
+/// The kind of a request.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Action {
+    /// Returns the values.
+    Read,
+    /// Replaces the values that the client has seen.
+    Write(Bytes, Seen),
+    /// Deletes the values that the client has seen.
+    Delete(Seen),
+    /// Replaces the values of a read quorum, and concurrent ones with lower timestamps.
+    Overwrite(Bytes),
+}
+
+/// The end of a command.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Event {
+    /// A request has ended.
+    Done {
+        /// The ticket of the request.
+        ticket: Ticket,
+        /// The values of the key, or the error.
+        result: Result<Versions, Error>,
+        /// The token for the next request of the session, also after an error.
+        token: Token,
+    },
+    /// Another command has ended.
+    Status {
+        /// The ticket of the command.
+        ticket: Ticket,
+        /// The state of the node after it.
+        status: Status,
+    },
+}
+
+/// The state of a node. Counters begin at its start.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Status {
+    /// The stored keys, with the deleted ones whose tombstones are still needed.
+    pub keys: usize,
+    /// The size of these keys and their values, which counts towards `max_bytes`.
+    pub bytes: usize,
+    /// The part of `bytes` that other replicas have yet to take: hints, and former partitions. A
+    /// node that has left the layout may stop when `handing_over` is 0.
+    pub hint_bytes: usize,
+    /// The partitions that have such data.
+    pub handing_over: usize,
+    /// The partitions of which this node is a replica, out of 256.
+    pub partitions: usize,
+    /// Those of them for which its answers count for no read quorum yet.
+    pub filling: usize,
+    /// The comparisons of a partition with a peer that are waiting or running.
+    pub comparisons: usize,
+    /// The members without a link.
+    pub unreachable: Vec<NodeId>,
+    /// The peers with another layout or N. Their quorums need not overlap with those of this node.
+    pub disagreeing: Vec<NodeId>,
+    /// The number of reads that have repaired a replica.
+    pub read_repairs: u64,
+    /// The number of entries that comparisons have changed.
+    pub repaired_keys: u64,
+    /// The number of hints that were refused by `max_hint_bytes`.
+    pub refused_hints: u64,
+}
+
+impl Request {
+    /// Returns a request with the node's W and R, without a session, and with a wall clock of 0.
+    pub fn new(key: impl Into<Bytes>, action: Action) -> Self {
+        Self {
+            key: key.into(),
+            action,
+            copies: None,
+            session: None,
+            wall_micros: 0,
+        }
+    }
+}

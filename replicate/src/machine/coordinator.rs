@@ -1,0 +1,126 @@
+//! The open requests of a node.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use synod_core::machine::{Ticket, Wake};
+use synod_core::{Instant, NodeId};
+
+use super::command::{Action, Request};
+use super::message::Body;
+use super::node::Node;
+use super::operation::{Operation, Shared};
+use crate::entry::Key;
+use crate::error::{Error, Limit, MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use crate::token::Level;
+
+const MAX_REQUESTS: usize = 4096;
+
+/// The time between two looks at all open requests, for time-outs, new links and new layouts.
+const REVIEW_EVERY: Duration = Duration::from_millis(20);
+
+#[derive(Clone, Default, Debug)]
+pub(super) struct Coordinator {
+    open: BTreeMap<Ticket, Operation>,
+    review: Instant,
+    pub(super) shared: Shared,
+}
+
+impl Coordinator {
+    pub(super) fn start(
+        &mut self,
+        node: &mut Node,
+        now: Instant,
+        ticket: Ticket,
+        request: Request,
+    ) {
+        let admission = self.admit(node, &request);
+        let mut operation = Operation::new(node, now, ticket, request);
+        if admission.is_err() {
+            return node.outbox.event_now(operation.end(admission));
+        }
+        if self.open.is_empty() {
+            self.review = now + REVIEW_EVERY;
+        }
+        operation.ask(node);
+        self.open.insert(ticket, operation);
+        self.update(node, ticket, |_, _| None);
+    }
+
+    pub(super) fn on_answer(&mut self, node: &mut Node, from: NodeId, ticket: Ticket, body: Body) {
+        self.update(node, ticket, |open, node| open.on_answer(node, from, body));
+    }
+
+    pub(super) fn on_link_lost(&mut self, node: &mut Node, peer: NodeId) {
+        for ticket in Vec::from_iter(self.open.keys().copied()) {
+            self.update(node, ticket, |open, _| open.on_link_lost(peer));
+        }
+    }
+
+    pub(super) fn tick(&mut self, node: &mut Node, now: Instant) {
+        if now < self.review {
+            return;
+        }
+        self.review = now + REVIEW_EVERY;
+        for ticket in Vec::from_iter(self.open.keys().copied()) {
+            self.update(node, ticket, |open, node| {
+                if now >= open.deadline {
+                    return Some(open.failure());
+                }
+                open.ask(node);
+                None
+            });
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Option<Wake> {
+        (!self.open.is_empty()).then_some(Wake {
+            at: self.review,
+            why: "open requests",
+        })
+    }
+
+    /// Gives an input to an open operation, and ends the operation if it has failed or succeeded.
+    fn update(
+        &mut self,
+        node: &mut Node,
+        ticket: Ticket,
+        input: impl FnOnce(&mut Operation, &mut Node) -> Option<Error>,
+    ) {
+        let Some(operation) = self.open.get_mut(&ticket) else {
+            return;
+        };
+        let outcome = match input(operation, node) {
+            Some(error) => Err(error),
+            None if operation.advance(node, &mut self.shared) => Ok(()),
+            None => return,
+        };
+        let operation = self.open.remove(&ticket).expect("it was open above");
+        // The replicas, this node among them, have answered after their own writes.
+        node.outbox.event_now(operation.end(outcome));
+    }
+
+    fn admit(&self, node: &Node, request: &Request) -> Result<(), Error> {
+        Limit::Key.check(request.key.len(), MAX_KEY_BYTES)?;
+        if let Action::Write(value, _) | Action::Overwrite(value) = &request.action {
+            Limit::Value.check(value.len(), MAX_VALUE_BYTES.min(node.max_entry_bytes))?;
+        }
+        if let Action::Write(_, seen) | Action::Delete(seen) = &request.action
+            && !seen.context.is_empty()
+            && seen.key_hash != Key::new(request.key.clone()).hash
+        {
+            return Err(Error::OtherKey);
+        }
+        let copies = request.copies.as_ref().unwrap_or(&node.config.copies);
+        let kept = node.config.copies.count();
+        if copies.count() != kept {
+            let asked = copies.count();
+            return Err(Error::OtherCopies { asked, kept });
+        }
+        if matches!(request.session, Some((Level::Strong, _))) && !copies.overlap() {
+            return Err(Error::Weak);
+        }
+        Ok(Limit::Requests.check(self.open.len() + 1, MAX_REQUESTS)?)
+    }
+}

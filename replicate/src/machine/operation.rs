@@ -1,0 +1,400 @@
+//! One request at its coordinator.
+//!
+//! | action | `Gather` | `Begin` | `Spread` |
+//! |---|---|---|---|
+//! | read | a read quorum | | if these replicas differ |
+//! | write, delete | any replica, to find one that responds | one replica | a write quorum |
+//! | overwrite | a read quorum | one replica | a write quorum |
+//!
+//! A coordinator that is a filled replica begins the write itself.
+
+use alloc::vec::Vec;
+
+use synod_core::machine::Ticket;
+use synod_core::{Instant, NodeId};
+use synod_quorum::NodeSet;
+
+use super::command::{Action, Event, Request};
+use super::message::{Body, Write};
+use super::node::Node;
+use super::planted::planted;
+use crate::copies::Copies;
+use crate::entry::{Entry, Key};
+use crate::error::{Error, Missing};
+use crate::token::{Level, Token};
+use crate::vector::{Dot, Vector};
+use crate::versions::Versions;
+
+#[derive(Clone, Debug)]
+pub(super) struct Operation {
+    ticket: Ticket,
+    key: Key,
+    action: Action,
+    copies: Copies,
+    level: Option<Level>,
+    token: Token,
+    wall_micros: u64,
+    pub(super) deadline: Instant,
+    phase: Phase,
+    /// The nodes whose answers count. The sets below are positions in this list.
+    replicas: Vec<NodeId>,
+    /// The replicas that owe an answer in this phase.
+    asked: NodeSet,
+    answered: NodeSet,
+    filled: NodeSet,
+    /// The replicas that have `entry` on their disks.
+    holders: NodeSet,
+    /// The join of the answers, or the entry after the write.
+    entry: Entry,
+    /// The writes that a read must reflect.
+    required: Vector,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Phase {
+    Gather,
+    Begin(NodeId),
+    /// The entry goes to all replicas, with the dot of the write, or without one as a repair.
+    Spread(Option<Dot>),
+}
+
+/// The state of a coordinator that all its operations use.
+#[derive(Clone, Default, Debug)]
+pub(super) struct Shared {
+    /// The last timestamp of a write, so that a clock which goes back reorders none.
+    timestamp: u64,
+    pub(super) read_repairs: u64,
+}
+
+impl Operation {
+    pub(super) fn new(node: &Node, now: Instant, ticket: Ticket, request: Request) -> Self {
+        let key = Key::new(request.key);
+        let (level, token) = request.session.unzip();
+        let token = token.unwrap_or_default();
+        let required = match level {
+            Some(level) if !planted!(node.config, TokenIgnored) => {
+                token.required(level, key.partition())
+            }
+            _ => Vector::default(),
+        };
+        Self {
+            ticket,
+            key,
+            action: request.action,
+            copies: request.copies.unwrap_or_else(|| node.config.copies.clone()),
+            level,
+            token,
+            wall_micros: request.wall_micros,
+            deadline: now + node.config.timeout,
+            phase: Phase::Gather,
+            replicas: Vec::new(),
+            asked: NodeSet::EMPTY,
+            answered: NodeSet::EMPTY,
+            filled: NodeSet::EMPTY,
+            holders: NodeSet::EMPTY,
+            entry: Entry::default(),
+            required,
+        }
+    }
+
+    /// Follows the layout and the links, and asks each replica whose answer is needed and not under
+    /// way. A slow replica is not asked twice, so a retry adds no load to an overloaded node.
+    pub(super) fn ask(&mut self, node: &mut Node) {
+        self.choose_replicas(node);
+        for position in self.reachable(node).iter() {
+            let body = match self.phase {
+                _ if self.asked.contains(position) => continue,
+                Phase::Gather if self.needs_entry_of(node, position) => Body::Get {
+                    ticket: self.ticket,
+                    key: self.key.clone(),
+                },
+                Phase::Spread(dot) if !self.holders.contains(position) => self.put(dot),
+                Phase::Gather | Phase::Begin(_) | Phase::Spread(_) => continue,
+            };
+            self.asked.insert(position);
+            node.send(self.replicas[position], body);
+        }
+    }
+
+    /// Takes the answer of a replica. Returns the error if that ends the operation.
+    pub(super) fn on_answer(&mut self, node: &mut Node, from: NodeId, body: Body) -> Option<Error> {
+        let position = self.replicas.iter().position(|replica| *replica == from);
+        match (self.phase, body, position) {
+            (
+                Phase::Gather,
+                Body::Got {
+                    entry, is_filled, ..
+                },
+                Some(position),
+            ) => {
+                self.on_entry(position, &entry, is_filled);
+            }
+            (Phase::Begin(writer), Body::Begun { entry, dot, .. }, _) if from == writer => {
+                self.entry = entry;
+                self.holders = NodeSet::EMPTY;
+                self.become_spreading(node, Some(dot));
+                self.send_hints(node, dot);
+            }
+            (Phase::Begin(writer), Body::Refused { why, .. }, _) if from == writer => {
+                return Some(why.into());
+            }
+            (Phase::Spread(_), Body::Stored { .. }, Some(position)) => {
+                self.holders.insert(position);
+            }
+            // The answer belongs to an earlier phase, or comes from a node that keeps a hint.
+            _ => {}
+        }
+        None
+    }
+
+    /// Notes that no answer will come on the former link to a peer. Returns the error if that ends
+    /// the operation: a second `Begin` would make a second value, which a deletion could miss.
+    pub(super) fn on_link_lost(&mut self, peer: NodeId) -> Option<Error> {
+        if let Some(position) = self.replicas.iter().position(|replica| *replica == peer) {
+            self.asked.remove(position);
+        }
+        (self.phase == Phase::Begin(peer)).then(|| self.failure())
+    }
+
+    /// Enters the next phase if the answers allow it. Returns whether the operation has succeeded.
+    pub(super) fn advance(&mut self, node: &mut Node, shared: &mut Shared) -> bool {
+        match (self.phase, &self.action) {
+            (Phase::Gather, Action::Read) if self.has_read(node) && self.reflects_token() => {
+                if self.is_stable() {
+                    return true;
+                }
+                shared.read_repairs += 1;
+                self.become_spreading(node, None);
+                planted!(node.config, AnswerBeforeRepair)
+            }
+            (Phase::Gather, Action::Read) | (Phase::Begin(_), _) => false,
+            (Phase::Gather, Action::Write(..) | Action::Delete(_) | Action::Overwrite(_)) => {
+                if let Some(writer) = self.writer(node) {
+                    self.become_beginning(node, shared, writer);
+                }
+                false
+            }
+            (Phase::Spread(None), _) => self.is_stable(),
+            (Phase::Spread(Some(_)), _) => self.copies.is_write_quorum(self.holders),
+        }
+    }
+
+    /// Returns the error of an operation that ends in its present phase.
+    pub(super) fn failure(&self) -> Error {
+        let nodes = |keep: &dyn Fn(usize) -> bool| {
+            let positions = (0..self.replicas.len()).filter(|position| keep(*position));
+            Vec::from_iter(positions.map(|position| self.replicas[position]))
+        };
+        let mut missing = Missing {
+            vacant: self.copies.count() - self.replicas.len(),
+            ..Missing::default()
+        };
+        match self.phase {
+            Phase::Gather => {
+                missing.silent = nodes(&|at| !self.answered.contains(at));
+                missing.filling =
+                    nodes(&|at| self.answered.contains(at) && !self.filled.contains(at));
+            }
+            Phase::Begin(writer) => missing.silent.push(writer),
+            Phase::Spread(_) => missing.silent = nodes(&|at| !self.holders.contains(at)),
+        }
+        let is_behind = !self.answered.is_empty() && !self.reflects_token();
+        match self.phase {
+            Phase::Gather if self.action == Action::Read && is_behind => Error::Behind(missing),
+            Phase::Gather | Phase::Spread(None) => Error::Unavailable(missing),
+            Phase::Begin(_) | Phase::Spread(Some(_)) => Error::Unknown(missing),
+        }
+    }
+
+    /// Returns the event that ends the operation.
+    pub(super) fn end(mut self, outcome: Result<(), Error>) -> Event {
+        if outcome.is_ok() && self.level.is_some() {
+            if let Phase::Spread(Some(dot)) = self.phase {
+                self.token.written.add(dot);
+            }
+            // A write, too, shows the client the values of its key.
+            self.token.read.join(&self.entry.context);
+            self.token.read.join(&self.entry.dependencies);
+            self.token.timestamp = self.token.timestamp.max(self.entry.timestamp());
+        }
+        Event::Done {
+            ticket: self.ticket,
+            result: outcome.map(|()| Versions::new(&self.key, self.entry)),
+            token: self.token,
+        }
+    }
+
+    /// Takes the replicas from the layout, with stand-ins for those without a link if the quorum is
+    /// sloppy. Answers of a former replica no longer count.
+    fn choose_replicas(&mut self, node: &Node) {
+        let mut replicas = node.replicas(self.key.partition()).to_vec();
+        replicas.sort_unstable();
+        if self.copies.is_sloppy() {
+            let unreachable = replicas.iter_mut().filter(|own| !node.reaches(**own));
+            for (replica, stand_in) in unreachable.zip(self.stand_ins(node)) {
+                *replica = stand_in;
+            }
+        }
+        for position in 0..self.replicas.len() {
+            if replicas.get(position) != self.replicas.get(position) {
+                self.asked.remove(position);
+                self.answered.remove(position);
+                self.filled.remove(position);
+                self.holders.remove(position);
+            }
+        }
+        self.replicas = replicas;
+    }
+
+    fn stand_ins<'a>(&self, node: &'a Node) -> impl Iterator<Item = NodeId> + use<'a> {
+        let layout = &node.config.layout;
+        let (_, others) = layout.split(self.key.partition(), self.copies.count());
+        others.iter().copied().filter(|other| node.reaches(*other))
+    }
+
+    fn reachable(&self, node: &Node) -> NodeSet {
+        let mut reachable = NodeSet::EMPTY;
+        for (position, replica) in self.replicas.iter().enumerate() {
+            if node.reaches(*replica) {
+                reachable.insert(position);
+            }
+        }
+        reachable
+    }
+
+    fn needs_entry_of(&self, node: &Node, position: usize) -> bool {
+        match self.action {
+            Action::Read => !self.filled.contains(position) || !self.reflects_token(),
+            Action::Overwrite(_) => !self.filled.contains(position),
+            Action::Write(..) | Action::Delete(_) => {
+                !self.answered.contains(position) && self.writer(node).is_none()
+            }
+        }
+    }
+
+    fn on_entry(&mut self, position: usize, entry: &Entry, is_filled: bool) {
+        self.asked.remove(position);
+        self.answered.insert(position);
+        if is_filled {
+            self.filled.insert(position);
+        }
+        if !self.entry.includes(entry) {
+            self.entry.join(entry);
+            self.holders = NodeSet::EMPTY;
+        }
+        if entry.includes(&self.entry) {
+            self.holders.insert(position);
+        }
+    }
+
+    /// Returns whether the level of a read lets a single replica answer it.
+    fn reads_one(&self) -> bool {
+        self.action == Action::Read && self.level.is_some_and(|level| level != Level::Strong)
+    }
+
+    /// Returns whether enough replicas have answered. A replica that is filling counts only where
+    /// no overlap is promised, and no better answer can come.
+    fn has_read(&self, node: &Node) -> bool {
+        let is_enough = |set: NodeSet| match self.reads_one() {
+            true => !set.is_empty(),
+            false => self.copies.is_read_quorum(set),
+        };
+        let is_weak = self.reads_one() || !self.copies.overlap();
+        let has_all = self.reachable(node).is_subset(self.answered);
+        is_enough(self.filled) || is_weak && has_all && is_enough(self.answered)
+    }
+
+    /// Returns whether the answers have the writes of the session. If all replicas lack a write, it
+    /// went to another key or was lost, and waiting would block the session forever.
+    fn reflects_token(&self) -> bool {
+        self.entry.context.covers(&self.required) || self.filled.len() == self.replicas.len()
+    }
+
+    /// Returns whether enough replicas have the entry that a read would return.
+    ///
+    /// Every later read meets a write quorum. It also meets a read quorum if R is a majority, and
+    /// if not, waiting for W replicas would take from such reads the availability that they chose.
+    fn is_stable(&self) -> bool {
+        self.reads_one()
+            || self.copies.is_write_quorum(self.holders)
+            || self.level.is_none() && self.copies.is_read_quorum(self.holders)
+    }
+
+    /// Returns the replica that can begin the write now. None can without the links for a write
+    /// quorum, so that such a write fails with a certain outcome.
+    fn writer(&self, node: &Node) -> Option<NodeId> {
+        let reachable = self.reachable(node);
+        let must_read = matches!(self.action, Action::Overwrite(_)) && !self.has_read(node);
+        if must_read || !self.copies.is_write_quorum(reachable) {
+            return None;
+        }
+        if node.state(self.key.partition()).is_filled {
+            return Some(node.config.id);
+        }
+        let filled = reachable.iter().find(|at| self.filled.contains(*at));
+        // A replica that is filling may need a new actor, so it is the last choice.
+        let answered = || reachable.iter().filter(|at| self.answered.contains(*at));
+        let has_quorum = || {
+            let answered = NodeSet::from_bits(reachable.bits() & self.answered.bits());
+            self.copies.is_write_quorum(answered)
+        };
+        let position = filled.or_else(|| answered().next().filter(|_| has_quorum()))?;
+        Some(self.replicas[position])
+    }
+
+    fn become_beginning(&mut self, node: &mut Node, shared: &mut Shared, writer: NodeId) {
+        let (value, seen, replaced) = match &self.action {
+            Action::Write(value, seen) => (Some(value), &seen.context, seen.timestamp),
+            Action::Delete(seen) => (None, &seen.context, seen.timestamp),
+            Action::Overwrite(value) => (Some(value), &self.entry.context, self.entry.timestamp()),
+            Action::Read => unreachable!("a read has no writer"),
+        };
+        let earlier = replaced.max(self.token.timestamp).max(shared.timestamp);
+        shared.timestamp = match planted!(node.config, ClockAsVersion) {
+            true => self.wall_micros,
+            false => self.wall_micros.max(earlier.saturating_add(1)),
+        };
+        self.token.timestamp = shared.timestamp;
+        let level = self
+            .level
+            .filter(|_| !planted!(node.config, DependenciesDropped));
+        let write = Write {
+            key: self.key.clone(),
+            value: value.cloned(),
+            seen: seen.clone(),
+            dependencies: level
+                .map_or_else(Vector::default, |level| self.token.dependencies(level)),
+            timestamp: shared.timestamp,
+            last_writer_wins: matches!(self.action, Action::Overwrite(_)),
+        };
+        let ticket = self.ticket;
+        self.phase = Phase::Begin(writer);
+        node.send(writer, Body::Begin { ticket, write });
+    }
+
+    fn become_spreading(&mut self, node: &mut Node, dot: Option<Dot>) {
+        self.phase = Phase::Spread(dot);
+        self.asked = NodeSet::EMPTY;
+        self.ask(node);
+    }
+
+    /// Sends the write to a further member for each replica without a link. In a sloppy quorum the
+    /// stand-ins are among the replicas already.
+    fn send_hints(&self, node: &mut Node, dot: Dot) {
+        let unreachable = self.replicas.len() - self.reachable(node).len();
+        if !self.copies.is_sloppy() {
+            for stand_in in Vec::from_iter(self.stand_ins(node).take(unreachable)) {
+                node.send(stand_in, self.put(Some(dot)));
+            }
+        }
+    }
+
+    fn put(&self, dot: Option<Dot>) -> Body {
+        Body::Put {
+            ticket: self.ticket,
+            key: self.key.clone(),
+            entry: self.entry.clone(),
+            dot,
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! Classic bugs, planted one at a time to test the checkers. They exist only with the feature
+//! `planted`, never in users' builds.
+
+/// A way to break N/W/R replication.
+#[cfg(feature = "planted")]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum Bug {
+    /// A read returns before its repair is acknowledged.
+    AnswerBeforeRepair,
+    /// A replica answers before its write is durable.
+    AnswerBeforeDisk,
+    /// A deletion is taken for absence: a replica accepts every value that it does not have.
+    DeletionAsAbsence,
+    /// The wall clock alone is the timestamp.
+    ClockAsVersion,
+    /// A node uses the same actors at every start.
+    ActorReused,
+    /// A node drops a former partition after one replica has taken it.
+    DropEarly,
+    /// A read ignores the token.
+    TokenIgnored,
+    /// A write does not store its dependencies.
+    DependenciesDropped,
+    /// A replica counts for reads while it is filling.
+    FillingCounts,
+}
+
+/// Whether this bug is planted in a node. Without the feature this is `false` at compile time.
+macro_rules! planted {
+    ($config:expr, $bug:ident) => {{
+        #[cfg(feature = "planted")]
+        let planted = $config.planted == Some(crate::machine::planted::Bug::$bug);
+        #[cfg(not(feature = "planted"))]
+        let planted = false;
+        planted
+    }};
+}
+
+pub(crate) use planted;

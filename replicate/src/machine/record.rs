@@ -1,0 +1,138 @@
+//! What a node keeps on its disk.
+
+use alloc::vec;
+use alloc::vec::Vec;
+
+use synod_core::journal::Journaled;
+use synod_core::{ClusterId, NodeId};
+
+use crate::codec::{fields, variants};
+use crate::entry::{Entry, Key};
+use crate::partition::Partition;
+use crate::vector::{Dot, Vector};
+
+/// A change of the durable state. Any prefix of the records is a state that the node has had.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct Record {
+    pub(super) change: Change,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(super) enum Change {
+    /// A start. From here on the actors of the last `Close` may have later dots.
+    Start { id: NodeId, cluster: ClusterId },
+    /// The last dots of this node's actors, which it will not continue in this start.
+    Close { dots: Vec<Dot> },
+    /// The new entry of a key, and the write that has led to it.
+    Set {
+        key: Key,
+        entry: Entry,
+        dot: Option<Dot>,
+    },
+    /// The entries of a partition reflect all writes of this floor.
+    Raise {
+        partition: u8,
+        floor: Vector,
+        dependencies: Vector,
+    },
+    /// The replicas of a partition have taken this node's data of it.
+    Drop { partition: u8 },
+}
+
+/// The durable state of a node. The default is that of an empty disk.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Stored {
+    pub(super) owner: Option<(NodeId, ClusterId)>,
+    pub(super) closed: Vec<Dot>,
+    pub(super) partitions: Vec<Partition>,
+    /// The sum of the bytes of all partitions.
+    pub(super) bytes: usize,
+}
+
+impl Stored {
+    pub(super) fn partition(&self, partition: u8) -> &Partition {
+        &self.partitions[usize::from(partition)]
+    }
+
+    fn change(&mut self, partition: u8, change: impl FnOnce(&mut Partition)) {
+        let partition = &mut self.partitions[usize::from(partition)];
+        self.bytes -= partition.bytes();
+        change(partition);
+        self.bytes += partition.bytes();
+    }
+}
+
+impl Default for Stored {
+    fn default() -> Self {
+        Self {
+            owner: None,
+            closed: Vec::new(),
+            partitions: vec![Partition::default(); 256],
+            bytes: 0,
+        }
+    }
+}
+
+impl Journaled for Record {
+    const KIND: &str = "synod-replicate values 1";
+
+    type State = Stored;
+
+    fn apply(self, stored: &mut Stored) {
+        match self.change {
+            Change::Start { id, cluster } => {
+                stored.owner = Some((id, cluster));
+                stored.closed.clear();
+            }
+            Change::Close { dots } => stored.closed.extend(dots),
+            Change::Set { key, entry, dot } => stored.change(key.partition(), |partition| {
+                if let Some(dot) = dot {
+                    partition.reflect(dot);
+                }
+                partition.set(key, entry);
+            }),
+            Change::Raise {
+                partition,
+                floor,
+                dependencies,
+            } => stored.change(partition, |state| state.raise(&floor, &dependencies)),
+            Change::Drop { partition } => {
+                stored.change(partition, |state| *state = Partition::default());
+            }
+        }
+    }
+
+    fn records(stored: &Stored) -> impl Iterator<Item = Self> {
+        let start = stored
+            .owner
+            .map(|(id, cluster)| Change::Start { id, cluster });
+        let dots = stored.closed.clone();
+        let partitions = (0..=u8::MAX).zip(&stored.partitions);
+        let partitions = partitions.filter(|(_, state)| !state.ceiling().is_empty());
+        let data = partitions.flat_map(|(partition, state)| {
+            let raise = Change::Raise {
+                partition,
+                floor: state.floor().clone(),
+                dependencies: state.dependencies().clone(),
+            };
+            let entries = state.entries_after(None).map(|(key, entry)| Change::Set {
+                key: key.clone(),
+                entry: entry.clone(),
+                dot: None,
+            });
+            [raise].into_iter().chain(entries)
+        });
+        let changes = start.into_iter().chain([Change::Close { dots }]);
+        changes.chain(data).map(|change| Self { change })
+    }
+}
+
+fields!(Record: change);
+
+variants! { Change, "a record of a replica":
+    0 => Start { id, cluster },
+    1 => Close { dots },
+    2 => Set { key, entry, dot },
+    3 => Raise { partition, floor, dependencies },
+    4 => Drop { partition },
+}

@@ -1,0 +1,266 @@
+//! The machine: it passes each input to the job that it concerns.
+
+use core::convert::Infallible;
+
+use bytes::Bytes;
+use synod_core::io::Ticketed;
+use synod_core::machine::{Envelope, Link, LoadId, Output, Ticket, Wake, WriteId};
+use synod_core::{Instant, Machine, NodeId};
+
+use super::command::{Command, Event, Status};
+use super::config::{Config, StartError};
+use super::coordinator::Coordinator;
+use super::message::{Body, Message};
+use super::node::Node;
+use super::planted::planted;
+use super::record::{Record, Stored};
+use super::repair::Repair;
+use super::summary;
+use super::writer::Writer;
+use crate::entry::{Entry, Key};
+use crate::partition::weight;
+use crate::vector::Dot;
+use crate::versions::Versions;
+
+/// One node of an N/W/R cluster.
+#[derive(Clone, Debug)]
+pub struct Replica {
+    node: Node,
+    coordinator: Coordinator,
+    writer: Writer,
+    repair: Repair,
+    tickets: u64,
+    refused_hints: u64,
+}
+
+impl Replica {
+    /// Starts a node from the content of its disk.
+    ///
+    /// # Errors
+    ///
+    /// The disk belongs to another node or cluster, or a setting is out of range.
+    pub fn new(config: Config, stored: Stored, now: Instant) -> Result<Self, StartError> {
+        config.check(stored.owner)?;
+        let mut node = Node::new(config, stored);
+        Ok(Self {
+            coordinator: Coordinator::default(),
+            writer: Writer::start(&mut node),
+            repair: Repair::new(&mut node, now),
+            node,
+            tickets: 0,
+            refused_hints: 0,
+        })
+    }
+
+    /// Returns the values that this node has of a key, durable or not.
+    #[must_use]
+    pub fn local(&self, key: impl AsRef<[u8]>) -> Versions {
+        let key = Key::new(Bytes::copy_from_slice(key.as_ref()));
+        Versions::new(&key, self.node.entry(&key))
+    }
+
+    /// Returns the state of this node.
+    #[must_use]
+    pub fn status(&self) -> Status {
+        let node = &self.node;
+        let count = |holds: &dyn Fn(u8) -> bool| (0..=u8::MAX).filter(|at| holds(*at)).count();
+        let members = node.config.layout.members().iter().copied();
+        Status {
+            keys: (0..=u8::MAX).map(|at| node.partition(at).len()).sum(),
+            bytes: node.stored.bytes,
+            hint_bytes: node.hint_bytes(),
+            handing_over: count(&|at| node.hands_over(at)),
+            partitions: count(&|at| node.is_replica(at)),
+            filling: count(&|at| node.is_replica(at) && !node.state(at).is_filled),
+            comparisons: self.repair.comparisons(),
+            unreachable: members.filter(|member| !node.reaches(*member)).collect(),
+            disagreeing: self.repair.disagreeing.iter().copied().collect(),
+            read_repairs: self.coordinator.shared.read_repairs,
+            repaired_keys: self.repair.repaired_keys,
+            refused_hints: self.refused_hints,
+        }
+    }
+
+    fn receive(&mut self, now: Instant, from: NodeId, body: Body) {
+        let node = &mut self.node;
+        match body {
+            Body::Get { ticket, key } => {
+                let partition = key.partition();
+                let is_filled = node.state(partition).is_filled;
+                let answer = Body::Got {
+                    ticket,
+                    entry: node.entry(&key),
+                    is_filled: is_filled || planted!(node.config, FillingCounts),
+                };
+                node.send_when_durable(partition, from, answer);
+            }
+            Body::Begin { ticket, write } => {
+                let answer = match self.writer.begin(node, write) {
+                    Ok((entry, dot)) => Body::Begun { ticket, entry, dot },
+                    Err(why) => Body::Refused { ticket, why },
+                };
+                node.send(from, answer);
+            }
+            Body::Put {
+                ticket,
+                key,
+                entry,
+                dot,
+            } => {
+                let partition = key.partition();
+                if self.put(key, &entry, dot) {
+                    let answer = Body::Stored { ticket };
+                    self.node.send_when_durable(partition, from, answer);
+                }
+            }
+            Body::Got { ticket, .. }
+            | Body::Begun { ticket, .. }
+            | Body::Refused { ticket, .. }
+            | Body::Stored { ticket } => self.coordinator.on_answer(node, from, ticket, body),
+            Body::Summary {
+                layout,
+                offers,
+                wants_summary,
+            } => {
+                self.repair.on_summary(node, now, from, layout, offers);
+                if wants_summary {
+                    self.repair.answer_summary(node, from);
+                }
+            }
+            Body::Pull { pull } => summary::send_page(node, from, &pull),
+            Body::Page { page } => self.repair.on_page(node, now, from, page),
+            Body::Taken { partition, edition } => summary::on_taken(node, from, partition, edition),
+        }
+    }
+
+    /// Joins an entry. Returns `false` if it is a hint for which there is no room.
+    fn put(&mut self, key: Key, theirs: &Entry, dot: Option<Dot>) -> bool {
+        let node = &mut self.node;
+        let mut entry = node.entry(&key);
+        let floor = node.partition(key.partition()).floor();
+        if entry.includes(theirs) && dot.is_none_or(|dot| floor.contains(dot)) {
+            return true;
+        }
+        if !node.is_replica(key.partition())
+            && node.hint_bytes() + weight(&key, theirs) > node.config.max_hint_bytes
+        {
+            self.refused_hints += 1;
+            return false;
+        }
+        for sibling in &theirs.siblings {
+            if !entry.context.contains(sibling.dot) {
+                self.repair.on_value(sibling.dot);
+            }
+        }
+        if planted!(node.config, DeletionAsAbsence) && entry.siblings.is_empty() {
+            entry = Entry::default();
+        }
+        entry.join(theirs);
+        node.set(key, entry, dot);
+        true
+    }
+
+    fn receive_own(&mut self, now: Instant) {
+        while let Some(body) = self.node.receive_own() {
+            self.receive(now, self.node.config.id, body);
+        }
+    }
+
+    fn report(&self, ticket: Ticket) -> Event {
+        let status = self.status();
+        Event::Status { ticket, status }
+    }
+}
+
+impl Machine for Replica {
+    type Command = Command;
+    type Reply = Ticket;
+    type Message = Message;
+    type Record = Record;
+    type Load = Infallible;
+    type Loaded = Infallible;
+    type Event = Event;
+
+    fn call(&mut self, now: Instant, command: Command) -> Ticket {
+        self.tickets += 1;
+        let ticket = Ticket(self.tickets);
+        match command {
+            Command::Request(request) => {
+                self.coordinator.start(&mut self.node, now, ticket, request)
+            }
+            Command::Place(layout) => {
+                self.repair.on_layout(&mut self.node, now, layout);
+                self.node.outbox.event_now(self.report(ticket));
+            }
+            Command::Status => self.node.outbox.event_now(self.report(ticket)),
+            Command::Close => {
+                self.writer.close(&mut self.node);
+                self.node.outbox.event_after(self.report(ticket));
+            }
+        }
+        self.receive_own(now);
+        ticket
+    }
+
+    fn step(&mut self, now: Instant, envelope: Envelope<Message>) {
+        if self.node.links.get(&envelope.from) == Some(&envelope.link) {
+            self.receive(now, envelope.from, envelope.message.body);
+            self.receive_own(now);
+        }
+    }
+
+    fn link(&mut self, now: Instant, peer: NodeId, link: Link) {
+        let node = &mut self.node;
+        if peer == node.config.id {
+            return;
+        }
+        node.outbox.purge(peer);
+        match link {
+            Link::Up(link) => node.links.insert(peer, link),
+            Link::Down => node.links.remove(&peer),
+        };
+        self.coordinator.on_link_lost(node, peer);
+        self.repair.on_link(node, now, peer);
+        self.receive_own(now);
+    }
+
+    /// An entry that joins the writes of all replicas must fit into a message.
+    fn limit_messages(&mut self, bytes: usize) {
+        let share = bytes / (self.node.config.copies.count() + 1);
+        self.node.max_entry_bytes = self.node.max_entry_bytes.min(share);
+    }
+
+    fn tick(&mut self, now: Instant) {
+        self.repair.tick(&mut self.node, now);
+        self.coordinator.tick(&mut self.node, now);
+        self.receive_own(now);
+    }
+
+    fn persisted(&mut self, now: Instant, write: WriteId) {
+        self.node.outbox.persisted(write);
+        self.node.durable = self.node.durable.max(write);
+        self.receive_own(now);
+    }
+
+    fn loaded(&mut self, _: Instant, _: LoadId, _: Option<Infallible>) {}
+
+    fn poll(&mut self) -> Option<Output<Message, Record, Event, Infallible>> {
+        self.node.outbox.poll()
+    }
+
+    fn deadline(&self) -> Option<Wake> {
+        Wake::earlier(Some(self.repair.deadline()), self.coordinator.deadline())
+    }
+}
+
+impl Ticketed for Replica {
+    fn ticket(reply: &Ticket) -> Option<Ticket> {
+        Some(*reply)
+    }
+
+    fn ends(event: &Event) -> Option<Ticket> {
+        match event {
+            Event::Done { ticket, .. } | Event::Status { ticket, .. } => Some(*ticket),
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! The keys of one partition, as a causal map.
+//!
+//! The *floor* of a partition is a version vector of writes whose effects the node has, whichever
+//! keys they went to. It is part of the context of every key, also of keys without an entry. A
+//! deleted key therefore needs no tombstone once the floor covers its context: a copy of the old
+//! value that arrives years later has a dot below the floor, and is known to be deleted. See
+//! Gonçalves et al., "DottedDB: Anti-Entropy without Merkle Trees, Deletes without Tombstones".
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use core::ops::Bound;
+
+use synod_core::machine::mix;
+
+use crate::entry::{Entry, Key};
+use crate::vector::{Dot, Vector};
+
+/// The number of ranges of a partition that have a digest of their own.
+pub(crate) const BUCKETS: usize = 32;
+
+/// The most dots that wait for an earlier dot. Beyond it, the next comparison raises the floor.
+const MAX_EARLY: usize = 256;
+
+/// The memory that a key takes beside its bytes and its entry's.
+const KEY_OVERHEAD: usize = 128;
+
+/// What a node stores of one partition.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub(crate) struct Partition {
+    /// The entries, whose contexts omit what the floor covered when they were stored.
+    entries: BTreeMap<Key, Entry>,
+    /// The keys whose entries have a context of their own. Tombstones are among them.
+    beyond_floor: BTreeSet<Key>,
+    floor: Vector,
+    /// Dots that have overtaken an earlier one, and will be added to the floor after it.
+    early: BTreeSet<Dot>,
+    /// The join of the floor and all contexts.
+    ceiling: Vector,
+    /// The dependencies of all keys without an entry.
+    dependencies: Vector,
+    digests: [u64; BUCKETS],
+    bytes: usize,
+}
+
+impl Partition {
+    /// Returns the entry of a key with its whole context.
+    pub(crate) fn entry(&self, key: &Key) -> Entry {
+        let absent = || Entry {
+            dependencies: self.dependencies.clone(),
+            ..Entry::default()
+        };
+        let mut entry = self.entries.get(key).cloned().unwrap_or_else(absent);
+        entry.context.join(&self.floor);
+        entry
+    }
+
+    /// Returns the entries after a key. Their contexts lack the floor.
+    pub(crate) fn entries_after(&self, key: Option<&Key>) -> impl Iterator<Item = (&Key, &Entry)> {
+        let start = key.map_or(Bound::Unbounded, Bound::Excluded);
+        self.entries.range((start, Bound::Unbounded))
+    }
+
+    /// Replaces the entry of a key by one that includes it.
+    pub(crate) fn set(&mut self, key: Key, mut entry: Entry) {
+        self.ceiling.join(&entry.context);
+        entry.context = entry.context.beyond(&self.floor);
+        if let Some(former) = self.entries.remove(&key) {
+            self.digests[bucket(&key)] ^= digest(&key, &former);
+            self.bytes -= weight(&key, &former);
+        }
+        if entry.context.is_empty() {
+            self.beyond_floor.remove(&key);
+        } else {
+            self.beyond_floor.insert(key.clone());
+        }
+        if entry.siblings.is_empty() && entry.context.is_empty() {
+            self.dependencies.join(&entry.dependencies);
+        } else {
+            self.digests[bucket(&key)] ^= digest(&key, &entry);
+            self.bytes += weight(&key, &entry);
+            self.entries.insert(key, entry);
+        }
+    }
+
+    /// Records that the entries reflect this write. The floor rises if no earlier write is missing.
+    pub(crate) fn reflect(&mut self, mut dot: Dot) {
+        self.ceiling.add(dot);
+        if dot.counter - 1 > self.floor.counter(dot.actor) {
+            if self.early.len() < MAX_EARLY {
+                self.early.insert(dot);
+            }
+            return;
+        }
+        loop {
+            self.floor.add(dot);
+            dot.counter = dot.counter.saturating_add(1);
+            if !self.early.remove(&dot) {
+                return;
+            }
+        }
+    }
+
+    /// Records that the entries reflect all writes of `floor`, and removes the tombstones that are
+    /// no longer needed.
+    pub(crate) fn raise(&mut self, floor: &Vector, dependencies: &Vector) {
+        self.floor.join(floor);
+        self.ceiling.join(floor);
+        self.dependencies.join(dependencies);
+        for dot in core::mem::take(&mut self.early) {
+            self.reflect(dot);
+        }
+        for key in core::mem::take(&mut self.beyond_floor) {
+            let entry = self.entries[&key].clone();
+            self.set(key, entry);
+        }
+    }
+
+    /// Returns whether [`raise`](Self::raise) would shorten a context even without a new floor.
+    pub(crate) fn has_obsolete_context(&self) -> bool {
+        let contexts = self
+            .beyond_floor
+            .iter()
+            .map(|key| &self.entries[key].context);
+        let mut dots = contexts.flat_map(Vector::dots);
+        dots.any(|dot| self.floor.contains(*dot))
+    }
+
+    pub(crate) const fn floor(&self) -> &Vector {
+        &self.floor
+    }
+
+    pub(crate) const fn ceiling(&self) -> &Vector {
+        &self.ceiling
+    }
+
+    pub(crate) const fn dependencies(&self) -> &Vector {
+        &self.dependencies
+    }
+
+    pub(crate) const fn digests(&self) -> &[u64; BUCKETS] {
+        &self.digests
+    }
+
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns the number of entries, tombstones included.
+    pub(crate) fn len(&self) -> usize {
+        self.entries.len()
+    }
+}
+
+/// Returns the bucket of a key: the bits of its hash after those of the partition.
+pub(crate) const fn bucket(key: &Key) -> usize {
+    (key.hash << 8 >> (64 - BUCKETS.ilog2())) as usize
+}
+
+pub(crate) fn weight(key: &Key, entry: &Entry) -> usize {
+    key.bytes.len() + entry.bytes() + KEY_OVERHEAD
+}
+
+/// Returns the digest of an entry. A dot names its value, so the value is not hashed.
+fn digest(key: &Key, entry: &Entry) -> u64 {
+    let add = |digest, dot: &Dot| mix(mix(digest, dot.actor.0), dot.counter);
+    let siblings = entry.siblings.iter().map(|sibling| &sibling.dot);
+    let digest = siblings.fold(key.hash, add);
+    let digest = entry.context.dots().iter().fold(mix(digest, 1), add);
+    entry.dependencies.dots().iter().fold(mix(digest, 2), add)
+}

@@ -1,0 +1,76 @@
+//! Consistency levels, and the token that enforces them.
+//!
+//! See Terry et al., "Session Guarantees for Weakly Consistent Replicated Data" (1994), §5.
+
+use crate::vector::Vector;
+
+/// The guarantee of a session, across all keys and nodes.
+///
+/// Except at `Strong`, a read returns as soon as the replicas that have answered satisfy the
+/// [`Token`], which is usually after the first. Writes wait for W replicas at every level.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[non_exhaustive]
+pub enum Level {
+    /// A read reflects each write that was acknowledged, and each that a strong read had returned,
+    /// before it began. It waits for R replicas, and until W replicas have what it returns.
+    Strong,
+    /// All of the following four guarantees.
+    Causal,
+    /// A read reflects the acknowledged writes of its session.
+    ReadYourWrites,
+    /// A read reflects the writes that earlier reads of its session have reflected, and the writes
+    /// on which those depend by the next two levels.
+    MonotonicReads,
+    /// A write depends on the earlier acknowledged writes of its session.
+    MonotonicWrites,
+    /// A write depends on the writes that earlier reads of its session have reflected.
+    WritesFollowReads,
+    /// A read returns the values of any replica.
+    Eventual,
+}
+
+/// What a session has written and read. Any node can continue the session from it.
+///
+/// It takes 16 bytes for each replica of each partition that the session has touched, however many
+/// requests that were. `to_string` and `parse` carry it in a header. The text has a checksum and no
+/// signature: a forged token can make causal reads of the keys that it writes wait for all replicas.
+#[derive(Clone, Default, PartialEq, Eq, Hash, Debug)]
+pub struct Token {
+    pub(crate) written: Vector,
+    pub(crate) read: Vector,
+    /// The greatest timestamp that the session has used or seen.
+    pub(crate) timestamp: u64,
+}
+
+impl Token {
+    /// Returns the writes of a partition that a read must reflect.
+    pub(crate) fn required(&self, level: Level, partition: u8) -> Vector {
+        let required = match level {
+            Level::Causal => self.both(),
+            Level::ReadYourWrites => self.written.clone(),
+            Level::MonotonicReads => self.read.clone(),
+            Level::Strong | Level::MonotonicWrites | Level::WritesFollowReads | Level::Eventual => {
+                Vector::default()
+            }
+        };
+        required.within(partition)
+    }
+
+    /// Returns the writes on which a new write depends.
+    pub(crate) fn dependencies(&self, level: Level) -> Vector {
+        match level {
+            Level::Causal => self.both(),
+            Level::MonotonicWrites => self.written.clone(),
+            Level::WritesFollowReads => self.read.clone(),
+            Level::Strong | Level::ReadYourWrites | Level::MonotonicReads | Level::Eventual => {
+                Vector::default()
+            }
+        }
+    }
+
+    fn both(&self) -> Vector {
+        let mut both = self.written.clone();
+        both.join(&self.read);
+        both
+    }
+}

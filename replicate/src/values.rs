@@ -1,0 +1,266 @@
+//! The handles of an application.
+
+use alloc::sync::Arc;
+use core::fmt;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use synod_core::io::{Calls, NoEvent};
+
+use crate::copies::Copies;
+use crate::error::{Error, Exceeded, Limit, Missing};
+use crate::layout::Layout;
+use crate::machine::{Action, Command, Event, Replica, Request, Status};
+use crate::token::{Level, Token};
+use crate::versions::{Seen, Versions};
+
+/// The replicated keys, as one node coordinates them. Clones are cheap.
+///
+/// Each call ends within the node's [time-out](crate::machine::Config::timeout). Dropping its
+/// future does not withdraw a write.
+#[derive(Clone)]
+pub struct Values {
+    calls: Arc<dyn Calls<Replica>>,
+    copies: Option<Copies>,
+}
+
+/// The requests of one client at a [`Level`].
+#[derive(Clone, Debug)]
+pub struct Session {
+    values: Values,
+    level: Level,
+    token: Token,
+}
+
+impl Values {
+    /// Uses the handle of a driver that runs a [`Replica`].
+    pub fn new(replica: impl Calls<Replica> + 'static) -> Self {
+        Self {
+            calls: Arc::new(replica),
+            copies: None,
+        }
+    }
+
+    /// Returns all values of a key that no write has replaced.
+    ///
+    /// If the replicas that have answered differ, the read repairs them before it returns. If R is
+    /// a majority, a later read therefore never returns older values.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unavailable`] without a quorum.
+    pub async fn read(&self, key: impl AsRef<[u8]>) -> Result<Versions, Error> {
+        self.request(key.as_ref(), Action::Read).await
+    }
+
+    /// Replaces the values that the caller has seen, and keeps all others beside the new one.
+    /// Returns the values that one replica has then, with the context for the next write.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unknown`] if the write may still appear. After any other error it never will.
+    pub async fn write(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: impl Into<Bytes>,
+        seen: &Seen,
+    ) -> Result<Versions, Error> {
+        let action = Action::Write(value.into(), seen.clone());
+        self.request(key.as_ref(), action).await
+    }
+
+    /// Deletes the values that the caller has seen. No late copy brings them back, and a concurrent
+    /// write stays.
+    ///
+    /// # Errors
+    ///
+    /// As for [`write`](Self::write).
+    pub async fn delete(&self, key: impl AsRef<[u8]>, seen: &Seen) -> Result<Versions, Error> {
+        let action = Action::Delete(seen.clone());
+        self.request(key.as_ref(), action).await
+    }
+
+    /// Writes so that the last writer wins. Read the key with [`Versions::latest`].
+    ///
+    /// **This loses acknowledged writes**: of concurrent writes only the one with the greatest
+    /// timestamp stays, so two increments count once. The call first reads R replicas and replaces
+    /// their values. If R + W > N, it therefore beats every write that was acknowledged before it
+    /// began, whatever the clocks say. In a [`Session`] it also beats that session's earlier writes.
+    ///
+    /// # Errors
+    ///
+    /// As for [`write`](Self::write).
+    pub async fn overwrite(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: impl Into<Bytes>,
+    ) -> Result<Versions, Error> {
+        let action = Action::Overwrite(value.into());
+        self.request(key.as_ref(), action).await
+    }
+
+    /// Returns a handle whose requests have another W and R.
+    #[must_use]
+    pub fn with_copies(&self, copies: Copies) -> Self {
+        Self {
+            calls: Arc::clone(&self.calls),
+            copies: Some(copies),
+        }
+    }
+
+    /// Begins a session with `Token::default()`, or continues one with its token.
+    #[must_use]
+    pub fn session(&self, level: Level, token: Token) -> Session {
+        Session {
+            values: self.clone(),
+            level,
+            token,
+        }
+    }
+
+    /// Gives this node a new layout. Give it to all nodes, and the data follows.
+    ///
+    /// # Errors
+    ///
+    /// The node has stopped.
+    pub async fn place(&self, layout: Layout) -> Result<(), Error> {
+        self.control(Command::Place(layout)).await.map(drop)
+    }
+
+    /// Returns the state of this node.
+    ///
+    /// # Errors
+    ///
+    /// The node has stopped.
+    pub async fn status(&self) -> Result<Status, Error> {
+        self.control(Command::Status).await
+    }
+
+    /// Prepares a shutdown. Without this call, the next start of the node lengthens the contexts of
+    /// the keys that it writes by 16 bytes.
+    ///
+    /// # Errors
+    ///
+    /// The node has stopped.
+    pub async fn close(&self) -> Result<(), Error> {
+        self.control(Command::Close).await.map(drop)
+    }
+
+    async fn request(&self, key: &[u8], action: Action) -> Result<Versions, Error> {
+        self.call(self.prepare(key, action)).await?.0
+    }
+
+    fn prepare(&self, key: &[u8], action: Action) -> Request {
+        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
+        let mut request = Request::new(Bytes::copy_from_slice(key), action);
+        request.copies.clone_from(&self.copies);
+        request.wall_micros = since_epoch.map_or(0, |time| time.as_micros() as u64);
+        request
+    }
+
+    async fn call(&self, request: Request) -> Result<(Result<Versions, Error>, Token), Error> {
+        let is_write = request.action != Action::Read;
+        match self.calls.call(Command::Request(request)).await {
+            Ok(Event::Done { result, token, .. }) => Ok((result, token)),
+            Ok(Event::Status { .. }) => unreachable!("a request ends with `Done`"),
+            Err(why) if is_write && why.may_have_effect() => {
+                Err(Error::Unknown(Missing::default()))
+            }
+            Err(why) => Err(refusal(&why)),
+        }
+    }
+
+    async fn control(&self, command: Command) -> Result<Status, Error> {
+        match self.calls.call(command).await {
+            Ok(Event::Status { status, .. }) => Ok(status),
+            Ok(Event::Done { .. }) => unreachable!("only a request ends with `Done`"),
+            Err(why) => Err(refusal(&why)),
+        }
+    }
+}
+
+impl Session {
+    /// Reads a key at the level of the session, as [`Values::read`] does.
+    ///
+    /// # Errors
+    ///
+    /// Also [`Error::Behind`] if no replica that answers has a write which the read must reflect.
+    pub async fn read(&mut self, key: impl AsRef<[u8]>) -> Result<Versions, Error> {
+        self.request(key.as_ref(), Action::Read).await
+    }
+
+    /// Writes as [`Values::write`] does.
+    ///
+    /// # Errors
+    ///
+    /// As for that method.
+    pub async fn write(
+        &mut self,
+        key: impl AsRef<[u8]>,
+        value: impl Into<Bytes>,
+        seen: &Seen,
+    ) -> Result<Versions, Error> {
+        let action = Action::Write(value.into(), seen.clone());
+        self.request(key.as_ref(), action).await
+    }
+
+    /// Deletes as [`Values::delete`] does.
+    ///
+    /// # Errors
+    ///
+    /// As for that method.
+    pub async fn delete(&mut self, key: impl AsRef<[u8]>, seen: &Seen) -> Result<Versions, Error> {
+        let action = Action::Delete(seen.clone());
+        self.request(key.as_ref(), action).await
+    }
+
+    /// Writes as [`Values::overwrite`] does.
+    ///
+    /// # Errors
+    ///
+    /// As for that method.
+    pub async fn overwrite(
+        &mut self,
+        key: impl AsRef<[u8]>,
+        value: impl Into<Bytes>,
+    ) -> Result<Versions, Error> {
+        let action = Action::Overwrite(value.into());
+        self.request(key.as_ref(), action).await
+    }
+
+    /// Returns the token from which any node continues this session.
+    #[must_use]
+    pub const fn token(&self) -> &Token {
+        &self.token
+    }
+
+    async fn request(&mut self, key: &[u8], action: Action) -> Result<Versions, Error> {
+        let mut request = self.values.prepare(key, action);
+        request.session = Some((self.level, self.token.clone()));
+        // A dropped future returns no token, and its write must still lose to the next one.
+        if request.action != Action::Read {
+            let timestamp = self.token.timestamp.saturating_add(1);
+            self.token.timestamp = timestamp.max(request.wall_micros);
+        }
+        let (result, token) = self.values.call(request).await?;
+        self.token = token;
+        result
+    }
+}
+
+impl fmt::Debug for Values {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Values").finish_non_exhaustive()
+    }
+}
+
+const fn refusal<R>(why: &NoEvent<R>) -> Error {
+    match why {
+        NoEvent::Busy(limit) => Error::Exceeded(Exceeded {
+            what: Limit::Requests,
+            value: *limit as u64 + 1,
+            limit: *limit as u64,
+        }),
+        NoEvent::Replied(_) | NoEvent::Stopped | NoEvent::Unknown => Error::Stopped,
+    }
+}

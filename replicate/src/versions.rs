@@ -1,0 +1,63 @@
+//! The answer to a read or write.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use crate::entry::{Entry, Key, Sibling};
+use crate::vector::Vector;
+
+/// The values of a key that no write has replaced: none if the key is absent, and several if
+/// clients have written without seeing each other.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Versions {
+    values: Vec<Bytes>,
+    seen: Seen,
+}
+
+/// The writes that a client has seen of one key. A write with it replaces exactly their values.
+///
+/// The default has seen nothing. `to_string` and `parse` carry it through a form or a header. The
+/// text has a checksum and no signature: a forged context can discard writes to its key.
+#[derive(Clone, Default, PartialEq, Eq, Hash, Debug)]
+pub struct Seen {
+    pub(crate) key_hash: u64,
+    pub(crate) context: Vector,
+    pub(crate) timestamp: u64,
+}
+
+impl Versions {
+    pub(crate) fn new(key: &Key, mut entry: Entry) -> Self {
+        entry.siblings.sort_unstable_by_key(Sibling::rank);
+        let seen = Seen {
+            key_hash: key.hash,
+            timestamp: entry.timestamp(),
+            context: entry.context,
+        };
+        let values = entry.siblings.into_iter().map(|sibling| sibling.value);
+        Self {
+            values: values.collect(),
+            seen,
+        }
+    }
+
+    /// Returns the values in the order of their timestamps. Merge them, and write the result with
+    /// [`seen`](Self::seen).
+    #[must_use]
+    pub fn values(&self) -> &[Bytes] {
+        &self.values
+    }
+
+    /// Returns the value with the greatest timestamp. The others are lost to a client that ignores
+    /// them and writes with [`seen`](Self::seen).
+    #[must_use]
+    pub fn latest(&self) -> Option<&Bytes> {
+        self.values.last()
+    }
+
+    /// Returns the context for a write that replaces all of these values.
+    #[must_use]
+    pub const fn seen(&self) -> &Seen {
+        &self.seen
+    }
+}
