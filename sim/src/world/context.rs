@@ -217,6 +217,23 @@ impl<'a, S: SystemUnderTest, I> SimContext<'a, S, I> {
         self.nodes[node].crash_in.get_or_insert(outputs);
     }
 
+    /// Crashes a running node after the current step, and restarts it `downtime` nanoseconds later.
+    ///
+    /// With this method and [`partition_for`](Self::partition_for), a scenario follows a script of
+    /// faults. To leave out the faults of the seed, [replay](crate::Simulation::replay) it with an
+    /// empty [`Schedule`](crate::Schedule).
+    pub fn crash_for(&mut self, node: usize, downtime: u64) {
+        self.kernel.later(0, Happening::Crash { node, downtime });
+    }
+
+    /// Loses all messages between the nodes of `side` and the other nodes, for `outage` nanoseconds
+    /// or until the end of faults.
+    pub fn partition_for(&mut self, side: &[usize], outage: u64) {
+        let is_inside = |node| side.contains(&node);
+        self.network
+            .split(&mut self.kernel, outage, is_inside, None);
+    }
+
     /// Handles that a machine has stopped permanently. If its disk was lost or damaged, that is
     /// correct: the node ends, does not restart, and the result is `true`. Otherwise it violates an
     /// invariant.

@@ -49,6 +49,13 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
 
     /// Crashes a node between two of its outputs. A prefix of the disk's current job remains.
     pub(super) fn crash(&mut self, i: usize) {
+        let stage = &self.stage;
+        let downtime = stage.nodes[i].downtime(&stage.kernel, stage.disks.full_until(i));
+        self.crash_for(i, downtime);
+    }
+
+    /// Crashes a node, which restarts after `downtime` nanoseconds.
+    pub(super) fn crash_for(&mut self, i: usize, downtime: u64) {
         let stage = &mut self.stage;
         if stage.nodes[i].up.is_none() {
             return;
@@ -56,9 +63,8 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
         note!(stage, Who::Node(i), What::Crash, "CRASHES");
         stage.strike("crashes");
         self.end(i);
-        let stage = &mut self.stage;
-        let down = stage.nodes[i].downtime(&stage.kernel, stage.disks.full_until(i));
-        stage.kernel.later(down, Happening::Start { node: i });
+        let start = Happening::Start { node: i };
+        self.stage.kernel.later(downtime, start);
     }
 
     /// Ends a node: it loses its machine, its links and what was not durable.

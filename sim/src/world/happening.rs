@@ -56,6 +56,8 @@ pub(super) enum Happening<M, L, I> {
     Start { node: usize },
     /// The fault with this number in the schedule occurs.
     Fault(u64),
+    /// A node crashes at the request of the scenario.
+    Crash { node: usize, downtime: u64 },
     /// A node loses its disk, if the cluster can spare it.
     LoseDisk { node: usize },
     /// A paused node continues.
@@ -84,6 +86,7 @@ impl<M, L, I> Happening<M, L, I> {
             | Self::Scenario(_)
             | Self::Start { .. }
             | Self::Fault(_)
+            | Self::Crash { .. }
             | Self::LoseDisk { .. }
             | Self::Resume { .. }
             | Self::Heal { .. }

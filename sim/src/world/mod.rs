@@ -163,6 +163,7 @@ impl<'a, S: SystemUnderTest, C: Scenario<S>> World<'a, S, C> {
             Happening::Scenario(item) => self.scene.on_timer(stage, item),
             Happening::Start { node } => self.start(node),
             Happening::Fault(place) => self.fault(place),
+            Happening::Crash { node, downtime } => self.crash_for(node, downtime),
             Happening::LoseDisk { node } => self.lose_disk(node),
             Happening::Resume { node, life } => self.resume(node, life),
             Happening::Heal { ways } => stage.network.heal(&mut stage.kernel, &ways),

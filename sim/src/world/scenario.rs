@@ -165,6 +165,7 @@ pub trait ScenarioFactory<S: SystemUnderTest>: Sync {
 /// | work of the application that must be durable before the machine learns of it | [`SimContext::later_on`], then [`SimContext::call`] |
 /// | conditions at the end of a run: all nodes have decided, all views are equal | [`Scenario::pending_work`] |
 /// | disks that may be lost | [`SystemUnderTest::budget`]; [`SimContext::stops`] for a machine that stops because of the loss |
+/// | a script of faults | [`SimContext::crash_for`], [`SimContext::partition_for`] |
 /// | operations that shrinking removes, the scenario's own faults | [`SimContext::strikes`] with [`Kind::Asked`](crate::Kind::Asked), [`Kind::Own`](crate::Kind::Own) |
 ///
 /// Protocols that fit:
