@@ -1,0 +1,82 @@
+//! The bytes of messages, records and texts.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use synod_core::{Decode, Encode};
+use synod_replicate::Level;
+use synod_testkit::cluster::Effect;
+use synod_testkit::formats::{assert_damage_is_noticed, hex};
+
+use super::*;
+
+/// Runs a schedule with every kind of message and record. Returns the cluster, and the context and
+/// token of a session.
+fn tour() -> (Shop, Seen, Token) {
+    let mut shop = Shop::with(4, Copies::majority(3).unwrap(), |config| {
+        config.max_bytes(300)
+    });
+    let [first, _, third, stand_in] = shop.preference("k");
+    shop.crash(third);
+    let mut request = Request::new("k", write("a", &Seen::default()));
+    request.session = Some((Level::Causal, Token::default()));
+    let (written, token) = shop.request(stand_in, request);
+    shop.act(stand_in, "k", write("b", &Seen::default()))
+        .unwrap_err();
+    shop.restart(third);
+    shop.run(ROUNDS);
+    shop.call(first, Command::Close);
+    shop.settle();
+    (shop, written.unwrap().seen().clone(), token)
+}
+
+/// Returns the last value of each kind, by the name in its `Debug` text.
+fn kinds<'a, T: std::fmt::Debug>(values: impl Iterator<Item = &'a T>) -> BTreeMap<String, &'a T> {
+    let kind = |value: &T| format!("{value:?}").split(' ').nth(3).unwrap().to_owned();
+    values.map(|value| (kind(value), value)).collect()
+}
+
+fn pin<T: Encode + Decode + std::fmt::Debug>(kinds: BTreeMap<String, &T>, page: &mut String) {
+    for (kind, value) in kinds {
+        let bytes = value.to_bytes();
+        let shown = bytes.len().min(128);
+        writeln!(
+            page,
+            "{kind}, {} bytes: {}",
+            bytes.len(),
+            hex(&bytes[..shown])
+        )
+        .unwrap();
+        for position in 0..shown {
+            assert_damage_is_noticed(value, |_| position, 0xff);
+        }
+    }
+}
+
+#[test]
+fn messages_records_and_texts_keep_their_bytes() {
+    let (shop, seen, token) = tour();
+    let records = shop.history.iter().flat_map(|(_, _, effect)| match effect {
+        Effect::Stored(records) => &records[..],
+        _ => &[],
+    });
+    let mut page = format!("{}\n{seen}\n{token}\n", Record::KIND);
+    pin(kinds(records), &mut page);
+    pin(kinds(shop.sent.iter().map(|it| &it.message)), &mut page);
+    assert_eq!(page, include_str!("formats.txt"), "\n{page}");
+}
+
+#[test]
+fn a_snapshot_has_the_state_of_its_records() {
+    let mut shop = tour().0;
+    let [first, second] = shop.preference("k");
+    shop.split(&[first, second]);
+    let seen = shop.read(first, "k").seen().clone();
+    shop.write(first, "k", "b", &seen);
+    for node in shop.nodes.values() {
+        for end in 0..=node.disk.records().len() {
+            let stored = fold(node.disk.records()[..end].to_vec());
+            assert_eq!(fold(Record::records(&stored)), stored);
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Hints, comparisons and changes of the layout.
+
+use std::num::NonZeroU64;
+
+use synod_core::Encode as _;
+
+use super::*;
+
+fn keys(count: usize) -> impl Iterator<Item = String> {
+    (0..count).map(|number| format!("key-{number}"))
+}
+
+fn assert_only_replicas_have(shop: &Shop, count: usize) {
+    for key in keys(count) {
+        let replicas: [u64; 3] = shop.preference(&key);
+        for id in shop.running() {
+            let has_it = !shop.local(id.0, &key).is_empty();
+            assert_eq!(has_it, replicas.contains(&id.0), "{key} on {id}");
+        }
+    }
+}
+
+#[test]
+fn data_follows_a_node_that_joins_and_one_that_leaves() {
+    let mut shop = Shop::new(4);
+    keys(40).for_each(|key| drop(shop.create(1, &key, "a")));
+    shop.place(1..=5);
+    shop.restart(5);
+    assert!(keys(40).all(|key| texts(&shop.read(5, &key)) == ["a"]));
+    shop.run(ROUNDS);
+    assert_only_replicas_have(&shop, 40);
+    shop.place(2..=5);
+    shop.run(ms(100));
+    assert_only_replicas_have(&shop, 40);
+    assert_eq!(shop.status(1).handing_over, 0);
+}
+
+#[test]
+fn no_read_misses_a_key_when_all_of_its_replicas_are_replaced_at_once() {
+    let mut shop = Shop::with(3, Copies::majority(3).unwrap(), |config| {
+        config.repair_bytes_per_second(NonZeroU64::new(20_000).unwrap())
+    });
+    keys(20).for_each(|key| drop(shop.create(1, &key, "a")));
+    shop.place(4..=6);
+    (4..=6).for_each(|id| shop.restart(id));
+    assert!(keys(20).all(|key| texts(&shop.read(4, &key)) == ["a"]));
+}
+
+#[test]
+fn a_former_replica_keeps_its_data_until_all_new_ones_have_it_on_disk() {
+    let mut shop = Shop::new(4);
+    let [first, second, third, fourth] = shop.preference("k");
+    shop.create(first, "k", "a");
+    shop.stuck.push(n(fourth));
+    shop.place([second, third, fourth]);
+    shop.run(ROUNDS);
+    assert_eq!(shop.local(first, "k"), ["a"]);
+    shop.free(fourth);
+    shop.settle();
+    assert_eq!(shop.local(first, "k"), [""; 0]);
+}
+
+#[test]
+fn a_node_with_a_lost_disk_does_not_outvote_the_other_copy() {
+    let mut shop = Shop::new(3);
+    shop.disconnect(1, 3);
+    shop.create(1, "k", "a");
+    shop.hung.push(n(2));
+    shop.start(1, Journal::default());
+    let ticket = shop.call(3, Command::Request(Request::new("k", Action::Read)));
+    shop.run(ms(500));
+    assert_eq!(shop.ending(3, ticket), None);
+    shop.hung.clear();
+    shop.run(ms(50));
+    assert_eq!(texts(&shop.ending(3, ticket).unwrap().0.unwrap()), ["a"]);
+}
+
+#[test]
+fn a_restarted_node_serves_while_another_stays_down() {
+    let mut shop = Shop::new(3);
+    shop.create(1, "k", "a");
+    shop.crash(2);
+    shop.restart(1);
+    assert_eq!(texts(&shop.read(1, "k")), ["a"]);
+    assert_eq!(shop.status(1).unreachable, [n(2)]);
+}
+
+/// scylladb#7886.
+#[test]
+fn a_node_that_comes_back_catches_up_within_its_budget_and_serves_meanwhile() {
+    const BUDGET: u64 = 50_000;
+    let mut shop = Shop::with(5, Copies::majority(3).unwrap(), |config| {
+        config.repair_bytes_per_second(NonZeroU64::new(BUDGET).unwrap())
+    });
+    shop.crash(5);
+    let value = "v".repeat(2000);
+    keys(150).for_each(|key| drop(shop.create(1, &key, &value)));
+    shop.restart(5);
+    shop.sent.clear();
+    shop.run(ms(1000));
+    let pages = shop
+        .sent
+        .iter()
+        .filter(|it| it.to == n(5) && is("Page", it));
+    let bytes: usize = pages.map(|page| page.message.to_bytes().len()).sum();
+    assert!(
+        (20_000..BUDGET + 10_000).contains(&(bytes as u64)),
+        "{bytes}"
+    );
+    assert!(shop.status(5).comparisons > 0);
+    assert!(keys(150).all(|key| shop.read(5, &key).values().len() == 1));
+    shop.run(ROUNDS);
+    assert_only_replicas_have(&shop, 150);
+}
+
+#[test]
+fn hints_are_bounded_and_the_replica_catches_up_without_them() {
+    let mut shop = Shop::with(4, Copies::majority(3).unwrap(), |config| {
+        config.max_hint_bytes(1000)
+    });
+    shop.crash(4);
+    keys(60).for_each(|key| drop(shop.create(1, &key, "a")));
+    for id in 1..=3 {
+        let status = shop.status(id);
+        assert!((1..=1000).contains(&status.hint_bytes), "{status:?}");
+        assert!(status.refused_hints > 0, "{status:?}");
+    }
+    shop.restart(4);
+    shop.run(ROUNDS);
+    assert_only_replicas_have(&shop, 60);
+}
+
+#[test]
+fn the_hints_for_a_replaced_node_go_to_its_successor() {
+    let mut shop = Shop::new(4);
+    shop.crash(4);
+    keys(30).for_each(|key| drop(shop.create(1, &key, "a")));
+    shop.place([1, 2, 3, 5]);
+    shop.restart(5);
+    shop.run(ROUNDS);
+    assert_only_replicas_have(&shop, 30);
+}
+
+#[test]
+fn replicas_that_agree_pull_nothing() {
+    let mut shop = Shop::new(5);
+    keys(30).for_each(|key| drop(shop.create(1, &key, "a")));
+    shop.sent.clear();
+    shop.run(ROUNDS);
+    assert_eq!(shop.sent.len(), 2 * 5 * 4);
+    assert!(shop.sent.iter().all(|it| is("Summary", it)));
+}
+
+#[test]
+fn a_node_names_the_peers_with_another_layout() {
+    let mut shop = Shop::new(4);
+    shop.call(1, Command::Place(Layout::new([1, 2, 3].map(n)).unwrap()));
+    shop.settle();
+    assert_eq!(shop.status(1).disagreeing, [2, 3, 4].map(n));
+    assert_eq!(shop.status(2).disagreeing, [n(1)]);
+    shop.place(1..=3);
+    shop.settle();
+    assert!((1..=4).all(|id| shop.status(id).disagreeing.is_empty()));
+}

@@ -1,0 +1,121 @@
+//! Tokens that move between nodes.
+
+use synod_replicate::Level;
+
+use super::*;
+
+/// Starts three nodes that acknowledge a write on one disk.
+fn weak_shop() -> Shop {
+    let copies = Copies::new(3).write(1).read_weakly(1).unwrap();
+    Shop::with(3, copies, |config| config)
+}
+
+struct Client {
+    level: Level,
+    token: Token,
+}
+
+impl Client {
+    fn new(level: Level) -> Self {
+        let token = Token::default();
+        Self { level, token }
+    }
+
+    fn act(
+        &mut self,
+        shop: &mut Shop,
+        id: u64,
+        key: &str,
+        action: Action,
+    ) -> Result<Versions, Error> {
+        let mut request = Request::new(key.to_owned(), action);
+        request.session = Some((self.level, self.token.to_string().parse().unwrap()));
+        let (result, token) = shop.request(id, request);
+        self.token = token;
+        result
+    }
+}
+
+#[test]
+fn a_replica_that_lacks_a_write_of_the_session_asks_others_or_says_so() {
+    let mut shop = weak_shop();
+    let mut client = Client::new(Level::ReadYourWrites);
+    shop.split(&[1]);
+    client
+        .act(&mut shop, 1, "k", write("a", &Seen::default()))
+        .unwrap();
+    assert_eq!(texts(&shop.read(2, "k")), [""; 0]);
+    let error = client.act(&mut shop, 2, "k", Action::Read).unwrap_err();
+    assert!(matches!(error, Error::Behind(_)), "{error}");
+    shop.passes = loses("Summary");
+    shop.reconnect();
+    assert_eq!(
+        texts(&client.act(&mut shop, 2, "k", Action::Read).unwrap()),
+        ["a"]
+    );
+}
+
+#[test]
+fn a_causal_reader_of_a_deletion_sees_what_preceded_it_in_another_partition() {
+    let mut shop = weak_shop();
+    let lock = shop.create(1, "lock", "held");
+    let mut writer = Client::new(Level::MonotonicWrites);
+    shop.split(&[1]);
+    writer
+        .act(&mut shop, 1, "result", write("42", &Seen::default()))
+        .unwrap();
+    writer
+        .act(&mut shop, 2, "lock", Action::Delete(lock.seen().clone()))
+        .unwrap();
+    shop.run(ROUNDS);
+
+    let mut reader = Client::new(Level::Causal);
+    assert!(
+        reader
+            .act(&mut shop, 3, "lock", Action::Read)
+            .unwrap()
+            .values()
+            .is_empty()
+    );
+    let error = reader
+        .act(&mut shop, 3, "result", Action::Read)
+        .unwrap_err();
+    assert!(matches!(error, Error::Behind(_)), "{error}");
+}
+
+#[test]
+fn a_session_goes_on_after_the_only_copy_of_its_write_is_lost() {
+    let mut shop = weak_shop();
+    let mut client = Client::new(Level::Causal);
+    shop.split(&[1]);
+    client
+        .act(&mut shop, 1, "k", write("a", &Seen::default()))
+        .unwrap();
+    shop.start(1, Journal::default());
+    assert!(client.act(&mut shop, 2, "k", Action::Read).is_ok());
+}
+
+#[test]
+fn a_later_overwrite_of_a_session_beats_its_earlier_one_without_any_overlap() {
+    let mut shop = weak_shop();
+    let mut client = Client::new(Level::Eventual);
+    shop.split(&[1]);
+    let mut ahead = Request::new("other", Action::Overwrite("x".into()));
+    ahead.wall_micros = 1_000_000;
+    shop.request(1, ahead).0.unwrap();
+    client
+        .act(&mut shop, 1, "k", Action::Overwrite("early".into()))
+        .unwrap();
+    client
+        .act(&mut shop, 2, "k", Action::Overwrite("late".into()))
+        .unwrap();
+    shop.reconnect();
+    shop.run(ROUNDS);
+    assert_eq!(shop.read(3, "k").latest().unwrap(), "late");
+}
+
+#[test]
+fn the_strong_level_refuses_weak_copies() {
+    let outcome = Client::new(Level::Strong).act(&mut weak_shop(), 1, "k", Action::Read);
+    assert_eq!(outcome, Err(Error::Weak));
+}
