@@ -72,8 +72,8 @@ pub fn hashring_crate(key: &[u8]) -> Option<u64> {
 pub fn replicate_crate(message: Bytes) -> Option<Bytes> {
     use synod_replicate::register::{Abd, Config, Message, Stored};
     let quorums = synod_quorum::ReadWriteQuorums::majority([NodeId(1)]).ok()?;
-    let config = Config::new(NodeId(1), quorums).ok()?.seed(7);
-    Abd::new(config, Stored::default()).ok()?.poll()?;
+    let node = Abd::new(NodeId(1), quorums, Config::default(), Stored::default());
+    node.ok()?.poll()?;
     Some(Message::decode_all(message).ok()?.to_bytes())
 }
 

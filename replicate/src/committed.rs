@@ -1,8 +1,8 @@
 //! Which version is committed, where R + W > N alone cannot say.
 //!
 //! A read quorum has a replica with the latest committed version, but it may also have later
-//! versions from writes that failed or are still in progress. [`Committed::of`] tells them apart, or
-//! says that the answers so far cannot.
+//! versions from writes that failed or are still in progress. [`Committed::of`] tells them apart,
+//! or says that the answers so far cannot.
 //!
 //! ```
 //! use std::collections::BTreeMap;
@@ -31,8 +31,9 @@
 //!
 //! # Assumptions
 //!
-//! - Versions are totally ordered, and each names one value. They need not be consecutive. A replica
-//!   without a value answers with a version that is less than all others, such as 0 or `None`.
+//! - Versions are totally ordered, and each names one value. They need not be consecutive. A
+//!   replica without a value answers with a version that is less than all others, such as 0 or
+//!   `None`.
 //! - A version replaces all earlier ones. A replica answers with its latest durable version, and
 //!   never returns to an earlier one.
 //! - Only members count: there are no sloppy quorums.
@@ -43,13 +44,13 @@
 //! # Failed writes
 //!
 //! The textbook's rule says that `v - 1` is committed if the latest version `v` cannot have W
-//! copies. That holds only if no write begins before the previous one has succeeded. With W = 3, let
-//! writes 2 and 3 each fail after one copy: the rule answers 2, which a read quorum can miss, and
-//! this module answers 1.
+//! copies. That holds only if no write begins before the previous one has succeeded. With W = 3,
+//! let writes 2 and 3 each fail after one copy: the rule answers 2, which a read quorum can miss,
+//! and this module answers 1.
 //!
-//! A failed write can still become the committed version. If write 3 reaches a second replica, three
-//! replicas have version 2 or a later one, and the answer is 2. Only one of them has its value, so
-//! copy the value to a write quorum if it must survive the loss of that replica.
+//! A failed write can still become the committed version. If write 3 reaches a second replica,
+//! three replicas have version 2 or a later one, and the answer is 2. Only one of them has its
+//! value, so copy the value to a write quorum if it must survive the loss of that replica.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

@@ -17,6 +17,8 @@
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let members = [1, 2, 3].map(NodeId);
 //!     let quorums = ReadWriteQuorums::majority(members)?;
+//!     let mut config = Config::default();
+//!     config.timeout = std::time::Duration::from_secs(60);
 //!     let root = tempfile::tempdir()?;
 //!     // Between processes, the transport is a `StreamTransport`.
 //!     let network = MemNetwork::new(1024);
@@ -24,8 +26,7 @@
 //!     for id in members {
 //!         let (wal, _report) = Wal::open(root.path().join(id.to_string()), WalConfig::default())?;
 //!         let storage = Journal::<Record>::open(wal).await?;
-//!         let config = Config::new(id, quorums.clone())?.timeout(std::time::Duration::from_secs(60));
-//!         let machine = Abd::new(config, storage.restore().await?)?;
+//!         let machine = Abd::new(id, quorums.clone(), config.clone(), storage.restore().await?)?;
 //!         let transport = network.join(id);
 //!         let environment = Environment { storage, transport, clock: TokioClock::new() };
 //!         let (driver, handle, _) = Driver::new(machine, environment, Limits::default());
@@ -43,21 +44,23 @@
 //!
 //! - Reads and writes of one key are linearizable. There is no compare-and-set, which needs
 //!   consensus: see `synod_paxos::register`.
-//! - A write takes two round trips. A read takes one if a write quorum already has the latest value,
-//!   and otherwise writes the value back first. Both need a read quorum and a write quorum.
+//! - A write takes two round trips. A read takes one if a write quorum already has the latest
+//!   value, and otherwise writes the value back first. Both need a read quorum and a write quorum.
 //! - A write that ends as [`Error::Unknown`] may take effect at any later time, even after later
 //!   writes of the same caller. Repeating it is a second write.
 //!
 //! # Members and storages
 //!
-//! A node with an empty storage takes part only after *all* other members have admitted it. A member
-//! admits one storage for each node, and only if both have the same quorums. So:
+//! A node with an empty storage takes part only after *all* other members have admitted it. A
+//! member admits one storage for each node, and only if both have the same quorums. So:
 //!
-//! - A new cluster serves once all its members have been up together. From then on, quorums suffice.
+//! - A new cluster serves once all its members have been up together. From then on, quorums
+//!   suffice.
 //! - A node that has lost its storage is refused as long as one other member has kept its own. The
 //!   node stops with [`Error::LostStorage`], and counts as a failed member.
 //! - A node that is started with other quorums stops with [`Error::OtherQuorums`], or fails with
-//!   [`StartError::OtherQuorums`] if its storage is not empty.
+//!   [`StartError::OtherQuorums`] if its storage is not empty. A node whose quorums have only
+//!   itself is a cluster of its own: the others ignore it, and it ignores them.
 //!
 //! Members cannot be replaced, and keys cannot be removed: copy the values to a new cluster. An
 //! *older copy* of a storage is not detected and can undo writes, so never restore a single member
@@ -69,21 +72,19 @@
 //! has at most 1,024 open requests. All values are in memory, up to [`Config::limit_bytes`]. A
 //! replica ignores requests while 64 MiB of them wait for its disk.
 
-mod codec;
 mod config;
 mod error;
 mod handle;
 mod machine;
 mod message;
 mod operation;
-mod planted;
 mod record;
 
+#[cfg(feature = "planted")]
+pub use config::Bug;
 pub use config::Config;
 pub use error::{Error, StartError};
 pub use handle::Registers;
 pub use machine::{Abd, Command, Event};
 pub use message::Message;
-#[cfg(feature = "planted")]
-pub use planted::Bug;
 pub use record::{Record, Stored};

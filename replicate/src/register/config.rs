@@ -2,71 +2,62 @@
 
 use core::time::Duration;
 
-use synod_core::NodeId;
-use synod_quorum::ReadWriteQuorums;
-
-use super::error::StartError;
-
-/// The settings of an [`Abd`](super::Abd).
+/// The settings of an [`Abd`](super::Abd). They may differ between members and between starts.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-#[must_use]
+#[non_exhaustive]
 pub struct Config {
-    pub(super) id: NodeId,
-    pub(super) quorums: ReadWriteQuorums,
-    pub(super) timeout: Duration,
-    pub(super) limit_bytes: usize,
-    pub(super) seed: Option<u64>,
+    /// The time after which a read or write fails. Default: 5 s.
+    pub timeout: Duration,
+    /// The size of all registers beyond which the node refuses writes that would add to it. A
+    /// register counts with its key, its value and 128 bytes. Writes that a member has accepted may
+    /// fill the node to twice this size. Default: 256 MiB.
+    pub limit_bytes: usize,
+    /// A random number for simulations, and for platforms that have none. It must differ at each
+    /// start, since it identifies writes and empty storages. Default: `None`, which takes a number
+    /// from the operating system.
+    pub seed: Option<u64>,
+    /// A bug to plant.
     #[cfg(feature = "planted")]
-    pub(super) planted: Option<super::planted::Bug>,
+    pub planted: Option<Bug>,
 }
 
-impl Config {
-    /// Creates the settings of the member `id`. All members need the same `quorums`, at every start.
-    ///
-    /// # Errors
-    ///
-    /// [`StartError::NotMember`].
-    pub fn new(id: NodeId, quorums: ReadWriteQuorums) -> Result<Self, StartError> {
-        if !quorums.members().contains(&id) {
-            return Err(StartError::NotMember(id));
-        }
-        Ok(Self {
-            id,
-            quorums,
+impl Default for Config {
+    fn default() -> Self {
+        Self {
             timeout: Duration::from_secs(5),
             limit_bytes: 256 << 20,
             seed: None,
             #[cfg(feature = "planted")]
             planted: None,
-        })
-    }
-
-    /// Sets the time after which a read or write fails. Default: 5 s.
-    pub const fn timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = timeout;
-        self
-    }
-
-    /// Sets the size of all registers beyond which the replica refuses writes that would add to it.
-    /// A register counts with its key, its value and 128 bytes. Writes that have already begun, and
-    /// the write-backs of reads, may fill the replica to twice this size. Default: 256 MiB.
-    pub const fn limit_bytes(mut self, bytes: usize) -> Self {
-        self.limit_bytes = bytes;
-        self
-    }
-
-    /// Sets the id of an empty storage, for simulations and platforms without random numbers. It must
-    /// differ at each start, or the loss of a storage goes unnoticed. Default: a random number from
-    /// the operating system.
-    pub const fn seed(mut self, seed: u64) -> Self {
-        self.seed = Some(seed);
-        self
-    }
-
-    /// Plants a bug.
-    #[cfg(feature = "planted")]
-    pub const fn plant(mut self, bug: Option<super::planted::Bug>) -> Self {
-        self.planted = bug;
-        self
+        }
     }
 }
+
+/// A known bug, planted to test the checkers. Users' builds do not contain it.
+#[cfg(feature = "planted")]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum Bug {
+    /// A read returns the latest value of a read quorum without writing it back.
+    NoWriteBack,
+    /// A replica answers before its write is durable.
+    AnswerBeforeDisk,
+    /// Concurrent writes of one node get the same tag.
+    RepeatedTag,
+    /// All starts of a node have the same id.
+    RepeatedStart,
+    /// A node with an empty storage takes part once one member has admitted it.
+    AdmittedByOne,
+}
+
+/// Whether this bug is planted. Without the feature this is `false` at compile time.
+macro_rules! planted {
+    ($config:expr, $bug:ident) => {{
+        #[cfg(feature = "planted")]
+        let planted = $config.planted == Some(crate::register::config::Bug::$bug);
+        #[cfg(not(feature = "planted"))]
+        let planted = false;
+        planted
+    }};
+}
+
+pub(super) use planted;

@@ -8,22 +8,18 @@ use synod_core::NodeId;
 #[derive(Clone, PartialEq, Eq, Hash, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The key or the value is too long.
-    #[error("the {what} has {len} bytes, the limit is {limit}")]
-    TooLong {
-        /// `"key"` or `"value"`.
-        what: &'static str,
-        /// The length in bytes.
-        len: usize,
-        /// The greatest length in bytes.
-        limit: usize,
-    },
+    /// The length of the key (the first field) exceeds the limit.
+    #[error("the key has {0} bytes, the limit is {1}")]
+    KeyTooLong(usize, usize),
+    /// The length of the value (the first field) exceeds the limit.
+    #[error("the value has {0} bytes, the limit is {1}")]
+    ValueTooLong(usize, usize),
     /// The node has too many open requests.
     #[error("{0} requests are open, which is the limit")]
     Busy(usize),
-    /// These replicas have no room for the value.
-    #[error("the replicas {0:?} are full: raise their limit_bytes, or write shorter values")]
-    Full(Vec<NodeId>),
+    /// The registers of the node would exceed this number of bytes.
+    #[error("the registers would exceed limit_bytes ({0}): raise it, or write shorter values")]
+    Full(usize),
     /// No quorum has answered in time. These members have not.
     #[error("no quorum has answered in time: {0:?} are missing")]
     Unavailable(Vec<NodeId>),
@@ -50,9 +46,9 @@ impl Error {
     pub const fn may_have_effect(&self) -> bool {
         match self {
             Self::Unknown => true,
-            Self::TooLong { .. } | Self::Busy(_) | Self::Stopped => false,
-            // A write ends with these only in its first phase, which sends no value.
-            Self::Full(_) | Self::Unavailable(_) => false,
+            Self::KeyTooLong(..) | Self::ValueTooLong(..) | Self::Busy(_) | Self::Full(_) => false,
+            // A write is `Unavailable` only in its first phase, which sends no value.
+            Self::Unavailable(_) | Self::Stopped => false,
             Self::NotAdmitted(_) | Self::LostStorage(_) | Self::OtherQuorums(_) => false,
         }
     }
@@ -71,7 +67,7 @@ pub enum StartError {
     /// The storage was first used with other quorums.
     #[error("the storage was first used with other quorums, which cannot change: start with those")]
     OtherQuorums,
-    /// The platform has no random numbers for the id of an empty storage.
+    /// The platform has no random numbers.
     #[error("the platform has no random numbers: set a seed that differs at each start")]
     NoEntropy,
 }

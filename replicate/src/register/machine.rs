@@ -1,7 +1,6 @@
-//! The dispatch of inputs, and the coordination of reads and writes.
+//! The dispatch of inputs, the coordinator and the replica.
 
 mod admission;
-mod replica;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -9,39 +8,46 @@ use core::convert::Infallible;
 
 use bytes::Bytes;
 use synod_core::io::Ticketed;
-use synod_core::machine::{
-    Envelope, Ghost, Link, LinkId, LoadId, Outbox, Output, Ticket, Wake, WriteId,
-};
+use synod_core::journal::Journaled;
+use synod_core::machine::{Envelope, Link, LinkId, LoadId, Outbox, Output, Ticket, Wake, WriteId};
+use synod_core::machine::{Ghost, StorageId, entropy, mix};
 use synod_core::{Instant, Machine, NodeId};
-use synod_quorum::NodeSet;
+use synod_quorum::{NodeSet, ReadWriteQuorums};
 
-use super::config::Config;
+use super::config::{Config, planted};
 use super::error::{Error, StartError};
-use super::message::{
-    Answer, Body, MAX_KEY_BYTES, MAX_VALUE_BYTES, Message, OVERHEAD_BYTES, OperationId,
-};
-use super::operation::{Operation, Progress};
-use super::record::{Identity, Record, Stored};
+use super::message::{Body, Message, OperationId, Request, Version};
+use super::operation::Operation;
+use super::record::{Identity, OVERHEAD_BYTES, Record, Stored};
 
+const MAX_KEY_BYTES: usize = 1 << 10;
+const MAX_VALUE_BYTES: usize = 1 << 20;
 const MAX_OPERATIONS: usize = 1024;
+/// The limit for requests that wait for the disk. A quorum does not wait for a replica whose disk
+/// hangs, so without a limit that replica would collect requests until its memory is full.
+const MAX_BACKLOG_BYTES: usize = 64 << 20;
 
-/// One member of a cluster of registers: a replica of all keys, and the coordinator of the reads and
-/// writes that its application requests.
+/// One member of a cluster of registers: a replica of all keys, and the coordinator of the reads
+/// and writes that its application requests.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Abd {
+    quorums: ReadWriteQuorums,
     config: Config,
     identity: Identity,
-    standing: Standing,
+    /// The random id of this start. It keeps tags and answers apart from those of earlier starts.
+    start: u64,
+    /// The reason why the node has stopped.
+    refusal: Option<Error>,
     /// The registers, including the writes that are not durable yet.
     stored: Stored,
-    /// The weight of the requests whose answers wait for the disk.
     backlog_bytes: usize,
     /// The open operations. All have the same time-out, so the first is the next to expire.
     operations: BTreeMap<Ticket, Operation>,
     last_ticket: Ticket,
     max_value_bytes: usize,
     links: BTreeMap<NodeId, LinkId>,
-    outbox: Outbox<Message, Record, Event, Infallible, Note>,
+    /// A note is an answer that waits for the disk, with its receiver and the size of its request.
+    outbox: Outbox<Message, Record, Event, Infallible, (NodeId, Body, usize)>,
     dropped: Ghost<u64>,
 }
 
@@ -63,41 +69,28 @@ pub enum Event {
     Stopped(Error),
 }
 
-/// Whether the node may coordinate operations.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
-enum Standing {
-    /// The storage is new, and only these members have admitted it.
-    Joining(NodeSet),
-    /// The number of this start is not durable yet. After a crash, the next start would have the
-    /// same number, and repeat the tags of this one.
-    Starting,
-    Serving,
-    Refused(Error),
-}
-
-/// An action that waits until all earlier records are durable.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
-enum Note {
-    Started,
-    Answer {
-        to: NodeId,
-        id: OperationId,
-        answer: Answer,
-        weight: usize,
-    },
-}
-
 impl Abd {
-    /// Starts a node from the content of its storage.
+    /// Starts the member `id` from the content of its storage. All members need the same `quorums`,
+    /// at every start.
     ///
     /// # Errors
     ///
-    /// [`StartError`], if the storage does not fit the settings.
-    pub fn new(config: Config, mut stored: Stored) -> Result<Self, StartError> {
+    /// [`StartError`], mostly for a storage that does not fit `id` or `quorums`.
+    pub fn new(
+        id: NodeId,
+        quorums: ReadWriteQuorums,
+        config: Config,
+        mut stored: Stored,
+    ) -> Result<Self, StartError> {
+        let random = config.seed.or_else(entropy).ok_or(StartError::NoEntropy)?;
+        let random = mix(random, id.0);
+        let is_repeated = planted!(config, RepeatedStart);
         let mut node = Self {
-            identity: admission::next_start(&config, stored.identity.take())?,
+            identity: admission::identify(id, &quorums, stored.identity.take(), random)?,
+            start: if is_repeated { id.0 } else { random },
+            quorums,
             config,
-            standing: Standing::Joining(NodeSet::EMPTY),
+            refusal: None,
             stored,
             backlog_bytes: 0,
             operations: BTreeMap::new(),
@@ -107,7 +100,7 @@ impl Abd {
             outbox: Outbox::new(1),
             dropped: Ghost(0),
         };
-        node.begin();
+        node.write_identity();
         Ok(node)
     }
 
@@ -120,22 +113,15 @@ impl Abd {
 
     /// Sends the current request of an operation to those of `members` that have not answered it.
     fn request(&mut self, ticket: Ticket, members: NodeSet) {
-        let (Standing::Serving, Some(operation)) = (&self.standing, self.operations.get(&ticket))
-        else {
+        let Some(operation) = self.operations.get(&ticket).filter(|_| self.is_admitted()) else {
             return;
         };
         let key = operation.key.clone();
         let (request, answered) = operation.request();
-        let start = self.identity.start;
-        let id = OperationId { start, ticket };
         for position in members - answered {
-            let member = self.config.quorums.members()[position];
-            if member == self.config.id {
-                self.on_request(member, id, &key, request.clone());
-            } else {
-                // A request depends on no record but the number of this start, which is durable.
-                self.send_now(member, Body::Request(id, key.clone(), request.clone()));
-            }
+            let body = Body::Request((self.start, ticket), key.clone(), request.clone());
+            // A request depends on no record: its id is random, and all peers know this storage.
+            self.send_now(self.quorums.members()[position], body);
         }
     }
 
@@ -145,35 +131,89 @@ impl Abd {
         }
     }
 
-    fn on_answer(&mut self, from: NodeId, id: OperationId, answer: Answer) {
-        let operation = self.operations.get_mut(&id.ticket);
-        let operation = operation.filter(|_| id.start == self.identity.start);
-        let position = self.config.quorums.reads().position(from);
-        let (Some(operation), Some(position)) = (operation, position) else {
+    fn on_request(&mut self, from: NodeId, id: OperationId, key: &[u8], request: Request) {
+        if self.backlog_bytes >= MAX_BACKLOG_BYTES {
+            return *self.dropped += 1;
+        }
+        let mut size = OVERHEAD_BYTES + key.len();
+        if let Request::Store(version) = &request {
+            size += version.value.len();
+            self.store(key, version);
+        }
+        let mut held = self.stored.registers.get(key).cloned();
+        if let Some(held) = held.as_mut().filter(|_| request != Request::Read) {
+            held.value = Bytes::new();
+        }
+        if planted!(self.config, AnswerBeforeDisk) {
+            return self.send_now(from, Body::Answer(id, held));
+        }
+        // The answer to a read waits as well: the reader takes it as proof of a durable copy.
+        self.backlog_bytes += size;
+        self.outbox.note_after((from, Body::Answer(id, held), size));
+    }
+
+    fn store(&mut self, key: &[u8], version: &Version) {
+        let held = self.stored.registers.get(key);
+        if held.is_some_and(|held| held.tag >= version.tag) {
+            return;
+        }
+        // The limit itself refuses new writes. A version that some replicas have stored needs room
+        // at the others, too, or no read of its key could write it back.
+        let limit = self.config.limit_bytes.saturating_mul(2);
+        if !self.stored.has_room(key, &version.value, limit) {
+            return *self.dropped += 1;
+        }
+        let record = Record::register(key, version.clone());
+        record.clone().apply(&mut self.stored);
+        self.outbox.write(record);
+    }
+
+    fn on_answer(&mut self, from: NodeId, (start, ticket): OperationId, held: Option<Version>) {
+        let member = self.only(from);
+        let operation = self.operations.get_mut(&ticket);
+        let Some(operation) = operation.filter(|_| start == self.start) else {
             return;
         };
-        match operation.on_answer(&self.config, id, position, answer) {
-            Progress::Wait => {}
-            Progress::Store => self.request(id.ticket, self.members()),
-            Progress::Done(result) => {
-                self.operations.remove(&id.ticket);
-                // Each answer was durable at its replica, also that of this node.
-                self.outbox.event_now(Event::Done(id.ticket, result));
-            }
+        operation.observe(member, held);
+        let begins = !operation.is_storing && self.quorums.reads().is_quorum(operation.answered);
+        if begins {
+            let is_repeated = planted!(self.config, RepeatedTag);
+            operation.become_storing((start, if is_repeated { Ticket(0) } else { ticket }));
+        }
+        let skips = planted!(self.config, NoWriteBack) && begins && operation.value.is_none();
+        if operation.is_done(&self.quorums) || skips {
+            let value = operation.version.take().map(|version| version.value);
+            self.end(ticket, Ok(value));
+        } else if begins {
+            self.request(ticket, self.members());
         }
     }
 
-    fn members(&self) -> NodeSet {
-        self.config.quorums.reads().all()
+    /// No result waits for the disk: each answer was durable at its replica, also at this node.
+    fn end(&mut self, ticket: Ticket, result: Result<Option<Bytes>, Error>) {
+        self.operations.remove(&ticket);
+        self.outbox.event_now(Event::Done(ticket, result));
     }
 
-    /// Returns the set of `node` alone, which is empty if the node is not a member.
-    fn only(&self, node: NodeId) -> NodeSet {
-        self.config.quorums.reads().set([node])
+    fn dispatch(&mut self, from: NodeId, storage: StorageId, body: Body) {
+        match body {
+            _ if self.only(from).is_empty() => *self.dropped += 1,
+            Body::Hello(quorums, own) if quorums == self.identity.quorums => {
+                self.on_hello(from, storage, own);
+            }
+            // The peer's storage is not recorded, so that the peer can return with a new one.
+            Body::Hello(..) => self.become_refused(Error::OtherQuorums(from)),
+            _ if !self.trusts(from, storage) => *self.dropped += 1,
+            Body::Request(id, key, request) => self.on_request(from, id, &key, request),
+            Body::Answer(id, held) => self.on_answer(from, id, held),
+        }
     }
 
+    /// Sends a message to a peer, or passes it to this node's own replica or coordinator.
     fn send_now(&mut self, to: NodeId, body: Body) {
-        if let Some(envelope) = self.envelope(to, body) {
+        if to == self.identity.node {
+            self.dispatch(to, self.identity.storage, body);
+        } else if let Some(envelope) = self.envelope(to, body) {
             self.outbox.send_now(envelope);
         }
     }
@@ -181,19 +221,21 @@ impl Abd {
     fn envelope(&self, to: NodeId, body: Body) -> Option<Envelope<Message>> {
         let storage = self.identity.storage;
         Some(Envelope {
-            from: self.config.id,
+            from: self.identity.node,
             to,
             link: *self.links.get(&to)?,
             message: Message { storage, body },
         })
     }
-}
 
-const fn check_len(what: &'static str, len: usize, limit: usize) -> Result<(), Error> {
-    if len > limit {
-        return Err(Error::TooLong { what, len, limit });
+    fn members(&self) -> NodeSet {
+        self.quorums.reads().all()
     }
-    Ok(())
+
+    /// Returns the set of `node` alone, which is empty if the node is not a member.
+    fn only(&self, node: NodeId) -> NodeSet {
+        self.quorums.reads().set([node])
+    }
 }
 
 impl Machine for Abd {
@@ -206,49 +248,46 @@ impl Machine for Abd {
     type Event = Event;
 
     fn call(&mut self, now: Instant, command: Command) -> Result<Ticket, Error> {
-        if let Standing::Refused(error) = &self.standing {
-            return Err(error.clone());
+        if let Some(refusal) = &self.refusal {
+            return Err(refusal.clone());
         }
         let (key, value) = match command {
             Command::Read(key) => (key, None),
             Command::Write(key, value) => (key, Some(value)),
         };
-        check_len("key", key.len(), MAX_KEY_BYTES)?;
-        let len = value.as_ref().map_or(0, Bytes::len);
-        check_len("value", len, self.max_value_bytes)?;
+        if key.len() > MAX_KEY_BYTES {
+            return Err(Error::KeyTooLong(key.len(), MAX_KEY_BYTES));
+        }
+        if let Some(value) = &value {
+            if value.len() > self.max_value_bytes {
+                return Err(Error::ValueTooLong(value.len(), self.max_value_bytes));
+            }
+            if !self.stored.has_room(&key, value, self.config.limit_bytes) {
+                return Err(Error::Full(self.config.limit_bytes));
+            }
+        }
         if self.operations.len() >= MAX_OPERATIONS {
             return Err(Error::Busy(MAX_OPERATIONS));
         }
         self.last_ticket.0 += 1;
-        let operation = Operation::new(key, value, now + self.config.timeout);
-        self.operations.insert(self.last_ticket, operation);
+        let operation = self.operations.entry(self.last_ticket).or_default();
+        operation.key = key;
+        operation.value = value;
+        operation.deadline = now + self.config.timeout;
         self.request(self.last_ticket, self.members());
         Ok(self.last_ticket)
     }
 
-    fn step(&mut self, _: Instant, envelope: Envelope<Message>) {
-        let from = envelope.from;
-        let Message { storage, body } = envelope.message;
-        match body {
-            Body::Join(quorums) => self.on_join(from, storage, &quorums),
-            Body::Admit(admitted) => self.on_admit(from, storage, admitted),
-            Body::LostStorage => self.on_refusal(Error::LostStorage(from)),
-            Body::OtherQuorums => self.on_refusal(Error::OtherQuorums(from)),
-            _ if !self.trusts(from, storage) => *self.dropped += 1,
-            Body::Joined => self.request_all(self.only(from)),
-            Body::Request(id, key, request) => self.on_request(from, id, &key, request),
-            Body::Answer(id, answer) => self.on_answer(from, id, answer),
-        }
+    fn step(&mut self, _: Instant, Envelope { from, message, .. }: Envelope<Message>) {
+        self.dispatch(from, message.storage, message.body);
     }
 
-    /// A link loses messages only when it ends, so a new link is the only reason to send again.
     fn link(&mut self, _: Instant, peer: NodeId, link: Link) {
         self.outbox.purge(peer);
         self.links.remove(&peer);
         if let Link::Up(link) = link {
             self.links.insert(peer, link);
-            self.join(peer);
-            self.request_all(self.only(peer));
+            self.greet(peer);
         }
     }
 
@@ -265,17 +304,16 @@ impl Machine for Abd {
     }
 
     fn tick(&mut self, now: Instant) {
-        while let Some(first) = self.operations.first_entry()
-            && first.get().deadline <= now
+        while let Some((ticket, operation)) = self.operations.first_key_value()
+            && operation.deadline <= now
         {
-            let (ticket, operation) = first.remove_entry();
-            let error = if let Standing::Joining(admitted) = self.standing {
-                let missing = self.config.quorums.reads().nodes(self.members() - admitted);
-                Error::NotAdmitted(missing.collect())
-            } else {
-                operation.timed_out(&self.config)
+            let others = |set| self.quorums.reads().nodes(self.members() - set).collect();
+            let error = match operation.request() {
+                _ if !self.is_admitted() => Error::NotAdmitted(others(self.identity.admitted_by)),
+                (Request::Store(_), _) if operation.value.is_some() => Error::Unknown,
+                (_, answered) => Error::Unavailable(others(answered)),
             };
-            self.outbox.event_now(Event::Done(ticket, Err(error)));
+            self.end(*ticket, Err(error));
         }
     }
 
@@ -286,19 +324,9 @@ impl Machine for Abd {
     fn loaded(&mut self, _: Instant, _: LoadId, _: Option<Infallible>) {}
 
     fn poll(&mut self) -> Option<Output<Message, Record, Event, Infallible>> {
-        while let Some(note) = self.outbox.next_note() {
-            match note {
-                Note::Started => self.become_serving(),
-                Note::Answer {
-                    to,
-                    id,
-                    answer,
-                    weight,
-                } => {
-                    self.backlog_bytes -= weight;
-                    self.answer(to, id, answer);
-                }
-            }
+        while let Some((to, answer, size)) = self.outbox.next_note() {
+            self.backlog_bytes -= size;
+            self.send_now(to, answer);
         }
         self.outbox.poll()
     }

@@ -1,13 +1,8 @@
-//! The protocol between members.
+//! The protocol between members, and its bytes. The frame of a message has the format's version.
 
-use bytes::Bytes;
-use synod_core::NodeId;
+use bytes::{Bytes, BytesMut};
 use synod_core::machine::{StorageId, Ticket};
-
-pub(super) const MAX_KEY_BYTES: usize = 1 << 10;
-pub(super) const MAX_VALUE_BYTES: usize = 1 << 20;
-/// The size of a register or a request without its key and value. No message needs more.
-pub(super) const OVERHEAD_BYTES: usize = 128;
+use synod_core::{Decode, DecodeError, Encode};
 
 /// A message between two [`Abd`](super::Abd)s.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -19,36 +14,22 @@ pub struct Message {
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) enum Body {
-    /// Asks for the admission of the sender's storage, with its encoded quorums.
-    Join(Bytes),
-    /// Admits this storage of the receiver. The sender will never admit another one.
-    Admit(StorageId),
-    /// Refuses a `Join`: the sender has admitted another storage.
-    LostStorage,
-    /// Refuses a `Join`: the sender has other quorums.
-    OtherQuorums,
-    /// Says that all members have admitted the sender, which has ignored requests so far.
-    Joined,
+    /// The sender's encoded quorums, and the storage that it has admitted for the receiver.
+    Hello(Bytes, Option<StorageId>),
     /// A request for the register with this key.
     Request(OperationId, Bytes, Request),
-    Answer(OperationId, Answer),
+    /// The version that is durable at the sender. Only the answer to a `Read` includes the value.
+    Answer(OperationId, Option<Version>),
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) enum Request {
     /// Asks for the tag and the value.
     Read,
-    /// Asks for the tag, if the replica has room for a value of this length.
-    Query(u32),
+    /// Asks for the tag.
+    Query,
     /// Replaces an earlier version, and asks for the tag.
     Store(Version),
-}
-
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(super) enum Answer {
-    /// The version that is durable at the replica. Only the answer to a `Read` includes the value.
-    Holds(Option<Version>),
-    Full,
 }
 
 /// A value with its tag.
@@ -58,25 +39,63 @@ pub(super) struct Version {
     pub(super) value: Bytes,
 }
 
-/// The position of a write in the order of all writes to its key.
+/// The position of a write in the order of all writes to its key: a counter, and the write's id.
 ///
-/// The paper breaks ties by the writer alone, since a writer has one operation at a time and never
-/// restarts. Here two writes of one node can find the same counter, so the tag names the operation.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub(super) struct Tag {
-    pub(super) counter: u64,
-    pub(super) writer: NodeId,
-    pub(super) operation: OperationId,
+/// The paper breaks ties by the writer, which has one operation at a time and never restarts. Here
+/// two writes of one node can find the same counter.
+pub(super) type Tag = (u64, OperationId);
+
+/// The id of a read or write: the random id of its node's start, and its ticket.
+pub(super) type OperationId = (u64, Ticket);
+
+impl Encode for Message {
+    fn encode(&self, out: &mut BytesMut) {
+        self.storage.encode(out);
+        match &self.body {
+            Body::Hello(quorums, admitted) => variant(1, &[quorums, admitted], out),
+            Body::Request(id, key, Request::Read) => variant(2, &[id, key], out),
+            Body::Request(id, key, Request::Query) => variant(3, &[id, key], out),
+            Body::Request(id, key, Request::Store(version)) => variant(4, &[id, key, version], out),
+            Body::Answer(id, version) => variant(5, &[id, version], out),
+        }
+    }
 }
 
-/// The id of a read or write, unique over all starts of its node.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub(super) struct OperationId {
-    pub(super) start: u64,
-    pub(super) ticket: Ticket,
+impl Decode for Message {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        let what = "a message of the register";
+        let storage = take(input)?;
+        let body = match take(input)? {
+            1 => Body::Hello(take(input)?, take(input)?),
+            2 => Body::Request(take(input)?, take(input)?, Request::Read),
+            3 => Body::Request(take(input)?, take(input)?, Request::Query),
+            4 => Body::Request(take(input)?, take(input)?, Request::Store(take(input)?)),
+            5 => Body::Answer(take(input)?, take(input)?),
+            tag => return Err(DecodeError::Tag { what, tag }),
+        };
+        Ok(Self { storage, body })
+    }
 }
 
-/// Returns the size with which a register or a request counts against a limit.
-pub(super) const fn weight(key: &[u8], value_bytes: usize) -> usize {
-    (key.len() + OVERHEAD_BYTES).saturating_add(value_bytes)
+impl Encode for Version {
+    fn encode(&self, out: &mut BytesMut) {
+        self.tag.encode(out);
+        self.value.encode(out);
+    }
+}
+
+impl Decode for Version {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        take(input).map(|(tag, value)| Self { tag, value })
+    }
+}
+
+/// Encodes the tag of a variant and its fields.
+pub(super) fn variant(tag: u8, fields: &[&dyn Encode], out: &mut BytesMut) {
+    tag.encode(out);
+    fields.iter().for_each(|field| field.encode(out));
+}
+
+pub(super) fn take<T: Decode>(input: &mut Bytes) -> Result<T, DecodeError> {
+    T::decode(input)
 }

@@ -1,40 +1,53 @@
-//! The durable state of a node.
+//! The durable state of a node, and its bytes.
 
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 
-use bytes::Bytes;
-use synod_core::NodeId;
+use bytes::{Bytes, BytesMut};
+use synod_core::journal::Journaled;
 use synod_core::machine::StorageId;
-use synod_core::replication::PeerStorages;
+use synod_core::{Decode, DecodeError, Encode, NodeId};
+use synod_quorum::NodeSet;
 
-use super::message::{Version, weight};
+use super::message::{Version, take, variant};
+
+/// The size of a register or a request without its key and value. No message needs more.
+pub(super) const OVERHEAD_BYTES: usize = 128;
 
 /// The content of a node's storage. The default is that of an empty storage.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Stored {
     pub(super) identity: Option<Identity>,
     pub(super) registers: BTreeMap<Bytes, Version>,
-    /// The weight of all registers.
+    /// The size of all registers.
     bytes: usize,
 }
 
 impl Stored {
-    pub(super) fn insert(&mut self, key: Bytes, version: Version) {
-        self.bytes = self.bytes_with(&key, version.value.len());
-        self.registers.insert(key, version);
+    /// Returns whether `value` fits under `limit`, or is no longer than the value that it replaces.
+    pub(super) fn has_room(&self, key: &[u8], value: &[u8], limit: usize) -> bool {
+        self.bytes_with(key, value) <= limit.max(self.bytes)
     }
 
-    /// Returns whether a value of this length fits under `limit`, or is no longer than the value
-    /// that it replaces.
-    pub(super) fn has_room(&self, key: &[u8], len: usize, limit: usize) -> bool {
-        self.bytes_with(key, len) <= limit.max(self.bytes)
+    fn bytes_with(&self, key: &[u8], value: &[u8]) -> usize {
+        match self.registers.get(key) {
+            Some(old) => self.bytes - old.value.len() + value.len(),
+            None => self.bytes + OVERHEAD_BYTES + key.len() + value.len(),
+        }
     }
+}
 
-    fn bytes_with(&self, key: &[u8], len: usize) -> usize {
-        let old = self.registers.get(key);
-        let freed = old.map_or(0, |old| weight(key, old.value.len()));
-        (self.bytes - freed).saturating_add(weight(key, len))
-    }
+/// The owner of a storage, and the storages of its peers.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(super) struct Identity {
+    pub(super) node: NodeId,
+    pub(super) storage: StorageId,
+    /// The encoded quorums of the first start.
+    pub(super) quorums: Bytes,
+    /// The storages that this node has admitted: the first that it has met of each member.
+    pub(super) peers: Vec<(NodeId, StorageId)>,
+    /// The members that have admitted this storage, and the node itself.
+    pub(super) admitted_by: NodeSet,
 }
 
 /// A change of [`Stored`], which a `Journal` keeps.
@@ -47,23 +60,62 @@ pub(super) enum Change {
     Register(Bytes, Version),
 }
 
-/// The owner of a storage, and its place in the cluster.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(super) struct Identity {
-    pub(super) node: NodeId,
-    pub(super) storage: StorageId,
-    /// The encoded quorums of the first start.
-    pub(super) quorums: Bytes,
-    /// The number of the latest start.
-    pub(super) start: u64,
-    pub(super) peers: PeerStorages,
-    /// Whether all other members have admitted this storage.
-    pub(super) is_admitted: bool,
+impl Record {
+    /// Creates the record of a register from copies of its key and value. Both are slices of a
+    /// message or a snapshot, which the register would otherwise keep in memory as a whole.
+    pub(super) fn register(key: &[u8], mut version: Version) -> Self {
+        version.value = Bytes::copy_from_slice(&version.value);
+        Self(Change::Register(Bytes::copy_from_slice(key), version))
+    }
 }
 
-/// Copies a key and its value. Both are slices of a message or a snapshot, which a register would
-/// otherwise keep in memory as a whole.
-pub(super) fn detach(key: &[u8], mut version: Version) -> (Bytes, Version) {
-    version.value = Bytes::copy_from_slice(&version.value);
-    (Bytes::copy_from_slice(key), version)
+impl Journaled for Record {
+    const KIND: &str = "abd 1";
+    type State = Stored;
+
+    fn apply(self, state: &mut Stored) {
+        match self.0 {
+            Change::Identity(identity) => state.identity = Some(identity),
+            Change::Register(key, version) => {
+                state.bytes = state.bytes_with(&key, &version.value);
+                state.registers.insert(key, version);
+            }
+        }
+    }
+
+    fn records(state: &Stored) -> impl Iterator<Item = Self> {
+        let identity = state.identity.clone().map(Change::Identity);
+        let registers = state.registers.iter();
+        let registers = registers.map(|(key, held)| Change::Register(key.clone(), held.clone()));
+        identity.into_iter().chain(registers).map(Self)
+    }
+}
+
+impl Encode for Record {
+    fn encode(&self, out: &mut BytesMut) {
+        match &self.0 {
+            Change::Identity(own) => {
+                variant(1, &[&own.node, &own.storage, &own.quorums, &own.peers], out);
+                own.admitted_by.bits().encode(out);
+            }
+            Change::Register(key, version) => variant(2, &[key, version], out),
+        }
+    }
+}
+
+impl Decode for Record {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        let what = "a record of the register";
+        match take(input)? {
+            1 => Ok(Self(Change::Identity(Identity {
+                node: take(input)?,
+                storage: take(input)?,
+                quorums: Bytes::copy_from_slice(&Bytes::decode(input)?),
+                peers: take(input)?,
+                admitted_by: NodeSet::from_bits(take(input)?),
+            }))),
+            2 => Ok(Self::register(&Bytes::decode(input)?, take(input)?)),
+            tag => Err(DecodeError::Tag { what, tag }),
+        }
+    }
 }
