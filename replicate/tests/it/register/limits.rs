@@ -1,0 +1,121 @@
+//! The limits of keys, values, open requests and memory.
+
+use synod_core::{Decode, Encode};
+use synod_testkit::cluster::n;
+
+use super::*;
+
+const MIB: usize = 1 << 20;
+
+#[test]
+fn long_keys_and_values_are_refused() {
+    let mut cluster = founded(quorums(2, 2));
+    let long_key = Command::Read(vec![0; 1025].into());
+    assert_eq!(
+        call(&mut cluster, 1, long_key),
+        Err(Error::KeyTooLong(1025, 1024))
+    );
+    let refused = call(&mut cluster, 1, write(vec![0; MIB + 1])).unwrap_err();
+    assert_eq!(
+        refused.to_string(),
+        "the value has 1048577 bytes, the limit is 1048576"
+    );
+}
+
+#[test]
+fn no_message_exceeds_the_limit_of_the_transport() {
+    let mut cluster = founded(quorums(2, 2));
+    cluster.machine(1).limit_messages(2000);
+    let write = |len| Command::Write(vec![0; 1024].into(), vec![0; len].into());
+    assert_eq!(
+        call(&mut cluster, 1, write(849)),
+        Err(Error::ValueTooLong(849, 848))
+    );
+    run(&mut cluster, 1, write(848)).unwrap();
+    let lengths = cluster
+        .sent
+        .iter()
+        .map(|sent| sent.message.to_bytes().len());
+    assert!((1872..=2000).contains(&lengths.max().unwrap()));
+}
+
+#[test]
+fn open_requests_are_limited_until_they_end() {
+    let mut cluster = founded(quorums(2, 2));
+    cluster.crash(2);
+    cluster.crash(3);
+    for _ in 0..1024 {
+        call(&mut cluster, 1, read()).unwrap();
+    }
+    assert_eq!(call(&mut cluster, 1, read()), Err(Error::Busy(1024)));
+    cluster.run(TIMEOUT);
+    assert_eq!(cluster.node(1).events.len(), 1024);
+    call(&mut cluster, 1, read()).unwrap();
+}
+
+#[test]
+fn a_full_node_refuses_growth_and_serves_all_else() {
+    let mut cluster = founded(quorums(2, 2));
+    run(&mut cluster, 1, write("abcd")).unwrap();
+    cluster.protocol.config.limit_bytes = 128 + 1 + 2;
+    start(&mut cluster, &[1, 2, 3]);
+    assert_eq!(run(&mut cluster, 1, write("abcde")), Err(Error::Full(131)));
+    assert_eq!(run(&mut cluster, 1, write("efgh")), value("efgh"));
+    assert_eq!(run(&mut cluster, 1, write("a")), value("a"));
+    assert_eq!(run(&mut cluster, 1, write("ab")), value("ab"));
+    assert_eq!(run(&mut cluster, 1, write("abc")), Err(Error::Full(131)));
+    assert_eq!(run(&mut cluster, 2, read()), value("ab"));
+}
+
+#[test]
+fn a_replica_takes_the_writes_of_others_up_to_twice_its_limit() {
+    let mut cluster = founded(quorums(1, 3));
+    cluster.protocol.config.limit_bytes = 100;
+    start(&mut cluster, &[3]);
+    run(&mut cluster, 1, write(vec![0; 71])).unwrap();
+    assert_eq!(
+        run(&mut cluster, 1, write(vec![0; 72])),
+        Err(Error::Unknown)
+    );
+    assert_eq!(cluster.machine(3).dropped(), 1);
+}
+
+#[test]
+fn a_replica_with_a_hanging_disk_stops_collecting_requests() {
+    let mut cluster = founded(quorums(2, 2));
+    cluster.stuck.push(n(3));
+    run(&mut cluster, 1, write(vec![0; MIB])).unwrap();
+    let is_store = |sent: &&Envelope<Message>| sent.to == n(3);
+    let store = cluster.sent.iter().rfind(is_store).unwrap().clone();
+    let repeat = |cluster: &mut Cluster| {
+        cluster.input(3, |node, now| node.step(now, store.clone()));
+        cluster.machine(3).dropped()
+    };
+    assert_eq!((0..70).map(|_| repeat(&mut cluster)).last(), Some(7));
+    cluster.free(3);
+    cluster.settle();
+    assert_eq!(repeat(&mut cluster), 7);
+}
+
+#[test]
+fn a_register_keeps_no_buffer_of_a_message_or_a_snapshot() {
+    let mut cluster = founded(quorums(2, 2));
+    let buffer = Bytes::from(vec![7; 1000]);
+    let ticket = call(
+        &mut cluster,
+        1,
+        Command::Write(buffer.slice(..1), buffer.slice(1..9)),
+    );
+    cluster.settle();
+    assert!(outcome(&cluster, 1, ticket.unwrap()).unwrap().is_ok());
+    cluster.sent.clear();
+    cluster.history.clear();
+    cluster.node_mut(1).events.clear();
+    assert!(buffer.is_unique());
+
+    for record in cluster.node(1).disk.records() {
+        let snapshot = record.to_bytes();
+        let decoded = Record::decode_all(snapshot.clone()).unwrap();
+        assert!(snapshot.is_unique(), "{decoded:?}");
+    }
+}
