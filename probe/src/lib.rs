@@ -77,6 +77,18 @@ pub fn replicate_crate(message: Bytes) -> Option<Bytes> {
     Some(Message::decode_all(message).ok()?.to_bytes())
 }
 
+/// `synod-gossip`: a node that takes a packet.
+#[must_use]
+pub fn gossip_crate(packet: synod_gossip::machine::Packet) -> Option<usize> {
+    use synod_gossip::machine::{Config, Swim};
+    let keys = synod_gossip::Keys::new(&packet.bytes).ok()?;
+    let config = Config::builder("shop", "api").keys(keys).build(packet.peer);
+    let mut node = Swim::new(config.ok()?, synod_gossip::Life(1), Instant::START);
+    node.step(Instant::START, packet.into());
+    node.tick(Instant::START);
+    Some(node.members().count())
+}
+
 /// `synod-lock`: a request on a new lock.
 #[must_use]
 pub fn lock_crate(request: bytes::Bytes) -> Option<bytes::Bytes> {

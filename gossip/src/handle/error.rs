@@ -1,0 +1,51 @@
+//! The error of a start.
+
+use alloc::string::String;
+use core::fmt;
+use core::net::SocketAddr;
+use std::io;
+
+use crate::error::Error;
+
+/// The reason why a node has not started.
+///
+/// `Debug` prints the message, because `main` prints its error that way.
+#[derive(thiserror::Error)]
+#[non_exhaustive]
+pub enum StartError {
+    /// A setting breaks a rule.
+    #[error(transparent)]
+    Setting(#[from] Error),
+    /// The list of seeds was given, and is empty or blank.
+    #[error(
+        "the list of seeds is empty: give at least one `host:port`, or do not call `seeds` on the \
+         first node"
+    )]
+    NoSeeds,
+    /// This seed is not an address or a host name.
+    #[error(
+        "the seed {0:?} must be one host with a port other than 0, such as `10.0.0.1:7946`, \
+         `[fd00::1]:7946` or `gossip.local:7946`"
+    )]
+    Seed(String),
+    /// The socket could not be bound.
+    #[error("cannot bind {address}: {error}")]
+    Bind {
+        /// The address.
+        address: SocketAddr,
+        /// The error of the operating system.
+        error: io::Error,
+    },
+    /// The node cannot find out at which address others reach it.
+    #[error("the address at which others reach this node is unknown: set it with `advertise`")]
+    NoAddress,
+    /// The operating system has provided no random number for the life of this node.
+    #[error("the operating system provides no random numbers")]
+    NoEntropy,
+}
+
+impl fmt::Debug for StartError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}

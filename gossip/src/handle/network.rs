@@ -1,0 +1,139 @@
+//! The network of a node, and its adaptation to the driver.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::convert::Infallible;
+use core::net::SocketAddr;
+use core::time::Duration;
+use std::io;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use synod_core::io::{Delivery, StorageError, TransportError};
+use synod_core::machine::{Batch, Envelope};
+use synod_core::{Clock, Instant, Storage, Transport};
+use synod_monitor::Task;
+use synod_time::Backoff;
+
+use crate::limits::PACKET_BYTES;
+use crate::machine::Packet;
+
+/// The most packets that the machine gets between two looks at its timers.
+const BATCH: usize = 256;
+
+/// The pauses after errors of the socket, which keep a broken one from using a whole processor.
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_millis(50));
+
+/// A network of datagrams, which may lose, repeat, delay and reorder them.
+///
+/// Implement it with `#[async_trait::async_trait]`. No error ends the node: it reports the error
+/// and continues.
+#[async_trait::async_trait]
+pub trait Network: Send + Sync {
+    /// Sends a packet of at most 1,232 bytes, without waiting for the peer.
+    async fn send(&self, packet: &[u8], to: SocketAddr) -> io::Result<()>;
+
+    /// Waits for a packet, copies as much of it as fits, and returns that length and the source.
+    /// The node may drop the future while it waits, which must lose no packet.
+    async fn recv(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)>;
+
+    /// Returns the addresses of a seed that is a host name. Default: fails.
+    async fn resolve(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+        let _ = (host, port);
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}
+
+/// A network as the single link of the machine. The machine needs none of the guarantees that
+/// `Transport` gives to logs.
+pub(super) struct Datagrams {
+    pub(super) network: Arc<dyn Network>,
+    pub(super) clock: Arc<dyn Clock>,
+    pub(super) task: Task,
+}
+
+impl Datagrams {
+    async fn next(&self) -> io::Result<Delivery<Packet>> {
+        // One more byte shows the machine that a packet is too long.
+        let mut buffer = [0; PACKET_BYTES + 1];
+        let (length, peer) = self.network.recv(&mut buffer).await?;
+        let bytes = Bytes::copy_from_slice(&buffer[..length.min(buffer.len())]);
+        Ok(Delivery::Message(Packet { peer, bytes }.into()))
+    }
+
+    fn report(&self, what: core::fmt::Arguments<'_>, error: &io::Error) {
+        use io::ErrorKind::{ConnectionRefused, ConnectionReset};
+        // Some systems report in this way that an earlier packet went to a closed port.
+        if !matches!(error.kind(), ConnectionRefused | ConnectionReset) {
+            let cause = format_args!("cannot {what}: {error}");
+            self.task.failed(self.clock.now(), cause);
+        }
+    }
+}
+
+#[async_trait::async_trait]
+impl Transport<Packet> for Datagrams {
+    async fn send(&self, batch: &mut Vec<Envelope<Packet>>) {
+        for Packet { peer, bytes } in batch.drain(..).map(|envelope| envelope.message) {
+            match self.network.send(&bytes, peer).await {
+                Ok(()) => self.task.succeeded(),
+                Err(error) => self.report(format_args!("send to {peer}"), &error),
+            }
+        }
+    }
+
+    async fn recv(&self, into: &mut Vec<Delivery<Packet>>) -> Result<(), TransportError> {
+        let mut failures = 0_u32;
+        let first = loop {
+            match self.next().await {
+                Ok(packet) => break packet,
+                Err(error) => self.report(format_args!("receive"), &error),
+            }
+            let until = self.clock.now() + PAUSES.ceiling(failures);
+            self.clock.sleep_until(until).await;
+            failures = failures.saturating_add(1);
+        };
+        into.push(first);
+        let waiting = core::iter::from_fn(|| self.next().now_or_never()?.ok());
+        into.extend(waiting.take(BATCH));
+        Ok(())
+    }
+}
+
+/// The clock of a node, which its driver shares with its other work.
+pub(super) struct SharedClock(pub(super) Arc<dyn Clock>);
+
+#[async_trait::async_trait]
+impl Clock for SharedClock {
+    fn now(&self) -> Instant {
+        self.0.now()
+    }
+
+    async fn sleep_until(&self, at: Instant) {
+        self.0.sleep_until(at).await;
+    }
+}
+
+/// The storage of a machine without records.
+pub(super) struct NoStorage;
+
+#[async_trait::async_trait]
+impl Storage for NoStorage {
+    type Record = Infallible;
+    type Load = Infallible;
+    type Loaded = Infallible;
+    type Restored = ();
+
+    async fn restore(&self) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    async fn write(&self, _: Batch<Infallible>) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    async fn load(&self, never: Infallible) -> Result<Option<Infallible>, StorageError> {
+        match never {}
+    }
+}

@@ -1,0 +1,71 @@
+//! UDP on tokio.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::io;
+
+use tokio::net::UdpSocket;
+
+use super::network::Network;
+use super::seeds::canonical;
+
+/// Addresses for documentation (RFC 3849, RFC 5737), which only a default route covers.
+const ELSEWHERE: [IpAddr; 2] = [
+    IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
+    IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
+];
+
+pub(super) struct Udp {
+    socket: UdpSocket,
+    pub(super) bound: SocketAddr,
+}
+
+impl Udp {
+    pub(super) async fn bind(address: SocketAddr) -> io::Result<Self> {
+        let socket = UdpSocket::bind(address).await?;
+        let bound = socket.local_addr()?;
+        Ok(Self { socket, bound })
+    }
+
+    /// Returns the address of the interface that leads to the seeds, or else that of the default
+    /// route. A seed on another host is preferred, since the name of this host is often loopback.
+    pub(super) fn source_towards(&self, mut seeds: Vec<SocketAddr>) -> Option<IpAddr> {
+        seeds.sort_by_key(|seed| seed.ip().is_loopback());
+        let elsewhere = ELSEWHERE.map(|ip| SocketAddr::new(ip, self.bound.port()));
+        seeds.into_iter().chain(elsewhere).find_map(|destination| {
+            // To connect a UDP socket only looks up the route, and sends nothing.
+            let socket = std::net::UdpSocket::bind((self.bound.ip(), 0)).ok()?;
+            socket.connect(self.in_own_family(destination)).ok()?;
+            Some(socket.local_addr().ok()?.ip())
+        })
+    }
+
+    const fn in_own_family(&self, address: SocketAddr) -> SocketAddr {
+        match address {
+            SocketAddr::V4(v4) if self.bound.is_ipv6() => {
+                SocketAddr::new(IpAddr::V6(v4.ip().to_ipv6_mapped()), v4.port())
+            }
+            SocketAddr::V4(_) | SocketAddr::V6(_) => address,
+        }
+    }
+}
+
+#[async_trait::async_trait]
+impl Network for Udp {
+    async fn send(&self, packet: &[u8], to: SocketAddr) -> io::Result<()> {
+        self.socket.send_to(packet, self.in_own_family(to)).await?;
+        Ok(())
+    }
+
+    async fn recv(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        let (length, from) = self.socket.recv_from(buffer).await?;
+        Ok((length, canonical(from)))
+    }
+
+    async fn resolve(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+        let all = tokio::net::lookup_host((host, port)).await?;
+        let is_reachable = |address: &SocketAddr| address.is_ipv4() || self.bound.is_ipv6();
+        Ok(all.filter(is_reachable).collect())
+    }
+}

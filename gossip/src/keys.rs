@@ -1,0 +1,153 @@
+//! The authentication of packets.
+
+use alloc::vec::Vec;
+use core::fmt;
+
+#[cfg(feature = "auth")]
+use hmac::{KeyInit, Mac};
+
+#[cfg(feature = "auth")]
+use crate::error::{Error, check_range};
+
+/// The length of a signature: the first half of an HMAC-SHA-256 (RFC 2104 §5).
+pub(crate) const SIGNATURE_BYTES: usize = 16;
+
+/// The secret with which a node signs its packets, and the secrets that it accepts.
+///
+/// Packets are authenticated and not encrypted. Secrets need the feature `auth`, and `Debug` does
+/// not print them. To replace a secret in a running cluster, give each of these values to all nodes
+/// before the next one:
+///
+/// ```
+/// # use synod_gossip::Keys;
+/// # let (old, new) = ([1; 32], [2; 32]);
+/// let first = Keys::new(old)?.accept(new)?;
+/// let second = Keys::new(new)?.accept(old)?;
+/// let third = Keys::new(new)?;
+/// # Ok::<(), synod_gossip::Error>(())
+/// ```
+///
+/// To turn authentication on, the steps are `Keys::none().accept(new)`,
+/// `Keys::new(new)?.accept_unsigned()` and `Keys::new(new)`.
+#[derive(Clone)]
+pub struct Keys {
+    /// If this node signs, it uses the first key.
+    accepted: Vec<Key>,
+    signs: bool,
+    accepts_unsigned: bool,
+}
+
+impl Keys {
+    /// Returns the default: packets are not signed, and only unsigned packets are accepted.
+    #[must_use]
+    pub const fn none() -> Self {
+        Self {
+            accepted: Vec::new(),
+            signs: false,
+            accepts_unsigned: true,
+        }
+    }
+
+    /// Signs with `secret`, and accepts only packets with that signature. Every byte counts, also a
+    /// line break at the end of a file.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Range`] unless the secret has 16 to 1,024 bytes.
+    #[cfg(feature = "auth")]
+    pub fn new(secret: impl AsRef<[u8]>) -> Result<Self, Error> {
+        Ok(Self {
+            signs: true,
+            accepts_unsigned: false,
+            ..Self::none().accept(secret)?
+        })
+    }
+
+    /// Also accepts packets that are signed with `secret`.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Range`] unless the secret has 16 to 1,024 bytes, and for a fifth secret.
+    #[cfg(feature = "auth")]
+    pub fn accept(mut self, secret: impl AsRef<[u8]>) -> Result<Self, Error> {
+        let secret = secret.as_ref();
+        check_range("the size of a secret in bytes", secret.len(), 16..=1024)?;
+        check_range("the number of secrets", self.accepted.len() + 1, 1..=4)?;
+        let hmac = KeyInit::new_from_slice(secret).expect("HMAC takes keys of any length");
+        self.accepted.push(Key(hmac));
+        Ok(self)
+    }
+
+    /// Also accepts packets without a signature, which any host can forge.
+    #[must_use]
+    pub const fn accept_unsigned(mut self) -> Self {
+        self.accepts_unsigned = true;
+        self
+    }
+
+    pub(crate) const fn signs(&self) -> bool {
+        self.signs
+    }
+
+    pub(crate) const fn accepts_unsigned(&self) -> bool {
+        self.accepts_unsigned
+    }
+
+    /// Appends the signature, if this node signs.
+    pub(crate) fn sign(&self, packet: &mut Vec<u8>) {
+        if self.signs {
+            self.accepted[0].sign(packet);
+        }
+    }
+
+    /// Returns `packet` without its signature, if an accepted key has made that signature.
+    pub(crate) fn verify<'a>(&self, packet: &'a [u8]) -> Option<&'a [u8]> {
+        let (content, signature) = packet.split_last_chunk::<SIGNATURE_BYTES>()?;
+        let mut keys = self.accepted.iter();
+        keys.any(|key| key.has_signed(content, signature))
+            .then_some(content)
+    }
+}
+
+#[cfg(feature = "auth")]
+#[derive(Clone)]
+struct Key(hmac::Hmac<sha2::Sha256>);
+
+#[cfg(feature = "auth")]
+impl Key {
+    fn sign(&self, packet: &mut Vec<u8>) {
+        let code = self.0.clone().chain_update(&packet).finalize();
+        packet.extend_from_slice(&code.into_bytes()[..SIGNATURE_BYTES]);
+    }
+
+    /// Compares in constant time.
+    fn has_signed(&self, content: &[u8], signature: &[u8]) -> bool {
+        let hmac = self.0.clone().chain_update(content);
+        hmac.verify_truncated_left(signature).is_ok()
+    }
+}
+
+#[cfg(not(feature = "auth"))]
+#[derive(Clone)]
+enum Key {}
+
+#[cfg(not(feature = "auth"))]
+impl Key {
+    const fn sign(&self, _: &mut Vec<u8>) {
+        match *self {}
+    }
+
+    const fn has_signed(&self, _: &[u8], _: &[u8]) -> bool {
+        match *self {}
+    }
+}
+
+impl fmt::Debug for Keys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Keys")
+            .field("secrets", &self.accepted.len())
+            .field("signs", &self.signs)
+            .field("accepts_unsigned", &self.accepts_unsigned)
+            .finish()
+    }
+}

@@ -1,0 +1,137 @@
+//! The settings of a node.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+#[cfg(feature = "planted")]
+use super::planted::Bug;
+use crate::codec::is_destination;
+use crate::error::{Error, check_name, check_range};
+use crate::keys::Keys;
+use crate::limits::{CLUSTER_BYTES, NAME_BYTES};
+use crate::member::join_tags;
+
+/// The valid settings of a node.
+#[derive(Clone, Debug)]
+pub struct Config {
+    pub(crate) cluster: String,
+    pub(crate) name: String,
+    pub(super) address: SocketAddr,
+    pub(super) tags: String,
+    pub(super) seeds: Vec<SocketAddr>,
+    pub(super) keys: Keys,
+    pub(crate) probe_interval: Duration,
+    pub(super) max_members: usize,
+    #[cfg(feature = "planted")]
+    pub(super) bug: Option<Bug>,
+}
+
+impl Config {
+    /// Begins the settings of the member `name` of `cluster`. The name of a cluster has at most 63
+    /// bytes, and that of a member at most 128.
+    pub fn builder(cluster: impl Into<String>, name: impl Into<String>) -> ConfigBuilder {
+        ConfigBuilder {
+            cluster: cluster.into(),
+            name: name.into(),
+            tags: Vec::new(),
+            seeds: Vec::new(),
+            keys: Keys::none(),
+            probe_interval: Duration::from_secs(1),
+            max_members: 10_000,
+        }
+    }
+
+    /// Plants a bug, for tests of a checker.
+    #[cfg(feature = "planted")]
+    #[must_use]
+    pub const fn plant(mut self, bug: Option<Bug>) -> Self {
+        self.bug = bug;
+        self
+    }
+
+    /// Returns the time that a healthy node waits for an ack.
+    pub(super) fn ack_timeout(&self) -> Duration {
+        self.probe_interval / 2
+    }
+}
+
+/// A builder for a [`Config`].
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct ConfigBuilder {
+    cluster: String,
+    name: String,
+    tags: Vec<(String, String)>,
+    seeds: Vec<SocketAddr>,
+    keys: Keys,
+    probe_interval: Duration,
+    max_members: usize,
+}
+
+impl ConfigBuilder {
+    /// Sets a tag. All tags together have at most 384 bytes: their keys and values, and two bytes
+    /// for each tag.
+    pub fn tag(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.tags.push((key.into(), value.into()));
+        self
+    }
+
+    /// Adds addresses at which this node looks for the cluster. They may include its own.
+    pub fn seeds(mut self, seeds: impl IntoIterator<Item = SocketAddr>) -> Self {
+        self.seeds.extend(seeds);
+        self
+    }
+
+    /// Sets the keys that authenticate packets. Default: none.
+    pub fn keys(mut self, keys: Keys) -> Self {
+        self.keys = keys;
+        self
+    }
+
+    /// Sets the time between two probes, of which all other times are multiples. It must be more
+    /// than twice the longest round trip, and should be equal on all nodes. Default: 1 s.
+    pub const fn probe_interval(mut self, interval: Duration) -> Self {
+        self.probe_interval = interval;
+        self
+    }
+
+    /// Sets the most members that this node lists, which bounds its memory. Default: 10,000.
+    pub const fn max_members(mut self, members: usize) -> Self {
+        self.max_members = members;
+        self
+    }
+
+    /// Checks the settings. Other nodes must reach this node at `address`.
+    ///
+    /// # Errors
+    ///
+    /// [`Error`] with the first value that breaks a rule.
+    pub fn build(self, address: SocketAddr) -> Result<Config, Error> {
+        check_name("name of the cluster", &self.cluster, CLUSTER_BYTES)?;
+        check_name("name of the member", &self.name, NAME_BYTES)?;
+        check_range("max_members", self.max_members, 2..=1_000_000)?;
+        let intervals = Duration::from_millis(10)..=Duration::from_hours(1);
+        if !intervals.contains(&self.probe_interval) {
+            return Err(Error::ProbeInterval(self.probe_interval));
+        }
+        let address = SocketAddr::new(address.ip().to_canonical(), address.port());
+        if !is_destination(address) {
+            return Err(Error::Address(address));
+        }
+        let tags = self.tags.iter().map(|(key, value)| (&**key, &**value));
+        Ok(Config {
+            cluster: self.cluster,
+            name: self.name,
+            address,
+            tags: join_tags(&tags.collect())?,
+            seeds: self.seeds,
+            keys: self.keys,
+            probe_interval: self.probe_interval,
+            max_members: self.max_members,
+            #[cfg(feature = "planted")]
+            bug: None,
+        })
+    }
+}

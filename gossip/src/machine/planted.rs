@@ -1,0 +1,33 @@
+//! Classic bugs that the simulation must find. Only a build with the feature `planted` has them.
+
+/// A way to break gossip.
+#[cfg(feature = "planted")]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Bug {
+    /// A node admits a member of which it has only heard.
+    TrustHearsay,
+    /// A suspicion continues after the member has refuted it.
+    SuspicionOutlivesIncarnation,
+    /// A node does not contact the addresses of members that are down.
+    ForgetLostAddresses,
+    /// A node that was not scheduled takes the gap for the silence of the others.
+    IgnoreStall,
+}
+
+/// Returns whether a configuration has the named bug.
+#[cfg(feature = "planted")]
+macro_rules! planted {
+    ($config:expr, $bug:ident) => {
+        $config.bug == Some($crate::machine::planted::Bug::$bug)
+    };
+}
+
+#[cfg(not(feature = "planted"))]
+macro_rules! planted {
+    ($config:expr, $bug:ident) => {
+        false
+    };
+}
+
+pub(super) use planted;

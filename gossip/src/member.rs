@@ -1,0 +1,126 @@
+//! The identity and the tags of a member.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::sync::Arc;
+use core::fmt;
+use core::net::SocketAddr;
+
+use crate::error::{Error, check_name, check_range};
+use crate::limits::{NAME_BYTES, TAG_BYTES};
+use crate::message::{Incarnation, Life, Record};
+
+/// One start of a named node, with its address and its tags. Clones are cheap.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Member(Arc<Fields>);
+
+#[derive(PartialEq, Eq)]
+struct Fields {
+    name: Box<str>,
+    life: Life,
+    address: SocketAddr,
+    version: u32,
+    /// Keys and values in the order of the keys, each followed by NUL.
+    tags: Box<str>,
+}
+
+impl Member {
+    pub(crate) fn new(record: &Record<'_>) -> Self {
+        Self(Arc::new(Fields {
+            name: record.name.into(),
+            life: record.life,
+            address: record.address,
+            version: record.version,
+            tags: record.tags.into(),
+        }))
+    }
+
+    /// Returns the name. A node lists at most one member for each name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    /// Returns the number that tells this start of the node from its other starts.
+    #[must_use]
+    pub fn life(&self) -> Life {
+        self.0.life
+    }
+
+    /// Returns the advertised address for gossip. A node lists at most one member for each address.
+    #[must_use]
+    pub fn address(&self) -> SocketAddr {
+        self.0.address
+    }
+
+    /// Returns the version of the tags: the number of their changes in this life.
+    #[must_use]
+    pub fn version(&self) -> u32 {
+        self.0.version
+    }
+
+    /// Returns the value of a tag.
+    #[must_use]
+    pub fn tag(&self, key: &str) -> Option<&str> {
+        let (_, value) = self.tags().find(|(found, _)| *found == key)?;
+        Some(value)
+    }
+
+    /// Returns the keys and values of all tags, in the order of the keys.
+    pub fn tags(&self) -> impl Iterator<Item = (&str, &str)> {
+        let mut parts = self.0.tags.split_terminator('\0');
+        core::iter::from_fn(move || parts.next().zip(parts.next()))
+    }
+
+    /// Returns this member with one tag set or removed.
+    pub(crate) fn with_tag(&self, key: &str, value: Option<&str>) -> Result<Self, Error> {
+        let mut tags = BTreeMap::from_iter(self.tags());
+        match value {
+            Some(value) => tags.insert(key, value),
+            None => tags.remove(key),
+        };
+        Ok(Self::new(&Record {
+            version: self.version().saturating_add(1),
+            tags: &join_tags(&tags)?,
+            ..self.record(Incarnation::FIRST)
+        }))
+    }
+
+    pub(crate) fn record(&self, incarnation: Incarnation) -> Record<'_> {
+        Record {
+            life: self.0.life,
+            incarnation,
+            version: self.0.version,
+            address: self.0.address,
+            name: &self.0.name,
+            tags: &self.0.tags,
+        }
+    }
+}
+
+/// Checks tags, and returns them in the form of a [`Record`].
+pub(crate) fn join_tags(tags: &BTreeMap<&str, &str>) -> Result<String, Error> {
+    let mut text = String::new();
+    for (&key, &value) in tags {
+        check_name("key of a tag", key, NAME_BYTES)?;
+        if value.contains('\0') {
+            return Err(Error::TagValue(key.into()));
+        }
+        text.extend([key, "\0", value, "\0"]);
+    }
+    check_range("the size of all tags in bytes", text.len(), 0..=TAG_BYTES)?;
+    Ok(text)
+}
+
+impl fmt::Debug for Member {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Member")
+            .field("name", &self.name())
+            .field("life", &self.life())
+            .field("address", &self.address())
+            .field("version", &self.version())
+            .field("tags", &BTreeMap::from_iter(self.tags()))
+            .finish()
+    }
+}
