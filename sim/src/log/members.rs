@@ -233,7 +233,7 @@ pub(super) fn endanger(
         && let Some(node) = rng.pick(voters).and_then(|id| stage.place(*id))
     {
         let after = rng.within(0, 3 * stage.plan().round_trip());
-        stage.lose_disk_later(node, after);
+        crate::world::lose_disk_later(stage, node, after);
     }
 }
 

@@ -42,7 +42,7 @@ impl<A: Application> Oracle<A> {
         look: impl Fn(&mut dyn Observer, Cluster<'_>) -> Result<(), InvariantViolation>,
     ) {
         let cluster = Cluster {
-            stored: stage.all_stored(),
+            stored: crate::world::all_stored(stage),
             voters: stage.plan().voters,
             ledger: &self.ledger,
         };

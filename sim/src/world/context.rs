@@ -317,18 +317,26 @@ impl<'a, S: SystemUnderTest, I> SimContext<'a, S, I> {
         self.kernel.note(who, what, text);
     }
 
-    /// Schedules the loss of a node's disk in `after` nanoseconds.
-    pub(crate) fn lose_disk_later(&mut self, node: usize, after: u64) {
-        self.kernel.later(after, Happening::LoseDisk { node });
-    }
-
     /// Returns whether the trace keeps steps.
     pub(crate) const fn is_traced(&self) -> bool {
         self.kernel.is_traced()
     }
+}
 
-    /// Returns the contents of all disks.
-    pub(crate) fn all_stored(&self) -> &[Stored<S::Disk>] {
-        &self.disks.stored
-    }
+// Only the scenario of replicated logs needs the following functions.
+
+/// Schedules the loss of a node's disk in `after` nanoseconds.
+pub(crate) fn lose_disk_later<S: SystemUnderTest, I>(
+    context: &mut SimContext<'_, S, I>,
+    node: usize,
+    after: u64,
+) {
+    context.kernel.later(after, Happening::LoseDisk { node });
+}
+
+/// Returns the contents of all disks.
+pub(crate) fn all_stored<'a, S: SystemUnderTest, I>(
+    context: &'a SimContext<'_, S, I>,
+) -> &'a [Stored<S::Disk>] {
+    &context.disks.stored
 }

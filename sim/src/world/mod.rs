@@ -20,6 +20,7 @@ use crate::schedule::Schedule;
 use crate::subject::SystemUnderTest;
 use crate::trace::{What, Who, note};
 pub use context::SimContext;
+pub(crate) use context::{all_stored, lose_disk_later};
 use happening::{Doing, Happening};
 pub(crate) use happening::{MILLI, SECOND};
 use kernel::Kernel;
