@@ -16,6 +16,8 @@ mod layout;
 pub mod machine;
 mod partition;
 pub mod register;
+#[cfg(feature = "tokio")]
+mod server;
 mod token;
 #[cfg(feature = "std")]
 mod values;
@@ -28,6 +30,8 @@ pub use error::{
 };
 pub use layout::Layout;
 pub use machine::Status;
+#[cfg(feature = "tokio")]
+pub use server::{Members, Server, ServerBuilder, ServerError};
 pub use synod_core::NodeId;
 pub use token::{Level, Token};
 #[cfg(feature = "std")]

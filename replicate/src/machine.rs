@@ -21,6 +21,8 @@ mod writer;
 pub use command::{Action, Command, Event, Request, Status};
 pub use config::{Config, StartError};
 pub use message::Message;
+#[cfg(feature = "tokio")]
+pub(crate) use node::MAX_ENTRY_BYTES;
 #[cfg(feature = "planted")]
 pub use planted::Bug;
 pub use record::{Record, Stored};

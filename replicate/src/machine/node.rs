@@ -19,7 +19,7 @@ use crate::partition::Partition;
 use crate::vector::Dot;
 
 /// The most bytes that a write leaves under one key.
-const MAX_ENTRY_BYTES: usize = 4 << 20;
+pub(crate) const MAX_ENTRY_BYTES: usize = 4 << 20;
 
 #[derive(Clone, Debug)]
 pub(super) struct Node {

@@ -4,3 +4,4 @@
 mod committed;
 mod register;
 mod schedules;
+mod server;

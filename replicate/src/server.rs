@@ -1,0 +1,342 @@
+//! A node on a write-ahead log and TCP.
+
+mod error;
+mod members;
+
+use alloc::boxed::Box;
+use alloc::string::{String, ToString as _};
+use alloc::sync::Arc;
+use core::fmt;
+use core::net::SocketAddr;
+use core::time::Duration;
+use std::path::PathBuf;
+
+use synod_core::{Clock as _, ClusterId, LogStorage, Storage as _, journal::Journal};
+use synod_monitor::Task;
+use synod_node::stream::{self, HandshakeError, Refusal, StreamTransport, TransportEvent};
+use synod_node::wal::{Wal, WalConfig};
+use synod_node::{Driver, Environment, Limits, MachineHandle, clock::TokioClock};
+use tokio::{sync::watch, task::JoinSet};
+
+use crate::machine::{Command, Config, MAX_ENTRY_BYTES, Message, Replica, Status};
+use crate::{copies::Copies, layout::Layout, values::Values};
+pub use error::ServerError;
+pub use members::Members;
+
+/// The time between two keepalives, and between two reports. Three silent intervals end a link.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// A node with its data in a directory and its links over TCP. Dropping it stops the node as a
+/// crash would.
+///
+/// ```no_run
+/// use std::time::Duration;
+/// use synod_replicate::Server;
+///
+/// #[tokio::main(flavor = "current_thread")]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let server = Server::builder("shop", "api-1")
+///         .members("api-1=10.0.0.1:7100, api-2=10.0.0.2:7100, api-3=10.0.0.3:7100".parse()?)
+///         .start("/var/lib/shop")
+///         .await?;
+///     server.ready(Duration::from_secs(30)).await?;
+///     let carts = server.values();
+///     let cart = carts.read("cart-7").await?;
+///     carts.write("cart-7", "milk", cart.seen()).await?;
+///     Ok(server.stopped().await?)
+/// }
+/// ```
+#[derive(Debug)]
+#[must_use = "dropping a server stops it"]
+pub struct Server {
+    address: SocketAddr,
+    copies: usize,
+    machine: MachineHandle<Replica>,
+    members: watch::Sender<Members>,
+    /// The result of the driver, once the directory and the port are free.
+    end: watch::Receiver<Option<Result<(), ServerError>>>,
+    _task: JoinSet<()>,
+}
+
+/// The settings of a [`Server`].
+#[must_use = "nothing runs before `start`"]
+pub struct ServerBuilder {
+    cluster: ClusterId,
+    name: String,
+    listen: Option<String>,
+    members: Members,
+    copies: Copies,
+    security: Arc<dyn stream::Security>,
+    configure: Box<dyn FnOnce(Config) -> Config + Send>,
+}
+
+impl Server {
+    /// Begins the settings of the node `name` of `cluster`.
+    pub fn builder(cluster: &str, name: &str) -> ServerBuilder {
+        ServerBuilder {
+            cluster: ClusterId(Members::id(cluster).0),
+            name: name.into(),
+            listen: None,
+            members: Members {
+                addresses: [].into(),
+                layout: Layout::new([Members::id(name)]).expect("it has one member"),
+            },
+            copies: Copies::majority(3).expect("3 is in range"),
+            security: Arc::new(stream::InsecurePlaintext),
+            configure: Box::new(|config| config),
+        }
+    }
+
+    /// Returns the replicated keys.
+    pub fn values(&self) -> Values {
+        Values::new(self.machine.clone())
+    }
+
+    /// Returns the address on which the node listens.
+    pub const fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Changes the members. Give them to all nodes, and the data follows. The node does not store
+    /// them: its next start has those of its builder.
+    ///
+    /// While nodes have different members, a read can miss a write. Let the nodes finish
+    /// [filling](Status::filling) before the next change.
+    pub fn set_members(&self, members: Members) {
+        // Under the lock of the channel, so that concurrent calls leave one list and its layout.
+        self.members.send_modify(|current| {
+            drop(self.machine.call(Command::Place(members.layout.clone())));
+            *current = members;
+        });
+    }
+
+    /// Waits until the layout has N members, and this node has compared its partitions with enough
+    /// of them. Earlier requests may time out.
+    ///
+    /// # Errors
+    ///
+    /// [`ServerError::Waiting`] after `limit`, or the reason why the node has stopped.
+    pub async fn ready(&self, limit: Duration) -> Result<(), ServerError> {
+        let has_members = || self.members.borrow().layout.members().len() >= self.copies;
+        let is_ready = |status: &Status| has_members() && status.filling == 0;
+        self.wait_until(limit, is_ready).await
+    }
+
+    /// Hands all data over to the `remaining` members, and shuts down. Give them the same list
+    /// first, by [`set_members`](Self::set_members).
+    ///
+    /// # Errors
+    ///
+    /// [`ServerError::Waiting`] if the node still has partitions or data after `limit`. It then
+    /// continues to hand them over.
+    pub async fn leave(&self, remaining: Members, limit: Duration) -> Result<(), ServerError> {
+        self.set_members(remaining);
+        let is_empty = |status: &Status| status.partitions == 0 && status.handing_over == 0;
+        self.wait_until(limit, is_empty).await?;
+        self.shutdown().await
+    }
+
+    /// Stops the node for a later start, and frees its directory and its port.
+    ///
+    /// # Errors
+    ///
+    /// As for [`stopped`](Self::stopped).
+    pub async fn shutdown(&self) -> Result<(), ServerError> {
+        // This fails only if the node has stopped, and `stopped` returns the reason.
+        let _ = self.values().close().await;
+        self.machine.shutdown().await;
+        self.stopped().await
+    }
+
+    /// Waits until the node has stopped.
+    ///
+    /// # Errors
+    ///
+    /// The cause, unless it was a shutdown: for example a disk that is full or has failed.
+    pub async fn stopped(&self) -> Result<(), ServerError> {
+        let mut end = self.end.clone();
+        let result = end.wait_for(Option::is_some).await.map(|end| end.clone());
+        result.ok().flatten().ok_or(ServerError::Stopped)?
+    }
+
+    async fn wait_until(
+        &self,
+        limit: Duration,
+        holds: impl Fn(&Status) -> bool,
+    ) -> Result<(), ServerError> {
+        let clock = TokioClock::new();
+        let deadline = clock.now() + limit;
+        loop {
+            match self.values().status().await {
+                Ok(status) if holds(&status) => return Ok(()),
+                Ok(_) if clock.now() < deadline => tokio::time::sleep(INTERVAL / 100).await,
+                Ok(status) => return Err(ServerError::Waiting(status.into())),
+                Err(_) => return self.stopped().await.and(Err(ServerError::Stopped)),
+            }
+        }
+    }
+}
+
+impl ServerBuilder {
+    /// Sets the members. Default: this node alone, until [`Server::set_members`].
+    pub fn members(self, members: Members) -> Self {
+        Self { members, ..self }
+    }
+
+    /// Sets the `HOST:PORT` to listen on. Default: the address of this node among the members.
+    pub fn listen(mut self, address: impl fmt::Display) -> Self {
+        self.listen = Some(address.to_string().trim().into());
+        self
+    }
+
+    /// Sets N, W and R. All nodes need the same N. Default: 3, 2 and 2.
+    pub fn copies(self, copies: Copies) -> Self {
+        Self { copies, ..self }
+    }
+
+    /// Sets the security of the links, such as the `Tls` of `synod-node` for the [ids](Members::id)
+    /// of this node and cluster. A node that it admits gets a link, also if it is not a member.
+    ///
+    /// Default: **none, so any program that reaches the port can read and change all keys**.
+    pub fn security(mut self, security: impl stream::Security + 'static) -> Self {
+        self.security = Arc::new(security);
+        self
+    }
+
+    /// Changes time-outs and limits, as in `.configure(|config| config.max_bytes(8 << 30))`.
+    pub fn configure(mut self, change: impl FnOnce(Config) -> Config + Send + 'static) -> Self {
+        self.configure = Box::new(|config| change((self.configure)(config)));
+        self
+    }
+
+    /// Starts the node with a write-ahead log in `directory`, which is created if it is missing.
+    /// Does not wait for other members.
+    ///
+    /// # Errors
+    ///
+    /// A setting is invalid, or the address or the directory cannot be used.
+    pub async fn start(self, directory: impl Into<PathBuf>) -> Result<Server, ServerError> {
+        let directory = directory.into();
+        let wal = tokio::task::spawn_blocking(|| Wal::open(directory, WalConfig::default()));
+        let (wal, _) = wal.await.map_err(|_| ServerError::Stopped)??;
+        self.start_on(Arc::new(wal)).await
+    }
+
+    /// Starts the node on another storage.
+    ///
+    /// # Errors
+    ///
+    /// As for [`start`](Self::start).
+    pub async fn start_on(self, storage: Arc<dyn LogStorage>) -> Result<Server, ServerError> {
+        let id = Members::id(&self.name);
+        let listen = self.listen.as_ref().or(self.members.addresses.get(&id));
+        let listen = listen.ok_or_else(|| ServerError::Unlisted(self.name.clone()))?;
+        let unusable = |why: std::io::Error| ServerError::Listen(listen.clone(), why.to_string());
+        let network = stream::TokioTcp::bind(listen).await.map_err(unusable)?;
+        let address = network.local_addr().map_err(unusable)?;
+
+        let clock = TokioClock::new();
+        let copies = self.copies.count();
+        let storage = Journal::open(storage).await?;
+        let random = synod_core::machine::entropy().ok_or(ServerError::Entropy)?;
+        let config = Config::new(id, self.copies, self.members.layout.clone(), random);
+        let config = (self.configure)(config).cluster(self.cluster);
+        let replica = Replica::new(config, storage.restore().await?, clock.now())?;
+
+        let task = Arc::new(Task::start("replica", self.name));
+        let reports = Arc::clone(&task);
+        let links = stream::StreamConfig::builder(id, self.cluster)
+            .max_frame((copies + 1) * MAX_ENTRY_BYTES)
+            .max_outbound_bytes(4 * (copies + 1) * MAX_ENTRY_BYTES)
+            .keepalive(INTERVAL)
+            // A former member dials to hand over its data, and a new one before all nodes list it.
+            .accept_unknown(true)
+            .on_event(move |event| {
+                if is_refusal(event) {
+                    reports.incident(clock.now(), "refused_peer", event);
+                }
+            });
+        let links = links.build().expect("the limits are in range for every N");
+        let (transport, connections) =
+            StreamTransport::new(links, Arc::new(clock), network, self.security);
+        let environment = Environment {
+            storage,
+            transport: transport.clone(),
+            clock,
+        };
+        let (driver, machine, _) = Driver::new(replica, environment, Limits::default());
+
+        let (members, changes) = watch::channel(self.members);
+        let mut helpers = JoinSet::from_iter([connections]);
+        helpers.spawn(follow_members(transport, changes));
+        helpers.spawn(report(task.clone(), clock, Values::new(machine.clone())));
+        let (ended, end) = watch::channel(None);
+        let run = async move {
+            let result = driver.run().await;
+            helpers.shutdown().await;
+            let result = result.inspect_err(|why| task.incident(clock.now(), "stopped", why));
+            ended.send_replace(Some(result.map_err(ServerError::Failed)));
+        };
+        Ok(Server {
+            address,
+            copies,
+            machine,
+            members,
+            end,
+            _task: JoinSet::from_iter([run]),
+        })
+    }
+}
+
+impl fmt::Debug for ServerBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ServerBuilder").field(&self.name).finish()
+    }
+}
+
+/// Keeps the address book in step with the members. A former member with data dials again.
+async fn follow_members(links: StreamTransport<Message>, mut members: watch::Receiver<Members>) {
+    let mut former = members.borrow().addresses.clone();
+    members.mark_changed();
+    while members.changed().await.is_ok() {
+        let addresses = members.borrow_and_update().addresses.clone();
+        let removed = former.keys().filter(|id| !addresses.contains_key(id));
+        removed.for_each(|id| links.remove_peer(*id));
+        for (id, address) in &addresses {
+            // The transport refuses this node itself. Its other refusal, of more than 1,024 peers,
+            // is reported as members without a link.
+            let _ = links.set_peer(*id, address);
+        }
+        former = addresses;
+    }
+}
+
+async fn report(task: Arc<Task>, clock: TokioClock, values: Values) {
+    let mut refused_hints = 0;
+    tokio::time::sleep(INTERVAL).await;
+    while let Ok(status) = values.status().await {
+        let health = match (&status.unreachable[..], &status.disagreeing[..]) {
+            ([], []) => Ok(()),
+            (down, []) => Err(alloc::format!("{down:?} have no link")),
+            (_, others) => Err(alloc::format!("{others:?} have another layout or N")),
+        };
+        task.attempted(clock.now(), &health);
+        if core::mem::replace(&mut refused_hints, status.refused_hints) < refused_hints {
+            task.incident(clock.now(), "refused_hints", "`max_hint_bytes` is reached");
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+/// Returns whether an event shows a wrong address, cluster or certificate.
+const fn is_refusal(event: &TransportEvent) -> bool {
+    match event {
+        TransportEvent::Refused { why, .. } | TransportEvent::RefusedBy { why, .. } => {
+            !matches!(why, Refusal::Superseded | Refusal::Closing)
+        }
+        TransportEvent::Failed { why, .. } => {
+            matches!(why, HandshakeError::Security(_) | HandshakeError::Tls)
+        }
+        _ => false,
+    }
+}

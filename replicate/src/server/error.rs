@@ -1,0 +1,51 @@
+//! The errors of a server.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+
+/// The reason why a [`Server`](super::Server) has not started, has stopped, or has waited in vain.
+///
+/// `Debug` prints the message, because `main` prints its error that way.
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ServerError {
+    /// An item of a list of members is invalid.
+    #[error("{0:?} must be NAME=HOST:PORT or NAME=[IPV6]:PORT, at which others reach the member")]
+    Member(String),
+    /// A name or an address is in a list twice.
+    #[error("{0:?} has the name or the address of an earlier member")]
+    Twice(String),
+    /// A list of members is empty or too long.
+    #[error(transparent)]
+    Count(#[from] synod_hashring::PlacementError),
+    /// The list lacks a member of the layout, or this node while it has no `listen` address.
+    #[error("{0} has no address; add it to the members as NAME=HOST:PORT")]
+    Unlisted(String),
+    /// The address is invalid or in use. The second field is the reason.
+    #[error("cannot listen on {0:?}: {1}")]
+    Listen(String, String),
+    /// The directory is in use, damaged or full, or has the data of another kind of node.
+    #[error(transparent)]
+    Storage(#[from] synod_node::StorageError),
+    /// The directory belongs to another node or cluster, or a setting is out of range.
+    #[error(transparent)]
+    Settings(#[from] crate::machine::StartError),
+    /// The operating system has not provided the random number that a start needs.
+    #[error("the operating system provides no random numbers")]
+    Entropy,
+    /// The node is not ready, or has not handed over its data. It still runs, with this status.
+    #[error("the time is up; check that all members run and have the same list: {0:?}")]
+    Waiting(Box<crate::Status>),
+    /// The node has stopped, for example on a full disk. No acknowledged write is lost.
+    #[error("the node has stopped: {0}")]
+    Failed(#[from] synod_node::NodeError),
+    /// The node was shut down, or its task has panicked or ended with the runtime.
+    #[error("the node has stopped")]
+    Stopped,
+}
+
+impl core::fmt::Debug for ServerError {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        core::fmt::Display::fmt(self, f)
+    }
+}

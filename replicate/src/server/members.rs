@@ -1,0 +1,97 @@
+//! The names and addresses of the members.
+
+use alloc::collections::BTreeMap;
+use alloc::string::{String, ToString as _};
+use core::net::SocketAddr;
+use core::str::FromStr;
+
+use synod_core::NodeId;
+use synod_hashring::KeyHash;
+
+use super::error::ServerError;
+use crate::layout::Layout;
+
+/// The members of a cluster, with their addresses and their [`Layout`]. All nodes need the same.
+///
+/// Commas, semicolons or line ends separate the items of the list. The name of a member decides
+/// which keys it stores, so it must stay when its address changes. Host names are resolved for each
+/// connection.
+///
+/// ```
+/// use synod_replicate::Members;
+///
+/// let members: Members = "api-1=10.0.0.1:7100, api-2=[fd00::2]:7100, 3=db:7100".parse()?;
+/// assert!(members.layout().members().contains(&Members::id("api-1")));
+/// # Ok::<(), synod_replicate::ServerError>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Members {
+    pub(super) addresses: BTreeMap<NodeId, String>,
+    pub(super) layout: Layout,
+}
+
+impl Members {
+    /// Returns the id for a name: a number is its own id, and any other name is hashed in lower
+    /// case. The name of a cluster becomes the number of its `ClusterId` in the same way.
+    #[must_use]
+    pub fn id(name: &str) -> NodeId {
+        let name = name.trim().to_lowercase();
+        NodeId(name.parse().unwrap_or(KeyHash::of(name.as_bytes()).0))
+    }
+
+    /// Replaces the even layout, for example by that of a hash ring with zones. A member that the
+    /// layout lacks stores no keys, and still coordinates requests.
+    ///
+    /// # Errors
+    ///
+    /// The layout has a member that is not in the list.
+    pub fn with_layout(self, layout: Layout) -> Result<Self, ServerError> {
+        let mut ids = layout.members().iter();
+        match ids.find(|id| !self.addresses.contains_key(id)) {
+            Some(id) => Err(ServerError::Unlisted(id.to_string())),
+            None => Ok(Self { layout, ..self }),
+        }
+    }
+
+    /// Returns which members store which keys.
+    #[must_use]
+    pub const fn layout(&self) -> &Layout {
+        &self.layout
+    }
+}
+
+impl FromStr for Members {
+    type Err = ServerError;
+
+    fn from_str(list: &str) -> Result<Self, ServerError> {
+        let mut addresses = BTreeMap::new();
+        let items = list.split([',', ';', '\n', '\r', '\u{feff}']);
+        for item in items.map(str::trim).filter(|item| !item.is_empty()) {
+            let (id, address) = parse(item).ok_or_else(|| ServerError::Member(item.into()))?;
+            let is_taken = addresses.values().any(|other| *other == address);
+            if is_taken || addresses.insert(id, address).is_some() {
+                return Err(ServerError::Twice(item.into()));
+            }
+        }
+        let layout = Layout::new(addresses.keys().copied())?;
+        Ok(Self { addresses, layout })
+    }
+}
+
+fn parse(item: &str) -> Option<(NodeId, String)> {
+    let (name, address) = item.split_once('=')?;
+    let address = address.trim().to_lowercase();
+    let (host, port) = address.rsplit_once(':')?;
+    let has_host = match address.parse::<SocketAddr>() {
+        Ok(socket) => !socket.ip().is_unspecified(),
+        // A mistyped IP address is not a host name.
+        Err(_) => is_name(host) && host.contains(char::is_alphabetic),
+    };
+    let is_valid = is_name(name.trim()) && has_host && port.parse::<u16>().ok()? > 0;
+    is_valid.then(|| (Members::id(name), address))
+}
+
+fn is_name(name: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
+    !name.is_empty() && name.chars().all(is_allowed)
+}

@@ -1,0 +1,270 @@
+//! Servers on loopback, with real directories.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_core::io::StorageError;
+use synod_hashring::{Node, Rendezvous};
+use synod_node::NodeError;
+use synod_node::wal::sim_files::SimFiles;
+use synod_node::wal::{Wal, WalConfig};
+use synod_replicate::machine::StartError;
+use synod_replicate::{
+    Copies, Layout, MAX_VALUE_BYTES, Members, Seen, Server, ServerBuilder, ServerError, Status,
+};
+use synod_testkit::capture::Capture;
+use tempfile::tempdir;
+
+const LIMIT: Duration = Duration::from_secs(60);
+
+fn node(name: &str) -> ServerBuilder {
+    // Each test is a cluster of its own, because it may get a port that another test still dials.
+    Server::builder(std::thread::current().name().unwrap(), name)
+        .listen("127.0.0.1:0")
+        .configure(|config| config.timeout(LIMIT))
+}
+
+fn members(servers: &[(&str, &Server)]) -> Members {
+    let item = |(name, server): &(&str, &Server)| format!("{name}={},", server.address());
+    String::from_iter(servers.iter().map(item)).parse().unwrap()
+}
+
+async fn join(servers: &[(&str, &Server)]) {
+    for (_, server) in servers {
+        server.set_members(members(servers));
+    }
+    for (_, server) in servers {
+        server.ready(LIMIT).await.unwrap();
+    }
+}
+
+async fn until(mut holds: impl AsyncFnMut() -> bool) {
+    let wait = async {
+        while !holds().await {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(LIMIT, wait).await.unwrap();
+}
+
+async fn status(server: &Server) -> Status {
+    server.values().status().await.unwrap()
+}
+
+#[tokio::test]
+async fn the_largest_values_outlive_a_lost_node_and_a_restart_of_the_others() {
+    let root = tempdir().unwrap();
+    let start = async |name| node(name).start(root.path().join(name)).await.unwrap();
+    let (a, b, c) = (start("a").await, start("b").await, start("c").await);
+    join(&[("a", &a), ("b", &b), ("c", &c)]).await;
+    let lost = c.values();
+    drop(c);
+    until(async || lost.status().await.is_err()).await;
+    for byte in 0..3 {
+        let value = vec![byte; MAX_VALUE_BYTES];
+        a.values()
+            .write("k", value, &Seen::default())
+            .await
+            .unwrap();
+    }
+    a.shutdown().await.unwrap();
+    b.shutdown().await.unwrap();
+    assert_eq!(a.ready(LIMIT).await, Err(ServerError::Stopped));
+
+    let start = async |name| {
+        let node = node(name).configure(|config| config.timeout(Duration::from_secs(1)));
+        node.start(root.path().join(name)).await.unwrap()
+    };
+    let (a, b) = (start("a").await, start("b").await);
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = silent.local_addr().unwrap();
+    let list = format!("a={}, b={}, c={address}", a.address(), b.address());
+    for server in [&a, &b] {
+        server.set_members(list.parse().unwrap());
+    }
+    b.ready(LIMIT).await.unwrap();
+    let read = async || b.values().read("k").await;
+    until(async || read().await.is_ok_and(|all| all.values().len() == 3)).await;
+}
+
+#[tokio::test]
+async fn a_member_hands_the_only_copy_to_a_node_that_has_never_listed_it() {
+    let root = tempdir().unwrap();
+    let single = |name| node(name).copies(Copies::majority(1).unwrap());
+    let old = single("old").start(root.path().join("old")).await.unwrap();
+    let new = single("new").start(root.path().join("new")).await.unwrap();
+    old.values().overwrite("k", "v").await.unwrap();
+
+    let early = old
+        .leave(members(&[("old", &old)]), Duration::from_millis(50))
+        .await;
+    assert!(matches!(early, Err(ServerError::Waiting(..))), "{early:?}");
+    old.leave(members(&[("new", &new)]), LIMIT).await.unwrap();
+    assert_eq!(new.values().read("k").await.unwrap().values(), ["v"]);
+}
+
+#[tokio::test]
+async fn a_start_refuses_what_belongs_to_others() {
+    let root = tempdir().unwrap();
+    let a = node("a").start(root.path()).await.unwrap();
+    let error = async |node: ServerBuilder| node.start(root.path()).await.unwrap_err();
+
+    let locked = error(node("a")).await;
+    assert!(locked.to_string().contains("in use"), "{locked}");
+    let other = tempdir().unwrap();
+    let used = node("b").listen(a.address()).start(other.path()).await;
+    assert!(matches!(used, Err(ServerError::Listen(..))), "{used:?}");
+
+    a.shutdown().await.unwrap();
+    let unlisted = Server::builder("shop", "b").members(members(&[("a", &a)]));
+    assert_eq!(error(unlisted).await, ServerError::Unlisted("b".into()));
+    assert!(matches!(
+        error(Server::builder("bank", "a").listen("127.0.0.1:0")).await,
+        ServerError::Settings(StartError::OtherCluster { .. })
+    ));
+    assert!(matches!(
+        error(node("b")).await,
+        ServerError::Settings(StartError::OtherNode { .. })
+    ));
+    drop(node(" A").start(root.path()).await.unwrap());
+}
+
+#[tokio::test]
+async fn a_node_reports_a_peer_of_another_cluster_and_one_with_another_layout() {
+    let capture = Capture::start();
+    let root = tempdir().unwrap();
+    let a = node("a").start(root.path().join("a")).await.unwrap();
+    let bank = Server::builder("bank", "b").listen("127.0.0.1:0");
+    let bank = bank.start(root.path().join("bank")).await.unwrap();
+    a.set_members(members(&[("a", &a), ("b", &bank)]));
+    until(async || capture.count("wrong cluster") > 0).await;
+    let Err(ServerError::Waiting(status)) = a.ready(Duration::ZERO).await else {
+        panic!("the node is ready without a link");
+    };
+    assert_eq!(status.unreachable, [Members::id("b")]);
+
+    let b = node("b").start(root.path().join("b")).await.unwrap();
+    let c = node("c").start(root.path().join("c")).await.unwrap();
+    c.set_members(members(&[("b", &b), ("c", &c)]));
+    until(async || capture.count("another layout") > 0).await;
+    b.set_members(members(&[("b", &b), ("c", &c)]));
+    until(async || capture.count("recovered") > 0).await;
+}
+
+#[tokio::test]
+async fn a_node_reports_the_hints_that_it_refuses() {
+    let capture = Capture::start();
+    let root = tempdir().unwrap();
+    let start = async |name| {
+        let copies = Copies::new(2).write(1).read(2).unwrap();
+        let node = node(name).copies(copies);
+        let node = node.configure(|config| config.max_hint_bytes(0));
+        node.start(root.path().join(name)).await.unwrap()
+    };
+    let (a, b, c) = (start("a").await, start("b").await, start("c").await);
+    join(&[("a", &a), ("b", &b), ("c", &c)]).await;
+    c.shutdown().await.unwrap();
+    until(async || status(&a).await.unreachable == [Members::id("c")]).await;
+    let members = members(&[("a", &a), ("b", &b), ("c", &c)]);
+    let mut keys = (0..).map(|number: u32| number.to_string());
+    let key = keys.find(|key| members.layout().preference(key)[2] == Members::id("b"));
+    a.values()
+        .write(key.unwrap(), "v", &Seen::default())
+        .await
+        .unwrap();
+    until(async || capture.count("refused_hints") > 0).await;
+}
+
+#[tokio::test]
+async fn a_full_disk_stops_the_node_with_its_cause_and_loses_no_acknowledged_write() {
+    let capture = Capture::start();
+    let files = SimFiles::new(1);
+    let start = async || {
+        let config = WalConfig::builder()
+            .segment_bytes(16 << 10)
+            .build()
+            .unwrap();
+        let (wal, _) = Wal::open_on(Arc::new(files.clone()), config).unwrap();
+        let node = node("a").copies(Copies::majority(1).unwrap());
+        node.start_on(Arc::new(wal)).await.unwrap()
+    };
+    files.set_capacity(256 << 10);
+    let server = start().await;
+    let mut acknowledged = 0;
+    let error = loop {
+        let key = acknowledged.to_string();
+        match server.values().overwrite(key, vec![7; 8 << 10]).await {
+            Ok(_) => acknowledged += 1,
+            Err(error) => break error,
+        }
+    };
+    assert!(acknowledged > 0 && error.may_have_effect(), "{error}");
+    let cause = server.stopped().await.unwrap_err();
+    let ServerError::Failed(NodeError::Storage(StorageError::Full { .. })) = cause else {
+        panic!("{cause}");
+    };
+    assert_eq!(server.ready(LIMIT).await, Err(cause));
+    assert_eq!(capture.count("no space left"), 1);
+
+    files.set_capacity(1 << 20);
+    let server = start().await;
+    for key in 0..acknowledged {
+        let versions = server.values().read(key.to_string()).await.unwrap();
+        assert_eq!(versions.values().len(), 1);
+    }
+}
+
+#[test]
+fn lists_are_read_as_people_type_them() {
+    let plain: Members = "a=x:1,7=[::1]:2".parse().unwrap();
+    for list in [
+        "7=[::1]:2;a=x:1;",
+        "\u{feff}A = X:1\r\n\r\n\t7=[::1]:2\r\n",
+        "a=x:1,\u{a0}7=[::1]:2",
+    ] {
+        assert_eq!(list.parse(), Ok(plain.clone()), "{list:?}");
+    }
+    assert_eq!(plain.layout().members()[0], synod_core::NodeId(7));
+    for item in [
+        "x:1",
+        "a=x:1 b=y:1",
+        "=x:1",
+        "a=x",
+        "a=x:65536",
+        "a=::1:7",
+        "a=10.0.0.256:1",
+        "a=0.0.0.0:1",
+        "a=tcp://x:1",
+    ] {
+        assert_eq!(
+            item.parse::<Members>(),
+            Err(ServerError::Member(item.into()))
+        );
+    }
+    for item in ["A=y:1", "b=X:1"] {
+        let list = format!("a=x:1, {item}");
+        assert_eq!(
+            list.parse::<Members>(),
+            Err(ServerError::Twice(item.into()))
+        );
+    }
+    assert!(matches!(
+        " ,".parse::<Members>(),
+        Err(ServerError::Count(_))
+    ));
+}
+
+#[test]
+fn a_layout_with_zones_takes_its_ids_from_the_names() {
+    let members: Members = "a=x:1, b=x:2, c=x:3".parse().unwrap();
+    let in_zones = |names: [&str; 3]| {
+        let nodes = names.map(|name| Node::new(synod_hashring::NodeId(Members::id(name).0)));
+        let nodes = [nodes[0], nodes[1], nodes[2].in_zone(1)];
+        let layout = Layout::of(&Rendezvous::new(nodes).unwrap());
+        members.clone().with_layout(layout)
+    };
+    let zoned = in_zones(["a", "b", "c"]).unwrap();
+    assert!((0..50).all(|key| zoned.layout().preference([key])[..2].contains(&Members::id("c"))));
+    let unlisted = ServerError::Unlisted(Members::id("d").to_string());
+    assert_eq!(in_zones(["a", "b", "d"]), Err(unlisted));
+}
