@@ -93,17 +93,31 @@ variants! { Limit, "a limit":
     3 => SiblingBytes {},
     4 => StoredBytes {},
     5 => Requests {},
+    6 => Backlog {},
+    7 => Actors {},
+}
+
+impl Encode for Actor {
+    fn encode(&self, out: &mut BytesMut) {
+        self.0.encode(out);
+    }
+}
+
+impl Decode for Actor {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        u64::decode(input).map(Self)
+    }
 }
 
 impl Encode for Dot {
     fn encode(&self, out: &mut BytesMut) {
-        (self.actor.0, self.counter).encode(out);
+        (self.actor, self.counter).encode(out);
     }
 }
 
 impl Decode for Dot {
     fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let actor = Actor(u64::decode(input)?);
+        let actor = Actor::decode(input)?;
         match u64::decode(input)? {
             0 => Err(invalid("a dot", "its counter must not be 0")),
             counter => Ok(Self { actor, counter }),

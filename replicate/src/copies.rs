@@ -30,6 +30,8 @@ struct Quorums {
     reads: Quorum,
     writes: Quorum,
     overlap: bool,
+    /// Whether only the number of replicas matters, and not their positions.
+    are_counts: bool,
 }
 
 /// N and W, which become [`Copies`] with R.
@@ -79,8 +81,12 @@ impl Copies {
     /// The system has more than 16 members.
     pub fn of(quorums: &ReadWriteQuorums) -> Result<Self, CopiesError> {
         check_copies(quorums.members().len())?;
-        let reads = quorums.reads().clone();
-        Ok(Self::from_parts(reads, quorums.writes().clone(), true))
+        Ok(Self::from_quorums(Quorums {
+            reads: quorums.reads().clone(),
+            writes: quorums.writes().clone(),
+            overlap: true,
+            are_counts: false,
+        }))
     }
 
     /// Lets other members stand in for replicas without a link, and counts their answers.
@@ -116,12 +122,11 @@ impl Copies {
         self.quorums.writes.is_quorum(positions)
     }
 
-    fn from_parts(reads: Quorum, writes: Quorum, overlap: bool) -> Self {
-        let quorums = Quorums {
-            reads,
-            writes,
-            overlap,
-        };
+    pub(crate) fn are_counts(&self) -> bool {
+        self.quorums.are_counts
+    }
+
+    fn from_quorums(quorums: Quorums) -> Self {
         Self {
             quorums: Arc::new(quorums),
             is_sloppy: false,
@@ -156,10 +161,12 @@ impl CopiesBuilder {
     /// A number is out of range.
     pub fn read_weakly(self, replicas: usize) -> Result<Copies, CopiesError> {
         check_copies(self.copies)?;
-        let writes = self.quorum('W', self.write)?;
-        let reads = self.quorum('R', replicas)?;
-        let overlap = replicas + self.write > self.copies;
-        Ok(Copies::from_parts(reads, writes, overlap))
+        Ok(Copies::from_quorums(Quorums {
+            writes: self.quorum('W', self.write)?,
+            reads: self.quorum('R', replicas)?,
+            overlap: replicas + self.write > self.copies,
+            are_counts: true,
+        }))
     }
 
     fn quorum(self, name: char, value: usize) -> Result<Quorum, CopiesError> {

@@ -96,8 +96,8 @@ impl Entry {
 
     /// Returns about as many bytes as the entry takes in a message.
     pub(crate) fn bytes(&self) -> usize {
-        let dots = self.context.dots().len() + self.dependencies.dots().len();
-        self.value_bytes() + 32 * self.siblings.len() + 16 * dots + 16
+        let vectors = self.context.bytes() + self.dependencies.bytes();
+        self.value_bytes() + 32 * self.siblings.len() + vectors + 8
     }
 
     pub(crate) fn value_bytes(&self) -> usize {

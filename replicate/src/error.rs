@@ -83,6 +83,10 @@ pub enum Limit {
     StoredBytes,
     /// The requests that a node coordinates at a time: 4,096.
     Requests,
+    /// The bytes that wait for the disk of a replica: 64 MiB.
+    Backlog,
+    /// The actors in the `Seen` or the `Token` of a request: 8,192.
+    Actors,
 }
 
 /// The replicas whose answers a request lacks.
@@ -96,6 +100,8 @@ pub struct Missing {
     pub filling: Vec<NodeId>,
     /// The number of copies for which the layout has no member.
     pub vacant: usize,
+    /// Whether the coordinator has stopped before it had the answers.
+    pub has_stopped: bool,
 }
 
 /// The reason why [`Copies`](crate::Copies) cannot be built.
@@ -162,13 +168,21 @@ impl Limit {
                 "delete keys, add members, or raise `max_bytes`",
             ),
             Self::Requests => ("the number of open requests", "try again later"),
+            Self::Backlog => (
+                "the backlog of the replica's disk in bytes",
+                "try again later",
+            ),
+            Self::Actors => (
+                "the number of actors in the context or token",
+                "read again without it",
+            ),
         }
     }
 }
 
 impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if *self == Self::default() {
+        if self.has_stopped {
             return write!(f, "the node has stopped");
         }
         write!(f, "no answer from {:?}", self.silent)?;

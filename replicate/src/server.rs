@@ -142,8 +142,6 @@ impl Server {
     ///
     /// As for [`stopped`](Self::stopped).
     pub async fn shutdown(&self) -> Result<(), ServerError> {
-        // This fails only if the node has stopped, and `stopped` returns the reason.
-        let _ = self.values().close().await;
         self.machine.shutdown().await;
         self.stopped().await
     }

@@ -4,7 +4,7 @@
 
 use crate::vector::Vector;
 
-/// The guarantee of a session, across all keys and nodes.
+/// The guarantee of a session, across all keys and all nodes with the same layout.
 ///
 /// Except at `Strong`, a read returns as soon as the replicas that have answered satisfy the
 /// [`Token`], which is usually after the first. Writes wait for W replicas at every level.
@@ -31,9 +31,10 @@ pub enum Level {
 
 /// What a session has written and read. Any node can continue the session from it.
 ///
-/// It takes 16 bytes for each replica of each partition that the session has touched, however many
-/// requests that were. `to_string` and `parse` carry it in a header. The text has a checksum and no
-/// signature: a forged token can make causal reads of the keys that it writes wait for all replicas.
+/// It omits the writes that all replicas have, so it takes 16 bytes for each replica that has
+/// written lately in a partition that the session depends on. While a replica is down, "lately" is
+/// since then. `to_string` and `parse` carry it in a header. The text has a checksum and no
+/// signature: sign it if it passes through clients that you do not trust.
 #[derive(Clone, Default, PartialEq, Eq, Hash, Debug)]
 pub struct Token {
     pub(crate) written: Vector,
@@ -66,6 +67,12 @@ impl Token {
                 Vector::default()
             }
         }
+    }
+
+    /// Forgets the writes that every replica has.
+    pub(crate) fn prune(&mut self, stable: &Vector) {
+        self.written = self.written.beyond(stable);
+        self.read = self.read.beyond(stable);
     }
 
     fn both(&self) -> Vector {

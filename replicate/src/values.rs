@@ -44,7 +44,7 @@ impl Values {
     /// Returns all values of a key that no write has replaced.
     ///
     /// If the replicas that have answered differ, the read repairs them before it returns. If R is
-    /// a majority, a later read therefore never returns older values.
+    /// a majority and the quorum is not sloppy, a later read therefore never returns older values.
     ///
     /// # Errors
     ///
@@ -54,7 +54,9 @@ impl Values {
     }
 
     /// Replaces the values that the caller has seen, and keeps all others beside the new one.
-    /// Returns the values that one replica has then, with the context for the next write.
+    ///
+    /// Returns the values that one replica has then. Their context covers the concurrent ones, too,
+    /// so merge them if there are several, before you write with it.
     ///
     /// # Errors
     ///
@@ -85,7 +87,8 @@ impl Values {
     /// **This loses acknowledged writes**: of concurrent writes only the one with the greatest
     /// timestamp stays, so two increments count once. The call first reads R replicas and replaces
     /// their values. If R + W > N, it therefore beats every write that was acknowledged before it
-    /// began, whatever the clocks say. In a [`Session`] it also beats that session's earlier writes.
+    /// began, whatever the clocks say. In a [`Session`] it also beats each earlier write of that
+    /// session whose call has returned.
     ///
     /// # Errors
     ///
@@ -136,16 +139,6 @@ impl Values {
         self.control(Command::Status).await
     }
 
-    /// Prepares a shutdown. Without this call, the next start of the node lengthens the contexts of
-    /// the keys that it writes by 16 bytes.
-    ///
-    /// # Errors
-    ///
-    /// The node has stopped.
-    pub async fn close(&self) -> Result<(), Error> {
-        self.control(Command::Close).await.map(drop)
-    }
-
     async fn request(&self, key: &[u8], action: Action) -> Result<Versions, Error> {
         self.call(self.prepare(key, action)).await?.0
     }
@@ -163,9 +156,10 @@ impl Values {
         match self.calls.call(Command::Request(request)).await {
             Ok(Event::Done { result, token, .. }) => Ok((result, token)),
             Ok(Event::Status { .. }) => unreachable!("a request ends with `Done`"),
-            Err(why) if is_write && why.may_have_effect() => {
-                Err(Error::Unknown(Missing::default()))
-            }
+            Err(why) if is_write && why.may_have_effect() => Err(Error::Unknown(Missing {
+                has_stopped: true,
+                ..Missing::default()
+            })),
             Err(why) => Err(refusal(&why)),
         }
     }
@@ -237,11 +231,6 @@ impl Session {
     async fn request(&mut self, key: &[u8], action: Action) -> Result<Versions, Error> {
         let mut request = self.values.prepare(key, action);
         request.session = Some((self.level, self.token.clone()));
-        // A dropped future returns no token, and its write must still lose to the next one.
-        if request.action != Action::Read {
-            let timestamp = self.token.timestamp.saturating_add(1);
-            self.token.timestamp = timestamp.max(request.wall_micros);
-        }
         let (result, token) = self.values.call(request).await?;
         self.token = token;
         result

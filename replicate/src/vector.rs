@@ -35,6 +35,11 @@ impl Vector {
         (ascends && dots.iter().all(|dot| dot.counter > 0)).then_some(Self(dots))
     }
 
+    /// Returns about as many bytes as the vector takes in a message.
+    pub(crate) const fn bytes(&self) -> usize {
+        16 * self.0.len() + 4
+    }
+
     /// Returns the highest dot of each actor.
     pub(crate) fn dots(&self) -> &[Dot] {
         &self.0
@@ -67,13 +72,9 @@ impl Vector {
 
     /// Adds the dots of `other`.
     pub(crate) fn join(&mut self, other: &Self) {
-        if self.covers(other) {
-            return;
+        if !self.covers(other) {
+            *self = self.0.iter().chain(&other.0).copied().collect();
         }
-        // The sort merges the two runs in linear time, and puts the highest dot of an actor first.
-        self.0.extend_from_slice(&other.0);
-        self.0.sort_by_key(|dot| (dot.actor, !dot.counter));
-        self.0.dedup_by_key(|dot| dot.actor);
     }
 
     /// Returns the dots that both vectors contain.
@@ -96,11 +97,21 @@ impl Vector {
         self.filter(|dot| dot.actor.partition() == partition)
     }
 
-    fn filter(&self, keep: impl Fn(Dot) -> bool) -> Self {
+    pub(crate) fn filter(&self, keep: impl Fn(Dot) -> bool) -> Self {
         Self(self.0.iter().copied().filter(|dot| keep(*dot)).collect())
     }
 
     fn search(&self, actor: Actor) -> Result<usize, usize> {
         self.0.binary_search_by_key(&actor, |dot| dot.actor)
+    }
+}
+
+impl FromIterator<Dot> for Vector {
+    fn from_iter<I: IntoIterator<Item = Dot>>(dots: I) -> Self {
+        let mut dots = Vec::from_iter(dots);
+        // The sort merges sorted runs in linear time, and puts the highest dot of an actor first.
+        dots.sort_by_key(|dot| (dot.actor, !dot.counter));
+        dots.dedup_by_key(|dot| dot.actor);
+        Self(dots)
     }
 }

@@ -18,7 +18,8 @@ pub struct Versions {
 /// The writes that a client has seen of one key. A write with it replaces exactly their values.
 ///
 /// The default has seen nothing. `to_string` and `parse` carry it through a form or a header. The
-/// text has a checksum and no signature: a forged context can discard writes to its key.
+/// text has a checksum and no signature. Sign it if it passes through clients that you do not
+/// trust: a forged context can discard writes to its key, and lengthen all contexts of a partition.
 #[derive(Clone, Default, PartialEq, Eq, Hash, Debug)]
 pub struct Seen {
     pub(crate) key_hash: u64,

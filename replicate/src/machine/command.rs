@@ -22,8 +22,6 @@ pub enum Command {
     Place(Layout),
     /// Asks for the status.
     Status,
-    /// Stores the actors of this node, so that its next start can continue them.
-    Close,
 }
 
 /// A read or write of one key.

@@ -16,6 +16,7 @@ use crate::error::{Error, Limit, MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use crate::token::Level;
 
 const MAX_REQUESTS: usize = 4096;
+const MAX_ACTORS: usize = 8192;
 
 /// The time between two looks at all open requests, for time-outs, new links and new layouts.
 const REVIEW_EVERY: Duration = Duration::from_millis(20);
@@ -38,23 +39,26 @@ impl Coordinator {
         let admission = self.admit(node, &request);
         let mut operation = Operation::new(node, now, ticket, request);
         if admission.is_err() {
-            return node.outbox.event_now(operation.end(admission));
+            let event = operation.end(node, &mut self.shared, admission);
+            return node.outbox.event_now(event);
         }
         if self.open.is_empty() {
             self.review = now + REVIEW_EVERY;
         }
-        operation.ask(node);
+        operation.ask(node, &mut self.shared);
         self.open.insert(ticket, operation);
-        self.update(node, ticket, |_, _| None);
+        self.update(node, ticket, |_, _, _| None);
     }
 
     pub(super) fn on_answer(&mut self, node: &mut Node, from: NodeId, ticket: Ticket, body: Body) {
-        self.update(node, ticket, |open, node| open.on_answer(node, from, body));
+        self.update(node, ticket, |open, node, shared| {
+            open.on_answer(node, shared, from, body)
+        });
     }
 
     pub(super) fn on_link_lost(&mut self, node: &mut Node, peer: NodeId) {
         for ticket in Vec::from_iter(self.open.keys().copied()) {
-            self.update(node, ticket, |open, _| open.on_link_lost(peer));
+            self.update(node, ticket, |open, _, _| open.on_link_lost(peer));
         }
     }
 
@@ -64,11 +68,11 @@ impl Coordinator {
         }
         self.review = now + REVIEW_EVERY;
         for ticket in Vec::from_iter(self.open.keys().copied()) {
-            self.update(node, ticket, |open, node| {
+            self.update(node, ticket, |open, node, shared| {
                 if now >= open.deadline {
                     return Some(open.failure());
                 }
-                open.ask(node);
+                open.ask(node, shared);
                 None
             });
         }
@@ -86,19 +90,20 @@ impl Coordinator {
         &mut self,
         node: &mut Node,
         ticket: Ticket,
-        input: impl FnOnce(&mut Operation, &mut Node) -> Option<Error>,
+        input: impl FnOnce(&mut Operation, &mut Node, &mut Shared) -> Option<Error>,
     ) {
         let Some(operation) = self.open.get_mut(&ticket) else {
             return;
         };
-        let outcome = match input(operation, node) {
+        let outcome = match input(operation, node, &mut self.shared) {
             Some(error) => Err(error),
             None if operation.advance(node, &mut self.shared) => Ok(()),
             None => return,
         };
         let operation = self.open.remove(&ticket).expect("it was open above");
+        let event = operation.end(node, &mut self.shared, outcome);
         // The replicas, this node among them, have answered after their own writes.
-        node.outbox.event_now(operation.end(outcome));
+        node.outbox.event_now(event);
     }
 
     fn admit(&self, node: &Node, request: &Request) -> Result<(), Error> {
@@ -106,11 +111,15 @@ impl Coordinator {
         if let Action::Write(value, _) | Action::Overwrite(value) = &request.action {
             Limit::Value.check(value.len(), MAX_VALUE_BYTES.min(node.max_entry_bytes))?;
         }
-        if let Action::Write(_, seen) | Action::Delete(seen) = &request.action
-            && !seen.context.is_empty()
-            && seen.key_hash != Key::new(request.key.clone()).hash
-        {
-            return Err(Error::OtherKey);
+        if let Action::Write(_, seen) | Action::Delete(seen) = &request.action {
+            Limit::Actors.check(seen.context.dots().len(), MAX_ACTORS)?;
+            if !seen.context.is_empty() && seen.key_hash != Key::new(request.key.clone()).hash {
+                return Err(Error::OtherKey);
+            }
+        }
+        if let Some((_, token)) = &request.session {
+            let actors = token.read.dots().len().max(token.written.dots().len());
+            Limit::Actors.check(actors, MAX_ACTORS)?;
         }
         let copies = request.copies.as_ref().unwrap_or(&node.config.copies);
         let kept = node.config.copies.count();

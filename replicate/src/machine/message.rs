@@ -8,6 +8,7 @@ use synod_core::machine::Ticket;
 use crate::codec::{fields, variants};
 use crate::entry::{Entry, Key};
 use crate::error::Exceeded;
+use crate::partition::weight;
 use crate::vector::{Dot, Vector};
 
 /// A message between nodes.
@@ -20,8 +21,14 @@ pub struct Message {
 /// safe because an answer travels only on the link of its question.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) enum Body {
-    /// Asks for the entry of a key.
-    Get { ticket: Ticket, key: Key },
+    /// Asks for the entry of a key, if it has at most `max_bytes`.
+    Get {
+        ticket: Ticket,
+        key: Key,
+        max_bytes: u64,
+    },
+    /// The entry is larger than that.
+    Large { ticket: Ticket, bytes: u64 },
     /// The durable entry. `is_filled` says whether it counts for a read quorum.
     Got {
         ticket: Ticket,
@@ -30,7 +37,7 @@ pub(super) enum Body {
     },
     /// Asks one replica to give a write its dot. It is never repeated.
     Begin { ticket: Ticket, write: Write },
-    /// The entry after that write.
+    /// The durable entry after that write.
     Begun {
         ticket: Ticket,
         entry: Entry,
@@ -47,12 +54,8 @@ pub(super) enum Body {
     },
     /// The entry is durable.
     Stored { ticket: Ticket },
-    /// What the sender has of each partition that the receiver replicates in the sender's layout.
-    Summary {
-        layout: u64,
-        offers: Vec<Offer>,
-        wants_summary: bool,
-    },
+    /// Begins a comparison.
+    Summary { summary: Summary },
     /// Asks for entries that the sender may lack.
     Pull { pull: Pull },
     /// The answer to a pull.
@@ -73,7 +76,18 @@ pub(super) struct Write {
     pub(super) last_writer_wins: bool,
 }
 
-/// The state of a partition on its sender.
+/// What the sender has of partitions that the receiver replicates in the sender's layout.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(super) struct Summary {
+    /// The fingerprint of that layout.
+    pub(super) layout: u64,
+    pub(super) offers: Vec<Offer>,
+    /// The writes that all replicas have, for the partitions of the sender.
+    pub(super) stable: Vector,
+    pub(super) wants_summary: bool,
+}
+
+/// The durable state of a partition on its sender.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Offer {
     pub(super) partition: u8,
@@ -111,22 +125,49 @@ pub(super) struct Page {
     pub(super) is_last: bool,
 }
 
+impl Body {
+    /// Returns about the size of the entries and offers of a message that waits for the disk.
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            Self::Got { entry, .. } | Self::Begun { entry, .. } => entry.bytes(),
+            Self::Page { page } => page.bytes(),
+            Self::Summary { summary } => summary.offers.iter().map(Offer::bytes).sum(),
+            _ => 0,
+        }
+    }
+}
+
+impl Offer {
+    pub(super) const fn bytes(&self) -> usize {
+        self.floor.bytes() + self.ceiling.bytes() + 16
+    }
+}
+
+impl Page {
+    pub(super) fn bytes(&self) -> usize {
+        let entries = self.entries.iter();
+        entries.map(|(key, entry)| weight(key, entry)).sum()
+    }
+}
+
 fields!(Message: body);
 fields!(Write: key, value, seen, dependencies, timestamp, last_writer_wins);
+fields!(Summary: layout, offers, stable, wants_summary);
 fields!(Offer: partition, floor, ceiling, edition);
 fields!(Pull: number, partition, after, digests, floor);
 fields!(Page: number, offer, dependencies, buckets, entries, is_last);
 
 variants! { Body, "a message of a replica":
-    0 => Get { ticket, key },
+    0 => Get { ticket, key, max_bytes },
     1 => Got { ticket, entry, is_filled },
     2 => Begin { ticket, write },
     3 => Begun { ticket, entry, dot },
     4 => Refused { ticket, why },
     5 => Put { ticket, key, entry, dot },
     6 => Stored { ticket },
-    7 => Summary { layout, offers, wants_summary },
+    7 => Summary { summary },
     8 => Pull { pull },
     9 => Page { page },
     10 => Taken { partition, edition },
+    11 => Large { ticket, bytes },
 }

@@ -5,9 +5,9 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::convert::Infallible;
 
-use synod_core::NodeId;
 use synod_core::journal::Journaled as _;
 use synod_core::machine::{Envelope, LinkId, Outbox, WriteId};
+use synod_core::{Instant, NodeId};
 
 use super::command::Event;
 use super::config::Config;
@@ -15,11 +15,18 @@ use super::message::{Body, Message};
 use super::planted::planted;
 use super::record::{Change, Record, Stored};
 use crate::entry::{Entry, Key};
-use crate::partition::Partition;
-use crate::vector::Dot;
+use crate::error::{Exceeded, Limit};
+use crate::partition::{Partition, weight};
+use crate::vector::{Dot, Vector};
 
 /// The most bytes that a write leaves under one key.
 pub(crate) const MAX_ENTRY_BYTES: usize = 4 << 20;
+
+/// The most bytes of records and answers that wait for the disk.
+const MAX_BACKLOG_BYTES: usize = 64 << 20;
+
+/// The bytes that a waiting record or answer counts for, beside its entries.
+const OVERHEAD: usize = 256;
 
 #[derive(Clone, Debug)]
 pub(super) struct Node {
@@ -32,8 +39,17 @@ pub(super) struct Node {
     /// Messages to this node itself that wait for no write.
     loopback: VecDeque<Body>,
     /// The last write that is durable.
-    pub(super) durable: WriteId,
+    durable: WriteId,
+    /// The bytes that wait for each later write.
+    backlog: BTreeMap<WriteId, usize>,
     pub(super) max_entry_bytes: usize,
+    /// The fingerprint of the layout.
+    pub(super) layout: u64,
+    /// The writes that all replicas of their partition have. A replica that comes later does not
+    /// answer a session before it is filled, so no token or entry needs to name them.
+    pub(super) stable: Vector,
+    /// The time until which a replica that is filling waits for all members.
+    pub(super) waits_until: Option<Instant>,
 }
 
 /// What a node knows of a partition beside its data. A restart forgets it.
@@ -43,6 +59,10 @@ pub(super) struct PartitionState {
     written: Option<WriteId>,
     /// Whether this node is a replica whose answers count for read quorums.
     pub(super) is_filled: bool,
+    /// Whether this node has written with the stored actor since its start.
+    pub(super) has_written: bool,
+    /// The durable floor of each replica at its last summary.
+    pub(super) floors: BTreeMap<NodeId, Vector>,
     /// The peers whose data this node has taken since it has started or become a replica.
     pub(super) compared: BTreeSet<NodeId>,
     /// A number that grows with each change of the data or the layout.
@@ -54,6 +74,10 @@ pub(super) struct PartitionState {
 impl Node {
     pub(super) fn new(config: Config, stored: Stored) -> Self {
         Self {
+            layout: config.layout.fingerprint(config.copies.count()),
+            stable: Vector::default(),
+            waits_until: None,
+            backlog: BTreeMap::new(),
             config,
             stored,
             states: vec![PartitionState::default(); 256],
@@ -70,7 +94,14 @@ impl Node {
     }
 
     pub(super) fn entry(&self, key: &Key) -> Entry {
-        self.partition(key.partition()).entry(key)
+        let mut entry = self.partition(key.partition()).entry(key);
+        self.prune(&mut entry);
+        entry
+    }
+
+    /// Removes the dependencies that every replica satisfies.
+    pub(super) fn prune(&self, entry: &mut Entry) {
+        entry.dependencies = entry.dependencies.beyond(&self.stable);
     }
 
     pub(super) fn state(&self, partition: u8) -> &PartitionState {
@@ -84,6 +115,18 @@ impl Node {
     pub(super) fn replicas(&self, partition: u8) -> &[NodeId] {
         let copies = self.config.copies.count();
         self.config.layout.split(partition, copies).0
+    }
+
+    /// Returns the replicas in the order of their positions in a quorum.
+    pub(super) fn sorted_replicas(&self, partition: u8) -> Vec<NodeId> {
+        let mut replicas = self.replicas(partition).to_vec();
+        replicas.sort_unstable();
+        replicas
+    }
+
+    /// Returns whether the layout has a member for each copy.
+    pub(super) fn has_all_copies(&self) -> bool {
+        self.config.layout.members().len() >= self.config.copies.count()
     }
 
     pub(super) fn is_replica(&self, partition: u8) -> bool {
@@ -108,9 +151,27 @@ impl Node {
 
     /// Changes the state in memory and on the disk.
     pub(super) fn record(&mut self, change: Change) -> WriteId {
+        let bytes = match &change {
+            Change::Set { key, entry, .. } => weight(key, entry),
+            _ => 0,
+        };
         let record = Record { change };
         record.clone().apply(&mut self.stored);
-        self.outbox.write(record)
+        let write = self.outbox.write(record);
+        *self.backlog.entry(write).or_default() += bytes + OVERHEAD;
+        write
+    }
+
+    pub(super) fn persisted(&mut self, write: WriteId) {
+        self.outbox.persisted(write);
+        self.durable = self.durable.max(write);
+        self.backlog.retain(|pending, _| *pending > write);
+    }
+
+    /// Refuses more work for a disk that is too slow. Requests end on the other replicas, so nothing
+    /// else would limit its backlog. Comparisons bring the missed writes later.
+    pub(super) fn check_backlog(&self) -> Result<(), Exceeded> {
+        Limit::Backlog.check(self.backlog.values().sum(), MAX_BACKLOG_BYTES)
     }
 
     /// Changes the data of a partition.
@@ -125,8 +186,8 @@ impl Node {
         self.change(key.partition(), Change::Set { key, entry, dot });
     }
 
-    /// Sends a message that promises nothing about the disk. An entry or a floor stays true if its
-    /// sender crashes: the writes in it have happened, and no later write gets their dots.
+    /// Sends a message without waiting for the disk. It must not have this node's own entries or
+    /// offers: their dots may not be durable yet, and would be given out again after a crash.
     pub(super) fn send(&mut self, to: NodeId, body: Body) {
         if to == self.config.id {
             self.loopback.push_back(body);
@@ -140,7 +201,17 @@ impl Node {
         let written = self.state(partition).written;
         if written <= Some(self.durable) || planted!(self.config, AnswerBeforeDisk) {
             self.send(to, body);
-        } else if to == self.config.id {
+        } else {
+            self.send_after(to, body);
+        }
+    }
+
+    /// Sends a message once all present data is durable.
+    pub(super) fn send_after(&mut self, to: NodeId, body: Body) {
+        if let Some(mut backlog) = self.backlog.last_entry() {
+            *backlog.get_mut() += OVERHEAD + body.bytes();
+        }
+        if to == self.config.id {
             self.outbox.note_after(body);
         } else if let Some(envelope) = self.envelope(to, body) {
             self.outbox.send_after(envelope);

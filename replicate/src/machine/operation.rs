@@ -25,6 +25,13 @@ use crate::token::{Level, Token};
 use crate::vector::{Dot, Vector};
 use crate::versions::Versions;
 
+/// The largest entry that travels without a reservation.
+const SMALL_BYTES: usize = 8 << 10;
+
+/// The most bytes that the operations of a node reserve for larger entries. Without it, a burst of
+/// them would overflow the queues of the transport, end the links, and be sent again on new ones.
+const WINDOW_BYTES: usize = 16 << 20;
+
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
     ticket: Ticket,
@@ -48,6 +55,9 @@ pub(super) struct Operation {
     entry: Entry,
     /// The writes that a read must reflect.
     required: Vector,
+    /// The size of the largest message that the operation expects, and its part of the window.
+    needed_bytes: usize,
+    reserved_bytes: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -63,6 +73,7 @@ enum Phase {
 pub(super) struct Shared {
     /// The last timestamp of a write, so that a clock which goes back reorders none.
     timestamp: u64,
+    reserved_bytes: usize,
     pub(super) read_repairs: u64,
 }
 
@@ -77,7 +88,16 @@ impl Operation {
             }
             _ => Vector::default(),
         };
+        let needed_bytes = match &request.action {
+            // The margin is for the context, so the reservation lasts to the end.
+            Action::Write(value, _) | Action::Overwrite(value) => {
+                value.len() + value.len().min(SMALL_BYTES)
+            }
+            Action::Read | Action::Delete(_) => 0,
+        };
         Self {
+            needed_bytes,
+            reserved_bytes: 0,
             ticket,
             key,
             action: request.action,
@@ -99,14 +119,18 @@ impl Operation {
 
     /// Follows the layout and the links, and asks each replica whose answer is needed and not under
     /// way. A slow replica is not asked twice, so a retry adds no load to an overloaded node.
-    pub(super) fn ask(&mut self, node: &mut Node) {
+    pub(super) fn ask(&mut self, node: &mut Node, shared: &mut Shared) {
         self.choose_replicas(node);
+        if !self.reserve(shared) {
+            return;
+        }
         for position in self.reachable(node).iter() {
             let body = match self.phase {
                 _ if self.asked.contains(position) => continue,
                 Phase::Gather if self.needs_entry_of(node, position) => Body::Get {
                     ticket: self.ticket,
                     key: self.key.clone(),
+                    max_bytes: self.reserved_bytes.max(SMALL_BYTES) as u64,
                 },
                 Phase::Spread(dot) if !self.holders.contains(position) => self.put(dot),
                 Phase::Gather | Phase::Begin(_) | Phase::Spread(_) => continue,
@@ -117,22 +141,37 @@ impl Operation {
     }
 
     /// Takes the answer of a replica. Returns the error if that ends the operation.
-    pub(super) fn on_answer(&mut self, node: &mut Node, from: NodeId, body: Body) -> Option<Error> {
+    pub(super) fn on_answer(
+        &mut self,
+        node: &mut Node,
+        shared: &mut Shared,
+        from: NodeId,
+        body: Body,
+    ) -> Option<Error> {
         let position = self.replicas.iter().position(|replica| *replica == from);
         match (self.phase, body, position) {
             (
                 Phase::Gather,
                 Body::Got {
-                    entry, is_filled, ..
+                    mut entry,
+                    is_filled,
+                    ..
                 },
                 Some(position),
             ) => {
+                node.prune(&mut entry);
                 self.on_entry(position, &entry, is_filled);
             }
-            (Phase::Begin(writer), Body::Begun { entry, dot, .. }, _) if from == writer => {
+            (Phase::Gather, Body::Large { bytes, .. }, Some(position)) => {
+                let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+                self.needed_bytes = self.needed_bytes.max(bytes.saturating_add(SMALL_BYTES));
+                self.asked.remove(position);
+                self.ask(node, shared);
+            }
+            (Phase::Begin(writer), Body::Begun { entry, dot, .. }, position) if from == writer => {
                 self.entry = entry;
-                self.holders = NodeSet::EMPTY;
-                self.become_spreading(node, Some(dot));
+                self.holders = position.map_or(NodeSet::EMPTY, NodeSet::single);
+                self.become_spreading(node, shared, Some(dot));
                 self.send_hints(node, dot);
             }
             (Phase::Begin(writer), Body::Refused { why, .. }, _) if from == writer => {
@@ -160,16 +199,18 @@ impl Operation {
     pub(super) fn advance(&mut self, node: &mut Node, shared: &mut Shared) -> bool {
         match (self.phase, &self.action) {
             (Phase::Gather, Action::Read) if self.has_read(node) && self.reflects_token() => {
-                if self.is_stable() {
+                if self.is_stable() || self.has_stand_in(node) {
                     return true;
                 }
                 shared.read_repairs += 1;
-                self.become_spreading(node, None);
+                self.become_spreading(node, shared, None);
                 planted!(node.config, AnswerBeforeRepair)
             }
             (Phase::Gather, Action::Read) | (Phase::Begin(_), _) => false,
             (Phase::Gather, Action::Write(..) | Action::Delete(_) | Action::Overwrite(_)) => {
-                if let Some(writer) = self.writer(node) {
+                if let Some(writer) = self.writer(node)
+                    && self.reserve(shared)
+                {
                     self.become_beginning(node, shared, writer);
                 }
                 false
@@ -207,7 +248,13 @@ impl Operation {
     }
 
     /// Returns the event that ends the operation.
-    pub(super) fn end(mut self, outcome: Result<(), Error>) -> Event {
+    pub(super) fn end(
+        mut self,
+        node: &Node,
+        shared: &mut Shared,
+        outcome: Result<(), Error>,
+    ) -> Event {
+        shared.reserved_bytes -= self.reserved_bytes;
         if outcome.is_ok() && self.level.is_some() {
             if let Phase::Spread(Some(dot)) = self.phase {
                 self.token.written.add(dot);
@@ -216,6 +263,7 @@ impl Operation {
             self.token.read.join(&self.entry.context);
             self.token.read.join(&self.entry.dependencies);
             self.token.timestamp = self.token.timestamp.max(self.entry.timestamp());
+            self.token.prune(&node.stable);
         }
         Event::Done {
             ticket: self.ticket,
@@ -224,11 +272,23 @@ impl Operation {
         }
     }
 
+    /// Returns whether the window has room for the entries of this operation. An operation that
+    /// waits for more holds nothing meanwhile, or several could block each other.
+    fn reserve(&mut self, shared: &mut Shared) -> bool {
+        if self.needed_bytes > self.reserved_bytes.max(SMALL_BYTES) {
+            shared.reserved_bytes -= self.reserved_bytes;
+            let room = WINDOW_BYTES.saturating_sub(shared.reserved_bytes);
+            let fits = self.needed_bytes <= room || shared.reserved_bytes == 0;
+            self.reserved_bytes = if fits { self.needed_bytes } else { 0 };
+            shared.reserved_bytes += self.reserved_bytes;
+        }
+        self.needed_bytes <= self.reserved_bytes.max(SMALL_BYTES)
+    }
+
     /// Takes the replicas from the layout, with stand-ins for those without a link if the quorum is
     /// sloppy. Answers of a former replica no longer count.
     fn choose_replicas(&mut self, node: &Node) {
-        let mut replicas = node.replicas(self.key.partition()).to_vec();
-        replicas.sort_unstable();
+        let mut replicas = node.sorted_replicas(self.key.partition());
         if self.copies.is_sloppy() {
             let unreachable = replicas.iter_mut().filter(|own| !node.reaches(**own));
             for (replica, stand_in) in unreachable.zip(self.stand_ins(node)) {
@@ -252,6 +312,13 @@ impl Operation {
         others.iter().copied().filter(|other| node.reaches(*other))
     }
 
+    /// Returns whether a stand-in is among the replicas. A read then repairs nothing, or the reads
+    /// of an outage would copy all keys into the space for hints.
+    fn has_stand_in(&self, node: &Node) -> bool {
+        let replicas = node.replicas(self.key.partition());
+        self.copies.is_sloppy() && !self.replicas.iter().all(|one| replicas.contains(one))
+    }
+
     fn reachable(&self, node: &Node) -> NodeSet {
         let mut reachable = NodeSet::EMPTY;
         for (position, replica) in self.replicas.iter().enumerate() {
@@ -267,7 +334,7 @@ impl Operation {
             Action::Read => !self.filled.contains(position) || !self.reflects_token(),
             Action::Overwrite(_) => !self.filled.contains(position),
             Action::Write(..) | Action::Delete(_) => {
-                !self.answered.contains(position) && self.writer(node).is_none()
+                !self.filled.contains(position) && self.writer(node).is_none()
             }
         }
     }
@@ -293,30 +360,39 @@ impl Operation {
     }
 
     /// Returns whether enough replicas have answered. A replica that is filling counts only where
-    /// no overlap is promised, and no better answer can come.
+    /// nothing is promised, and no better answer can come.
     fn has_read(&self, node: &Node) -> bool {
         let is_enough = |set: NodeSet| match self.reads_one() {
             true => !set.is_empty(),
             false => self.copies.is_read_quorum(set),
         };
-        let is_weak = self.reads_one() || !self.copies.overlap();
+        let is_weak = match self.level {
+            Some(Level::ReadYourWrites | Level::MonotonicReads | Level::Causal)
+                if self.reads_one() =>
+            {
+                false
+            }
+            _ => self.reads_one() || !self.copies.overlap(),
+        };
         let has_all = self.reachable(node).is_subset(self.answered);
         is_enough(self.filled) || is_weak && has_all && is_enough(self.answered)
     }
 
     /// Returns whether the answers have the writes of the session. If all replicas lack a write, it
-    /// went to another key or was lost, and waiting would block the session forever.
+    /// went to another key or was lost, and waiting would block the session forever. In a sloppy
+    /// quorum it may be on stand-ins only.
     fn reflects_token(&self) -> bool {
-        self.entry.context.covers(&self.required) || self.filled.len() == self.replicas.len()
+        let has_all = self.filled.len() == self.copies.count() && !self.copies.is_sloppy();
+        self.entry.context.covers(&self.required) || has_all
     }
 
     /// Returns whether enough replicas have the entry that a read would return.
     ///
-    /// Every later read meets a write quorum. It also meets a read quorum if R is a majority, and
-    /// if not, waiting for W replicas would take from such reads the availability that they chose.
+    /// A later read meets a write quorum if they overlap, and a read quorum if R is a majority. If
+    /// R is not, waiting for W replicas would take from such reads the availability that they chose.
     fn is_stable(&self) -> bool {
         self.reads_one()
-            || self.copies.is_write_quorum(self.holders)
+            || self.copies.overlap() && self.copies.is_write_quorum(self.holders)
             || self.level.is_none() && self.copies.is_read_quorum(self.holders)
     }
 
@@ -328,17 +404,15 @@ impl Operation {
         if must_read || !self.copies.is_write_quorum(reachable) {
             return None;
         }
-        if node.state(self.key.partition()).is_filled {
+        if node.state(self.key.partition()).is_filled && node.check_backlog().is_ok() {
             return Some(node.config.id);
         }
         let filled = reachable.iter().find(|at| self.filled.contains(*at));
-        // A replica that is filling may need a new actor, so it is the last choice.
-        let answered = || reachable.iter().filter(|at| self.answered.contains(*at));
-        let has_quorum = || {
-            let answered = NodeSet::from_bits(reachable.bits() & self.answered.bits());
-            self.copies.is_write_quorum(answered)
-        };
-        let position = filled.or_else(|| answered().next().filter(|_| has_quorum()))?;
+        // A stand-in, or a replica that is filling, needs a new actor and is the last choice.
+        let is_last_choice = !self.copies.overlap()
+            && node.waits_until.is_none()
+            && reachable.is_subset(self.answered);
+        let position = filled.or_else(|| reachable.iter().find(|_| is_last_choice))?;
         Some(self.replicas[position])
     }
 
@@ -349,22 +423,24 @@ impl Operation {
             Action::Overwrite(value) => (Some(value), &self.entry.context, self.entry.timestamp()),
             Action::Read => unreachable!("a read has no writer"),
         };
-        let earlier = replaced.max(self.token.timestamp).max(shared.timestamp);
-        shared.timestamp = match planted!(node.config, ClockAsVersion) {
+        // Only the clock enters the shared time, so a wrong timestamp of one key spoils no other.
+        shared.timestamp = self.wall_micros.max(shared.timestamp.saturating_add(1));
+        let after_earlier = replaced.max(self.token.timestamp).saturating_add(1);
+        self.token.timestamp = match planted!(node.config, ClockAsVersion) {
             true => self.wall_micros,
-            false => self.wall_micros.max(earlier.saturating_add(1)),
+            false => shared.timestamp.max(after_earlier),
         };
-        self.token.timestamp = shared.timestamp;
+        self.token.prune(&node.stable);
         let level = self
             .level
             .filter(|_| !planted!(node.config, DependenciesDropped));
         let write = Write {
             key: self.key.clone(),
             value: value.cloned(),
-            seen: seen.clone(),
+            seen: seen.within(self.key.partition()),
             dependencies: level
                 .map_or_else(Vector::default, |level| self.token.dependencies(level)),
-            timestamp: shared.timestamp,
+            timestamp: self.token.timestamp,
             last_writer_wins: matches!(self.action, Action::Overwrite(_)),
         };
         let ticket = self.ticket;
@@ -372,10 +448,11 @@ impl Operation {
         node.send(writer, Body::Begin { ticket, write });
     }
 
-    fn become_spreading(&mut self, node: &mut Node, dot: Option<Dot>) {
+    fn become_spreading(&mut self, node: &mut Node, shared: &mut Shared, dot: Option<Dot>) {
+        self.needed_bytes = self.needed_bytes.max(self.entry.bytes());
         self.phase = Phase::Spread(dot);
         self.asked = NodeSet::EMPTY;
-        self.ask(node);
+        self.ask(node, shared);
     }
 
     /// Sends the write to a further member for each replica without a link. In a sloppy quorum the

@@ -13,7 +13,7 @@ pub enum Bug {
     DeletionAsAbsence,
     /// The wall clock alone is the timestamp.
     ClockAsVersion,
-    /// A node uses the same actors at every start.
+    /// A node uses the same actors after the loss of its disk.
     ActorReused,
     /// A node drops a former partition after one replica has taken it.
     DropEarly,

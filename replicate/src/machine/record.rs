@@ -1,5 +1,6 @@
 //! What a node keeps on its disk.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -9,7 +10,7 @@ use synod_core::{ClusterId, NodeId};
 use crate::codec::{fields, variants};
 use crate::entry::{Entry, Key};
 use crate::partition::Partition;
-use crate::vector::{Dot, Vector};
+use crate::vector::{Actor, Dot, Vector};
 
 /// A change of the durable state. Any prefix of the records is a state that the node has had.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -19,10 +20,13 @@ pub struct Record {
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) enum Change {
-    /// A start. From here on the actors of the last `Close` may have later dots.
+    /// The first start.
     Start { id: NodeId, cluster: ClusterId },
-    /// The last dots of this node's actors, which it will not continue in this start.
-    Close { dots: Vec<Dot> },
+    /// The actor with which this node writes in a partition from now on.
+    Actor { actor: Actor },
+    /// Whether this disk has each write of a partition that its node has acknowledged as a replica,
+    /// and those from before it became one.
+    Filled { partition: u8, is_filled: bool },
     /// The new entry of a key, and the write that has led to it.
     Set {
         key: Key,
@@ -43,7 +47,8 @@ pub(super) enum Change {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Stored {
     pub(super) owner: Option<(NodeId, ClusterId)>,
-    pub(super) closed: Vec<Dot>,
+    pub(super) actors: BTreeMap<u8, Actor>,
+    pub(super) filled: BTreeSet<u8>,
     pub(super) partitions: Vec<Partition>,
     /// The sum of the bytes of all partitions.
     pub(super) bytes: usize,
@@ -66,7 +71,8 @@ impl Default for Stored {
     fn default() -> Self {
         Self {
             owner: None,
-            closed: Vec::new(),
+            actors: BTreeMap::new(),
+            filled: BTreeSet::new(),
             partitions: vec![Partition::default(); 256],
             bytes: 0,
         }
@@ -80,11 +86,19 @@ impl Journaled for Record {
 
     fn apply(self, stored: &mut Stored) {
         match self.change {
-            Change::Start { id, cluster } => {
-                stored.owner = Some((id, cluster));
-                stored.closed.clear();
+            Change::Start { id, cluster } => stored.owner = Some((id, cluster)),
+            Change::Actor { actor } => {
+                stored.actors.insert(actor.partition(), actor);
             }
-            Change::Close { dots } => stored.closed.extend(dots),
+            Change::Filled {
+                partition,
+                is_filled,
+            } => {
+                match is_filled {
+                    true => stored.filled.insert(partition),
+                    false => stored.filled.remove(&partition),
+                };
+            }
             Change::Set { key, entry, dot } => stored.change(key.partition(), |partition| {
                 if let Some(dot) = dot {
                     partition.reflect(dot);
@@ -97,6 +111,7 @@ impl Journaled for Record {
                 dependencies,
             } => stored.change(partition, |state| state.raise(&floor, &dependencies)),
             Change::Drop { partition } => {
+                stored.actors.remove(&partition);
                 stored.change(partition, |state| *state = Partition::default());
             }
         }
@@ -106,7 +121,11 @@ impl Journaled for Record {
         let start = stored
             .owner
             .map(|(id, cluster)| Change::Start { id, cluster });
-        let dots = stored.closed.clone();
+        let actors = stored.actors.values().map(|&actor| Change::Actor { actor });
+        let filled = stored.filled.iter().map(|&partition| Change::Filled {
+            partition,
+            is_filled: true,
+        });
         let partitions = (0..=u8::MAX).zip(&stored.partitions);
         let partitions = partitions.filter(|(_, state)| !state.ceiling().is_empty());
         let data = partitions.flat_map(|(partition, state)| {
@@ -122,7 +141,7 @@ impl Journaled for Record {
             });
             [raise].into_iter().chain(entries)
         });
-        let changes = start.into_iter().chain([Change::Close { dots }]);
+        let changes = start.into_iter().chain(actors).chain(filled);
         changes.chain(data).map(|change| Self { change })
     }
 }
@@ -131,8 +150,9 @@ fields!(Record: change);
 
 variants! { Change, "a record of a replica":
     0 => Start { id, cluster },
-    1 => Close { dots },
+    1 => Actor { actor },
     2 => Set { key, entry, dot },
     3 => Raise { partition, floor, dependencies },
     4 => Drop { partition },
+    5 => Filled { partition, is_filled },
 }

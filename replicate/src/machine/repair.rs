@@ -15,13 +15,13 @@ use synod_core::machine::Wake;
 use synod_core::{Instant, NodeId};
 use synod_quorum::NodeSet;
 
-use super::message::{Body, Offer, Page, Pull};
+use super::message::{Body, Offer, Page, Pull, Summary};
 use super::node::Node;
 use super::record::Change;
-use super::summary::send_summary;
+use super::summary::{learn_stable, send_summary};
 use crate::entry::{Entry, Key};
 use crate::layout::Layout;
-use crate::partition::{bucket, weight};
+use crate::partition::bucket;
 use crate::vector::{Dot, Vector};
 
 /// The bytes that a pull and its page count for without their entries.
@@ -29,8 +29,6 @@ const PAGE_OVERHEAD: usize = 512;
 
 #[derive(Clone, Debug)]
 pub(super) struct Repair {
-    /// The fingerprint of this node's layout.
-    layout: u64,
     pub(super) disagreeing: BTreeSet<NodeId>,
     /// The latest offers that have writes which this node may lack, by partition and peer.
     offers: BTreeMap<(u8, NodeId), Offer>,
@@ -41,8 +39,7 @@ pub(super) struct Repair {
     /// The time before which the budget allows no pull.
     next_pull: Instant,
     next_round: Instant,
-    /// The time until which a new replica waits for all members.
-    waits_until: Option<Instant>,
+
     pub(super) repaired_keys: u64,
 }
 
@@ -61,7 +58,6 @@ struct Transfer {
 impl Repair {
     pub(super) fn new(node: &mut Node, now: Instant) -> Self {
         let repair = Self {
-            layout: node.config.layout.fingerprint(node.config.copies.count()),
             disagreeing: BTreeSet::new(),
             offers: BTreeMap::new(),
             transfer: None,
@@ -69,9 +65,15 @@ impl Repair {
             pulls: 0,
             next_pull: now,
             next_round: now + node.config.compare_every,
-            waits_until: Some(now + node.config.timeout / 2),
+
             repaired_keys: 0,
         };
+        for partition in 0..=u8::MAX {
+            if !node.is_replica(partition) {
+                store_filled(node, partition, false);
+            }
+        }
+        node.waits_until = Some(now + node.config.timeout / 2);
         repair.check_all_filled(node);
         repair
     }
@@ -84,26 +86,33 @@ impl Repair {
         if layout == node.config.layout {
             return;
         }
-        let copies = node.config.copies.count();
-        let former = core::mem::replace(&mut node.config.layout, layout);
-        for partition in 0..=u8::MAX {
-            // A node that knew fewer than N members was filled without hearing the other replicas.
-            let stays = node.is_replica(partition) && former.members().len() >= copies;
+        let had_all_copies = node.has_all_copies();
+        let former = Vec::from_iter((0..=u8::MAX).map(|at| node.sorted_replicas(at)));
+        node.layout = layout.fingerprint(node.config.copies.count());
+        node.config.layout = layout;
+        for (partition, former) in (0..=u8::MAX).zip(former) {
+            // In a grid or with weights, a replica that moves takes over the role of another.
+            let keeps_role = node.is_replica(partition)
+                && (node.config.copies.are_counts() || former == node.sorted_replicas(partition));
+            if !keeps_role {
+                store_filled(node, partition, false);
+            }
             let state = node.state_mut(partition);
             state.next_edition();
-            if !stays {
+            state.floors.clear();
+            // A node that knew fewer than N members was filled without hearing the other replicas.
+            if !keeps_role || !had_all_copies {
                 state.is_filled = false;
                 state.compared.clear();
             }
         }
-        self.layout = node.config.layout.fingerprint(copies);
         self.offers.retain(|(at, _), _| node.is_replica(*at));
         self.transfer
             .take_if(|transfer| !node.is_replica(transfer.offer.partition));
-        self.waits_until = Some(now + node.config.timeout / 2);
+        node.waits_until = Some(now + node.config.timeout / 2);
         self.check_all_filled(node);
         for peer in Vec::from_iter(node.links.keys().copied()) {
-            send_summary(node, peer, self.layout, true);
+            send_summary(node, peer, true);
         }
     }
 
@@ -115,7 +124,7 @@ impl Repair {
             node.state_mut(partition).taken_by.remove(&peer);
         }
         self.abandon(node, peer);
-        send_summary(node, peer, self.layout, false);
+        send_summary(node, peer, false);
         self.pull(node, now);
     }
 
@@ -124,16 +133,22 @@ impl Repair {
         node: &mut Node,
         now: Instant,
         peer: NodeId,
-        layout: u64,
-        offers: Vec<Offer>,
+        summary: Summary,
     ) {
-        if layout == self.layout {
+        learn_stable(node, peer, &summary);
+        if peer == node.config.id {
+            return;
+        }
+        if summary.wants_summary {
+            send_summary(node, peer, false);
+        }
+        if summary.layout == node.layout {
             self.disagreeing.remove(&peer);
         } else {
             self.disagreeing.insert(peer);
         }
         let mut complete = Vec::new();
-        for offer in offers {
+        for offer in summary.offers {
             if !node.is_replica(offer.partition) {
                 continue;
             }
@@ -147,10 +162,6 @@ impl Repair {
             self.complete(node, peer, offer);
         }
         self.pull(node, now);
-    }
-
-    pub(super) fn answer_summary(&self, node: &mut Node, peer: NodeId) {
-        send_summary(node, peer, self.layout, false);
     }
 
     /// Notes a value that has arrived outside of the pull.
@@ -173,18 +184,17 @@ impl Repair {
         let Some(mut transfer) = self.transfer.take_if(is_awaited) else {
             return;
         };
-        let bytes = page.entries.iter().map(|(key, entry)| weight(key, entry));
-        let bytes = (bytes.sum::<usize>() + PAGE_OVERHEAD) as u64;
+        let bytes = (page.bytes() + PAGE_OVERHEAD) as u64;
         let nanos = bytes.saturating_mul(1_000_000_000) / node.config.repair_bytes_per_second;
         self.next_pull = now + Duration::from_nanos(nanos);
         self.merge(node, transfer.after.as_ref(), &page);
 
         // If the peer's floor has risen over a context of the offer, the page may lack a tombstone
         // that the offer's floor does not replace. If it has sunk, the peer has dropped its data.
+        // On a busy partition this shows within a page or two, so an attempt costs little.
         let is_consistent = page.offer.floor.meet(&transfer.offer.ceiling) == transfer.offer.floor;
         let partition = transfer.offer.partition;
-        if !page.is_last {
-            transfer.is_overtaken |= !is_consistent;
+        if !page.is_last && is_consistent {
             transfer.after = page.entries.last().map(|(key, _)| key.clone());
             transfer.deadline = None;
             self.transfer = Some(transfer);
@@ -208,7 +218,7 @@ impl Repair {
         {
             self.abandon(node, transfer.peer);
         }
-        if self.waits_until.take_if(|until| *until <= now).is_some() {
+        if node.waits_until.take_if(|until| *until <= now).is_some() {
             self.check_all_filled(node);
         }
         if self.next_round <= now {
@@ -216,19 +226,20 @@ impl Repair {
             for partition in 0..=u8::MAX {
                 raise(node, partition, Vector::default(), Vector::default());
             }
-            for peer in Vec::from_iter(node.links.keys().copied()) {
-                send_summary(node, peer, self.layout, false);
+            // The summary to this node itself tells it its own durable floors.
+            for peer in Vec::from_iter(node.links.keys().copied().chain([node.config.id])) {
+                send_summary(node, peer, false);
             }
         }
         self.pull(node, now);
     }
 
-    pub(super) fn deadline(&self) -> Wake {
+    pub(super) fn deadline(&self, node: &Node) -> Wake {
         let pull = match &self.transfer {
             Some(transfer) => transfer.deadline.or(Some(self.next_pull)),
             None => (!self.offers.is_empty()).then_some(self.next_pull),
         };
-        let times = pull.into_iter().chain(self.waits_until);
+        let times = pull.into_iter().chain(node.waits_until);
         Wake {
             at: times.fold(self.next_round, Instant::min),
             why: "comparison",
@@ -237,6 +248,9 @@ impl Repair {
 
     /// Asks for the next page, if none is under way and the budget allows it.
     fn pull(&mut self, node: &mut Node, now: Instant) {
+        if node.check_backlog().is_err() {
+            self.next_pull = now + node.config.timeout;
+        }
         if now < self.next_pull {
             return;
         }
@@ -256,6 +270,7 @@ impl Repair {
             digests: data.digests().to_vec(),
             floor: data.floor().clone(),
         };
+        // The peer only compares the digests and the floor, and stores neither.
         node.send(transfer.peer, Body::Pull { pull });
     }
 
@@ -302,6 +317,7 @@ impl Repair {
             let former = node.entry(&key);
             let mut whole = theirs.clone();
             whole.context.join(&page.offer.floor);
+            node.prune(&mut whole);
             let mut entry = former.clone();
             entry.join(&whole);
             // The floor alone is no reason to write a key: the end of the pull stores it once.
@@ -336,38 +352,58 @@ impl Repair {
         (0..=u8::MAX).for_each(|partition| self.check_filled(node, partition));
     }
 
-    /// Lets a replica count for reads once it has the data of all members. Any member may be a
-    /// former replica, and this node may have lost its own copies with its disk.
+    /// Lets a replica count for reads once it has the writes that a read would expect of it. Any
+    /// peer may be a former replica, so it first waits for all. After that wait it needs:
     ///
-    /// After a wait, it does without the members that offer nothing, unless the replicas among them
-    /// are a write quorum and so may be the only ones with a write.
+    /// | the disk | linked peers | replicas |
+    /// |---|---|---|
+    /// | was filled before | those that offer something | one of each write quorum without this node |
+    /// | is new to the partition | all | another one of each write quorum |
     fn check_filled(&self, node: &mut Node, partition: u8) {
         let state = node.state(partition);
         if state.is_filled || !node.is_replica(partition) {
             return;
         }
+        let was_filled = node.stored.filled.contains(&partition);
         let is_missing = |peer: &NodeId| *peer != node.config.id && !state.compared.contains(peer);
         let is_offering = |peer: &NodeId| {
             let transfer = self.transfer.as_ref();
             self.offers.contains_key(&(partition, *peer))
                 || transfer.is_some_and(|it| (it.offer.partition, it.peer) == (partition, *peer))
         };
-        let mut replicas = node.replicas(partition).to_vec();
-        replicas.sort_unstable();
-        let mut missing_replicas = NodeSet::EMPTY;
-        for (position, _) in replicas.iter().enumerate().filter(|(_, it)| is_missing(it)) {
-            missing_replicas.insert(position);
+        let is_waiting = node.waits_until.is_some();
+        let mut linked = node.links.keys().filter(|peer| is_missing(peer));
+        if linked.any(|peer| is_waiting || !was_filled || is_offering(peer)) {
+            return;
         }
-        // A node that has left the layout is not a member, and may still offer the only copy.
-        let is_filled = !node
-            .links
-            .keys()
-            .any(|peer| is_missing(peer) && is_offering(peer))
-            && match self.waits_until {
-                Some(_) => !node.config.layout.members().iter().any(is_missing),
-                None => !node.config.copies.is_write_quorum(missing_replicas),
-            };
-        node.state_mut(partition).is_filled = is_filled;
+        if node.config.layout.members().iter().any(is_missing) {
+            let mut unknown = NodeSet::EMPTY;
+            for (position, replica) in node.sorted_replicas(partition).iter().enumerate() {
+                if is_missing(replica) || *replica == node.config.id && !was_filled {
+                    unknown.insert(position);
+                }
+            }
+            let lacks_replica = node.replicas(partition).iter().any(is_missing);
+            if is_waiting || lacks_replica && node.config.copies.is_write_quorum(unknown) {
+                return;
+            }
+        }
+        node.state_mut(partition).is_filled = true;
+        if node.has_all_copies() {
+            store_filled(node, partition, true);
+        }
+    }
+}
+
+fn store_filled(node: &mut Node, partition: u8, is_filled: bool) {
+    if node.stored.filled.contains(&partition) != is_filled {
+        node.change(
+            partition,
+            Change::Filled {
+                partition,
+                is_filled,
+            },
+        );
     }
 }
 

@@ -13,7 +13,7 @@ use super::coordinator::Coordinator;
 use super::message::{Body, Message};
 use super::node::Node;
 use super::planted::planted;
-use super::record::{Record, Stored};
+use super::record::{Change, Record, Stored};
 use super::repair::Repair;
 use super::summary;
 use super::writer::Writer;
@@ -42,9 +42,13 @@ impl Replica {
     pub fn new(config: Config, stored: Stored, now: Instant) -> Result<Self, StartError> {
         config.check(stored.owner)?;
         let mut node = Node::new(config, stored);
+        if node.stored.owner.is_none() {
+            let Config { id, cluster, .. } = node.config;
+            node.record(Change::Start { id, cluster });
+        }
         Ok(Self {
             coordinator: Coordinator::default(),
-            writer: Writer::start(&mut node),
+            writer: Writer::new(node.config.random),
             repair: Repair::new(&mut node, now),
             node,
             tickets: 0,
@@ -84,29 +88,43 @@ impl Replica {
     fn receive(&mut self, now: Instant, from: NodeId, body: Body) {
         let node = &mut self.node;
         match body {
-            Body::Get { ticket, key } => {
+            Body::Get { .. } | Body::Put { .. } | Body::Pull { .. }
+                if node.check_backlog().is_err() => {}
+            Body::Get {
+                ticket,
+                key,
+                max_bytes,
+            } => {
                 let partition = key.partition();
+                let entry = node.entry(&key);
+                let bytes = entry.bytes() as u64;
+                if bytes > max_bytes {
+                    return node.send(from, Body::Large { ticket, bytes });
+                }
                 let is_filled = node.state(partition).is_filled;
                 let answer = Body::Got {
                     ticket,
-                    entry: node.entry(&key),
+                    entry,
                     is_filled: is_filled || planted!(node.config, FillingCounts),
                 };
                 node.send_when_durable(partition, from, answer);
             }
             Body::Begin { ticket, write } => {
-                let answer = match self.writer.begin(node, write) {
-                    Ok((entry, dot)) => Body::Begun { ticket, entry, dot },
-                    Err(why) => Body::Refused { ticket, why },
-                };
-                node.send(from, answer);
+                let partition = write.key.partition();
+                match self.writer.begin(node, write) {
+                    Ok((entry, dot)) => {
+                        node.send_when_durable(partition, from, Body::Begun { ticket, entry, dot });
+                    }
+                    Err(why) => node.send(from, Body::Refused { ticket, why }),
+                }
             }
             Body::Put {
                 ticket,
                 key,
-                entry,
+                mut entry,
                 dot,
             } => {
+                node.prune(&mut entry);
                 let partition = key.partition();
                 if self.put(key, &entry, dot) {
                     let answer = Body::Stored { ticket };
@@ -114,19 +132,11 @@ impl Replica {
                 }
             }
             Body::Got { ticket, .. }
+            | Body::Large { ticket, .. }
             | Body::Begun { ticket, .. }
             | Body::Refused { ticket, .. }
             | Body::Stored { ticket } => self.coordinator.on_answer(node, from, ticket, body),
-            Body::Summary {
-                layout,
-                offers,
-                wants_summary,
-            } => {
-                self.repair.on_summary(node, now, from, layout, offers);
-                if wants_summary {
-                    self.repair.answer_summary(node, from);
-                }
-            }
+            Body::Summary { summary } => self.repair.on_summary(node, now, from, summary),
             Body::Pull { pull } => summary::send_page(node, from, &pull),
             Body::Page { page } => self.repair.on_page(node, now, from, page),
             Body::Taken { partition, edition } => summary::on_taken(node, from, partition, edition),
@@ -193,10 +203,6 @@ impl Machine for Replica {
                 self.node.outbox.event_now(self.report(ticket));
             }
             Command::Status => self.node.outbox.event_now(self.report(ticket)),
-            Command::Close => {
-                self.writer.close(&mut self.node);
-                self.node.outbox.event_after(self.report(ticket));
-            }
         }
         self.receive_own(now);
         ticket
@@ -237,8 +243,7 @@ impl Machine for Replica {
     }
 
     fn persisted(&mut self, now: Instant, write: WriteId) {
-        self.node.outbox.persisted(write);
-        self.node.durable = self.node.durable.max(write);
+        self.node.persisted(write);
         self.receive_own(now);
     }
 
@@ -249,7 +254,10 @@ impl Machine for Replica {
     }
 
     fn deadline(&self) -> Option<Wake> {
-        Wake::earlier(Some(self.repair.deadline()), self.coordinator.deadline())
+        Wake::earlier(
+            Some(self.repair.deadline(&self.node)),
+            self.coordinator.deadline(),
+        )
     }
 }
 

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::NodeId;
 
-use super::message::{Body, Offer, Page, Pull};
+use super::message::{Body, Offer, Page, Pull, Summary};
 use super::node::Node;
 use super::planted::planted;
 use super::record::Change;
@@ -18,25 +18,66 @@ const PAGE_BYTES: usize = 256 << 10;
 
 /// Offers a peer each of its partitions. An empty offer tells a new replica that it need not wait
 /// for this node.
-pub(super) fn send_summary(node: &mut Node, peer: NodeId, layout: u64, wants_summary: bool) {
-    let partitions = (0..=u8::MAX).filter(|partition| node.replicas(*partition).contains(&peer));
-    let offers = partitions.map(|partition| {
-        if node.state(partition).taken_by.contains(&peer) {
-            return Offer {
-                partition,
-                floor: Vector::default(),
-                ceiling: Vector::default(),
-                edition: None,
-            };
-        }
-        offer(node, partition)
-    });
-    let summary = Body::Summary {
-        layout,
-        offers: offers.collect(),
+pub(super) fn send_summary(node: &mut Node, peer: NodeId, wants_summary: bool) {
+    if node.check_backlog().is_err() {
+        return;
+    }
+    let mut summary = Summary {
+        layout: node.layout,
+        offers: Vec::new(),
+        stable: node
+            .stable
+            .filter(|dot| node.is_replica(dot.actor.partition())),
         wants_summary,
     };
-    node.send(peer, summary);
+    let mut bytes = 0;
+    for partition in 0..=u8::MAX {
+        if !node.replicas(partition).contains(&peer) {
+            continue;
+        }
+        let mut offer = offer(node, partition);
+        if node.state(partition).taken_by.contains(&peer) {
+            offer.floor = Vector::default();
+            offer.ceiling = Vector::default();
+            offer.edition = None;
+        }
+        bytes += offer.bytes();
+        summary.offers.push(offer);
+        if bytes > PAGE_BYTES.min(node.max_entry_bytes) {
+            let part = Summary {
+                layout: node.layout,
+                offers: core::mem::take(&mut summary.offers),
+                stable: Vector::default(),
+                wants_summary: false,
+            };
+            node.send_after(peer, Body::Summary { summary: part });
+            bytes = 0;
+        }
+    }
+    node.send_after(peer, Body::Summary { summary });
+}
+
+/// Learns from a summary which writes all replicas have.
+pub(super) fn learn_stable(node: &mut Node, peer: NodeId, summary: &Summary) {
+    if summary.layout != node.layout || !node.has_all_copies() {
+        return;
+    }
+    let mut stable = summary.stable.dots().to_vec();
+    for offer in &summary.offers {
+        if !node.replicas(offer.partition).contains(&peer) {
+            continue;
+        }
+        let copies = node.config.copies.count();
+        let floors = &mut node.state_mut(offer.partition).floors;
+        floors.insert(peer, offer.floor.clone());
+        if floors.len() == copies {
+            let common = floors
+                .values()
+                .fold(offer.floor.clone(), |all, one| all.meet(one));
+            stable.extend(common.dots());
+        }
+    }
+    node.stable.join(&stable.into_iter().collect());
 }
 
 pub(super) fn send_page(node: &mut Node, peer: NodeId, pull: &Pull) {
@@ -68,7 +109,7 @@ pub(super) fn send_page(node: &mut Node, peer: NodeId, pull: &Pull) {
         }
         page.entries.push((key.clone(), entry));
     }
-    node.send(peer, Body::Page { page });
+    node.send_when_durable(pull.partition, peer, Body::Page { page });
 }
 
 /// Drops a partition once all of its replicas have taken its present edition.

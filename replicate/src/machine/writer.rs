@@ -1,19 +1,14 @@
 //! The replica that begins a write, and gives it its dot.
 //!
 //! Two writes must never have the same dot, and an actor's replica must have all its earlier dots.
-//! A new actor is always safe, but lengthens the contexts of its partition forever. So a node
-//! continues an actor for as long as it can prove both rules:
-//!
-//! | event | why the actor is replaced |
-//! |---|---|
-//! | a crash | dots leave before they are durable, so only a `Close` stores the actors |
-//! | a restored disk | a replica knows a later dot, or not all replicas were compared |
-//! | a dropped partition | the floor lacks the actor's dots |
-
-use alloc::collections::BTreeMap;
+//! A dot leaves its replica only when it is durable there, so a crash breaks neither rule. A disk
+//! from a backup breaks both, and looks like any other. After a start, a node therefore continues
+//! its actor only once it has compared with the nodes that may have later dots. Otherwise it takes
+//! a new actor, which is always safe, but lengthens the contexts of the partition forever.
 
 use bytes::Bytes;
-use synod_core::machine::{Rng, WriteId};
+use synod_core::NodeId;
+use synod_core::machine::Rng;
 
 use super::message::Write;
 use super::node::Node;
@@ -27,29 +22,12 @@ use crate::vector::{Actor, Dot, Vector};
 #[derive(Clone, Debug)]
 pub(super) struct Writer {
     rng: Rng,
-    /// The last dot of this start in each partition.
-    last: BTreeMap<u8, Dot>,
-    /// The last dots of the previous start, for the partitions that are not in `last`.
-    inherited: BTreeMap<u8, Dot>,
-    /// The write that removes these dots from the disk.
-    started: WriteId,
 }
 
 impl Writer {
-    pub(super) fn start(node: &mut Node) -> Self {
-        let inherited = node.stored.closed.iter();
-        let inherited = inherited.map(|dot| (dot.actor.partition(), *dot));
-        let inherited = inherited.collect();
-        let started = node.record(Change::Start {
-            id: node.config.id,
-            cluster: node.config.cluster,
-        });
-        Self {
-            rng: Rng::new(node.config.random),
-            last: BTreeMap::new(),
-            inherited,
-            started,
-        }
+    pub(super) const fn new(random: u64) -> Self {
+        let rng = Rng::new(random);
+        Self { rng }
     }
 
     /// Applies a write, and returns the new entry with the write's dot.
@@ -58,6 +36,7 @@ impl Writer {
         node: &mut Node,
         write: Write,
     ) -> Result<(Entry, Dot), Exceeded> {
+        node.check_backlog()?;
         let partition = write.key.partition();
         let dot = self.next_dot(node, partition, &write.seen);
         let former = node.entry(&write.key);
@@ -86,53 +65,35 @@ impl Writer {
                 Limit::StoredBytes.check(bytes, node.config.max_bytes)?;
             }
         }
-        self.inherited.remove(&partition);
-        self.last.insert(partition, dot);
+        if node.stored.actors.get(&partition) != Some(&dot.actor) {
+            node.record(Change::Actor { actor: dot.actor });
+        }
+        node.state_mut(partition).has_written = true;
         node.set(write.key, entry.clone(), Some(dot));
         Ok((entry, dot))
     }
 
-    /// Stores the actors for the next start. Later writes of this start get new ones.
-    pub(super) fn close(&mut self, node: &mut Node) {
-        let mut dots = core::mem::take(&mut self.inherited);
-        dots.append(&mut self.last);
-        let dots = dots.into_values().collect();
-        node.record(Change::Close { dots });
-    }
-
     fn next_dot(&mut self, node: &Node, partition: u8, seen: &Vector) -> Dot {
         let data = node.partition(partition);
-        if planted!(node.config, ActorReused) {
-            let actor = Actor::new(partition, node.config.id.0 << 8);
-            let counter = data.floor().counter(actor) + 1;
-            return Dot { actor, counter };
-        }
-        let is_latest = |dot: &&Dot| {
-            data.floor().contains(**dot)
-                && data.ceiling().counter(dot.actor) == dot.counter
-                && seen.counter(dot.actor) <= dot.counter
+        let has_all_dots = |actor: &Actor| {
+            let highest = data.ceiling().counter(*actor).max(seen.counter(*actor));
+            highest == data.floor().counter(*actor) && highest < u64::MAX
         };
-        let last = self.last.get(&partition);
-        let last = last.or_else(|| self.confirmed(node, partition));
-        match last.filter(is_latest) {
-            Some(last) => Dot {
-                actor: last.actor,
-                counter: last.counter + 1,
-            },
-            None => Dot {
-                actor: Actor::new(partition, self.rng.next_u64()),
-                counter: 1,
-            },
-        }
+        let stored = node.stored.actors.get(&partition).copied();
+        let actor = match stored.filter(|_| has_heard_all(node, partition)) {
+            _ if planted!(node.config, ActorReused) => Actor::new(partition, node.config.id.0 << 8),
+            Some(actor) if has_all_dots(&actor) => actor,
+            _ => Actor::new(partition, self.rng.next_u64()),
+        };
+        let counter = data.floor().counter(actor) + 1;
+        Dot { actor, counter }
     }
+}
 
-    /// Returns the inherited dot, once a crash cannot inherit it again and a later dot of its actor
-    /// on any replica would be known here.
-    fn confirmed(&self, node: &Node, partition: u8) -> Option<&Dot> {
-        let compared = &node.state(partition).compared;
-        let mut replicas = node.replicas(partition).iter();
-        let has_all = replicas.all(|peer| *peer == node.config.id || compared.contains(peer));
-        let is_confirmed = has_all && node.durable >= self.started;
-        self.inherited.get(&partition).filter(|_| is_confirmed)
-    }
+/// Returns whether this node would know of a later dot of its actor on a replica or a linked peer.
+fn has_heard_all(node: &Node, partition: u8) -> bool {
+    let state = node.state(partition);
+    let has_heard = |peer: &NodeId| *peer == node.config.id || state.compared.contains(peer);
+    let mut peers = node.replicas(partition).iter().chain(node.links.keys());
+    state.has_written || peers.all(has_heard)
 }

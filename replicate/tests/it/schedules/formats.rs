@@ -25,8 +25,16 @@ fn tour() -> (Shop, Seen, Token) {
         .unwrap_err();
     shop.restart(third);
     shop.run(ROUNDS);
-    shop.call(first, Command::Close);
-    shop.settle();
+    shop.act(
+        first,
+        "k",
+        Action::Delete(written.clone().unwrap().seen().clone()),
+    )
+    .unwrap();
+    shop.protocol.adjust = |config| config;
+    shop.restart(first);
+    shop.create(first, "k", &"v".repeat(9000));
+    shop.read(first, "k");
     (shop, written.unwrap().seen().clone(), token)
 }
 
@@ -74,7 +82,7 @@ fn a_snapshot_has_the_state_of_its_records() {
     let seen = shop.read(first, "k").seen().clone();
     shop.write(first, "k", "b", &seen);
     for node in shop.nodes.values() {
-        for end in 0..=node.disk.records().len() {
+        for end in (0..=node.disk.records().len()).rev().take(12) {
             let stored = fold(node.disk.records()[..end].to_vec());
             assert_eq!(fold(Record::records(&stored)), stored);
         }

@@ -2,7 +2,9 @@
 
 use std::num::NonZeroU64;
 
+use bytes::Bytes;
 use synod_core::Encode as _;
+use synod_quorum::{Quorum, ReadWriteQuorums};
 
 use super::*;
 
@@ -41,8 +43,16 @@ fn no_read_misses_a_key_when_all_of_its_replicas_are_replaced_at_once() {
         config.repair_bytes_per_second(NonZeroU64::new(20_000).unwrap())
     });
     keys(20).for_each(|key| drop(shop.create(1, &key, "a")));
-    shop.place(4..=6);
+    // The new nodes have the layout long before the old ones.
+    shop.protocol.layout = Layout::new((4..=6).map(n)).unwrap();
     (4..=6).for_each(|id| shop.restart(id));
+    shop.run(ROUNDS);
+    let error = shop.act(4, "key-0", Action::Read).unwrap_err();
+    assert!(
+        error.to_string().contains("do not have the partition yet"),
+        "{error}"
+    );
+    shop.place(4..=6);
     assert!(keys(20).all(|key| texts(&shop.read(4, &key)) == ["a"]));
 }
 
@@ -68,7 +78,7 @@ fn a_node_with_a_lost_disk_does_not_outvote_the_other_copy() {
     shop.hung.push(n(2));
     shop.start(1, Journal::default());
     let ticket = shop.call(3, Command::Request(Request::new("k", Action::Read)));
-    shop.run(ms(500));
+    shop.run(ms(1500));
     assert_eq!(shop.ending(3, ticket), None);
     shop.hung.clear();
     shop.run(ms(50));
@@ -161,4 +171,96 @@ fn a_node_names_the_peers_with_another_layout() {
     shop.place(1..=3);
     shop.settle();
     assert!((1..=4).all(|id| shop.status(id).disagreeing.is_empty()));
+}
+
+#[test]
+fn a_lost_disk_and_a_dead_replica_give_an_error_and_not_an_empty_answer() {
+    for copies in [Copies::majority(3), Copies::write_all(3)] {
+        let mut shop = Shop::with(3, copies.unwrap(), |config| config);
+        shop.create(1, "k", "a");
+        shop.crash(2);
+        shop.crash(3);
+        shop.start(1, Journal::default());
+        shop.run(ROUNDS);
+        assert_eq!(shop.status(1).filling, 256);
+        shop.start(3, Journal::default());
+        shop.run(ROUNDS);
+        let outcome = shop.act(1, "k", Action::Read);
+        // With W = 3 the two empty disks take each other for a new cluster.
+        assert_eq!(
+            outcome.is_err(),
+            shop.protocol.copies == Copies::majority(3).unwrap()
+        );
+    }
+}
+
+#[test]
+fn a_replica_that_takes_over_a_heavier_vote_fills_first() {
+    let votes = Quorum::weighted_majority([(n(1), 3), (n(2), 1), (n(3), 1)]).unwrap();
+    let copies = Copies::of(&ReadWriteQuorums::from_writes(&votes)).unwrap();
+    let mut shop = Shop::with(3, copies, |config| config);
+    shop.passes = loses("Put");
+    shop.create(1, "k", "a");
+    shop.restart(9);
+    shop.place([2, 3, 9]);
+    assert_eq!(texts(&shop.read(2, "k")), ["a"]);
+}
+
+#[test]
+fn a_burst_of_large_values_fits_into_the_queues_of_a_transport() {
+    let mut shop = Shop::new(3);
+    let value = Bytes::from(vec![0; 1 << 20]);
+    for action in [Action::Write(value, Seen::default()), Action::Read] {
+        shop.held = vec![(n(1), n(2)), (n(1), n(3)), (n(2), n(1)), (n(3), n(1))];
+        let request = |key| Command::Request(Request::new(key, action.clone()));
+        let tickets = Vec::from_iter(keys(20).map(|key| shop.call(1, request(key))));
+        // Let the reads learn their sizes, and the replicas answer.
+        if action == Action::Read {
+            shop.held.drain(..2);
+            shop.settle();
+            for answer in std::mem::take(&mut shop.network) {
+                shop.deliver(answer);
+            }
+        }
+        shop.settle();
+        let queued = shop
+            .network
+            .iter()
+            .filter(|it| it.to == n(2) || it.from == n(2));
+        let bytes: usize = queued.map(|it| it.message.to_bytes().len()).sum();
+        assert!((1 << 20..=16 << 20).contains(&bytes), "{bytes}");
+        shop.held.clear();
+        shop.run(ms(100));
+        assert!(
+            tickets
+                .iter()
+                .all(|it| shop.ending(1, *it).unwrap().0.is_ok())
+        );
+    }
+}
+
+#[test]
+fn a_replica_with_a_hung_disk_limits_its_backlog_and_catches_up_later() {
+    let mut shop = Shop::new(3);
+    shop.stuck.push(n(3));
+    let value = Bytes::from(vec![0; 1 << 20]);
+    for key in keys(66) {
+        shop.act(1, &key, Action::Write(value.clone(), Seen::default()))
+            .unwrap();
+    }
+    assert_eq!(shop.status(3).keys, 64);
+    shop.free(3);
+    shop.run(ROUNDS);
+    assert_eq!(shop.status(3).keys, 66);
+}
+
+#[test]
+fn a_summary_is_split_to_fit_the_transport() {
+    let mut shop = Shop::new(3);
+    keys(300).for_each(|key| drop(shop.create(1, &key, "a")));
+    shop.machine(1).limit_messages(6000);
+    shop.sent.clear();
+    shop.run(ROUNDS);
+    let sent = shop.sent.iter().filter(|it| it.from == n(1));
+    assert!(sent.map(|it| it.message.to_bytes().len()).max().unwrap() < 6000);
 }

@@ -119,3 +119,43 @@ fn the_strong_level_refuses_weak_copies() {
     let outcome = Client::new(Level::Strong).act(&mut weak_shop(), 1, "k", Action::Read);
     assert_eq!(outcome, Err(Error::Weak));
 }
+
+#[test]
+fn a_token_and_new_keys_forget_the_writes_that_all_replicas_have() {
+    let mut shop = Shop::new(5);
+    let mut client = Client::new(Level::Causal);
+    for number in 0..50 {
+        let key = number.to_string();
+        let written = client.act(&mut shop, 1, &key, write("a", &Seen::default()));
+        client
+            .act(
+                &mut shop,
+                2,
+                &key,
+                Action::Delete(written.unwrap().seen().clone()),
+            )
+            .unwrap();
+    }
+    assert!(client.token.to_string().len() > 2000);
+    shop.run(ROUNDS * 2);
+    client.act(&mut shop, 3, "49", Action::Read).unwrap();
+    assert_eq!(
+        client.token.to_string().len(),
+        Token::default().to_string().len()
+    );
+    shop.create(1, "49", "a");
+    assert!((1..=5).all(|id| shop.status(id).bytes < 200));
+}
+
+#[test]
+fn a_sloppy_session_does_not_miss_its_write_that_is_on_stand_ins_only() {
+    let mut shop = Shop::with(5, Copies::majority(3).unwrap().sloppy(), |config| config);
+    let [first, .., fourth, fifth] = shop.preference::<5>("k");
+    let mut client = Client::new(Level::ReadYourWrites);
+    shop.split(&[fourth, fifth]);
+    client
+        .act(&mut shop, fifth, "k", write("a", &Seen::default()))
+        .unwrap();
+    let error = client.act(&mut shop, first, "k", Action::Read).unwrap_err();
+    assert!(matches!(error, Error::Behind(_)), "{error}");
+}

@@ -151,7 +151,8 @@ fn no_request_waits_for_a_paused_replica_or_its_disk() {
         }
         shop.hung.clear();
         shop.stuck.push(n(slow));
-        shop.create(slow, "other", "a");
+        let [first, second] = shop.preference("k");
+        shop.create(if first == slow { second } else { first }, "k", "b");
         assert_eq!(shop.now, began);
     }
 }
@@ -159,7 +160,7 @@ fn no_request_waits_for_a_paused_replica_or_its_disk() {
 #[test]
 fn a_write_is_acknowledged_only_after_w_disks_have_it() {
     let mut shop = Shop::new(3);
-    shop.stuck = vec![n(1), n(2)];
+    shop.stuck = vec![n(2), n(3)];
     let request = Request::new("k", write("a", &Seen::default()));
     let ticket = shop.call(1, Command::Request(request));
     shop.run(ms(100));
@@ -221,20 +222,19 @@ fn any_quorum_system_decides_who_must_answer() {
 }
 
 #[test]
-fn clean_restarts_do_not_lengthen_a_context_and_a_crash_does() {
+fn crashes_do_not_lengthen_a_context_and_a_lost_disk_does() {
     let mut shop = Shop::new(3);
     let mut seen = shop.create(1, "k", "a").seen().clone();
     let length = seen.to_string().len();
     for _ in 0..3 {
-        shop.call(1, Command::Close);
-        shop.settle();
+        shop.crash(1);
         shop.restart(1);
         seen = shop.write(1, "k", "b", &seen).seen().clone();
         assert_eq!(seen.to_string().len(), length);
     }
-    shop.restart(1);
-    let after_crash = shop.write(1, "k", "c", &seen);
-    assert_eq!(after_crash.seen().to_string().len(), length + 2 * 16);
+    shop.start(1, Journal::default());
+    let after_loss = shop.write(1, "k", "c", &seen);
+    assert_eq!(after_loss.seen().to_string().len(), length + 2 * 16);
 }
 
 #[test]
@@ -242,8 +242,7 @@ fn a_node_on_a_backup_of_its_disk_repeats_no_dot() {
     for absent in [None, Some(2)] {
         let mut shop = Shop::new(3);
         shop.create(1, "k", "a");
-        shop.call(1, Command::Close);
-        shop.settle();
+
         let backup = shop.node(1).disk.clone();
         shop.restart(1);
         shop.settle();
@@ -259,4 +258,40 @@ fn a_node_on_a_backup_of_its_disk_repeats_no_dot() {
         shop.run(ROUNDS);
         assert!((1..=3).all(|id| shop.local(id, "k").len() == 3));
     }
+}
+
+#[test]
+fn a_dot_leaves_its_replica_only_when_it_is_durable() {
+    let mut shop = Shop::new(3);
+    shop.stuck.push(n(1));
+    shop.call(
+        1,
+        Command::Request(Request::new("k", write("a", &Seen::default()))),
+    );
+    shop.run(ROUNDS);
+    shop.read(2, "k");
+    assert!(shop.local(2, "k").is_empty() && shop.local(3, "k").is_empty());
+}
+
+#[test]
+fn majority_reads_never_go_back_even_if_w_is_one() {
+    let copies = Copies::new(3).write(1).read_weakly(2).unwrap();
+    let mut shop = Shop::with(3, copies, |config| config);
+    shop.passes = loses("Put");
+    shop.create(1, "k", "a");
+    shop.heal();
+    shop.hung = vec![n(3)];
+    assert_eq!(texts(&shop.read(1, "k")), ["a"]);
+    shop.hung = vec![n(1)];
+    assert_eq!(texts(&shop.read(3, "k")), ["a"]);
+}
+
+#[test]
+fn sloppy_reads_leave_nothing_on_stand_ins() {
+    let mut shop = Shop::with(5, Copies::majority(3).unwrap().sloppy(), |config| config);
+    let [first, second, third, fourth, fifth] = shop.preference("k");
+    shop.create(first, "k", "a");
+    shop.split(&[second, third]);
+    assert_eq!(texts(&shop.read(first, "k")), ["a"]);
+    assert_eq!(shop.status(fourth).keys + shop.status(fifth).keys, 0);
 }
