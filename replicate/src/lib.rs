@@ -1,4 +1,10 @@
 #![doc = include_str!("../README.md")]
+//!
+//! # Where to start
+//!
+//! - [`Copies`] has N, W and R, and [`Layout`] says which members store which keys.
+//! - [`Versions`] is the answer to a read, and [`Level`] the guarantee of a session.
+//! - [`machine`] is a node without I/O. [`register`] and [`committed`] stand alone.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
