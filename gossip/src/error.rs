@@ -2,17 +2,14 @@
 
 use alloc::string::String;
 use core::net::SocketAddr;
-use core::time::Duration;
+use core::ops::RangeInclusive;
 
 /// The reason why a setting or a command was refused. A refused command has no effect.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// A name is empty or too long, has a control character, or begins or ends with a space.
-    #[error(
-        "the {what} {name:?} must have 1 to {limit} bytes, no control character, and no space at \
-         either end"
-    )]
+    #[error("the {what} {name:?} must have 1 to {limit} bytes, printable and without outer spaces")]
     Name {
         /// The kind of name: of the cluster, of the member, or the key of a tag.
         what: &'static str,
@@ -25,31 +22,21 @@ pub enum Error {
     #[error("the value of the tag {0:?} must not contain a NUL character")]
     TagValue(String),
     /// A size or a count is out of its range.
-    #[error("{what} ({found}) must be from {min} to {max}")]
+    #[error("{what} ({found}) must be in the range {range:?}")]
     Range {
         /// The quantity.
         what: &'static str,
         /// Its value.
         found: usize,
-        /// The least value.
-        min: usize,
-        /// The greatest value.
-        max: usize,
+        /// The allowed values.
+        range: RangeInclusive<usize>,
     },
-    /// The probe interval is out of its range.
-    #[error("probe_interval ({0:?}) must be from 10 ms to 1 h")]
-    ProbeInterval(Duration),
     /// Other nodes cannot send to the advertised address.
     #[error("the advertised address ({0}) must name one host and a port other than 0")]
     Address(SocketAddr),
-    /// Too many broadcasts or commands wait. The caller may try again later.
-    #[error("{limit} {what} wait, which is the limit")]
-    Busy {
-        /// The content of the queue.
-        what: &'static str,
-        /// The length of the queue.
-        limit: usize,
-    },
+    /// This many broadcasts or commands wait already. The caller may try again later.
+    #[error("{0} broadcasts or commands wait, which is the limit")]
+    Busy(usize),
     /// This node has left the cluster or is leaving it, or its task has ended.
     #[error("this node has left the cluster")]
     Left,
@@ -64,18 +51,11 @@ pub(crate) fn check_name(what: &'static str, name: &str, limit: usize) -> Result
     Err(Error::Name { what, name, limit })
 }
 
-pub(crate) fn check_range(
-    what: &'static str,
-    found: usize,
-    range: core::ops::RangeInclusive<usize>,
-) -> Result<(), Error> {
-    if range.contains(&found) {
-        return Ok(());
+pub(crate) fn check_range(what: &'static str, found: usize, range: Allowed) -> Result<(), Error> {
+    match range.contains(&found) {
+        true => Ok(()),
+        false => Err(Error::Range { what, found, range }),
     }
-    Err(Error::Range {
-        what,
-        found,
-        min: *range.start(),
-        max: *range.end(),
-    })
 }
+
+type Allowed = RangeInclusive<usize>;

@@ -71,6 +71,20 @@ pub enum DropCause {
     Full,
 }
 
+#[cfg(feature = "std")]
+impl DropCause {
+    /// Returns the kind of the incident that reports such a drop.
+    pub(crate) const fn label(self) -> &'static str {
+        match self {
+            Self::Malformed | Self::Oversized => "malformed_packet",
+            Self::Version => "unknown_version",
+            Self::Cluster => "other_cluster",
+            Self::Unsigned | Self::Key => "wrong_key",
+            Self::Full => "too_many_members",
+        }
+    }
+}
+
 /// The number of drops for each cause.
 pub(crate) type Drops = [u64; DropCause::Full as usize + 1];
 

@@ -1,7 +1,6 @@
 //! The authentication of packets.
 
 use alloc::vec::Vec;
-use core::fmt;
 
 #[cfg(feature = "auth")]
 use hmac::{KeyInit, Mac};
@@ -29,12 +28,12 @@ pub(crate) const SIGNATURE_BYTES: usize = 16;
 ///
 /// To turn authentication on, the steps are `Keys::none().accept(new)`,
 /// `Keys::new(new)?.accept_unsigned()` and `Keys::new(new)`.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct Keys {
     /// If this node signs, it uses the first key.
     accepted: Vec<Key>,
-    signs: bool,
-    accepts_unsigned: bool,
+    pub(crate) signs: bool,
+    pub(crate) accepts_unsigned: bool,
 }
 
 impl Keys {
@@ -73,8 +72,8 @@ impl Keys {
         let secret = secret.as_ref();
         check_range("the size of a secret in bytes", secret.len(), 16..=1024)?;
         check_range("the number of secrets", self.accepted.len() + 1, 1..=4)?;
-        let hmac = KeyInit::new_from_slice(secret).expect("HMAC takes keys of any length");
-        self.accepted.push(Key(hmac));
+        let key = Key::new_from_slice(secret).expect("HMAC takes keys of any length");
+        self.accepted.push(key);
         Ok(self)
     }
 
@@ -85,69 +84,36 @@ impl Keys {
         self
     }
 
-    pub(crate) const fn signs(&self) -> bool {
-        self.signs
-    }
-
-    pub(crate) const fn accepts_unsigned(&self) -> bool {
-        self.accepts_unsigned
-    }
-
     /// Appends the signature, if this node signs.
+    #[cfg_attr(
+        not(feature = "auth"),
+        allow(unused, clippy::ptr_arg, reason = "no key exists")
+    )]
     pub(crate) fn sign(&self, packet: &mut Vec<u8>) {
+        #[cfg(feature = "auth")]
         if self.signs {
-            self.accepted[0].sign(packet);
+            let code = self.accepted[0].clone().chain_update(&packet).finalize();
+            packet.extend_from_slice(&code.into_bytes()[..SIGNATURE_BYTES]);
         }
     }
 
     /// Returns `packet` without its signature, if an accepted key has made that signature.
+    #[cfg_attr(not(feature = "auth"), allow(unused, reason = "no key exists"))]
     pub(crate) fn verify<'a>(&self, packet: &'a [u8]) -> Option<&'a [u8]> {
         let (content, signature) = packet.split_last_chunk::<SIGNATURE_BYTES>()?;
-        let mut keys = self.accepted.iter();
-        keys.any(|key| key.has_signed(content, signature))
-            .then_some(content)
+        #[cfg(feature = "auth")]
+        for key in &self.accepted {
+            // The comparison takes constant time.
+            let hmac = key.clone().chain_update(content);
+            if hmac.verify_truncated_left(signature).is_ok() {
+                return Some(content);
+            }
+        }
+        None
     }
 }
 
 #[cfg(feature = "auth")]
-#[derive(Clone)]
-struct Key(hmac::Hmac<sha2::Sha256>);
-
-#[cfg(feature = "auth")]
-impl Key {
-    fn sign(&self, packet: &mut Vec<u8>) {
-        let code = self.0.clone().chain_update(&packet).finalize();
-        packet.extend_from_slice(&code.into_bytes()[..SIGNATURE_BYTES]);
-    }
-
-    /// Compares in constant time.
-    fn has_signed(&self, content: &[u8], signature: &[u8]) -> bool {
-        let hmac = self.0.clone().chain_update(content);
-        hmac.verify_truncated_left(signature).is_ok()
-    }
-}
-
+type Key = hmac::Hmac<sha2::Sha256>;
 #[cfg(not(feature = "auth"))]
-#[derive(Clone)]
-enum Key {}
-
-#[cfg(not(feature = "auth"))]
-impl Key {
-    const fn sign(&self, _: &mut Vec<u8>) {
-        match *self {}
-    }
-
-    const fn has_signed(&self, _: &[u8], _: &[u8]) -> bool {
-        match *self {}
-    }
-}
-
-impl fmt::Debug for Keys {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Keys")
-            .field("secrets", &self.accepted.len())
-            .field("signs", &self.signs)
-            .field("accepts_unsigned", &self.accepts_unsigned)
-            .finish()
-    }
-}
+type Key = core::convert::Infallible;

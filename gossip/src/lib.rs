@@ -20,7 +20,6 @@ mod event;
 #[cfg(feature = "std")]
 mod handle;
 mod keys;
-mod limits;
 pub mod machine;
 mod member;
 mod message;

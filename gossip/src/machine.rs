@@ -31,19 +31,17 @@
 //! The comments cite *SWIM* (Das, Gupta and Motivala, DSN 2002) and *Lifeguard* (Dadgar, Phillips
 //! and Currey, 2018).
 
-mod checks;
 mod config;
 mod contacts;
-mod outgoing;
+mod packets;
 mod planted;
-mod rumors;
-mod suspicions;
+mod probes;
 mod swim;
 mod table;
 
 pub use crate::event::Event;
 pub use config::{Config, ConfigBuilder};
-pub use outgoing::Packet;
+pub use packets::Packet;
 #[cfg(feature = "planted")]
 pub use planted::Bug;
 pub use swim::{Command, Swim};

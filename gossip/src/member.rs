@@ -1,28 +1,24 @@
 //! The identity and the tags of a member.
 
-use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
-use core::fmt;
 use core::net::SocketAddr;
 
 use crate::error::{Error, check_name, check_range};
-use crate::limits::{NAME_BYTES, TAG_BYTES};
-use crate::message::{Incarnation, Life, Record};
+use crate::message::{Incarnation, Life, NAME_BYTES, Record, TAG_BYTES};
 
 /// One start of a named node, with its address and its tags. Clones are cheap.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Member(Arc<Fields>);
 
-#[derive(PartialEq, Eq)]
+#[derive(PartialEq, Eq, Debug)]
 struct Fields {
-    name: Box<str>,
+    name: String,
     life: Life,
     address: SocketAddr,
     version: u32,
-    /// Keys and values in the order of the keys, each followed by NUL.
-    tags: Box<str>,
+    tags: String,
 }
 
 impl Member {
@@ -83,7 +79,7 @@ impl Member {
         Ok(Self::new(&Record {
             version: self.version().saturating_add(1),
             tags: &join_tags(&tags)?,
-            ..self.record(Incarnation::FIRST)
+            ..self.record(Incarnation(0))
         }))
     }
 
@@ -111,16 +107,4 @@ pub(crate) fn join_tags(tags: &BTreeMap<&str, &str>) -> Result<String, Error> {
     }
     check_range("the size of all tags in bytes", text.len(), 0..=TAG_BYTES)?;
     Ok(text)
-}
-
-impl fmt::Debug for Member {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Member")
-            .field("name", &self.name())
-            .field("life", &self.life())
-            .field("address", &self.address())
-            .field("version", &self.version())
-            .field("tags", &BTreeMap::from_iter(self.tags()))
-            .finish()
-    }
 }

@@ -7,27 +7,19 @@ use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use core::pin::pin;
 use core::time::Duration;
 
-use futures::channel::mpsc;
-use futures::future::{BoxFuture, FutureExt, join, select};
-use futures::lock::Mutex;
-use synod_core::Clock;
-use synod_core::machine::entropy;
+use futures::{StreamExt, future::select};
+use synod_core::{Clock, machine::entropy};
 use synod_monitor::Task;
-use synod_node::{Driver, Environment, Limits};
+use synod_node::driver::{Driver, Environment, Limits, MachineEvents};
+use synod_time::Backoff;
 
-use super::changes::View;
-use super::error::StartError;
-use super::network::{Datagrams, Network, NoStorage, SharedClock};
-use super::seeds::Seeds;
-use super::task::Background;
-use super::{Gossip, Shared};
-use crate::keys::Keys;
-use crate::machine::{Config, ConfigBuilder, Swim};
-use crate::message::Life;
+use super::changes::{UNREAD, View};
+use super::network::{Io, Network};
+use super::{Gossip, Owner, Shared, error::StartError, seeds::Seeds};
+use crate::machine::{Command, Config, ConfigBuilder, Event, Swim};
+use crate::{Change, Keys, Life};
 
 const DEFAULT_BIND: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 7946);
-
-const UNREAD_BROADCASTS: usize = 1024;
 
 /// A builder for a [`Gossip`].
 #[derive(Clone, Debug)]
@@ -39,16 +31,20 @@ pub struct GossipBuilder {
     advertise: Option<SocketAddr>,
 }
 
-impl GossipBuilder {
-    pub(super) fn new(cluster: String, name: String) -> Self {
-        Self {
+impl Gossip {
+    /// Begins the settings of the member `name` of `cluster`. The name must be unique among the
+    /// running nodes, and a restart may use it again.
+    pub fn builder(cluster: impl Into<String>, name: impl Into<String>) -> GossipBuilder {
+        GossipBuilder {
             config: Config::builder(cluster, name),
             seeds: None,
             bind: DEFAULT_BIND,
             advertise: None,
         }
     }
+}
 
+impl GossipBuilder {
     /// Sets a tag: see [`ConfigBuilder::tag`].
     pub fn tag(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.config = self.config.tag(key, value);
@@ -107,22 +103,20 @@ impl GossipBuilder {
     /// [`StartError`].
     #[cfg(feature = "tokio")]
     pub async fn start(self) -> Result<Gossip, StartError> {
-        let seeds = self.parse_seeds()?;
+        let mut seeds = self.parse_seeds()?;
         let clock = synod_time::TokioClock::new();
-        let udp = super::udp::Udp::bind(self.bind).await;
-        let udp = udp.map_err(|error| StartError::Bind {
-            address: self.bind,
-            error,
-        })?;
+        let address = self.bind;
+        let udp = super::udp::Udp::bind(address).await;
+        let udp = udp.map_err(|error| StartError::Bind { address, error })?;
         let mut address = self.advertise.unwrap_or(udp.bound);
         if address.port() == 0 {
             address.set_port(udp.bound.port());
         }
         if self.advertise.is_none() && address.ip().is_unspecified() {
-            let answers = super::task::resolve(&udp, &clock, &seeds.hosts).await;
-            let mut all = seeds.addresses.clone();
-            all.extend(answers.into_iter().flatten().flatten());
-            address.set_ip(udp.source_towards(all).ok_or(StartError::NoAddress)?);
+            // The node reports a name that fails, when it tries that name again.
+            drop(seeds.resolve(&udp, &clock).await);
+            let source = udp.source_towards(seeds.all());
+            address.set_ip(source.ok_or(StartError::NoAddress)?);
         }
         let (gossip, node) = self.assemble(address, seeds, Arc::new(udp), Arc::new(clock))?;
         tokio::spawn(node);
@@ -158,49 +152,99 @@ impl GossipBuilder {
         seeds: Seeds,
         network: Arc<dyn Network>,
         clock: Arc<dyn Clock>,
-    ) -> Result<(Gossip, BoxFuture<'static, ()>), StartError> {
-        let config = self.config.seeds(seeds.addresses.clone()).build(address)?;
-        let interval = config.probe_interval;
+    ) -> Result<(Gossip, impl Future<Output = ()> + Send + 'static), StartError> {
+        let config = self.config.seeds(seeds.all()).build(address)?;
+        let interval = config.settings.probe_interval;
         let life = Life(entropy().ok_or(StartError::NoEntropy)?);
         let swim = Swim::new(config, life, clock.now());
         let local = swim.status().local;
-        let transport = Datagrams {
-            network: Arc::clone(&network),
-            clock: Arc::clone(&clock),
-            task: Task::start("gossip_socket", local.name()),
+        let view = Arc::new(View::default());
+        view.update(|state| state.apply(Change::Up(local.clone())));
+        // The future of the node owns the view once. All other owners are handles.
+        let owners = Arc::downgrade(&view);
+        let task = Task::start("gossip", local.name());
+        let task = Arc::new(task.needed_while(move || owners.strong_count() > 1));
+        let io = Io {
+            network,
+            clock,
+            task,
         };
         let environment = Environment {
-            storage: NoStorage,
-            transport,
-            clock: SharedClock(Arc::clone(&clock)),
+            storage: io.clone(),
+            transport: io.clone(),
+            clock: io.clone(),
         };
         let (driver, machine, events) = Driver::new(swim, environment, Limits::default());
-        let task = Task::start("gossip", local.name());
-        // The channel has one more place for its sender.
-        let (sender, broadcasts) = mpsc::channel(UNREAD_BROADCASTS - 1);
-        let shared = Arc::new(Shared {
-            machine: machine.clone(),
-            view: Arc::new(View::new(local)),
-            broadcasts: Mutex::new(broadcasts),
-        });
-        let handles = Arc::downgrade(&shared);
-        let background = Background {
+        let shared = Shared {
             machine,
-            view: Arc::clone(&shared.view),
-            clock,
-            task: task.needed_while(move || handles.strong_count() > 0),
+            view,
+            local,
         };
+        let background = Background(shared.clone());
+        let _owner = Arc::new(Owner(shared.machine.clone()));
         let node = async move {
             {
-                let running = join(driver.run(), background.pass_events(events, sender));
-                let resolving = background.follow_seeds(&*network, seeds, interval);
-                // Neither `NoStorage` nor `Datagrams` fails, so the driver ends only on request.
-                select(pin!(running), pin!(resolving)).await;
+                let passing = pin!(background.pass_events(events, &io));
+                let resolving = pin!(background.follow_seeds(seeds, interval, &io));
+                // `Io` never fails, so the driver ends only on request.
+                select(pin!(driver.run()), select(passing, resolving)).await;
             }
+            io.task.finished();
             // `leave` returns when `background` is dropped, and the port must be free by then.
-            drop(network);
-            background.task.finished();
+            drop(io);
         };
-        Ok((Gossip(shared), node.boxed()))
+        Ok((Gossip { shared, _owner }, node))
+    }
+}
+
+/// The work of a node beside its driver. Dropping it ends the changes and the broadcasts.
+struct Background(Shared);
+
+impl Background {
+    /// Takes each event at once, so that no reader holds up the driver, until the node has left.
+    async fn pass_events(&self, mut events: MachineEvents<Event>, io: &Io) {
+        let Shared { view, local, .. } = &self.0;
+        let report = |kind, peer: SocketAddr| io.task.incident(io.now(), kind, peer);
+        while let Some(event) = events.next().await {
+            match event {
+                Event::Change(change) => {
+                    view.update(|state| state.apply(change.clone()));
+                    match change {
+                        Change::Left(member) if member.life() == local.life() => return,
+                        Change::Conflict(twin) => report("name_conflict", twin.address()),
+                        _ => {}
+                    }
+                }
+                Event::Broadcast { from, .. } if view.lock().broadcasts.len() == UNREAD => {
+                    report("unread_broadcast", from.address());
+                }
+                Event::Broadcast { from, payload } => {
+                    view.update(|state| state.broadcasts.push_back((from, payload)));
+                }
+                Event::Dropped { cause, from } => report(cause.label(), from),
+            }
+        }
+    }
+
+    /// Resolves the host names among the seeds again and again. Never returns.
+    async fn follow_seeds(&self, mut seeds: Seeds, interval: Duration, io: &Io) {
+        if !seeds.hosts.is_empty() {
+            let task = Task::start("gossip_seeds", self.0.local.name());
+            for round in 0..u32::MAX {
+                let result = seeds.resolve(&*io.network, io).await;
+                task.attempted(io.now(), &result);
+                drop(self.0.machine.call(Command::SetSeeds(seeds.all())));
+                let is_alone = self.0.view.lock().members.len() == 1;
+                let pauses = Backoff::up_to_times(interval, if is_alone { 5 } else { 30 });
+                io.sleep_until(io.now() + pauses.ceiling(round)).await;
+            }
+        }
+        core::future::pending().await
+    }
+}
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        self.0.view.update(|state| state.has_ended = true);
     }
 }

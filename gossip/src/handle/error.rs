@@ -1,9 +1,7 @@
 //! The error of a start.
 
 use alloc::string::String;
-use core::fmt;
 use core::net::SocketAddr;
-use std::io;
 
 use crate::error::Error;
 
@@ -17,15 +15,11 @@ pub enum StartError {
     #[error(transparent)]
     Setting(#[from] Error),
     /// The list of seeds was given, and is empty or blank.
-    #[error(
-        "the list of seeds is empty: give at least one `host:port`, or do not call `seeds` on the \
-         first node"
-    )]
+    #[error("the list of seeds is empty: give a `host:port`, or omit `seeds` on the first node")]
     NoSeeds,
     /// This seed is not an address or a host name.
     #[error(
-        "the seed {0:?} must be one host with a port other than 0, such as `10.0.0.1:7946`, \
-         `[fd00::1]:7946` or `gossip.local:7946`"
+        "the seed {0:?} must be one host and port, such as `10.0.0.1:7946` or `[fd00::1]:7946`"
     )]
     Seed(String),
     /// The socket could not be bound.
@@ -34,7 +28,7 @@ pub enum StartError {
         /// The address.
         address: SocketAddr,
         /// The error of the operating system.
-        error: io::Error,
+        error: std::io::Error,
     },
     /// The node cannot find out at which address others reach it.
     #[error("the address at which others reach this node is unknown: set it with `advertise`")]
@@ -44,8 +38,8 @@ pub enum StartError {
     NoEntropy,
 }
 
-impl fmt::Debug for StartError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
+impl core::fmt::Debug for StartError {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        core::fmt::Display::fmt(self, f)
     }
 }

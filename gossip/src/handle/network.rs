@@ -14,16 +14,15 @@ use synod_core::io::{Delivery, StorageError, TransportError};
 use synod_core::machine::{Batch, Envelope};
 use synod_core::{Clock, Instant, Storage, Transport};
 use synod_monitor::Task;
-use synod_time::Backoff;
 
-use crate::limits::PACKET_BYTES;
 use crate::machine::Packet;
+use crate::message::PACKET_BYTES;
 
 /// The most packets that the machine gets between two looks at its timers.
 const BATCH: usize = 256;
 
-/// The pauses after errors of the socket, which keep a broken one from using a whole processor.
-const PAUSES: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_millis(50));
+/// The pause after an error of the socket, which keeps a broken one from using a whole processor.
+const PAUSE: Duration = Duration::from_millis(2);
 
 /// A network of datagrams, which may lose, repeat, delay and reorder them.
 ///
@@ -45,15 +44,16 @@ pub trait Network: Send + Sync {
     }
 }
 
-/// A network as the single link of the machine. The machine needs none of the guarantees that
-/// `Transport` gives to logs.
-pub(super) struct Datagrams {
+/// The environment of the driver. The network is the machine's single link, and the machine needs
+/// none of the guarantees that `Transport` gives to logs. It writes no records.
+#[derive(Clone)]
+pub(super) struct Io {
     pub(super) network: Arc<dyn Network>,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) task: Task,
+    pub(super) task: Arc<Task>,
 }
 
-impl Datagrams {
+impl Io {
     async fn next(&self) -> io::Result<Delivery<Packet>> {
         // One more byte shows the machine that a packet is too long.
         let mut buffer = [0; PACKET_BYTES + 1];
@@ -62,64 +62,53 @@ impl Datagrams {
         Ok(Delivery::Message(Packet { peer, bytes }.into()))
     }
 
-    fn report(&self, what: core::fmt::Arguments<'_>, error: &io::Error) {
+    fn report(&self, cause: core::fmt::Arguments<'_>, error: &io::Error) {
         use io::ErrorKind::{ConnectionRefused, ConnectionReset};
         // Some systems report in this way that an earlier packet went to a closed port.
         if !matches!(error.kind(), ConnectionRefused | ConnectionReset) {
-            let cause = format_args!("cannot {what}: {error}");
-            self.task.failed(self.clock.now(), cause);
+            self.task.failed(self.now(), cause);
         }
     }
 }
 
 #[async_trait::async_trait]
-impl Transport<Packet> for Datagrams {
+impl Transport<Packet> for Io {
     async fn send(&self, batch: &mut Vec<Envelope<Packet>>) {
         for Packet { peer, bytes } in batch.drain(..).map(|envelope| envelope.message) {
             match self.network.send(&bytes, peer).await {
                 Ok(()) => self.task.succeeded(),
-                Err(error) => self.report(format_args!("send to {peer}"), &error),
+                Err(error) => self.report(format_args!("cannot send to {peer}: {error}"), &error),
             }
         }
     }
 
     async fn recv(&self, into: &mut Vec<Delivery<Packet>>) -> Result<(), TransportError> {
-        let mut failures = 0_u32;
         let first = loop {
             match self.next().await {
                 Ok(packet) => break packet,
-                Err(error) => self.report(format_args!("receive"), &error),
+                Err(error) => self.report(format_args!("cannot receive: {error}"), &error),
             }
-            let until = self.clock.now() + PAUSES.ceiling(failures);
-            self.clock.sleep_until(until).await;
-            failures = failures.saturating_add(1);
+            self.sleep_until(self.now() + PAUSE).await;
         };
-        into.push(first);
         let waiting = core::iter::from_fn(|| self.next().now_or_never()?.ok());
-        into.extend(waiting.take(BATCH));
+        into.extend(core::iter::once(first).chain(waiting).take(BATCH));
         Ok(())
     }
 }
 
-/// The clock of a node, which its driver shares with its other work.
-pub(super) struct SharedClock(pub(super) Arc<dyn Clock>);
-
 #[async_trait::async_trait]
-impl Clock for SharedClock {
+impl Clock for Io {
     fn now(&self) -> Instant {
-        self.0.now()
+        self.clock.now()
     }
 
     async fn sleep_until(&self, at: Instant) {
-        self.0.sleep_until(at).await;
+        self.clock.sleep_until(at).await;
     }
 }
 
-/// The storage of a machine without records.
-pub(super) struct NoStorage;
-
 #[async_trait::async_trait]
-impl Storage for NoStorage {
+impl Storage for Io {
     type Record = Infallible;
     type Load = Infallible;
     type Loaded = Infallible;

@@ -1,18 +1,34 @@
 //! Seeds as people type them.
 
-use alloc::borrow::ToOwned;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::{IpAddr, SocketAddr};
+use core::time::Duration;
+use std::io;
+
+use futures::future::join_all;
+use synod_core::Clock;
+use synod_time::timeout;
 
 use super::error::StartError;
-use crate::codec::is_destination;
+use super::network::Network;
+use crate::codec::destination;
+
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The seeds of a node.
 #[derive(Default, Debug)]
 pub(super) struct Seeds {
-    pub(super) addresses: Vec<SocketAddr>,
-    pub(super) hosts: Vec<(String, u16)>,
+    addresses: Vec<SocketAddr>,
+    pub(super) hosts: Vec<Host>,
+}
+
+#[derive(Debug)]
+pub(super) struct Host {
+    name: String,
+    port: u16,
+    /// The last answer, which stays while the resolver fails.
+    addresses: Vec<SocketAddr>,
 }
 
 impl Seeds {
@@ -23,7 +39,7 @@ impl Seeds {
         let mut seeds = Self::default();
         for word in words.filter(|word| !word.is_empty()) {
             let added = seeds.add(word, default_port);
-            added.ok_or_else(|| StartError::Seed(word.to_owned()))?;
+            added.ok_or_else(|| StartError::Seed(word.into()))?;
         }
         if seeds.addresses.is_empty() && seeds.hosts.is_empty() {
             return Err(StartError::NoSeeds);
@@ -36,14 +52,38 @@ impl Seeds {
         let ip = unbracketed.unwrap_or(word).parse::<IpAddr>();
         let without_port = ip.map(|ip| SocketAddr::new(ip, default_port));
         if let Ok(address) = word.parse().or(without_port) {
-            let address = canonical(address);
-            return is_destination(address).then(|| self.addresses.push(address));
+            return destination(address).map(|address| self.addresses.push(address));
         }
         let (host, port) = match word.split_once(':') {
             Some((host, port)) => (host, port.parse().ok()?),
             None => (word, default_port),
         };
-        (is_host_name(host) && port != 0).then(|| self.hosts.push((host.to_owned(), port)))
+        let host = Host {
+            name: host.into(),
+            port,
+            addresses: Vec::new(),
+        };
+        (is_host_name(&host.name) && port != 0).then(|| self.hosts.push(host))
+    }
+
+    /// Resolves all host names at the same time. Returns the first failure.
+    pub(super) async fn resolve(
+        &mut self,
+        via: &dyn Network,
+        clock: &dyn Clock,
+    ) -> Result<(), String> {
+        let answers = join_all(self.hosts.iter_mut().map(|host| async {
+            let answer = timeout(clock, RESOLVE_TIMEOUT, via.resolve(&host.name, host.port)).await;
+            let found = answer.map_err(io::Error::other).flatten();
+            host.addresses = found.map_err(|error| alloc::format!("{}: {error}", host.name))?;
+            Ok(())
+        }));
+        answers.await.into_iter().collect()
+    }
+
+    pub(super) fn all(&self) -> Vec<SocketAddr> {
+        let resolved = self.hosts.iter().flat_map(|host| &host.addresses);
+        resolved.chain(&self.addresses).copied().collect()
     }
 }
 
@@ -51,15 +91,7 @@ impl Seeds {
 /// `10.0.1` as `10.0.0.1`.
 fn is_host_name(host: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
-    let mut labels = host.strip_suffix('.').unwrap_or(host).rsplit('.');
+    let labels = || host.strip_suffix('.').unwrap_or(host).rsplit('.');
     let is_label = |label: &str| !label.is_empty() && label.chars().all(is_allowed);
-    labels.clone().all(is_label)
-        && labels
-            .next()
-            .is_some_and(|last| last.parse::<u64>().is_err())
-}
-
-/// Returns an IPv4 address in its own form, also if a socket for both families has reported it.
-pub(super) const fn canonical(address: SocketAddr) -> SocketAddr {
-    SocketAddr::new(address.ip().to_canonical(), address.port())
+    labels().all(is_label) && labels().take(1).all(|last| last.parse::<u64>().is_err())
 }

@@ -2,19 +2,15 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::io;
 
 use tokio::net::UdpSocket;
 
 use super::network::Network;
-use super::seeds::canonical;
 
-/// Addresses for documentation (RFC 3849, RFC 5737), which only a default route covers.
-const ELSEWHERE: [IpAddr; 2] = [
-    IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
-    IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
-];
+/// An address for documentation (RFC 5737), which only the default route covers.
+const ELSEWHERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);
 
 pub(super) struct Udp {
     socket: UdpSocket,
@@ -32,11 +28,10 @@ impl Udp {
     /// route. A seed on another host is preferred, since the name of this host is often loopback.
     pub(super) fn source_towards(&self, mut seeds: Vec<SocketAddr>) -> Option<IpAddr> {
         seeds.sort_by_key(|seed| seed.ip().is_loopback());
-        let elsewhere = ELSEWHERE.map(|ip| SocketAddr::new(ip, self.bound.port()));
-        seeds.into_iter().chain(elsewhere).find_map(|destination| {
+        seeds.into_iter().chain([ELSEWHERE]).find_map(|seed| {
             // To connect a UDP socket only looks up the route, and sends nothing.
             let socket = std::net::UdpSocket::bind((self.bound.ip(), 0)).ok()?;
-            socket.connect(self.in_own_family(destination)).ok()?;
+            socket.connect(self.in_own_family(seed)).ok()?;
             Some(socket.local_addr().ok()?.ip())
         })
     }
@@ -59,8 +54,7 @@ impl Network for Udp {
     }
 
     async fn recv(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
-        let (length, from) = self.socket.recv_from(buffer).await?;
-        Ok((length, canonical(from)))
+        self.socket.recv_from(buffer).await
     }
 
     async fn resolve(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {

@@ -5,32 +5,23 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-#[cfg(feature = "planted")]
-use super::planted::Bug;
-use crate::codec::is_destination;
+use crate::codec::destination;
 use crate::error::{Error, check_name, check_range};
 use crate::keys::Keys;
-use crate::limits::{CLUSTER_BYTES, NAME_BYTES};
 use crate::member::join_tags;
+use crate::message::{CLUSTER_BYTES, NAME_BYTES};
 
 /// The valid settings of a node.
 #[derive(Clone, Debug)]
 pub struct Config {
-    pub(crate) cluster: String,
-    pub(crate) name: String,
+    pub(crate) settings: ConfigBuilder,
     pub(super) address: SocketAddr,
     pub(super) tags: String,
-    pub(super) seeds: Vec<SocketAddr>,
-    pub(super) keys: Keys,
-    pub(crate) probe_interval: Duration,
-    pub(super) max_members: usize,
-    #[cfg(feature = "planted")]
-    pub(super) bug: Option<Bug>,
 }
 
 impl Config {
     /// Begins the settings of the member `name` of `cluster`. The name of a cluster has at most 63
-    /// bytes, and that of a member at most 128.
+    /// bytes, and that of a member at most 120.
     pub fn builder(cluster: impl Into<String>, name: impl Into<String>) -> ConfigBuilder {
         ConfigBuilder {
             cluster: cluster.into(),
@@ -40,20 +31,9 @@ impl Config {
             keys: Keys::none(),
             probe_interval: Duration::from_secs(1),
             max_members: 10_000,
+            #[cfg(feature = "planted")]
+            bug: None,
         }
-    }
-
-    /// Plants a bug, for tests of a checker.
-    #[cfg(feature = "planted")]
-    #[must_use]
-    pub const fn plant(mut self, bug: Option<Bug>) -> Self {
-        self.bug = bug;
-        self
-    }
-
-    /// Returns the time that a healthy node waits for an ack.
-    pub(super) fn ack_timeout(&self) -> Duration {
-        self.probe_interval / 2
     }
 }
 
@@ -61,13 +41,16 @@ impl Config {
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct ConfigBuilder {
-    cluster: String,
-    name: String,
+    pub(super) cluster: String,
+    pub(super) name: String,
     tags: Vec<(String, String)>,
-    seeds: Vec<SocketAddr>,
-    keys: Keys,
-    probe_interval: Duration,
-    max_members: usize,
+    pub(super) seeds: Vec<SocketAddr>,
+    pub(super) keys: Keys,
+    pub(crate) probe_interval: Duration,
+    pub(super) max_members: usize,
+    /// A bug to plant, for tests of a checker.
+    #[cfg(feature = "planted")]
+    pub bug: Option<super::planted::Bug>,
 }
 
 impl ConfigBuilder {
@@ -112,26 +95,13 @@ impl ConfigBuilder {
         check_name("name of the cluster", &self.cluster, CLUSTER_BYTES)?;
         check_name("name of the member", &self.name, NAME_BYTES)?;
         check_range("max_members", self.max_members, 2..=1_000_000)?;
-        let intervals = Duration::from_millis(10)..=Duration::from_hours(1);
-        if !intervals.contains(&self.probe_interval) {
-            return Err(Error::ProbeInterval(self.probe_interval));
-        }
-        let address = SocketAddr::new(address.ip().to_canonical(), address.port());
-        if !is_destination(address) {
-            return Err(Error::Address(address));
-        }
+        let millis = usize::try_from(self.probe_interval.as_millis()).unwrap_or(usize::MAX);
+        check_range("probe_interval in ms", millis, 10..=3_600_000)?;
         let tags = self.tags.iter().map(|(key, value)| (&**key, &**value));
         Ok(Config {
-            cluster: self.cluster,
-            name: self.name,
-            address,
+            address: destination(address).ok_or(Error::Address(address))?,
             tags: join_tags(&tags.collect())?,
-            seeds: self.seeds,
-            keys: self.keys,
-            probe_interval: self.probe_interval,
-            max_members: self.max_members,
-            #[cfg(feature = "planted")]
-            bug: None,
+            settings: self,
         })
     }
 }

@@ -1,13 +1,12 @@
 //! The addresses at which a node looks for parts of the cluster that it does not list.
 
-use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use synod_core::machine::Rng;
 
 use super::table::Table;
-use crate::codec::is_destination;
+use crate::codec::destination;
 
 const SEEDS: usize = 64;
 const LOST: usize = 256;
@@ -21,35 +20,28 @@ const BURST: usize = 8;
 #[derive(Clone, Default, Debug)]
 pub(super) struct Contacts {
     seeds: Vec<SocketAddr>,
-    lost: VecDeque<SocketAddr>,
+    lost: Vec<SocketAddr>,
 }
 
 impl Contacts {
     /// Replaces the seeds. Of a long list, each node keeps a random part.
-    pub(super) fn set_seeds(&mut self, mut seeds: Vec<SocketAddr>, own: SocketAddr, rng: &mut Rng) {
-        seeds.retain(|seed| *seed != own && is_destination(*seed));
-        rng.shuffle(&mut seeds);
-        seeds.truncate(SEEDS);
-        self.seeds = seeds;
+    pub(super) fn set_seeds(&mut self, seeds: &[SocketAddr], rng: &mut Rng) {
+        self.seeds = seeds.iter().copied().filter_map(destination).collect();
+        rng.shuffle(&mut self.seeds);
+        self.seeds.truncate(SEEDS);
     }
 
     pub(super) fn lose(&mut self, address: SocketAddr) {
-        if self.lost.len() == LOST {
-            self.lost.pop_front();
-        }
-        self.lost.push_back(address);
-    }
-
-    pub(super) fn regain(&mut self, address: SocketAddr) {
         self.lost.retain(|lost| *lost != address);
+        self.lost.insert(0, address);
+        self.lost.truncate(LOST);
     }
 
     /// Returns the addresses to try now.
-    pub(super) fn pick(&self, table: &Table, rng: &mut Rng) -> Vec<SocketAddr> {
-        let mut seeds = self.seeds.clone();
-        seeds.retain(|seed| table.at(*seed).is_none());
+    pub(super) fn pick(&self, own: SocketAddr, table: &Table, rng: &mut Rng) -> Vec<SocketAddr> {
         let mut picked = Vec::new();
-        for mut addresses in [seeds, self.lost.clone().into()] {
+        for mut addresses in [self.seeds.clone(), self.lost.clone()] {
+            addresses.retain(|address| *address != own && table.at(*address).is_none());
             if table.is_empty() {
                 rng.shuffle(&mut addresses);
                 picked.extend(addresses.iter().take(BURST));

@@ -15,19 +15,15 @@ pub enum Bug {
     IgnoreStall,
 }
 
-/// Returns whether a configuration has the named bug.
-#[cfg(feature = "planted")]
+/// Returns whether the settings have the named bug.
 macro_rules! planted {
-    ($config:expr, $bug:ident) => {
-        $config.bug == Some($crate::machine::planted::Bug::$bug)
-    };
-}
-
-#[cfg(not(feature = "planted"))]
-macro_rules! planted {
-    ($config:expr, $bug:ident) => {
-        false
-    };
+    ($settings:expr, $bug:ident) => {{
+        #[cfg(feature = "planted")]
+        let is_planted = $settings.bug == Some($crate::machine::Bug::$bug);
+        #[cfg(not(feature = "planted"))]
+        let is_planted = false;
+        is_planted
+    }};
 }
 
 pub(super) use planted;

@@ -3,6 +3,7 @@
 mod detection;
 mod dissemination;
 
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::convert::Infallible;
@@ -12,22 +13,16 @@ use bytes::Bytes;
 use synod_core::machine::{Envelope, Link, LoadId, Output, Rng, Wake, WriteId};
 use synod_core::{Instant, Machine, NodeId};
 
-use super::checks::{Checks, Source};
-use super::config::Config;
+use super::config::{Config, ConfigBuilder};
 use super::contacts::Contacts;
-use super::outgoing::{Outgoing, Packet};
-use super::suspicions::{Evidence, Suspicions};
-use super::table::{Known, Table};
-use crate::codec::decode;
+use super::packets::{Outgoing, Packet, open};
+use super::probes::{Probes, Suspicion};
+use super::table::{Peer, Table};
 use crate::error::{Error, check_range};
 use crate::event::{Change, DropCause, Drops, Event, Status};
 use crate::keys::Keys;
-use crate::limits::BROADCAST_BYTES;
 use crate::member::Member;
-use crate::message::{Incarnation, Item, Life, Nonce, Record};
-
-/// The attempts of a check or a pull.
-const ATTEMPTS: u32 = 3;
+use crate::message::{BROADCAST_BYTES, Incarnation, Item, Life, Record};
 
 /// The rounds of gossip in which a node announces a change of its own.
 const ANNOUNCEMENTS: u32 = 3;
@@ -41,19 +36,17 @@ const OWN_BROADCASTS: usize = 128;
 /// for a stall of its own, and then repeats its open probes before it judges any member.
 #[derive(Clone, Debug)]
 pub struct Swim {
-    config: Config,
-    local: Known,
+    settings: ConfigBuilder,
+    local: Peer,
     phase: Phase,
-    /// Another life that outranks this node under its name, and may still run.
-    rival: Option<Known>,
-    /// The last life that was reported as a conflict.
+    /// The last other life with the name of this node that was reported.
     twin: Option<Life>,
     table: Table,
-    checks: Checks,
-    suspicions: Suspicions,
+    probes: Probes,
+    suspicions: BTreeMap<Life, Suspicion>,
     contacts: Contacts,
-    probe: Option<Probe>,
-    pull: Option<Pull>,
+    /// The start of the next page, while a pull has more pages.
+    next_page: Option<Life>,
     /// The local health multiplier (Lifeguard §IV-A).
     health: u32,
     /// The rounds of gossip that are due even without rumors, since each packet has `local`.
@@ -62,7 +55,7 @@ pub struct Swim {
     /// The time of the latest input.
     now: Instant,
     last_heard: Instant,
-    next_probe: Instant,
+    next_period: Instant,
     next_gossip: Instant,
     next_contact: Instant,
     next_pull: Instant,
@@ -73,29 +66,11 @@ pub struct Swim {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Phase {
-    /// The node has no member yet, and reports that at this time.
-    Joining(Instant),
+    /// The node has no member yet, and has not reported that.
+    Joining,
     Running,
     Leaving,
     Left,
-}
-
-/// The probe of the current protocol period (SWIM §3.1).
-#[derive(Clone, Debug)]
-struct Probe {
-    target: Known,
-    nonce: Nonce,
-    /// The time to ask helpers, until they are asked.
-    indirect_at: Option<Instant>,
-    missing_nacks: usize,
-}
-
-/// A transfer of a peer's table, one page at a time.
-#[derive(Clone, Copy, Debug)]
-struct Pull {
-    peer: Life,
-    first: Life,
-    retries: u32,
 }
 
 /// A request of the application. The reply is the status after the command, or an error.
@@ -124,51 +99,50 @@ pub enum Command {
 impl Swim {
     /// Starts a node. `life` must be random and new for each start; it also seeds all choices.
     #[must_use]
-    pub fn new(mut config: Config, life: Life, now: Instant) -> Self {
+    pub fn new(config: Config, life: Life, now: Instant) -> Self {
         let mut rng = Rng::new(life.0);
-        let local = Known::new(&Record {
+        let record = Record {
             life,
-            incarnation: Incarnation::FIRST,
+            incarnation: Incarnation(0),
             version: 0,
             address: config.address,
-            name: &config.name,
+            name: &config.settings.name,
             tags: &config.tags,
-        });
+        };
+        let local = Peer::new(&record, now);
         let mut contacts = Contacts::default();
-        contacts.set_seeds(core::mem::take(&mut config.seeds), config.address, &mut rng);
-        let mut out = Outgoing::new(config.max_members);
+        contacts.set_seeds(&config.settings.seeds, &mut rng);
+        let mut out = Outgoing::default();
         out.report(Change::Up(local.member.clone()));
         Self {
+            settings: config.settings,
             local,
-            phase: Phase::Joining(now + config.probe_interval * 5),
-            rival: None,
+            phase: Phase::Joining,
             twin: None,
             table: Table::new(rng.next_u64()),
-            checks: Checks::default(),
-            suspicions: Suspicions::new(config.ack_timeout() * ATTEMPTS),
+            probes: Probes::default(),
+            suspicions: BTreeMap::new(),
             contacts,
-            probe: None,
-            pull: None,
+            next_page: None,
             health: 0,
             announcements: 0,
             broadcasts: 0,
             now,
             last_heard: now,
-            next_probe: now,
+            next_period: now,
             next_gossip: now,
             next_contact: now,
             next_pull: now,
             rng,
             drops: Drops::default(),
             out,
-            config,
         }
     }
 
     /// Returns this node, and then the other members. Suspects are members until they are down.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
         let all = core::iter::once(&self.local).chain(self.table.starting_at(Life(0)));
-        all.map(|known| &known.member)
+        all.map(|peer| &peer.member)
     }
 
     /// Returns the state of this node.
@@ -184,12 +158,8 @@ impl Swim {
         }
     }
 
-    fn life(&self) -> Life {
-        self.local.member.life()
-    }
-
     const fn is_member(&self) -> bool {
-        matches!(self.phase, Phase::Joining(_) | Phase::Running)
+        matches!(self.phase, Phase::Joining | Phase::Running)
     }
 
     fn set_tag(&mut self, key: &str, value: Option<&str>) -> Result<(), Error> {
@@ -205,71 +175,42 @@ impl Swim {
         let what = "the size of a broadcast in bytes";
         check_range(what, payload.len(), 0..=BROADCAST_BYTES)?;
         if self.out.broadcasts.len() >= OWN_BROADCASTS {
-            return Err(Error::Busy {
-                what: "broadcasts",
-                limit: OWN_BROADCASTS,
-            });
+            return Err(Error::Busy(OWN_BROADCASTS));
         }
         self.broadcasts += 1;
-        let origin = self.life();
-        let number = self.broadcasts;
-        let item = Item::Broadcast {
-            origin,
-            number,
-            payload,
-        };
-        self.out.broadcasts.push((origin, number), &item);
+        let item = Item::Broadcast(self.local.life(), self.broadcasts, payload);
+        let subject = (self.local.life(), Some(self.broadcasts));
+        self.out.broadcasts.push(subject, item);
         Ok(())
     }
 
     fn receive(&mut self, from: SocketAddr, sender: &Record<'_>, items: &[Item<'_>]) {
         self.last_heard = self.now;
-        let is_leaving = items.contains(&Item::Left(sender.life));
-        if !is_leaving {
-            self.on_alive(sender, Source::Rumor);
-        }
-        let source = match items.last() {
-            Some(Item::Page { .. }) => Source::Page,
-            _ => Source::Rumor,
-        };
+        self.on_alive(sender);
         for item in items {
             match *item {
-                Item::Alive(record) => self.on_alive(&record, source),
-                Item::Suspect {
-                    life,
-                    incarnation,
-                    accuser,
-                } => self.suspect(life, incarnation, Evidence::Probe(accuser)),
-                // A verdict of another node is only a suspicion here. A node that returns from a
-                // partition has verdicts on healthy members, and these must be able to refute them.
-                Item::Down { life, incarnation } => {
-                    self.suspect(life, incarnation, Evidence::Verdict(sender.life));
-                }
+                Item::Alive(record) => self.on_alive(&record),
+                Item::Suspect(life, incarnation, by) => self.suspect(life, incarnation, by),
+                Item::Down(life, incarnation) => self.on_down(life, incarnation, sender.life),
                 // The last broadcasts of the sender follow, and need it as a member.
                 Item::Left(life) if life == sender.life => {}
                 Item::Left(life) => self.on_left(life),
-                Item::Broadcast {
-                    origin,
-                    number,
-                    payload,
-                } => self.on_broadcast(origin, number, payload),
-                Item::Ping {
-                    nonce,
-                    target,
-                    requester,
-                } => self.on_ping(from, sender, nonce, target, requester),
-                Item::Ack(ack) => self.on_ack(ack),
-                Item::PingReq { nonce, target } => self.on_ping_req(sender.life, nonce, target),
-                Item::Nack(nonce) => {
-                    if let Some(probe) = self.probe.as_mut().filter(|probe| probe.nonce == nonce) {
-                        probe.missing_nacks = probe.missing_nacks.saturating_sub(1);
-                    }
+                Item::Broadcast(from, number, payload) => self.on_broadcast(from, number, payload),
+                // The ping is for an earlier life at this address, which must not seem alive.
+                Item::Ping(_, Some(target), _) if target != self.local.life() => {}
+                Item::Ping(nonce, _, requester) => self.on_ping(from, sender, nonce, requester),
+                Item::Ack(nonce, life, incarnation, None) => self.on_ack(nonce, life, incarnation),
+                Item::Ack(nonce, life, incarnation, Some(requester)) => {
+                    let forwarded = Item::Ack(nonce, life, incarnation, None);
+                    self.send_to(requester, &[Some(forwarded)]);
                 }
-                Item::Pull { first, digest } => self.on_pull(sender.life, first, digest),
-                Item::Page { first, last } => self.on_page(sender.life, first, last, items),
+                Item::PingReq(nonce, target) => self.on_ping_req(sender.life, nonce, target),
+                Item::Nack(target) => self.on_nack(target),
+                Item::Pull(first, digest) => self.on_pull(sender.life, first, digest),
+                Item::Page(first, last) => self.on_page(sender.life, first, last, items),
             }
         }
-        if is_leaving {
+        if items.contains(&Item::Left(sender.life)) {
             self.on_left(sender.life);
         }
     }
@@ -282,11 +223,11 @@ impl Swim {
     /// Sends `items` to `address`. Rumors ride along only if `to` is a member, so that strangers
     /// and the dead do not use up their transmissions.
     fn send(&mut self, to: Option<Life>, address: SocketAddr, items: &[Option<Item<'_>>]) {
-        self.out.begin(&self.config, self.local.record(), items);
+        self.out.begin(&self.settings, self.local.record(), items);
         if self.out.queued() > 0 && to.is_some_and(|life| self.table.get(life).is_some()) {
             self.out.add_rumors(self.table.len());
         }
-        self.out.finish(address, &self.config.keys);
+        self.out.finish(&self.settings, address);
     }
 
     /// Sends `items` to a member, and does nothing for any other life.
@@ -298,7 +239,7 @@ impl Swim {
 
     fn has_gossip(&self) -> bool {
         let has_news = self.announcements > 0 || self.out.queued() > 0;
-        self.phase == Phase::Leaving || has_news && !self.table.is_empty()
+        self.phase == Phase::Leaving || self.is_member() && has_news && !self.table.is_empty()
     }
 }
 
@@ -318,10 +259,9 @@ impl Machine for Swim {
             _ if !self.is_member() => return Err(Error::Left),
             Command::SetTag { key, value } => self.set_tag(&key, value.as_deref())?,
             Command::Broadcast(payload) => self.broadcast(&payload)?,
-            Command::SetKeys(keys) => self.config.keys = keys,
+            Command::SetKeys(keys) => self.settings.keys = keys,
             Command::SetSeeds(seeds) => {
-                let own = self.config.address;
-                self.contacts.set_seeds(seeds, own, &mut self.rng);
+                self.contacts.set_seeds(&seeds, &mut self.rng);
                 if self.table.is_empty() {
                     self.next_contact = now;
                 }
@@ -341,24 +281,25 @@ impl Machine for Swim {
             return;
         }
         let Packet { peer, bytes } = envelope.message;
-        match decode(&bytes, &self.config.cluster, &self.config.keys) {
+        match open(&bytes, &self.settings).as_deref() {
             // A seed was another address of this node.
-            Ok((sender, _)) if sender.life == self.life() => {}
-            Ok((sender, items)) => self.receive(peer, &sender, &items),
-            Err(cause) => self.count_drop(cause, peer),
+            Ok([Item::Alive(sender), ..]) if sender.life == self.local.life() => {}
+            Ok([Item::Alive(sender), items @ ..]) => self.receive(peer, sender, items),
+            Ok(_) => self.count_drop(DropCause::Malformed, peer),
+            Err(cause) => self.count_drop(*cause, peer),
         }
-        self.run_checks();
+        self.run_probes();
     }
 
     fn tick(&mut self, now: Instant) {
         self.advance(now);
         if self.is_member() {
-            self.run_probe();
-            self.run_checks();
+            self.run_period();
+            self.run_probes();
             self.run_contacts();
             self.run_pull();
         }
-        if self.phase != Phase::Left && self.has_gossip() && self.next_gossip <= now {
+        if self.has_gossip() && self.next_gossip <= now {
             self.gossip();
         }
     }
@@ -368,27 +309,18 @@ impl Machine for Swim {
     }
 
     fn deadline(&self) -> Option<Wake> {
-        let wake = |at: Option<Instant>, why| {
-            at.map(|at| Wake {
-                at: at.max(self.now),
-                why,
-            })
-        };
-        let gossip = wake(self.has_gossip().then_some(self.next_gossip), "gossip");
-        match self.phase {
-            Phase::Left => return None,
-            Phase::Leaving => return gossip,
-            Phase::Joining(_) | Phase::Running => {}
-        }
-        let indirect_at = self.probe.as_ref().and_then(|probe| probe.indirect_at);
+        let runs = |at| self.is_member().then_some(at);
         let timers = [
-            wake(indirect_at.or(Some(self.next_probe)), "probe"),
-            wake(self.checks.deadline(), "check"),
-            wake(self.suspicions.deadline(), "suspicion"),
-            wake(Some(self.next_contact), "contact"),
-            wake(Some(self.next_pull), "pull"),
+            (runs(self.next_period), "period"),
+            (self.probes.deadline().and_then(runs), "probe"),
+            (runs(self.next_contact), "contact"),
+            (runs(self.next_pull), "pull"),
+            (self.has_gossip().then_some(self.next_gossip), "gossip"),
         ];
-        timers.into_iter().fold(gossip, Wake::earlier)
+        let due = timers.into_iter().filter_map(|(at, why)| Some((at?, why)));
+        let (at, why) = due.min_by_key(|(at, _)| *at)?;
+        let at = at.max(self.now);
+        Some(Wake { at, why })
     }
 
     fn link(&mut self, _: Instant, _: NodeId, _: Link) {}

@@ -1,7 +1,7 @@
 //! The other members, as this node sees them.
 
-use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
@@ -11,11 +11,11 @@ use synod_core::machine::{Rng, mix};
 use crate::member::Member;
 use crate::message::{Incarnation, Life, Record};
 
-/// The live members other than this node. It has no record of the dead: see `checks`.
-#[derive(Clone, Debug)]
+/// The live members other than this node. It has no record of the dead: see `probes`.
+#[derive(Clone, Default, Debug)]
 pub(super) struct Table {
     peers: BTreeMap<Life, Peer>,
-    by_name: BTreeMap<Box<str>, Life>,
+    by_name: BTreeMap<String, Life>,
     by_address: BTreeMap<SocketAddr, Life>,
     /// The order of probes: sorted by a hash with `salt`, so each node has a random order of its
     /// own, in which a new member gets a random position (SWIM §4.3).
@@ -24,33 +24,27 @@ pub(super) struct Table {
     /// The hash of the last member that was probed.
     cursor: u64,
     /// The XOR of all fingerprints.
-    digest: u64,
+    pub(super) digest: u64,
 }
 
 /// The latest state of one life that this node has heard of.
 #[derive(Clone, Debug)]
-pub(super) struct Known {
+pub(super) struct Peer {
     pub(super) member: Member,
     pub(super) incarnation: Incarnation,
-}
-
-#[derive(Clone, Debug)]
-pub(super) struct Peer {
-    pub(super) known: Known,
-    pub(super) admitted: Instant,
-    broadcasts: Window,
+    /// The time of the admission, or before it the time at which this node heard of the life.
+    pub(super) since: Instant,
+    /// The highest number of a broadcast of this life that has arrived.
+    last_broadcast: u64,
+    /// Bit `n` says whether the broadcast `last_broadcast - n` has arrived.
+    broadcasts: u128,
 }
 
 impl Table {
-    pub(super) const fn new(salt: u64) -> Self {
+    pub(super) fn new(salt: u64) -> Self {
         Self {
-            peers: BTreeMap::new(),
-            by_name: BTreeMap::new(),
-            by_address: BTreeMap::new(),
-            order: Vec::new(),
             salt,
-            cursor: 0,
-            digest: 0,
+            ..Self::default()
         }
     }
 
@@ -62,12 +56,8 @@ impl Table {
         self.order.is_empty()
     }
 
-    pub(super) const fn digest(&self) -> u64 {
-        self.digest
-    }
-
-    pub(super) fn get(&self, life: Life) -> Option<&Known> {
-        self.peers.get(&life).map(|peer| &peer.known)
+    pub(super) fn get(&self, life: Life) -> Option<&Peer> {
+        self.peers.get(&life)
     }
 
     pub(super) fn named(&self, name: &str) -> Option<&Peer> {
@@ -79,48 +69,43 @@ impl Table {
     }
 
     /// Returns the members in the order of their lives, from `first` on.
-    pub(super) fn starting_at(&self, first: Life) -> impl Iterator<Item = &Known> {
-        self.peers.range(first..).map(|(_, peer)| &peer.known)
+    pub(super) fn starting_at(&self, first: Life) -> impl Iterator<Item = &Peer> {
+        self.peers.range(first..).map(|(_, peer)| peer)
     }
 
     /// Adds a member whose life, name and address are not in the table.
-    pub(super) fn insert(&mut self, known: Known, now: Instant) {
-        let life = known.member.life();
-        self.by_name.insert(known.member.name().into(), life);
-        self.by_address.insert(known.member.address(), life);
+    pub(super) fn insert(&mut self, peer: Peer) {
+        let life = peer.life();
+        self.by_name.insert(peer.member.name().into(), life);
+        self.by_address.insert(peer.member.address(), life);
         let index = self.index_after(mix(self.salt, life.0));
         self.order.insert(index, life);
-        self.digest ^= known.fingerprint();
-        let peer = Peer {
-            known,
-            admitted: now,
-            broadcasts: Window::default(),
-        };
+        self.digest ^= peer.fingerprint();
         self.peers.insert(life, peer);
     }
 
-    /// Merges a record into the state of a member.
-    pub(super) fn update(&mut self, record: &Record<'_>) {
-        if let Some(peer) = self.peers.get_mut(&record.life) {
-            self.digest ^= peer.known.fingerprint();
-            peer.known.merge(record);
-            self.digest ^= peer.known.fingerprint();
-        }
+    /// Merges a record into the state of a member, and returns the new state.
+    pub(super) fn update(&mut self, record: &Record<'_>) -> Option<&Peer> {
+        let peer = self.peers.get_mut(&record.life)?;
+        self.digest ^= peer.fingerprint();
+        peer.merge(record);
+        self.digest ^= peer.fingerprint();
+        Some(peer)
     }
 
-    pub(super) fn remove(&mut self, life: Life) -> Option<Known> {
-        let known = self.peers.remove(&life)?.known;
-        self.by_name.remove(known.member.name());
-        self.by_address.remove(&known.member.address());
+    pub(super) fn remove(&mut self, life: Life) -> Option<Member> {
+        let peer = self.peers.remove(&life)?;
+        self.by_name.remove(peer.member.name());
+        self.by_address.remove(&peer.member.address());
         // `mix` is a bijection, so the member is the last one with its hash.
         let index = self.index_after(mix(self.salt, life.0)) - 1;
         self.order.remove(index);
-        self.digest ^= known.fingerprint();
-        Some(known)
+        self.digest ^= peer.fingerprint();
+        Some(peer.member)
     }
 
     /// Returns the next member to probe.
-    pub(super) fn next_target(&mut self) -> Option<&Known> {
+    pub(super) fn next_target(&mut self) -> Option<&Peer> {
         let next = self.order.get(self.index_after(self.cursor));
         let life = *next.or_else(|| self.order.first())?;
         self.cursor = mix(self.salt, life.0);
@@ -135,10 +120,15 @@ impl Table {
         picked.into_iter().flatten()
     }
 
-    /// Records a broadcast of a member. Returns the member if the broadcast is new.
+    /// Records a broadcast of a member. Returns the member if the broadcast is new and among the
+    /// latest 128 of that member.
     pub(super) fn record_broadcast(&mut self, origin: Life, number: u64) -> Option<&Member> {
         let peer = self.peers.get_mut(&origin)?;
-        peer.broadcasts.insert(number).then_some(&peer.known.member)
+        let shift = |bits: u128, by: u64| bits.unbounded_shl(by.min(128) as u32);
+        let before = shift(peer.broadcasts, number.saturating_sub(peer.last_broadcast));
+        peer.last_broadcast = peer.last_broadcast.max(number);
+        peer.broadcasts = before | shift(1, peer.last_broadcast - number);
+        (peer.broadcasts != before).then_some(&peer.member)
     }
 
     fn index_after(&self, hash: u64) -> usize {
@@ -147,12 +137,19 @@ impl Table {
     }
 }
 
-impl Known {
-    pub(super) fn new(record: &Record<'_>) -> Self {
+impl Peer {
+    pub(super) fn new(record: &Record<'_>, since: Instant) -> Self {
         Self {
             member: Member::new(record),
             incarnation: record.incarnation,
+            since,
+            last_broadcast: 0,
+            broadcasts: 0,
         }
+    }
+
+    pub(super) fn life(&self) -> Life {
+        self.member.life()
     }
 
     pub(super) fn record(&self) -> Record<'_> {
@@ -173,28 +170,7 @@ impl Known {
     }
 
     pub(super) fn fingerprint(&self) -> u64 {
-        let identity = mix(self.member.life().0, self.incarnation.0);
+        let identity = mix(self.life().0, self.incarnation.0);
         mix(identity, self.member.version().into())
-    }
-}
-
-/// The numbers of the latest 128 broadcasts of one member that have arrived.
-#[derive(Clone, Default, Debug)]
-struct Window {
-    highest: u64,
-    /// Bit `n` stands for the number `highest - n`.
-    seen: u128,
-}
-
-impl Window {
-    /// Returns whether `number` is new. A number before the window is not.
-    fn insert(&mut self, number: u64) -> bool {
-        let shift = |bits: u128, by: u64| bits.unbounded_shl(by.min(128) as u32);
-        self.seen = shift(self.seen, number.saturating_sub(self.highest));
-        self.highest = self.highest.max(number);
-        let bit = shift(1, self.highest - number);
-        let is_new = bit & !self.seen != 0;
-        self.seen |= bit;
-        is_new
     }
 }

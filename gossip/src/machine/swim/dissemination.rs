@@ -1,23 +1,17 @@
 //! Dissemination: how members enter and leave the table, and how tables converge.
 
-use alloc::vec::Vec;
-
 use bytes::Bytes;
-use synod_core::Instant;
 
-use super::{ATTEMPTS, Phase, Pull, Swim};
+use super::{Phase, Swim};
 use crate::event::{Change, DropCause, Event};
-use crate::machine::checks::{Purpose, Source, draw_nonce};
 use crate::machine::planted::planted;
-use crate::machine::rumors::Rumors;
-use crate::machine::table::Known;
+use crate::machine::probes::Purpose;
+use crate::machine::table::Peer;
 use crate::member::Member;
-use crate::message::{Incarnation, Item, Life, Record};
+use crate::message::{Incarnation, Item, Life, Nonce, Record};
 
-/// The members that one round of gossip reaches.
+/// The members that one round of gossip reaches, and the rounds in one probe interval.
 const FANOUT: usize = 3;
-
-/// The rounds of gossip in one probe interval.
 const ROUNDS: u32 = 5;
 
 /// The probe intervals between two attempts to reach absent addresses, and between two pulls.
@@ -34,192 +28,158 @@ impl Swim {
     /// | the life is | this node |
     /// |---|---|
     /// | a member | takes a later incarnation and later tags |
-    /// | its own | does nothing |
-    /// | another one with its name | contests the name |
-    /// | outranked by a member with the same name | does nothing |
-    /// | unknown | checks it |
-    pub(super) fn on_alive(&mut self, record: &Record<'_>, source: Source) {
+    /// | this node, or outranked by the holder of its name | does nothing |
+    /// | an earlier start at this node's address | outranks it, if it had this node's name |
+    /// | elsewhere, with the name of this node | probes it, and takes the name if that fails |
+    /// | any other | probes it, and admits it if that succeeds |
+    ///
+    /// Without the probe, two running nodes with one name would take it from each other forever.
+    pub(super) fn on_alive(&mut self, record: &Record<'_>) {
         if let Some(peer) = self.table.get(record.life) {
             if record.incarnation > peer.incarnation || record.version > peer.member.version() {
-                self.update(record, source);
+                self.update(&peer.clone(), record);
             }
             return;
         }
-        if record.life == self.life() {
+        let local = self.local.record();
+        let (holder, purpose) = match record.name == local.name {
+            true => (Some(&self.local), Purpose::Contest),
+            false => (self.table.named(record.name), Purpose::Admit),
+        };
+        if record.life == local.life || holder.is_some_and(|peer| peer.record().outranks(record)) {
             return;
         }
-        if record.name == self.local.member.name() {
-            return self.contest(record);
+        if record.address == local.address {
+            if purpose == Purpose::Contest {
+                self.outrank(record.incarnation);
+            }
+        } else if let Some(probe) = self.probes.open.get_mut(&(record.life, purpose)) {
+            probe.target.merge(record);
+        } else if self.probes.open.len() >= 3 * self.settings.max_members {
+            self.count_drop(DropCause::Full, record.address);
+        } else if planted!(self.settings, TrustHearsay) && purpose == Purpose::Admit {
+            self.admit(Peer::new(record, self.now));
+        } else {
+            let target = Peer::new(record, self.now);
+            self.probes.request(&target, purpose, self.now);
         }
-        if let Some(check) = self.checks.get_mut(record.life) {
-            return check.target.merge(record);
-        }
-        let holder = self.table.named(record.name);
-        let is_outranked = holder.is_some_and(|peer| peer.known.record().outranks(record));
-        if is_outranked || record.address == self.config.address {
-            return;
-        }
-        if self.checks.len() >= self.config.max_members {
-            return self.count_drop(DropCause::Full, record.address);
-        }
-        let known = Known::new(record);
-        if planted!(self.config, TrustHearsay) {
-            return self.admit(known, source, self.now);
-        }
-        self.checks
-            .start(known, Purpose::Admit(source), self.now, &mut self.rng);
     }
 
     /// Handles an incarnation of a member that has arrived without a record.
     pub(super) fn on_incarnation(&mut self, life: Life, incarnation: Incarnation) {
-        let outdated = self
-            .table
-            .get(life)
-            .filter(|peer| peer.incarnation < incarnation);
-        if let Some(peer) = outdated.cloned() {
-            self.update(&peer.member.record(incarnation), Source::Rumor);
+        let is_outdated = |peer: &&Peer| peer.incarnation < incarnation;
+        if let Some(peer) = self.table.get(life).filter(is_outdated).cloned() {
+            self.update(&peer, &peer.member.record(incarnation));
         }
     }
 
-    fn update(&mut self, record: &Record<'_>, source: Source) {
-        let life = record.life;
-        let before = self.table.get(life).expect("the life is a member").clone();
-        self.table.update(record);
-        let after = self.table.get(life).expect("the life is a member");
+    fn update(&mut self, before: &Peer, record: &Record<'_>) {
+        let after = self.table.update(record).expect("the life is a member");
         let is_refuted = after.incarnation > before.incarnation;
-        if is_refuted && !planted!(self.config, SuspicionOutlivesIncarnation) {
-            self.suspicions.remove(life);
-            self.checks.remove(life);
-        }
         if after.member.version() > before.member.version() {
             self.out.report(Change::Changed(after.member.clone()));
         }
-        if source == Source::Rumor {
-            self.out.rumors.push(life, &Item::Alive(after.record()));
+        let queue = match is_refuted {
+            true => &mut self.out.urgent,
+            false => &mut self.out.records,
+        };
+        queue.push((record.life, None), Item::Alive(after.record()));
+        if is_refuted && !planted!(self.settings, SuspicionOutlivesIncarnation) {
+            self.acquit(record.life);
         }
     }
 
-    /// Handles another life with the name of this node: an earlier start, or a twin that runs.
-    ///
-    /// This node takes the name only when a probe of the rival has failed. Twins would otherwise
-    /// take the name from each other forever.
-    fn contest(&mut self, record: &Record<'_>) {
-        if !record.outranks(&self.local.record()) {
-            return;
-        }
-        if record.address == self.config.address {
-            return self.outrank(record.incarnation);
-        }
-        match &mut self.rival {
-            Some(rival) if rival.member.life() == record.life => rival.merge(record),
-            Some(rival) if rival.record().outranks(record) => {}
-            Some(_) | None => {
-                self.rival = Some(Known::new(record));
-                self.probe = None;
-                self.next_probe = self.now;
-            }
-        }
-    }
-
-    /// Adds a life that has answered the check from `started`. It replaces the members that have
-    /// its name or its address (foca#31).
-    pub(super) fn admit(&mut self, known: Known, source: Source, started: Instant) {
-        let record = known.record();
+    /// Adds a life that has answered. It replaces the members with its name or address (foca#31).
+    pub(super) fn admit(&mut self, mut peer: Peer) {
+        let record = peer.record();
+        let life = record.life;
         let namesake = self.table.named(record.name);
         let holders = [namesake, self.table.at(record.address)];
-        // A holder that was admitted during the check may be the later start, and the ack older.
-        if holders.iter().flatten().any(|peer| peer.admitted > started)
-            || namesake.is_some_and(|peer| peer.known.record().outranks(&record))
+        // A holder that was admitted during the probe may be the later start, and the ack older.
+        if holders.iter().flatten().any(|held| held.since > peer.since)
+            || namesake.is_some_and(|held| held.record().outranks(&record))
         {
             return;
         }
         let was_alone = self.table.is_empty();
-        let replaced = holders.map(|holder| holder.map(|peer| peer.known.member.life()));
-        for life in replaced.into_iter().flatten() {
-            self.out.rumors.remove(life);
-            if let Some(member) = self.remove(life) {
+        for former in holders.map(|held| held.map(Peer::life)) {
+            if let Some(member) = former.and_then(|life| self.remove(life)) {
                 self.out.report(Change::Down(member));
             }
         }
-        if self.table.len() + 1 >= self.config.max_members {
+        if self.table.len() + 1 >= self.settings.max_members {
             return self.count_drop(DropCause::Full, record.address);
         }
-        match source {
-            Source::Rumor => self.out.rumors.push(record.life, &Item::Alive(record)),
-            Source::Page => self.out.rumors.remove(record.life),
+        // The many members that a node finds in a long pull are no news to the cluster.
+        if self.next_page.is_none() {
+            self.out.records.push((life, None), Item::Alive(record));
         }
-        let life = record.life;
-        self.contacts.regain(record.address);
-        self.out.report(Change::Up(known.member.clone()));
-        self.table.insert(known, self.now);
+        self.out.report(Change::Up(peer.member.clone()));
+        peer.since = self.now;
+        self.table.insert(peer);
         if was_alone {
-            self.become_joined(life);
+            self.become_joined();
         }
     }
 
-    fn become_joined(&mut self, peer: Life) {
+    fn become_joined(&mut self) {
         self.phase = Phase::Running;
+        self.next_pull = self.now;
         // From now on this node outranks a twin that starts later, and so keeps its name.
-        if self.rival.is_none() {
-            self.outrank(Incarnation::FIRST);
+        let is_contested = |(_, purpose): &_| *purpose == Purpose::Contest;
+        if self.twin.is_none() && !self.probes.open.keys().any(is_contested) {
+            self.outrank(Incarnation(0));
         }
-        self.request_page(Pull {
-            peer,
-            first: Life(0),
-            retries: ATTEMPTS,
-        });
     }
 
     pub(super) fn on_left(&mut self, life: Life) {
         if let Some(member) = self.remove(life) {
-            self.out.rumors.push(life, &Item::Left(life));
+            self.out.urgent.push((life, None), Item::Left(life));
             self.out.report(Change::Left(member));
             self.become_alone_if_last();
         }
     }
 
+    /// Ends the suspicion of a member, and the probes that could lead to one.
+    fn acquit(&mut self, life: Life) {
+        self.suspicions.remove(&life);
+        self.probes.remove(life, Purpose::Detect);
+        self.probes.remove(life, Purpose::Conclude);
+    }
+
     /// Forgets a life. Returns it if it was a member.
     pub(super) fn remove(&mut self, life: Life) -> Option<Member> {
-        self.checks.remove(life);
-        self.suspicions.remove(life);
-        self.probe
-            .take_if(|probe| probe.target.member.life() == life);
-        self.table.remove(life).map(|known| known.member)
+        self.acquit(life);
+        self.probes.remove(life, Purpose::Admit);
+        self.table.remove(life)
     }
 
     pub(super) fn become_alone_if_last(&mut self) {
         if self.table.is_empty() {
             self.phase = Phase::Running;
             self.health = 0;
-            // The rumors would be stale when this node finds the cluster again.
-            self.out.rumors = Rumors::new(self.config.max_members);
+            self.next_page = None;
+            // The verdicts would be stale when this node finds the cluster again.
+            self.out.urgent = Default::default();
             self.out.report(Change::Alone);
         }
     }
 
     pub(super) fn on_broadcast(&mut self, origin: Life, number: u64, payload: &[u8]) {
-        if let Some(from) = self.table.record_broadcast(origin, number) {
-            let item = Item::Broadcast {
-                origin,
-                number,
-                payload,
-            };
-            self.out.broadcasts.push((origin, number), &item);
-            self.out.emit(Event::Broadcast {
-                from: from.clone(),
-                payload: Bytes::copy_from_slice(payload),
-            });
+        if let Some(from) = self.table.record_broadcast(origin, number).cloned() {
+            let item = Item::Broadcast(origin, number, payload);
+            self.out.broadcasts.push((origin, Some(number)), item);
+            let payload = Bytes::copy_from_slice(payload);
+            self.out.emit(Event::Broadcast { from, payload });
         }
     }
 
     /// Sends rumors without waiting for a probe to carry them.
     pub(super) fn gossip(&mut self) {
-        self.next_gossip = self.now + self.config.probe_interval / ROUNDS;
-        let farewell = (self.phase == Phase::Leaving).then(|| Item::Left(self.life()));
+        self.next_gossip = self.now + self.settings.probe_interval / ROUNDS;
+        let farewell = (self.phase == Phase::Leaving).then(|| Item::Left(self.local.life()));
         for peer in self.table.sample(&mut self.rng).take(FANOUT) {
-            if self.has_gossip() {
-                self.send_to(peer, &[farewell]);
-            }
+            self.send_to(peer, &[farewell]);
         }
         self.announcements = self.announcements.saturating_sub(1);
         if farewell.is_some() && (self.announcements == 0 || self.table.is_empty()) {
@@ -229,98 +189,77 @@ impl Swim {
     }
 
     /// Pings seeds and lost addresses. One ack is enough to merge two parts of a cluster: each end
-    /// spreads the other as a rumor, and every node that checks a stranger is checked in return.
+    /// spreads the other as a rumor, and every node that probes a stranger is probed in return.
     pub(super) fn run_contacts(&mut self) {
         if self.now < self.next_contact {
             return;
         }
-        if matches!(self.phase, Phase::Joining(until) if until <= self.now) {
+        let interval = self.settings.probe_interval;
+        let round = interval * CONTACT_INTERVALS;
+        if self.phase == Phase::Joining && self.now >= self.local.since + round {
             self.become_alone_if_last();
         }
-        let intervals = match self.table.is_empty() {
-            true => 1,
-            false => CONTACT_INTERVALS,
+        let pause = if self.table.is_empty() {
+            interval
+        } else {
+            round
         };
-        self.next_contact = self.now + self.config.probe_interval * intervals;
-        for address in self.contacts.pick(&self.table, &mut self.rng) {
-            let ping = Item::Ping {
-                nonce: draw_nonce(&mut self.rng),
-                target: None,
-                requester: None,
-            };
-            self.send(None, address, &[Some(ping)]);
+        self.next_contact = self.now + pause;
+        let own = self.local.member.address();
+        for address in self.contacts.pick(own, &self.table, &mut self.rng) {
+            // No probe waits for the ack. The record in its packet begins an admission.
+            self.send(None, address, &[Some(Item::Ping(Nonce(0), None, None))]);
         }
     }
 
-    /// Repeats the request for a page, or begins the next pull. Pulls repair what rumors missed.
+    /// Begins a pull, or repeats a request for a page. Pulls repair what rumors have missed.
     pub(super) fn run_pull(&mut self) {
-        if self.now < self.next_pull {
-            return;
-        }
-        self.next_pull = self.now + self.config.probe_interval * PULL_INTERVALS;
-        if let Some(pull) = self.pull.take().filter(|pull| pull.retries > 0) {
-            let retries = pull.retries - 1;
-            self.request_page(Pull { retries, ..pull });
-        } else if let Some(peer) = self.table.sample(&mut self.rng).next() {
-            // A peer with the same digest does not answer, so the first request is not repeated.
-            self.request_page(Pull {
-                peer,
-                first: Life(0),
-                retries: 0,
-            });
+        if self.next_pull <= self.now {
+            let peer = self.table.sample(&mut self.rng).next();
+            self.request_page(peer);
         }
     }
 
-    fn request_page(&mut self, pull: Pull) {
-        if pull.retries > 0 {
-            self.next_pull = self.now + self.config.ack_timeout();
+    /// Asks `peer` for the next page, and schedules the request after that.
+    fn request_page(&mut self, peer: Option<Life>) {
+        let intervals = self.next_page.map_or(PULL_INTERVALS, |_| 1);
+        self.next_pull = self.now + self.settings.probe_interval * intervals;
+        if let Some(peer) = peer {
+            let request = Item::Pull(self.next_page.unwrap_or(Life(0)), self.digest());
+            self.send_to(peer, &[Some(request)]);
         }
-        self.pull = Some(pull);
-        let request = Item::Pull {
-            first: pull.first,
-            digest: self.table.digest() ^ self.local.fingerprint(),
-        };
-        self.send_to(pull.peer, &[Some(request)]);
+    }
+
+    fn digest(&self) -> u64 {
+        self.table.digest ^ self.local.fingerprint()
     }
 
     /// Answers members only, and at their advertised address, since a page is much larger than its
-    /// request and the source of a datagram can be forged.
+    /// request and the source of a datagram can be forged. Equal tables need no first page.
     pub(super) fn on_pull(&mut self, requester: Life, first: Life, digest: u64) {
-        let differs = digest != self.table.digest() ^ self.local.fingerprint();
-        if let Some(peer) = self.table.get(requester).filter(|_| differs) {
-            self.out.begin(&self.config, self.local.record(), &[]);
-            let records = self.table.starting_at(first).map(Known::record);
+        let is_needed = first != Life(0) || digest != self.digest();
+        if let Some(peer) = self.table.get(requester).filter(|_| is_needed) {
+            self.out.begin(&self.settings, self.local.record(), &[]);
+            let records = self.table.starting_at(first).map(Peer::record);
             self.out.add_page(first, records);
-            self.out.finish(peer.member.address(), &self.config.keys);
+            self.out.finish(&self.settings, peer.member.address());
         }
     }
 
-    /// Checks the members that a page omits, and requests the next page. The records of the page
+    /// Probes the members that a page omits, and requests the next page. The records of the page
     /// are merged already.
     pub(super) fn on_page(&mut self, sender: Life, first: Life, last: Life, items: &[Item<'_>]) {
-        let is_awaited = |pull: &mut Pull| pull.peer == sender && pull.first == first;
-        if self.pull.take_if(is_awaited).is_none() {
+        if first != self.next_page.unwrap_or(Life(0)) {
             return;
         }
-        let listed = Vec::from_iter(items.iter().filter_map(|item| match item {
-            Item::Alive(record) => Some(record.life),
-            _ => None,
-        }));
         let peers = self.table.starting_at(first).take(COMPARED);
-        for peer in peers.take_while(|peer| peer.member.life() <= last) {
-            let life = peer.member.life();
-            if life != sender && !listed.contains(&life) && self.checks.get_mut(life).is_none() {
-                self.checks
-                    .start(peer.clone(), Purpose::Compare, self.now, &mut self.rng);
+        for peer in peers.take_while(|peer| peer.life() <= last) {
+            let lists = |item: &_| matches!(item, Item::Alive(it) if it.life == peer.life());
+            if peer.life() != sender && !items.iter().any(lists) {
+                self.probes.request(peer, Purpose::Detect, self.now);
             }
         }
-        self.next_pull = self.now + self.config.probe_interval * PULL_INTERVALS;
-        if let Some(next) = last.0.checked_add(1) {
-            self.request_page(Pull {
-                peer: sender,
-                first: Life(next),
-                retries: ATTEMPTS,
-            });
-        }
+        self.next_page = last.0.checked_add(1).map(Life);
+        self.request_page(self.next_page.map(|_| sender));
     }
 }

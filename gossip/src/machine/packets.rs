@@ -1,0 +1,187 @@
+//! The assembly and the opening of packets, and the items that ride on them (SWIM §4.1).
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+use core::convert::Infallible;
+use core::net::SocketAddr;
+
+use bytes::Bytes;
+use synod_core::machine::{Envelope, LinkId, NodeId, Output};
+
+use super::config::ConfigBuilder as Settings;
+use crate::codec::Field;
+use crate::event::{Change, DropCause, Event};
+use crate::keys::SIGNATURE_BYTES;
+use crate::message::{Item, Life, PACKET_BYTES, Record, decode_items};
+
+const VERSION: u8 = 1;
+const CONTENT_BYTES: usize = PACKET_BYTES - SIGNATURE_BYTES;
+
+/// The size of an encoded [`Item::Page`].
+const PAGE_BYTES: usize = 19;
+
+/// A datagram of at most 1,232 bytes. The network may lose, repeat, delay and reorder it.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct Packet {
+    /// The destination of a packet that is sent, and the source of a packet that has arrived.
+    pub peer: SocketAddr,
+    /// The content.
+    pub bytes: Bytes,
+}
+
+impl From<Packet> for Envelope<Packet> {
+    fn from(message: Packet) -> Self {
+        Self {
+            from: NodeId(0),
+            to: NodeId(0),
+            link: LinkId(0),
+            message,
+        }
+    }
+}
+
+/// Checks a whole packet, and returns its items.
+pub(super) fn open<'a>(packet: &'a [u8], settings: &Settings) -> Result<Vec<Item<'a>>, DropCause> {
+    let (is_signed, length) = match *packet {
+        [b's', b'g', version, ..] if version != VERSION => return Err(DropCause::Version),
+        _ if packet.len() > PACKET_BYTES => return Err(DropCause::Oversized),
+        [b's', b'g', _, signed @ (0 | 1), length, ..] => (signed == 1, usize::from(length)),
+        _ => return Err(DropCause::Malformed),
+    };
+    if packet.get(5..5 + length).ok_or(DropCause::Malformed)? != settings.cluster.as_bytes() {
+        return Err(DropCause::Cluster);
+    }
+    let content = match is_signed {
+        true => settings.keys.verify(packet).ok_or(DropCause::Key)?,
+        false if settings.keys.accepts_unsigned => packet,
+        false => return Err(DropCause::Unsigned),
+    };
+    let items = content.get(5 + length..).and_then(decode_items);
+    items.ok_or(DropCause::Malformed)
+}
+
+/// The outputs of the machine. It writes no records, so no output waits for a disk.
+///
+/// The three queues fill a packet in their order. A refutation therefore waits neither for the
+/// records of a thousand nodes that have just joined, nor for broadcasts (chitchat#119).
+#[derive(Clone, Default, Debug)]
+pub(super) struct Outgoing {
+    pub(super) outputs: VecDeque<Output<Packet, Infallible, Event, Infallible>>,
+    /// Suspicions, refutations and departures.
+    pub(super) urgent: Rumors,
+    /// New members and new tags.
+    pub(super) records: Rumors,
+    pub(super) broadcasts: Rumors,
+    /// The packet that is being assembled.
+    packet: Vec<u8>,
+}
+
+impl Outgoing {
+    pub(super) fn queued(&self) -> usize {
+        self.urgent.len() + self.records.len() + self.broadcasts.len()
+    }
+
+    pub(super) fn emit(&mut self, event: Event) {
+        self.outputs.push_back(Output::Event(event));
+    }
+
+    pub(super) fn report(&mut self, change: Change) {
+        self.emit(Event::Change(change));
+    }
+
+    /// Begins a packet with the record of this node and `items`, which always fit.
+    pub(super) fn begin(
+        &mut self,
+        settings: &Settings,
+        own: Record<'_>,
+        items: &[Option<Item<'_>>],
+    ) {
+        let (out, cluster) = (&mut self.packet, settings.cluster.as_bytes());
+        out.clear();
+        out.extend([b's', b'g', VERSION, settings.keys.signs.into()]);
+        (cluster.len() as u8).put(out);
+        out.extend_from_slice(cluster);
+        Item::Alive(own).encode(out);
+        items.iter().flatten().for_each(|item| item.encode(out));
+    }
+
+    pub(super) fn add_rumors(&mut self, peers: usize) {
+        // λ log(n) in SWIM §4.1.
+        let transmissions = 3 + (peers + 1).ilog2();
+        for queue in [&mut self.urgent, &mut self.records, &mut self.broadcasts] {
+            queue.fill(&mut self.packet, transmissions);
+        }
+    }
+
+    /// Fills the packet with a page of `records`, which are sorted by life and begin at `first`.
+    pub(super) fn add_page<'a>(&mut self, first: Life, records: impl Iterator<Item = Record<'a>>) {
+        let mut last = Life(u64::MAX);
+        for record in records {
+            let before = self.packet.len();
+            Item::Alive(record).encode(&mut self.packet);
+            if self.packet.len() + PAGE_BYTES > CONTENT_BYTES {
+                self.packet.truncate(before);
+                // The first record always fits, so an earlier life exists.
+                last = Life(record.life.0 - 1);
+                break;
+            }
+        }
+        Item::Page(first, last).encode(&mut self.packet);
+    }
+
+    pub(super) fn finish(&mut self, settings: &Settings, peer: SocketAddr) {
+        debug_assert!(self.packet.len() <= CONTENT_BYTES, "all limits add up");
+        settings.keys.sign(&mut self.packet);
+        let bytes = Bytes::copy_from_slice(&self.packet);
+        let packet = Packet { peer, bytes };
+        self.outputs.push_back(Output::Send(packet.into()));
+    }
+}
+
+/// A life, and for a broadcast its number.
+type Subject = (Life, Option<u64>);
+
+/// Encoded items by the number of their transmissions, at most one for each subject.
+#[derive(Clone, Default, Debug)]
+pub(super) struct Rumors {
+    queue: BTreeMap<(u32, Subject), Vec<u8>>,
+    /// The items of the packet that is being filled. The list is kept for its capacity.
+    taken: Vec<((u32, Subject), Vec<u8>)>,
+}
+
+impl Rumors {
+    /// The most items. A full queue drops the one that it has sent most often.
+    const LIMIT: usize = 4096;
+
+    pub(super) fn len(&self) -> usize {
+        self.queue.len()
+    }
+
+    /// Adds an item in place of the earlier one about `subject`.
+    pub(super) fn push(&mut self, subject: Subject, item: Item<'_>) {
+        // A search for the count here is cheaper than an index that each transmission updates.
+        let most = self.queue.last_key_value().map_or(0, |(key, _)| key.0);
+        (1..=most).find_map(|count| self.queue.remove(&(count, subject)));
+        if self.len() == Self::LIMIT {
+            self.queue.pop_last();
+        }
+        let mut bytes = Vec::with_capacity(64);
+        item.encode(&mut bytes);
+        self.queue.insert((0, subject), bytes);
+    }
+
+    /// Appends the items that were sent least often, and retires each after `transmissions`.
+    fn fill(&mut self, packet: &mut Vec<u8>, transmissions: u32) {
+        while let Some(first) = self.queue.first_entry()
+            && packet.len() + first.get().len() <= CONTENT_BYTES
+        {
+            packet.extend_from_slice(first.get());
+            self.taken.push(first.remove_entry());
+        }
+        for ((count, subject), bytes) in self.taken.drain(..) {
+            if count + 1 < transmissions {
+                self.queue.insert((count + 1, subject), bytes);
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! Probes and suspicions.
+//!
+//! A node admits a member only after that life has answered a probe with a fresh nonce. Old gossip
+//! and replayed packets therefore cannot bring a dead member back, however late they arrive. The
+//! usual defence is a tombstone, which fails once it is evicted (chitchat#161, piko#314).
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use synod_core::Instant;
+
+use super::table::Peer;
+use crate::message::{Life, Nonce};
+
+/// The reason for a probe.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Purpose {
+    /// Without an ack, this node suspects the member.
+    Detect,
+    /// A suspicion expires. Without a refutation, the member is down.
+    Conclude,
+    /// An ack admits the target.
+    Admit,
+    /// The target outranks this node under its name. Without an ack, this node takes the name.
+    Contest,
+}
+
+/// A ping, and after a time-out pings through helpers (SWIM §3.1).
+#[derive(Clone, Debug)]
+pub(super) struct Probe {
+    pub(super) target: Peer,
+    pub(super) purpose: Purpose,
+    /// `None` before the first ping.
+    pub(super) nonce: Option<Nonce>,
+    /// `None` before the helpers are asked.
+    pub(super) missing_nacks: Option<usize>,
+    pub(super) due: Instant,
+}
+
+/// The open probes, at most one for each life and purpose.
+#[derive(Clone, Default, Debug)]
+pub(super) struct Probes {
+    pub(super) open: BTreeMap<(Life, Purpose), Probe>,
+    timers: BTreeSet<(Instant, Life, Purpose)>,
+}
+
+impl Probes {
+    /// Schedules the first ping for `due`, unless such a probe has begun.
+    pub(super) fn request(&mut self, target: &Peer, purpose: Purpose, due: Instant) {
+        let earlier = self.remove(target.life(), purpose);
+        let begun = earlier.filter(|probe| probe.nonce.is_some());
+        self.insert(begun.unwrap_or_else(|| Probe {
+            target: target.clone(),
+            purpose,
+            nonce: None,
+            missing_nacks: None,
+            due,
+        }));
+    }
+
+    /// Begins all running probes again, so that neither their acks nor their time-outs count.
+    pub(super) fn restart(&mut self, now: Instant) {
+        for probe in core::mem::take(self).open.into_values() {
+            let due = probe.nonce.map_or(probe.due, |_| now);
+            self.request(&probe.target, probe.purpose, due);
+        }
+    }
+
+    pub(super) fn insert(&mut self, probe: Probe) {
+        let life = probe.target.life();
+        self.timers.insert((probe.due, life, probe.purpose));
+        self.open.insert((life, probe.purpose), probe);
+    }
+
+    pub(super) fn remove(&mut self, life: Life, purpose: Purpose) -> Option<Probe> {
+        let probe = self.open.remove(&(life, purpose))?;
+        self.timers.remove(&(probe.due, life, purpose));
+        Some(probe)
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.timers.first().map(|(due, ..)| *due)
+    }
+
+    pub(super) fn pop_due(&mut self, now: Instant) -> Option<Probe> {
+        let &(_, life, purpose) = self.timers.first().filter(|(due, ..)| *due <= now)?;
+        self.remove(life, purpose)
+    }
+}
+
+/// A suspicion, whose time-out shrinks with each independent accuser (Lifeguard §IV-B). It is about
+/// the incarnation in the table, and ends with that incarnation.
+#[derive(Clone, Debug)]
+pub(super) struct Suspicion {
+    pub(super) since: Instant,
+    pub(super) accusers: Vec<Life>,
+    /// The confirmations that bring the time-out to its minimum: *K* in the paper, at most 3.
+    pub(super) expected: usize,
+    min: Duration,
+}
+
+impl Suspicion {
+    /// The minimum is about 4 log10(n) intervals and at least 4. The maximum is 6 times as long.
+    pub(super) fn new(since: Instant, interval: Duration, peers: usize) -> Self {
+        let log2 = (peers + 1).next_power_of_two().ilog2();
+        Self {
+            since,
+            accusers: Vec::new(),
+            expected: peers.saturating_sub(1).min(3),
+            min: interval * (6 * log2).max(20) / 5,
+        }
+    }
+
+    pub(super) fn max(&self) -> Duration {
+        self.min * 6
+    }
+
+    pub(super) fn timeout(&self) -> Duration {
+        /// 1000 ln(n + 1).
+        const LOG: [u32; 4] = [0, 693, 1099, 1386];
+        match self.accusers.len() - 1 {
+            confirmed if confirmed >= self.expected => self.min,
+            confirmed => self.max() - (self.max() - self.min) * LOG[confirmed] / LOG[self.expected],
+        }
+    }
+}
