@@ -1,0 +1,52 @@
+//! Web sessions that survive the loss of a node. See the README.
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program")]
+
+mod cluster;
+mod demo;
+mod http;
+mod node;
+mod page;
+mod sessions;
+mod web;
+
+use std::process::ExitCode;
+
+use clap::Parser;
+use tokio::signal::unix::{SignalKind, signal};
+
+/// Web sessions that survive the loss of a node.
+#[derive(Parser)]
+enum Command {
+    /// Runs five nodes on this machine under traffic; kills one, pauses one, and adds one
+    Demo {
+        /// Keeps the nodes running afterwards, until Ctrl-C
+        #[arg(long)]
+        stay: bool,
+    },
+    /// Runs one node
+    Node(node::Settings),
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> ExitCode {
+    if let Err(error) = run(Command::parse()).await {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+async fn run(command: Command) -> Result<(), axum::BoxError> {
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let stop = async {
+        tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }
+    };
+    match command {
+        Command::Node(settings) => node::run(settings, stop).await,
+        Command::Demo { stay } => tokio::select! {
+            result = demo::run(stay) => result,
+            () = stop => Ok(()),
+        },
+    }
+}

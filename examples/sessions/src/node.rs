@@ -1,0 +1,95 @@
+//! The start and the end of a node.
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use axum::BoxError;
+use synod_gossip::Gossip;
+use synod_replicate::{Copies, Server};
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+
+use crate::cluster::{Cluster, View};
+use crate::sessions::Sessions;
+use crate::web::{App, routes};
+
+#[derive(clap::Args)]
+pub(crate) struct Settings {
+    /// The name of this node, which must stay with its data
+    #[arg(long)]
+    name: String,
+    /// The directory of this node
+    #[arg(long)]
+    data: PathBuf,
+    /// The address at which the other nodes reach this one
+    #[arg(long, default_value = "127.0.0.1")]
+    ip: IpAddr,
+    /// The port of HTTP and, over UDP, of gossip; replication takes the next one. 0: any free ports
+    #[arg(long, default_value_t = 8000, value_parser = clap::value_parser!(u16).range(..65535))]
+    port: u16,
+    /// The gossip addresses of some other nodes, as HOST:PORT,HOST:PORT
+    #[arg(long)]
+    seeds: Option<String>,
+    /// The members to wait for before this node serves; more than half of the cluster
+    #[arg(long, default_value_t = 3)]
+    expect: usize,
+    /// The seconds for which a member that is down keeps its place in the layout
+    #[arg(long, default_value_t = 300)]
+    grace: u64,
+}
+
+/// Runs a node until `stop` or a failure.
+pub(crate) async fn run(
+    settings: Settings,
+    stop: impl Future<Output = ()>,
+) -> Result<(), BoxError> {
+    tracing_subscriber::fmt()
+        .with_writer(std::io::stderr)
+        .init();
+    let Settings { name, ip, port, .. } = settings;
+    if ip.is_unspecified() {
+        return Err(format!("--ip must be an address that other nodes reach, not {ip}").into());
+    }
+    let address = SocketAddr::new(ip, port);
+    let listener = TcpListener::bind(address).await;
+    let listener = listener.map_err(|why| format!("cannot listen on {address}: {why}"))?;
+    let http = listener.local_addr()?;
+
+    let server = Server::builder("shop", &name)
+        .listen(SocketAddr::new(ip, if port == 0 { 0 } else { port + 1 }))
+        .copies(Copies::new(3).write(2).read(2)?)
+        .start(settings.data)
+        .await?;
+    let mut gossip = Gossip::builder("shop", &name)
+        .bind(address)
+        .tag("store", server.address().to_string())
+        .probe_interval(Duration::from_millis(200));
+    if let Some(seeds) = settings.seeds {
+        gossip = gossip.seeds([seeds]);
+    }
+    let gossip = gossip.start().await?;
+    println!("http {http} gossip {}", gossip.local().address());
+
+    let (publish, view) = watch::channel(View::default());
+    let cluster = Cluster {
+        gossip: &gossip,
+        server: &server,
+        http,
+        expect: settings.expect,
+        grace: Duration::from_secs(settings.grace),
+    };
+    let app = App {
+        name,
+        sessions: Sessions(server.values()),
+        view,
+    };
+    tokio::select! {
+        result = cluster.follow(publish) => result?,
+        result = axum::serve(listener, routes(app)) => result?,
+        result = server.stopped() => result?,
+        () = stop => {}
+    }
+    gossip.leave().await;
+    Ok(server.shutdown().await?)
+}
