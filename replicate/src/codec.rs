@@ -82,7 +82,7 @@ pub(crate) use {fields, variants};
 fields!(Entry: siblings, context, dependencies);
 fields!(Exceeded: what, value, limit);
 fields!(Seen: key_hash, context, timestamp);
-fields!(Token: written, read, timestamp);
+fields!(Token: written, read, timestamp, layouts);
 text!(Seen, "the text of a `Seen`", "s1");
 text!(Token, "the text of a `Token`", "t1");
 
@@ -95,6 +95,7 @@ variants! { Limit, "a limit":
     5 => Requests {},
     6 => Backlog {},
     7 => Actors {},
+    8 => BytesInFlight {},
 }
 
 impl Encode for Actor {

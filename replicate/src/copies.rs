@@ -76,6 +76,9 @@ impl Copies {
     /// The members stand for the replicas of a key, both in ascending order of their ids. If the
     /// layout has exactly these members, each stands for itself.
     ///
+    /// Such a system gives its replicas roles, so one that gets another role, and one that restarts,
+    /// fills as if its disk were new.
+    ///
     /// # Errors
     ///
     /// The system has more than 16 members.

@@ -83,6 +83,9 @@ pub enum Limit {
     StoredBytes,
     /// The requests that a node coordinates at a time: 4,096.
     Requests,
+    /// The bytes of large values that a node transfers at a time: 16 MiB. Further requests wait,
+    /// and fail only at their time-out.
+    BytesInFlight,
     /// The bytes that wait for the disk of a replica: 64 MiB.
     Backlog,
     /// The actors in the `Seen` or the `Token` of a request: 8,192.
@@ -168,6 +171,10 @@ impl Limit {
                 "delete keys, add members, or raise `max_bytes`",
             ),
             Self::Requests => ("the number of open requests", "try again later"),
+            Self::BytesInFlight => (
+                "the size of the values in flight in bytes",
+                "try again later",
+            ),
             Self::Backlog => (
                 "the backlog of the replica's disk in bytes",
                 "try again later",

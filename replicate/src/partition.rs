@@ -17,7 +17,7 @@ use crate::vector::{Dot, Vector};
 /// The number of ranges of a partition that have a digest of their own.
 pub(crate) const BUCKETS: usize = 32;
 
-/// The most dots that wait for an earlier dot. Beyond it, the next comparison raises the floor.
+/// The most dots that wait for an earlier dot.
 const MAX_EARLY: usize = 256;
 
 /// The memory that a key takes beside its bytes and its entry's.
@@ -85,8 +85,15 @@ impl Partition {
     pub(crate) fn reflect(&mut self, mut dot: Dot) {
         self.ceiling.add(dot);
         if dot.counter - 1 > self.floor.counter(dot.actor) {
-            if self.early.len() < MAX_EARLY {
-                self.early.insert(dot);
+            self.early.insert(dot);
+            if self.early.len() > MAX_EARLY {
+                // The next comparison covers the lowest dots, and may then continue with the rest.
+                let lowest = self
+                    .early
+                    .range(Dot { counter: 0, ..dot }..)
+                    .next()
+                    .copied();
+                self.early.remove(&lowest.unwrap_or(dot));
             }
             return;
         }

@@ -11,6 +11,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::path::PathBuf;
 
+use synod_core::io::Calls;
 use synod_core::{Clock as _, ClusterId, LogStorage, Storage as _, journal::Journal};
 use synod_monitor::Task;
 use synod_node::stream::{self, HandshakeError, Refusal, StreamTransport, TransportEvent};
@@ -105,13 +106,17 @@ impl Server {
     pub fn set_members(&self, members: Members) {
         // Under the lock of the channel, so that concurrent calls leave one list and its layout.
         self.members.send_modify(|current| {
-            drop(self.machine.call(Command::Place(members.layout.clone())));
+            drop(Calls::call(
+                &self.machine,
+                Command::Place(members.layout.clone()),
+            ));
             *current = members;
         });
     }
 
-    /// Waits until the layout has N members, and this node has compared its partitions with enough
-    /// of them. Earlier requests may time out.
+    /// Waits until the layout has N members, and this node has [filled](Status::filling) its
+    /// partitions. With an empty directory and 3/2/2, that needs both other replicas of each.
+    /// Earlier requests may time out.
     ///
     /// # Errors
     ///

@@ -2,12 +2,18 @@
 //!
 //! See Terry et al., "Session Guarantees for Weakly Consistent Replicated Data" (1994), §5.
 
+use alloc::vec::Vec;
+
 use crate::vector::Vector;
 
-/// The guarantee of a session, across all keys and all nodes with the same layout.
+/// The guarantee of a session, across all keys and nodes.
 ///
 /// Except at `Strong`, a read returns as soon as the replicas that have answered satisfy the
 /// [`Token`], which is usually after the first. Writes wait for W replicas at every level.
+///
+/// After a change of the layout, a session that began earlier reads R replicas, and its guarantee
+/// rests on their overlap with W. A member that returns to the layout may for a moment lack the
+/// writes on which those of other sessions depend.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
 pub enum Level {
@@ -41,6 +47,8 @@ pub struct Token {
     pub(crate) read: Vector,
     /// The greatest timestamp that the session has used or seen.
     pub(crate) timestamp: u64,
+    /// The fingerprints of up to two layouts whose replicas have the omitted writes.
+    pub(crate) layouts: Vec<u64>,
 }
 
 impl Token {
@@ -69,8 +77,21 @@ impl Token {
         }
     }
 
-    /// Forgets the writes that every replica has.
-    pub(crate) fn prune(&mut self, stable: &Vector) {
+    /// Returns whether every replica in a layout has the writes that the token omits. In another
+    /// layout, a replica may have been absent without noticing it, as a paused node is.
+    pub(crate) fn suffices_in(&self, layout: u64) -> bool {
+        self.layouts.iter().all(|pruned_in| *pruned_in == layout)
+    }
+
+    /// Forgets the writes that every replica in a layout has.
+    pub(crate) fn prune(&mut self, stable: &Vector, layout: u64) {
+        let mut dots = self.written.dots().iter().chain(self.read.dots());
+        if !dots.any(|dot| stable.contains(*dot)) {
+            return;
+        }
+        if self.layouts.len() < 2 && !self.layouts.contains(&layout) {
+            self.layouts.push(layout);
+        }
         self.written = self.written.beyond(stable);
         self.read = self.read.beyond(stable);
     }

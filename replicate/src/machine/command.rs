@@ -93,6 +93,8 @@ pub struct Status {
     pub partitions: usize,
     /// Those of them for which its answers count for no read quorum yet.
     pub filling: usize,
+    /// The peers for which those partitions wait.
+    pub awaited: Vec<NodeId>,
     /// The comparisons of a partition with a peer that are waiting or running.
     pub comparisons: usize,
     /// The members without a link.
@@ -105,6 +107,8 @@ pub struct Status {
     pub repaired_keys: u64,
     /// The number of hints that were refused by `max_hint_bytes`.
     pub refused_hints: u64,
+    /// The number of reads and writes that were ignored because 64 MiB waited for the disk.
+    pub ignored_requests: u64,
 }
 
 impl Request {

@@ -54,11 +54,22 @@ impl Coordinator {
         self.update(node, ticket, |open, node, shared| {
             open.on_answer(node, shared, from, body)
         });
+        while let Some(next) = self.shared.window.next() {
+            self.update(node, next, |open, node, shared| {
+                open.ask(node, shared);
+                None
+            });
+            if self.shared.window.next() == Some(next) {
+                return;
+            }
+        }
     }
 
     pub(super) fn on_link_lost(&mut self, node: &mut Node, peer: NodeId) {
         for ticket in Vec::from_iter(self.open.keys().copied()) {
-            self.update(node, ticket, |open, _, _| open.on_link_lost(peer));
+            self.update(node, ticket, |open, node, shared| {
+                open.on_link_lost(node, shared, peer)
+            });
         }
     }
 
@@ -70,7 +81,7 @@ impl Coordinator {
         for ticket in Vec::from_iter(self.open.keys().copied()) {
             self.update(node, ticket, |open, node, shared| {
                 if now >= open.deadline {
-                    return Some(open.failure());
+                    return Some(open.failure(node, shared));
                 }
                 open.ask(node, shared);
                 None

@@ -26,6 +26,8 @@ pub(super) enum Body {
         ticket: Ticket,
         key: Key,
         max_bytes: u64,
+        /// The fingerprint of the sender's layout.
+        layout: u64,
     },
     /// The entry is larger than that.
     Large { ticket: Ticket, bytes: u64 },
@@ -35,6 +37,8 @@ pub(super) enum Body {
         entry: Entry,
         is_filled: bool,
     },
+    /// The replica has ignored a `Get` or a `Put`, because its disk is too slow.
+    Busy { ticket: Ticket },
     /// Asks one replica to give a write its dot. It is never repeated.
     Begin { ticket: Ticket, write: Write },
     /// The durable entry after that write.
@@ -76,11 +80,13 @@ pub(super) struct Write {
     pub(super) last_writer_wins: bool,
 }
 
-/// What the sender has of partitions that the receiver replicates in the sender's layout.
+/// What the sender has of the partitions that the receiver replicates, in the layout of either.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Summary {
-    /// The fingerprint of that layout.
+    /// The fingerprint of the sender's layout.
     pub(super) layout: u64,
+    /// The partitions that the sender replicates.
+    pub(super) wanted: Vec<u8>,
     pub(super) offers: Vec<Offer>,
     /// The writes that all replicas have, for the partitions of the sender.
     pub(super) stable: Vector,
@@ -152,13 +158,13 @@ impl Page {
 
 fields!(Message: body);
 fields!(Write: key, value, seen, dependencies, timestamp, last_writer_wins);
-fields!(Summary: layout, offers, stable, wants_summary);
+fields!(Summary: layout, wanted, offers, stable, wants_summary);
 fields!(Offer: partition, floor, ceiling, edition);
 fields!(Pull: number, partition, after, digests, floor);
 fields!(Page: number, offer, dependencies, buckets, entries, is_last);
 
 variants! { Body, "a message of a replica":
-    0 => Get { ticket, key, max_bytes },
+    0 => Get { ticket, key, max_bytes, layout },
     1 => Got { ticket, entry, is_filled },
     2 => Begin { ticket, write },
     3 => Begun { ticket, entry, dot },
@@ -170,4 +176,5 @@ variants! { Body, "a message of a replica":
     9 => Page { page },
     10 => Taken { partition, edition },
     11 => Large { ticket, bytes },
+    12 => Busy { ticket },
 }

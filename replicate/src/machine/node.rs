@@ -45,9 +45,13 @@ pub(super) struct Node {
     pub(super) max_entry_bytes: usize,
     /// The fingerprint of the layout.
     pub(super) layout: u64,
-    /// The writes that all replicas of their partition have. A replica that comes later does not
-    /// answer a session before it is filled, so no token or entry needs to name them.
+    /// The writes that all replicas of their partition have in this layout. No token or entry needs
+    /// to name them: a replica with a new disk answers no session before it is filled.
     pub(super) stable: Vector,
+    /// The partitions that each linked peer replicates in its own layout.
+    pub(super) wanted: BTreeMap<NodeId, Vec<u8>>,
+    /// The members of the layouts that have ended during the wait for all members.
+    pub(super) former_members: BTreeSet<NodeId>,
     /// The time until which a replica that is filling waits for all members.
     pub(super) waits_until: Option<Instant>,
 }
@@ -76,6 +80,8 @@ impl Node {
         Self {
             layout: config.layout.fingerprint(config.copies.count()),
             stable: Vector::default(),
+            wanted: BTreeMap::new(),
+            former_members: BTreeSet::new(),
             waits_until: None,
             backlog: BTreeMap::new(),
             config,

@@ -8,6 +8,8 @@
 //!
 //! A coordinator that is a filled replica begins the write itself.
 
+mod rules;
+
 use alloc::vec::Vec;
 
 use synod_core::machine::Ticket;
@@ -18,19 +20,13 @@ use super::command::{Action, Event, Request};
 use super::message::{Body, Write};
 use super::node::Node;
 use super::planted::planted;
+use super::window::{SMALL_BYTES, Window};
 use crate::copies::Copies;
 use crate::entry::{Entry, Key};
 use crate::error::{Error, Missing};
 use crate::token::{Level, Token};
 use crate::vector::{Dot, Vector};
 use crate::versions::Versions;
-
-/// The largest entry that travels without a reservation.
-const SMALL_BYTES: usize = 8 << 10;
-
-/// The most bytes that the operations of a node reserve for larger entries. Without it, a burst of
-/// them would overflow the queues of the transport, end the links, and be sent again on new ones.
-const WINDOW_BYTES: usize = 16 << 20;
 
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
@@ -55,9 +51,9 @@ pub(super) struct Operation {
     entry: Entry,
     /// The writes that a read must reflect.
     required: Vector,
-    /// The size of the largest message that the operation expects, and its part of the window.
+    /// The size of the largest message that the operation expects.
     needed_bytes: usize,
-    reserved_bytes: usize,
+    has_sent_hints: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -73,7 +69,7 @@ enum Phase {
 pub(super) struct Shared {
     /// The last timestamp of a write, so that a clock which goes back reorders none.
     timestamp: u64,
-    reserved_bytes: usize,
+    pub(super) window: Window,
     pub(super) read_repairs: u64,
 }
 
@@ -97,7 +93,7 @@ impl Operation {
         };
         Self {
             needed_bytes,
-            reserved_bytes: 0,
+            has_sent_hints: false,
             ticket,
             key,
             action: request.action,
@@ -121,7 +117,10 @@ impl Operation {
     /// way. A slow replica is not asked twice, so a retry adds no load to an overloaded node.
     pub(super) fn ask(&mut self, node: &mut Node, shared: &mut Shared) {
         self.choose_replicas(node);
-        if !self.reserve(shared) {
+        if self.phase == Phase::Gather && !self.can_succeed(node) {
+            return shared.window.release(self.ticket);
+        }
+        if !shared.window.reserve(self.ticket, self.needed_bytes) {
             return;
         }
         for position in self.reachable(node).iter() {
@@ -130,13 +129,20 @@ impl Operation {
                 Phase::Gather if self.needs_entry_of(node, position) => Body::Get {
                     ticket: self.ticket,
                     key: self.key.clone(),
-                    max_bytes: self.reserved_bytes.max(SMALL_BYTES) as u64,
+                    max_bytes: shared.window.allowance(self.ticket) as u64,
+                    layout: node.layout,
                 },
                 Phase::Spread(dot) if !self.holders.contains(position) => self.put(dot),
                 Phase::Gather | Phase::Begin(_) | Phase::Spread(_) => continue,
             };
             self.asked.insert(position);
             node.send(self.replicas[position], body);
+        }
+        if let Phase::Spread(Some(dot)) = self.phase
+            && !self.has_sent_hints
+        {
+            self.has_sent_hints = true;
+            self.send_hints(node, dot);
         }
     }
 
@@ -172,10 +178,13 @@ impl Operation {
                 self.entry = entry;
                 self.holders = position.map_or(NodeSet::EMPTY, NodeSet::single);
                 self.become_spreading(node, shared, Some(dot));
-                self.send_hints(node, dot);
             }
             (Phase::Begin(writer), Body::Refused { why, .. }, _) if from == writer => {
                 return Some(why.into());
+            }
+            // The next review asks again.
+            (_, Body::Busy { .. }, Some(position)) => {
+                self.asked.remove(position);
             }
             (Phase::Spread(_), Body::Stored { .. }, Some(position)) => {
                 self.holders.insert(position);
@@ -188,18 +197,23 @@ impl Operation {
 
     /// Notes that no answer will come on the former link to a peer. Returns the error if that ends
     /// the operation: a second `Begin` would make a second value, which a deletion could miss.
-    pub(super) fn on_link_lost(&mut self, peer: NodeId) -> Option<Error> {
+    pub(super) fn on_link_lost(
+        &mut self,
+        node: &Node,
+        shared: &Shared,
+        peer: NodeId,
+    ) -> Option<Error> {
         if let Some(position) = self.replicas.iter().position(|replica| *replica == peer) {
             self.asked.remove(position);
         }
-        (self.phase == Phase::Begin(peer)).then(|| self.failure())
+        (self.phase == Phase::Begin(peer)).then(|| self.failure(node, shared))
     }
 
     /// Enters the next phase if the answers allow it. Returns whether the operation has succeeded.
     pub(super) fn advance(&mut self, node: &mut Node, shared: &mut Shared) -> bool {
         match (self.phase, &self.action) {
             (Phase::Gather, Action::Read) if self.has_read(node) && self.reflects_token() => {
-                if self.is_stable() || self.has_stand_in(node) {
+                if self.is_stable(node) || self.has_stand_in(node) {
                     return true;
                 }
                 shared.read_repairs += 1;
@@ -209,19 +223,24 @@ impl Operation {
             (Phase::Gather, Action::Read) | (Phase::Begin(_), _) => false,
             (Phase::Gather, Action::Write(..) | Action::Delete(_) | Action::Overwrite(_)) => {
                 if let Some(writer) = self.writer(node)
-                    && self.reserve(shared)
+                    && shared.window.reserve(self.ticket, self.needed_bytes)
                 {
                     self.become_beginning(node, shared, writer);
                 }
                 false
             }
-            (Phase::Spread(None), _) => self.is_stable(),
+            (Phase::Spread(None), _) => self.is_stable(node),
             (Phase::Spread(Some(_)), _) => self.copies.is_write_quorum(self.holders),
         }
     }
 
     /// Returns the error of an operation that ends in its present phase.
-    pub(super) fn failure(&self) -> Error {
+    pub(super) fn failure(&self, node: &Node, shared: &Shared) -> Error {
+        if self.phase == Phase::Gather
+            && let Some(why) = shared.window.refusal(self.ticket, self.needed_bytes)
+        {
+            return why.into();
+        }
         let nodes = |keep: &dyn Fn(usize) -> bool| {
             let positions = (0..self.replicas.len()).filter(|position| keep(*position));
             Vec::from_iter(positions.map(|position| self.replicas[position]))
@@ -231,6 +250,9 @@ impl Operation {
             ..Missing::default()
         };
         match self.phase {
+            Phase::Gather if !self.can_succeed(node) => {
+                missing.silent = nodes(&|at| !node.reaches(self.replicas[at]));
+            }
             Phase::Gather => {
                 missing.silent = nodes(&|at| !self.answered.contains(at));
                 missing.filling =
@@ -254,7 +276,7 @@ impl Operation {
         shared: &mut Shared,
         outcome: Result<(), Error>,
     ) -> Event {
-        shared.reserved_bytes -= self.reserved_bytes;
+        shared.window.release(self.ticket);
         if outcome.is_ok() && self.level.is_some() {
             if let Phase::Spread(Some(dot)) = self.phase {
                 self.token.written.add(dot);
@@ -263,26 +285,13 @@ impl Operation {
             self.token.read.join(&self.entry.context);
             self.token.read.join(&self.entry.dependencies);
             self.token.timestamp = self.token.timestamp.max(self.entry.timestamp());
-            self.token.prune(&node.stable);
+            self.token.prune(&node.stable, node.layout);
         }
         Event::Done {
             ticket: self.ticket,
             result: outcome.map(|()| Versions::new(&self.key, self.entry)),
             token: self.token,
         }
-    }
-
-    /// Returns whether the window has room for the entries of this operation. An operation that
-    /// waits for more holds nothing meanwhile, or several could block each other.
-    fn reserve(&mut self, shared: &mut Shared) -> bool {
-        if self.needed_bytes > self.reserved_bytes.max(SMALL_BYTES) {
-            shared.reserved_bytes -= self.reserved_bytes;
-            let room = WINDOW_BYTES.saturating_sub(shared.reserved_bytes);
-            let fits = self.needed_bytes <= room || shared.reserved_bytes == 0;
-            self.reserved_bytes = if fits { self.needed_bytes } else { 0 };
-            shared.reserved_bytes += self.reserved_bytes;
-        }
-        self.needed_bytes <= self.reserved_bytes.max(SMALL_BYTES)
     }
 
     /// Takes the replicas from the layout, with stand-ins for those without a link if the quorum is
@@ -312,33 +321,6 @@ impl Operation {
         others.iter().copied().filter(|other| node.reaches(*other))
     }
 
-    /// Returns whether a stand-in is among the replicas. A read then repairs nothing, or the reads
-    /// of an outage would copy all keys into the space for hints.
-    fn has_stand_in(&self, node: &Node) -> bool {
-        let replicas = node.replicas(self.key.partition());
-        self.copies.is_sloppy() && !self.replicas.iter().all(|one| replicas.contains(one))
-    }
-
-    fn reachable(&self, node: &Node) -> NodeSet {
-        let mut reachable = NodeSet::EMPTY;
-        for (position, replica) in self.replicas.iter().enumerate() {
-            if node.reaches(*replica) {
-                reachable.insert(position);
-            }
-        }
-        reachable
-    }
-
-    fn needs_entry_of(&self, node: &Node, position: usize) -> bool {
-        match self.action {
-            Action::Read => !self.filled.contains(position) || !self.reflects_token(),
-            Action::Overwrite(_) => !self.filled.contains(position),
-            Action::Write(..) | Action::Delete(_) => {
-                !self.filled.contains(position) && self.writer(node).is_none()
-            }
-        }
-    }
-
     fn on_entry(&mut self, position: usize, entry: &Entry, is_filled: bool) {
         self.asked.remove(position);
         self.answered.insert(position);
@@ -352,68 +334,6 @@ impl Operation {
         if entry.includes(&self.entry) {
             self.holders.insert(position);
         }
-    }
-
-    /// Returns whether the level of a read lets a single replica answer it.
-    fn reads_one(&self) -> bool {
-        self.action == Action::Read && self.level.is_some_and(|level| level != Level::Strong)
-    }
-
-    /// Returns whether enough replicas have answered. A replica that is filling counts only where
-    /// nothing is promised, and no better answer can come.
-    fn has_read(&self, node: &Node) -> bool {
-        let is_enough = |set: NodeSet| match self.reads_one() {
-            true => !set.is_empty(),
-            false => self.copies.is_read_quorum(set),
-        };
-        let is_weak = match self.level {
-            Some(Level::ReadYourWrites | Level::MonotonicReads | Level::Causal)
-                if self.reads_one() =>
-            {
-                false
-            }
-            _ => self.reads_one() || !self.copies.overlap(),
-        };
-        let has_all = self.reachable(node).is_subset(self.answered);
-        is_enough(self.filled) || is_weak && has_all && is_enough(self.answered)
-    }
-
-    /// Returns whether the answers have the writes of the session. If all replicas lack a write, it
-    /// went to another key or was lost, and waiting would block the session forever. In a sloppy
-    /// quorum it may be on stand-ins only.
-    fn reflects_token(&self) -> bool {
-        let has_all = self.filled.len() == self.copies.count() && !self.copies.is_sloppy();
-        self.entry.context.covers(&self.required) || has_all
-    }
-
-    /// Returns whether enough replicas have the entry that a read would return.
-    ///
-    /// A later read meets a write quorum if they overlap, and a read quorum if R is a majority. If
-    /// R is not, waiting for W replicas would take from such reads the availability that they chose.
-    fn is_stable(&self) -> bool {
-        self.reads_one()
-            || self.copies.overlap() && self.copies.is_write_quorum(self.holders)
-            || self.level.is_none() && self.copies.is_read_quorum(self.holders)
-    }
-
-    /// Returns the replica that can begin the write now. None can without the links for a write
-    /// quorum, so that such a write fails with a certain outcome.
-    fn writer(&self, node: &Node) -> Option<NodeId> {
-        let reachable = self.reachable(node);
-        let must_read = matches!(self.action, Action::Overwrite(_)) && !self.has_read(node);
-        if must_read || !self.copies.is_write_quorum(reachable) {
-            return None;
-        }
-        if node.state(self.key.partition()).is_filled && node.check_backlog().is_ok() {
-            return Some(node.config.id);
-        }
-        let filled = reachable.iter().find(|at| self.filled.contains(*at));
-        // A stand-in, or a replica that is filling, needs a new actor and is the last choice.
-        let is_last_choice = !self.copies.overlap()
-            && node.waits_until.is_none()
-            && reachable.is_subset(self.answered);
-        let position = filled.or_else(|| reachable.iter().find(|_| is_last_choice))?;
-        Some(self.replicas[position])
     }
 
     fn become_beginning(&mut self, node: &mut Node, shared: &mut Shared, writer: NodeId) {
@@ -430,7 +350,7 @@ impl Operation {
             true => self.wall_micros,
             false => shared.timestamp.max(after_earlier),
         };
-        self.token.prune(&node.stable);
+        self.token.prune(&node.stable, node.layout);
         let level = self
             .level
             .filter(|_| !planted!(node.config, DependenciesDropped));

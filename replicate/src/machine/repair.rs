@@ -69,7 +69,8 @@ impl Repair {
             repaired_keys: 0,
         };
         for partition in 0..=u8::MAX {
-            if !node.is_replica(partition) {
+            // The layout of the last start is not known, and with it the role of this replica.
+            if !node.is_replica(partition) || !node.config.copies.are_counts() {
                 store_filled(node, partition, false);
             }
         }
@@ -89,7 +90,9 @@ impl Repair {
         let had_all_copies = node.has_all_copies();
         let former = Vec::from_iter((0..=u8::MAX).map(|at| node.sorted_replicas(at)));
         node.layout = layout.fingerprint(node.config.copies.count());
+        node.former_members.extend(node.config.layout.members());
         node.config.layout = layout;
+        node.stable = Vector::default();
         for (partition, former) in (0..=u8::MAX).zip(former) {
             // In a grid or with weights, a replica that moves takes over the role of another.
             let keeps_role = node.is_replica(partition)
@@ -121,8 +124,11 @@ impl Repair {
     pub(super) fn on_link(&mut self, node: &mut Node, now: Instant, peer: NodeId) {
         self.disagreeing.remove(&peer);
         for partition in 0..=u8::MAX {
-            node.state_mut(partition).taken_by.remove(&peer);
+            let state = node.state_mut(partition);
+            state.taken_by.remove(&peer);
+            state.floors.remove(&peer);
         }
+        node.wanted.remove(&peer);
         self.abandon(node, peer);
         send_summary(node, peer, false);
         self.pull(node, now);
@@ -139,7 +145,11 @@ impl Repair {
         if peer == node.config.id {
             return;
         }
-        if summary.wants_summary {
+        // A peer with another layout gets the partitions of that one, too. Otherwise the first node
+        // of a rolling change could not fill before the last one has its layout.
+        let former = node.wanted.insert(peer, summary.wanted.clone());
+        let wants_others = summary.layout != node.layout && former != Some(summary.wanted);
+        if summary.wants_summary || wants_others {
             send_summary(node, peer, false);
         }
         if summary.layout == node.layout {
@@ -219,6 +229,7 @@ impl Repair {
             self.abandon(node, transfer.peer);
         }
         if node.waits_until.take_if(|until| *until <= now).is_some() {
+            node.former_members.clear();
             self.check_all_filled(node);
         }
         if self.next_round <= now {
@@ -352,41 +363,46 @@ impl Repair {
         (0..=u8::MAX).for_each(|partition| self.check_filled(node, partition));
     }
 
-    /// Lets a replica count for reads once it has the writes that a read would expect of it. Any
-    /// peer may be a former replica, so it first waits for all. After that wait it needs:
+    /// Returns the peers for which a replica waits before it counts for reads. Any peer may be a
+    /// former replica, so it first waits for all. After that wait it needs the peers that offer
+    /// something, and:
     ///
-    /// | the disk | linked peers | replicas |
+    /// | the disk | linked members | replicas |
     /// |---|---|---|
-    /// | was filled before | those that offer something | one of each write quorum without this node |
+    /// | was filled before | | one of each write quorum that lacks this node |
     /// | is new to the partition | all | another one of each write quorum |
-    fn check_filled(&self, node: &mut Node, partition: u8) {
+    pub(super) fn awaited(&self, node: &Node, partition: u8) -> Vec<NodeId> {
         let state = node.state(partition);
         if state.is_filled || !node.is_replica(partition) {
-            return;
+            return Vec::new();
         }
         let was_filled = node.stored.filled.contains(&partition);
         let is_missing = |peer: &NodeId| *peer != node.config.id && !state.compared.contains(peer);
-        let is_offering = |peer: &NodeId| {
-            let transfer = self.transfer.as_ref();
-            self.offers.contains_key(&(partition, *peer))
-                || transfer.is_some_and(|it| (it.offer.partition, it.peer) == (partition, *peer))
-        };
-        let is_waiting = node.waits_until.is_some();
-        let mut linked = node.links.keys().filter(|peer| is_missing(peer));
-        if linked.any(|peer| is_waiting || !was_filled || is_offering(peer)) {
-            return;
+        let replicas = node.sorted_replicas(partition);
+        let mut unheard = NodeSet::EMPTY;
+        for (position, replica) in replicas.iter().enumerate() {
+            if is_missing(replica) || *replica == node.config.id && !was_filled {
+                unheard.insert(position);
+            }
         }
-        if node.config.layout.members().iter().any(is_missing) {
-            let mut unknown = NodeSet::EMPTY;
-            for (position, replica) in node.sorted_replicas(partition).iter().enumerate() {
-                if is_missing(replica) || *replica == node.config.id && !was_filled {
-                    unknown.insert(position);
-                }
-            }
-            let lacks_replica = node.replicas(partition).iter().any(is_missing);
-            if is_waiting || lacks_replica && node.config.copies.is_write_quorum(unknown) {
-                return;
-            }
+        let members = node.config.layout.members();
+        let is_needed = |peer: &NodeId| {
+            let transfer = self.transfer.as_ref();
+            node.waits_until.is_some()
+                || self.offers.contains_key(&(partition, *peer))
+                || transfer.is_some_and(|it| (it.offer.partition, it.peer) == (partition, *peer))
+                || !was_filled && node.reaches(*peer) && members.contains(peer)
+                || replicas.contains(peer) && node.config.copies.is_write_quorum(unheard)
+        };
+        let peers = members.iter().chain(node.links.keys());
+        let peers = peers.chain(&node.former_members).copied();
+        peers.filter(is_missing).filter(is_needed).collect()
+    }
+
+    fn check_filled(&self, node: &mut Node, partition: u8) {
+        let is_filling = !node.state(partition).is_filled && node.is_replica(partition);
+        if !is_filling || !self.awaited(node, partition).is_empty() {
+            return;
         }
         node.state_mut(partition).is_filled = true;
         if node.has_all_copies() {

@@ -1,5 +1,6 @@
 //! The machine: it passes each input to the job that it concerns.
 
+use alloc::collections::BTreeSet;
 use core::convert::Infallible;
 
 use bytes::Bytes;
@@ -31,6 +32,7 @@ pub struct Replica {
     repair: Repair,
     tickets: u64,
     refused_hints: u64,
+    ignored_requests: u64,
 }
 
 impl Replica {
@@ -53,6 +55,7 @@ impl Replica {
             node,
             tickets: 0,
             refused_hints: 0,
+            ignored_requests: 0,
         })
     }
 
@@ -69,7 +72,9 @@ impl Replica {
         let node = &self.node;
         let count = |holds: &dyn Fn(u8) -> bool| (0..=u8::MAX).filter(|at| holds(*at)).count();
         let members = node.config.layout.members().iter().copied();
+        let awaited = (0..=u8::MAX).flat_map(|at| self.repair.awaited(node, at));
         Status {
+            awaited: BTreeSet::from_iter(awaited).into_iter().collect(),
             keys: (0..=u8::MAX).map(|at| node.partition(at).len()).sum(),
             bytes: node.stored.bytes,
             hint_bytes: node.hint_bytes(),
@@ -82,18 +87,25 @@ impl Replica {
             read_repairs: self.coordinator.shared.read_repairs,
             repaired_keys: self.repair.repaired_keys,
             refused_hints: self.refused_hints,
+            ignored_requests: self.ignored_requests,
         }
     }
 
     fn receive(&mut self, now: Instant, from: NodeId, body: Body) {
         let node = &mut self.node;
         match body {
-            Body::Get { .. } | Body::Put { .. } | Body::Pull { .. }
-                if node.check_backlog().is_err() => {}
+            Body::Get { ticket, .. } | Body::Put { ticket, .. }
+                if node.check_backlog().is_err() =>
+            {
+                self.ignored_requests += 1;
+                node.send(from, Body::Busy { ticket });
+            }
+            Body::Pull { .. } if node.check_backlog().is_err() => {}
             Body::Get {
                 ticket,
                 key,
                 max_bytes,
+                layout,
             } => {
                 let partition = key.partition();
                 let entry = node.entry(&key);
@@ -101,7 +113,9 @@ impl Replica {
                 if bytes > max_bytes {
                     return node.send(from, Body::Large { ticket, bytes });
                 }
-                let is_filled = node.state(partition).is_filled;
+                // A node that knows fewer than N members has filled without hearing the others.
+                let is_filled = node.state(partition).is_filled
+                    && (layout == node.layout || node.stored.filled.contains(&partition));
                 let answer = Body::Got {
                     ticket,
                     entry,
@@ -133,6 +147,7 @@ impl Replica {
             }
             Body::Got { ticket, .. }
             | Body::Large { ticket, .. }
+            | Body::Busy { ticket }
             | Body::Begun { ticket, .. }
             | Body::Refused { ticket, .. }
             | Body::Stored { ticket } => self.coordinator.on_answer(node, from, ticket, body),
@@ -264,6 +279,11 @@ impl Machine for Replica {
 impl Ticketed for Replica {
     fn ticket(reply: &Ticket) -> Option<Ticket> {
         Some(*reply)
+    }
+
+    /// A layout must not be lost to a full queue.
+    fn is_cleanup(command: &Command) -> bool {
+        matches!(command, Command::Place(_))
     }
 
     fn ends(event: &Event) -> Option<Ticket> {

@@ -22,8 +22,11 @@ pub(super) fn send_summary(node: &mut Node, peer: NodeId, wants_summary: bool) {
     if node.check_backlog().is_err() {
         return;
     }
+    // A node that knows fewer than N members would ask for the data of the whole cluster.
+    let is_wanted = |partition: &u8| node.has_all_copies() && node.is_replica(*partition);
     let mut summary = Summary {
         layout: node.layout,
+        wanted: (0..=u8::MAX).filter(is_wanted).collect(),
         offers: Vec::new(),
         stable: node
             .stable
@@ -32,7 +35,10 @@ pub(super) fn send_summary(node: &mut Node, peer: NodeId, wants_summary: bool) {
     };
     let mut bytes = 0;
     for partition in 0..=u8::MAX {
-        if !node.replicas(partition).contains(&peer) {
+        let wanted = node.wanted.get(&peer);
+        if !node.replicas(partition).contains(&peer)
+            && wanted.is_none_or(|wanted| wanted.binary_search(&partition).is_err())
+        {
             continue;
         }
         let mut offer = offer(node, partition);
@@ -46,6 +52,7 @@ pub(super) fn send_summary(node: &mut Node, peer: NodeId, wants_summary: bool) {
         if bytes > PAGE_BYTES.min(node.max_entry_bytes) {
             let part = Summary {
                 layout: node.layout,
+                wanted: summary.wanted.clone(),
                 offers: core::mem::take(&mut summary.offers),
                 stable: Vector::default(),
                 wants_summary: false,

@@ -47,11 +47,7 @@ fn no_read_misses_a_key_when_all_of_its_replicas_are_replaced_at_once() {
     shop.protocol.layout = Layout::new((4..=6).map(n)).unwrap();
     (4..=6).for_each(|id| shop.restart(id));
     shop.run(ROUNDS);
-    let error = shop.act(4, "key-0", Action::Read).unwrap_err();
-    assert!(
-        error.to_string().contains("do not have the partition yet"),
-        "{error}"
-    );
+    assert!(keys(20).all(|key| texts(&shop.read(4, &key)) == ["a"]));
     shop.place(4..=6);
     assert!(keys(20).all(|key| texts(&shop.read(4, &key)) == ["a"]));
 }
@@ -183,6 +179,7 @@ fn a_lost_disk_and_a_dead_replica_give_an_error_and_not_an_empty_answer() {
         shop.start(1, Journal::default());
         shop.run(ROUNDS);
         assert_eq!(shop.status(1).filling, 256);
+        assert_eq!(shop.status(1).awaited, [n(2), n(3)]);
         shop.start(3, Journal::default());
         shop.run(ROUNDS);
         let outcome = shop.act(1, "k", Action::Read);
@@ -249,9 +246,14 @@ fn a_replica_with_a_hung_disk_limits_its_backlog_and_catches_up_later() {
             .unwrap();
     }
     assert_eq!(shop.status(3).keys, 64);
+    assert_eq!(shop.status(3).ignored_requests, 2);
+    shop.crash(2);
+    let ticket = shop.call(1, Command::Request(Request::new("key-0", Action::Read)));
+    shop.settle();
     shop.free(3);
     shop.run(ROUNDS);
     assert_eq!(shop.status(3).keys, 66);
+    assert!(shop.ending(1, ticket).unwrap().0.is_ok());
 }
 
 #[test]
@@ -263,4 +265,60 @@ fn a_summary_is_split_to_fit_the_transport() {
     shop.run(ROUNDS);
     let sent = shop.sent.iter().filter(|it| it.from == n(1));
     assert!(sent.map(|it| it.message.to_bytes().len()).max().unwrap() < 6000);
+}
+
+#[test]
+fn a_node_that_knows_no_members_yet_does_not_count_for_reads() {
+    let mut shop = Shop::new(3);
+    shop.disconnect(1, 3);
+    shop.create(1, "k", "a");
+    shop.crash(2);
+    shop.protocol.layout = Layout::new([n(1)]).unwrap();
+    shop.start(1, Journal::default());
+    let error = shop.act(3, "k", Action::Read).unwrap_err();
+    assert!(
+        error
+            .to_string()
+            .contains("[n1] do not have the partition yet"),
+        "{error}"
+    );
+}
+
+#[test]
+fn the_first_node_of_a_rolling_change_fills_from_nodes_with_the_old_layout() {
+    let mut shop = Shop::new(4);
+    keys(20).for_each(|key| drop(shop.create(1, &key, "a")));
+    shop.protocol.layout = Layout::new((1..=3).map(n)).unwrap();
+    shop.restart(1);
+    shop.run(ms(100));
+    assert_eq!((shop.status(1).filling, shop.status(1).keys), (0, 20));
+}
+
+#[test]
+fn a_new_replica_waits_for_a_former_member_that_dials_again() {
+    let mut shop = Shop::with(2, Copies::majority(1).unwrap(), |config| config);
+    let [leaving, staying] = shop.preference("k");
+    shop.create(leaving, "k", "a");
+    shop.disconnect(1, 2);
+    shop.place([staying]);
+    let ticket = shop.call(staying, Command::Request(Request::new("k", Action::Read)));
+    shop.run(ms(300));
+    shop.connect(1, 2);
+    shop.run(ms(50));
+    assert_eq!(
+        texts(&shop.ending(staying, ticket).unwrap().0.unwrap()),
+        ["a"]
+    );
+}
+
+#[test]
+fn large_requests_that_wait_go_before_later_ones() {
+    let mut shop = Shop::new(3);
+    let action = Action::Write(vec![0; 1 << 20].into(), Seen::default());
+    let request = |key: &str| Command::Request(Request::new(key.to_owned(), action.clone()));
+    let tickets = Vec::from_iter(keys(16).map(|key| shop.call(1, request(&key))));
+    while shop.ending(1, tickets[0]).is_none() {
+        assert!(shop.step());
+    }
+    assert_eq!(shop.node(1).machine.local("key-15").values().len(), 1);
 }

@@ -141,7 +141,7 @@ fn a_token_and_new_keys_forget_the_writes_that_all_replicas_have() {
     client.act(&mut shop, 3, "49", Action::Read).unwrap();
     assert_eq!(
         client.token.to_string().len(),
-        Token::default().to_string().len()
+        Token::default().to_string().len() + 16
     );
     shop.create(1, "49", "a");
     assert!((1..=5).all(|id| shop.status(id).bytes < 200));
@@ -158,4 +158,34 @@ fn a_sloppy_session_does_not_miss_its_write_that_is_on_stand_ins_only() {
         .unwrap();
     let error = client.act(&mut shop, first, "k", Action::Read).unwrap_err();
     assert!(matches!(error, Error::Behind(_)), "{error}");
+}
+
+#[test]
+fn a_session_is_not_answered_by_a_node_that_was_out_of_the_layout_without_noticing() {
+    let mut shop = Shop::new(4);
+    let [paused, second, third, fourth] = shop.preference("k");
+    let place = |shop: &mut Shop, layout: &Layout| {
+        for id in [second, third, fourth] {
+            shop.call(id, Command::Place(layout.clone()));
+        }
+    };
+    shop.split(&[paused]);
+    place(
+        &mut shop,
+        &Layout::new([second, third, fourth].map(n)).unwrap(),
+    );
+    shop.run(ROUNDS);
+    let mut client = Client::new(Level::ReadYourWrites);
+    client
+        .act(&mut shop, second, "k", write("a", &Seen::default()))
+        .unwrap();
+    shop.run(ROUNDS);
+    client.act(&mut shop, second, "k", Action::Read).unwrap();
+
+    let all = shop.protocol.layout.clone();
+    place(&mut shop, &all);
+    shop.passes = loses("Page");
+    shop.reconnect();
+    let read = client.act(&mut shop, paused, "k", Action::Read);
+    assert_eq!(texts(&read.unwrap()), ["a"]);
 }

@@ -1,0 +1,115 @@
+//! The rules by which an operation has enough answers.
+
+use synod_core::NodeId;
+use synod_quorum::NodeSet;
+
+use super::Operation;
+use crate::machine::command::Action;
+use crate::machine::node::Node;
+use crate::token::Level;
+
+impl Operation {
+    /// Returns whether a stand-in is among the replicas. A read then repairs nothing, or the reads
+    /// of an outage would copy all keys into the space for hints.
+    pub(super) fn has_stand_in(&self, node: &Node) -> bool {
+        let replicas = node.replicas(self.key.partition());
+        self.copies.is_sloppy() && !self.replicas.iter().all(|one| replicas.contains(one))
+    }
+
+    pub(super) fn reachable(&self, node: &Node) -> NodeSet {
+        let mut reachable = NodeSet::EMPTY;
+        for (position, replica) in self.replicas.iter().enumerate() {
+            if node.reaches(*replica) {
+                reachable.insert(position);
+            }
+        }
+        reachable
+    }
+
+    pub(super) fn needs_entry_of(&self, node: &Node, position: usize) -> bool {
+        match self.action {
+            Action::Read => !self.filled.contains(position) || !self.reflects_token(),
+            Action::Overwrite(_) => !self.filled.contains(position),
+            Action::Write(..) | Action::Delete(_) => {
+                !self.filled.contains(position) && self.writer(node).is_none()
+            }
+        }
+    }
+
+    /// Returns whether the level of a read lets a single replica answer it.
+    fn reads_one(&self, node: &Node) -> bool {
+        let token_suffices = || node.has_all_copies() && self.token.suffices_in(node.layout);
+        self.action == Action::Read
+            && self.level.is_some_and(|level| level != Level::Strong)
+            && (!self.checks_token() || token_suffices())
+    }
+
+    fn checks_token(&self) -> bool {
+        matches!(
+            self.level,
+            Some(Level::ReadYourWrites | Level::MonotonicReads | Level::Causal)
+        )
+    }
+
+    /// Returns whether the replicas with links suffice. A write waits for that before it begins, so
+    /// that it fails with a certain outcome.
+    pub(super) fn can_succeed(&self, node: &Node) -> bool {
+        let reachable = self.reachable(node);
+        match self.action {
+            Action::Read => self.reads_one(node) || self.copies.is_read_quorum(reachable),
+            Action::Write(..) | Action::Delete(_) | Action::Overwrite(_) => {
+                self.copies.is_write_quorum(reachable)
+            }
+        }
+    }
+
+    /// Returns whether enough replicas have answered. A replica that is filling counts only where
+    /// nothing is promised, and no better answer can come.
+    pub(super) fn has_read(&self, node: &Node) -> bool {
+        let is_enough = |set: NodeSet| match self.reads_one(node) {
+            true => !set.is_empty(),
+            false => self.copies.is_read_quorum(set),
+        };
+        let promises = self.action == Action::Read && self.checks_token();
+        let is_weak = !promises && (self.reads_one(node) || !self.copies.overlap());
+        let has_all = self.reachable(node).is_subset(self.answered);
+        is_enough(self.filled) || is_weak && has_all && is_enough(self.answered)
+    }
+
+    /// Returns whether the answers have the writes of the session. If all replicas lack a write, it
+    /// went to another key or was lost, and waiting would block the session forever. In a sloppy
+    /// quorum it may be on stand-ins only.
+    pub(super) fn reflects_token(&self) -> bool {
+        let has_all = self.filled.len() == self.copies.count() && !self.copies.is_sloppy();
+        self.entry.context.covers(&self.required) || has_all
+    }
+
+    /// Returns whether enough replicas have the entry that a read would return.
+    ///
+    /// A later read meets a write quorum if they overlap, and a read quorum if R is a majority. If
+    /// R is not, waiting for W replicas would take from such reads the availability that they chose.
+    pub(super) fn is_stable(&self, node: &Node) -> bool {
+        self.reads_one(node)
+            || self.copies.overlap() && self.copies.is_write_quorum(self.holders)
+            || self.level != Some(Level::Strong) && self.copies.is_read_quorum(self.holders)
+    }
+
+    /// Returns the replica that can begin the write now.
+    pub(super) fn writer(&self, node: &Node) -> Option<NodeId> {
+        let reachable = self.reachable(node);
+        let must_read = matches!(self.action, Action::Overwrite(_)) && !self.has_read(node);
+        if must_read || !self.can_succeed(node) {
+            return None;
+        }
+        if node.state(self.key.partition()).is_filled && node.check_backlog().is_ok() {
+            return Some(node.config.id);
+        }
+        let filled = reachable.iter().find(|at| self.filled.contains(*at));
+        // A stand-in, or a replica that is filling, needs a new actor and is the last choice.
+        let is_last_choice = !self.copies.overlap()
+            && node.waits_until.is_none()
+            && reachable.is_subset(self.answered);
+        let position = filled.or_else(|| reachable.iter().find(|_| is_last_choice))?;
+        Some(self.replicas[position])
+    }
+}

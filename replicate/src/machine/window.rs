@@ -1,0 +1,67 @@
+//! The budget of a coordinator for large entries.
+//!
+//! Without it, a burst of them would overflow the queues of the transport, end the links, and be
+//! sent again on the new ones.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use synod_core::machine::Ticket;
+
+use crate::error::{Exceeded, Limit};
+
+/// The largest entry that travels without a reservation.
+pub(super) const SMALL_BYTES: usize = 8 << 10;
+
+const WINDOW_BYTES: usize = 16 << 20;
+
+/// The bytes that operations have reserved, and the operations that wait. The oldest goes first.
+#[derive(Clone, Default, Debug)]
+pub(super) struct Window {
+    reserved: BTreeMap<Ticket, usize>,
+    total: usize,
+    waiting: BTreeSet<Ticket>,
+}
+
+impl Window {
+    /// Returns whether an operation may transfer an entry of this size now. If not, it waits and
+    /// holds nothing meanwhile, or several could block each other.
+    pub(super) fn reserve(&mut self, ticket: Ticket, bytes: usize) -> bool {
+        if bytes <= self.allowance(ticket) {
+            return true;
+        }
+        self.release(ticket);
+        let is_first = self.next().is_none_or(|first| ticket < first);
+        let fits = bytes <= WINDOW_BYTES.saturating_sub(self.total) || self.total == 0;
+        if is_first && fits {
+            self.reserved.insert(ticket, bytes);
+            self.total += bytes;
+        } else {
+            self.waiting.insert(ticket);
+        }
+        is_first && fits
+    }
+
+    pub(super) fn release(&mut self, ticket: Ticket) {
+        self.total -= self.reserved.remove(&ticket).unwrap_or(0);
+        self.waiting.remove(&ticket);
+    }
+
+    /// Returns the size of the largest entry that an operation may transfer.
+    pub(super) fn allowance(&self, ticket: Ticket) -> usize {
+        self.reserved.get(&ticket).copied().unwrap_or(SMALL_BYTES)
+    }
+
+    /// Returns the oldest operation that waits.
+    pub(super) fn next(&self) -> Option<Ticket> {
+        self.waiting.first().copied()
+    }
+
+    /// Returns the error of an operation that still waits for these bytes.
+    pub(super) fn refusal(&self, ticket: Ticket, bytes: usize) -> Option<Exceeded> {
+        self.waiting.contains(&ticket).then_some(Exceeded {
+            what: Limit::BytesInFlight,
+            value: self.total.saturating_add(bytes) as u64,
+            limit: WINDOW_BYTES as u64,
+        })
+    }
+}
