@@ -160,10 +160,7 @@ impl GossipBuilder {
         let local = swim.status().local;
         let view = Arc::new(View::default());
         view.update(|state| state.apply(Change::Up(local.clone())));
-        // The future of the node owns the view once. All other owners are handles.
-        let owners = Arc::downgrade(&view);
-        let task = Task::start("gossip", local.name());
-        let task = Arc::new(task.needed_while(move || owners.strong_count() > 1));
+        let task = Arc::new(Task::start("gossip", local.name()).needed_while(|| true));
         let io = Io {
             network,
             clock,

@@ -1,0 +1,282 @@
+//! The handle on a network in memory, in tokio's virtual time.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures::FutureExt;
+use synod_gossip::{Change, Error, Gossip, GossipBuilder, Network, StartError};
+use synod_testkit::capture::Capture;
+use synod_time::TokioClock;
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+
+use crate::cluster::describe;
+use crate::host::address;
+
+type Arrival = io::Result<(Vec<u8>, SocketAddr)>;
+
+#[derive(Default)]
+struct State {
+    inboxes: BTreeMap<SocketAddr, mpsc::UnboundedSender<Arrival>>,
+    /// The addresses of every host name.
+    resolved: Option<Vec<SocketAddr>>,
+    /// The destinations of packets, and the host names that were resolved.
+    asked: Vec<String>,
+    is_unplugged: bool,
+}
+
+#[derive(Clone, Default)]
+struct Lan(Arc<Mutex<State>>);
+
+struct Socket {
+    lan: Lan,
+    own: SocketAddr,
+    inbox: tokio::sync::Mutex<mpsc::UnboundedReceiver<Arrival>>,
+}
+
+impl Lan {
+    fn state(&self) -> std::sync::MutexGuard<'_, State> {
+        self.0.lock().unwrap()
+    }
+
+    fn try_start(
+        &self,
+        id: u64,
+        builder: GossipBuilder,
+    ) -> Result<(Gossip, JoinHandle<()>), StartError> {
+        let own = address(id);
+        let (sender, inbox) = mpsc::unbounded_channel();
+        self.state().inboxes.insert(own, sender);
+        let socket = Socket {
+            lan: self.clone(),
+            own,
+            inbox: inbox.into(),
+        };
+        let (gossip, node) = builder.advertise(own).start_on(socket, TokioClock::new())?;
+        Ok((gossip, tokio::spawn(node)))
+    }
+
+    fn start(&self, id: u64) -> Gossip {
+        self.try_start(id, builder(id).seeds([address(1)]))
+            .unwrap()
+            .0
+    }
+}
+
+#[async_trait::async_trait]
+impl Network for Socket {
+    async fn send(&self, packet: &[u8], to: SocketAddr) -> io::Result<()> {
+        let mut state = self.lan.state();
+        state.asked.push(to.to_string());
+        if state.is_unplugged {
+            return Err(io::ErrorKind::NetworkUnreachable.into());
+        }
+        let inbox = state.inboxes.get(&to);
+        if inbox.is_none_or(|inbox| inbox.send(Ok((packet.into(), self.own))).is_err()) {
+            // As an ICMP error does on Windows.
+            let reset = Err(io::ErrorKind::ConnectionReset.into());
+            state.inboxes[&self.own].send(reset).unwrap();
+        }
+        Ok(())
+    }
+
+    async fn recv(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        let (packet, from) = self.inbox.lock().await.recv().await.unwrap()?;
+        buffer[..packet.len()].copy_from_slice(&packet);
+        Ok((packet.len(), from))
+    }
+
+    async fn resolve(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+        let mut state = self.lan.state();
+        state.asked.push(format!("{host}:{port}"));
+        let resolved = state.resolved.clone();
+        resolved.ok_or_else(|| io::ErrorKind::NotFound.into())
+    }
+}
+
+fn builder(id: u64) -> GossipBuilder {
+    Gossip::builder("shop", format!("n{id}"))
+}
+
+async fn seconds(seconds: u64) {
+    tokio::time::sleep(Duration::from_secs(seconds)).await;
+}
+
+/// Takes the changes that wait, each from a new stream.
+fn unread(gossip: &Gossip) -> String {
+    let changes = std::iter::from_fn(|| gossip.changes().next().now_or_never().flatten());
+    Vec::from_iter(changes.map(|change| describe(&change))).join(", ")
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_streams_continue_the_changes_until_the_node_has_left() {
+    let lan = Lan::default();
+    let first = lan.start(1);
+    let second = lan.start(2);
+    seconds(1).await;
+    second.set_tag("role", "api").await.unwrap();
+    assert_eq!(second.local().tag("role"), Some("api"));
+    seconds(1).await;
+    assert_eq!(first.members(), second.members());
+    second.remove_tag("role").await.unwrap();
+    second.leave().await;
+    let is_released = lan.state().inboxes[&address(2)].is_closed();
+    assert!(is_released);
+    second.leave().await;
+    seconds(1).await;
+    assert_eq!(
+        unread(&first),
+        "up n1, up n2, changed n2, changed n2, left n2, alone"
+    );
+    assert_eq!(
+        unread(&second),
+        "up n2, up n1, changed n2, changed n2, left n2"
+    );
+    assert_eq!(second.changes().next().await, None);
+    assert_eq!(second.next_broadcast().await, None);
+    assert_eq!(second.broadcast("late").await, Err(Error::Left));
+}
+
+#[tokio::test(start_paused = true)]
+async fn dropping_the_last_handle_leaves_and_dropping_the_future_is_a_reported_crash() {
+    let capture = Capture::start();
+    let lan = Lan::default();
+    let first = lan.start(1);
+    let second = lan.start(2);
+    let (third, task) = lan.try_start(3, builder(3).seeds([address(1)])).unwrap();
+    drop(second.clone());
+    seconds(3).await;
+    unread(&first);
+    drop(second);
+    seconds(3).await;
+    assert_eq!(capture.count("dropped while needed"), 0);
+    task.abort();
+    seconds(60).await;
+    assert_eq!(unread(&first), "left n2, down n3, alone");
+    assert_eq!(capture.count("dropped while needed"), 1);
+    assert_eq!(
+        capture.count("message=failed"),
+        0,
+        "ICMP errors are routine"
+    );
+    while third.changes().next().await.is_some() {}
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_absent_reader_stalls_nothing_and_ends_up_with_the_true_members() {
+    let lan = Lan::default();
+    let first = lan.start(1);
+    let second = lan.start(2);
+    let third = lan.start(3);
+    seconds(1).await;
+    unread(&first);
+    for round in 0..5_000 {
+        first.set_tag("round", round.to_string()).await.unwrap();
+    }
+    second.leave().await;
+    third.leave().await;
+    let _third_again = lan.start(3);
+    let _fourth = lan.start(4);
+    seconds(5).await;
+    assert_eq!(unread(&first), "down n2, down n3, changed n1, up n3, up n4");
+    first.set_tag("round", "last").await.unwrap();
+    assert_eq!(
+        first.changes().next().await,
+        Some(Change::Changed(first.local()))
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn unread_broadcasts_have_a_limit_and_further_ones_are_reported() {
+    let capture = Capture::start();
+    let lan = Lan::default();
+    let first = lan.start(1);
+    let second = lan.start(2);
+    seconds(1).await;
+    for _ in 0..1_030 {
+        while second.broadcast("x").await.is_err() {
+            seconds(1).await;
+        }
+    }
+    seconds(30).await;
+    let read = std::iter::from_fn(|| first.next_broadcast().now_or_never());
+    assert_eq!(read.count(), 1_024);
+    capture.assert_lines(&[r#"kind="unread_broadcast""#]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_host_name_is_resolved_until_it_has_addresses_and_again_later() {
+    let capture = Capture::start();
+    let lan = Lan::default();
+    let start = |id| {
+        lan.try_start(id, builder(id).seeds(["gossip.svc"]))
+            .unwrap()
+            .0
+    };
+    let nodes = [1, 2, 3].map(start);
+    seconds(20).await;
+    assert_eq!(unread(&nodes[0]), "up n1, alone");
+    lan.state().resolved = Some(vec![address(1), address(9)]);
+    seconds(6).await;
+    assert_eq!(nodes[0].members().len(), 3);
+    capture.assert_outage("gossip_seeds");
+
+    let (_fourth, _) = lan.try_start(4, builder(4)).unwrap();
+    lan.state().resolved = Some(vec![address(4)]);
+    seconds(40).await;
+    assert_eq!(nodes[0].members().len(), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn errors_of_the_socket_and_twins_are_reported() {
+    let capture = Capture::start();
+    let lan = Lan::default();
+    let first = lan.start(1);
+    lan.state().is_unplugged = true;
+    let _second = lan.start(2);
+    seconds(3).await;
+    lan.state().is_unplugged = false;
+    seconds(3).await;
+    capture.assert_outage("gossip");
+    let _twin = lan.try_start(3, builder(1).seeds([address(2)])).unwrap();
+    seconds(3).await;
+    assert_eq!(unread(&first), "up n1, up n2, conflict 10.0.0.3:7946");
+    capture.assert_lines(&[r#"kind="name_conflict""#]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn seeds_are_taken_as_people_type_them() {
+    let lan = Lan::default();
+    let lists = [
+        "\u{feff} 10.0.0.2:1, 10.0.0.3 ;[fd00::1]:2,,\r\n",
+        "\"fd00::2\" '[fd00::3]'\t[::ffff:10.0.0.4]:3\u{a0}a-0.svc.:4 b_1",
+    ];
+    let _node = lan.try_start(1, builder(1).seeds(lists)).unwrap();
+    seconds(1).await;
+    let mut asked = lan.state().asked.clone();
+    asked.sort();
+    asked.dedup();
+    let expected = "10.0.0.2:1 10.0.0.3:7946 10.0.0.4:3 [fd00::1]:2 [fd00::2]:7946 [fd00::3]:7946 \
+                    a-0.svc.:4 b_1:7946";
+    assert_eq!(asked.join(" "), expected);
+}
+
+#[tokio::test]
+async fn an_empty_list_and_a_mistyped_seed_are_refused() {
+    let start = |seeds: &[&str]| Lan::default().try_start(1, builder(1).seeds(seeds));
+    for empty in [&[][..], &[""], &[" , "]] {
+        assert!(matches!(start(empty), Err(StartError::NoSeeds)));
+    }
+    let typos = "10.0.0.1: 10.0.1:7946 10.0.0.256:1 7946 :7946 a:0 a:65536 a..b 0.0.0.0:1 \
+                 10.0.0.1:0 udp://a:1 [fd00::1 a:1:2";
+    for typo in typos.split(' ') {
+        let result = start(&["10.0.0.2:1", typo]);
+        assert!(
+            matches!(result, Err(StartError::Seed(seed)) if seed == typo),
+            "{typo}"
+        );
+    }
+}

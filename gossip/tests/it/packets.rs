@@ -1,0 +1,205 @@
+//! The format of packets, their versions and their keys.
+
+use synod_core::Machine;
+use synod_core::machine::Rng;
+use synod_gossip::machine::{Command, Config, Swim};
+use synod_gossip::{DropCause, Keys, Life};
+use synod_testkit::formats::{hex, u};
+
+use crate::cluster::{Script, joined, named};
+use crate::host::address;
+use crate::wire::{self, Solo, alive, item, numbers, packet, ping, sized};
+
+const OLD: [u8; 16] = [1; 16];
+const NEW: [u8; 16] = [2; 16];
+
+/// Returns the first packet of a node with a tag and an IPv6 address.
+fn first_packet(keys: Keys) -> String {
+    let settings = Config::builder("shop", "api").tag("k", "v").keys(keys);
+    let config = settings
+        .seeds([address(1)])
+        .build("[fd00::1]:7946".parse().unwrap());
+    let mut solo = Solo::new(9, |settings| settings);
+    solo.swim = Swim::new(config.unwrap(), Life(9), solo.now);
+    hex(&solo.run(0, |_| false)[0].bytes)
+}
+
+#[test]
+fn a_packet_has_golden_bytes() {
+    let address = "1000 fd000000000000000000000000000001 0a1f";
+    let record = format!(
+        "01 3300 {} {} 00000000 {address} 0300 617069 0400 6b007600",
+        u(9),
+        u(0)
+    );
+    let rest = format!("04 73686f70 {record} 06 0600 00000000 00 00").replace(' ', "");
+    assert_eq!(first_packet(Keys::none()), format!("73670100{rest}"));
+    // The signature was computed with Python's `hmac`.
+    let signed = format!("73670101{rest}a311a19f49c0481df6955c4e546b8c0f");
+    assert_eq!(first_packet(Keys::new(OLD).unwrap()), signed);
+}
+
+#[test]
+fn each_item_has_golden_bytes() {
+    let mut solo = Solo::among(4);
+    solo.swim
+        .call(solo.now, Command::Broadcast("hi".into()))
+        .unwrap();
+    let request = item(wire::PING_REQ, &[&[7, 0, 0, 0], &3_u64.to_le_bytes()]);
+    let pull = numbers(wire::PULL, &[4, 0]);
+    let news = [numbers(wire::LEFT, &[4]), numbers(wire::DOWN, &[3, 0])];
+    solo.receive(2, packet(2, &[ping(), request, pull, news.concat()]));
+    let sent = solo.run(11_000, |id| id == 2 || id == 4);
+    let items = sent.iter().flat_map(wire::items);
+    let all = Vec::from_iter(items.map(|(kind, fields)| format!("{kind} {}", hex(fields))));
+    let golden = [
+        format!("1 {}{}0000000004000a0000040a1f02006e340000", u(4), u(0)),
+        format!("2 {}{}{}", u(3), u(0), u(2)),
+        format!("3 {}{}", u(3), u(0)),
+        format!("4 {}", u(4)),
+        format!("5 {}{}02006869", u(1), u(1)),
+        format!("6 0700000001{}01{}", u(3), u(2)),
+        format!("7 07000000{}{}00", u(1), u(1)),
+        format!("8 80021590{}", u(3)),
+        format!("9 {}", u(3)),
+        format!("10 {}dfbb768a8ded8769", u(0)),
+        format!("11 {}ffffffffffffffff", u(4)),
+    ];
+    for item in golden {
+        assert!(all.contains(&item), "{item} is not in {all:#?}");
+    }
+}
+
+#[test]
+fn items_and_fields_of_a_later_release_are_skipped() {
+    let mut solo = Solo::among(2);
+    let longer_ping = item(wire::PING, &[&[7, 0, 0, 0], &[0, 0], b"later"]);
+    solo.receive(2, packet(2, &[item(200, &[b"later"]), longer_ping]));
+    assert_eq!(wire::kinds(&solo.sent[0]), [wire::ACK]);
+    assert_eq!(solo.events, []);
+}
+
+#[test]
+fn a_bad_packet_is_counted_by_its_cause_and_has_no_other_effect() {
+    let good = packet(2, &[numbers(wire::LEFT, &[3])]);
+    let with = |index: usize, byte| [&good[..index], &[byte], &good[index + 1..]].concat();
+    let followed_by = |more: Vec<u8>| [good.clone(), more].concat();
+    let long_broadcast = item(wire::BROADCAST, &[&[0; 16], &sized(&[0; 513])]);
+    let cases = [
+        (Vec::new(), DropCause::Malformed),
+        (b"GET / HTTP/1.1\r\n\r\n".into(), DropCause::Malformed),
+        (good[..9].into(), DropCause::Malformed),
+        (followed_by(vec![wire::PING]), DropCause::Malformed),
+        (
+            followed_by(numbers(wire::SUSPECT, &[1])),
+            DropCause::Malformed,
+        ),
+        (followed_by(long_broadcast), DropCause::Malformed),
+        (with(42, 0xff), DropCause::Malformed),
+        (with(2, 2), DropCause::Version),
+        (with(3, 1), DropCause::Key),
+        (with(5, b'S'), DropCause::Cluster),
+        (followed_by(item(200, &[&[0; 1_200]])), DropCause::Oversized),
+    ];
+    for (bytes, cause) in cases {
+        let mut solo = Solo::among(3);
+        solo.receive(2, bytes.clone());
+        assert_eq!(solo.swim.status().dropped(cause), 1, "{}", hex(&bytes));
+        assert_eq!((solo.changes(), solo.sent), (String::new(), Vec::new()));
+    }
+}
+
+#[test]
+fn damaged_packets_never_panic() {
+    let mut rng = Rng::new(1);
+    let mut solo = Solo::among(5);
+    let all = [
+        alive(3, 1),
+        alive(1, u64::MAX),
+        numbers(wire::SUSPECT, &[1, u64::MAX, 2]),
+        numbers(wire::DOWN, &[4, 0]),
+        numbers(wire::PULL, &[0, 0]),
+        numbers(wire::PAGE, &[0, 3]),
+        ping(),
+    ];
+    for _ in 0..3_000 {
+        let mut bytes = packet(2, &all);
+        let index = rng.below(bytes.len() as u64) as usize;
+        bytes[index] = *rng.pick(&[0, 1, 2, 3, 255]).unwrap();
+        solo.receive(2, bytes);
+        solo.run(20, |_| true);
+    }
+}
+
+#[test]
+fn a_wrong_or_missing_key_is_counted_and_keeps_a_node_out() {
+    let mut cluster = joined(0);
+    let keys = [
+        Keys::new(OLD),
+        Keys::new(OLD),
+        Keys::new(NEW),
+        Ok(Keys::none()),
+    ];
+    for (id, keys) in (1..).zip(keys) {
+        cluster.launch(id, named(&format!("n{id}")).keys(keys.unwrap()));
+    }
+    cluster.seconds(10);
+    assert_eq!(cluster.names(1), "n1 n2");
+    assert_eq!(cluster.changes(3), "up n3, alone");
+    assert!(cluster.status(1).dropped(DropCause::Key) > 0);
+    assert!(cluster.status(1).dropped(DropCause::Unsigned) > 0);
+}
+
+#[test]
+fn a_signature_covers_every_byte() {
+    let keyed = |id| {
+        Solo::new(id, |it| {
+            it.keys(Keys::new(OLD).unwrap()).seeds([address(1)])
+        })
+    };
+    let signed = keyed(2).run(0, |_| false).remove(0).bytes;
+    let mut solo = keyed(1);
+    for index in 0..signed.len() {
+        let mut bytes = signed.to_vec();
+        bytes[index] ^= 1;
+        solo.receive(2, bytes);
+        solo.receive(2, signed[..index].into());
+    }
+    assert_eq!((solo.events.len(), solo.sent.len()), (2 * signed.len(), 0));
+    solo.receive(2, signed.into());
+    assert!(!solo.sent.is_empty());
+}
+
+#[test]
+fn keys_are_turned_on_and_rotated_in_a_running_cluster_without_a_drop() {
+    let mut cluster = joined(3);
+    let steps = [
+        Keys::none().accept(OLD),
+        Keys::new(OLD).map(Keys::accept_unsigned),
+        Keys::new(OLD),
+        Keys::new(OLD).unwrap().accept(NEW),
+        Keys::new(NEW).unwrap().accept(OLD),
+        Keys::new(NEW),
+    ];
+    for keys in steps.map(Result::unwrap) {
+        for id in 1..=3 {
+            cluster.command(id, Command::SetKeys(keys.clone())).unwrap();
+            cluster.seconds(3);
+        }
+    }
+    assert_eq!(cluster.events().count(), 0);
+    cluster.launch(4, named("n4").keys(Keys::new(OLD).unwrap()));
+    cluster.seconds(3);
+    assert_eq!(cluster.names(1), "n1 n2 n3");
+}
+
+#[test]
+fn debug_output_does_not_depend_on_a_secret() {
+    let print = |secret| {
+        format!(
+            "{:?}",
+            Solo::new(1, |it| it.keys(Keys::new(secret).unwrap())).swim
+        )
+    };
+    assert_eq!(print(OLD), print(NEW));
+}
