@@ -1,4 +1,13 @@
 //! The authentication of packets.
+#![cfg_attr(
+    not(feature = "auth"),
+    allow(
+        unused,
+        clippy::ptr_arg,
+        clippy::needless_pass_by_ref_mut,
+        reason = "no key exists"
+    )
+)]
 
 use alloc::vec::Vec;
 
@@ -85,10 +94,6 @@ impl Keys {
     }
 
     /// Appends the signature, if this node signs.
-    #[cfg_attr(
-        not(feature = "auth"),
-        allow(unused, clippy::ptr_arg, reason = "no key exists")
-    )]
     pub(crate) fn sign(&self, packet: &mut Vec<u8>) {
         #[cfg(feature = "auth")]
         if self.signs {
@@ -98,7 +103,6 @@ impl Keys {
     }
 
     /// Returns `packet` without its signature, if an accepted key has made that signature.
-    #[cfg_attr(not(feature = "auth"), allow(unused, reason = "no key exists"))]
     pub(crate) fn verify<'a>(&self, packet: &'a [u8]) -> Option<&'a [u8]> {
         let (content, signature) = packet.split_last_chunk::<SIGNATURE_BYTES>()?;
         #[cfg(feature = "auth")]

@@ -10,7 +10,7 @@ use synod_core::machine::{Envelope, LinkId, NodeId, Output};
 
 use super::config::ConfigBuilder as Settings;
 use crate::codec::Field;
-use crate::event::{Change, DropCause, Event};
+use crate::event::{Change, DropCause, Drops, Event};
 use crate::keys::SIGNATURE_BYTES;
 use crate::message::{Item, Life, PACKET_BYTES, Record, decode_items};
 
@@ -72,6 +72,7 @@ pub(super) struct Outgoing {
     /// New members and new tags.
     pub(super) records: Rumors,
     pub(super) broadcasts: Rumors,
+    pub(super) drops: Drops,
     /// The packet that is being assembled.
     packet: Vec<u8>,
 }
@@ -87,6 +88,11 @@ impl Outgoing {
 
     pub(super) fn report(&mut self, change: Change) {
         self.emit(Event::Change(change));
+    }
+
+    pub(super) fn count_drop(&mut self, cause: DropCause, from: SocketAddr) {
+        self.drops[cause as usize] += 1;
+        self.emit(Event::Dropped { cause, from });
     }
 
     /// Begins a packet with the record of this node and `items`, which always fit.

@@ -79,6 +79,12 @@ impl Probes {
         Some(probe)
     }
 
+    pub(super) fn count_nack(&mut self, target: Life) {
+        if let Some(probe) = self.open.get_mut(&(target, Purpose::Detect)) {
+            probe.missing_nacks = probe.missing_nacks.map(|count| count.saturating_sub(1));
+        }
+    }
+
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.timers.first().map(|(due, ..)| *due)
     }

@@ -19,7 +19,7 @@ use super::packets::{Outgoing, Packet, open};
 use super::probes::{Probes, Suspicion};
 use super::table::{Peer, Table};
 use crate::error::{Error, check_range};
-use crate::event::{Change, DropCause, Drops, Event, Status};
+use crate::event::{Change, DropCause, Event, Status};
 use crate::keys::Keys;
 use crate::member::Member;
 use crate::message::{BROADCAST_BYTES, Incarnation, Item, Life, Record};
@@ -60,7 +60,6 @@ pub struct Swim {
     next_contact: Instant,
     next_pull: Instant,
     rng: Rng,
-    drops: Drops,
     out: Outgoing,
 }
 
@@ -71,6 +70,12 @@ enum Phase {
     Running,
     Leaving,
     Left,
+}
+
+impl Phase {
+    const fn is_member(self) -> bool {
+        matches!(self, Self::Joining | Self::Running)
+    }
 }
 
 /// A request of the application. The reply is the status after the command, or an error.
@@ -134,7 +139,6 @@ impl Swim {
             next_contact: now,
             next_pull: now,
             rng,
-            drops: Drops::default(),
             out,
         }
     }
@@ -154,12 +158,8 @@ impl Swim {
             suspects: self.suspicions.len(),
             health: self.health,
             queued: self.out.queued(),
-            drops: self.drops,
+            drops: self.out.drops,
         }
-    }
-
-    const fn is_member(&self) -> bool {
-        matches!(self.phase, Phase::Joining | Phase::Running)
     }
 
     fn set_tag(&mut self, key: &str, value: Option<&str>) -> Result<(), Error> {
@@ -205,7 +205,7 @@ impl Swim {
                     self.send_to(requester, &[Some(forwarded)]);
                 }
                 Item::PingReq(nonce, target) => self.on_ping_req(sender.life, nonce, target),
-                Item::Nack(target) => self.on_nack(target),
+                Item::Nack(target) => self.probes.count_nack(target),
                 Item::Pull(first, digest) => self.on_pull(sender.life, first, digest),
                 Item::Page(first, last) => self.on_page(sender.life, first, last, items),
             }
@@ -213,11 +213,6 @@ impl Swim {
         if items.contains(&Item::Left(sender.life)) {
             self.on_left(sender.life);
         }
-    }
-
-    fn count_drop(&mut self, cause: DropCause, from: SocketAddr) {
-        self.drops[cause as usize] += 1;
-        self.out.emit(Event::Dropped { cause, from });
     }
 
     /// Sends `items` to `address`. Rumors ride along only if `to` is a member, so that strangers
@@ -239,7 +234,8 @@ impl Swim {
 
     fn has_gossip(&self) -> bool {
         let has_news = self.announcements > 0 || self.out.queued() > 0;
-        self.phase == Phase::Leaving || self.is_member() && has_news && !self.table.is_empty()
+        let can_send = self.phase.is_member() && !self.table.is_empty();
+        self.phase == Phase::Leaving || has_news && can_send
     }
 }
 
@@ -256,7 +252,7 @@ impl Machine for Swim {
         self.advance(now);
         match command {
             Command::Status => {}
-            _ if !self.is_member() => return Err(Error::Left),
+            _ if !self.phase.is_member() => return Err(Error::Left),
             Command::SetTag { key, value } => self.set_tag(&key, value.as_deref())?,
             Command::Broadcast(payload) => self.broadcast(&payload)?,
             Command::SetKeys(keys) => self.settings.keys = keys,
@@ -277,7 +273,7 @@ impl Machine for Swim {
     fn step(&mut self, now: Instant, envelope: Envelope<Packet>) {
         self.advance(now);
         // A node that leaves answers no ping, so no member admits it again.
-        if !self.is_member() {
+        if !self.phase.is_member() {
             return;
         }
         let Packet { peer, bytes } = envelope.message;
@@ -285,15 +281,15 @@ impl Machine for Swim {
             // A seed was another address of this node.
             Ok([Item::Alive(sender), ..]) if sender.life == self.local.life() => {}
             Ok([Item::Alive(sender), items @ ..]) => self.receive(peer, sender, items),
-            Ok(_) => self.count_drop(DropCause::Malformed, peer),
-            Err(cause) => self.count_drop(*cause, peer),
+            Ok(_) => self.out.count_drop(DropCause::Malformed, peer),
+            Err(cause) => self.out.count_drop(*cause, peer),
         }
         self.run_probes();
     }
 
     fn tick(&mut self, now: Instant) {
         self.advance(now);
-        if self.is_member() {
+        if self.phase.is_member() {
             self.run_period();
             self.run_probes();
             self.run_contacts();
@@ -309,7 +305,7 @@ impl Machine for Swim {
     }
 
     fn deadline(&self) -> Option<Wake> {
-        let runs = |at| self.is_member().then_some(at);
+        let runs = |at| self.phase.is_member().then_some(at);
         let timers = [
             (runs(self.next_period), "period"),
             (self.probes.deadline().and_then(runs), "probe"),

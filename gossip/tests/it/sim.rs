@@ -42,7 +42,11 @@ impl SystemUnderTest for Nodes {
             own.set_port(PORT + (start.seed % 2) as u16);
         }
         // Some starts take a new name, perhaps at the address of the old one.
-        let suffix = if start.seed % 7 == 0 { "b" } else { "a" };
+        let suffix = if start.seed.is_multiple_of(7) {
+            "b"
+        } else {
+            "a"
+        };
         let mut settings = Config::builder("shop", format!("{}{suffix}", start.id.0))
             .seeds([address(start.plan.nodes[0].0)])
             .probe_interval(Duration::from_nanos(interval(start.plan)));

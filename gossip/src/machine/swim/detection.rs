@@ -145,12 +145,6 @@ impl Swim {
         }
     }
 
-    pub(super) fn on_nack(&mut self, target: Life) {
-        if let Some(probe) = self.probes.open.get_mut(&(target, Purpose::Detect)) {
-            probe.missing_nacks = probe.missing_nacks.map(|count| count.saturating_sub(1));
-        }
-    }
-
     pub(super) fn on_ack(&mut self, nonce: Nonce, life: Life, incarnation: Incarnation) {
         self.on_incarnation(life, incarnation);
         let all = (life, Purpose::Detect)..=(life, Purpose::Contest);

@@ -56,7 +56,7 @@ impl Swim {
         } else if let Some(probe) = self.probes.open.get_mut(&(record.life, purpose)) {
             probe.target.merge(record);
         } else if self.probes.open.len() >= 3 * self.settings.max_members {
-            self.count_drop(DropCause::Full, record.address);
+            self.out.count_drop(DropCause::Full, record.address);
         } else if planted!(self.settings, TrustHearsay) && purpose == Purpose::Admit {
             self.admit(Peer::new(record, self.now));
         } else {
@@ -108,7 +108,7 @@ impl Swim {
             }
         }
         if self.table.len() + 1 >= self.settings.max_members {
-            return self.count_drop(DropCause::Full, record.address);
+            return self.out.count_drop(DropCause::Full, record.address);
         }
         // The many members that a node finds in a long pull are no news to the cluster.
         if self.next_page.is_none() {
@@ -225,19 +225,16 @@ impl Swim {
         let intervals = self.next_page.map_or(PULL_INTERVALS, |_| 1);
         self.next_pull = self.now + self.settings.probe_interval * intervals;
         if let Some(peer) = peer {
-            let request = Item::Pull(self.next_page.unwrap_or(Life(0)), self.digest());
+            let digest = self.table.digest ^ self.local.fingerprint();
+            let request = Item::Pull(self.next_page.unwrap_or(Life(0)), digest);
             self.send_to(peer, &[Some(request)]);
         }
-    }
-
-    fn digest(&self) -> u64 {
-        self.table.digest ^ self.local.fingerprint()
     }
 
     /// Answers members only, and at their advertised address, since a page is much larger than its
     /// request and the source of a datagram can be forged. Equal tables need no first page.
     pub(super) fn on_pull(&mut self, requester: Life, first: Life, digest: u64) {
-        let is_needed = first != Life(0) || digest != self.digest();
+        let is_needed = first != Life(0) || digest != self.table.digest ^ self.local.fingerprint();
         if let Some(peer) = self.table.get(requester).filter(|_| is_needed) {
             self.out.begin(&self.settings, self.local.record(), &[]);
             let records = self.table.starting_at(first).map(Peer::record);
