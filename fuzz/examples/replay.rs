@@ -27,6 +27,9 @@ const TARGETS: &[(&str, Target)] = &[
     ("step_raft", synod_fuzz::raft::step_anything),
     ("step_paxos", synod_fuzz::paxos::step_anything),
     ("step_zab", synod_fuzz::zab::step_anything),
+    ("step_gossip", synod_fuzz::gossip::step_anything),
+    ("decode_replicate", synod_fuzz::replicate::decode),
+    ("step_replicate", synod_fuzz::replicate::step_anything),
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {

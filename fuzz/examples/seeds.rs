@@ -44,6 +44,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     write("step_raft", scripts(2, 24, 400))?;
     write("step_paxos", scripts(7, 24, 400))?;
     write("step_zab", scripts(9, 24, 400))?;
+    let packet = synod_fuzz::gossip::packet_seed();
+    write("step_gossip", scripts(3, 12, 400).chain([packet]))?;
+    let values = synod_fuzz::replicate::seeds(scripts(4, 40, 400));
+    write("decode_replicate", values)?;
+    write("step_replicate", scripts(5, 12, 400))?;
     Ok(())
 }
 
