@@ -1,0 +1,95 @@
+//! Measures the cost of steps, by giving the recorded inputs of one node to a new node.
+
+use std::hint::black_box;
+use std::time::Duration;
+
+use cpu_time::ThreadTime;
+use synod_core::Instant;
+
+use crate::node::{Create, Host, Input, Setup};
+
+/// The inputs of one node since its start, in phases.
+#[derive(Default)]
+pub(crate) struct Recording {
+    origin: Option<(Create, Setup)>,
+    pub(crate) phases: Vec<Phase>,
+}
+
+pub(crate) struct Phase {
+    /// `None` for a phase that only prepares the next.
+    pub(crate) name: Option<&'static str>,
+    inputs: Vec<(Instant, Input)>,
+    sent_bytes: u64,
+    /// The least processor time of all replays.
+    pub(crate) cost: Duration,
+}
+
+/// A host that only counts the bytes.
+struct Sink(u64);
+
+impl Recording {
+    pub(crate) fn begin(&mut self, create: Create, setup: Setup) {
+        self.origin = Some((create, setup));
+    }
+
+    pub(crate) fn begin_phase(&mut self, name: Option<&'static str>) {
+        self.phases.push(Phase {
+            name,
+            inputs: Vec::new(),
+            sent_bytes: 0,
+            cost: Duration::MAX,
+        });
+    }
+
+    pub(crate) fn push(&mut self, now: Instant, input: Input, sent_bytes: u64) {
+        let phase = self.phases.last_mut().expect("a phase has begun");
+        phase.inputs.push((now, input));
+        phase.sent_bytes += sent_bytes;
+    }
+
+    /// Replays all phases once, and updates their costs.
+    pub(crate) fn replay(&mut self) {
+        let (create, setup) = self.origin.expect("the recorded node has started");
+        let mut node = create(setup);
+        for phase in &mut self.phases {
+            // Both libraries find a packet in the cache, as they would after reading a socket.
+            black_box(phase.checksum());
+            let mut sink = Sink(0);
+            let start = ThreadTime::now();
+            for (now, input) in &phase.inputs {
+                node.handle(*now, input, &mut sink);
+                black_box(node.deadline());
+            }
+            phase.cost = phase.cost.min(start.elapsed());
+            assert_eq!(sink.0, phase.sent_bytes, "a replay does the recorded work");
+        }
+    }
+}
+
+impl Phase {
+    /// Returns the number of packets that the node has received.
+    pub(crate) fn packet_count(&self) -> usize {
+        self.packets().count()
+    }
+
+    fn checksum(&self) -> u8 {
+        self.packets().flatten().fold(0, |sum, byte| sum ^ byte)
+    }
+
+    fn packets(&self) -> impl Iterator<Item = &[u8]> {
+        self.inputs.iter().filter_map(|(_, input)| match input {
+            Input::Packet { bytes, .. } => Some(&bytes[..]),
+            Input::Start | Input::Tick => None,
+        })
+    }
+}
+
+impl Host for Sink {
+    fn send(&mut self, _: usize, bytes: &[u8]) {
+        self.0 += black_box(bytes).len() as u64;
+    }
+
+    fn member_up(&mut self, _: usize) {}
+
+    fn member_down(&mut self, _: usize) {}
+}
