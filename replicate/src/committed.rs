@@ -64,7 +64,11 @@ pub enum Committed<V> {
     /// This version is committed, whatever the other replicas have.
     Version(V),
     /// The committed version depends on replicas that have not answered. If they stay unreachable,
-    /// it cannot be known: write the latest version again to a write quorum, which commits it.
+    /// it cannot be known.
+    ///
+    /// With an upper bound, the caller can commit the latest version in the answers by writing it
+    /// to a write quorum. Without one, the caller can only wait: the missing replicas may have
+    /// acknowledged a later write.
     Unknown {
         /// The lower bound, or `None` if no write quorum has answered.
         at_least: Option<V>,

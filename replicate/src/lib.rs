@@ -29,6 +29,7 @@ mod token;
 mod values;
 mod vector;
 mod versions;
+mod window;
 
 pub use copies::{Copies, CopiesBuilder};
 pub use error::{

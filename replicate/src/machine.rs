@@ -16,7 +16,6 @@ mod record;
 mod repair;
 mod replica;
 mod summary;
-mod window;
 mod writer;
 
 pub use command::{Action, Command, Event, Request, Status};

@@ -4,6 +4,7 @@
 //! Each member runs an [`Abd`], and any member reads and writes through its [`Registers`].
 //!
 //! ```
+//! use futures::StreamExt as _;
 //! use synod_core::journal::Journal;
 //! use synod_core::mem::MemNetwork;
 //! use synod_core::{NodeId, Storage as _};
@@ -11,7 +12,7 @@
 //! use synod_node::wal::{Wal, WalConfig};
 //! use synod_node::{Driver, Environment, Limits};
 //! use synod_quorum::ReadWriteQuorums;
-//! use synod_replicate::register::{Abd, Config, Record, Registers};
+//! use synod_replicate::register::{Abd, Config, Event, Record, Registers};
 //!
 //! #[tokio::main(flavor = "current_thread")]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -29,8 +30,15 @@
 //!         let machine = Abd::new(id, quorums.clone(), config.clone(), storage.restore().await?)?;
 //!         let transport = network.join(id);
 //!         let environment = Environment { storage, transport, clock: TokioClock::new() };
-//!         let (driver, handle, _) = Driver::new(machine, environment, Limits::default());
+//!         let (driver, handle, mut events) = Driver::new(machine, environment, Limits::default());
 //!         tokio::spawn(driver.run());
+//!         tokio::spawn(async move {
+//!             while let Some(event) = events.next().await {
+//!                 if let Event::Stopped(cause) = event {
+//!                     eprintln!("{id} has stopped: {cause}");
+//!                 }
+//!             }
+//!         });
 //!         nodes.push(Registers::new(handle));
 //!     }
 //!
@@ -46,6 +54,7 @@
 //!   consensus: see `synod_paxos::register`.
 //! - A write takes two round trips. A read takes one if a write quorum already has the latest
 //!   value, and otherwise writes the value back first. Both need a read quorum and a write quorum.
+//!   The read of a value beyond 8 KiB takes one more round trip, in which it learns the length.
 //! - A write that ends as [`Error::Unknown`] may take effect at any later time, even after later
 //!   writes of the same caller. Repeating it is a second write.
 //!
@@ -54,23 +63,27 @@
 //! A node with an empty storage takes part only after *all* other members have admitted it. A
 //! member admits one storage for each node, and only if both have the same quorums. So:
 //!
-//! - A new cluster serves once all its members have been up together. From then on, quorums
-//!   suffice.
+//! - A new cluster serves once all its members have been up together. Read once through each
+//!   member after the first start: a member that has served a request never needs all others again.
 //! - A node that has lost its storage is refused as long as one other member has kept its own. The
 //!   node stops with [`Error::LostStorage`], and counts as a failed member.
 //! - A node that is started with other quorums stops with [`Error::OtherQuorums`], or fails with
 //!   [`StartError::OtherQuorums`] if its storage is not empty. A node whose quorums have only
 //!   itself is a cluster of its own: the others ignore it, and it ignores them.
 //!
-//! Members cannot be replaced, and keys cannot be removed: copy the values to a new cluster. An
-//! *older copy* of a storage is not detected and can undo writes, so never restore a single member
-//! from a backup.
+//! A stopped node emits [`Event::Stopped`] and refuses all commands. Its driver keeps running, so
+//! watch the events. An *older copy* of a storage is not detected and can undo writes, so never
+//! restore a single member from a backup.
+//!
+//! A member whose storage is lost cannot return. [`Stored::export`] takes the values from the
+//! storages that are left, for a new cluster: `docs/registers.md` in the repository has the steps.
 //!
 //! # Limits
 //!
 //! A key has at most 1 KiB, and a value 1 MiB or what fits into a message of the transport. A node
-//! has at most 1,024 open requests. All values are in memory, up to [`Config::limit_bytes`]. A
-//! replica ignores requests while 64 MiB of them wait for its disk.
+//! has at most 1,024 open requests. Those with values beyond 8 KiB share 16 MiB, and wait in order
+//! for their turn. All values are in memory, up to [`Config::limit_bytes`]. A replica ignores
+//! requests while 64 MiB of them wait for its disk, and then asks for them again.
 
 mod config;
 mod error;
@@ -83,7 +96,7 @@ mod record;
 #[cfg(feature = "planted")]
 pub use config::Bug;
 pub use config::Config;
-pub use error::{Error, StartError};
+pub use error::{Error, MixedClusters, StartError};
 pub use handle::Registers;
 pub use machine::{Abd, Command, Event};
 pub use message::Message;

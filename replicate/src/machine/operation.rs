@@ -20,13 +20,13 @@ use super::command::{Action, Event, Request};
 use super::message::{Body, Write};
 use super::node::Node;
 use super::planted::planted;
-use super::window::{SMALL_BYTES, Window};
 use crate::copies::Copies;
 use crate::entry::{Entry, Key};
 use crate::error::{Error, Missing};
 use crate::token::{Level, Token};
 use crate::vector::{Dot, Vector};
 use crate::versions::Versions;
+use crate::window::{SMALL_BYTES, Window};
 
 #[derive(Clone, Debug)]
 pub(super) struct Operation {

@@ -8,9 +8,9 @@ use core::time::Duration;
 pub struct Config {
     /// The time after which a read or write fails. Default: 5 s.
     pub timeout: Duration,
-    /// The size of all registers beyond which the node refuses writes that would add to it. A
-    /// register counts with its key, its value and 128 bytes. Writes that a member has accepted may
-    /// fill the node to twice this size. Default: 256 MiB.
+    /// The size of all registers beyond which the node has no room for writes that would add to it.
+    /// A register counts with its key, its value and 128 bytes. Writes that had room at a write
+    /// quorum may fill the node to twice this size. Default: 256 MiB.
     pub limit_bytes: usize,
     /// A random number for simulations, and for platforms that have none. It must differ at each
     /// start, since it identifies writes and empty storages. Default: `None`, which takes a number
@@ -43,6 +43,8 @@ pub enum Bug {
     AnswerBeforeDisk,
     /// Concurrent writes of one node get the same tag.
     RepeatedTag,
+    /// A write ignores the tags that its first phase has found.
+    IgnoredTags,
     /// All starts of a node have the same id.
     RepeatedStart,
     /// A node with an empty storage takes part once one member has admitted it.

@@ -1,4 +1,4 @@
-//! The errors of starts, reads and writes.
+//! The errors of starts, reads, writes and exports.
 
 use alloc::vec::Vec;
 
@@ -17,9 +17,14 @@ pub enum Error {
     /// The node has too many open requests.
     #[error("{0} requests are open, which is the limit")]
     Busy(usize),
-    /// The registers of the node would exceed this number of bytes.
-    #[error("the registers would exceed limit_bytes ({0}): raise it, or write shorter values")]
-    Full(usize),
+    /// The request has waited until its time-out for earlier requests with large values, which
+    /// share this number of bytes.
+    #[error("earlier requests have kept the {0} bytes for large values busy: send fewer at once")]
+    Congested(u64),
+    /// No write quorum has room for the value, since these members are full. A read fails in this
+    /// way if it must write its value back.
+    #[error("{0:?} would exceed limit_bytes: raise it there, or write shorter values")]
+    Full(Vec<NodeId>),
     /// No quorum has answered in time. These members have not.
     #[error("no quorum has answered in time: {0:?} are missing")]
     Unavailable(Vec<NodeId>),
@@ -46,9 +51,9 @@ impl Error {
     pub const fn may_have_effect(&self) -> bool {
         match self {
             Self::Unknown => true,
-            Self::KeyTooLong(..) | Self::ValueTooLong(..) | Self::Busy(_) | Self::Full(_) => false,
-            // A write is `Unavailable` only in its first phase, which sends no value.
-            Self::Unavailable(_) | Self::Stopped => false,
+            Self::KeyTooLong(..) | Self::ValueTooLong(..) | Self::Busy(_) | Self::Stopped => false,
+            // A write gets these only in its first phase, which sends no value.
+            Self::Congested(_) | Self::Full(_) | Self::Unavailable(_) => false,
             Self::NotAdmitted(_) | Self::LostStorage(_) | Self::OtherQuorums(_) => false,
         }
     }
@@ -71,3 +76,9 @@ pub enum StartError {
     #[error("the platform has no random numbers: set a seed that differs at each start")]
     NoEntropy,
 }
+
+/// The error of an [export](super::Stored::export): the storages of these two nodes have values,
+/// and belong to different clusters.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("the storages of {0} and {1} belong to different clusters: leave out the wrong one")]
+pub struct MixedClusters(pub NodeId, pub NodeId);

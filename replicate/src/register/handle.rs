@@ -23,7 +23,7 @@ impl<C: Calls<Abd>> Registers<C> {
     ///
     /// # Errors
     ///
-    /// Any [`Error`] except `Full` and `Unknown`.
+    /// Any [`Error`] except `ValueTooLong` and `Unknown`.
     pub async fn read(&self, key: impl Into<Bytes>) -> Result<Option<Bytes>, Error> {
         self.call(Command::Read(key.into()), Error::Stopped).await
     }

@@ -16,9 +16,10 @@ use synod_quorum::{NodeSet, ReadWriteQuorums};
 
 use super::config::{Config, planted};
 use super::error::{Error, StartError};
-use super::message::{Body, Message, OperationId, Request, Version};
+use super::message::{Answer, Body, Message, OperationId, Request, Version};
 use super::operation::Operation;
 use super::record::{Identity, OVERHEAD_BYTES, Record, Stored};
+use crate::window::Window;
 
 const MAX_KEY_BYTES: usize = 1 << 10;
 const MAX_VALUE_BYTES: usize = 1 << 20;
@@ -36,13 +37,18 @@ pub struct Abd {
     identity: Identity,
     /// The random id of this start. It keeps tags and answers apart from those of earlier starts.
     start: u64,
+    /// The write that records the admission of this node, until it is durable.
+    admission: Option<WriteId>,
     /// The reason why the node has stopped.
     refusal: Option<Error>,
     /// The registers, including the writes that are not durable yet.
     stored: Stored,
     backlog_bytes: usize,
+    /// The members whose requests the backlog had no room for.
+    ignored: NodeSet,
     /// The open operations. All have the same time-out, so the first is the next to expire.
     operations: BTreeMap<Ticket, Operation>,
+    window: Window,
     last_ticket: Ticket,
     max_value_bytes: usize,
     links: BTreeMap<NodeId, LinkId>,
@@ -90,10 +96,13 @@ impl Abd {
             start: if is_repeated { id.0 } else { random },
             quorums,
             config,
+            admission: None,
             refusal: None,
             stored,
             backlog_bytes: 0,
+            ignored: NodeSet::EMPTY,
             operations: BTreeMap::new(),
+            window: Window::default(),
             last_ticket: Ticket(0),
             max_value_bytes: MAX_VALUE_BYTES,
             links: BTreeMap::new(),
@@ -112,12 +121,16 @@ impl Abd {
     }
 
     /// Sends the current request of an operation to those of `members` that have not answered it.
+    /// An operation with a large value may have to wait for the window instead.
     fn request(&mut self, ticket: Ticket, members: NodeSet) {
         let Some(operation) = self.operations.get(&ticket).filter(|_| self.is_admitted()) else {
             return;
         };
+        if !self.window.reserve(ticket, operation.len) {
+            return;
+        }
         let key = operation.key.clone();
-        let (request, answered) = operation.request();
+        let (request, answered) = operation.request(self.window.allowance(ticket));
         for position in members - answered {
             let body = Body::Request((self.start, ticket), key.clone(), request.clone());
             // A request depends on no record: its id is random, and all peers know this storage.
@@ -131,52 +144,90 @@ impl Abd {
         }
     }
 
+    /// Sends the requests of the operations for which the window has room again.
+    fn request_waiting(&mut self) {
+        while let Some(ticket) = self.window.next() {
+            self.request(ticket, self.members());
+            if self.window.next() == Some(ticket) {
+                return;
+            }
+        }
+    }
+
     fn on_request(&mut self, from: NodeId, id: OperationId, key: &[u8], request: Request) {
         if self.backlog_bytes >= MAX_BACKLOG_BYTES {
+            self.ignored = self.ignored | self.only(from);
             return *self.dropped += 1;
         }
         let mut size = OVERHEAD_BYTES + key.len();
-        if let Request::Store(version) = &request {
-            size += version.value.len();
-            self.store(key, version);
-        }
+        let has_room = match &request {
+            Request::Read(_) => true,
+            Request::Query(len) => self
+                .stored
+                .has_room(key, clamp(*len), self.config.limit_bytes),
+            Request::Store(version) => {
+                size += version.value.len();
+                self.store(key, version)
+            }
+        };
         let mut held = self.stored.registers.get(key).cloned();
-        if let Some(held) = held.as_mut().filter(|_| request != Request::Read) {
-            held.value = Bytes::new();
+        match (request, &mut held) {
+            (Request::Read(allowed), Some(held)) if held.value.len() as u64 > allowed => {
+                // A length counts for no quorum, so it need not be durable.
+                return self.send_now(from, Body::TooLong(id, held.value.len() as u64));
+            }
+            (Request::Query(_) | Request::Store(_), Some(held)) => held.value = Bytes::new(),
+            (Request::Read(_), _) | (_, None) => {}
         }
+        let is_full = !has_room;
+        let answer = Body::Answer(id, Answer { held, is_full });
         if planted!(self.config, AnswerBeforeDisk) {
-            return self.send_now(from, Body::Answer(id, held));
+            return self.send_now(from, answer);
         }
         // The answer to a read waits as well: the reader takes it as proof of a durable copy.
         self.backlog_bytes += size;
-        self.outbox.note_after((from, Body::Answer(id, held), size));
+        self.outbox.note_after((from, answer, size));
     }
 
-    fn store(&mut self, key: &[u8], version: &Version) {
+    /// Replaces an earlier version. Returns `false` if there is no room for that.
+    fn store(&mut self, key: &[u8], version: &Version) -> bool {
         let held = self.stored.registers.get(key);
         if held.is_some_and(|held| held.tag >= version.tag) {
-            return;
+            return true;
         }
         // The limit itself refuses new writes. A version that some replicas have stored needs room
         // at the others, too, or no read of its key could write it back.
         let limit = self.config.limit_bytes.saturating_mul(2);
-        if !self.stored.has_room(key, &version.value, limit) {
-            return *self.dropped += 1;
+        let has_room = self.stored.has_room(key, version.value.len(), limit);
+        if has_room {
+            let record = Record::register(key, version.clone());
+            record.clone().apply(&mut self.stored);
+            self.outbox.write(record);
         }
-        let record = Record::register(key, version.clone());
-        record.clone().apply(&mut self.stored);
-        self.outbox.write(record);
+        has_room
     }
 
-    fn on_answer(&mut self, from: NodeId, (start, ticket): OperationId, held: Option<Version>) {
+    /// Repeats a read, once the window has room for the value that `from` has.
+    fn on_too_long(&mut self, from: NodeId, (start, ticket): OperationId, len: usize) {
+        let operation = self.operations.get_mut(&ticket);
+        if let Some(operation) = operation.filter(|it| start == self.start && !it.is_storing) {
+            operation.len = operation.len.max(len);
+            self.request(ticket, self.only(from));
+        }
+    }
+
+    fn on_answer(&mut self, from: NodeId, (start, ticket): OperationId, answer: Answer) {
         let member = self.only(from);
         let operation = self.operations.get_mut(&ticket);
         let Some(operation) = operation.filter(|_| start == self.start) else {
             return;
         };
-        operation.observe(member, held);
-        let begins = !operation.is_storing && self.quorums.reads().is_quorum(operation.answered);
+        operation.observe(member, answer);
+        let begins = operation.may_store(&self.quorums);
         if begins {
+            if planted!(self.config, IgnoredTags) && operation.value.is_some() {
+                operation.version = None;
+            }
             let is_repeated = planted!(self.config, RepeatedTag);
             operation.become_storing((start, if is_repeated { Ticket(0) } else { ticket }));
         }
@@ -184,15 +235,23 @@ impl Abd {
         if operation.is_done(&self.quorums) || skips {
             let value = operation.version.take().map(|version| version.value);
             self.end(ticket, Ok(value));
+        } else if operation.is_refused(&self.quorums) {
+            let error = operation.failure(&self.quorums);
+            self.end(ticket, Err(error));
         } else if begins {
             self.request(ticket, self.members());
         }
     }
 
-    /// No result waits for the disk: each answer was durable at its replica, also at this node.
+    /// A result depends on no write: each answer was durable at its replica, also at this node. It
+    /// only waits for the admission, to prove that this node will never need all members again.
     fn end(&mut self, ticket: Ticket, result: Result<Option<Bytes>, Error>) {
         self.operations.remove(&ticket);
-        self.outbox.event_now(Event::Done(ticket, result));
+        self.window.release(ticket);
+        match self.admission {
+            Some(_) => self.outbox.event_after(Event::Done(ticket, result)),
+            None => self.outbox.event_now(Event::Done(ticket, result)),
+        }
     }
 
     fn dispatch(&mut self, from: NodeId, storage: StorageId, body: Body) {
@@ -205,7 +264,8 @@ impl Abd {
             Body::Hello(..) => self.become_refused(Error::OtherQuorums(from)),
             _ if !self.trusts(from, storage) => *self.dropped += 1,
             Body::Request(id, key, request) => self.on_request(from, id, &key, request),
-            Body::Answer(id, held) => self.on_answer(from, id, held),
+            Body::Answer(id, answer) => self.on_answer(from, id, answer),
+            Body::TooLong(id, len) => self.on_too_long(from, id, clamp(len)),
         }
     }
 
@@ -238,6 +298,11 @@ impl Abd {
     }
 }
 
+/// Limits a length that a peer has named to that of the longest value.
+fn clamp(len: u64) -> usize {
+    len.min(MAX_VALUE_BYTES as u64) as usize
+}
+
 impl Machine for Abd {
     type Command = Command;
     type Reply = Result<Ticket, Error>;
@@ -258,13 +323,9 @@ impl Machine for Abd {
         if key.len() > MAX_KEY_BYTES {
             return Err(Error::KeyTooLong(key.len(), MAX_KEY_BYTES));
         }
-        if let Some(value) = &value {
-            if value.len() > self.max_value_bytes {
-                return Err(Error::ValueTooLong(value.len(), self.max_value_bytes));
-            }
-            if !self.stored.has_room(&key, value, self.config.limit_bytes) {
-                return Err(Error::Full(self.config.limit_bytes));
-            }
+        let len = value.as_ref().map_or(0, Bytes::len);
+        if len > self.max_value_bytes {
+            return Err(Error::ValueTooLong(len, self.max_value_bytes));
         }
         if self.operations.len() >= MAX_OPERATIONS {
             return Err(Error::Busy(MAX_OPERATIONS));
@@ -273,6 +334,7 @@ impl Machine for Abd {
         let operation = self.operations.entry(self.last_ticket).or_default();
         operation.key = key;
         operation.value = value;
+        operation.len = len;
         operation.deadline = now + self.config.timeout;
         self.request(self.last_ticket, self.members());
         Ok(self.last_ticket)
@@ -307,28 +369,38 @@ impl Machine for Abd {
         while let Some((ticket, operation)) = self.operations.first_key_value()
             && operation.deadline <= now
         {
-            let others = |set| self.quorums.reads().nodes(self.members() - set).collect();
-            let error = match operation.request() {
-                _ if !self.is_admitted() => Error::NotAdmitted(others(self.identity.admitted_by)),
-                (Request::Store(_), _) if operation.value.is_some() => Error::Unknown,
-                (_, answered) => Error::Unavailable(others(answered)),
+            let error = if !self.is_admitted() {
+                let others = self.members() - self.identity.admitted_by;
+                Error::NotAdmitted(self.quorums.reads().nodes(others).collect())
+            } else if let Some(exceeded) = self.window.refusal(*ticket, operation.len) {
+                Error::Congested(exceeded.limit)
+            } else {
+                operation.failure(&self.quorums)
             };
             self.end(*ticket, Err(error));
         }
     }
 
     fn persisted(&mut self, _: Instant, write: WriteId) {
+        self.admission.take_if(|admission| *admission <= write);
         self.outbox.persisted(write);
     }
 
     fn loaded(&mut self, _: Instant, _: LoadId, _: Option<Infallible>) {}
 
     fn poll(&mut self) -> Option<Output<Message, Record, Event, Infallible>> {
-        while let Some((to, answer, size)) = self.outbox.next_note() {
+        loop {
+            self.request_waiting();
+            let Some((to, answer, size)) = self.outbox.next_note() else {
+                return self.outbox.poll();
+            };
             self.backlog_bytes -= size;
             self.send_now(to, answer);
+            if self.backlog_bytes < MAX_BACKLOG_BYTES / 2 && !self.ignored.is_empty() {
+                let ignored = core::mem::take(&mut self.ignored);
+                self.ask_to_repeat(ignored);
+            }
         }
-        self.outbox.poll()
     }
 
     fn deadline(&self) -> Option<Wake> {

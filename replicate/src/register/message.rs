@@ -18,16 +18,26 @@ pub(super) enum Body {
     Hello(Bytes, Option<StorageId>),
     /// A request for the register with this key.
     Request(OperationId, Bytes, Request),
+    /// The answer to a request.
+    Answer(OperationId, Answer),
+    /// The length of a value that is longer than a `Read` has allowed.
+    TooLong(OperationId, u64),
+}
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(super) struct Answer {
     /// The version that is durable at the sender. Only the answer to a `Read` includes the value.
-    Answer(OperationId, Option<Version>),
+    pub(super) held: Option<Version>,
+    /// Whether the sender lacks the room for the value of a `Query` or a `Store`.
+    pub(super) is_full: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) enum Request {
-    /// Asks for the tag and the value.
-    Read,
-    /// Asks for the tag.
-    Query,
+    /// Asks for the tag and the value, if the value has at most this length.
+    Read(u64),
+    /// Asks for the tag, and whether a value of this length has room.
+    Query(u64),
     /// Replaces an earlier version, and asks for the tag.
     Store(Version),
 }
@@ -53,10 +63,11 @@ impl Encode for Message {
         self.storage.encode(out);
         match &self.body {
             Body::Hello(quorums, admitted) => variant(1, &[quorums, admitted], out),
-            Body::Request(id, key, Request::Read) => variant(2, &[id, key], out),
-            Body::Request(id, key, Request::Query) => variant(3, &[id, key], out),
+            Body::Request(id, key, Request::Read(len)) => variant(2, &[id, key, len], out),
+            Body::Request(id, key, Request::Query(len)) => variant(3, &[id, key, len], out),
             Body::Request(id, key, Request::Store(version)) => variant(4, &[id, key, version], out),
-            Body::Answer(id, version) => variant(5, &[id, version], out),
+            Body::Answer(id, Answer { held, is_full }) => variant(5, &[id, held, is_full], out),
+            Body::TooLong(id, len) => variant(6, &[id, len], out),
         }
     }
 }
@@ -67,13 +78,20 @@ impl Decode for Message {
         let storage = take(input)?;
         let body = match take(input)? {
             1 => Body::Hello(take(input)?, take(input)?),
-            2 => Body::Request(take(input)?, take(input)?, Request::Read),
-            3 => Body::Request(take(input)?, take(input)?, Request::Query),
+            2 => Body::Request(take(input)?, take(input)?, Request::Read(take(input)?)),
+            3 => Body::Request(take(input)?, take(input)?, Request::Query(take(input)?)),
             4 => Body::Request(take(input)?, take(input)?, Request::Store(take(input)?)),
             5 => Body::Answer(take(input)?, take(input)?),
+            6 => Body::TooLong(take(input)?, take(input)?),
             tag => return Err(DecodeError::Tag { what, tag }),
         };
         Ok(Self { storage, body })
+    }
+}
+
+impl Decode for Answer {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        take(input).map(|(held, is_full)| Self { held, is_full })
     }
 }
 

@@ -9,6 +9,7 @@ use synod_core::machine::StorageId;
 use synod_core::{Decode, DecodeError, Encode, NodeId};
 use synod_quorum::NodeSet;
 
+use super::error::MixedClusters;
 use super::message::{Version, take, variant};
 
 /// The size of a register or a request without its key and value. No message needs more.
@@ -24,15 +25,39 @@ pub struct Stored {
 }
 
 impl Stored {
-    /// Returns whether `value` fits under `limit`, or is no longer than the value that it replaces.
-    pub(super) fn has_room(&self, key: &[u8], value: &[u8], limit: usize) -> bool {
-        self.bytes_with(key, value) <= limit.max(self.bytes)
+    /// Returns the latest value of each key in the storages of a stopped cluster. It reflects each
+    /// acknowledged write that one of them has, and may reflect writes that ended as `Unknown`.
+    ///
+    /// # Errors
+    ///
+    /// [`MixedClusters`], since the tags of two clusters cannot be compared.
+    pub fn export(storages: &[Self]) -> Result<BTreeMap<Bytes, Bytes>, MixedClusters> {
+        let used = storages.iter().filter(|it| !it.registers.is_empty());
+        let owners = Vec::from_iter(used.filter_map(|it| it.identity.as_ref()));
+        for (one, other) in owners.iter().zip(owners.iter().skip(1)) {
+            if !one.peers.contains(&(other.node, other.storage)) {
+                return Err(MixedClusters(one.node, other.node));
+            }
+        }
+        let mut all = Vec::from_iter(storages.iter().flat_map(|it| &it.registers));
+        all.sort_by_key(|(_, version)| version.tag);
+        let mut values = BTreeMap::new();
+        for (key, version) in all {
+            values.insert(key.clone(), version.value.clone());
+        }
+        Ok(values)
     }
 
-    fn bytes_with(&self, key: &[u8], value: &[u8]) -> usize {
+    /// Returns whether a value of length `len` fits under `limit`, or is no longer than the value
+    /// that it replaces.
+    pub(super) fn has_room(&self, key: &[u8], len: usize, limit: usize) -> bool {
+        self.bytes_with(key, len) <= limit.max(self.bytes)
+    }
+
+    fn bytes_with(&self, key: &[u8], len: usize) -> usize {
         match self.registers.get(key) {
-            Some(old) => self.bytes - old.value.len() + value.len(),
-            None => self.bytes + OVERHEAD_BYTES + key.len() + value.len(),
+            Some(old) => self.bytes - old.value.len() + len,
+            None => self.bytes + OVERHEAD_BYTES + key.len() + len,
         }
     }
 }
@@ -77,7 +102,7 @@ impl Journaled for Record {
         match self.0 {
             Change::Identity(identity) => state.identity = Some(identity),
             Change::Register(key, version) => {
-                state.bytes = state.bytes_with(&key, &version.value);
+                state.bytes = state.bytes_with(&key, version.value.len());
                 state.registers.insert(key, version);
             }
         }

@@ -1,6 +1,8 @@
 //! The atomic register, on a cluster that advances step by step.
 
 mod admission;
+mod bursts;
+mod export;
 mod formats;
 mod handle;
 mod limits;
@@ -12,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_core::journal::Journaled;
 use synod_core::machine::{Envelope, Ticket};
-use synod_core::{Instant, Machine, NodeId};
+use synod_core::{Encode, Instant, Machine, NodeId};
 use synod_quorum::ReadWriteQuorums;
 use synod_replicate::register::{Abd, Command, Config, Error, Event, Message, Record, Stored};
 use synod_sim::Journal;
@@ -111,6 +113,7 @@ fn run(cluster: &mut Cluster, id: u64, command: Command) -> Outcome {
 
 /// Loses the messages that store a value.
 fn lose_stores(cluster: &mut Cluster) {
-    let passes = |envelope: &Envelope<Message>| !format!("{envelope:?}").contains("Store(");
+    // The kind of a message follows the id of the sender's storage.
+    let passes = |envelope: &Envelope<Message>| envelope.message.to_bytes()[8] != 4;
     cluster.passes = Some(Rc::new(passes));
 }

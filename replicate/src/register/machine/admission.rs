@@ -6,7 +6,7 @@
 //! successor. A quorum of admissions would not be enough: a member that has never met the first
 //! storage would form a quorum with the second, and miss the writes of the first.
 
-use synod_core::machine::StorageId;
+use synod_core::machine::{StorageId, WriteId};
 use synod_core::{Encode, NodeId};
 use synod_quorum::{NodeSet, ReadWriteQuorums};
 
@@ -50,6 +50,14 @@ impl Abd {
         }
     }
 
+    /// Makes the coordinators of `members` repeat their open requests to this replica.
+    pub(super) fn ask_to_repeat(&mut self, members: NodeSet) {
+        for position in members {
+            self.greet(self.quorums.members()[position]);
+        }
+        self.request_all(members & self.only(self.identity.node));
+    }
+
     /// Takes the `Hello` of a member with the same quorums, which has admitted `own` for this node.
     pub(super) fn on_hello(&mut self, from: NodeId, storage: StorageId, own: Option<StorageId>) {
         if self.identity.peers.iter().all(|(node, _)| *node != from) {
@@ -78,18 +86,16 @@ impl Abd {
         self.is_admitted() && self.identity.peers.contains(&(member, storage))
     }
 
-    pub(super) fn write_identity(&mut self) {
+    pub(super) fn write_identity(&mut self) -> WriteId {
         let identity = Change::Identity(self.identity.clone());
-        self.outbox.write(Record(identity));
+        self.outbox.write(Record(identity))
     }
 
     fn become_admitted(&mut self) {
         self.identity.admitted_by = self.members();
-        self.write_identity();
-        for position in self.members() {
-            self.greet(self.quorums.members()[position]);
-        }
-        self.request_all(self.members());
+        self.admission = Some(self.write_identity());
+        self.ask_to_repeat(self.members());
+        self.request_all(self.members() - self.only(self.identity.node));
     }
 
     /// Stops a node that is not admitted. No message stops a node that may have data.

@@ -25,6 +25,29 @@ fn a_new_cluster_serves_once_all_members_have_met() {
 }
 
 #[test]
+fn a_member_that_has_served_a_read_never_needs_all_members_again() {
+    let mut cluster = empty(quorums(2, 2));
+    let admits_3 =
+        |sent: &Envelope<Message>| sent.to == n(3) && format!("{sent:?}").contains("Some(");
+    cluster.passes = Some(Rc::new(move |sent| !admits_3(sent)));
+    start(&mut cluster, &[1, 2, 3]);
+    cluster.heal();
+    cluster.stuck.push(n(3));
+    for hello in cluster.sent.clone().into_iter().filter(admits_3) {
+        cluster.deliver(hello);
+    }
+    let ticket = call(&mut cluster, 3, read()).unwrap();
+    cluster.settle();
+    assert_eq!(outcome(&cluster, 3, ticket), None);
+    cluster.free(3);
+    cluster.settle();
+    assert_eq!(outcome(&cluster, 3, ticket), Some(Ok(None)));
+    cluster.crash(1);
+    start(&mut cluster, &[3]);
+    assert_eq!(run(&mut cluster, 3, read()), Ok(None));
+}
+
+#[test]
 fn a_single_node_serves_at_once() {
     let mut cluster = empty(ReadWriteQuorums::majority([n(1)]).unwrap());
     cluster.restart(1);

@@ -14,6 +14,8 @@ const FIRST: &str = "1ac45030d64fac42";
 const SECOND: &str = "5a394637759fde13";
 const QUORUMS: &str = "18000000080000000102010101000203080000000102010101000203";
 const KEY: &str = "010000006b";
+/// The length that a read allows at first.
+const SMALL: &str = "0020000000000000";
 
 /// Returns a cluster of two in which node 1 has read, written and read again.
 fn exchange() -> Cluster {
@@ -57,16 +59,35 @@ fn messages_keep_their_bytes() {
         format!("{SECOND}01{QUORUMS}00"),
         format!("{FIRST}01{QUORUMS}01{SECOND}"),
         format!("{SECOND}01{QUORUMS}01{FIRST}"),
-        format!("{FIRST}02{}{KEY}", id(1)),
-        format!("{SECOND}05{}00", id(1)),
-        format!("{FIRST}03{}{KEY}", id(2)),
-        format!("{SECOND}05{}00", id(2)),
+        format!("{FIRST}02{}{KEY}{SMALL}", id(1)),
+        format!("{SECOND}05{}0000", id(1)),
+        format!("{FIRST}03{}{KEY}{}", id(2), u(1)),
+        format!("{SECOND}05{}0000", id(2)),
         format!("{FIRST}04{}{KEY}{}0100000076", id(2), tag()),
-        format!("{SECOND}05{}01{}00000000", id(2), tag()),
-        format!("{FIRST}02{}{KEY}", id(3)),
-        format!("{SECOND}05{}01{}0100000076", id(3), tag()),
+        format!("{SECOND}05{}01{}0000000000", id(2), tag()),
+        format!("{FIRST}02{}{KEY}{SMALL}", id(3)),
+        format!("{SECOND}05{}01{}010000007600", id(3), tag()),
     ];
     assert_golden(exchange().sent.iter().map(|sent| &sent.message), &golden);
+}
+
+#[test]
+fn refusals_keep_their_bytes() {
+    let mut cluster = exchange();
+    run(&mut cluster, 1, write(vec![0; 8193])).unwrap();
+    cluster.protocol.config.limit_bytes = 0;
+    start(&mut cluster, &[2]);
+    cluster.sent.clear();
+    call(&mut cluster, 1, read()).unwrap();
+    call(&mut cluster, 1, Command::Write("other".into(), "v".into())).unwrap();
+    cluster.hop();
+    cluster.pump(2);
+    let golden = [
+        format!("{SECOND}06{}0120000000000000", id(5)),
+        format!("{SECOND}05{}0001", id(6)),
+    ];
+    let answers = cluster.sent.iter().filter(|sent| sent.from == n(2));
+    assert_golden(answers.map(|sent| &sent.message), &golden);
 }
 
 #[test]

@@ -18,12 +18,12 @@ impl Calls<Abd> for Failing {
 
 #[tokio::test]
 async fn only_an_interrupted_write_may_have_an_effect() {
-    let refused = NoEvent::Replied(Err(Error::Full(9)));
+    let refused = NoEvent::Replied(Err(Error::Busy(9)));
     let cases = [
         (NoEvent::Unknown, Error::Stopped, Error::Unknown),
         (NoEvent::Stopped, Error::Stopped, Error::Stopped),
         (NoEvent::Busy(7), Error::Busy(7), Error::Busy(7)),
-        (refused, Error::Full(9), Error::Full(9)),
+        (refused, Error::Busy(9), Error::Busy(9)),
     ];
     for (ending, of_read, of_write) in cases {
         assert_eq!(of_write.may_have_effect(), ending == NoEvent::Unknown);

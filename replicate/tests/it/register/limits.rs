@@ -59,25 +59,56 @@ fn a_full_node_refuses_growth_and_serves_all_else() {
     run(&mut cluster, 1, write("abcd")).unwrap();
     cluster.protocol.config.limit_bytes = 128 + 1 + 2;
     start(&mut cluster, &[1, 2, 3]);
-    assert_eq!(run(&mut cluster, 1, write("abcde")), Err(Error::Full(131)));
+    let full = Err(Error::Full(vec![n(1), n(2)]));
+    assert_eq!(run(&mut cluster, 1, write("abcde")), full);
     assert_eq!(run(&mut cluster, 1, write("efgh")), value("efgh"));
     assert_eq!(run(&mut cluster, 1, write("a")), value("a"));
     assert_eq!(run(&mut cluster, 1, write("ab")), value("ab"));
-    assert_eq!(run(&mut cluster, 1, write("abc")), Err(Error::Full(131)));
+    assert_eq!(run(&mut cluster, 1, write("abc")), full);
     assert_eq!(run(&mut cluster, 2, read()), value("ab"));
 }
 
 #[test]
-fn a_replica_takes_the_writes_of_others_up_to_twice_its_limit() {
+fn a_write_sends_no_value_unless_a_write_quorum_has_room() {
     let mut cluster = founded(quorums(1, 3));
+    cluster.protocol.config.limit_bytes = 150;
+    start(&mut cluster, &[3]);
+    run(&mut cluster, 1, write("a")).unwrap();
+    let refused = run(&mut cluster, 1, write(vec![0; 200])).unwrap_err();
+    assert_eq!(
+        refused.to_string(),
+        "[n3] would exceed limit_bytes: raise it there, or write shorter values"
+    );
+    assert_eq!(run(&mut cluster, 2, read()), value("a"));
+}
+
+#[test]
+fn a_replica_takes_the_writes_of_a_quorum_up_to_twice_its_limit() {
+    let mut cluster = founded(quorums(2, 2));
     cluster.protocol.config.limit_bytes = 100;
     start(&mut cluster, &[3]);
-    run(&mut cluster, 1, write(vec![0; 71])).unwrap();
+    cluster.protocol.config = Config::default();
+    for (len, is_readable) in [(71, true), (72, false)] {
+        run(&mut cluster, 1, write(vec![0; len])).unwrap();
+        cluster.crash(2);
+        let error = run(&mut cluster, 1, read()).err().map(|it| it.to_string());
+        assert_eq!(error.is_none(), is_readable);
+        assert!(error.is_none_or(|text| text.starts_with("[n3] would exceed")));
+        start(&mut cluster, &[2]);
+    }
+}
+
+#[test]
+fn a_write_that_a_full_and_a_missing_member_block_names_the_full_one() {
+    let mut cluster = founded(quorums(2, 2));
+    cluster.protocol.config.limit_bytes = 100;
+    start(&mut cluster, &[3]);
+    cluster.crash(2);
     assert_eq!(
-        run(&mut cluster, 1, write(vec![0; 72])),
-        Err(Error::Unknown)
+        run(&mut cluster, 1, write("a")),
+        Err(Error::Full(vec![n(3)]))
     );
-    assert_eq!(cluster.machine(3).dropped(), 1);
+    assert_eq!(run(&mut cluster, 1, read()), Ok(None));
 }
 
 #[test]

@@ -27,6 +27,8 @@ const TWO_READS: Setup = Setup {
     fault: Fault::BrokenLink,
     bug: None,
 };
+/// Without a read, this and `RESTARTED_WRITER` check only that a tag names one value, and that
+/// operations end.
 const ONE_WRITER: Setup = Setup {
     name: "two writes of one node, and a broken link",
     ops: &[(1, ONE, &[]), (1, TWO, &[])],
@@ -37,6 +39,11 @@ const TWO_WRITERS: Setup = Setup {
     ops: &[(1, ONE, &[]), (2, TWO, &[]), (3, READ, &[0, 1])],
     fault: Fault::None,
     ..TWO_READS
+};
+const LATER_WRITE: Setup = Setup {
+    name: "writes of two nodes in turn, and a read",
+    ops: &[(1, ONE, &[]), (2, TWO, &[0]), (3, READ, &[1])],
+    ..TWO_WRITERS
 };
 const READ_ONE: Setup = Setup {
     name: "read one, write all",
@@ -78,6 +85,7 @@ fn no_schedule_breaks_the_register() {
         TWO_READS,
         ONE_WRITER,
         TWO_WRITERS,
+        LATER_WRITE,
         READ_ONE,
         WRITE_ONE,
         CRASH,
@@ -94,6 +102,7 @@ fn the_search_finds_planted_bugs() {
         (Bug::NoWriteBack, TWO_READS),
         (Bug::AnswerBeforeDisk, CRASH),
         (Bug::RepeatedTag, ONE_WRITER),
+        (Bug::IgnoredTags, LATER_WRITE),
         (Bug::RepeatedStart, RESTARTED_WRITER),
         (Bug::AdmittedByOne, LOST_DISK),
     ];

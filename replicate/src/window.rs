@@ -10,13 +10,13 @@ use synod_core::machine::Ticket;
 use crate::error::{Exceeded, Limit};
 
 /// The largest entry that travels without a reservation.
-pub(super) const SMALL_BYTES: usize = 8 << 10;
+pub(crate) const SMALL_BYTES: usize = 8 << 10;
 
 const WINDOW_BYTES: usize = 16 << 20;
 
 /// The bytes that operations have reserved, and the operations that wait. The oldest goes first.
-#[derive(Clone, Default, Debug)]
-pub(super) struct Window {
+#[derive(Clone, PartialEq, Eq, Hash, Default, Debug)]
+pub(crate) struct Window {
     reserved: BTreeMap<Ticket, usize>,
     total: usize,
     waiting: BTreeSet<Ticket>,
@@ -25,7 +25,7 @@ pub(super) struct Window {
 impl Window {
     /// Returns whether an operation may transfer an entry of this size now. If not, it waits and
     /// holds nothing meanwhile, or several could block each other.
-    pub(super) fn reserve(&mut self, ticket: Ticket, bytes: usize) -> bool {
+    pub(crate) fn reserve(&mut self, ticket: Ticket, bytes: usize) -> bool {
         if bytes <= self.allowance(ticket) {
             return true;
         }
@@ -41,23 +41,23 @@ impl Window {
         is_first && fits
     }
 
-    pub(super) fn release(&mut self, ticket: Ticket) {
+    pub(crate) fn release(&mut self, ticket: Ticket) {
         self.total -= self.reserved.remove(&ticket).unwrap_or(0);
         self.waiting.remove(&ticket);
     }
 
     /// Returns the size of the largest entry that an operation may transfer.
-    pub(super) fn allowance(&self, ticket: Ticket) -> usize {
+    pub(crate) fn allowance(&self, ticket: Ticket) -> usize {
         self.reserved.get(&ticket).copied().unwrap_or(SMALL_BYTES)
     }
 
     /// Returns the oldest operation that waits.
-    pub(super) fn next(&self) -> Option<Ticket> {
+    pub(crate) fn next(&self) -> Option<Ticket> {
         self.waiting.first().copied()
     }
 
     /// Returns the error of an operation that still waits for these bytes.
-    pub(super) fn refusal(&self, ticket: Ticket, bytes: usize) -> Option<Exceeded> {
+    pub(crate) fn refusal(&self, ticket: Ticket, bytes: usize) -> Option<Exceeded> {
         self.waiting.contains(&ticket).then_some(Exceeded {
             what: Limit::BytesInFlight,
             value: self.total.saturating_add(bytes) as u64,
