@@ -1,10 +1,10 @@
 //! The judge of a run. It reads only the history of the clients, and knows no system.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use synod_sim::history;
 
-use crate::operation::{Answer, Item, Op};
+use crate::operation::{Answer, Item, Key, Op};
 use crate::script::{Phase, Run};
 
 type Record = history::Record<Op, Answer>;
@@ -16,9 +16,10 @@ pub struct Verdict {
     pub majority: Side,
     /// The operations of the other clients, during the fault.
     pub minority: Side,
-    /// The acknowledged writes whose item is missing in a final read of its key.
+    /// The acknowledged writes, also from before the fault, whose item the final reads lack.
     pub lost_writes: usize,
-    /// The reads that lack an item which is not lost and was acknowledged before the read began.
+    /// The reads from the fault on that lack an item which is not lost and was acknowledged before
+    /// the read began.
     pub stale_reads: usize,
     /// The nanoseconds from the repair to the begin of the last operation that was not answered,
     /// was stale, or wrote or returned an item which did not survive.
@@ -52,8 +53,14 @@ pub fn judge(run: &Run) -> Vec<Verdict> {
     let records = Vec::from_iter(run.history.iter().map(|(_, record)| record));
     let end = run.phases.last().map_or(0, |phase| phase.recovery.end);
     let (records, final_reads) = records.split_at(records.partition_point(|it| begin(it) < end));
+    let mut by_key = BTreeMap::<_, Vec<_>>::new();
+    for record in records {
+        let (Op::Read(key) | Op::Add(key, _)) = *record.op();
+        by_key.entry(key).or_default().push(*record);
+    }
     let judge = Judge {
         records,
+        by_key,
         survivors: survivors(final_reads),
     };
     run.phases.iter().map(|it| judge.verdict(it)).collect()
@@ -66,27 +73,31 @@ fn survivors(final_reads: &[&Record]) -> BTreeSet<Item> {
         Some(Answer::Added(_)) | None => panic!("a final read has no answer: {read:?}"),
     };
     for read in final_reads {
-        let mut same_key = final_reads.iter().filter(|other| other.op() == read.op());
-        let agree = same_key.all(|other| found(other) == found(read));
-        assert!(agree, "the final reads of a key differ: {read:?}");
+        let first = final_reads.iter().find(|other| other.op() == read.op());
+        let agrees = first.is_some_and(|first| found(first) == found(read));
+        assert!(agrees, "the final reads of a key differ: {read:?}");
     }
     final_reads.iter().flat_map(|read| found(read)).collect()
 }
 
 struct Judge<'a> {
     records: &'a [&'a Record],
+    by_key: BTreeMap<Key, Vec<&'a Record>>,
     survivors: BTreeSet<Item>,
 }
 
 impl Judge<'_> {
     fn verdict(&self, phase: &Phase) -> Verdict {
         let mut verdict = Verdict::default();
-        let whole = phase.outage.start..phase.recovery.end;
+        let whole = phase.begin..phase.recovery.end;
         for record in self.records.iter().filter(|it| whole.contains(&begin(it))) {
             let is_stale = self.is_stale(record);
             let is_lost = self.has_lost_item(record);
-            verdict.stale_reads += usize::from(is_stale);
             verdict.lost_writes += usize::from(is_lost && matches!(record.op(), Op::Add(..)));
+            if begin(record) < phase.outage.start {
+                continue;
+            }
+            verdict.stale_reads += usize::from(is_stale);
             if phase.outage.contains(&begin(record)) {
                 count(&mut verdict, phase, record);
             } else if is_stale || is_lost || record.ret().is_none() {
@@ -110,11 +121,11 @@ impl Judge<'_> {
         let (Op::Read(key), Some(Answer::Items(items))) = (read.op(), read.ret()) else {
             return false;
         };
-        self.records.iter().any(|write| match write.op() {
-            Op::Add(of, item) if of == key => {
+        self.by_key[key].iter().any(|write| match write.op() {
+            Op::Add(_, item) => {
                 write.precedes(read) && self.survivors.contains(item) && !items.contains(item)
             }
-            Op::Add(..) | Op::Read(_) => false,
+            Op::Read(_) => false,
         })
     }
 }

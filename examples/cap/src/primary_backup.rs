@@ -38,7 +38,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The rule by which the primary acknowledges a write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mode {
-    /// The write is durable on the primary. Each replica answers reads from its own log.
+    /// The write is durable on the primary, and leaves for the backups 50 to 100 ms later. Each
+    /// replica answers reads from its own log.
     Asynchronous,
     /// The write is durable on the primary and on one backup. A primary without a backup waits,
     /// and never falls back to the asynchronous mode. Each replica answers reads from its own log.
@@ -100,6 +101,7 @@ impl Node {
             settings,
             log: Log::default(),
             links: BTreeMap::new(),
+            lagging: Default::default(),
             outbox: Outbox::new(1),
         };
         port.configuration.members = port.settings.replicas.clone();
@@ -154,7 +156,7 @@ impl Machine for Node {
     }
 
     fn link(&mut self, _: Instant, peer: NodeId, link: Link) {
-        self.port.outbox.purge(peer);
+        self.port.purge(peer);
         match link {
             Link::Up(link) => self.port.links.insert(peer, link),
             Link::Down => self.port.links.remove(&peer),
@@ -169,6 +171,7 @@ impl Machine for Node {
             return;
         }
         self.next_tick = now + HEARTBEAT;
+        self.port.send_lagging();
         match &mut self.role {
             Role::Master(master) => master.reconfigure(&mut self.port, now),
             Role::Replica(replica) => replica.tick(&mut self.port, now),

@@ -31,7 +31,6 @@ pub fn measure(faults: &'static [Fault], seed: u64) -> Vec<Row> {
         ("3/3/1", merge(copies(3, 3, 1))),
         ("3/1/1", merge(copies(3, 1, 1))),
         ("3/2/2 sloppy", merge(copies(3, 2, 2).sloppy())),
-        ("3/2/2 LWW", lww(copies(3, 2, 2))),
         ("3/2/2 sloppy LWW", lww(copies(3, 2, 2).sloppy())),
     ];
     let row = |(name, run): (_, Run)| (name, judge(&run));
@@ -43,10 +42,10 @@ pub fn tables(rows: &[Row]) -> String {
     let mut text = String::new();
     for (phase, fault) in SCRIPT.iter().enumerate() {
         let title = match fault {
-            Fault::None => "No fault",
-            Fault::Crash => "Crash of one node",
-            Fault::Isolate => "One node cut off",
-            Fault::Split => "Two nodes cut off",
+            Fault::CrashBackup => "Crash of a backup",
+            Fault::Crash => "Crash of the leader",
+            Fault::Isolate => "The leader cut off",
+            Fault::Split => "The leader and one more cut off",
         };
         text += &format!("### {title}\n\n");
         text += "| system           | majority, % | minority, % | lost | stale | converges |\n";
@@ -65,6 +64,14 @@ pub fn tables(rows: &[Row]) -> String {
         text += "\n";
     }
     text
+}
+
+/// Returns `page` with other tables, or `None` if it has no tables that a section follows.
+#[must_use]
+pub fn renewed(page: &str, tables: &str) -> Option<String> {
+    let (head, rest) = page.split_once("\n### ")?;
+    let (_, tail) = rest.split_once("\n## ")?;
+    Some(format!("{head}\n{tables}## {tail}"))
 }
 
 fn answered(side: &Side) -> String {

@@ -31,19 +31,30 @@ const TURN: u64 = 10 * MILLI;
 const DEADLINE: u64 = 100 * MILLI;
 /// The begin of the first phase. Raft has elected a leader by then.
 const BEGIN: u64 = 2_000 * MILLI;
-/// The duration of a fault, and of the recovery that follows it.
+/// The time for which the clients write and read the keys of a phase before its fault.
+const PRELUDE: u64 = 1_000 * MILLI;
+/// The duration of a fault.
 const OUTAGE: u64 = 3_000 * MILLI;
+/// The duration of a phase. After the repair the clients only read, since a write would replace
+/// the stale copies that the reads are to find.
+const PHASE: u64 = 6_000 * MILLI;
 /// The time from which each client reads each key once more. The simulator ends at 30 s.
-const FINAL_READS: u64 = 26_000 * MILLI;
+const FINAL_READS: u64 = 29_000 * MILLI;
 
-/// The faults of the comparison, in order.
-pub const SCRIPT: &[Fault] = &[Fault::Crash, Fault::Isolate, Fault::Split];
+/// The faults of the comparison, in order. The first finds the chain in the order of the nodes.
+pub const SCRIPT: &[Fault] = &[
+    Fault::CrashBackup,
+    Fault::Crash,
+    Fault::Isolate,
+    Fault::Split,
+];
 
-/// A fault of the current leader or primary, or of the first node if the system has none.
+/// A fault of the current leader or primary, or of the first node if the system has none. It
+/// strikes at the moment at which a client gets the acknowledgement of a write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
-    /// Nothing happens. This is the control of the experiment.
-    None,
+    /// Not the node itself, but the last of its backups crashes, and restarts with its disk.
+    CrashBackup,
     /// The node crashes, and restarts with its disk.
     Crash,
     /// The node is cut off from all others.
@@ -59,6 +70,8 @@ pub struct Phase {
     pub fault: Fault,
     /// The nodes that crashed or were cut off.
     pub minority: Vec<usize>,
+    /// The time of the first operation.
+    pub begin: u64,
     /// The time of the fault.
     pub outage: Range<u64>,
     /// The time from the repair to the next phase.
@@ -125,14 +138,16 @@ pub fn steady(plan: &mut Plan) {
 ///
 /// # Panics
 ///
-/// If a node panics or breaks the contract of a machine.
+/// If a node panics or breaks the contract of a machine, or if no write precedes a fault.
 pub fn run<S: System>(system: S, faults: &'static [Fault], seed: u64) -> Run {
     let (result, results) = channel();
     let simulation = Simulation::new(system, Script { faults, result });
     if let Err(failure) = simulation.replay(seed, &Schedule::only([]), 0) {
         panic!("{failure}");
     }
-    results.recv().expect("a run without a failure is verified")
+    let run: Run = results.recv().expect("a run without a failure is verified");
+    assert_eq!(run.phases.len(), faults.len(), "each fault has struck");
+    run
 }
 
 struct Script {
@@ -150,6 +165,7 @@ impl<S: System> ScenarioFactory<S> for Script {
         Clients {
             script: self,
             run: Run::default(),
+            due: None,
             memories: Default::default(),
             waiting: BTreeMap::new(),
         }
@@ -159,6 +175,8 @@ impl<S: System> ScenarioFactory<S> for Script {
 struct Clients<'a, S: System> {
     script: &'a Script,
     run: Run,
+    /// The fault that waits for the next acknowledgement.
+    due: Option<Fault>,
     memories: [S::Memory; NODES],
     /// The operations that wait for a ticket of a node.
     waiting: BTreeMap<(usize, Ticket), OpId>,
@@ -176,16 +194,16 @@ impl<S: System> Scenario<S> for Clients<'_, S> {
     fn on_start(&mut self, context: &mut SimContext<'_, S, Timer>) {
         let mut end = BEGIN;
         for &fault in self.script.faults {
-            context.later(end, Timer::Fault(fault));
-            end += 2 * OUTAGE;
+            context.later(end + PRELUDE, Timer::Fault(fault));
+            end += PHASE;
         }
         let nodes = NODES as u64;
         // The number of clients is odd, so each of them writes and reads alternately.
         for turn in 0..(end - BEGIN) / TURN {
-            let phase = turn * TURN / (2 * OUTAGE);
+            let phase = turn * TURN / PHASE;
             let key = Key(phase * KEYS + mix(0, turn) % KEYS);
             let op = match turn % 2 {
-                0 => Op::Add(key, Item(turn)),
+                0 if turn * TURN % PHASE < PRELUDE + OUTAGE => Op::Add(key, Item(turn)),
                 _ => Op::Read(key),
             };
             let invoke = Timer::Invoke((turn % nodes) as usize, op);
@@ -193,13 +211,13 @@ impl<S: System> Scenario<S> for Clients<'_, S> {
         }
         for turn in 0..self.script.faults.len() as u64 * KEYS * nodes {
             let read = Timer::Invoke((turn % nodes) as usize, Op::Read(Key(turn / nodes)));
-            context.later(FINAL_READS + turn * TURN, read);
+            context.later(FINAL_READS + turn * MILLI, read);
         }
     }
 
     fn on_timer(&mut self, context: &mut SimContext<'_, S, Timer>, timer: Timer) {
         match timer {
-            Timer::Fault(fault) => self.begin_phase(context, fault),
+            Timer::Fault(fault) => self.due = Some(fault),
             Timer::Invoke(node, op) => {
                 let client = ClientId(node as u64);
                 let id = self.run.history.invoke(client, op, context.moment());
@@ -220,6 +238,11 @@ impl<S: System> Scenario<S> for Clients<'_, S> {
             match action {
                 Action::Answer(ticket, answer) => {
                     if let Some(id) = self.waiting.remove(&(node, ticket)) {
+                        if let Some(fault) =
+                            self.due.take_if(|_| matches!(answer, Answer::Added(_)))
+                        {
+                            self.strike(context, fault);
+                        }
                         self.run.history.complete(id, answer, context.moment());
                     }
                 }
@@ -245,26 +268,27 @@ impl<S: System> Scenario<S> for Clients<'_, S> {
 }
 
 impl<S: System> Clients<'_, S> {
-    fn begin_phase(&mut self, context: &mut SimContext<'_, S, Timer>, fault: Fault) {
+    fn strike(&mut self, context: &mut SimContext<'_, S, Timer>, fault: Fault) {
         let is_leader = |node: &usize| context.machine(*node).is_some_and(S::is_leader);
         let target = (0..NODES).find(is_leader).unwrap_or(0);
         let minority = match fault {
-            Fault::None => vec![],
+            Fault::CrashBackup => vec![(target + NODES - 1) % NODES],
             Fault::Crash | Fault::Isolate => vec![target],
             Fault::Split => vec![target, (target + 1) % NODES],
         };
         match fault {
-            Fault::None => {}
-            Fault::Crash => context.crash_for(target, OUTAGE),
+            Fault::CrashBackup | Fault::Crash => context.crash_for(minority[0], OUTAGE),
             // A configuration master is a further node, so it stays with the majority.
             Fault::Isolate | Fault::Split => context.partition_for(&minority, OUTAGE),
         }
+        let begin = BEGIN + self.run.phases.len() as u64 * PHASE;
         let repair = context.now() + OUTAGE;
         self.run.phases.push(Phase {
             fault,
             minority,
+            begin,
             outage: context.now()..repair,
-            recovery: repair..repair + OUTAGE,
+            recovery: repair..begin + PHASE,
         });
     }
 

@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use synod_core::NodeId;
 use synod_core::machine::{Envelope, LinkId, Outbox};
 
-use super::{Body, Bug, Configuration, Event, Log, Message, Record, Settings};
+use super::{Body, Bug, Configuration, Event, Log, Message, Mode, Record, Settings};
 
 #[derive(Debug)]
 pub(super) struct Port {
@@ -15,6 +15,8 @@ pub(super) struct Port {
     pub(super) configuration: Configuration,
     pub(super) log: Log,
     pub(super) links: BTreeMap<NodeId, LinkId>,
+    /// The changes that an asynchronous primary sends at the next heartbeat, and at the one after.
+    pub(super) lagging: [Vec<Envelope<Message>>; 2],
     pub(super) outbox: Outbox<Message, Record, Event, Infallible, Infallible>,
 }
 
@@ -48,6 +50,7 @@ impl Port {
             return;
         };
         let is_ack = matches!(body, Body::Ack(_));
+        let is_change = matches!(body, Body::Replicate(_));
         let configuration = self.configuration.clone();
         let envelope = Envelope {
             from: self.id,
@@ -57,7 +60,26 @@ impl Port {
         };
         match self.settings.bug {
             Some(Bug::AckBeforeDurable) if is_ack => self.outbox.send_now(envelope),
+            _ if is_change && self.settings.mode == Mode::Asynchronous => {
+                self.lagging[1].push(envelope)
+            }
             _ => self.outbox.send_after(envelope),
+        }
+    }
+
+    /// Sends the changes that have waited for a whole interval between two heartbeats.
+    pub(super) fn send_lagging(&mut self) {
+        for envelope in self.lagging[0].drain(..) {
+            self.outbox.send_after(envelope);
+        }
+        self.lagging.swap(0, 1);
+    }
+
+    /// Drops the messages for an earlier link to `peer`.
+    pub(super) fn purge(&mut self, peer: NodeId) {
+        self.outbox.purge(peer);
+        for envelopes in &mut self.lagging {
+            envelopes.retain(|envelope| envelope.to != peer);
         }
     }
 }

@@ -1,8 +1,7 @@
-//! The judge on histories whose figures are known, and on runs without a fault.
+//! The judge on histories whose figures are known.
 
 use synod_cap::judge::{Share, Verdict, judge};
 use synod_cap::operation::{Answer, Item, Key, Op};
-use synod_cap::report::measure;
 use synod_cap::script::{Fault, Phase, Run};
 use synod_sim::history::{ClientId, Instant};
 
@@ -10,7 +9,7 @@ const KEY: Key = Key(0);
 const MINORITY: u64 = 0;
 const MAJORITY: u64 = 1;
 
-/// A run with a partition from 0 to 100, and a recovery until 200. An operation takes 5.
+/// A run with a partition from 8 to 100, and a recovery until 200. An operation takes 5.
 struct Sample(Run);
 
 impl Sample {
@@ -19,7 +18,8 @@ impl Sample {
         run.phases.push(Phase {
             fault: Fault::Isolate,
             minority: vec![MINORITY as usize],
-            outage: 0..100,
+            begin: 0,
+            outage: 8..100,
             recovery: 100..200,
         });
         Self(run)
@@ -62,6 +62,13 @@ fn only_an_acknowledged_write_can_be_lost_and_it_makes_no_read_stale() {
         .read(MAJORITY, 40, &[3])
         .ends_with(&[3]);
     assert_eq!((verdict.lost_writes, verdict.stale_reads), (1, 0));
+}
+
+#[test]
+fn a_write_from_before_the_fault_can_be_lost_and_counts_for_no_share() {
+    let verdict = Sample::new().add(MAJORITY, 1, 1).ends_with(&[]);
+    assert_eq!(verdict.lost_writes, 1);
+    assert_eq!(verdict.majority.writes, Share::default());
 }
 
 #[test]
@@ -109,17 +116,4 @@ fn convergence_lasts_until_the_last_failed_stale_or_doomed_operation() {
 #[should_panic(expected = "the final reads of a key differ")]
 fn a_system_that_never_converges_gets_no_figures() {
     Sample::new().read(MINORITY, 290, &[]).ends_with(&[1]);
-}
-
-#[test]
-fn without_a_fault_every_system_answers_everything_and_loses_nothing() {
-    for (name, verdicts) in measure(&[Fault::None], 1) {
-        let verdict = &verdicts[0];
-        for share in [verdict.majority.reads, verdict.majority.writes] {
-            assert_eq!((share.answered, share.invoked), (150, 150), "{name}");
-        }
-        assert_eq!(verdict.lost_writes, 0, "{name}");
-        assert_eq!(verdict.stale_reads, 0, "{name}");
-        assert_eq!(verdict.convergence, 0, "{name}");
-    }
 }
