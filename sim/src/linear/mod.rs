@@ -49,11 +49,14 @@
 //!   earlier.
 //! - [`once`] checks that each acknowledged effect is present exactly once.
 //!
+//! For stores without a log, [`levels`] checks the levels from strong to eventual consistency.
+//!
 //! Files: `model`, `register`, `kv` (specifications) · `partition` (split a history by key) ·
 //! `plan`, `search`, `outlook`, `memo` (find an order) · `window` (reduce a violation) · `render`
-//! (print it) · `order` · `session` · `once`.
+//! (print it) · `order` · `session` · `once` · `levels`.
 
 mod kv;
+pub mod levels;
 mod memo;
 mod model;
 pub mod once;

@@ -5,6 +5,7 @@ mod cluster;
 mod evidence;
 mod history;
 mod identity;
+mod levels;
 mod limits;
 mod map;
 mod once;
