@@ -295,3 +295,43 @@ fn sloppy_reads_leave_nothing_on_stand_ins() {
     assert_eq!(texts(&shop.read(first, "k")), ["a"]);
     assert_eq!(shop.status(fourth).keys + shop.status(fifth).keys, 0);
 }
+
+#[test]
+fn a_node_on_a_backup_repeats_no_dot_that_only_a_stand_in_has() {
+    let mut shop = Shop::with(4, Copies::majority(3).unwrap().sloppy(), |config| config);
+    let [first, second, third, stand_in] = shop.preference("k");
+    shop.create(first, "k", "a");
+    let backup = shop.node(first).disk.clone();
+    shop.restart(first);
+    shop.settle();
+    shop.split(&[first, stand_in]);
+    shop.create(first, "k", "b");
+
+    shop.crash(stand_in);
+    shop.start(first, backup);
+    shop.run(ROUNDS);
+    shop.create(first, "k", "c");
+    shop.restart(stand_in);
+    shop.run(ROUNDS);
+    for id in [first, second, third] {
+        assert_eq!(shop.local(id, "k").len(), 3);
+    }
+}
+
+#[test]
+fn a_node_on_a_backup_repeats_no_dot_that_only_a_client_has() {
+    let mut shop = Shop::with(1, Copies::majority(1).unwrap(), |config| config);
+    let first = shop.create(1, "k", "a");
+    let backup = shop.node(1).disk.clone();
+    shop.restart(1);
+    shop.settle();
+    let lost = shop.write(1, "k", "lost", first.seen());
+
+    shop.start(1, backup);
+    shop.settle();
+    shop.create(1, "k", "unseen");
+    assert_eq!(
+        texts(&shop.write(1, "k", "b", lost.seen())),
+        ["unseen", "b"]
+    );
+}
