@@ -15,6 +15,7 @@ mod planted;
 mod record;
 mod repair;
 mod replica;
+mod search;
 mod summary;
 mod writer;
 

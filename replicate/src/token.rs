@@ -11,21 +11,27 @@ use crate::vector::Vector;
 /// Except at `Strong`, a read returns as soon as the replicas that have answered satisfy the
 /// [`Token`], which is usually after the first. Writes wait for W replicas at every level.
 ///
-/// After a change of the layout, a session that began earlier reads R replicas, and its guarantee
-/// rests on their overlap with W. A member that returns to the layout may for a moment lack the
-/// writes on which those of other sessions depend.
+/// A session does without a write that is lost, once all members have answered that they lack it.
+///
+/// While the layout changes, even by one node, a read at any level can miss a write: quorums of two
+/// layouts need not overlap. Afterwards, a session that began earlier reads R replicas, and its
+/// guarantee rests on their overlap with W. A member that returns to the layout may for a moment
+/// lack the writes on which those of other sessions depend.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
 pub enum Level {
     /// A read reflects each write that was acknowledged, and each that a strong read had returned,
     /// before it began. It waits for R replicas, and until W replicas have what it returns.
+    ///
+    /// This survives the loss of fewer than W disks. A replica that starts from a backup can answer
+    /// without a write whose other copies stay silent for half of a time-out.
     Strong,
     /// All of the following four guarantees.
     Causal,
     /// A read reflects the acknowledged writes of its session.
     ReadYourWrites,
     /// A read reflects the writes that earlier reads of its session have reflected, and the writes
-    /// on which those depend by the next two levels.
+    /// on which the returned values depend by the next two levels.
     MonotonicReads,
     /// A write depends on the earlier acknowledged writes of its session.
     MonotonicWrites,

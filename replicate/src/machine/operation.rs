@@ -20,6 +20,7 @@ use super::command::{Action, Event, Request};
 use super::message::{Body, Write};
 use super::node::Node;
 use super::planted::planted;
+use super::search::Search;
 use crate::copies::Copies;
 use crate::entry::{Entry, Key};
 use crate::error::{Error, Missing};
@@ -51,6 +52,7 @@ pub(super) struct Operation {
     entry: Entry,
     /// The writes that a read must reflect.
     required: Vector,
+    search: Search,
     /// The size of the largest message that the operation expects.
     needed_bytes: usize,
     has_sent_hints: bool,
@@ -110,6 +112,7 @@ impl Operation {
             holders: NodeSet::EMPTY,
             entry: Entry::default(),
             required,
+            search: Search::default(),
         }
     }
 
@@ -123,15 +126,19 @@ impl Operation {
         if !shared.window.reserve(self.ticket, self.needed_bytes) {
             return;
         }
+        if self.is_searching() {
+            // The answer to an earlier question would pass for one of the round.
+            if self.asked.is_empty() {
+                let get = self.get(node, shared);
+                self.search.ask(node, &get);
+            }
+            return;
+        }
+        self.search = Search::default();
         for position in self.reachable(node).iter() {
             let body = match self.phase {
                 _ if self.asked.contains(position) => continue,
-                Phase::Gather if self.needs_entry_of(node, position) => Body::Get {
-                    ticket: self.ticket,
-                    key: self.key.clone(),
-                    max_bytes: shared.window.allowance(self.ticket) as u64,
-                    layout: node.layout,
-                },
+                Phase::Gather if self.needs_entry_of(node, position) => self.get(node, shared),
                 Phase::Spread(dot) if !self.holders.contains(position) => self.put(dot),
                 Phase::Gather | Phase::Begin(_) | Phase::Spread(_) => continue,
             };
@@ -154,7 +161,7 @@ impl Operation {
         from: NodeId,
         body: Body,
     ) -> Option<Error> {
-        let position = self.replicas.iter().position(|replica| *replica == from);
+        let position = self.position(from);
         match (self.phase, body, position) {
             (
                 Phase::Gather,
@@ -167,11 +174,17 @@ impl Operation {
             ) => {
                 node.prune(&mut entry);
                 self.on_entry(position, &entry, is_filled);
+                self.search.on_answer(from);
             }
-            (Phase::Gather, Body::Large { bytes, .. }, Some(position)) => {
+            (Phase::Gather, Body::Got { entry, .. }, None) if self.is_searching() => {
+                self.entry.join(&entry);
+                self.holders = NodeSet::EMPTY;
+                self.search.on_answer(from);
+            }
+            (Phase::Gather, Body::Large { bytes, .. }, _) => {
                 let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
                 self.needed_bytes = self.needed_bytes.max(bytes.saturating_add(SMALL_BYTES));
-                self.asked.remove(position);
+                self.expect_no_answer(from);
                 self.ask(node, shared);
             }
             (Phase::Begin(writer), Body::Begun { entry, dot, .. }, position) if from == writer => {
@@ -183,9 +196,7 @@ impl Operation {
                 return Some(why.into());
             }
             // The next review asks again.
-            (_, Body::Busy { .. }, Some(position)) => {
-                self.asked.remove(position);
-            }
+            (_, Body::Busy { .. }, _) => self.expect_no_answer(from),
             (Phase::Spread(_), Body::Stored { .. }, Some(position)) => {
                 self.holders.insert(position);
             }
@@ -203,8 +214,11 @@ impl Operation {
         shared: &Shared,
         peer: NodeId,
     ) -> Option<Error> {
-        if let Some(position) = self.replicas.iter().position(|replica| *replica == peer) {
-            self.asked.remove(position);
+        self.expect_no_answer(peer);
+        if let Some(position) = self.position(peer) {
+            // The peer may return with an empty disk, and be filled before the write reaches the
+            // other replicas. Its confirmation would then complete a quorum that a read can miss.
+            self.holders.remove(position);
         }
         (self.phase == Phase::Begin(peer)).then(|| self.failure(node, shared))
     }
@@ -321,6 +335,17 @@ impl Operation {
         others.iter().copied().filter(|other| node.reaches(*other))
     }
 
+    fn position(&self, peer: NodeId) -> Option<usize> {
+        self.replicas.iter().position(|replica| *replica == peer)
+    }
+
+    fn expect_no_answer(&mut self, peer: NodeId) {
+        if let Some(position) = self.position(peer) {
+            self.asked.remove(position);
+        }
+        self.search.on_no_answer(peer);
+    }
+
     fn on_entry(&mut self, position: usize, entry: &Entry, is_filled: bool) {
         self.asked.remove(position);
         self.answered.insert(position);
@@ -383,6 +408,15 @@ impl Operation {
             for stand_in in Vec::from_iter(self.stand_ins(node).take(unreachable)) {
                 node.send(stand_in, self.put(Some(dot)));
             }
+        }
+    }
+
+    fn get(&self, node: &Node, shared: &Shared) -> Body {
+        Body::Get {
+            ticket: self.ticket,
+            key: self.key.clone(),
+            max_bytes: shared.window.allowance(self.ticket) as u64,
+            layout: node.layout,
         }
     }
 

@@ -76,12 +76,15 @@ impl Operation {
         is_enough(self.filled) || is_weak && has_all && is_enough(self.answered)
     }
 
-    /// Returns whether the answers have the writes of the session. If all replicas lack a write, it
-    /// went to another key or was lost, and waiting would block the session forever. In a sloppy
-    /// quorum it may be on stand-ins only.
+    /// Returns whether the answers have the writes of the session, as far as any node has them.
     pub(super) fn reflects_token(&self) -> bool {
-        let has_all = self.filled.len() == self.copies.count() && !self.copies.is_sloppy();
-        self.entry.context.covers(&self.required) || has_all
+        self.entry.context.covers(&self.required) || self.search.is_exhausted()
+    }
+
+    /// Returns whether this is a read that all replicas have answered without satisfying its token.
+    pub(super) fn is_searching(&self) -> bool {
+        let has_all = self.filled.len() == self.copies.count();
+        has_all && self.action == Action::Read && !self.reflects_token()
     }
 
     /// Returns whether enough replicas have the entry that a read would return.

@@ -322,3 +322,19 @@ fn large_requests_that_wait_go_before_later_ones() {
     }
     assert_eq!(shop.node(1).machine.local("key-15").values().len(), 1);
 }
+
+#[test]
+fn the_confirmation_of_a_disk_that_is_then_lost_completes_no_write() {
+    let mut shop = Shop::with(3, Copies::write_all(3).unwrap(), |config| config);
+    shop.stuck.push(n(3));
+    let request = Request::new("k", write("a", &Seen::default()));
+    let ticket = shop.call(1, Command::Request(request));
+    shop.settle();
+    assert_eq!(shop.local(2, "k"), ["a"]);
+
+    shop.passes = loses("Put");
+    shop.start(2, Journal::default());
+    shop.free(3);
+    shop.settle();
+    assert_eq!(shop.ending(1, ticket), None);
+}

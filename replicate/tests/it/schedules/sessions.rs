@@ -189,3 +189,36 @@ fn a_session_is_not_answered_by_a_node_that_was_out_of_the_layout_without_notici
     let read = client.act(&mut shop, paused, "k", Action::Read);
     assert_eq!(texts(&read.unwrap()), ["a"]);
 }
+
+#[test]
+fn a_session_waits_for_a_write_that_only_stand_ins_have() {
+    let mut shop = Shop::with(5, Copies::majority(3).unwrap().sloppy(), |config| config);
+    let [replica, .., stand_in, other] = shop.preference::<5>("k");
+    let mut client = Client::new(Level::ReadYourWrites);
+    shop.split(&[stand_in, other]);
+    let action = write("a", &Seen::default());
+    client.act(&mut shop, stand_in, "k", action).unwrap();
+    let error = client
+        .act(&mut shop, replica, "k", Action::Read)
+        .unwrap_err();
+    assert!(matches!(error, Error::Behind(_)), "{error}");
+
+    shop.passes = loses("Summary");
+    shop.reconnect();
+    let versions = client.act(&mut shop, replica, "k", Action::Read).unwrap();
+    assert_eq!(texts(&versions), ["a"]);
+    assert_eq!(shop.local(replica, "k"), [""; 0]);
+}
+
+#[test]
+fn a_session_on_sloppy_quorums_goes_on_after_its_write_is_lost() {
+    let copies = Copies::new(3).write(1).read_weakly(1).unwrap().sloppy();
+    let mut shop = Shop::with(4, copies, |config| config);
+    let mut client = Client::new(Level::ReadYourWrites);
+    let [first, second] = shop.preference("k");
+    shop.split(&[first]);
+    let action = write("a", &Seen::default());
+    client.act(&mut shop, first, "k", action).unwrap();
+    shop.start(first, Journal::default());
+    assert!(client.act(&mut shop, second, "k", Action::Read).is_ok());
+}
