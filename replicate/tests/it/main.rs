@@ -1,7 +1,9 @@
 //! The quick tests of `synod-replicate`.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+mod campaign;
 mod committed;
 mod register;
 mod schedules;
 mod server;
+mod simulation;

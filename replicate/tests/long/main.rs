@@ -2,4 +2,7 @@
 //! `cargo long-tests -p synod-replicate` runs them.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+mod campaign;
 mod register;
+#[path = "../it/simulation/mod.rs"]
+mod simulation;

@@ -1,0 +1,19 @@
+//! A few seeds of the N/W/R machine in the simulator. `tests/long` has the campaign.
+
+use synod_replicate::machine::Bug;
+use synod_sim::Campaign;
+
+use crate::simulation::{hunt, simulation};
+
+#[test]
+fn a_seed_keeps_the_promises_and_repeats_its_run() {
+    let report = simulation().twice(1).unwrap_or_else(|it| panic!("{it}"));
+    assert!(report.operations > 100, "{report:?}");
+}
+
+#[test]
+fn a_read_that_ignores_its_token_is_found() {
+    let campaign = Campaign::new("token", 50).keep([0]).threads(1);
+    let violation = hunt(Bug::TokenIgnored).find(campaign);
+    assert!(violation.evidence.contains("at Causal"), "{violation}");
+}

@@ -1,0 +1,241 @@
+//! Clients that move between nodes, and an operator who changes the layout.
+
+mod clients;
+mod operator;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use synod_core::machine::{Rng, Ticket};
+use synod_core::{Instant, NodeId};
+use synod_replicate::machine::{Action, Command, Config, Event, Replica, Request, Stored};
+use synod_replicate::{Error, Layout, Level, Seen, Token, Versions};
+use synod_sim::history::OpId;
+use synod_sim::linear::levels;
+use synod_sim::trace::{What, Who};
+use synod_sim::{Fault, Kind, Plan, Scenario, ScenarioFactory, SimContext};
+
+use super::promises::{Asked, Ledger, Op};
+use super::setup::{Changes, MILLI, Replicas, Setup, one_of};
+
+type Context<'a> = SimContext<'a, Replicas, Item>;
+
+/// The longest time between two looks of a node at its open requests, with some slack.
+const REVIEW: u64 = 25 * MILLI;
+
+pub(crate) struct Workload;
+
+pub(crate) struct Cluster {
+    setup: Setup,
+    keys: Vec<Bytes>,
+    clients: Vec<Client>,
+    nodes: Vec<Node>,
+    /// The layouts in the order in which the operator has chosen them.
+    layouts: Vec<Layout>,
+    ledger: Ledger,
+    /// Whether all replicas were equal after the end of faults.
+    is_at_rest: bool,
+}
+
+struct Client {
+    asked: Asked,
+    token: Token,
+    turns: u64,
+    /// The answer whose context the next write of a key uses.
+    contexts: BTreeMap<usize, (OpId, Seen)>,
+    /// The keys that the client has yet to read once the cluster is at rest.
+    unread: Vec<usize>,
+}
+
+#[derive(Default)]
+struct Node {
+    /// The index of the latest layout that the node has received.
+    layout: usize,
+    open: BTreeMap<Ticket, Open>,
+}
+
+enum Open {
+    Request { client: usize, id: OpId },
+    Place,
+}
+
+pub(crate) enum Item {
+    Turn {
+        client: usize,
+    },
+    Change {
+        number: u64,
+    },
+    Place {
+        node: usize,
+        layout: usize,
+    },
+    TimedOut {
+        node: usize,
+        ticket: Ticket,
+        reviews: u32,
+    },
+    CountCopies,
+    LookForRest,
+}
+
+impl ScenarioFactory<Replicas> for Workload {
+    type Scene<'a> = Cluster;
+
+    fn scene(&self, replicas: &Replicas, plan: &Plan) -> Cluster {
+        let rng = &mut Rng::new(plan.seed);
+        let setup = Setup::draw(plan, replicas.focus);
+        let keys = setup.keys(rng);
+        let client = |_| Client {
+            asked: match one_of(rng, setup.levels) {
+                _ if rng.chance(150_000) => Asked::Plain,
+                Level::Strong if !setup.quorums.overlap => Asked::Plain,
+                level => Asked::Session(level),
+            },
+            token: Token::default(),
+            turns: 0,
+            contexts: BTreeMap::new(),
+            unread: (0..keys.len().min(3)).collect(),
+        };
+        let clients = (0..plan.work.clients.clamp(3, 6)).map(client).collect();
+        let members = match setup.changes {
+            Changes::None => plan.nodes.len(),
+            _ => rng.within(setup.quorums.copies.count() as u64, plan.nodes.len() as u64) as usize,
+        };
+        Cluster {
+            nodes: plan.nodes.iter().map(|_| Node::default()).collect(),
+            layouts: vec![Layout::new(plan.nodes[..members].iter().copied()).unwrap()],
+            ledger: Ledger::default(),
+            is_at_rest: false,
+            setup,
+            keys,
+            clients,
+        }
+    }
+
+    /// A damaged disk is a lost one, unless its node stays down forever.
+    fn plays(&self, fault: Fault) -> bool {
+        ![Fault::Burst, Fault::Learner, Fault::Transfer, Fault::Rot].contains(&fault)
+    }
+}
+
+impl Scenario<Replicas> for Cluster {
+    type Item = Item;
+
+    fn on_start(&mut self, context: &mut Context<'_>) {
+        (0..self.clients.len()).for_each(|client| context.later(0, Item::Turn { client }));
+        context.later(0, Item::CountCopies);
+        if self.setup.changes != Changes::None {
+            context.later(1_000 * MILLI, Item::Change { number: 0 });
+        }
+    }
+
+    fn on_timer(&mut self, context: &mut Context<'_>, item: Item) {
+        match item {
+            Item::Turn { client } => self.take_turn(context, client),
+            Item::Change { number } => self.change_layout(context, number),
+            Item::Place { node, layout } => self.place(context, node, layout),
+            Item::TimedOut {
+                node,
+                ticket,
+                reviews,
+            } if self.nodes[node].open.contains_key(&ticket) => {
+                let rule = "a request ends within the time-out";
+                context.ensure(reviews < 3, rule, || format!("{ticket:?} of node {node}"));
+                let reviews = reviews + 1;
+                context.later_on(
+                    node,
+                    REVIEW,
+                    Item::TimedOut {
+                        node,
+                        ticket,
+                        reviews,
+                    },
+                );
+            }
+            Item::TimedOut { .. } => {}
+            Item::CountCopies => self.count_copies(context),
+            Item::LookForRest => self.look_for_rest(context),
+        }
+    }
+
+    fn event(&mut self, context: &mut Context<'_>, node: usize, event: Event) {
+        let (Event::Done { ticket, .. } | Event::Status { ticket, .. }) = &event else {
+            panic!("unknown event {event:?}");
+        };
+        match (self.nodes[node].open.remove(ticket), event) {
+            (Some(Open::Request { client, id }), Event::Done { result, token, .. }) => {
+                self.clients[client].token = token;
+                self.on_answer(context, client, id, result);
+            }
+            (Some(Open::Place), Event::Status { .. }) => {}
+            (_, event) => context.ensure(false, "a ticket ends once", || format!("{event:?}")),
+        }
+    }
+
+    fn on_node_start(&mut self, context: &mut Context<'_>, node: usize) {
+        let is_compacted = context.rng_of(node).chance(500_000);
+        let image = &context.stored(node).image;
+        let stored = if is_compacted {
+            image.compacted()
+        } else {
+            image.0.clone()
+        };
+        let random = context.rng_of(node).next_u64();
+        let config = self
+            .config(context, node, random)
+            .plant(context.subject().bug);
+        let replica = self.setup.start(config, stored, context.local(node));
+        *context.machine_mut(node).unwrap() = replica;
+    }
+
+    fn on_node_crash(&mut self, context: &mut Context<'_>, node: usize) {
+        for open in core::mem::take(&mut self.nodes[node].open).into_values() {
+            if let Open::Request { client, id } = open {
+                self.ledger.history.unknown(id);
+                context.gave_up();
+                context.later(MILLI, Item::Turn { client });
+            }
+        }
+    }
+
+    /// Records what the disks have now. None of that may be lost, unless another disk is.
+    fn on_disk_lost(&mut self, context: &mut Context<'_>, lost: usize) {
+        self.ledger.has_older_copy |= context.stored(lost).image.0 != Stored::default();
+        let now = context.moment();
+        self.ledger.losses.push(now);
+        for node in 0..context.size() {
+            let stored = context.stored(node).image.0.clone();
+            let config = self.config(context, node, 0);
+            let replica = Replica::new(config, stored, Instant::from_nanos(0)).unwrap();
+            for (key, bytes) in self.keys.iter().enumerate() {
+                self.ledger
+                    .look(key, Asked::Survivor, &replica.local(bytes), now);
+            }
+        }
+    }
+
+    fn on_faults_end(&mut self, context: &mut Context<'_>) {
+        if self.layout().members().len() < self.setup.quorums.copies.count() {
+            self.announce(
+                context,
+                &context.plan().nodes.clone(),
+                &mut context.stream(0),
+            );
+        }
+        context.later(0, Item::LookForRest);
+    }
+
+    fn pending_work(&self, context: &Context<'_>) -> Option<String> {
+        if !self.is_at_rest {
+            let unrest = self.disturbance(context).unwrap_or_default();
+            return Some(format!("{unrest}\n{:?}", self.setup));
+        }
+        let client = self.clients.iter().find(|it| !it.unread.is_empty())?;
+        Some(format!("a client at {:?} cannot read", client.asked))
+    }
+
+    fn verify(&mut self, context: &mut Context<'_>) {
+        context.must(self.ledger.check(&self.setup));
+    }
+}

@@ -1,0 +1,127 @@
+//! The requests of the clients. Each goes to a random node.
+
+use super::*;
+
+impl Cluster {
+    pub(super) fn take_turn(&mut self, context: &mut Context<'_>, client: usize) {
+        let is_done = !self.is_at_rest || self.clients[client].unread.is_empty();
+        let mut open = self.nodes.iter().flat_map(|node| node.open.values());
+        let is_waiting =
+            open.any(|it| matches!(it, Open::Request { client: own, .. } if *own == client));
+        if is_waiting || context.is_calm() && is_done {
+            return;
+        }
+        self.clients[client].turns += 1;
+        let turns = self.clients[client].turns;
+        let Some(mut rng) = context
+            .strikes(Kind::Asked, (client, 0), turns, 1_000_000)
+            .or_else(|| self.is_at_rest.then(|| context.stream(turns)))
+        else {
+            return context.later(100 * MILLI, Item::Turn { client });
+        };
+        let node = rng.below(context.size() as u64) as usize;
+        let (op, mut request) = self.draw_request(client, &mut rng);
+        // The wall clocks of the nodes are up to a minute apart, and are set again at each start.
+        let skew = context
+            .stream(node as u64 * 1_000 + context.life(node))
+            .below(60_000_000);
+        request.wall_micros = context.now() / 1_000 + skew;
+        let Some(ticket) = context.call(node, Command::Request(request)) else {
+            return context.later(20 * MILLI, Item::Turn { client });
+        };
+        let id = self.ledger.invoke(client, op.clone(), context.moment());
+        let text = || format!("{id} on node {node} as {ticket:?}: {op:?}");
+        context.note(Who::Client(client), What::Client, text);
+        self.nodes[node]
+            .open
+            .insert(ticket, Open::Request { client, id });
+        // The clock of the node may be slow by 3 %.
+        let timeout = self.setup.timeout.as_nanos() as u64 * 104 / 100;
+        context.later_on(
+            node,
+            timeout,
+            Item::TimedOut {
+                node,
+                ticket,
+                reviews: 0,
+            },
+        );
+    }
+
+    fn draw_request(&self, client: usize, rng: &mut Rng) -> (Op, Request) {
+        let client = &self.clients[client];
+        let mut key = rng.below(self.keys.len() as u64) as usize;
+        let mut kind = rng.below(10);
+        if self.is_at_rest {
+            key = client.unread[0];
+            kind = 0;
+        }
+        let is_usable = |(answer, _): &(OpId, Seen)| self.ledger.is_usable(*answer, &self.setup);
+        let (answer, seen) = client.contexts.get(&key).cloned().filter(is_usable).unzip();
+        let seen = seen.unwrap_or_default();
+        let value = self.ledger.next_value();
+        let (action, recorded) = match kind {
+            0..5 => (Action::Read, levels::Action::Read),
+            5..7 => (Action::Delete(seen), levels::Action::Delete(answer)),
+            7..9 if key < self.setup.overwritable => {
+                (Action::Overwrite(value), levels::Action::Overwrite)
+            }
+            _ => (Action::Write(value, seen), levels::Action::Write(answer)),
+        };
+        let mut request = Request::new(self.keys[key].clone(), action);
+        if let Asked::Session(level) = client.asked {
+            request.session = Some((level, client.token.clone()));
+        }
+        let op = Op {
+            key,
+            action: recorded,
+            asked: client.asked,
+        };
+        (op, request)
+    }
+
+    pub(super) fn on_answer(
+        &mut self,
+        context: &mut Context<'_>,
+        client: usize,
+        id: OpId,
+        result: Result<Versions, Error>,
+    ) {
+        context.note(Who::Client(client), What::Client, || {
+            format!("{id}: {result:?}")
+        });
+        let key = self.ledger.history.get(id).op().key;
+        match result {
+            Ok(versions) => {
+                context.answered();
+                if versions.values().len() > 1 {
+                    context.mark("answers with siblings");
+                }
+                self.ledger.complete(id, &versions, context.moment());
+                let client = &mut self.clients[client];
+                client.contexts.insert(key, (id, versions.seen().clone()));
+                client
+                    .unread
+                    .retain(|unread| !self.is_at_rest || *unread != key);
+            }
+            Err(Error::Unknown(_)) => {
+                context.mark("writes with an unknown outcome");
+                context.gave_up();
+                self.ledger.history.unknown(id);
+            }
+            Err(error) => {
+                context.mark(match error {
+                    Error::Unavailable(_) => "requests without a quorum",
+                    Error::Behind(_) => "reads behind their session",
+                    Error::Exceeded(_) => "writes beyond a limit",
+                    error => panic!("the request was valid: {error}"),
+                });
+                self.ledger.history.fail(id);
+            }
+        }
+        // Most turns follow at once, while the previous write still spreads.
+        let mut rng = context.stream(id.index() as u64);
+        let longest = one_of(&mut rng, &[1, 1, 20, 1_000]) * MILLI;
+        context.later(rng.below(longest), Item::Turn { client });
+    }
+}

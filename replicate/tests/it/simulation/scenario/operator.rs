@@ -1,0 +1,176 @@
+//! The operator, who changes the layout and looks at the replicas.
+
+use super::*;
+
+impl Cluster {
+    pub(super) fn layout(&self) -> &Layout {
+        self.layouts.last().unwrap()
+    }
+
+    pub(super) fn config(&self, context: &Context<'_>, node: usize, random: u64) -> Config {
+        let layout = self.layouts[self.nodes[node].layout].clone();
+        Config::new(
+            context.id(node),
+            self.setup.quorums.copies.clone(),
+            layout,
+            random,
+        )
+    }
+
+    pub(super) fn change_layout(&mut self, context: &mut Context<'_>, number: u64) {
+        if context.is_calm() {
+            return;
+        }
+        let pause = context.stream(number).within(50 * MILLI, 2_000 * MILLI);
+        context.later(pause, Item::Change { number: number + 1 });
+        let Some(mut rng) = context.strikes(Kind::Own, (0, 0), number, 1_000_000) else {
+            return;
+        };
+        let mut members = self.layout().members().to_vec();
+        let mut fewest = self.setup.quorums.copies.count();
+        if self.setup.changes == Changes::Any {
+            members.clone_from(&context.plan().nodes);
+            members.retain(|_| rng.chance(700_000));
+            // With fewer than N members, a write has fewer than W copies after a hand-over.
+            if context.plan().lost_disks == 0 {
+                fewest = 1;
+            }
+        } else if self.moving(context).is_none() {
+            let node = one_of(&mut rng, &context.plan().nodes);
+            match members.binary_search(&node) {
+                Ok(position) => drop(members.remove(position)),
+                Err(position) => members.insert(position, node),
+            }
+        }
+        if members.len() >= fewest && members != self.layout().members() {
+            self.announce(context, &members, &mut rng);
+        }
+    }
+
+    /// Sends a layout to all nodes, with a delay of its own for each.
+    pub(super) fn announce(
+        &mut self,
+        context: &mut Context<'_>,
+        members: &[NodeId],
+        rng: &mut Rng,
+    ) {
+        context.mark("changes of the layout");
+        context.note(Who::World, What::Fault, || format!("LAYOUT {members:?}"));
+        let layout = self.layouts.len();
+        self.layouts
+            .push(Layout::new(members.iter().copied()).unwrap());
+        let longest = one_of(rng, &[10, 300, 2_000]) * MILLI;
+        for node in 0..context.size() {
+            context.later(rng.below(longest), Item::Place { node, layout });
+        }
+    }
+
+    pub(super) fn place(&mut self, context: &mut Context<'_>, node: usize, layout: usize) {
+        if layout < self.nodes[node].layout {
+            return;
+        }
+        if context.is_paused(node) {
+            return context.later(50 * MILLI, Item::Place { node, layout });
+        }
+        self.nodes[node].layout = layout;
+        let layout = self.layouts[layout].clone();
+        context.note(Who::Node(node), What::Fault, || format!("gets {layout:?}"));
+        if let Some(ticket) = context.call(node, Command::Place(layout)) {
+            self.nodes[node].open.insert(ticket, Open::Place);
+        }
+    }
+
+    /// Describes a node whose data has not followed the latest layout.
+    fn moving(&self, context: &Context<'_>) -> Option<String> {
+        (0..context.size()).find_map(|node| {
+            let status = context.machine(node).map(Replica::status);
+            let has_layout = self.nodes[node].layout + 1 == self.layouts.len();
+            let is_done = (status.as_ref()).is_some_and(|it| it.handing_over + it.filling == 0);
+            (!has_layout || !is_done).then(|| format!("node {node} has {status:?}"))
+        })
+    }
+
+    /// Describes why the cluster is not at rest.
+    pub(super) fn disturbance(&self, context: &Context<'_>) -> Option<String> {
+        if let Some(moving) = self.moving(context) {
+            return Some(moving);
+        }
+        if self.nodes.iter().any(|node| !node.open.is_empty()) {
+            return Some("a request is open".into());
+        }
+        let differs = |key: &&Bytes| {
+            let copies = Vec::from_iter(self.copies(context, key));
+            copies
+                .iter()
+                .any(|copy| copy.values() != copies[0].values())
+        };
+        if let Some(key) = self.keys.iter().find(differs) {
+            let copies = Vec::from_iter(self.copies(context, key));
+            return Some(format!("the replicas of {key:?} have {copies:#?}"));
+        }
+        // A lost disk can take a write whose successor survives. No floor passes that gap.
+        let has_gaps = !self.ledger.losses.is_empty();
+        let tombstones = self.tombstones(context);
+        (tombstones > 0 && !has_gaps).then(|| format!("{tombstones} tombstones remain"))
+    }
+
+    fn tombstones(&self, context: &Context<'_>) -> usize {
+        let machines = (0..context.size()).filter_map(|node| context.machine(node));
+        let entries: usize = machines.map(|replica| replica.status().keys).sum();
+        let copies = self.keys.iter().flat_map(|key| self.copies(context, key));
+        entries - copies.filter(|copy| !copy.values().is_empty()).count()
+    }
+
+    /// Returns what each replica has of a key.
+    fn copies(&self, context: &Context<'_>, key: &Bytes) -> impl Iterator<Item = Versions> {
+        let replicas = self.layout().preference(key).iter();
+        let replicas = replicas.take(self.setup.quorums.copies.count());
+        replicas.map(move |id| {
+            context
+                .machine(context.place(*id).unwrap())
+                .unwrap()
+                .local(key)
+        })
+    }
+
+    /// Checks that each acknowledged value which no client has tried to replace has W copies,
+    /// except for those on nodes that are down or have lost their disks.
+    pub(super) fn count_copies(&self, context: &mut Context<'_>) {
+        let count = self.setup.quorums.copies.count();
+        if self.is_at_rest || self.layouts.iter().any(|it| it.members().len() < count) {
+            return;
+        }
+        for (id, key) in &self.ledger.current {
+            let value = Bytes::from(id.index().to_string());
+            let may_have = |node: &usize| {
+                let local = context.machine(*node).map(|it| it.local(&self.keys[*key]));
+                local.is_none_or(|versions| versions.values().contains(&value))
+            };
+            let holders = Vec::from_iter((0..context.size()).filter(may_have));
+            let is_kept = holders.len() + self.ledger.losses.len() >= self.setup.quorums.write;
+            context.ensure(is_kept, "an acknowledged value has W copies", || {
+                format!("{id} is on the nodes {holders:?}\n{:?}", self.setup)
+            });
+        }
+        context.later(100 * MILLI, Item::CountCopies);
+    }
+
+    /// Records the replicas once they are at rest, and lets each client read again.
+    pub(super) fn look_for_rest(&mut self, context: &mut Context<'_>) {
+        // Messages and pauses from before the end of faults last up to four seconds.
+        if context.now() < 30_000 * MILLI || self.disturbance(context).is_some() {
+            return context.later(500 * MILLI, Item::LookForRest);
+        }
+        if self.tombstones(context) > 0 {
+            context.mark("runs that end with tombstones");
+        }
+        for (key, bytes) in self.keys.iter().enumerate() {
+            for copy in Vec::from_iter(self.copies(context, bytes)) {
+                self.ledger
+                    .look(key, Asked::AtRest, &copy, context.moment());
+            }
+        }
+        self.is_at_rest = true;
+        (0..self.clients.len()).for_each(|client| context.later(0, Item::Turn { client }));
+    }
+}

@@ -1,0 +1,45 @@
+//! Fresh seeds of the N/W/R machine, and the hunt for its planted bugs.
+
+use synod_replicate::machine::Bug;
+use synod_sim::Campaign;
+use synod_testkit::{hunt, seeds};
+
+use crate::simulation::{hunt, simulation};
+
+/// Each bug, with a seed that finds it. Fresh seeds follow if a change has moved its schedule.
+const BUGS: [(Bug, u64); 9] = [
+    (Bug::AnswerBeforeRepair, 17_974_982_983_679_481_957),
+    (Bug::AnswerBeforeDisk, 13_683_993_164_976_493_205),
+    (Bug::DeletionAsAbsence, 13_683_993_164_976_493_205),
+    (Bug::ClockAsVersion, 3_107_566_656_057_425_092),
+    (Bug::ActorReused, 5_314_031_702_108_490_260),
+    (Bug::DropEarly, 1_136_895_180_411_553_114),
+    (Bug::TokenIgnored, 0),
+    (Bug::DependenciesDropped, 3_107_566_656_057_425_092),
+    (Bug::FillingCounts, 5_229_243_594_677_302_700),
+];
+
+/// The events that a campaign must reach, for each thousand seeds.
+const RARE: &[(&str, u64)] = &[
+    ("changes of the layout", 1_000),
+    ("disks lost", 50),
+    ("older copies", 5),
+    ("reads behind their session", 100),
+    ("writes with an unknown outcome", 1_000),
+];
+
+#[test]
+fn fresh_seeds_keep_the_promises() {
+    let campaign = seeds::campaign(40, "");
+    let campaign = campaign
+        .replay_with("SYNOD_SEED={seed} cargo long-tests -p synod-replicate campaign::fresh");
+    seeds::assert_passed(&campaign.run(&simulation()), RARE);
+}
+
+#[test]
+fn each_planted_bug_is_found() {
+    for (bug, seed) in BUGS {
+        let campaign = Campaign::new(&seeds::base(), hunt::BUDGET).keep([seed]);
+        hunt(bug).find(campaign.threads(1));
+    }
+}
