@@ -7,8 +7,8 @@ use synod::core::{Decode as _, Encode as _};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use zookeeper_client as zk;
 
-use crate::Result;
 use crate::options::System;
+use crate::{Result, nwr};
 
 // The tags of synod-kv's command, response and query.
 const PUT: u8 = 0;
@@ -22,6 +22,8 @@ pub enum Client {
     Etcd(Box<etcd_client::KvClient>),
     ZooKeeper(zk::Client),
     Redis(redis::aio::MultiplexedConnection),
+    Nwr(nwr::Client),
+    NwrOverwrite(nwr::Client),
 }
 
 impl Client {
@@ -38,6 +40,12 @@ impl Client {
                 );
                 client.get("/").await?;
                 return Ok(client);
+            }
+            System::Nwr => return nwr::Client::connect(addresses).await.map(Self::Nwr),
+            System::NwrOverwrite => {
+                return nwr::Client::connect(addresses)
+                    .await
+                    .map(Self::NwrOverwrite);
             }
             System::Etcd => {
                 for address in addresses {
@@ -100,6 +108,8 @@ impl Client {
                     return Err(format!("the response to a put is {response:?}").into());
                 }
             }
+            Self::Nwr(client) => client.write(key, value).await?,
+            Self::NwrOverwrite(client) => client.overwrite(key, value).await?,
             Self::Etcd(client) => _ = client.clone().put(key, value, None).await?,
             Self::ZooKeeper(client) => _ = client.set_data(&key, &value, None).await?,
             Self::Redis(client) => () = client.clone().set(key, &value[..]).await?,
@@ -113,6 +123,7 @@ impl Client {
                 let query = (GET, Bytes::from(key.to_owned())).to_bytes();
                 Option::decode_all(client.query_at(query, ReadLevel::Linearizable).await?)?
             }
+            Self::Nwr(client) | Self::NwrOverwrite(client) => client.read(key).await?,
             Self::Etcd(client) => {
                 let response = client.clone().get(key, None).await?;
                 response

@@ -73,19 +73,20 @@ impl Cluster {
     pub fn restart(&mut self) -> Result<()> {
         self.kill();
         for node in &self.nodes {
-            let data = self.directory.path().join(node.id.to_string());
-            fs::create_dir_all(&data)?;
-            let (mut command, log) = (self.command(node, &data)?, File::create(self.log(node))?);
-            let process = command
-                .stdin(Stdio::null())
-                .stdout(log.try_clone()?)
-                .stderr(log)
-                .spawn();
-            let program = command.get_program();
-            self.processes.push(process.map_err(|error| {
-                format!("cannot run {program:?}: {error}; install it, or choose other --systems")
-            })?);
+            self.processes.push(self.spawn(node)?);
         }
+        Ok(())
+    }
+
+    /// Kills the node at a position with SIGKILL.
+    pub fn kill_node(&mut self, position: usize) -> Result<()> {
+        Ok(self.processes[position].kill()?)
+    }
+
+    /// Starts a killed node from its directory.
+    pub fn restart_node(&mut self, position: usize) -> Result<()> {
+        self.processes[position].wait()?;
+        self.processes[position] = self.spawn(&self.nodes[position])?;
         Ok(())
     }
 
@@ -125,6 +126,21 @@ impl Cluster {
         format!("{}: {error}{}", self.system.name(), outputs.concat())
     }
 
+    fn spawn(&self, node: &Node) -> Result<Child> {
+        let data = self.directory.path().join(node.id.to_string());
+        fs::create_dir_all(&data)?;
+        let (mut command, log) = (self.command(node, &data)?, File::create(self.log(node))?);
+        let process = command
+            .stdin(Stdio::null())
+            .stdout(log.try_clone()?)
+            .stderr(log)
+            .spawn();
+        let program = command.get_program();
+        Ok(process.map_err(|error| {
+            format!("cannot run {program:?}: {error}; install it, or choose other --systems")
+        })?)
+    }
+
     fn command(&self, node: &Node, data: &Path) -> Result<Command> {
         let Node {
             id, client, peer, ..
@@ -143,6 +159,14 @@ impl Cluster {
                         &peers.join(","),
                     ])
                     .args(["--client-addr", &format!("{HOST}:{client}"), "--data"])
+                    .arg(data);
+            }
+            System::Nwr | System::NwrOverwrite => {
+                let members = self.each(|node| format!("{}={HOST}:{}", node.id, node.peer));
+                command = Command::new(std::env::current_exe()?);
+                command
+                    .args(["serve-nwr", &id.to_string(), &members.join(",")])
+                    .arg(format!("{HOST}:{client}"))
                     .arg(data);
             }
             System::Etcd => {

@@ -1,4 +1,4 @@
-//! Writes with a fixed number of requests in flight, and their verification.
+//! Writes or reads with a fixed number of requests in flight, and their verification.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -15,6 +15,13 @@ const VALUE_BYTES: usize = 100;
 
 /// The length of a key and its value.
 pub const PAIR_BYTES: usize = 12 + VALUE_BYTES;
+
+/// The kind of the requests of a pass.
+#[derive(Clone, Copy)]
+pub enum Work {
+    Writes,
+    Reads,
+}
 
 /// A client, and the number of acknowledged writes of each key.
 #[derive(Clone)]
@@ -34,8 +41,13 @@ impl Load {
         Ok(load)
     }
 
-    /// Returns the latency of each write. A key has one writer, so its last value is known.
-    pub async fn write_for(&self, duration: Duration, in_flight: usize) -> Result<Vec<Duration>> {
+    /// Returns the latency of each request. A key has one writer, so its last value is known.
+    pub async fn run_for(
+        &self,
+        work: Work,
+        duration: Duration,
+        in_flight: usize,
+    ) -> Result<Vec<Duration>> {
         let end = Instant::now() + duration;
         let writers = JoinSet::from_iter((0..in_flight).map(|writer| {
             let load = self.clone();
@@ -46,7 +58,10 @@ impl Load {
                     if start >= end {
                         break;
                     }
-                    load.write(key).await?;
+                    match work {
+                        Work::Writes => load.write(key).await?,
+                        Work::Reads => load.read(key).await?,
+                    }
                     latencies.push(start.elapsed());
                 }
                 Ok(latencies)
@@ -63,17 +78,16 @@ impl Load {
 
     /// Checks that each written key has the value of its last acknowledged write.
     pub async fn verify(&self) -> Result<()> {
-        self.for_each_key(async |key| {
-            let (name, version) = (name(key), self.versions[key].load(Relaxed));
-            let found = self.client.get(&name).await?;
-            if version > 0 && found != Some(value(key, version)) {
-                return Err(
-                    format!("{name} has lost write {version}: its value is {found:?}").into(),
-                );
-            }
-            Ok(())
-        })
-        .await
+        self.for_each_key(async |key| self.read(key).await).await
+    }
+
+    async fn read(&self, key: usize) -> Result<()> {
+        let (name, version) = (name(key), self.versions[key].load(Relaxed));
+        let found = self.client.get(&name).await?;
+        if version > 0 && found != Some(value(key, version)) {
+            return Err(format!("{name} has lost write {version}: its value is {found:?}").into());
+        }
+        Ok(())
     }
 
     async fn write(&self, key: usize) -> Result<()> {

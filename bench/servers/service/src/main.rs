@@ -3,16 +3,17 @@
 mod client;
 mod cluster;
 mod load;
+mod nwr;
 mod options;
 mod usage;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use synod_bench_servers::until_signal;
+use synod_bench_servers::{percentile, until_signal};
 
 use cluster::Cluster;
-use load::{Load, PAIR_BYTES};
+use load::{Load, PAIR_BYTES, Work};
 use options::{Options, System};
 use usage::Usage;
 
@@ -20,15 +21,19 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>
 
 const MIB: f64 = (1 << 20) as f64;
 
+/// The time that a restarted node gets before the next one is killed.
+const CATCH_UP: Duration = Duration::from_secs(2);
+
 fn main() -> ExitCode {
     // This program is also the server, so it never measures an outdated build of synod-kv.
-    if std::env::args_os()
-        .nth(1)
-        .is_some_and(|first| first == "serve")
-    {
-        return synod_kv::main();
-    }
-    match run() {
+    let arguments = Vec::from_iter(std::env::args_os().skip(1));
+    let arguments = Vec::from_iter(arguments.iter().map(|text| text.to_str().unwrap_or("?")));
+    let result = match arguments[..] {
+        ["serve", ..] => return synod_kv::main(),
+        ["serve-nwr", id, members, clients, data] => nwr::serve(id, members, clients, data),
+        _ => run(),
+    };
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error}");
@@ -42,12 +47,14 @@ async fn run() -> Result<()> {
     let options = Options::parse()?;
     if options.measures_memory {
         until_signal(memory(&options)).await
+    } else if options.kills {
+        until_signal(pauses(&options)).await
     } else {
         until_signal(compare(&options)).await
     }
 }
 
-/// The figures of one pass. CPU times are in µs for one write.
+/// The figures of one pass. CPU times are in µs for one request.
 struct Pass {
     rate: f64,
     p99_ms: f64,
@@ -59,23 +66,20 @@ struct Pass {
 /// Prints the median pass of each system. The systems alternate, so a change in the speed of the
 /// machine affects all of them.
 async fn compare(options: &Options) -> Result<()> {
-    let mut running = Vec::new();
-    for &system in &options.systems {
-        let cluster = Cluster::start(system, options)?;
-        let load = Load::new(cluster.connect().await?, options.keys).await?;
-        load.write_for(system.warm_up(), options.keys.min(256))
-            .await?;
-        running.push((cluster, load));
-    }
+    let running = start(options).await?;
+    let (work, unit) = match options.measures_reads {
+        true => (Work::Reads, "reads"),
+        false => (Work::Writes, "writes"),
+    };
     println!(
-        "| in flight | system | writes/s | range | first system ÷ this | p99, ms | servers, µs | client, µs | MiB |"
+        "| in flight | system | {unit}/s | range | first system ÷ this | p99, ms | servers, µs | client, µs | MiB |"
     );
     println!("|--:|---|--:|--:|--:|--:|--:|--:|--:|");
     for &in_flight in &options.in_flight {
         let mut passes = Vec::from_iter(running.iter().map(|_| Vec::new()));
         for _ in 0..options.passes {
             for ((cluster, load), passes) in running.iter().zip(&mut passes) {
-                let pass = measure(cluster, load, options.duration, in_flight).await;
+                let pass = measure(cluster, load, work, options.duration, in_flight).await;
                 passes.push(pass.map_err(|error| cluster.explain(&error))?);
             }
         }
@@ -101,27 +105,101 @@ async fn compare(options: &Options) -> Result<()> {
     Ok(())
 }
 
+/// Prints the longest write of a pass without a fault, and of passes in which a node is killed. The
+/// nodes are killed in turn, so each round includes the leader or the coordinator.
+async fn pauses(options: &Options) -> Result<()> {
+    let mut running = start(options).await?;
+    println!(
+        "| in flight | system | no fault, ms | worst node, ms | range |\n|--:|---|--:|--:|--:|"
+    );
+    for &in_flight in &options.in_flight {
+        let mut rounds = Vec::from_iter(running.iter().map(|_| Vec::new()));
+        for _ in 0..options.passes {
+            for ((cluster, load), rounds) in running.iter_mut().zip(&mut rounds) {
+                let round = kill_each(cluster, load, options.duration, in_flight).await;
+                rounds.push(round.map_err(|error| cluster.explain(&error))?);
+            }
+        }
+        for (system, rounds) in options.systems.iter().zip(rounds) {
+            let calm = percentile(rounds.iter().map(|(calm, _)| *calm), 50);
+            let [low, worst, high] =
+                [0, 50, 100].map(|at| percentile(rounds.iter().map(|(_, worst)| *worst), at));
+            let name = system.name();
+            println!("| {in_flight} | {name} | {calm:.0} | {worst:.0} | {low:.0} to {high:.0} |");
+        }
+    }
+    Ok(())
+}
+
+/// Returns the longest write in ms without a fault, and with the kill of any one node.
+async fn kill_each(
+    cluster: &mut Cluster,
+    load: &Load,
+    duration: Duration,
+    in_flight: usize,
+) -> Result<(f64, f64)> {
+    let longest = async || {
+        let latencies = load.run_for(Work::Writes, duration, in_flight).await?;
+        Result::Ok(
+            latencies
+                .into_iter()
+                .max()
+                .unwrap_or_default()
+                .as_secs_f64()
+                * 1e3,
+        )
+    };
+    let calm = longest().await?;
+    let mut worst = 0.0_f64;
+    for position in 0..cluster.pids().count() {
+        let kill = async {
+            tokio::time::sleep(duration / 2).await;
+            cluster.kill_node(position)
+        };
+        worst = worst.max(tokio::try_join!(longest(), kill)?.0);
+        load.verify().await?;
+        cluster.restart_node(position)?;
+        tokio::time::sleep(CATCH_UP).await;
+    }
+    Ok((calm, worst))
+}
+
+/// Starts each system, writes each key, and warms the system up.
+async fn start(options: &Options) -> Result<Vec<(Cluster, Load)>> {
+    let mut running = Vec::new();
+    for &system in &options.systems {
+        let cluster = Cluster::start(system, options)?;
+        let load = Load::new(cluster.connect().await?, options.keys).await?;
+        load.write_each_key().await?;
+        load.run_for(Work::Writes, system.warm_up(), options.keys.min(256))
+            .await?;
+        running.push((cluster, load));
+    }
+    Ok(running)
+}
+
 async fn measure(
     cluster: &Cluster,
     load: &Load,
+    work: Work,
     duration: Duration,
     in_flight: usize,
 ) -> Result<Pass> {
     let usage = || Result::Ok((Usage::of(cluster.pids())?, Usage::of([std::process::id()])?));
     let ((servers_before, client_before), start) = (usage()?, Instant::now());
-    let mut latencies = load.write_for(duration, in_flight).await?;
+    let mut latencies = load.run_for(work, duration, in_flight).await?;
     let (elapsed, (servers, client)) = (start.elapsed(), usage()?);
     load.verify().await?;
     latencies.sort_unstable();
     let p99 = latencies
         .get(latencies.len() * 99 / 100)
-        .ok_or("no write was started")?;
-    let writes = latencies.len() as f64;
+        .ok_or("no request was started")?;
+    let requests = latencies.len() as f64;
     Ok(Pass {
-        rate: writes / elapsed.as_secs_f64(),
+        rate: requests / elapsed.as_secs_f64(),
         p99_ms: p99.as_secs_f64() * 1e3,
-        servers_cpu: (servers.cpu_micros - servers_before.cpu_micros) / writes,
-        client_cpu: (client.cpu_micros - client_before.cpu_micros) / writes,
+        servers_cpu: (servers.cpu_micros - servers_before.cpu_micros) / requests,
+        client_cpu: (client.cpu_micros - client_before.cpu_micros) / requests,
         resident: servers.resident_bytes,
     })
 }

@@ -11,7 +11,9 @@ const HELP: &str = "\
 Compares the durable writes of synod-kv, etcd, ZooKeeper and Redis.
 
   --memory          measure the memory of synod-kv instead; a pass writes each key once
-  --systems LIST    (synod,etcd,zookeeper,redis)
+  --reads           measure consistent reads instead
+  --kill            measure the longest pause while each node in turn is killed
+  --systems LIST    (synod,etcd,zookeeper,redis); also nwr and nwr-overwrite
   --in-flight LIST  numbers of concurrent requests (1,64,1000)
   --seconds N       the length of a pass (2)
   --passes N        (3)
@@ -21,6 +23,8 @@ Compares the durable writes of synod-kv, etcd, ZooKeeper and Redis.
 
 pub struct Options {
     pub measures_memory: bool,
+    pub measures_reads: bool,
+    pub kills: bool,
     pub systems: Vec<System>,
     pub in_flight: Vec<usize>,
     pub duration: Duration,
@@ -34,7 +38,9 @@ impl Options {
     pub fn parse() -> Result<Self> {
         let mut options = Self {
             measures_memory: false,
-            systems: System::ALL.into(),
+            measures_reads: false,
+            kills: false,
+            systems: System::DEFAULT.into(),
             in_flight: vec![1, 64, 1000],
             duration: Duration::from_secs(2),
             passes: 3,
@@ -46,6 +52,8 @@ impl Options {
         while let Some(argument) = parser.next()? {
             match argument {
                 Long("memory") => (options.measures_memory, options.keys) = (true, 1_000_000),
+                Long("reads") => options.measures_reads = true,
+                Long("kill") => options.kills = true,
                 Long("systems") => options.systems = list(&mut parser, System::parse)?,
                 Long("in-flight") => options.in_flight = list(&mut parser, count)?,
                 Long("seconds") => {
@@ -93,14 +101,21 @@ pub enum System {
     Etcd,
     ZooKeeper,
     Redis,
+    /// `synod-replicate`, written with the context of the previous write.
+    Nwr,
+    /// `synod-replicate`, written so that the last writer wins.
+    NwrOverwrite,
 }
 
 impl System {
-    const ALL: [Self; 4] = [Self::Synod, Self::Etcd, Self::ZooKeeper, Self::Redis];
+    const DEFAULT: [Self; 4] = [Self::Synod, Self::Etcd, Self::ZooKeeper, Self::Redis];
 
     fn parse(name: &str) -> Result<Self> {
-        let found = Self::ALL.into_iter().find(|system| system.name() == name);
-        Ok(found.ok_or("expected synod, etcd, zookeeper or redis")?)
+        let mut all = Self::DEFAULT
+            .into_iter()
+            .chain([Self::Nwr, Self::NwrOverwrite]);
+        let found = all.find(|system| system.name() == name);
+        Ok(found.ok_or("expected synod, etcd, zookeeper, redis, nwr or nwr-overwrite")?)
     }
 
     pub fn name(self) -> &'static str {
@@ -109,6 +124,8 @@ impl System {
             Self::Etcd => "etcd",
             Self::ZooKeeper => "zookeeper",
             Self::Redis => "redis",
+            Self::Nwr => "nwr",
+            Self::NwrOverwrite => "nwr-overwrite",
         }
     }
 
@@ -116,7 +133,9 @@ impl System {
     pub fn warm_up(self) -> Duration {
         match self {
             Self::ZooKeeper => Duration::from_secs(40),
-            Self::Synod | Self::Etcd | Self::Redis => Duration::from_secs(2),
+            Self::Synod | Self::Etcd | Self::Redis | Self::Nwr | Self::NwrOverwrite => {
+                Duration::from_secs(2)
+            }
         }
     }
 }
