@@ -12,7 +12,7 @@ const BUGS: [(Bug, u64); 9] = [
     (Bug::AnswerBeforeDisk, 13_683_993_164_976_493_205),
     (Bug::DeletionAsAbsence, 13_683_993_164_976_493_205),
     (Bug::ClockAsVersion, 3_107_566_656_057_425_092),
-    (Bug::ActorReused, 5_314_031_702_108_490_260),
+    (Bug::ActorReused, 2_511_501_261_304_546_528),
     (Bug::DropEarly, 1_136_895_180_411_553_114),
     (Bug::TokenIgnored, 0),
     (Bug::DependenciesDropped, 3_107_566_656_057_425_092),
