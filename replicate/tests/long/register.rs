@@ -13,14 +13,23 @@ type Op = RegisterOp<u64, u64>;
 fn command(op: &Op) -> Command {
     match op {
         Op::Read { key } => Command::Read(key.to_bytes()),
-        Op::Write { key, value } => Command::Write(key.to_bytes(), value.to_bytes()),
+        Op::Write { key, value } => Command::Write(key.to_bytes(), padded(*value)),
         Op::Cas { .. } => unreachable!("no client asks for it"),
     }
 }
 
+/// Returns the bytes of a number. Every third value is so long that it needs the window.
+fn padded(number: u64) -> Bytes {
+    let mut value = number.to_bytes().to_vec();
+    if number.is_multiple_of(3) {
+        value.resize(8_200 + (number % 100) as usize, 0);
+    }
+    value.into()
+}
+
 /// Returns a value as a number, or 0 if there is none.
 fn number(value: Option<Bytes>) -> u64 {
-    value.map_or(0, |value| u64::decode_all(value).unwrap())
+    value.map_or(0, |mut value| u64::decode(&mut value).unwrap())
 }
 
 /// The specification: registers of numbers, which answer each operation with the value after it.
