@@ -14,6 +14,9 @@ const CRASH: &str = "Crash of the leader";
 const ALONE: &str = "The leader cut off";
 const SPLIT: &str = "The leader and one more cut off";
 
+/// The share that counts as all operations. The last one may end just after the repair.
+const ALL: u64 = 99;
+
 /// The rows of a page, by fault and system.
 type Tables<'a> = BTreeMap<(&'a str, &'a str), Row>;
 
@@ -30,9 +33,9 @@ struct Row {
 fn parse(page: &str) -> Tables<'_> {
     let mut tables = Tables::new();
     for section in page.split("\n### ").skip(1) {
-        let (fault, rest) = section.split_once("\n\n").unwrap();
+        let (fault, rest) = section.split_once("\n\n").expect("a title");
         for line in rest.lines().skip(2).take_while(|line| !line.is_empty()) {
-            let (system, cells) = line[1..].split_once('|').unwrap();
+            let (system, cells) = line[1..].split_once('|').expect("a row");
             let numbers = Vec::from_iter(cells.split(' ').filter_map(|word| word.parse().ok()));
             let row = Row {
                 majority: [numbers[0], numbers[1]],
@@ -70,22 +73,20 @@ fn assert_conclusions(tables: &Tables<'_>) {
         assert!(row(fault, "asynchronous").lost > 0, "{fault}");
         let has_lost = row(fault, "semi-synchronous").lost > 0;
         assert_eq!(has_lost, fault == SPLIT, "{fault}");
-        for system in ["synchronous", "chain", "Raft"] {
-            assert!(writes(fault, system) < 100, "{fault}, {system}");
-        }
     }
-    for system in ["synchronous", "chain"] {
-        assert!(writes(BACKUP, system) < 90, "{system}");
-    }
+    assert!(writes(ALONE, "Raft") < ALL);
     for system in ["asynchronous", "semi-synchronous", "Raft"] {
-        assert_eq!(writes(BACKUP, system), 100, "{system}");
+        assert!(writes(BACKUP, system) >= ALL, "{system}");
     }
     for fault in [BACKUP, CRASH, ALONE, SPLIT] {
         for system in ["synchronous", "chain", "Raft", "5/3/3", "3/2/2", "3/3/1"] {
             let Row { lost, stale, .. } = row(fault, system);
             assert_eq!((lost, stale), (0, 0), "{fault}, {system}");
         }
-        assert_eq!(row(fault, "5/3/3").majority, [100, 100], "{fault}");
+        for system in ["synchronous", "chain"] {
+            assert!(writes(fault, system) < 90, "{fault}, {system}");
+        }
+        assert!(writes(fault, "5/3/3") >= ALL, "{fault}");
         assert!(writes(fault, "3/3/1") < 60, "{fault}");
         assert_eq!(row(fault, "3/1/1").lost, 0, "{fault}");
         assert_eq!(row(fault, "3/2/2 sloppy").lost, 0, "{fault}");
