@@ -1,6 +1,6 @@
 //! The assembly and the opening of packets, and the items that ride on them (SWIM §4.1).
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::convert::Infallible;
 use core::net::SocketAddr;
@@ -147,12 +147,18 @@ impl Outgoing {
 /// A life, and for a broadcast its number.
 type Subject = (Life, Option<u64>);
 
-/// Encoded items by the number of their transmissions, at most one for each subject.
+/// Encoded items, at most one for each subject, sorted by the number of their transmissions.
+///
+/// An item is sent about a dozen times for each time that it is added. A list makes sending a
+/// sequential copy, where a tree would move each item to another node.
 #[derive(Clone, Default, Debug)]
-pub(super) struct Rumors {
-    queue: BTreeMap<(u32, Subject), Vec<u8>>,
-    /// The items of the packet that is being filled. The list is kept for its capacity.
-    taken: Vec<((u32, Subject), Vec<u8>)>,
+pub(super) struct Rumors(VecDeque<Rumor>);
+
+#[derive(Clone, Debug)]
+struct Rumor {
+    subject: Subject,
+    sent: u32,
+    bytes: Vec<u8>,
 }
 
 impl Rumors {
@@ -160,34 +166,89 @@ impl Rumors {
     const LIMIT: usize = 4096;
 
     pub(super) fn len(&self) -> usize {
-        self.queue.len()
+        self.0.len()
     }
 
     /// Adds an item in place of the earlier one about `subject`.
     pub(super) fn push(&mut self, subject: Subject, item: Item<'_>) {
-        // A search for the count here is cheaper than an index that each transmission updates.
-        let most = self.queue.last_key_value().map_or(0, |(key, _)| key.0);
-        (1..=most).find_map(|count| self.queue.remove(&(count, subject)));
-        if self.len() == Self::LIMIT {
-            self.queue.pop_last();
+        if let Some(earlier) = self.0.iter().position(|rumor| rumor.subject == subject) {
+            self.0.remove(earlier);
         }
+        self.0.truncate(Self::LIMIT - 1);
         let mut bytes = Vec::with_capacity(64);
         item.encode(&mut bytes);
-        self.queue.insert((0, subject), bytes);
+        self.0.push_front(Rumor {
+            subject,
+            sent: 0,
+            bytes,
+        });
     }
 
     /// Appends the items that were sent least often, and retires each after `transmissions`.
     fn fill(&mut self, packet: &mut Vec<u8>, transmissions: u32) {
-        while let Some(first) = self.queue.first_entry()
-            && packet.len() + first.get().len() <= CONTENT_BYTES
+        let mut taken = 0;
+        while let Some(rumor) = self.0.get_mut(taken)
+            && packet.len() + rumor.bytes.len() <= CONTENT_BYTES
         {
-            packet.extend_from_slice(first.get());
-            self.taken.push(first.remove_entry());
+            packet.extend_from_slice(&rumor.bytes);
+            rumor.sent += 1;
+            taken += 1;
         }
-        for ((count, subject), bytes) in self.taken.drain(..) {
-            if count + 1 < transmissions {
-                self.queue.insert((count + 1, subject), bytes);
+        // If the packet was full within a run of equal counts, the part of that run that was sent
+        // changes places with the rest. Each swap puts one item in order.
+        if let Some(sent) = self.0.get(taken).map(|rumor| rumor.sent) {
+            let first = self
+                .0
+                .range(..taken)
+                .take_while(|rumor| rumor.sent <= sent)
+                .count();
+            let end = taken
+                + self
+                    .0
+                    .range(taken..)
+                    .take_while(|rumor| rumor.sent == sent)
+                    .count();
+            for (early, late) in (first..taken).zip((taken..end).rev()) {
+                self.0.swap(early, late);
             }
         }
+        while self
+            .0
+            .pop_back_if(|rumor| rumor.sent >= transmissions)
+            .is_some()
+        {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_core::machine::Rng;
+
+    use super::*;
+    use crate::message::Incarnation;
+
+    #[test]
+    fn rumors_stay_sorted_and_each_is_sent_equally_often() {
+        let mut rng = Rng::new(1);
+        let mut rumors = Rumors::default();
+        let mut sent = [0; 300];
+        let mut lives = (0..300).map(Life);
+        while rumors.len() > 0 || sent[299] == 0 {
+            for life in lives.by_ref().take(rng.below(20) as usize) {
+                rumors.push((life, None), Item::Down(life, Incarnation(0)));
+                rumors.push((life, None), Item::Left(life));
+            }
+            let start = CONTENT_BYTES - rng.below(300) as usize;
+            let mut packet = alloc::vec![0; start];
+            rumors.fill(&mut packet, 4);
+            assert!(rumors.0.iter().is_sorted_by_key(|rumor| rumor.sent));
+            for item in decode_items(&packet[start..]).unwrap() {
+                let Item::Left(life) = item else {
+                    panic!("{item:?} was replaced");
+                };
+                sent[life.0 as usize] += 1;
+            }
+        }
+        assert_eq!(sent, [4; 300]);
     }
 }

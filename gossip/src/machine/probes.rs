@@ -38,6 +38,18 @@ pub(super) struct Probe {
     pub(super) due: Instant,
 }
 
+impl Probe {
+    pub(super) fn new(target: &Peer, purpose: Purpose, due: Instant) -> Self {
+        Self {
+            target: target.clone(),
+            purpose,
+            nonce: None,
+            missing_nacks: None,
+            due,
+        }
+    }
+}
+
 /// The open probes, at most one for each life and purpose.
 #[derive(Clone, Default, Debug)]
 pub(super) struct Probes {
@@ -50,13 +62,7 @@ impl Probes {
     pub(super) fn request(&mut self, target: &Peer, purpose: Purpose, due: Instant) {
         let earlier = self.remove(target.life(), purpose);
         let begun = earlier.filter(|probe| probe.nonce.is_some());
-        self.insert(begun.unwrap_or_else(|| Probe {
-            target: target.clone(),
-            purpose,
-            nonce: None,
-            missing_nacks: None,
-            due,
-        }));
+        self.insert(begun.unwrap_or_else(|| Probe::new(target, purpose, due)));
     }
 
     /// Begins all running probes again, so that neither their acks nor their time-outs count.

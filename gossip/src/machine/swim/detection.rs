@@ -51,27 +51,36 @@ impl Swim {
             let all = Vec::from_iter(self.members().skip(1).map(Member::life));
             all.into_iter().for_each(|life| self.declare_down(life));
         }
-        if let Some(target) = self.table.next_target() {
-            self.probes.request(target, Purpose::Detect, self.now);
+        if let Some(target) = self.table.next_target()
+            && !self
+                .probes
+                .open
+                .contains_key(&(target.life(), Purpose::Detect))
+        {
+            let probe = Probe::new(target, Purpose::Detect, self.now);
+            self.run_probe(probe);
         }
     }
 
-    /// Takes each probe that is due to its next stage: a ping, helpers, and the failure.
     pub(super) fn run_probes(&mut self) {
-        while let Some(mut probe) = self.probes.pop_due(self.now) {
-            if probe.missing_nacks.is_some() {
-                self.fail(&probe);
-                continue;
-            }
-            if let Some(nonce) = probe.nonce {
-                probe.missing_nacks = Some(self.ask_helpers(probe.target.life(), nonce));
-            }
-            let fresh = Nonce(self.rng.next_u64() as u32);
-            let nonce = *probe.nonce.get_or_insert(fresh);
-            self.ping(&probe.target.member, nonce, None);
-            probe.due = self.now + self.settings.probe_interval / 2 * (self.health + 1);
-            self.probes.insert(probe);
+        while let Some(probe) = self.probes.pop_due(self.now) {
+            self.run_probe(probe);
         }
+    }
+
+    /// Takes a probe to its next stage: a ping, helpers, and the failure.
+    fn run_probe(&mut self, mut probe: Probe) {
+        if probe.missing_nacks.is_some() {
+            return self.fail(&probe);
+        }
+        if let Some(nonce) = probe.nonce {
+            probe.missing_nacks = Some(self.ask_helpers(probe.target.life(), nonce));
+        }
+        let fresh = Nonce(self.rng.next_u64() as u32);
+        let nonce = *probe.nonce.get_or_insert(fresh);
+        self.ping(&probe.target.member, nonce, None);
+        probe.due = self.now + self.settings.probe_interval / 2 * (self.health + 1);
+        self.probes.insert(probe);
     }
 
     fn fail(&mut self, probe: &Probe) {
@@ -149,17 +158,18 @@ impl Swim {
         self.on_incarnation(life, incarnation);
         let all = (life, Purpose::Detect)..=(life, Purpose::Contest);
         let mut open = self.probes.open.range(all).map(|(_, probe)| probe);
-        let Some(probe) = open.find(|probe| probe.nonce == Some(nonce)).cloned() else {
+        // Only a refutation ends the probe of a suspect, since the suspicion would remain.
+        let answered = open.find(|it| it.nonce == Some(nonce) && it.purpose != Purpose::Conclude);
+        let purpose = answered.map(|probe| probe.purpose);
+        let Some(probe) = purpose.and_then(|purpose| self.probes.remove(life, purpose)) else {
             return;
         };
         match probe.purpose {
             Purpose::Detect => self.health = self.health.saturating_sub(1),
-            // Only a refutation ends this probe, since the suspicion would remain.
-            Purpose::Conclude => return,
+            Purpose::Conclude => {}
             Purpose::Admit => self.admit(probe.target),
             Purpose::Contest => self.report_twin(probe.target.member),
         }
-        self.probes.remove(life, probe.purpose);
     }
 
     /// Begins or confirms the suspicion of an incarnation, or refutes it (SWIM §4.2).
@@ -169,23 +179,22 @@ impl Swim {
             self.health = WORST_HEALTH.min(self.health + 1);
             return self.outrank(incarnation);
         }
-        self.on_incarnation(life, incarnation);
         let listed = self.table.get(life);
-        let Some(peer) = listed.filter(|peer| peer.incarnation == incarnation) else {
+        let Some(peer) = listed.filter(|peer| peer.incarnation <= incarnation) else {
             return;
         };
-        let interval = self.settings.probe_interval;
-        let new = Suspicion::new(self.now, interval, self.table.len());
-        let suspicion = self.suspicions.entry(life).or_insert(new);
+        if peer.incarnation < incarnation {
+            self.on_incarnation(life, incarnation);
+        }
+        let new = || Suspicion::new(self.now, self.settings.probe_interval, self.table.len());
+        let suspicion = self.suspicions.entry(life).or_insert_with(new);
         let is_needed = suspicion.accusers.len() <= suspicion.expected;
         if is_needed && !suspicion.accusers.contains(&accuser) {
             suspicion.accusers.push(accuser);
             let rumor = Item::Suspect(life, incarnation, accuser);
             self.out.urgent.push((life, None), rumor);
+            self.schedule_verdict(life);
         }
-        // The last interval of the time-out is a probe, in case a refutation has missed this node.
-        let due = suspicion.since + (suspicion.timeout() - interval);
-        self.probes.request(peer, Purpose::Conclude, due);
     }
 
     /// Takes the verdict of another node as a suspicion with all confirmations. A node that returns
@@ -195,9 +204,16 @@ impl Swim {
         let is_current = self.table.get(life).map(|peer| peer.incarnation) == Some(incarnation);
         if let Some(suspicion) = self.suspicions.get_mut(&life).filter(|_| is_current) {
             suspicion.expected = 0;
-            // This call moves the last probe to the shorter time-out.
-            self.suspect(life, incarnation, sender);
+            self.schedule_verdict(life);
         }
+    }
+
+    /// The last interval of the time-out is a probe, in case a refutation has missed this node.
+    fn schedule_verdict(&mut self, life: Life) {
+        let suspicion = &self.suspicions[&life];
+        let due = suspicion.since + (suspicion.timeout() - self.settings.probe_interval);
+        let peer = self.table.get(life).expect("a suspect is a member");
+        self.probes.request(peer, Purpose::Conclude, due);
     }
 
     /// Raises the incarnation of this node beyond `other`, and announces it.
