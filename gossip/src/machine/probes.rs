@@ -128,7 +128,13 @@ impl Suspicion {
         self.min * 6
     }
 
-    pub(super) fn timeout(&self) -> Duration {
+    /// Returns the start of the time-out's last interval, in which this node probes the suspect,
+    /// in case a refutation has missed this node.
+    pub(super) fn last_probe(&self, interval: Duration) -> Instant {
+        self.since + (self.timeout() - interval)
+    }
+
+    fn timeout(&self) -> Duration {
         /// 1000 ln(n + 1).
         const LOG: [u32; 4] = [0, 693, 1099, 1386];
         match self.accusers.len() - 1 {

@@ -193,7 +193,9 @@ impl Swim {
             suspicion.accusers.push(accuser);
             let rumor = Item::Suspect(life, incarnation, accuser);
             self.out.urgent.push((life, None), rumor);
-            self.schedule_verdict(life);
+            let peer = self.table.get(life).expect("a suspect is a member");
+            let due = suspicion.last_probe(self.settings.probe_interval);
+            self.probes.request(peer, Purpose::Conclude, due);
         }
     }
 
@@ -204,16 +206,10 @@ impl Swim {
         let is_current = self.table.get(life).map(|peer| peer.incarnation) == Some(incarnation);
         if let Some(suspicion) = self.suspicions.get_mut(&life).filter(|_| is_current) {
             suspicion.expected = 0;
-            self.schedule_verdict(life);
+            let peer = self.table.get(life).expect("a suspect is a member");
+            let due = suspicion.last_probe(self.settings.probe_interval);
+            self.probes.request(peer, Purpose::Conclude, due);
         }
-    }
-
-    /// The last interval of the time-out is a probe, in case a refutation has missed this node.
-    fn schedule_verdict(&mut self, life: Life) {
-        let suspicion = &self.suspicions[&life];
-        let due = suspicion.since + (suspicion.timeout() - self.settings.probe_interval);
-        let peer = self.table.get(life).expect("a suspect is a member");
-        self.probes.request(peer, Purpose::Conclude, due);
     }
 
     /// Raises the incarnation of this node beyond `other`, and announces it.
