@@ -106,10 +106,8 @@ impl Server {
     pub fn set_members(&self, members: Members) {
         // Under the lock of the channel, so that concurrent calls leave one list and its layout.
         self.members.send_modify(|current| {
-            drop(Calls::call(
-                &self.machine,
-                Command::Place(members.layout.clone()),
-            ));
+            let place = Command::Place(members.layout.clone());
+            drop(Calls::call(&self.machine, place));
             *current = members;
         });
     }
@@ -232,7 +230,8 @@ impl ServerBuilder {
     /// As for [`start`](Self::start).
     pub async fn start_on(self, storage: Arc<dyn LogStorage>) -> Result<Server, ServerError> {
         let id = Members::id(&self.name);
-        let listen = self.listen.as_ref().or(self.members.addresses.get(&id));
+        let listed = self.members.addresses.get(&id);
+        let listen = self.listen.as_ref().or(listed);
         let listen = listen.ok_or_else(|| ServerError::Unlisted(self.name.clone()))?;
         let unusable = |why: std::io::Error| ServerError::Listen(listen.clone(), why.to_string());
         let network = stream::TokioTcp::bind(listen).await.map_err(unusable)?;

@@ -36,7 +36,8 @@ impl Members {
     #[must_use]
     pub fn id(name: &str) -> NodeId {
         let name = name.trim().to_lowercase();
-        NodeId(name.parse().unwrap_or(KeyHash::of(name.as_bytes()).0))
+        let hash = KeyHash::of(name.as_bytes());
+        NodeId(name.parse().unwrap_or(hash.0))
     }
 
     /// Replaces the even layout, for example by that of a hash ring with zones. A member that the
