@@ -1,4 +1,5 @@
-//! The bytes of the fields in a packet. Numbers are little-endian.
+//! The bytes of the fields in a packet. Random numbers have a fixed size and are little-endian.
+//! Lengths and counters are usually small, and each is a [`Varint`].
 //!
 //! Decoded fields borrow from the packet. `synod_core::Decode` would count a reference for each
 //! name, and most names in a packet are known already.
@@ -31,30 +32,67 @@ macro_rules! numbers {
 
 numbers!(u8, u16, u32, u64);
 
-/// A length of two bytes, and that many bytes.
+/// A number in LEB128: seven bits in each byte, the lowest first. The top bit announces a further
+/// byte.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Varint(pub(crate) u64);
+
+impl Field<'_> for Varint {
+    fn put(&self, out: &mut Vec<u8>) {
+        let mut rest = self.0;
+        while rest >= 0x80 {
+            out.push(rest as u8 | 0x80);
+            rest >>= 7;
+        }
+        out.push(rest as u8);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        let mut number = 0;
+        for shift in (0..u64::BITS).step_by(7) {
+            let byte = *input.split_off_first()?;
+            number |= u64::from(byte & 0x7f).checked_mul(1 << shift)?;
+            if byte < 0x80 {
+                return Some(Self(number));
+            }
+        }
+        None
+    }
+}
+
+/// A length, and that many bytes.
 impl<'a> Field<'a> for &'a [u8] {
     fn put(&self, out: &mut Vec<u8>) {
-        (self.len() as u16).put(out);
+        Varint(self.len() as u64).put(out);
         out.extend_from_slice(self);
     }
 
     fn take(input: &mut &'a [u8]) -> Option<Self> {
-        let length = u16::take(input)?;
-        input.split_off(..usize::from(length))
+        let length = usize::try_from(Varint::take(input)?.0).ok()?;
+        input.split_off(..length)
+    }
+}
+
+impl Field<'_> for bool {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.push((*self).into());
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        u8::take(input)?.try_into().ok()
     }
 }
 
 impl<'a, T: Field<'a>> Field<'a> for Option<T> {
     fn put(&self, out: &mut Vec<u8>) {
-        out.push(self.is_some().into());
+        self.is_some().put(out);
         self.iter().for_each(|value| value.put(out));
     }
 
     fn take(input: &mut &'a [u8]) -> Option<Self> {
-        match u8::take(input)? {
-            0 => Some(None),
-            1 => T::take(input).map(Some),
-            _ => None,
+        match bool::take(input)? {
+            false => Some(None),
+            true => T::take(input).map(Some),
         }
     }
 }

@@ -49,6 +49,20 @@ pub enum Event {
         /// The source of the packet, or the address of the member.
         from: SocketAddr,
     },
+    /// A node was not admitted, because it does not answer at the address that it advertises. Its
+    /// packets come from another address, so it probably runs behind a NAT.
+    Unreachable {
+        /// The node, with the advertised address.
+        member: Member,
+        /// The source of its packets.
+        source: SocketAddr,
+    },
+    /// A member has confirmed that it lists this node: for the first time, or after `Unlisted` or
+    /// [`Change::Alone`].
+    Listed,
+    /// For five probe intervals, members have answered this node and none has listed it. They
+    /// cannot reach its advertised address, are full, or list another node with its name.
+    Unlisted,
 }
 
 /// The reason why a node has dropped a packet or a new member.
@@ -69,6 +83,10 @@ pub enum DropCause {
     Key,
     /// A further member would exceed `max_members`.
     Full,
+    /// A node does not answer at its advertised address: see `Event::Unreachable` of the machine.
+    Unreachable,
+    /// 4,096 outputs of the machine wait, so a further packet, broadcast or report was dropped.
+    Backlog,
 }
 
 #[cfg(feature = "std")]
@@ -81,12 +99,14 @@ impl DropCause {
             Self::Cluster => "other_cluster",
             Self::Unsigned | Self::Key => "wrong_key",
             Self::Full => "too_many_members",
+            Self::Unreachable => "unreachable_member",
+            Self::Backlog => "backlog",
         }
     }
 }
 
 /// The number of drops for each cause.
-pub(crate) type Drops = [u64; DropCause::Full as usize + 1];
+pub(crate) type Drops = [u64; DropCause::Backlog as usize + 1];
 
 /// The state of a node, for operators.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! packet = "sg" version:u8 signed:u8 length:u8 cluster item* signature?
-//! item   = kind:u8 length:u16 fields           the first item is the record of the sender
+//! item   = kind:u8 length:varint fields        the first item is the record of the sender
 //! ```
 //!
 //! `version` is the earliest version of the protocol that can read the packet. A reader skips items
@@ -12,10 +12,10 @@
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use crate::codec::Field;
+use crate::codec::{Field, Varint};
 
 /// The longest packet. With the headers of UDP and IPv6 it has 1,280 bytes, which every IPv6 path
-/// carries without fragments. The other limits let an ack and two records fit into it.
+/// carries without fragments. The other limits let a direct ack and two records fit into it.
 pub(crate) const PACKET_BYTES: usize = 1232;
 pub(crate) const CLUSTER_BYTES: usize = 63;
 pub(crate) const NAME_BYTES: usize = 120;
@@ -52,7 +52,17 @@ macro_rules! newtypes {
     )*};
 }
 
-newtypes!(Life, Incarnation, Nonce);
+newtypes!(Life, Nonce);
+
+impl Field<'_> for Incarnation {
+    fn put(&self, out: &mut Vec<u8>) {
+        Varint(self.0).put(out);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        Varint::take(input).map(|number| Self(number.0))
+    }
+}
 
 /// The description of a live member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -77,7 +87,7 @@ impl<'a> Field<'a> for Record<'a> {
     fn put(&self, out: &mut Vec<u8>) {
         self.life.put(out);
         self.incarnation.put(out);
-        self.version.put(out);
+        Varint(self.version.into()).put(out);
         self.address.put(out);
         self.name.as_bytes().put(out);
         self.tags.as_bytes().put(out);
@@ -87,7 +97,7 @@ impl<'a> Field<'a> for Record<'a> {
         let record = Self {
             life: Field::take(input)?,
             incarnation: Field::take(input)?,
-            version: Field::take(input)?,
+            version: Varint::take(input)?.0.try_into().ok()?,
             address: Field::take(input)?,
             name: str::from_utf8(Field::take(input)?).ok()?,
             tags: str::from_utf8(Field::take(input)?).ok()?,
@@ -136,10 +146,11 @@ items! {
     4 => Left(member: Life),
     5 => Broadcast(origin: Life, number: u64, payload: &'a [u8]),
     /// Only the life `target` answers; without a target, any node of the cluster does. A helper
-    /// names the requester of an indirect probe, and so keeps no state for it.
-    6 => Ping(nonce: Nonce, target: Option<Life>, requester: Option<Life>),
-    /// It names its author, because a helper forwards it to the requester.
-    7 => Ack(nonce: Nonce, author: Life, incarnation: Incarnation, requester: Option<Life>),
+    /// adds the address of the requester of an indirect probe, and so keeps no state for it.
+    6 => Ping(nonce: Nonce, target: Option<Life>, requester: Option<SocketAddr>),
+    /// It names its author, because a helper forwards it to the address `to`. `lists` says whether
+    /// the author lists the node that has begun the probe.
+    7 => Ack(nonce: Nonce, author: Life, at: Incarnation, lists: bool, to: Option<SocketAddr>),
     8 => PingReq(nonce: Nonce, target: Life),
     /// The receipt for a `PingReq`.
     9 => Nack(target: Life),
@@ -152,16 +163,21 @@ items! {
 impl Item<'_> {
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         let start = out.len();
-        out.extend_from_slice(&[0; 3]);
+        out.extend_from_slice(&[0; 2]);
         out[start] = self.put_fields(out);
-        let length = (out.len() - start - 3) as u16;
-        out[start + 1..start + 3].copy_from_slice(&length.to_le_bytes());
+        // The varint of the length has one byte or two, since an item fits into a packet.
+        let length = out.len() - start - 2;
+        out[start + 1] = length as u8;
+        if length >= 0x80 {
+            out[start + 1] |= 0x80;
+            out.insert(start + 2, (length >> 7) as u8);
+        }
     }
 }
 
 /// Decodes all items of a packet, or none.
 pub(crate) fn decode_items(mut input: &[u8]) -> Option<Vec<Item<'_>>> {
-    let mut items = Vec::with_capacity(input.len() / 32 + 1);
+    let mut items = Vec::with_capacity(input.len() / 16 + 1);
     while let Some(kind) = u8::take(&mut input) {
         match Item::take_fields(kind, Field::take(&mut input)?)? {
             Some(Item::Broadcast(.., payload)) if payload.len() > BROADCAST_BYTES => return None,

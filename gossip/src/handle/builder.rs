@@ -219,6 +219,9 @@ impl Background {
                     view.update(|state| state.broadcasts.push_back((from, payload)));
                 }
                 Event::Dropped { cause, from } => report(cause.label(), from),
+                Event::Unreachable { member, .. } => report("unreachable_member", member.address()),
+                Event::Listed => {}
+                Event::Unlisted => report("unlisted", local.address()),
             }
         }
     }

@@ -12,13 +12,18 @@ use super::config::ConfigBuilder as Settings;
 use crate::codec::Field;
 use crate::event::{Change, DropCause, Drops, Event};
 use crate::keys::SIGNATURE_BYTES;
+use crate::member::Member;
 use crate::message::{Item, Life, PACKET_BYTES, Record, decode_items};
 
 const VERSION: u8 = 1;
 const CONTENT_BYTES: usize = PACKET_BYTES - SIGNATURE_BYTES;
 
 /// The size of an encoded [`Item::Page`].
-const PAGE_BYTES: usize = 19;
+const PAGE_BYTES: usize = 18;
+
+/// The waiting outputs from which on only changes are added. The driver takes no outputs while a
+/// send is pending, but still delivers packets.
+const OUTPUTS: usize = 4096;
 
 /// A datagram of at most 1,232 bytes. The network may lose, repeat, delay and reorder it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -60,13 +65,15 @@ pub(super) fn open<'a>(packet: &'a [u8], settings: &Settings) -> Result<Vec<Item
     items.ok_or(DropCause::Malformed)
 }
 
+pub(super) type SwimOutput = Output<Packet, Infallible, Event, Infallible>;
+
 /// The outputs of the machine. It writes no records, so no output waits for a disk.
 ///
 /// The three queues fill a packet in their order. A refutation therefore waits neither for the
 /// records of a thousand nodes that have just joined, nor for broadcasts (chitchat#119).
 #[derive(Clone, Default, Debug)]
 pub(super) struct Outgoing {
-    pub(super) outputs: VecDeque<Output<Packet, Infallible, Event, Infallible>>,
+    pub(super) outputs: VecDeque<SwimOutput>,
     /// Suspicions, refutations and departures.
     pub(super) urgent: Rumors,
     /// New members and new tags.
@@ -82,6 +89,25 @@ impl Outgoing {
         self.urgent.len() + self.records.len() + self.broadcasts.len()
     }
 
+    /// Forgets all rumors and broadcasts.
+    pub(super) fn forget(&mut self) {
+        for queue in [&mut self.urgent, &mut self.records, &mut self.broadcasts] {
+            queue.0.clear();
+        }
+    }
+
+    /// Adds an output that `peer` has caused or gets, if there is room. The first drop is reported.
+    pub(super) fn offer(&mut self, peer: SocketAddr, output: SwimOutput) {
+        if self.outputs.len() < OUTPUTS {
+            return self.outputs.push_back(output);
+        }
+        let cause = DropCause::Backlog;
+        self.drops[cause as usize] += 1;
+        if self.outputs.len() == OUTPUTS {
+            self.emit(Event::Dropped { cause, from: peer });
+        }
+    }
+
     pub(super) fn emit(&mut self, event: Event) {
         self.outputs.push_back(Output::Event(event));
     }
@@ -92,7 +118,12 @@ impl Outgoing {
 
     pub(super) fn count_drop(&mut self, cause: DropCause, from: SocketAddr) {
         self.drops[cause as usize] += 1;
-        self.emit(Event::Dropped { cause, from });
+        self.offer(from, Output::Event(Event::Dropped { cause, from }));
+    }
+
+    pub(super) fn count_unreachable(&mut self, member: Member, source: SocketAddr) {
+        self.drops[DropCause::Unreachable as usize] += 1;
+        self.offer(source, Output::Event(Event::Unreachable { member, source }));
     }
 
     /// Begins a packet with the record of this node and `items`, which always fit.
@@ -140,7 +171,7 @@ impl Outgoing {
         settings.keys.sign(&mut self.packet);
         let bytes = Bytes::copy_from_slice(&self.packet);
         let packet = Packet { peer, bytes };
-        self.outputs.push_back(Output::Send(packet.into()));
+        self.offer(peer, Output::Send(packet.into()));
     }
 }
 

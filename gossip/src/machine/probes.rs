@@ -6,12 +6,17 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::net::SocketAddr;
 use core::time::Duration;
 
 use synod_core::Instant;
 
 use super::table::Peer;
+use crate::event::Event;
 use crate::message::{Life, Nonce};
+
+/// The most times that stalls of this node repeat the last stage of one probe.
+const REPEATS: u32 = 3;
 
 /// The reason for a probe.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -36,6 +41,10 @@ pub(super) struct Probe {
     /// `None` before the helpers are asked.
     pub(super) missing_nacks: Option<usize>,
     pub(super) due: Instant,
+    /// The number of times that a stall has repeated the last stage.
+    pub(super) repeats: u32,
+    /// The source of the target's packets, if that is not its advertised address.
+    pub(super) source: Option<SocketAddr>,
 }
 
 impl Probe {
@@ -46,6 +55,8 @@ impl Probe {
             nonce: None,
             missing_nacks: None,
             due,
+            repeats: 0,
+            source: None,
         }
     }
 }
@@ -65,11 +76,24 @@ impl Probes {
         self.insert(begun.unwrap_or_else(|| Probe::new(target, purpose, due)));
     }
 
-    /// Begins all running probes again, so that neither their acks nor their time-outs count.
-    pub(super) fn restart(&mut self, now: Instant) {
-        for probe in core::mem::take(self).open.into_values() {
-            let due = probe.nonce.map_or(probe.due, |_| now);
-            self.request(&probe.target, probe.purpose, due);
+    /// Revises the probes after a stall of this node.
+    ///
+    /// - A probe that is about to fail repeats its last stage, since the ack may wait in the socket
+    ///   or the ping may never have left. The repeats have a limit, or a node that stalls all the
+    ///   time would never declare a member down.
+    /// - An old admission ends, since its ack may come from a node that has died since. The next
+    ///   packet of a live node begins a new one.
+    pub(super) fn revise(&mut self, now: Instant, interval: Duration) {
+        for mut probe in core::mem::take(self).open.into_values() {
+            let is_failing = probe.missing_nacks.is_some() && probe.due <= now + interval / 2;
+            if is_failing && probe.repeats < REPEATS {
+                probe.repeats += 1;
+                probe.missing_nacks = None;
+                probe.due = now;
+            }
+            if probe.purpose != Purpose::Admit || now <= probe.target.since + interval * 4 {
+                self.insert(probe);
+            }
         }
     }
 
@@ -89,6 +113,10 @@ impl Probes {
         if let Some(probe) = self.open.get_mut(&(target, Purpose::Detect)) {
             probe.missing_nacks = probe.missing_nacks.map(|count| count.saturating_sub(1));
         }
+    }
+
+    pub(super) fn count(&self, purpose: Purpose) -> usize {
+        self.open.keys().filter(|key| key.1 == purpose).count()
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -141,5 +169,30 @@ impl Suspicion {
             confirmed if confirmed >= self.expected => self.min,
             confirmed => self.max() - (self.max() - self.min) * LOG[confirmed] / LOG[self.expected],
         }
+    }
+}
+
+/// Whether the members list this node, according to their acks.
+#[derive(Clone, Default, Debug)]
+pub(super) struct Listing {
+    is_confirmed: bool,
+    /// The time of the first denial since the last confirmation or report.
+    denied_since: Option<Instant>,
+}
+
+impl Listing {
+    pub(super) fn confirm(&mut self) -> Option<Event> {
+        self.denied_since = None;
+        let was_confirmed = core::mem::replace(&mut self.is_confirmed, true);
+        (!was_confirmed).then_some(Event::Listed)
+    }
+
+    /// Single denials are normal, since each member admits this node by a probe of its own.
+    pub(super) fn deny(&mut self, now: Instant, interval: Duration) -> Option<Event> {
+        if now < *self.denied_since.get_or_insert(now) + interval * 5 {
+            return None;
+        }
+        *self = Self::default();
+        Some(Event::Unlisted)
     }
 }

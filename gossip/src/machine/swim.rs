@@ -10,14 +10,15 @@ use core::convert::Infallible;
 use core::net::SocketAddr;
 
 use bytes::Bytes;
-use synod_core::machine::{Envelope, Link, LoadId, Output, Rng, Wake, WriteId};
+use synod_core::machine::{Envelope, Link, LoadId, Rng, Wake, WriteId};
 use synod_core::{Instant, Machine, NodeId};
 
 use super::config::{Config, ConfigBuilder};
 use super::contacts::Contacts;
-use super::packets::{Outgoing, Packet, open};
-use super::probes::{Probes, Suspicion};
+use super::packets::{Outgoing, Packet, SwimOutput, open};
+use super::probes::{Listing, Probes, Purpose, Suspicion};
 use super::table::{Peer, Table};
+use crate::codec::destination;
 use crate::error::{Error, check_range};
 use crate::event::{Change, DropCause, Event, Status};
 use crate::keys::Keys;
@@ -33,7 +34,7 @@ const OWN_BROADCASTS: usize = 128;
 /// One node of SWIM with Lifeguard.
 ///
 /// Call `tick` at the deadline. The node takes a delay of more than a quarter of the probe interval
-/// for a stall of its own, and then repeats its open probes before it judges any member.
+/// for a stall of its own, and then repeats the pings of a probe before it judges the member.
 #[derive(Clone, Debug)]
 pub struct Swim {
     settings: ConfigBuilder,
@@ -41,6 +42,7 @@ pub struct Swim {
     phase: Phase,
     /// The last other life with the name of this node that was reported.
     twin: Option<Life>,
+    listing: Listing,
     table: Table,
     probes: Probes,
     suspicions: BTreeMap<Life, Suspicion>,
@@ -55,6 +57,8 @@ pub struct Swim {
     /// The time of the latest input.
     now: Instant,
     last_heard: Instant,
+    /// The time at which this node has last admitted its first member.
+    joined: Instant,
     next_period: Instant,
     next_gossip: Instant,
     next_contact: Instant,
@@ -89,7 +93,7 @@ pub enum Command {
         /// The value, or `None` to remove the tag.
         value: Option<String>,
     },
-    /// Spreads up to 512 bytes to the other members, without a guarantee of delivery or order.
+    /// Spreads up to 512 bytes to the present members, without a guarantee of delivery or order.
     Broadcast(Bytes),
     /// Replaces the keys.
     SetKeys(Keys),
@@ -124,6 +128,7 @@ impl Swim {
             local,
             phase: Phase::Joining,
             twin: None,
+            listing: Listing::default(),
             table: Table::new(rng.next_u64()),
             probes: Probes::default(),
             suspicions: BTreeMap::new(),
@@ -134,6 +139,7 @@ impl Swim {
             broadcasts: 0,
             now,
             last_heard: now,
+            joined: now,
             next_period: now,
             next_gossip: now,
             next_contact: now,
@@ -177,6 +183,9 @@ impl Swim {
         if self.out.broadcasts.len() >= OWN_BROADCASTS {
             return Err(Error::Busy(OWN_BROADCASTS));
         }
+        if self.table.is_empty() {
+            return Ok(());
+        }
         self.broadcasts += 1;
         let item = Item::Broadcast(self.local.life(), self.broadcasts, payload);
         let subject = (self.local.life(), Some(self.broadcasts));
@@ -187,39 +196,56 @@ impl Swim {
     fn receive(&mut self, from: SocketAddr, sender: &Record<'_>, items: &[Item<'_>]) {
         self.last_heard = self.now;
         self.on_alive(sender);
+        if from != sender.address {
+            if sender.address == self.local.member.address() {
+                self.out.count_unreachable(Member::new(sender), from);
+            } else if let Some(probe) = self.probes.open.get_mut(&(sender.life, Purpose::Admit)) {
+                probe.source = Some(from);
+            }
+        }
         for item in items {
             match *item {
                 Item::Alive(record) => self.on_alive(&record),
                 Item::Suspect(life, incarnation, by) => self.suspect(life, incarnation, by),
                 Item::Down(life, incarnation) => self.on_down(life, incarnation, sender.life),
-                // The last broadcasts of the sender follow, and need it as a member.
-                Item::Left(life) if life == sender.life => {}
-                Item::Left(life) => self.on_left(life),
+                Item::Left(_) => {}
                 Item::Broadcast(from, number, payload) => self.on_broadcast(from, number, payload),
                 // The ping is for an earlier life at this address, which must not seem alive.
                 Item::Ping(_, Some(target), _) if target != self.local.life() => {}
-                Item::Ping(nonce, _, requester) => self.on_ping(from, sender, nonce, requester),
-                Item::Ack(nonce, life, incarnation, None) => self.on_ack(nonce, life, incarnation),
-                Item::Ack(nonce, life, incarnation, Some(requester)) => {
-                    let forwarded = Item::Ack(nonce, life, incarnation, None);
-                    self.send_to(requester, &[Some(forwarded)]);
+                Item::Ping(nonce, target, requester) => {
+                    self.on_ping(from, sender, nonce, requester);
+                    // A ping for any life may be a late one from an earlier start of this node.
+                    if target.is_some() && sender.name == self.local.member.name() {
+                        self.report_twin(Member::new(sender));
+                    }
                 }
-                Item::PingReq(nonce, target) => self.on_ping_req(sender.life, nonce, target),
+                Item::Ack(nonce, author, incarnation, lists, None) => {
+                    self.on_ack(nonce, author, incarnation, lists);
+                }
+                Item::Ack(nonce, author, incarnation, lists, Some(to)) => {
+                    let forwarded = Item::Ack(nonce, author, incarnation, lists, None);
+                    self.send(self.table.at(to).map(Peer::life), to, &[Some(forwarded)]);
+                }
+                Item::PingReq(nonce, target) => self.on_ping_req(sender, nonce, target),
                 Item::Nack(target) => self.probes.count_nack(target),
                 Item::Pull(first, digest) => self.on_pull(sender.life, first, digest),
                 Item::Page(first, last) => self.on_page(sender.life, first, last, items),
             }
         }
-        if items.contains(&Item::Left(sender.life)) {
-            self.on_left(sender.life);
+        // Departures come last, because a broadcast needs its author as a member.
+        for item in items {
+            if let Item::Left(life) = *item {
+                self.on_left(life);
+            }
         }
     }
 
-    /// Sends `items` to `address`. Rumors ride along only if `to` is a member, so that strangers
-    /// and the dead do not use up their transmissions.
+    /// Sends `items` to `address`. Rumors ride along only if `to` is a member at that address, so
+    /// that strangers, the dead and replayed pings do not use up their transmissions.
     fn send(&mut self, to: Option<Life>, address: SocketAddr, items: &[Option<Item<'_>>]) {
         self.out.begin(&self.settings, self.local.record(), items);
-        if self.out.queued() > 0 && to.is_some_and(|life| self.table.get(life).is_some()) {
+        let listed_at = |life| self.table.get(life).map(|peer| peer.member.address());
+        if self.out.queued() > 0 && to.and_then(listed_at) == Some(address) {
             self.out.add_rumors(self.table.len());
         }
         self.out.finish(&self.settings, address);
@@ -277,6 +303,8 @@ impl Machine for Swim {
             return;
         }
         let Packet { peer, bytes } = envelope.message;
+        // A socket for both families gives an IPv4 source as a mapped IPv6 address.
+        let peer = destination(peer).unwrap_or(peer);
         match open(&bytes, &self.settings).as_deref() {
             // A seed was another address of this node.
             Ok([Item::Alive(sender), ..]) if sender.life == self.local.life() => {}
@@ -300,7 +328,7 @@ impl Machine for Swim {
         }
     }
 
-    fn poll(&mut self) -> Option<Output<Packet, Infallible, Event, Infallible>> {
+    fn poll(&mut self) -> Option<SwimOutput> {
         self.out.outputs.pop_front()
     }
 

@@ -7,6 +7,7 @@ use synod_gossip::machine::Command;
 use synod_testkit::cluster::{ms, n};
 
 use crate::cluster::{Script, joined, named, set_tag};
+use crate::host::PORT;
 use crate::wire::{self, DOWN, NACK, PING, PING_REQ, SUSPECT, Solo, alive, numbers, packet};
 
 #[test]
@@ -85,7 +86,7 @@ fn a_stall_in_the_last_probe_of_a_suspect_repeats_that_probe() {
     solo.receive(2, packet(2, &[numbers(DOWN, &[3, 0])]));
     solo.run(3_900, |id| id != 3);
     solo.now = solo.now + Duration::from_secs(2);
-    solo.run(900, |id| id != 3);
+    solo.run(400, |id| id != 3);
     assert_eq!(solo.changes(), "");
     solo.run(9_000, |id| id != 3);
     assert_eq!(solo.changes(), "down n3");
@@ -141,8 +142,8 @@ fn a_ping_tells_a_suspect_of_the_suspicion_after_the_rumor_has_ended() {
 
 /// Lifeguard §IV-A.
 #[test]
-fn a_failed_probe_costs_more_health_without_nacks_and_health_stretches_the_period() {
-    for (nacks, health) in [(3, 1), (2, 2)] {
+fn a_failed_probe_costs_health_for_each_missing_nack_and_health_stretches_the_period() {
+    for (nacks, health) in [(3, 0), (2, 1), (0, 3)] {
         let mut solo = Solo::among(5);
         let sent = solo.run(600, |_| false);
         let has = |kind| {
@@ -183,4 +184,55 @@ fn a_node_that_is_cut_off_from_many_members_is_alone_after_the_longest_suspicion
     assert!(solo.changes().ends_with("alone"));
     let verdicts = sent.iter().filter(|sent| wire::kinds(sent).contains(&DOWN));
     assert_eq!(verdicts.count(), 0);
+}
+
+#[test]
+fn an_observer_that_always_stalls_still_admits_members_and_declares_the_dead_down() {
+    for gap in [600, 2_000] {
+        let mut solo = Solo::among(3);
+        solo.receive(4, packet(4, &[]));
+        for _ in 0..150_000 / gap {
+            solo.now = solo.now + ms(gap);
+            // The timer comes first, and the acks to its pings wait for the next turn.
+            let waiting = std::mem::take(&mut solo.sent);
+            synod_core::Machine::tick(&mut solo.swim, solo.now);
+            solo.sent = waiting;
+            solo.answer(|id| id != 3);
+            solo.collect();
+        }
+        assert_eq!(solo.changes(), "up n4, down n3", "a turn each {gap} ms");
+    }
+}
+
+#[test]
+fn two_nodes_that_are_cut_off_together_give_up_the_others_in_good_time() {
+    let mut solo = Solo::among(20);
+    for _ in 0..90 {
+        solo.receive(2, packet(2, &[]));
+        solo.run(1_000, |id| id == 2);
+    }
+    assert_eq!(solo.swim.status().members, 2);
+}
+
+#[test]
+fn a_member_outlives_a_suspicion_of_the_highest_incarnation() {
+    let mut cluster = joined(3);
+    let forged = packet(
+        9,
+        &[numbers(
+            SUSPECT,
+            &[cluster.status(3).local.life().0, u64::MAX, 9],
+        )],
+    );
+    cluster.forge(2, 1, ((PORT, PORT), forged.into()));
+    cluster.seconds(60);
+    for id in 1..=3 {
+        assert_eq!(
+            (cluster.changes(id), cluster.status(id).suspects),
+            (String::new(), 0)
+        );
+    }
+    cluster.crash(3);
+    cluster.seconds(30);
+    cluster.assert_converged();
 }

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
-use synod_gossip::machine::{Command, Config};
+use synod_gossip::machine::{Command, Config, Swim};
+use synod_gossip::{DropCause, Life};
 use synod_testkit::cluster::n;
 
 use crate::cluster::{Cluster, Script, joined, named};
-use crate::wire::{Solo, alive, packet};
+use crate::host::address;
+use crate::wire::{Solo, alive, packet, ping};
 
 /// Lets a member refute a suspicion, which raises its incarnation.
 fn pause_until_suspected(cluster: &mut Cluster, id: u64) {
@@ -132,10 +134,45 @@ fn a_member_that_has_left_may_return() {
     let mut cluster = joined(3);
     cluster.command(3, Command::Leave).unwrap();
     cluster.seconds(1);
-    cluster.launch(
-        3,
-        Config::builder("shop", "n3").seeds([crate::host::address(2)]),
-    );
+    cluster.launch(3, Config::builder("shop", "n3").seeds([address(2)]));
     cluster.seconds(30);
     assert_eq!(cluster.changes(1), "left n3, up n3");
+}
+
+#[test]
+fn a_late_contact_of_an_earlier_life_is_not_a_conflict() {
+    let mut solo = Solo::among(2);
+    solo.swim = Swim::new(named("n1").build(address(1)).unwrap(), Life(7), solo.now);
+    solo.receive(1, packet(1, &[ping()]));
+    assert_eq!(solo.changes(), "up n1");
+}
+
+#[test]
+fn a_short_pause_does_not_pass_the_name_to_a_known_twin() {
+    let mut cluster = joined(3);
+    cluster.launch(4, named("n3"));
+    cluster.seconds(5);
+    cluster.hung.push(n(3));
+    cluster.seconds(3);
+    cluster.hung.clear();
+    cluster.seconds(10);
+    assert_eq!(cluster.changes(1), "");
+}
+
+#[test]
+fn a_twin_finds_the_holder_of_its_name_through_helpers() {
+    let mut cluster = joined(3);
+    cluster.part(3, 4);
+    cluster.launch(4, named("n3"));
+    cluster.seconds(20);
+    assert_eq!(cluster.changes(1), "");
+    assert!(cluster.changes(4).contains("conflict 10.0.0.3:7946"));
+}
+
+#[test]
+fn a_node_that_advertises_the_address_of_the_receiver_is_counted() {
+    let mut solo = Solo::among(2);
+    solo.swim = Swim::new(named("other").build(address(5)).unwrap(), Life(7), solo.now);
+    solo.receive(3, packet(5, &[ping()]));
+    assert_eq!(solo.swim.status().dropped(DropCause::Unreachable), 1);
 }

@@ -26,16 +26,12 @@ fn first_packet(keys: Keys) -> String {
 
 #[test]
 fn a_packet_has_golden_bytes() {
-    let address = "1000 fd000000000000000000000000000001 0a1f";
-    let record = format!(
-        "01 3300 {} {} 00000000 {address} 0300 617069 0400 6b007600",
-        u(9),
-        u(0)
-    );
-    let rest = format!("04 73686f70 {record} 06 0600 00000000 00 00").replace(' ', "");
+    let address = "10 fd000000000000000000000000000001 0a1f";
+    let record = format!("01 26 {} 00 00 {address} 03 617069 04 6b007600", u(9));
+    let rest = format!("04 73686f70 {record} 06 06 00000000 00 00").replace(' ', "");
     assert_eq!(first_packet(Keys::none()), format!("73670100{rest}"));
     // The signature was computed with Python's `hmac`.
-    let signed = format!("73670101{rest}a311a19f49c0481df6955c4e546b8c0f");
+    let signed = format!("73670101{rest}936b9c77a6409f7cca3bfca6ac02ab98");
     assert_eq!(first_packet(Keys::new(OLD).unwrap()), signed);
 }
 
@@ -53,13 +49,13 @@ fn each_item_has_golden_bytes() {
     let items = sent.iter().flat_map(wire::items);
     let all = Vec::from_iter(items.map(|(kind, fields)| format!("{kind} {}", hex(fields))));
     let golden = [
-        format!("1 {}{}0000000004000a0000040a1f02006e340000", u(4), u(0)),
-        format!("2 {}{}{}", u(3), u(0), u(2)),
-        format!("3 {}{}", u(3), u(0)),
+        format!("1 {}0000040a0000040a1f026e3400", u(4)),
+        format!("2 {}00{}", u(3), u(2)),
+        format!("3 {}00", u(3)),
         format!("4 {}", u(4)),
-        format!("5 {}{}02006869", u(1), u(1)),
-        format!("6 0700000001{}01{}", u(3), u(2)),
-        format!("7 07000000{}{}00", u(1), u(1)),
+        format!("5 {}{}026869", u(1), u(1)),
+        format!("6 0700000001{}01040a0000020a1f", u(3)),
+        format!("7 07000000{}010100", u(1)),
         format!("8 80021590{}", u(3)),
         format!("9 {}", u(3)),
         format!("10 {}dfbb768a8ded8769", u(0)),
@@ -85,6 +81,8 @@ fn a_bad_packet_is_counted_by_its_cause_and_has_no_other_effect() {
     let with = |index: usize, byte| [&good[..index], &[byte], &good[index + 1..]].concat();
     let followed_by = |more: Vec<u8>| [good.clone(), more].concat();
     let long_broadcast = item(wire::BROADCAST, &[&[0; 16], &sized(&[0; 513])]);
+    let overflow = item(wire::DOWN, &[&[0; 8], &[0xff; 9], &[2]]);
+    let endless = item(wire::DOWN, &[&[0; 8], &[0x80; 10], &[0]]);
     let cases = [
         (Vec::new(), DropCause::Malformed),
         (b"GET / HTTP/1.1\r\n\r\n".into(), DropCause::Malformed),
@@ -95,7 +93,9 @@ fn a_bad_packet_is_counted_by_its_cause_and_has_no_other_effect() {
             DropCause::Malformed,
         ),
         (followed_by(long_broadcast), DropCause::Malformed),
-        (with(42, 0xff), DropCause::Malformed),
+        (with(29, 0xff), DropCause::Malformed),
+        (followed_by(overflow), DropCause::Malformed),
+        (followed_by(endless), DropCause::Malformed),
         (with(2, 2), DropCause::Version),
         (with(3, 1), DropCause::Key),
         (with(5, b'S'), DropCause::Cluster),

@@ -1,6 +1,6 @@
 //! Gossip in the simulator: nodes change tags, crash, and return at the same or another address.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -14,6 +14,9 @@ use synod_sim::{
 use crate::host::{Host, PORT, address};
 
 const MILLI: u64 = 1_000_000;
+
+/// The time between two looks at the nodes.
+const SAMPLE: u64 = 20 * MILLI;
 
 pub(crate) fn simulation(bug: Option<Bug>) -> Simulation<Nodes, Observers> {
     Simulation::new(Nodes(bug), Observers)
@@ -86,6 +89,7 @@ impl ScenarioFactory<Nodes> for Observers {
         Views {
             views: vec![BTreeMap::new(); plan.nodes.len()],
             lives: BTreeMap::new(),
+            awake: vec![VecDeque::new(); plan.nodes.len()],
         }
     }
 }
@@ -94,6 +98,8 @@ pub(crate) struct Views {
     /// The members of each node, according to its changes.
     views: Vec<BTreeMap<String, Member>>,
     lives: BTreeMap<Life, History>,
+    /// The looks at each node that span its last interval without pauses.
+    awake: Vec<VecDeque<u64>>,
 }
 
 struct History {
@@ -113,9 +119,10 @@ impl Views {
         context.ensure(is_recent, "the dead stay dead", || format!("{member:?}"));
     }
 
-    fn check_down(&self, context: &mut Context<'_>, member: &Member) {
+    /// A member must have been silent within the last interval in which the observer has run.
+    fn check_down(&self, context: &mut Context<'_>, observer: usize, member: &Member) {
         let history = &self.lives[&member.life()];
-        let is_recent = |at| context.now() < at + interval(context.plan());
+        let is_recent = |at| self.awake[observer].front().is_some_and(|from| at >= *from);
         let is_absent = history.crashed.is_some() || history.last_paused.is_some_and(is_recent);
         let holds = is_absent || !has_perfect_network(context.plan());
         context.ensure(holds, "a member that answers is not down", || {
@@ -138,6 +145,14 @@ impl Scenario<Nodes> for Views {
                 history.last_paused = Some(now);
             }
         }
+        for (node, awake) in self.awake.iter_mut().enumerate() {
+            if !context.is_paused(node) {
+                awake.push_back(now);
+            }
+            if awake.len() as u64 > interval(context.plan()) / SAMPLE + 1 {
+                awake.pop_front();
+            }
+        }
         if context.is_calm() && !has_perfect_network(context.plan()) {
             return;
         }
@@ -153,7 +168,7 @@ impl Scenario<Nodes> for Views {
                 }
             }
         }
-        context.later(20 * MILLI, ());
+        context.later(SAMPLE, ());
     }
 
     fn on_node_start(&mut self, context: &mut Context<'_>, node: usize) {
@@ -188,10 +203,11 @@ impl Scenario<Nodes> for Views {
                     .is_some_and(|it| it.life() == member.life() && it.version() < member.version())
             }
             Event::Change(Change::Down(member)) => {
-                self.check_down(context, member);
+                self.check_down(context, node, member);
                 self.views[node].remove(member.name()).as_ref() == Some(member)
             }
             Event::Change(Change::Alone) => self.views[node].len() == 1,
+            Event::Listed | Event::Unlisted => self.views[node].len() > 1,
             // No node leaves, no two run with one name, and all packets are valid.
             _ => false,
         };

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use synod_core::Machine;
-use synod_gossip::machine::{Command, Event};
+use synod_gossip::machine::{Command, Event, Packet};
 use synod_gossip::{DropCause, Error};
 use synod_testkit::cluster::n;
 
-use crate::cluster::{Script, joined, set_tag};
+use crate::cluster::{Script, joined, named, set_tag};
 use crate::host::address;
 use crate::wire::{
     self, BROADCAST, PAGE, PULL, SUSPECT, Solo, alive, item, numbers, packet, ping, sized,
@@ -168,6 +168,7 @@ fn members_and_probes_beyond_the_limit_are_counted() {
     (2..=4).for_each(|id| solo.meet(id));
     assert_eq!(solo.changes(), "up n2, up n3");
     assert_eq!(solo.swim.status().dropped(DropCause::Full), 1);
+    solo.receive(3, packet(3, &[numbers(wire::LEFT, &[3])]));
     (100..200).for_each(|id| solo.receive(2, packet(2, &[alive(id, 0)])));
     assert_eq!(solo.sent.len(), 9);
     assert_eq!(solo.swim.status().dropped(DropCause::Full), 92);
@@ -209,4 +210,88 @@ fn the_largest_names_tags_and_broadcasts_fit_into_packets() {
         cluster.seconds(3);
     }
     cluster.assert_converged();
+}
+
+#[test]
+fn two_full_nodes_do_not_ping_each_other_without_end() {
+    let mut nodes = [1, 2].map(|id| Solo::new(id, |settings| settings.max_members(2)));
+    nodes[0].meet(3);
+    nodes[1].meet(4);
+    nodes[0].receive(2, packet(2, &[]));
+    for from in [0, 1].repeat(10) {
+        for sent in std::mem::take(&mut nodes[from].sent) {
+            nodes[1 - from].receive(from as u64 + 1, sent.bytes.into());
+        }
+    }
+    assert_eq!(nodes[0].sent, []);
+}
+
+#[test]
+fn a_full_node_admits_the_restart_of_a_member() {
+    let mut cluster = joined(0);
+    for (host, name) in [(1, "n1"), (2, "n2"), (2, "other"), (3, "other")] {
+        if host == 3 {
+            cluster.crash(2);
+        }
+        cluster.launch(host, named(name).max_members(2));
+        cluster.seconds(2);
+        cluster.assert_converged();
+    }
+}
+
+#[test]
+fn outputs_that_are_not_taken_have_a_limit_and_lose_no_change() {
+    let mut solo = Solo::among(3);
+    let inputs = (1..3_000).map(|number| packet(2, &[ping(), broadcast(2, number)]));
+    let junk = std::iter::repeat_n(Vec::new(), 2_000);
+    for bytes in inputs.chain(junk) {
+        let peer = address(9);
+        let bytes = bytes.into();
+        solo.swim.step(solo.now, Packet { peer, bytes }.into());
+    }
+    solo.receive(2, packet(2, &[numbers(wire::LEFT, &[3])]));
+    assert_eq!(solo.sent.len() + solo.events.len(), 4_096 + 2);
+    assert_eq!(solo.swim.status().dropped(DropCause::Backlog), 3_902);
+    assert_eq!(solo.changes(), "left n3");
+    assert_eq!(solo.swim.status().dropped(DropCause::Malformed), 2_000);
+}
+
+#[test]
+fn a_relayed_broadcast_arrives_although_the_departure_of_its_author_precedes_it() {
+    let mut solo = Solo::among(3);
+    solo.receive(2, packet(2, &[numbers(wire::LEFT, &[3]), broadcast(3, 1)]));
+    assert!(matches!(solo.events[0], Event::Broadcast { .. }));
+    assert_eq!(solo.changes(), "left n3");
+}
+
+#[test]
+fn a_node_without_members_keeps_no_broadcasts_for_later_ones() {
+    let mut solo = Solo::among(2);
+    let send = |solo: &mut Solo| solo.swim.call(solo.now, Command::Broadcast("x".into()));
+    assert_eq!(send(&mut solo).unwrap().queued, 1);
+    solo.receive(2, packet(2, &[numbers(wire::LEFT, &[2])]));
+    for _ in 0..200 {
+        assert_eq!(send(&mut solo).unwrap().queued, 0);
+    }
+}
+
+#[test]
+fn a_large_cluster_pulls_less_often_except_after_a_join() {
+    let mut solo = Solo::among(130);
+    let mut pulls = |millis| {
+        let sent = solo.run(millis, |_| true);
+        let kinds = sent.iter().flat_map(wire::kinds);
+        kinds.filter(|kind| *kind == PULL).count()
+    };
+    assert_eq!(pulls(35_000), 4);
+    assert_eq!(pulls(120_000), 3);
+}
+
+#[test]
+fn a_ping_that_is_replayed_from_another_address_gets_no_rumors() {
+    let mut solo = Solo::among(3);
+    solo.receive(2, packet(2, &[broadcast(2, 1)]));
+    (0..20).for_each(|_| solo.receive(9, packet(2, &[ping()])));
+    assert_eq!(wire::kinds(&solo.sent[0]), [wire::ACK]);
+    assert_eq!(solo.swim.status().queued, 1);
 }

@@ -24,34 +24,41 @@ pub(crate) const PAGE: u8 = 11;
 
 const HEADER: &[u8] = b"sg\x01\x00\x04shop";
 
+pub(crate) fn varint(number: u64) -> Vec<u8> {
+    match number {
+        ..0x80 => vec![number as u8],
+        _ => [vec![number as u8 | 0x80], varint(number >> 7)].concat(),
+    }
+}
+
 pub(crate) fn sized(bytes: &[u8]) -> Vec<u8> {
-    [&(bytes.len() as u16).to_le_bytes(), bytes].concat()
+    [&varint(bytes.len() as u64), bytes].concat()
 }
 
 pub(crate) fn item(kind: u8, fields: &[&[u8]]) -> Vec<u8> {
     [vec![kind], sized(&fields.concat())].concat()
 }
 
-/// Returns an item whose fields all have eight bytes.
+/// Returns an item whose fields are numbers: of eight bytes, except for an incarnation.
 pub(crate) fn numbers(kind: u8, fields: &[u64]) -> Vec<u8> {
-    item(
-        kind,
-        &[&Vec::from_iter(
-            fields.iter().flat_map(|it| it.to_le_bytes()),
-        )],
-    )
+    let encode = |(index, number): (usize, &u64)| match (kind, index) {
+        (SUSPECT | DOWN, 1) => varint(*number),
+        _ => number.to_le_bytes().into(),
+    };
+    let bytes = Vec::from_iter(fields.iter().enumerate().flat_map(encode));
+    item(kind, &[&bytes])
 }
 
 /// Returns the record of `n{id}`, whose life and host are `id`.
 pub(crate) fn alive(id: u64, incarnation: u64) -> Vec<u8> {
     let host = sized(&[10, 0, (id >> 8) as u8, id as u8]);
     let name = sized(format!("n{id}").as_bytes());
-    let identity = [id.to_le_bytes(), incarnation.to_le_bytes()].concat();
+    let identity = [id.to_le_bytes().into(), varint(incarnation)].concat();
     item(
         ALIVE,
         &[
             &identity,
-            &[0; 4],
+            &[0],
             &host,
             &PORT.to_le_bytes(),
             &name,
@@ -73,13 +80,12 @@ pub(crate) fn packet(sender: u64, items: &[Vec<u8>]) -> Vec<u8> {
 pub(crate) fn items(packet: &Packet) -> Vec<(u8, &[u8])> {
     let mut rest = &packet.bytes[HEADER.len()..];
     let all = std::iter::from_fn(|| {
-        let &[kind, low, high] = rest.split_off(..3)? else {
-            unreachable!("three bytes");
-        };
-        Some((
-            kind,
-            rest.split_off(..usize::from(u16::from_le_bytes([low, high])))?,
-        ))
+        let kind = *rest.split_off_first()?;
+        let mut length = usize::from(*rest.split_off_first()?);
+        if length >= 0x80 {
+            length += (usize::from(*rest.split_off_first()?) << 7) - 0x80;
+        }
+        Some((kind, rest.split_off(..length)?))
     });
     all.skip(1).collect()
 }
@@ -141,7 +147,7 @@ impl Solo {
             let id = host(&sent);
             match items(&sent).iter().find(|(kind, _)| *kind == PING) {
                 Some((_, ping)) if answers(id) => {
-                    let ack = item(ACK, &[&ping[..4], &id.to_le_bytes(), &[0; 9]]);
+                    let ack = item(ACK, &[&ping[..4], &id.to_le_bytes(), &[0, 1, 0]]);
                     self.receive(id, packet(id, &[ack]));
                 }
                 _ => others.push(sent),

@@ -18,12 +18,15 @@ const HELPERS: usize = 3;
 /// The limit of the local health multiplier: *S* in Lifeguard §IV-A.
 const WORST_HEALTH: u32 = 8;
 
+/// The open probes of members up to which a failed probe begins further ones.
+const SWEEP: usize = 16;
+
 impl Swim {
     /// Sets the time of an input, and notices whether this node has missed its deadline.
     ///
     /// After such a stall, missing acks prove nothing: they may wait in the socket, or their pings
     /// may never have left (restate#5156). Acks that do wait may come from members that have died
-    /// since. Every verdict and every admission ends a probe, so it is enough to repeat the probes.
+    /// since. Every verdict and every admission ends a probe, so it is enough to revise the probes.
     pub(super) fn advance(&mut self, now: Instant) {
         let tolerance = self.settings.probe_interval / 4;
         let is_late = |due: Instant| now > due + tolerance;
@@ -31,7 +34,7 @@ impl Swim {
         self.now = self.now.max(now);
         if has_stalled && !planted!(self.settings, IgnoreStall) {
             self.health = WORST_HEALTH.min(self.health + 1);
-            self.probes.restart(now);
+            self.probes.revise(now, self.settings.probe_interval);
             self.last_heard = now;
         }
     }
@@ -74,12 +77,15 @@ impl Swim {
             return self.fail(&probe);
         }
         if let Some(nonce) = probe.nonce {
-            probe.missing_nacks = Some(self.ask_helpers(probe.target.life(), nonce));
+            // Without helpers, nothing shows that this node is healthy.
+            probe.missing_nacks = Some(self.ask_helpers(probe.target.life(), nonce).max(1));
         }
         let fresh = Nonce(self.rng.next_u64() as u32);
         let nonce = *probe.nonce.get_or_insert(fresh);
         self.ping(&probe.target.member, nonce, None);
-        probe.due = self.now + self.settings.probe_interval / 2 * (self.health + 1);
+        // A stretched repeat would often meet the next stall.
+        let stretch = if probe.repeats == 0 { self.health } else { 0 };
+        probe.due = self.now + self.settings.probe_interval / 2 * (stretch + 1);
         self.probes.insert(probe);
     }
 
@@ -88,21 +94,40 @@ impl Swim {
         let incarnation = probe.target.incarnation;
         match probe.purpose {
             Purpose::Detect => {
-                let penalty = 1 + u32::from(probe.missing_nacks != Some(0));
+                // If all nacks have come, the fault is the target's. memberlist charges the same.
+                let penalty = probe.missing_nacks.unwrap_or(0) as u32;
                 self.health = WORST_HEALTH.min(self.health + penalty);
                 self.suspect(life, incarnation, self.local.life());
+                // One failure often comes with many. With one probe in each period, a few nodes
+                // that are cut off together would need up to nine intervals for each lost member.
+                for _ in 0..SWEEP
+                    .saturating_sub(self.probes.count(Purpose::Detect))
+                    .min(2)
+                {
+                    if let Some(next) = self.table.next_target().filter(|it| it.life() != life) {
+                        self.probes.request(next, Purpose::Detect, self.now);
+                    }
+                }
             }
             Purpose::Conclude => {
                 let verdict = Item::Down(life, incarnation);
                 self.out.urgent.push((life, None), verdict);
                 self.declare_down(life);
             }
-            Purpose::Admit => {}
+            Purpose::Admit => {
+                if let Some(source) = probe.source {
+                    self.out
+                        .count_unreachable(probe.target.member.clone(), source);
+                }
+            }
+            // A twin that has answered before may only pause. If it is dead, the members declare it
+            // down, and then admit this node at any incarnation.
+            Purpose::Contest if self.twin == Some(life) => {}
             Purpose::Contest => self.outrank(incarnation),
         }
     }
 
-    fn ping(&mut self, target: &Member, nonce: Nonce, requester: Option<Life>) {
+    fn ping(&mut self, target: &Member, nonce: Nonce, requester: Option<SocketAddr>) {
         let life = target.life();
         let ping = Item::Ping(nonce, Some(life), requester);
         let items = [self.accusation(life), Some(ping)];
@@ -130,43 +155,58 @@ impl Swim {
         from: SocketAddr,
         sender: &Record<'_>,
         nonce: Nonce,
-        requester: Option<Life>,
+        requester: Option<SocketAddr>,
     ) {
+        let lists = match requester {
+            Some(address) => self.table.at(address).is_some(),
+            None => self.table.get(sender.life).is_some(),
+        };
         // A restarted sender learns here which incarnation it must exceed.
-        let holder = match self.table.get(sender.life) {
-            Some(_) => None,
-            None => self.table.named(sender.name).cloned(),
+        let holder = match lists || requester.is_some() {
+            true => None,
+            false => self.table.named(sender.name).cloned(),
         };
         let record = holder.as_ref().map(|holder| Item::Alive(holder.record()));
-        let ack = Item::Ack(nonce, self.local.life(), self.local.incarnation, requester);
+        let own = self.local.record();
+        let ack = Item::Ack(nonce, own.life, own.incarnation, lists, requester);
         self.send(Some(sender.life), from, &[record, Some(ack)]);
-        if sender.name == self.local.member.name() {
-            self.report_twin(Member::new(sender));
-        }
     }
 
+    /// Helps strangers, too: a twin that cannot reach the holder of its name would take that name.
+    ///
     /// Lifeguard sends the nack shortly before the requester's time-out. A nack that leaves at once
     /// proves the same, that the requester can send and receive, and needs no timer at the helper.
-    pub(super) fn on_ping_req(&mut self, requester: Life, nonce: Nonce, target: Life) {
-        self.send_to(requester, &[Some(Item::Nack(target))]);
+    pub(super) fn on_ping_req(&mut self, requester: &Record<'_>, nonce: Nonce, target: Life) {
+        let nack = Item::Nack(target);
+        self.send(Some(requester.life), requester.address, &[Some(nack)]);
         if let Some(target) = self.table.get(target).cloned() {
-            self.ping(&target.member, nonce, Some(requester));
+            self.ping(&target.member, nonce, Some(requester.address));
         }
     }
 
-    pub(super) fn on_ack(&mut self, nonce: Nonce, life: Life, incarnation: Incarnation) {
-        self.on_incarnation(life, incarnation);
+    pub(super) fn on_ack(&mut self, nonce: Nonce, life: Life, current: Incarnation, lists: bool) {
+        self.on_incarnation(life, current);
+        if self.table.get(life).is_some() {
+            let news = match lists {
+                true => self.listing.confirm(),
+                false => self.listing.deny(self.now, self.settings.probe_interval),
+            };
+            news.into_iter().for_each(|event| self.out.emit(event));
+        }
         let all = (life, Purpose::Detect)..=(life, Purpose::Contest);
         let mut open = self.probes.open.range(all).map(|(_, probe)| probe);
-        // Only a refutation ends the probe of a suspect, since the suspicion would remain.
-        let answered = open.find(|it| it.nonce == Some(nonce) && it.purpose != Purpose::Conclude);
+        let answered = open.find(|probe| probe.nonce == Some(nonce));
+        // Only a refutation ends the probe of a suspect, since the suspicion would remain. But a
+        // forged suspicion can leave a member no higher incarnation, and then its ack must do.
+        let can_refute = current < Incarnation(u64::MAX);
         let purpose = answered.map(|probe| probe.purpose);
+        let purpose = purpose.filter(|purpose| *purpose != Purpose::Conclude || !can_refute);
         let Some(probe) = purpose.and_then(|purpose| self.probes.remove(life, purpose)) else {
             return;
         };
         match probe.purpose {
             Purpose::Detect => self.health = self.health.saturating_sub(1),
-            Purpose::Conclude => {}
+            Purpose::Conclude => drop(self.suspicions.remove(&life)),
             Purpose::Admit => self.admit(probe.target),
             Purpose::Contest => self.report_twin(probe.target.member),
         }
@@ -229,7 +269,7 @@ impl Swim {
         }
     }
 
-    fn report_twin(&mut self, twin: Member) {
+    pub(super) fn report_twin(&mut self, twin: Member) {
         if self.twin.replace(twin.life()) != Some(twin.life()) {
             self.out.report(Change::Conflict(twin));
         }

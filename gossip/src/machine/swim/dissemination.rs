@@ -1,11 +1,12 @@
 //! Dissemination: how members enter and leave the table, and how tables converge.
 
 use bytes::Bytes;
+use synod_core::machine::Output;
 
 use super::{Phase, Swim};
 use crate::event::{Change, DropCause, Event};
 use crate::machine::planted::planted;
-use crate::machine::probes::Purpose;
+use crate::machine::probes::{Listing, Purpose};
 use crate::machine::table::Peer;
 use crate::member::Member;
 use crate::message::{Incarnation, Item, Life, Nonce, Record};
@@ -17,6 +18,9 @@ const ROUNDS: u32 = 5;
 /// The probe intervals between two attempts to reach absent addresses, and between two pulls.
 const CONTACT_INTERVALS: u32 = 5;
 const PULL_INTERVALS: u32 = 10;
+
+/// The probe intervals after a join in which a node of a large cluster pulls as often as that.
+const SETTLING_INTERVALS: u32 = 30;
 
 /// The most members that one page is compared with. A peer that has just joined lists few members,
 /// and its one page covers all lives.
@@ -31,6 +35,7 @@ impl Swim {
     /// | this node, or outranked by the holder of its name | does nothing |
     /// | an earlier start at this node's address | outranks it, if it had this node's name |
     /// | elsewhere, with the name of this node | probes it, and takes the name if that fails |
+    /// | new, and the table is full | counts it |
     /// | any other | probes it, and admits it if that succeeds |
     ///
     /// Without the probe, two running nodes with one name would take it from each other forever.
@@ -49,13 +54,18 @@ impl Swim {
         if record.life == local.life || holder.is_some_and(|peer| peer.record().outranks(record)) {
             return;
         }
+        // Each ping of a stranger causes a ping in return, so two full nodes that probed each other
+        // would never stop.
+        let has_no_room = self.table.len() + 1 >= self.settings.max_members
+            && holder.is_none()
+            && self.table.at(record.address).is_none();
         if record.address == local.address {
             if purpose == Purpose::Contest {
                 self.outrank(record.incarnation);
             }
         } else if let Some(probe) = self.probes.open.get_mut(&(record.life, purpose)) {
             probe.target.merge(record);
-        } else if self.probes.open.len() >= 3 * self.settings.max_members {
+        } else if has_no_room || self.probes.open.len() >= 3 * self.settings.max_members {
             self.out.count_drop(DropCause::Full, record.address);
         } else if planted!(self.settings, TrustHearsay) && purpose == Purpose::Admit {
             self.admit(Peer::new(record, self.now));
@@ -124,7 +134,10 @@ impl Swim {
 
     fn become_joined(&mut self) {
         self.phase = Phase::Running;
+        self.joined = self.now;
         self.next_pull = self.now;
+        // The ack of this period's probe says whether the member lists this node.
+        self.next_period = self.now;
         // From now on this node outranks a twin that starts later, and so keeps its name.
         let is_contested = |(_, purpose): &_| *purpose == Purpose::Contest;
         if self.twin.is_none() && !self.probes.open.keys().any(is_contested) {
@@ -159,8 +172,9 @@ impl Swim {
             self.phase = Phase::Running;
             self.health = 0;
             self.next_page = None;
-            // The verdicts would be stale when this node finds the cluster again.
-            self.out.urgent = Default::default();
+            self.listing = Listing::default();
+            // Verdicts and broadcasts would be stale when this node finds the cluster again.
+            self.out.forget();
             self.out.report(Change::Alone);
         }
     }
@@ -170,7 +184,9 @@ impl Swim {
             let item = Item::Broadcast(origin, number, payload);
             self.out.broadcasts.push((origin, Some(number)), item);
             let payload = Bytes::copy_from_slice(payload);
-            self.out.emit(Event::Broadcast { from, payload });
+            let author = from.address();
+            let event = Event::Broadcast { from, payload };
+            self.out.offer(author, Output::Event(event));
         }
     }
 
@@ -222,8 +238,15 @@ impl Swim {
 
     /// Asks `peer` for the next page, and schedules the request after that.
     fn request_page(&mut self, peer: Option<Life>) {
-        let intervals = self.next_page.map_or(PULL_INTERVALS, |_| 1);
-        self.next_pull = self.now + self.settings.probe_interval * intervals;
+        let interval = self.settings.probe_interval;
+        let intervals = match self.next_page {
+            Some(_) => 1,
+            None if self.now < self.joined + interval * SETTLING_INTERVALS => PULL_INTERVALS,
+            // Any rumor in flight makes a pull transfer the whole table. As in memberlist, each
+            // doubling of the cluster from 32 members on adds one period.
+            None => PULL_INTERVALS * (1 + (self.table.len() / 16).max(1).ilog2()),
+        };
+        self.next_pull = self.now + interval * intervals;
         if let Some(peer) = peer {
             let digest = self.table.digest ^ self.local.fingerprint();
             let request = Item::Pull(self.next_page.unwrap_or(Life(0)), digest);
