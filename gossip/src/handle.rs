@@ -1,5 +1,7 @@
 //! The handle to a node that runs on the family's driver.
 
+#[cfg(feature = "tokio")]
+mod address;
 mod builder;
 mod changes;
 mod error;
@@ -13,65 +15,92 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::future::poll_fn;
 use core::task::Poll;
+use core::time::Duration;
+use std::sync::Mutex;
 
 use bytes::Bytes;
+use synod_core::Clock;
 use synod_node::driver::{CallError, MachineHandle};
+use synod_time::timeout;
 
 use crate::machine::{Command, Swim};
 use crate::{Change, Error, Keys, Member, Status};
 pub use builder::GossipBuilder;
 pub use changes::Changes;
-use changes::View;
-pub use error::StartError;
+use changes::{Reader, View};
+pub use error::{JoinError, StartError};
 pub use network::Network;
 
-/// A handle to a running node. Clones are cheap and equal, and dropping the last one leaves the
-/// cluster.
+/// A handle to a running node. Clones are cheap. The node leaves the cluster when the last handle
+/// and the last stream of [`Changes`] are dropped.
 ///
 /// A command takes effect even if its future is dropped after the first poll.
-#[derive(Clone, Debug)]
 pub struct Gossip {
-    shared: Shared,
-    _owner: Arc<Owner>,
+    node: Arc<Node>,
+    /// The position of this handle in the changes, which it shares only with its stream.
+    reader: Arc<Mutex<Reader>>,
 }
 
-/// The part of the handles whose drop leaves the cluster.
-#[derive(Debug)]
-struct Owner(MachineHandle<Swim>);
-
-/// The parts that the handles share with the future of the node.
-#[derive(Clone, Debug)]
-struct Shared {
+/// The part that all handles share. Its drop leaves the cluster.
+struct Node {
     machine: MachineHandle<Swim>,
     view: Arc<View>,
-    /// This node at its start.
-    local: Member,
+    clock: Arc<dyn Clock>,
 }
 
 impl Gossip {
-    /// Returns the changes that no reader has taken yet. They end when this node has left.
+    /// Waits until this node lists a member, and a member has confirmed that it lists this node.
+    /// The other members follow within a few round trips. The call takes no changes.
     ///
-    /// A node has one queue of changes, so each call continues where the last reader stopped, and
-    /// readers in several tasks each get a part. If 1,024 changes wait, the queue is replaced by
-    /// the difference between what the reader has seen and the present members. In that difference
-    /// a member that has left is `Down`, and conflicts are missing.
+    /// # Errors
+    ///
+    /// [`JoinError`] with the reason, after `limit` or if this node has left. The node keeps trying
+    /// after the limit, so the first node of a cluster may ignore the error.
+    pub async fn joined(&self, limit: Duration) -> Result<(), JoinError> {
+        let Node { view, clock, .. } = &*self.node;
+        let listed = poll_fn(|cx| match view.lock() {
+            state if state.is_listed && !state.has_ended => Poll::Ready(Ok(())),
+            mut state => state.poll_end(cx).map(|()| Err(JoinError::Left)),
+        });
+        let result = timeout(&**clock, limit, listed).await;
+        result.unwrap_or_else(|_| Err(view.lock().obstacle(limit)))
+    }
+
+    /// Returns the changes that this handle has not read yet. They end when this node has left.
+    ///
+    /// Each call continues where the last stream of this handle stopped. A clone of the handle is a
+    /// further reader, which gets all changes from the start of the node.
+    ///
+    /// A reader that lags by more than 1,024 changes gets the difference between what it has seen
+    /// and the present members instead. In that difference another member that has left is `Down`,
+    /// and conflicts are missing.
+    ///
+    /// # Panics
+    ///
+    /// If an earlier stream of this handle still exists, since each would get only a part of the
+    /// changes. Give each reader a clone of the handle.
     #[must_use]
+    #[track_caller]
     pub fn changes(&self) -> Changes {
-        Changes(Arc::clone(&self.shared.view))
+        let node = Arc::clone(&self.node);
+        let reader = Arc::clone(&self.reader);
+        assert!(
+            Arc::strong_count(&reader) == 2,
+            "this handle has a stream of changes already: clone the handle for each reader"
+        );
+        Changes(Self { node, reader })
     }
 
     /// Returns the present members, with this node, in the order of their names.
     #[must_use]
     pub fn members(&self) -> Vec<Member> {
-        self.shared.view.lock().members.values().cloned().collect()
+        self.node.view.lock().members.values().cloned().collect()
     }
 
     /// Returns this node, with the address that it advertises.
     #[must_use]
     pub fn local(&self) -> Member {
-        let Shared { view, local, .. } = &self.shared;
-        let state = view.lock();
-        state.members.get(local.name()).unwrap_or(local).clone()
+        self.node.view.lock().local.clone()
     }
 
     /// Sets a tag of this node. The other members get a [`Change::Changed`], and may skip versions.
@@ -94,7 +123,8 @@ impl Gossip {
     }
 
     /// Spreads `payload` to the members that list this node. Delivery is likely and not certain,
-    /// has no order, and is not repeated for later members. Use a tag for state that must arrive.
+    /// has no order, and is not repeated for later members: a node without members drops the
+    /// payload. Use a tag for state that must arrive.
     ///
     /// # Errors
     ///
@@ -107,9 +137,11 @@ impl Gossip {
 
     /// Waits for a broadcast of another member, and returns `None` when this node has left. While
     /// 1,024 broadcasts are unread, the node drops further ones and reports that.
+    ///
+    /// The node has one queue for all handles, so each broadcast goes to one caller.
     pub async fn next_broadcast(&self) -> Option<(Member, Bytes)> {
         poll_fn(|cx| {
-            let mut state = self.shared.view.lock();
+            let mut state = self.node.view.lock();
             match state.broadcasts.pop_front() {
                 None => state.poll_end(cx).map(|()| None),
                 next => Poll::Ready(next),
@@ -141,21 +173,21 @@ impl Gossip {
     pub async fn leave(&self) {
         // If the queue of commands is full, the others learn of the end as of a crash.
         if let Err(Error::Busy(_)) = self.call(Command::Leave).await {
-            self.shared.machine.shutdown().await;
+            self.node.machine.shutdown().await;
         }
-        poll_fn(|cx| self.shared.view.lock().poll_end(cx)).await;
+        poll_fn(|cx| self.node.view.lock().poll_end(cx)).await;
     }
 
     async fn change_tag(&self, key: String, value: Option<String>) -> Result<(), Error> {
         let status = self.call(Command::SetTag { key, value }).await?;
         // The reply can overtake the event, and the caller expects its own tag in `members`.
         let change = Change::Changed(status.local);
-        self.shared.view.update(|state| state.apply(change));
+        self.node.view.update(|state| state.apply(change));
         Ok(())
     }
 
     async fn call(&self, command: Command) -> Result<Status, Error> {
-        match self.shared.machine.call(command).await {
+        match self.node.machine.call(command).await {
             Ok(reply) => reply,
             Err(CallError::Busy(limit)) => Err(Error::Busy(limit)),
             Err(_) => Err(Error::Left),
@@ -163,9 +195,24 @@ impl Gossip {
     }
 }
 
-impl Drop for Owner {
+impl Clone for Gossip {
+    fn clone(&self) -> Self {
+        Self {
+            node: Arc::clone(&self.node),
+            reader: Arc::default(),
+        }
+    }
+}
+
+impl core::fmt::Debug for Gossip {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_tuple("Gossip").field(&self.local()).finish()
+    }
+}
+
+impl Drop for Node {
     fn drop(&mut self) {
         // The command is queued without its future.
-        drop(self.0.call(Command::Leave));
+        drop(self.machine.call(Command::Leave));
     }
 }

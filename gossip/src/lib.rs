@@ -27,7 +27,7 @@ mod message;
 pub use error::Error;
 pub use event::{Change, DropCause, Status};
 #[cfg(feature = "std")]
-pub use handle::{Changes, Gossip, GossipBuilder, Network, StartError};
+pub use handle::{Changes, Gossip, GossipBuilder, JoinError, Network, StartError};
 pub use keys::Keys;
 pub use member::Member;
 pub use message::Life;

@@ -10,14 +10,14 @@ use core::time::Duration;
 use futures::{StreamExt, future::select};
 use synod_core::{Clock, machine::entropy};
 use synod_monitor::Task;
-use synod_node::driver::{Driver, Environment, Limits, MachineEvents};
+use synod_node::driver::{Driver, Environment, Limits, MachineEvents, MachineHandle};
 use synod_time::Backoff;
 
 use super::changes::{UNREAD, View};
 use super::network::{Io, Network};
-use super::{Gossip, Owner, Shared, error::StartError, seeds::Seeds};
+use super::{Gossip, Node, error::StartError, seeds::Seeds};
 use crate::machine::{Command, Config, ConfigBuilder, Event, Swim};
-use crate::{Change, Keys, Life};
+use crate::{Change, DropCause, Keys, Life};
 
 const DEFAULT_BIND: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 7946);
 
@@ -96,7 +96,7 @@ impl GossipBuilder {
     }
 
     /// Binds the socket, and runs the node in a task of the current tokio runtime. Does not wait
-    /// for a seed: [`Gossip::changes`] reports the members, or that the node is alone.
+    /// for a seed, as [`Gossip::joined`] does.
     ///
     /// # Errors
     ///
@@ -108,16 +108,13 @@ impl GossipBuilder {
         let address = self.bind;
         let udp = super::udp::Udp::bind(address).await;
         let udp = udp.map_err(|error| StartError::Bind { address, error })?;
-        let mut address = self.advertise.unwrap_or(udp.bound);
-        if address.port() == 0 {
-            address.set_port(udp.bound.port());
-        }
-        if self.advertise.is_none() && address.ip().is_unspecified() {
+        if self.advertise.is_none() && udp.bound.ip().is_unspecified() {
             // The node reports a name that fails, when it tries that name again.
             drop(seeds.resolve(&udp, &clock).await);
-            let source = udp.source_towards(seeds.all());
-            address.set_ip(source.ok_or(StartError::NoAddress)?);
         }
+        let route = |peer| udp.source_towards(peer);
+        let address = super::address::advertised(self.advertise, udp.bound, &seeds.all(), route);
+        let address = address.ok_or(StartError::NoAddress)?;
         let (gossip, node) = self.assemble(address, seeds, Arc::new(udp), Arc::new(clock))?;
         tokio::spawn(node);
         Ok(gossip)
@@ -158,13 +155,13 @@ impl GossipBuilder {
         let life = Life(entropy().ok_or(StartError::NoEntropy)?);
         let swim = Swim::new(config, life, clock.now());
         let local = swim.status().local;
-        let view = Arc::new(View::default());
-        view.update(|state| state.apply(Change::Up(local.clone())));
+        let view = Arc::new(View::new(local.clone(), seeds.all()));
         let task = Arc::new(Task::start("gossip", local.name()).needed_while(|| true));
         let io = Io {
             network,
-            clock,
+            clock: Arc::clone(&clock),
             task,
+            send_timeout: interval / 4,
         };
         let environment = Environment {
             storage: io.clone(),
@@ -172,13 +169,18 @@ impl GossipBuilder {
             clock: io.clone(),
         };
         let (driver, machine, events) = Driver::new(swim, environment, Limits::default());
-        let shared = Shared {
-            machine,
-            view,
-            local,
+        let background = Background {
+            machine: machine.clone(),
+            view: Arc::clone(&view),
         };
-        let background = Background(shared.clone());
-        let _owner = Arc::new(Owner(shared.machine.clone()));
+        let gossip = Gossip {
+            node: Arc::new(Node {
+                machine,
+                view,
+                clock,
+            }),
+            reader: Arc::default(),
+        };
         let node = async move {
             {
                 let passing = pin!(background.pass_events(events, &io));
@@ -190,17 +192,21 @@ impl GossipBuilder {
             // `leave` returns when `background` is dropped, and the port must be free by then.
             drop(io);
         };
-        Ok((Gossip { shared, _owner }, node))
+        Ok((gossip, node))
     }
 }
 
 /// The work of a node beside its driver. Dropping it ends the changes and the broadcasts.
-struct Background(Shared);
+struct Background {
+    machine: MachineHandle<Swim>,
+    view: Arc<View>,
+}
 
 impl Background {
     /// Takes each event at once, so that no reader holds up the driver, until the node has left.
     async fn pass_events(&self, mut events: MachineEvents<Event>, io: &Io) {
-        let Shared { view, local, .. } = &self.0;
+        let view = &self.view;
+        let local = view.lock().local.clone();
         let report = |kind, peer: SocketAddr| io.task.incident(io.now(), kind, peer);
         while let Some(event) = events.next().await {
             match event {
@@ -219,9 +225,17 @@ impl Background {
                     view.update(|state| state.broadcasts.push_back((from, payload)));
                 }
                 Event::Dropped { cause, from } => report(cause.label(), from),
-                Event::Unreachable { member, .. } => report("unreachable_member", member.address()),
-                Event::Listed => {}
-                Event::Unlisted => report("unlisted", local.address()),
+                Event::Unreachable { member, source } => {
+                    let (name, address) = (member.name(), member.address());
+                    let cause = format_args!("{name} advertises {address} and sends from {source}");
+                    io.task
+                        .incident(io.now(), DropCause::Unreachable.label(), cause);
+                }
+                Event::Listed => view.update(|state| state.is_listed = true),
+                Event::Unlisted => {
+                    view.lock().is_listed = false;
+                    report("unlisted", local.address());
+                }
             }
         }
     }
@@ -229,12 +243,17 @@ impl Background {
     /// Resolves the host names among the seeds again and again. Never returns.
     async fn follow_seeds(&self, mut seeds: Seeds, interval: Duration, io: &Io) {
         if !seeds.hosts.is_empty() {
-            let task = Task::start("gossip_seeds", self.0.local.name());
+            let local = self.view.lock().local.clone();
+            let task = Task::start("gossip_seeds", local.name());
             for round in 0..u32::MAX {
                 let result = seeds.resolve(&*io.network, io).await;
                 task.attempted(io.now(), &result);
-                drop(self.0.machine.call(Command::SetSeeds(seeds.all())));
-                let is_alone = self.0.view.lock().members.len() == 1;
+                self.view.update(|state| {
+                    state.seeds = seeds.all();
+                    state.unresolved = result.err();
+                });
+                drop(self.machine.call(Command::SetSeeds(seeds.all())));
+                let is_alone = self.view.lock().members.len() == 1;
                 let pauses = Backoff::up_to_times(interval, if is_alone { 5 } else { 30 });
                 io.sleep_until(io.now() + pauses.ceiling(round)).await;
             }
@@ -245,6 +264,6 @@ impl Background {
 
 impl Drop for Background {
     fn drop(&mut self) {
-        self.0.view.update(|state| state.has_ended = true);
+        self.view.update(|state| state.has_ended = true);
     }
 }

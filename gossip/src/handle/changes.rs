@@ -2,26 +2,27 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem;
+use core::net::SocketAddr;
 use core::pin::Pin;
 use core::task::{Context, Poll, Waker};
+use core::time::Duration;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use futures::Stream;
 
-use crate::{Change, Member};
+use crate::{Change, Gossip, JoinError, Member};
 
 /// The most changes, and the most broadcasts, that wait for a reader.
 pub(super) const UNREAD: usize = 1024;
 
 type Members = BTreeMap<String, Member>;
 
-/// The stream of a node's changes: see [`Gossip::changes`](crate::Gossip::changes).
+/// The stream of a node's changes: see [`Gossip::changes`]. It keeps the node in the cluster.
 #[derive(Debug)]
-pub struct Changes(pub(super) Arc<View>);
+pub struct Changes(pub(super) Gossip);
 
 impl Changes {
     /// Waits for the next change, and returns `None` after the node has ended. Dropping the future
@@ -35,36 +36,83 @@ impl Stream for Changes {
     type Item = Change;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Change>> {
-        let mut state = self.0.lock();
-        if mem::take(&mut state.has_overflowed) {
-            state.unread = state.difference();
+        let mut reader = self.0.reader.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.node.view.lock();
+        match reader.next(&state) {
+            None => state.poll_end(cx).map(|()| None),
+            next => Poll::Ready(next),
         }
-        let Some(change) = state.unread.pop_front() else {
-            return state.poll_end(cx).map(|()| None);
+    }
+}
+
+/// The position of one reader. The node does not know its readers, so none can hold it up.
+#[derive(Default)]
+pub(super) struct Reader {
+    /// The members according to the changes that were read.
+    seen: Members,
+    /// The number of the next change in the log.
+    position: u64,
+    /// The rest of the difference that leads to `position`.
+    difference: VecDeque<Change>,
+}
+
+impl Reader {
+    fn next(&mut self, state: &State) -> Option<Change> {
+        if self.difference.is_empty() && self.position < state.forgotten {
+            self.difference = state.difference(&self.seen);
+            self.position = state.forgotten + state.log.len() as u64;
+        }
+        while let Some(change) = self.difference.pop_front() {
+            if apply_to(&mut self.seen, &change) {
+                return Some(change);
+            }
+        }
+        let Some(index) = self.position.checked_sub(state.forgotten) else {
+            // The log has passed this reader again while it read the difference.
+            return self.next(state);
         };
-        apply_to(&mut state.seen, &change);
-        Poll::Ready(Some(change))
+        let change = state.log.get(index as usize)?;
+        self.position += 1;
+        apply_to(&mut self.seen, change);
+        Some(change.clone())
     }
 }
 
 /// The state that the task of a node shares with its handles.
-#[derive(Default, Debug)]
 pub(super) struct View(Mutex<State>);
 
-#[derive(Default, Debug)]
 pub(super) struct State {
+    pub(super) local: Member,
     pub(super) members: Members,
-    /// The members according to the changes that were read.
-    seen: Members,
-    unread: VecDeque<Change>,
-    /// Whether `unread` has a gap, so that the next read must compare `seen` with `members`.
-    has_overflowed: bool,
+    /// The latest changes.
+    log: VecDeque<Change>,
+    /// The number of changes before `log`.
+    forgotten: u64,
+    pub(super) is_listed: bool,
+    pub(super) seeds: Vec<SocketAddr>,
+    /// The failure of the last resolution of the seeds.
+    pub(super) unresolved: Option<String>,
     pub(super) broadcasts: VecDeque<(Member, Bytes)>,
     pub(super) has_ended: bool,
     wakers: Vec<Waker>,
 }
 
 impl View {
+    pub(super) fn new(local: Member, seeds: Vec<SocketAddr>) -> Self {
+        Self(Mutex::new(State {
+            members: Members::from([(local.name().into(), local.clone())]),
+            log: VecDeque::from([Change::Up(local.clone())]),
+            local,
+            forgotten: 0,
+            is_listed: false,
+            seeds,
+            unresolved: None,
+            broadcasts: VecDeque::new(),
+            has_ended: false,
+            wakers: Vec::new(),
+        }))
+    }
+
     /// Changes the state, and wakes all readers.
     pub(super) fn update(&self, change: impl FnOnce(&mut State)) {
         let mut state = self.lock();
@@ -82,9 +130,18 @@ impl View {
 impl State {
     /// Applies a change, unless the view has it already.
     pub(super) fn apply(&mut self, change: Change) {
-        self.has_overflowed |= self.unread.len() >= UNREAD;
-        if apply_to(&mut self.members, &change) && !self.has_overflowed {
-            self.unread.push_back(change);
+        if !apply_to(&mut self.members, &change) {
+            return;
+        }
+        self.is_listed &= change != Change::Alone;
+        // `members` loses this node when it leaves.
+        if let Some(local) = same_life(&self.members, &self.local) {
+            self.local = local.clone();
+        }
+        self.log.push_back(change);
+        if self.log.len() > UNREAD {
+            self.log.pop_front();
+            self.forgotten += 1;
         }
     }
 
@@ -98,19 +155,34 @@ impl State {
         Poll::Pending
     }
 
-    /// Returns the changes that lead from `seen` to `members`.
-    fn difference(&self) -> VecDeque<Change> {
-        let is_gone = |seen: &&Member| same_life(&self.members, seen).is_none();
-        let gone = self.seen.values().filter(is_gone).cloned();
-        let mut changes = VecDeque::from_iter(gone.map(Change::Down));
-        for member in self.members.values().cloned() {
-            match same_life(&self.seen, &member) {
-                None => changes.push_back(Change::Up(member)),
-                Some(seen) if *seen != member => changes.push_back(Change::Changed(member)),
-                Some(_) => {}
-            }
+    /// Returns the reason why this node has not joined within `limit`.
+    pub(super) fn obstacle(&self, limit: Duration) -> JoinError {
+        let address = self.local.address();
+        if self.members.len() > 1 {
+            return JoinError::Unlisted { limit, address };
         }
-        changes.extend((self.members.len() == 1).then_some(Change::Alone));
+        if let Some(cause) = self.unresolved.clone() {
+            return JoinError::Unresolved { limit, cause };
+        }
+        let mut seeds = self.seeds.clone();
+        seeds.retain(|seed| *seed != address);
+        JoinError::NoAnswer { limit, seeds }
+    }
+
+    /// Returns changes that lead from `seen` to the present. The reader skips those that are no
+    /// news to it.
+    fn difference(&self, seen: &Members) -> VecDeque<Change> {
+        let local = &self.local;
+        let is_gone = |member: &&Member| same_life(&self.members, member).is_none();
+        let others = seen.values().filter(|seen| seen.life() != local.life());
+        let mut changes = VecDeque::from([Change::Up(local.clone())]);
+        changes.extend(others.filter(is_gone).cloned().map(Change::Down));
+        for member in self.members.values() {
+            changes.extend([Change::Up(member.clone()), Change::Changed(member.clone())]);
+        }
+        let is_alone = self.members.keys().all(|name| name == local.name());
+        changes.extend(is_alone.then_some(Change::Alone));
+        changes.extend(is_gone(&local).then(|| Change::Left(local.clone())));
         changes
     }
 }

@@ -1,7 +1,9 @@
-//! The error of a start.
+//! The errors of a start and of a join.
 
 use alloc::string::String;
+use alloc::vec::Vec;
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use crate::error::Error;
 
@@ -39,6 +41,54 @@ pub enum StartError {
 }
 
 impl core::fmt::Debug for StartError {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        core::fmt::Display::fmt(self, f)
+    }
+}
+
+/// The reason why a node has not joined a cluster in time.
+///
+/// `Debug` prints the message, as that of [`StartError`] does.
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum JoinError {
+    /// No node has answered, and a host name among the seeds cannot be resolved.
+    #[error("no node has answered within {limit:?}, and a seed cannot be resolved: {cause}")]
+    Unresolved {
+        /// The time that the caller has waited.
+        limit: Duration,
+        /// The host name and the error of the resolver.
+        cause: String,
+    },
+    /// No node has answered. A node with another cluster name or key drops packets silently, and
+    /// reports that in its own log.
+    #[error(
+        "no node has answered within {limit:?} (other seeds: {seeds:?}): check that a seed runs \
+         with the same cluster name and keys, and that UDP passes in both directions"
+    )]
+    NoAnswer {
+        /// The time that the caller has waited.
+        limit: Duration,
+        /// The addresses of the seeds, without that of this node.
+        seeds: Vec<SocketAddr>,
+    },
+    /// Members answer, and none lists this node.
+    #[error(
+        "members answer, but none has listed this node within {limit:?}: check that they reach \
+         {address} (see `advertise`), have room (`max_members`) and list no other node of its name"
+    )]
+    Unlisted {
+        /// The time that the caller has waited.
+        limit: Duration,
+        /// The address that this node advertises.
+        address: SocketAddr,
+    },
+    /// This node has left the cluster, or its task has ended.
+    #[error("this node has left the cluster")]
+    Left,
+}
+
+impl core::fmt::Debug for JoinError {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         core::fmt::Display::fmt(self, f)
     }

@@ -14,12 +14,14 @@ use synod_core::io::{Delivery, StorageError, TransportError};
 use synod_core::machine::{Batch, Envelope};
 use synod_core::{Clock, Instant, Storage, Transport};
 use synod_monitor::Task;
+use synod_time::timeout_at;
 
 use crate::machine::Packet;
 use crate::message::PACKET_BYTES;
 
-/// The most packets that the machine gets between two looks at its timers.
-const BATCH: usize = 256;
+/// The most packets that the machine gets before the driver sends again. Tokio allows a task 128
+/// operations in one poll, so with a larger batch a flood would leave none for the answers.
+const BATCH: usize = 32;
 
 /// The pause after an error of the socket, which keeps a broken one from using a whole processor.
 const PAUSE: Duration = Duration::from_millis(2);
@@ -30,7 +32,8 @@ const PAUSE: Duration = Duration::from_millis(2);
 /// and continues.
 #[async_trait::async_trait]
 pub trait Network: Send + Sync {
-    /// Sends a packet of at most 1,232 bytes, without waiting for the peer.
+    /// Sends a packet of at most 1,232 bytes, without waiting for the peer. The node drops the
+    /// future, and so the packet, if it is pending after a quarter of the probe interval.
     async fn send(&self, packet: &[u8], to: SocketAddr) -> io::Result<()>;
 
     /// Waits for a packet, copies as much of it as fits, and returns that length and the source.
@@ -51,6 +54,8 @@ pub(super) struct Io {
     pub(super) network: Arc<dyn Network>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) task: Arc<Task>,
+    /// The longest wait for one batch of packets. All outputs of the machine wait with it.
+    pub(super) send_timeout: Duration,
 }
 
 impl Io {
@@ -74,8 +79,11 @@ impl Io {
 #[async_trait::async_trait]
 impl Transport<Packet> for Io {
     async fn send(&self, batch: &mut Vec<Envelope<Packet>>) {
+        let deadline = self.now() + self.send_timeout;
         for Packet { peer, bytes } in batch.drain(..).map(|envelope| envelope.message) {
-            match self.network.send(&bytes, peer).await {
+            // After the deadline, each packet that needs no wait still leaves.
+            let sent = timeout_at(self, deadline, self.network.send(&bytes, peer)).await;
+            match sent.unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into())) {
                 Ok(()) => self.task.succeeded(),
                 Err(error) => self.report(format_args!("cannot send to {peer}: {error}"), &error),
             }

@@ -2,15 +2,12 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::net::{IpAddr, Ipv4Addr, SocketAddr};
+use core::net::{IpAddr, SocketAddr};
 use std::io;
 
 use tokio::net::UdpSocket;
 
 use super::network::Network;
-
-/// An address for documentation (RFC 5737), which only the default route covers.
-const ELSEWHERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);
 
 pub(super) struct Udp {
     socket: UdpSocket,
@@ -24,16 +21,12 @@ impl Udp {
         Ok(Self { socket, bound })
     }
 
-    /// Returns the address of the interface that leads to the seeds, or else that of the default
-    /// route. A seed on another host is preferred, since the name of this host is often loopback.
-    pub(super) fn source_towards(&self, mut seeds: Vec<SocketAddr>) -> Option<IpAddr> {
-        seeds.sort_by_key(|seed| seed.ip().is_loopback());
-        seeds.into_iter().chain([ELSEWHERE]).find_map(|seed| {
-            // To connect a UDP socket only looks up the route, and sends nothing.
-            let socket = std::net::UdpSocket::bind((self.bound.ip(), 0)).ok()?;
-            socket.connect(self.in_own_family(seed)).ok()?;
-            Some(socket.local_addr().ok()?.ip())
-        })
+    /// Returns the address of the interface that leads to `peer`.
+    pub(super) fn source_towards(&self, peer: SocketAddr) -> Option<IpAddr> {
+        // To connect a UDP socket only looks up the route, and sends nothing.
+        let socket = std::net::UdpSocket::bind((self.bound.ip(), 0)).ok()?;
+        socket.connect(self.in_own_family(peer)).ok()?;
+        Some(socket.local_addr().ok()?.ip())
     }
 
     const fn in_own_family(&self, address: SocketAddr) -> SocketAddr {

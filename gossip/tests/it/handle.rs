@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::FutureExt;
-use synod_gossip::{Change, Error, Gossip, GossipBuilder, Network, StartError};
+use synod_gossip::{Change, Error, Gossip, GossipBuilder, JoinError, Network, StartError};
 use synod_testkit::capture::Capture;
 use synod_time::TokioClock;
 use tokio::sync::mpsc;
@@ -15,6 +15,9 @@ use tokio::task::JoinHandle;
 
 use crate::cluster::describe;
 use crate::host::address;
+use crate::wire::{packet, ping};
+
+const LIMIT: Duration = Duration::from_secs(20);
 
 type Arrival = io::Result<(Vec<u8>, SocketAddr)>;
 
@@ -26,6 +29,11 @@ struct State {
     /// The destinations of packets, and the host names that were resolved.
     asked: Vec<String>,
     is_unplugged: bool,
+    /// A send to this address never completes.
+    blocked: Option<SocketAddr>,
+    received: usize,
+    /// The largest lead of the received packets over the sent ones.
+    most_unanswered: usize,
 }
 
 #[derive(Clone, Default)]
@@ -47,7 +55,14 @@ impl Lan {
         id: u64,
         builder: GossipBuilder,
     ) -> Result<(Gossip, JoinHandle<()>), StartError> {
-        let own = address(id);
+        self.start_at(address(id), builder.advertise(address(id)))
+    }
+
+    fn start_at(
+        &self,
+        own: SocketAddr,
+        builder: GossipBuilder,
+    ) -> Result<(Gossip, JoinHandle<()>), StartError> {
         let (sender, inbox) = mpsc::unbounded_channel();
         self.state().inboxes.insert(own, sender);
         let socket = Socket {
@@ -55,7 +70,7 @@ impl Lan {
             own,
             inbox: inbox.into(),
         };
-        let (gossip, node) = builder.advertise(own).start_on(socket, TokioClock::new())?;
+        let (gossip, node) = builder.start_on(socket, TokioClock::new())?;
         Ok((gossip, tokio::spawn(node)))
     }
 
@@ -69,7 +84,14 @@ impl Lan {
 #[async_trait::async_trait]
 impl Network for Socket {
     async fn send(&self, packet: &[u8], to: SocketAddr) -> io::Result<()> {
+        // As the sockets of tokio do.
+        tokio::task::coop::consume_budget().await;
+        if self.lan.state().blocked == Some(to) {
+            std::future::pending::<()>().await;
+        }
         let mut state = self.lan.state();
+        let unanswered = state.received.saturating_sub(state.asked.len());
+        state.most_unanswered = state.most_unanswered.max(unanswered);
         state.asked.push(to.to_string());
         if state.is_unplugged {
             return Err(io::ErrorKind::NetworkUnreachable.into());
@@ -85,6 +107,7 @@ impl Network for Socket {
 
     async fn recv(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         let (packet, from) = self.inbox.lock().await.recv().await.unwrap()?;
+        self.lan.state().received += 1;
         buffer[..packet.len()].copy_from_slice(&packet);
         Ok((packet.len(), from))
     }
@@ -278,5 +301,157 @@ async fn an_empty_list_and_a_mistyped_seed_are_refused() {
             matches!(result, Err(StartError::Seed(seed)) if seed == typo),
             "{typo}"
         );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_flood_of_packets_does_not_starve_the_answers() {
+    let lan = Lan::default();
+    let _node = lan.start(1);
+    for _ in 0..2_000 {
+        let arrival = Ok((packet(9, &[ping()]), address(9)));
+        lan.state().inboxes[&address(1)].send(arrival).unwrap();
+    }
+    let (sink, _answers) = mpsc::unbounded_channel();
+    lan.state().inboxes.insert(address(9), sink);
+    seconds(1).await;
+    let state = lan.state();
+    assert!(state.asked.len() >= 2_000);
+    assert!(state.most_unanswered < 200, "{}", state.most_unanswered);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_send_that_blocks_holds_up_neither_other_packets_nor_the_end() {
+    let capture = Capture::start();
+    let lan = Lan::default();
+    let nodes = [1, 2, 3].map(|id| lan.start(id));
+    seconds(3).await;
+    unread(&nodes[0]);
+    lan.state().blocked = Some(address(3));
+    seconds(60).await;
+    assert_eq!(unread(&nodes[0]), "down n3");
+    capture.assert_lines(&["cannot send to 10.0.0.3:7946"]);
+    let leaving = tokio::time::timeout(Duration::from_secs(2), nodes[0].leave());
+    leaving.await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_difference_begins_with_this_node_and_ends_with_its_departure() {
+    let lan = Lan::default();
+    let _first = lan.start(1);
+    let second = lan.start(2);
+    seconds(1).await;
+    for round in 0..1_100 {
+        second.set_tag("round", round.to_string()).await.unwrap();
+    }
+    second.leave().await;
+    assert_eq!(unread(&second), "up n2, up n1, left n2");
+    assert_eq!(second.local().tag("round"), Some("1099"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_clone_of_a_handle_reads_all_changes() {
+    let lan = Lan::default();
+    let first = lan.start(1);
+    let readers = [first.clone(), first.clone()].map(|gossip| {
+        tokio::spawn(async move {
+            let mut all = Vec::new();
+            while let Some(change) = gossip.changes().next().await {
+                all.push(describe(&change));
+            }
+            all.join(", ")
+        })
+    });
+    let _second = lan.start(2);
+    seconds(1).await;
+    first.leave().await;
+    for reader in readers {
+        assert_eq!(reader.await.unwrap(), "up n1, up n2, left n1");
+    }
+}
+
+#[tokio::test]
+#[should_panic = "clone the handle"]
+async fn two_streams_of_one_handle_do_not_split_the_changes() {
+    let gossip = Lan::default().start(1);
+    let _streams = [gossip.changes(), gossip.changes()];
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_of_changes_keeps_its_node_in_the_cluster() {
+    let lan = Lan::default();
+    let first = lan.start(1);
+    let changes = lan.start(2).changes();
+    seconds(3).await;
+    assert_eq!(unread(&first), "up n1, up n2");
+    drop(changes);
+    seconds(1).await;
+    assert_eq!(unread(&first), "left n2, alone");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reader_that_the_log_passes_within_a_difference_gets_the_next_difference() {
+    let lan = Lan::default();
+    let first = lan.start(1);
+    let second = lan.start(2);
+    let overflow = async || {
+        for round in 0..1_100 {
+            first.set_tag("round", round.to_string()).await.unwrap();
+        }
+    };
+    seconds(1).await;
+    overflow().await;
+    first.changes().next().await.unwrap();
+    second.leave().await;
+    overflow().await;
+    assert_eq!(unread(&first), "up n2, down n2, changed n1, alone");
+}
+
+#[tokio::test(start_paused = true)]
+async fn joined_returns_at_both_ends_without_a_timer_and_takes_no_change() {
+    let lan = Lan::default();
+    let nodes = [1, 2].map(|id| lan.start(id));
+    for node in &nodes {
+        node.joined(Duration::from_millis(10)).await.unwrap();
+    }
+    assert_eq!(unread(&nodes[0]), "up n1, up n2");
+    nodes[1].leave().await;
+    assert_eq!(nodes[1].joined(LIMIT).await, Err(JoinError::Left));
+    assert!(nodes[0].joined(LIMIT).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn joined_names_the_seeds_that_are_silent_or_unresolved() {
+    let lan = Lan::default();
+    let (node, _) = lan.try_start(1, builder(1).seeds(["gossip.svc"])).unwrap();
+    let text = node.joined(LIMIT).await.unwrap_err().to_string();
+    assert!(text.contains("cannot be resolved: gossip.svc"), "{text}");
+    lan.state().resolved = Some(vec![address(1), address(2)]);
+    let text = node.joined(LIMIT).await.unwrap_err().to_string();
+    assert!(
+        text.contains("20s (other seeds: [10.0.0.2:7946])"),
+        "{text}"
+    );
+    let _second = lan.start(2);
+    node.joined(LIMIT).await.unwrap();
+}
+
+/// Containers on two hosts often have the same address, so a member's is one of the cases.
+#[tokio::test(start_paused = true)]
+async fn a_wrong_advertised_address_is_reported_at_both_ends() {
+    for wrong in [address(9), address(3)] {
+        let capture = Capture::start();
+        let lan = Lan::default();
+        let _others = [1, 3].map(|id| lan.start(id));
+        let settings = builder(2).seeds([address(1)]).advertise(wrong);
+        let (node, _) = lan.start_at(address(2), settings).unwrap();
+        let expected = JoinError::Unlisted {
+            limit: LIMIT,
+            address: wrong,
+        };
+        assert_eq!(node.joined(LIMIT).await, Err(expected));
+        let both = format!("n2 advertises {wrong} and sends from 10.0.0.2:7946");
+        assert!(capture.count(&both) > 0);
+        assert!(capture.count(r#"kind="unlisted""#) > 0);
     }
 }
