@@ -168,15 +168,6 @@ impl Swim {
         }
     }
 
-    fn set_tag(&mut self, key: &str, value: Option<&str>) -> Result<(), Error> {
-        if self.local.member.tag(key) != value {
-            self.local.member = self.local.member.with_tag(key, value)?;
-            self.announcements = ANNOUNCEMENTS;
-            self.out.report(Change::Changed(self.local.member.clone()));
-        }
-        Ok(())
-    }
-
     fn broadcast(&mut self, payload: &[u8]) -> Result<(), Error> {
         let what = "the size of a broadcast in bytes";
         check_range(what, payload.len(), 0..=BROADCAST_BYTES)?;
@@ -279,7 +270,14 @@ impl Machine for Swim {
         match command {
             Command::Status => {}
             _ if !self.phase.is_member() => return Err(Error::Left),
-            Command::SetTag { key, value } => self.set_tag(&key, value.as_deref())?,
+            Command::SetTag { key, value } => {
+                let value = value.as_deref();
+                if self.local.member.tag(&key) != value {
+                    self.local.member = self.local.member.with_tag(&key, value)?;
+                    self.announcements = ANNOUNCEMENTS;
+                    self.out.report(Change::Changed(self.local.member.clone()));
+                }
+            }
             Command::Broadcast(payload) => self.broadcast(&payload)?,
             Command::SetKeys(keys) => self.settings.keys = keys,
             Command::SetSeeds(seeds) => {

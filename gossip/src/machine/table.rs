@@ -24,7 +24,7 @@ pub(super) struct Table {
     /// The hash of the last member that was probed.
     cursor: u64,
     /// The XOR of all fingerprints.
-    pub(super) digest: u64,
+    digest: u64,
 }
 
 /// The latest state of one life that this node has heard of.
@@ -54,6 +54,11 @@ impl Table {
 
     pub(super) const fn is_empty(&self) -> bool {
         self.order.is_empty()
+    }
+
+    /// Returns a digest of the members and of this node, which is equal on nodes that agree.
+    pub(super) fn digest(&self, local: &Peer) -> u64 {
+        self.digest ^ local.fingerprint()
     }
 
     pub(super) fn get(&self, life: Life) -> Option<&Peer> {
@@ -169,7 +174,7 @@ impl Peer {
         }
     }
 
-    pub(super) fn fingerprint(&self) -> u64 {
+    fn fingerprint(&self) -> u64 {
         let identity = mix(self.life().0, self.incarnation.0);
         mix(identity, self.member.version().into())
     }

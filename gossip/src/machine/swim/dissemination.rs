@@ -248,7 +248,7 @@ impl Swim {
         };
         self.next_pull = self.now + interval * intervals;
         if let Some(peer) = peer {
-            let digest = self.table.digest ^ self.local.fingerprint();
+            let digest = self.table.digest(&self.local);
             let request = Item::Pull(self.next_page.unwrap_or(Life(0)), digest);
             self.send_to(peer, &[Some(request)]);
         }
@@ -257,7 +257,7 @@ impl Swim {
     /// Answers members only, and at their advertised address, since a page is much larger than its
     /// request and the source of a datagram can be forged. Equal tables need no first page.
     pub(super) fn on_pull(&mut self, requester: Life, first: Life, digest: u64) {
-        let is_needed = first != Life(0) || digest != self.table.digest ^ self.local.fingerprint();
+        let is_needed = first != Life(0) || digest != self.table.digest(&self.local);
         if let Some(peer) = self.table.get(requester).filter(|_| is_needed) {
             self.out.begin(&self.settings, self.local.record(), &[]);
             let records = self.table.starting_at(first).map(Peer::record);
