@@ -121,11 +121,6 @@ impl Copies {
         self.quorums.reads.is_quorum(positions)
     }
 
-    /// Returns whether a single replica can acknowledge a write.
-    pub(crate) fn writes_one(&self) -> bool {
-        (0..self.count()).any(|position| self.is_write_quorum(NodeSet::single(position)))
-    }
-
     pub(crate) fn is_write_quorum(&self, positions: NodeSet) -> bool {
         self.quorums.writes.is_quorum(positions)
     }

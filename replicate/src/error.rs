@@ -1,5 +1,8 @@
 //! The errors of settings and requests.
 
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -41,7 +44,7 @@ pub enum Error {
     #[error("the level `Strong` needs quorums that overlap, and these are weak or sloppy")]
     Weak,
     /// No quorum has answered within the time-out.
-    #[error("no quorum has answered in time, and nothing was written: {0}")]
+    #[error("no quorum has answered in time, so the request has had no effect: {0}")]
     Unavailable(Missing),
     /// The replicas that have answered lack a write that the session has made or seen.
     #[error("the replicas that answer lack a write of this session: {0}")]
@@ -84,7 +87,7 @@ pub enum Limit {
     /// The requests that a node coordinates at a time: 4,096.
     Requests,
     /// The bytes of large values that a node transfers at a time: 16 MiB. Further requests wait,
-    /// and fail only at their time-out.
+    /// and fail after half of their time-out.
     BytesInFlight,
     /// The bytes that wait for the disk of a replica: 64 MiB.
     Backlog,
@@ -105,6 +108,8 @@ pub struct Missing {
     pub vacant: usize,
     /// Whether the coordinator has stopped before it had the answers.
     pub has_stopped: bool,
+    /// The names of nodes, for the message.
+    pub(crate) names: Names,
 }
 
 /// The reason why [`Copies`](crate::Copies) cannot be built.
@@ -172,7 +177,7 @@ impl Limit {
             ),
             Self::Requests => ("the number of open requests", "try again later"),
             Self::BytesInFlight => (
-                "the size of the values in flight in bytes",
+                "the size of the values in flight or waiting, in bytes,",
                 "try again later",
             ),
             Self::Backlog => (
@@ -192,17 +197,37 @@ impl fmt::Display for Missing {
         if self.has_stopped {
             return write!(f, "the node has stopped");
         }
-        write!(f, "no answer from {:?}", self.silent)?;
+        let mut parts = Vec::new();
+        if !self.silent.is_empty() {
+            parts.push(format!("no answer from {}", self.names.list(&self.silent)));
+        }
         if !self.filling.is_empty() {
-            write!(f, "; {:?} do not have the partition yet", self.filling)?;
+            parts.push(format!("still filling: {}", self.names.list(&self.filling)));
         }
         if self.vacant > 0 {
-            write!(
-                f,
-                "; the layout has no member for {} of the copies",
+            parts.push(format!(
+                "the layout has no member for {} of the copies",
                 self.vacant
-            )?;
+            ));
         }
-        Ok(())
+        if parts.is_empty() {
+            parts.push("the write is on none of them, and not all members can be asked".into());
+        }
+        f.write_str(&parts.join("; "))
+    }
+}
+
+/// The names of nodes, where they have some.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub(crate) struct Names(pub(crate) BTreeMap<NodeId, String>);
+
+impl Names {
+    /// Returns the names of these nodes, or else their ids.
+    pub(crate) fn list(&self, nodes: &[NodeId]) -> String {
+        let name = |id: &NodeId| self.0.get(id).cloned();
+        let names = nodes
+            .iter()
+            .map(|id| name(id).unwrap_or_else(|| id.to_string()));
+        Vec::from_iter(names).join(", ")
     }
 }

@@ -8,6 +8,7 @@
 mod command;
 mod config;
 mod coordinator;
+mod filling;
 mod message;
 mod node;
 mod operation;

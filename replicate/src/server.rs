@@ -19,6 +19,7 @@ use synod_node::wal::{Wal, WalConfig};
 use synod_node::{Driver, Environment, Limits, MachineHandle, clock::TokioClock};
 use tokio::{sync::watch, task::JoinSet};
 
+use crate::error::Names;
 use crate::machine::{Command, Config, MAX_ENTRY_BYTES, Message, Replica, Status};
 use crate::{copies::Copies, layout::Layout, values::Values};
 pub use error::ServerError;
@@ -62,7 +63,7 @@ pub struct Server {
 /// The settings of a [`Server`].
 #[must_use = "nothing runs before `start`"]
 pub struct ServerBuilder {
-    cluster: ClusterId,
+    cluster: String,
     name: String,
     listen: Option<String>,
     members: Members,
@@ -75,11 +76,12 @@ impl Server {
     /// Begins the settings of the node `name` of `cluster`.
     pub fn builder(cluster: &str, name: &str) -> ServerBuilder {
         ServerBuilder {
-            cluster: ClusterId(Members::id(cluster).0),
+            cluster: cluster.into(),
             name: name.into(),
             listen: None,
             members: Members {
                 addresses: [].into(),
+                names: Names::default(),
                 layout: Layout::new([Members::id(name)]).expect("it has one member"),
             },
             copies: Copies::majority(3).expect("3 is in range"),
@@ -90,7 +92,10 @@ impl Server {
 
     /// Returns the replicated keys.
     pub fn values(&self) -> Values {
-        Values::new(self.machine.clone())
+        let members = self.members.subscribe();
+        let mut values = Values::new(self.machine.clone());
+        values.names = Arc::new(move || members.borrow().names.clone());
+        values
     }
 
     /// Returns the address on which the node listens.
@@ -108,7 +113,10 @@ impl Server {
         self.members.send_modify(|current| {
             let place = Command::Place(members.layout.clone());
             drop(Calls::call(&self.machine, place));
-            *current = members;
+            // Former members keep their names, since partitions may wait for them.
+            let mut names = core::mem::take(&mut current.names);
+            names.0.extend(members.names.0.clone());
+            *current = Members { names, ..members };
         });
     }
 
@@ -131,8 +139,15 @@ impl Server {
     /// # Errors
     ///
     /// [`ServerError::Waiting`] if the node still has partitions or data after `limit`. It then
-    /// continues to hand them over.
+    /// continues to hand them over. [`ServerError::TooFew`] if fewer than N members remain.
     pub async fn leave(&self, remaining: Members, limit: Duration) -> Result<(), ServerError> {
+        let count = remaining.layout.members().len();
+        if count < self.copies {
+            return Err(ServerError::TooFew {
+                copies: self.copies,
+                remaining: count,
+            });
+        }
         self.set_members(remaining);
         let is_empty = |status: &Status| status.partitions == 0 && status.handing_over == 0;
         self.wait_until(limit, is_empty).await?;
@@ -171,7 +186,20 @@ impl Server {
             match self.values().status().await {
                 Ok(status) if holds(&status) => return Ok(()),
                 Ok(_) if clock.now() < deadline => tokio::time::sleep(INTERVAL / 100).await,
-                Ok(status) => return Err(ServerError::Waiting(status.into())),
+                Ok(status) => {
+                    let why = self.members.borrow().complaint(&status, self.copies);
+                    let Status {
+                        partitions,
+                        handing_over,
+                        ..
+                    } = status;
+                    let moving = || {
+                        alloc::format!(
+                            "the node has {partitions} partitions, and hands over {handing_over}"
+                        )
+                    };
+                    return Err(ServerError::Waiting(why.unwrap_or_else(moving)));
+                }
                 Err(_) => return self.stopped().await.and(Err(ServerError::Stopped)),
             }
         }
@@ -229,6 +257,12 @@ impl ServerBuilder {
     ///
     /// As for [`start`](Self::start).
     pub async fn start_on(self, storage: Arc<dyn LogStorage>) -> Result<Server, ServerError> {
+        for name in [&self.cluster, &self.name] {
+            if name.trim().is_empty() {
+                return Err(ServerError::Name(name.clone()));
+            }
+        }
+        let cluster = ClusterId(Members::id(&self.cluster).0);
         let id = Members::id(&self.name);
         let listed = self.members.addresses.get(&id);
         let listen = self.listen.as_ref().or(listed);
@@ -242,12 +276,14 @@ impl ServerBuilder {
         let storage = Journal::open(storage).await?;
         let random = synod_core::machine::entropy().ok_or(ServerError::Entropy)?;
         let config = Config::new(id, self.copies, self.members.layout.clone(), random);
-        let config = (self.configure)(config).cluster(self.cluster);
-        let replica = Replica::new(config, storage.restore().await?, clock.now())?;
+        let config = (self.configure)(config).cluster(cluster);
+        let replica = Replica::new(config, storage.restore().await?, clock.now());
+        let name = self.name.clone();
+        let replica = replica.map_err(|why| ServerError::Settings { name, why })?;
 
         let task = Arc::new(Task::start("replica", self.name));
         let reports = Arc::clone(&task);
-        let links = stream::StreamConfig::builder(id, self.cluster)
+        let links = stream::StreamConfig::builder(id, cluster)
             .max_frame((copies + 1) * MAX_ENTRY_BYTES)
             .max_outbound_bytes(4 * (copies + 1) * MAX_ENTRY_BYTES)
             .keepalive(INTERVAL)
@@ -270,8 +306,9 @@ impl ServerBuilder {
 
         let (members, changes) = watch::channel(self.members);
         let mut helpers = JoinSet::from_iter([connections]);
+        let values = Values::new(machine.clone());
+        helpers.spawn(report(task.clone(), clock, values, changes.clone(), copies));
         helpers.spawn(follow_members(transport, changes));
-        helpers.spawn(report(task.clone(), clock, Values::new(machine.clone())));
         let (ended, end) = watch::channel(None);
         let run = async move {
             let result = driver.run().await;
@@ -313,16 +350,18 @@ async fn follow_members(links: StreamTransport<Message>, mut members: watch::Rec
     }
 }
 
-async fn report(task: Arc<Task>, clock: TokioClock, values: Values) {
+async fn report(
+    task: Arc<Task>,
+    clock: TokioClock,
+    values: Values,
+    members: watch::Receiver<Members>,
+    copies: usize,
+) {
     let mut refused_hints = 0;
     tokio::time::sleep(INTERVAL).await;
     while let Ok(status) = values.status().await {
-        let health = match (&status.unreachable[..], &status.disagreeing[..]) {
-            ([], []) => Ok(()),
-            (down, []) => Err(alloc::format!("{down:?} have no link")),
-            (_, others) => Err(alloc::format!("{others:?} have another layout or N")),
-        };
-        task.attempted(clock.now(), &health);
+        let complaint = members.borrow().complaint(&status, copies);
+        task.attempted(clock.now(), &complaint.map_or(Ok(()), Err));
         if core::mem::replace(&mut refused_hints, status.refused_hints) < refused_hints {
             task.incident(clock.now(), "refused_hints", "`max_hint_bytes` is reached");
         }

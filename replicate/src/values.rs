@@ -8,7 +8,7 @@ use bytes::Bytes;
 use synod_core::io::{Calls, NoEvent};
 
 use crate::copies::Copies;
-use crate::error::{Error, Exceeded, Limit, Missing};
+use crate::error::{Error, Exceeded, Limit, Missing, Names};
 use crate::layout::Layout;
 use crate::machine::{Action, Command, Event, Replica, Request, Status};
 use crate::token::{Level, Token};
@@ -22,6 +22,8 @@ use crate::versions::{Seen, Versions};
 pub struct Values {
     calls: Arc<dyn Calls<Replica>>,
     copies: Option<Copies>,
+    /// Returns the names of the members, for errors.
+    pub(crate) names: Arc<dyn Fn() -> Names + Send + Sync>,
 }
 
 /// The requests of one client at a [`Level`].
@@ -38,6 +40,7 @@ impl Values {
         Self {
             calls: Arc::new(replica),
             copies: None,
+            names: Arc::new(Names::default),
         }
     }
 
@@ -106,8 +109,8 @@ impl Values {
     #[must_use]
     pub fn with_copies(&self, copies: Copies) -> Self {
         Self {
-            calls: Arc::clone(&self.calls),
             copies: Some(copies),
+            ..self.clone()
         }
     }
 
@@ -154,7 +157,17 @@ impl Values {
     async fn call(&self, request: Request) -> Result<(Result<Versions, Error>, Token), Error> {
         let is_write = request.action != Action::Read;
         match self.calls.call(Command::Request(request)).await {
-            Ok(Event::Done { result, token, .. }) => Ok((result, token)),
+            Ok(Event::Done {
+                mut result, token, ..
+            }) => {
+                if let Err(
+                    Error::Unavailable(missing) | Error::Behind(missing) | Error::Unknown(missing),
+                ) = &mut result
+                {
+                    missing.names = (self.names)();
+                }
+                Ok((result, token))
+            }
             Ok(Event::Status { .. }) => unreachable!("a request ends with `Done`"),
             Err(why) if is_write && why.may_have_effect() => Err(Error::Unknown(Missing {
                 has_stopped: true,

@@ -3,7 +3,7 @@
 //! Without it, a burst of them would overflow the queues of the transport, end the links, and be
 //! sent again on the new ones.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 
 use synod_core::machine::Ticket;
 
@@ -19,7 +19,7 @@ const WINDOW_BYTES: usize = 16 << 20;
 pub(crate) struct Window {
     reserved: BTreeMap<Ticket, usize>,
     total: usize,
-    waiting: BTreeSet<Ticket>,
+    waiting: BTreeMap<Ticket, usize>,
 }
 
 impl Window {
@@ -36,7 +36,7 @@ impl Window {
             self.reserved.insert(ticket, bytes);
             self.total += bytes;
         } else {
-            self.waiting.insert(ticket);
+            self.waiting.insert(ticket, bytes);
         }
         is_first && fits
     }
@@ -53,14 +53,19 @@ impl Window {
 
     /// Returns the oldest operation that waits.
     pub(crate) fn next(&self) -> Option<Ticket> {
-        self.waiting.first().copied()
+        self.waiting.keys().next().copied()
     }
 
-    /// Returns the error of an operation that still waits for these bytes.
-    pub(crate) fn refusal(&self, ticket: Ticket, bytes: usize) -> Option<Exceeded> {
-        self.waiting.contains(&ticket).then_some(Exceeded {
+    pub(crate) fn is_waiting(&self, ticket: Ticket) -> bool {
+        self.waiting.contains_key(&ticket)
+    }
+
+    /// Returns the error of an operation that still waits.
+    pub(crate) fn refusal(&self, ticket: Ticket) -> Option<Exceeded> {
+        let sum = |sum: usize, bytes: &usize| sum.saturating_add(*bytes);
+        self.is_waiting(ticket).then(|| Exceeded {
             what: Limit::BytesInFlight,
-            value: self.total.saturating_add(bytes) as u64,
+            value: self.waiting.values().fold(self.total, sum) as u64,
             limit: WINDOW_BYTES as u64,
         })
     }

@@ -101,6 +101,8 @@ pub struct Status {
     pub unreachable: Vec<NodeId>,
     /// The peers with another layout or N. Their quorums need not overlap with those of this node.
     pub disagreeing: Vec<NodeId>,
+    /// The peers under whose id two processes have run at once, until such a peer starts again.
+    pub duplicates: Vec<NodeId>,
     /// The number of reads that have repaired a replica.
     pub read_repairs: u64,
     /// The number of entries that comparisons have changed.

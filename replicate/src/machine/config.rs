@@ -31,7 +31,7 @@ pub struct Config {
 #[non_exhaustive]
 pub enum StartError {
     /// The storage belongs to another node.
-    #[error("the storage belongs to {stored}, and this is {id}; choose another directory")]
+    #[error("the storage belongs to the node {stored}, and this is {id}; check name and directory")]
     OtherNode {
         /// The id in the storage.
         stored: NodeId,

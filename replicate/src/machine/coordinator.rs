@@ -80,7 +80,7 @@ impl Coordinator {
         self.review = now + REVIEW_EVERY;
         for ticket in Vec::from_iter(self.open.keys().copied()) {
             self.update(node, ticket, |open, node, shared| {
-                if now >= open.deadline {
+                if open.has_expired(node, shared, now) {
                     return Some(open.failure(node, shared));
                 }
                 open.ask(node, shared);

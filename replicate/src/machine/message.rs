@@ -83,6 +83,8 @@ pub(super) struct Write {
 /// What the sender has of the partitions that the receiver replicates, in the layout of either.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Summary {
+    /// A number that is new at each start of the sender.
+    pub(super) start: u64,
     /// The fingerprint of the sender's layout.
     pub(super) layout: u64,
     /// The partitions that the sender replicates.
@@ -158,7 +160,7 @@ impl Page {
 
 fields!(Message: body);
 fields!(Write: key, value, seen, dependencies, timestamp, last_writer_wins);
-fields!(Summary: layout, wanted, offers, stable, wants_summary);
+fields!(Summary: start, layout, wanted, offers, stable, wants_summary);
 fields!(Offer: partition, floor, ceiling, edition);
 fields!(Pull: number, partition, after, digests, floor);
 fields!(Page: number, offer, dependencies, buckets, entries, is_last);

@@ -16,6 +16,7 @@ use super::planted::planted;
 use super::record::{Change, Record, Stored};
 use crate::entry::{Entry, Key};
 use crate::error::{Exceeded, Limit};
+use crate::layout::Layout;
 use crate::partition::{Partition, weight};
 use crate::vector::{Dot, Vector};
 
@@ -50,8 +51,8 @@ pub(super) struct Node {
     pub(super) stable: Vector,
     /// The partitions that each linked peer replicates in its own layout.
     pub(super) wanted: BTreeMap<NodeId, Vec<u8>>,
-    /// The members of the layouts that have ended during the wait for all members.
-    pub(super) former_members: BTreeSet<NodeId>,
+    /// The last earlier layout in which this node had filled its partitions.
+    pub(super) former_layout: Option<Layout>,
     /// The time until which a replica that is filling waits for all members.
     pub(super) waits_until: Option<Instant>,
 }
@@ -81,7 +82,7 @@ impl Node {
             layout: config.layout.fingerprint(config.copies.count()),
             stable: Vector::default(),
             wanted: BTreeMap::new(),
-            former_members: BTreeSet::new(),
+            former_layout: None,
             waits_until: None,
             backlog: BTreeMap::new(),
             config,
@@ -137,6 +138,10 @@ impl Node {
 
     pub(super) fn is_replica(&self, partition: u8) -> bool {
         self.replicas(partition).contains(&self.config.id)
+    }
+
+    pub(super) fn is_filling(&self, partition: u8) -> bool {
+        !self.state(partition).is_filled && self.is_replica(partition)
     }
 
     /// Returns whether this node has data of a partition of which it is not a replica.

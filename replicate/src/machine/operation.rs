@@ -38,7 +38,7 @@ pub(super) struct Operation {
     level: Option<Level>,
     token: Token,
     wall_micros: u64,
-    pub(super) deadline: Instant,
+    deadline: Instant,
     phase: Phase,
     /// The nodes whose answers count. The sets below are positions in this list.
     replicas: Vec<NodeId>,
@@ -248,10 +248,17 @@ impl Operation {
         }
     }
 
+    /// Returns whether the time is up. A request that still waits for the window gives up early: a
+    /// write that began just before its deadline would end as unknown, and delay the next one.
+    pub(super) fn has_expired(&self, node: &Node, shared: &Shared, now: Instant) -> bool {
+        let is_queued = self.phase == Phase::Gather && shared.window.is_waiting(self.ticket);
+        now >= self.deadline || is_queued && now + node.config.timeout / 2 >= self.deadline
+    }
+
     /// Returns the error of an operation that ends in its present phase.
     pub(super) fn failure(&self, node: &Node, shared: &Shared) -> Error {
         if self.phase == Phase::Gather
-            && let Some(why) = shared.window.refusal(self.ticket, self.needed_bytes)
+            && let Some(why) = shared.window.refusal(self.ticket)
         {
             return why.into();
         }

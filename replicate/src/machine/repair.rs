@@ -13,8 +13,8 @@ use core::time::Duration;
 
 use synod_core::machine::Wake;
 use synod_core::{Instant, NodeId};
-use synod_quorum::NodeSet;
 
+use super::filling;
 use super::message::{Body, Offer, Page, Pull, Summary};
 use super::node::Node;
 use super::record::Change;
@@ -30,6 +30,9 @@ const PAGE_OVERHEAD: usize = 512;
 #[derive(Clone, Debug)]
 pub(super) struct Repair {
     pub(super) disagreeing: BTreeSet<NodeId>,
+    /// The last two starts of each peer. If the earlier one speaks again, both are running.
+    starts: BTreeMap<NodeId, [u64; 2]>,
+    pub(super) duplicates: BTreeSet<NodeId>,
     /// The latest offers that have writes which this node may lack, by partition and peer.
     offers: BTreeMap<(u8, NodeId), Offer>,
     transfer: Option<Transfer>,
@@ -59,6 +62,8 @@ impl Repair {
     pub(super) fn new(node: &mut Node, now: Instant) -> Self {
         let repair = Self {
             disagreeing: BTreeSet::new(),
+            starts: BTreeMap::new(),
+            duplicates: BTreeSet::new(),
             offers: BTreeMap::new(),
             transfer: None,
             begun: (0, NodeId(0)),
@@ -71,7 +76,7 @@ impl Repair {
         for partition in 0..=u8::MAX {
             // The layout of the last start is not known, and with it the role of this replica.
             if !node.is_replica(partition) || !node.config.copies.are_counts() {
-                store_filled(node, partition, false);
+                filling::store(node, partition, false);
             }
         }
         node.waits_until = Some(now + node.config.timeout / 2);
@@ -90,15 +95,18 @@ impl Repair {
         let had_all_copies = node.has_all_copies();
         let former = Vec::from_iter((0..=u8::MAX).map(|at| node.sorted_replicas(at)));
         node.layout = layout.fingerprint(node.config.copies.count());
-        node.former_members.extend(node.config.layout.members());
-        node.config.layout = layout;
+        let was_filling = (0..=u8::MAX).any(|at| node.is_filling(at));
+        let former_layout = core::mem::replace(&mut node.config.layout, layout);
+        if had_all_copies && (!was_filling || node.former_layout.is_none()) {
+            node.former_layout = Some(former_layout);
+        }
         node.stable = Vector::default();
         for (partition, former) in (0..=u8::MAX).zip(former) {
             // In a grid or with weights, a replica that moves takes over the role of another.
             let keeps_role = node.is_replica(partition)
                 && (node.config.copies.are_counts() || former == node.sorted_replicas(partition));
             if !keeps_role {
-                store_filled(node, partition, false);
+                filling::store(node, partition, false);
             }
             let state = node.state_mut(partition);
             state.next_edition();
@@ -144,6 +152,14 @@ impl Repair {
         learn_stable(node, peer, &summary);
         if peer == node.config.id {
             return;
+        }
+        let [earlier, last] = self.starts.entry(peer).or_insert([summary.start; 2]);
+        if summary.start != *last {
+            match summary.start == *earlier {
+                true => self.duplicates.insert(peer),
+                false => self.duplicates.remove(&peer),
+            };
+            *earlier = core::mem::replace(last, summary.start);
         }
         // A peer with another layout gets the partitions of that one, too. Otherwise the first node
         // of a rolling change could not fill before the last one has its layout.
@@ -229,7 +245,6 @@ impl Repair {
             self.abandon(node, transfer.peer);
         }
         if node.waits_until.take_if(|until| *until <= now).is_some() {
-            node.former_members.clear();
             self.check_all_filled(node);
         }
         if self.next_round <= now {
@@ -363,63 +378,19 @@ impl Repair {
         (0..=u8::MAX).for_each(|partition| self.check_filled(node, partition));
     }
 
-    /// Returns the peers for which a replica waits before it counts for reads. Any peer may be a
-    /// former replica, so it first waits for all. After that wait it needs the peers that offer
-    /// something, and:
-    ///
-    /// | the disk | linked members | replicas |
-    /// |---|---|---|
-    /// | was filled before | | one of each write quorum that lacks this node |
-    /// | is new to the partition | all | another one of each write quorum |
+    /// Returns the peers for which a partition that is filling waits.
     pub(super) fn awaited(&self, node: &Node, partition: u8) -> Vec<NodeId> {
-        let state = node.state(partition);
-        if state.is_filled || !node.is_replica(partition) {
-            return Vec::new();
-        }
-        let was_filled = node.stored.filled.contains(&partition);
-        let is_missing = |peer: &NodeId| *peer != node.config.id && !state.compared.contains(peer);
-        let replicas = node.sorted_replicas(partition);
-        let mut unheard = NodeSet::EMPTY;
-        for (position, replica) in replicas.iter().enumerate() {
-            if is_missing(replica) || *replica == node.config.id && !was_filled {
-                unheard.insert(position);
-            }
-        }
-        let members = node.config.layout.members();
-        let is_needed = |peer: &NodeId| {
+        filling::awaited(node, partition, |peer| {
             let transfer = self.transfer.as_ref();
-            node.waits_until.is_some()
-                || self.offers.contains_key(&(partition, *peer))
-                || transfer.is_some_and(|it| (it.offer.partition, it.peer) == (partition, *peer))
-                || !was_filled && node.reaches(*peer) && members.contains(peer)
-                || replicas.contains(peer) && node.config.copies.is_write_quorum(unheard)
-        };
-        let peers = members.iter().chain(node.links.keys());
-        let peers = peers.chain(&node.former_members).copied();
-        peers.filter(is_missing).filter(is_needed).collect()
+            self.offers.contains_key(&(partition, peer))
+                || transfer.is_some_and(|it| (it.offer.partition, it.peer) == (partition, peer))
+        })
     }
 
     fn check_filled(&self, node: &mut Node, partition: u8) {
-        let is_filling = !node.state(partition).is_filled && node.is_replica(partition);
-        if !is_filling || !self.awaited(node, partition).is_empty() {
-            return;
+        if node.is_filling(partition) && self.awaited(node, partition).is_empty() {
+            filling::become_filled(node, partition);
         }
-        node.state_mut(partition).is_filled = true;
-        if node.has_all_copies() {
-            store_filled(node, partition, true);
-        }
-    }
-}
-
-fn store_filled(node: &mut Node, partition: u8, is_filled: bool) {
-    if node.stored.filled.contains(&partition) != is_filled {
-        node.change(
-            partition,
-            Change::Filled {
-                partition,
-                is_filled,
-            },
-        );
     }
 }
 

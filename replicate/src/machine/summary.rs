@@ -25,6 +25,7 @@ pub(super) fn send_summary(node: &mut Node, peer: NodeId, wants_summary: bool) {
     // A node that knows fewer than N members would ask for the data of the whole cluster.
     let is_wanted = |partition: &u8| node.has_all_copies() && node.is_replica(*partition);
     let mut summary = Summary {
+        start: node.config.random,
         layout: node.layout,
         wanted: (0..=u8::MAX).filter(is_wanted).collect(),
         offers: Vec::new(),
@@ -51,6 +52,7 @@ pub(super) fn send_summary(node: &mut Node, peer: NodeId, wants_summary: bool) {
         summary.offers.push(offer);
         if bytes > PAGE_BYTES.min(node.max_entry_bytes) {
             let part = Summary {
+                start: node.config.random,
                 layout: node.layout,
                 wanted: summary.wanted.clone(),
                 offers: core::mem::take(&mut summary.offers),

@@ -92,12 +92,11 @@ impl Writer {
 
 /// Returns whether this node would know of a later dot of its actor.
 ///
-/// Such a dot may be in a hint on any member. If one disk is a write quorum, it may be in a client's
-/// context alone, which would then replace the next write without having seen it.
+/// Such a dot may be in a hint on any member.
 fn has_heard_all(node: &Node, partition: u8) -> bool {
     let state = node.state(partition);
     let has_heard = |peer: &NodeId| *peer == node.config.id || state.compared.contains(peer);
     let members = node.config.layout.members();
     let mut peers = members.iter().chain(node.links.keys());
-    state.has_written || !node.config.copies.writes_one() && peers.all(has_heard)
+    state.has_written || peers.all(has_heard)
 }

@@ -372,7 +372,7 @@ impl Machine for Abd {
             let error = if !self.is_admitted() {
                 let others = self.members() - self.identity.admitted_by;
                 Error::NotAdmitted(self.quorums.reads().nodes(others).collect())
-            } else if let Some(exceeded) = self.window.refusal(*ticket, operation.len) {
+            } else if let Some(exceeded) = self.window.refusal(*ticket) {
                 Error::Congested(exceeded.limit)
             } else {
                 operation.failure(&self.quorums)

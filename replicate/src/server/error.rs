@@ -1,6 +1,5 @@
 //! The errors of a server.
 
-use alloc::boxed::Box;
 use alloc::string::String;
 
 /// The reason why a [`Server`](super::Server) has not started, has stopped, or has waited in vain.
@@ -12,10 +11,13 @@ pub enum ServerError {
     /// An item of a list of members is invalid.
     #[error("{0:?} must be NAME=HOST:PORT or NAME=[IPV6]:PORT, at which others reach the member")]
     Member(String),
+    /// The name of the node or the cluster is empty.
+    #[error("the name of a node or cluster is {0:?}, and must not be empty")]
+    Name(String),
     /// A name or an address is in a list twice.
     #[error("{0:?} has the name or the address of an earlier member")]
     Twice(String),
-    /// A list of members is empty or too long.
+    /// A list of members is too long.
     #[error(transparent)]
     Count(#[from] synod_hashring::PlacementError),
     /// The list lacks a member of the layout, or this node while it has no `listen` address.
@@ -28,14 +30,27 @@ pub enum ServerError {
     #[error(transparent)]
     Storage(#[from] synod_node::StorageError),
     /// The directory belongs to another node or cluster, or a setting is out of range.
-    #[error(transparent)]
-    Settings(#[from] crate::machine::StartError),
+    #[error("{name} cannot start: {why}")]
+    Settings {
+        /// The name of the node.
+        name: String,
+        /// The reason, with the [ids](super::Members::id) of names.
+        why: crate::machine::StartError,
+    },
     /// The operating system has not provided the random number that a start needs.
     #[error("the operating system provides no random numbers")]
     Entropy,
-    /// The node is not ready, or has not handed over its data. It still runs, with this status.
-    #[error("the time is up; check that all members run and have the same list: {0:?}")]
-    Waiting(Box<crate::Status>),
+    /// The node is not ready, or has not handed over its data, for this reason. It still runs.
+    #[error("the time is up: {0}")]
+    Waiting(String),
+    /// The remaining members are too few for N copies.
+    #[error("N is {copies}, so the node cannot leave its data to {remaining} members")]
+    TooFew {
+        /// N.
+        copies: usize,
+        /// The number of remaining members.
+        remaining: usize,
+    },
     /// The node has stopped, for example on a full disk. No acknowledged write is lost.
     #[error("the node has stopped: {0}")]
     Failed(#[from] synod_node::NodeError),

@@ -1,6 +1,7 @@
 //! The names and addresses of the members.
 
 use alloc::collections::BTreeMap;
+use alloc::format;
 use alloc::string::{String, ToString as _};
 use core::net::SocketAddr;
 use core::str::FromStr;
@@ -9,7 +10,9 @@ use synod_core::NodeId;
 use synod_hashring::KeyHash;
 
 use super::error::ServerError;
+use crate::error::Names;
 use crate::layout::Layout;
+use crate::machine::Status;
 
 /// The members of a cluster, with their addresses and their [`Layout`]. All nodes need the same.
 ///
@@ -27,6 +30,7 @@ use crate::layout::Layout;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Members {
     pub(super) addresses: BTreeMap<NodeId, String>,
+    pub(super) names: Names,
     pub(super) layout: Layout,
 }
 
@@ -59,6 +63,30 @@ impl Members {
     pub const fn layout(&self) -> &Layout {
         &self.layout
     }
+
+    /// Returns the name of a member, as in a [`Status`](crate::Status) or a [`Layout`].
+    #[must_use]
+    pub fn name(&self, id: NodeId) -> Option<&str> {
+        self.names.0.get(&id).map(String::as_str)
+    }
+
+    /// Returns what keeps a node from being healthy, or `None`.
+    pub(super) fn complaint(&self, status: &Status, copies: usize) -> Option<String> {
+        let count = self.layout.members().len();
+        let few =
+            (count < copies).then(|| format!("N is {copies}, and the members are only {count}"));
+        let lists = [
+            ("two processes run as", &status.duplicates),
+            ("no link to", &status.unreachable),
+            ("another list or N on", &status.disagreeing),
+            ("partitions wait for the data of", &status.awaited),
+        ];
+        let lists = lists.into_iter().filter(|(_, nodes)| !nodes.is_empty());
+        let lists = lists.map(|(what, nodes)| format!("{what} {}", self.names.list(nodes)));
+        few.into_iter()
+            .chain(lists)
+            .reduce(|all, next| all + "; " + &next)
+    }
 }
 
 impl FromStr for Members {
@@ -66,20 +94,30 @@ impl FromStr for Members {
 
     fn from_str(list: &str) -> Result<Self, ServerError> {
         let mut addresses = BTreeMap::new();
+        let mut names = Names::default();
         let items = list.split([',', ';', '\n', '\r', '\u{feff}']);
         for item in items.map(str::trim).filter(|item| !item.is_empty()) {
-            let (id, address) = parse(item).ok_or_else(|| ServerError::Member(item.into()))?;
+            let (name, address) = parse(item).ok_or_else(|| ServerError::Member(item.into()))?;
+            let id = Self::id(name);
+            names.0.insert(id, name.to_lowercase());
             let is_taken = addresses.values().any(|other| *other == address);
             if is_taken || addresses.insert(id, address).is_some() {
                 return Err(ServerError::Twice(item.into()));
             }
         }
+        if addresses.is_empty() {
+            return Err(ServerError::Member(list.into()));
+        }
         let layout = Layout::new(addresses.keys().copied())?;
-        Ok(Self { addresses, layout })
+        Ok(Self {
+            addresses,
+            names,
+            layout,
+        })
     }
 }
 
-fn parse(item: &str) -> Option<(NodeId, String)> {
+fn parse(item: &str) -> Option<(&str, String)> {
     let (name, address) = item.split_once('=')?;
     let address = address.trim().to_lowercase();
     let (host, port) = address.rsplit_once(':')?;
@@ -89,7 +127,7 @@ fn parse(item: &str) -> Option<(NodeId, String)> {
         Err(_) => is_name(host) && host.contains(char::is_alphabetic),
     };
     let is_valid = is_name(name.trim()) && has_host && port.parse::<u16>().ok()? > 0;
-    is_valid.then(|| (Members::id(name), address))
+    is_valid.then(|| (name.trim(), address))
 }
 
 fn is_name(name: &str) -> bool {

@@ -117,14 +117,22 @@ async fn a_start_refuses_what_belongs_to_others() {
 
     a.shutdown().await.unwrap();
     let unlisted = Server::builder("shop", "b").members(members(&[("a", &a)]));
+    let unnamed = error(Server::builder("shop", " ").listen("127.0.0.1:0")).await;
+    assert_eq!(unnamed, ServerError::Name(" ".into()));
     assert_eq!(error(unlisted).await, ServerError::Unlisted("b".into()));
     assert!(matches!(
         error(Server::builder("bank", "a").listen("127.0.0.1:0")).await,
-        ServerError::Settings(StartError::OtherCluster { .. })
+        ServerError::Settings {
+            why: StartError::OtherCluster { .. },
+            ..
+        }
     ));
     assert!(matches!(
         error(node("b")).await,
-        ServerError::Settings(StartError::OtherNode { .. })
+        ServerError::Settings {
+            why: StartError::OtherNode { .. },
+            ..
+        }
     ));
     drop(node(" A").start(root.path()).await.unwrap());
 }
@@ -138,15 +146,19 @@ async fn a_node_reports_a_peer_of_another_cluster_and_one_with_another_layout() 
     let bank = bank.start(root.path().join("bank")).await.unwrap();
     a.set_members(members(&[("a", &a), ("b", &bank)]));
     until(async || capture.count("wrong cluster") > 0).await;
-    let Err(ServerError::Waiting(status)) = a.ready(Duration::ZERO).await else {
-        panic!("the node is ready without a link");
-    };
-    assert_eq!(status.unreachable, [Members::id("b")]);
+    let why = a.ready(Duration::ZERO).await.unwrap_err().to_string();
+    assert!(why.contains("no link to b"), "{why}");
+    let alone = a.leave(members(&[("b", &bank)]), Duration::ZERO).await;
+    assert!(
+        matches!(alone, Err(ServerError::TooFew { .. })),
+        "{alone:?}"
+    );
 
-    let b = node("b").start(root.path().join("b")).await.unwrap();
-    let c = node("c").start(root.path().join("c")).await.unwrap();
+    let one_copy = |name| node(name).copies(Copies::majority(1).unwrap());
+    let b = one_copy("b").start(root.path().join("b")).await.unwrap();
+    let c = one_copy("c").start(root.path().join("c")).await.unwrap();
     c.set_members(members(&[("b", &b), ("c", &c)]));
-    until(async || capture.count("another layout") > 0).await;
+    until(async || capture.count("another list or N on") > 0).await;
     b.set_members(members(&[("b", &b), ("c", &c)]));
     until(async || capture.count("recovered") > 0).await;
 }
@@ -250,7 +262,7 @@ fn lists_are_read_as_people_type_them() {
     }
     assert!(matches!(
         " ,".parse::<Members>(),
-        Err(ServerError::Count(_))
+        Err(ServerError::Member(_))
     ));
 }
 

@@ -103,7 +103,7 @@ fn a_node_refuses_the_storage_of_another_node_or_cluster() {
     let Settings { copies, layout, .. } = &shop.protocol;
     let config = |id| Config::new(n(id), copies.clone(), layout.clone(), 7);
     let start = |config| Replica::new(config, fold(shop.node(1).disk.records().to_vec()), shop.now);
-    assert_says(start(config(2)), "belongs to n1, and this is n2");
+    assert_says(start(config(2)), "belongs to the node n1, and this is n2");
     assert_says(
         start(config(1).cluster(ClusterId(9))),
         "belongs to the cluster",

@@ -276,12 +276,7 @@ fn a_node_that_knows_no_members_yet_does_not_count_for_reads() {
     shop.protocol.layout = Layout::new([n(1)]).unwrap();
     shop.start(1, Journal::default());
     let error = shop.act(3, "k", Action::Read).unwrap_err();
-    assert!(
-        error
-            .to_string()
-            .contains("[n1] do not have the partition yet"),
-        "{error}"
-    );
+    assert!(error.to_string().contains("still filling: n1"), "{error}");
 }
 
 #[test]
@@ -337,4 +332,63 @@ fn the_confirmation_of_a_disk_that_is_then_lost_completes_no_write() {
     shop.free(3);
     shop.settle();
     assert_eq!(shop.ending(1, ticket), None);
+}
+
+#[test]
+fn a_layout_that_drops_a_write_quorum_gives_errors_until_it_returns_or_a_restart() {
+    let mut shop = Shop::new(5);
+    let [first, second, third, fourth, fifth] = shop.preference("k");
+    shop.create(first, "k", "a");
+    let mut members = vec![first, second, third, fourth, fifth];
+    members[..3].iter().for_each(|id| shop.crash(*id));
+    for _ in 0..3 {
+        members.remove(0);
+        shop.place(members.clone());
+        shop.run(ROUNDS);
+        assert!(shop.act(fourth, "k", Action::Read).is_err());
+    }
+    assert_eq!(shop.status(fourth).awaited.len(), 3);
+
+    let mut given_up = Shop(shop.0.clone());
+    given_up.restart(fourth);
+    given_up.restart(fifth);
+    assert!(given_up.read(fourth, "k").values().is_empty());
+
+    shop.place([first, second, fourth, fifth]);
+    shop.restart(first);
+    shop.restart(second);
+    assert_eq!(texts(&shop.read(fourth, "k")), ["a"]);
+}
+
+#[test]
+fn two_processes_under_one_id_are_named_and_a_restart_is_not() {
+    let mut shop = Shop::new(3);
+    let original = shop.node(3).clone();
+    shop.restart(3);
+    shop.settle();
+    assert_eq!(shop.status(1).duplicates, []);
+    shop.nodes.insert(n(3), original);
+    shop.reconnect();
+    shop.settle();
+    assert_eq!(shop.status(1).duplicates, [n(3)]);
+}
+
+#[test]
+fn a_large_write_that_has_waited_long_fails_for_certain() {
+    let mut shop = Shop::new(3);
+    shop.stuck.push(n(1));
+    let action = Action::Write(vec![0; 1 << 20].into(), Seen::default());
+    let request = |key| Command::Request(Request::new(key, action.clone()));
+    let last = keys(16)
+        .map(|key| shop.call(1, request(key)))
+        .last()
+        .unwrap();
+    shop.run(ms(1020));
+    let error = shop.ending(1, last).unwrap().0.unwrap_err();
+    assert!(
+        error
+            .to_string()
+            .contains("is 16908288, and the limit is 16777216"),
+        "{error}"
+    );
 }

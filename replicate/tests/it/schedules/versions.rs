@@ -177,7 +177,7 @@ fn a_write_without_the_links_for_a_quorum_certainly_fails_and_names_the_replicas
     let error = shop.act(1, "k", write("a", &Seen::default())).unwrap_err();
     assert!(!error.may_have_effect());
     assert!(
-        error.to_string().ends_with("no answer from [n2, n3]"),
+        error.to_string().ends_with("no answer from n2, n3"),
         "{error}"
     );
     assert_eq!(shop.local(1, "k"), [""; 0]);
@@ -319,19 +319,14 @@ fn a_node_on_a_backup_repeats_no_dot_that_only_a_stand_in_has() {
 }
 
 #[test]
-fn a_node_on_a_backup_repeats_no_dot_that_only_a_client_has() {
-    let mut shop = Shop::with(1, Copies::majority(1).unwrap(), |config| config);
+fn restarts_do_not_lengthen_a_context_if_w_is_one() {
+    let copies = Copies::new(3).write(1).read_weakly(1).unwrap();
+    let mut shop = Shop::with(3, copies, |config| config);
     let first = shop.create(1, "k", "a");
-    let backup = shop.node(1).disk.clone();
     shop.restart(1);
-    shop.settle();
-    let lost = shop.write(1, "k", "lost", first.seen());
-
-    shop.start(1, backup);
-    shop.settle();
-    shop.create(1, "k", "unseen");
+    let second = shop.write(1, "k", "b", first.seen());
     assert_eq!(
-        texts(&shop.write(1, "k", "b", lost.seen())),
-        ["unseen", "b"]
+        first.seen().to_string().len(),
+        second.seen().to_string().len()
     );
 }
