@@ -38,6 +38,7 @@ numbers!(u8, u16, u32, u64);
 pub(crate) struct Varint(pub(crate) u64);
 
 impl Field<'_> for Varint {
+    #[inline]
     fn put(&self, out: &mut Vec<u8>) {
         let mut rest = self.0;
         while rest >= 0x80 {
@@ -47,6 +48,7 @@ impl Field<'_> for Varint {
         out.push(rest as u8);
     }
 
+    #[inline]
     fn take(input: &mut &[u8]) -> Option<Self> {
         let mut number = 0;
         for shift in (0..u64::BITS).step_by(7) {
@@ -62,11 +64,13 @@ impl Field<'_> for Varint {
 
 /// A length, and that many bytes.
 impl<'a> Field<'a> for &'a [u8] {
+    #[inline]
     fn put(&self, out: &mut Vec<u8>) {
         Varint(self.len() as u64).put(out);
         out.extend_from_slice(self);
     }
 
+    #[inline]
     fn take(input: &mut &'a [u8]) -> Option<Self> {
         let length = usize::try_from(Varint::take(input)?.0).ok()?;
         input.split_off(..length)

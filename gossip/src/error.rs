@@ -5,7 +5,9 @@ use core::net::SocketAddr;
 use core::ops::RangeInclusive;
 
 /// The reason why a setting or a command was refused. A refused command has no effect.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+///
+/// `Debug` prints the message, because `main` prints its error that way.
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// A name is empty or too long, has a control character, or begins or ends with a space.
@@ -40,6 +42,12 @@ pub enum Error {
     /// This node has left the cluster or is leaving it, or its task has ended.
     #[error("this node has left the cluster")]
     Left,
+}
+
+impl core::fmt::Debug for Error {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        core::fmt::Display::fmt(self, f)
+    }
 }
 
 pub(crate) fn check_name(what: &'static str, name: &str, limit: usize) -> Result<(), Error> {

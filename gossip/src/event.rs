@@ -1,5 +1,6 @@
 //! The changes and counters that the application sees.
 
+use alloc::collections::BTreeMap;
 use core::net::SocketAddr;
 
 use bytes::Bytes;
@@ -66,7 +67,7 @@ pub enum Event {
 }
 
 /// The reason why a node has dropped a packet or a new member.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[non_exhaustive]
 pub enum DropCause {
     /// The bytes are not a packet of this protocol.
@@ -91,22 +92,23 @@ pub enum DropCause {
 
 #[cfg(feature = "std")]
 impl DropCause {
-    /// Returns the kind of the incident that reports such a drop.
-    pub(crate) const fn label(self) -> &'static str {
+    /// Returns the kind of the incident that reports such a drop, and what it says about the peer.
+    pub(crate) const fn incident(self) -> (&'static str, &'static str) {
         match self {
-            Self::Malformed | Self::Oversized => "malformed_packet",
-            Self::Version => "unknown_version",
-            Self::Cluster => "other_cluster",
-            Self::Unsigned | Self::Key => "wrong_key",
-            Self::Full => "too_many_members",
-            Self::Unreachable => "unreachable_member",
-            Self::Backlog => "backlog",
+            Self::Malformed | Self::Oversized => ("malformed_packet", "does not speak gossip"),
+            Self::Version => ("unknown_version", "uses another version of the protocol"),
+            Self::Cluster => ("other_cluster", "names another cluster"),
+            Self::Unsigned => ("unsigned_packet", "has no key"),
+            Self::Key => ("wrong_key", "signs with a secret that is not accepted"),
+            Self::Full => ("too_many_members", "would exceed max_members"),
+            Self::Unreachable => ("unreachable_member", "does not answer"),
+            Self::Backlog => ("backlog", "has met a full queue of outputs"),
         }
     }
 }
 
 /// The number of drops for each cause.
-pub(crate) type Drops = [u64; DropCause::Backlog as usize + 1];
+pub(crate) type Drops = BTreeMap<DropCause, u64>;
 
 /// The state of a node, for operators.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -129,7 +131,7 @@ pub struct Status {
 impl Status {
     /// Returns the number of drops with this cause since the start.
     #[must_use]
-    pub const fn dropped(&self, cause: DropCause) -> u64 {
-        self.drops[cause as usize]
+    pub fn dropped(&self, cause: DropCause) -> u64 {
+        self.drops.get(&cause).copied().unwrap_or(0)
     }
 }

@@ -9,10 +9,10 @@ use crate::error::{Error, check_name, check_range};
 use crate::message::{Incarnation, Life, NAME_BYTES, Record, TAG_BYTES};
 
 /// One start of a named node, with its address and its tags. Clones are cheap.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Member(Arc<Fields>);
 
-#[derive(PartialEq, Eq, Debug)]
+#[derive(PartialEq, Eq)]
 struct Fields {
     name: String,
     life: Life,
@@ -92,6 +92,14 @@ impl Member {
             name: &self.0.name,
             tags: &self.0.tags,
         }
+    }
+}
+
+impl core::fmt::Debug for Member {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "{} at {}, ", self.name(), self.address())?;
+        write!(f, "{:?}, version {}, ", self.life(), self.version())?;
+        f.debug_map().entries(self.tags()).finish()
     }
 }
 

@@ -48,7 +48,7 @@ mod tests {
             ip.parse().ok()
         };
         let address = advertised(wanted.parse().ok(), bound.parse().unwrap(), &seeds, route);
-        address.map_or("none".into(), |address| address.to_string())
+        address.map_or_else(|| "none".into(), |address| address.to_string())
     }
 
     const LOOPBACK: (&str, &str) = ("127.", "127.0.0.1");

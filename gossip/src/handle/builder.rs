@@ -1,5 +1,6 @@
 //! The settings and the start of a node.
 
+use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -17,7 +18,7 @@ use super::changes::{UNREAD, View};
 use super::network::{Io, Network};
 use super::{Gossip, Node, error::StartError, seeds::Seeds};
 use crate::machine::{Command, Config, ConfigBuilder, Event, Swim};
-use crate::{Change, DropCause, Keys, Life};
+use crate::{Change, Keys, Life};
 
 const DEFAULT_BIND: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 7946);
 
@@ -155,7 +156,7 @@ impl GossipBuilder {
         let life = Life(entropy().ok_or(StartError::NoEntropy)?);
         let swim = Swim::new(config, life, clock.now());
         let local = swim.status().local;
-        let view = Arc::new(View::new(local.clone(), seeds.all()));
+        let view = Arc::new(View::new(local.clone(), format!("{:?}", seeds.all())));
         let task = Arc::new(Task::start("gossip", local.name()).needed_while(|| true));
         let io = Io {
             network,
@@ -207,34 +208,41 @@ impl Background {
     async fn pass_events(&self, mut events: MachineEvents<Event>, io: &Io) {
         let view = &self.view;
         let local = view.lock().local.clone();
-        let report = |kind, peer: SocketAddr| io.task.incident(io.now(), kind, peer);
+        let report = |(kind, what): (_, &str), peer: SocketAddr| {
+            let cause = format_args!("{peer} {what}");
+            io.task.incident(io.now(), kind, cause);
+        };
         while let Some(event) = events.next().await {
             match event {
                 Event::Change(change) => {
                     view.update(|state| state.apply(change.clone()));
                     match change {
                         Change::Left(member) if member.life() == local.life() => return,
-                        Change::Conflict(twin) => report("name_conflict", twin.address()),
+                        Change::Conflict(twin) => {
+                            report(("name_conflict", "is a twin"), twin.address())
+                        }
                         _ => {}
                     }
                 }
                 Event::Broadcast { from, .. } if view.lock().broadcasts.len() == UNREAD => {
-                    report("unread_broadcast", from.address());
+                    report(("unread_broadcast", "is not read"), from.address());
                 }
                 Event::Broadcast { from, payload } => {
                     view.update(|state| state.broadcasts.push_back((from, payload)));
                 }
-                Event::Dropped { cause, from } => report(cause.label(), from),
+                Event::Dropped { cause, from } => report(cause.incident(), from),
                 Event::Unreachable { member, source } => {
-                    let (name, address) = (member.name(), member.address());
-                    let cause = format_args!("{name} advertises {address} and sends from {source}");
-                    io.task
-                        .incident(io.now(), DropCause::Unreachable.label(), cause);
+                    let name = member.name();
+                    let what = format!("is silent, but {name} sends from {source}");
+                    report(("unreachable_member", &what), member.address());
                 }
                 Event::Listed => view.update(|state| state.is_listed = true),
                 Event::Unlisted => {
                     view.lock().is_listed = false;
-                    report("unlisted", local.address());
+                    report(
+                        ("unlisted", "is not listed by the members"),
+                        local.address(),
+                    );
                 }
             }
         }
@@ -248,10 +256,8 @@ impl Background {
             for round in 0..u32::MAX {
                 let result = seeds.resolve(&*io.network, io).await;
                 task.attempted(io.now(), &result);
-                self.view.update(|state| {
-                    state.seeds = seeds.all();
-                    state.unresolved = result.err();
-                });
+                let found = result.map(|()| format!("{:?}", seeds.all()));
+                self.view.lock().seeds = found.unwrap_or_else(|failure| failure);
                 drop(self.machine.call(Command::SetSeeds(seeds.all())));
                 let is_alone = self.view.lock().members.len() == 1;
                 let pauses = Backoff::up_to_times(interval, if is_alone { 5 } else { 30 });

@@ -4,7 +4,6 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
-use core::net::SocketAddr;
 use core::pin::Pin;
 use core::task::{Context, Poll, Waker};
 use core::time::Duration;
@@ -58,20 +57,18 @@ pub(super) struct Reader {
 
 impl Reader {
     fn next(&mut self, state: &State) -> Option<Change> {
-        if self.difference.is_empty() && self.position < state.forgotten {
-            self.difference = state.difference(&self.seen);
-            self.position = state.forgotten + state.log.len() as u64;
-        }
-        while let Some(change) = self.difference.pop_front() {
-            if apply_to(&mut self.seen, &change) {
-                return Some(change);
+        // The log may pass this reader again while it reads a difference.
+        while !self.difference.is_empty() || self.position < state.forgotten {
+            match self.difference.pop_front() {
+                Some(change) if apply_to(&mut self.seen, &change) => return Some(change),
+                Some(_) => {}
+                None => {
+                    self.difference = state.difference(&self.seen);
+                    self.position = state.forgotten + state.log.len() as u64;
+                }
             }
         }
-        let Some(index) = self.position.checked_sub(state.forgotten) else {
-            // The log has passed this reader again while it read the difference.
-            return self.next(state);
-        };
-        let change = state.log.get(index as usize)?;
+        let change = state.log.get((self.position - state.forgotten) as usize)?;
         self.position += 1;
         apply_to(&mut self.seen, change);
         Some(change.clone())
@@ -89,16 +86,15 @@ pub(super) struct State {
     /// The number of changes before `log`.
     forgotten: u64,
     pub(super) is_listed: bool,
-    pub(super) seeds: Vec<SocketAddr>,
-    /// The failure of the last resolution of the seeds.
-    pub(super) unresolved: Option<String>,
+    /// The seeds as [`JoinError::NoAnswer`] gives them.
+    pub(super) seeds: String,
     pub(super) broadcasts: VecDeque<(Member, Bytes)>,
     pub(super) has_ended: bool,
     wakers: Vec<Waker>,
 }
 
 impl View {
-    pub(super) fn new(local: Member, seeds: Vec<SocketAddr>) -> Self {
+    pub(super) fn new(local: Member, seeds: String) -> Self {
         Self(Mutex::new(State {
             members: Members::from([(local.name().into(), local.clone())]),
             log: VecDeque::from([Change::Up(local.clone())]),
@@ -106,7 +102,6 @@ impl View {
             forgotten: 0,
             is_listed: false,
             seeds,
-            unresolved: None,
             broadcasts: VecDeque::new(),
             has_ended: false,
             wakers: Vec::new(),
@@ -161,11 +156,7 @@ impl State {
         if self.members.len() > 1 {
             return JoinError::Unlisted { limit, address };
         }
-        if let Some(cause) = self.unresolved.clone() {
-            return JoinError::Unresolved { limit, cause };
-        }
-        let mut seeds = self.seeds.clone();
-        seeds.retain(|seed| *seed != address);
+        let seeds = self.seeds.clone();
         JoinError::NoAnswer { limit, seeds }
     }
 

@@ -1,7 +1,6 @@
 //! The errors of a start and of a join.
 
 use alloc::string::String;
-use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
@@ -52,25 +51,17 @@ impl core::fmt::Debug for StartError {
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum JoinError {
-    /// No node has answered, and a host name among the seeds cannot be resolved.
-    #[error("no node has answered within {limit:?}, and a seed cannot be resolved: {cause}")]
-    Unresolved {
-        /// The time that the caller has waited.
-        limit: Duration,
-        /// The host name and the error of the resolver.
-        cause: String,
-    },
     /// No node has answered. A node with another cluster name or key drops packets silently, and
     /// reports that in its own log.
     #[error(
-        "no node has answered within {limit:?} (other seeds: {seeds:?}): check that a seed runs \
+        "no node has answered within {limit:?} (seeds: {seeds}): check that a seed runs \
          with the same cluster name and keys, and that UDP passes in both directions"
     )]
     NoAnswer {
         /// The time that the caller has waited.
         limit: Duration,
-        /// The addresses of the seeds, without that of this node.
-        seeds: Vec<SocketAddr>,
+        /// The addresses of the seeds, or the host name that cannot be resolved with the error.
+        seeds: String,
     },
     /// Members answer, and none lists this node.
     #[error(

@@ -62,7 +62,8 @@ impl Io {
     async fn next(&self) -> io::Result<Delivery<Packet>> {
         // One more byte shows the machine that a packet is too long.
         let mut buffer = [0; PACKET_BYTES + 1];
-        let (length, peer) = self.network.recv(&mut buffer).await?;
+        let (length, mut peer) = self.network.recv(&mut buffer).await?;
+        peer.set_ip(peer.ip().to_canonical());
         let bytes = Bytes::copy_from_slice(&buffer[..length.min(buffer.len())]);
         Ok(Delivery::Message(Packet { peer, bytes }.into()))
     }

@@ -75,7 +75,8 @@ impl Seeds {
         let answers = join_all(self.hosts.iter_mut().map(|host| async {
             let answer = timeout(clock, RESOLVE_TIMEOUT, via.resolve(&host.name, host.port)).await;
             let found = answer.map_err(io::Error::other).flatten();
-            host.addresses = found.map_err(|error| alloc::format!("{}: {error}", host.name))?;
+            let name = &host.name;
+            host.addresses = found.map_err(|why| alloc::format!("cannot resolve {name}: {why}"))?;
             Ok(())
         }));
         answers.await.into_iter().collect()

@@ -28,7 +28,8 @@ const OUTPUTS: usize = 4096;
 /// A datagram of at most 1,232 bytes. The network may lose, repeat, delay and reorder it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Packet {
-    /// The destination of a packet that is sent, and the source of a packet that has arrived.
+    /// The destination of a packet that is sent, and the source of a packet that has arrived. Give
+    /// an IPv4 source as such, and not mapped to IPv6 as a socket for both families does.
     pub peer: SocketAddr,
     /// The content.
     pub bytes: Bytes,
@@ -102,7 +103,7 @@ impl Outgoing {
             return self.outputs.push_back(output);
         }
         let cause = DropCause::Backlog;
-        self.drops[cause as usize] += 1;
+        *self.drops.entry(cause).or_default() += 1;
         if self.outputs.len() == OUTPUTS {
             self.emit(Event::Dropped { cause, from: peer });
         }
@@ -117,12 +118,12 @@ impl Outgoing {
     }
 
     pub(super) fn count_drop(&mut self, cause: DropCause, from: SocketAddr) {
-        self.drops[cause as usize] += 1;
+        *self.drops.entry(cause).or_default() += 1;
         self.offer(from, Output::Event(Event::Dropped { cause, from }));
     }
 
     pub(super) fn count_unreachable(&mut self, member: Member, source: SocketAddr) {
-        self.drops[DropCause::Unreachable as usize] += 1;
+        *self.drops.entry(DropCause::Unreachable).or_default() += 1;
         self.offer(source, Output::Event(Event::Unreachable { member, source }));
     }
 

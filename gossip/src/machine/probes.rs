@@ -4,6 +4,7 @@
 //! and replayed packets therefore cannot bring a dead member back, however late they arrive. The
 //! usual defence is a tombstone, which fails once it is evicted (chitchat#161, piko#314).
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -39,12 +40,13 @@ pub(super) struct Probe {
     /// `None` before the first ping.
     pub(super) nonce: Option<Nonce>,
     /// `None` before the helpers are asked.
-    pub(super) missing_nacks: Option<usize>,
+    pub(super) missing_nacks: Option<u32>,
     pub(super) due: Instant,
     /// The number of times that a stall has repeated the last stage.
     pub(super) repeats: u32,
-    /// The source of the target's packets, if that is not its advertised address.
-    pub(super) source: Option<SocketAddr>,
+    /// The source of the target's packets, if that is not its advertised address. That is rare, and
+    /// the box keeps each move of a probe short.
+    pub(super) source: Option<Box<SocketAddr>>,
 }
 
 impl Probe {
@@ -113,10 +115,6 @@ impl Probes {
         if let Some(probe) = self.open.get_mut(&(target, Purpose::Detect)) {
             probe.missing_nacks = probe.missing_nacks.map(|count| count.saturating_sub(1));
         }
-    }
-
-    pub(super) fn count(&self, purpose: Purpose) -> usize {
-        self.open.keys().filter(|key| key.1 == purpose).count()
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {

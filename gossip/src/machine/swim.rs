@@ -18,7 +18,6 @@ use super::contacts::Contacts;
 use super::packets::{Outgoing, Packet, SwimOutput, open};
 use super::probes::{Listing, Probes, Purpose, Suspicion};
 use super::table::{Peer, Table};
-use crate::codec::destination;
 use crate::error::{Error, check_range};
 use crate::event::{Change, DropCause, Event, Status};
 use crate::keys::Keys;
@@ -164,7 +163,7 @@ impl Swim {
             suspects: self.suspicions.len(),
             health: self.health,
             queued: self.out.queued(),
-            drops: self.out.drops,
+            drops: self.out.drops.clone(),
         }
     }
 
@@ -191,7 +190,7 @@ impl Swim {
             if sender.address == self.local.member.address() {
                 self.out.count_unreachable(Member::new(sender), from);
             } else if let Some(probe) = self.probes.open.get_mut(&(sender.life, Purpose::Admit)) {
-                probe.source = Some(from);
+                probe.source = Some(from.into());
             }
         }
         for item in items {
@@ -301,8 +300,6 @@ impl Machine for Swim {
             return;
         }
         let Packet { peer, bytes } = envelope.message;
-        // A socket for both families gives an IPv4 source as a mapped IPv6 address.
-        let peer = destination(peer).unwrap_or(peer);
         match open(&bytes, &self.settings).as_deref() {
             // A seed was another address of this node.
             Ok([Item::Alive(sender), ..]) if sender.life == self.local.life() => {}

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::FutureExt;
-use synod_gossip::{Change, Error, Gossip, GossipBuilder, JoinError, Network, StartError};
+use synod_gossip::{Change, Error, Gossip, GossipBuilder, JoinError, Keys, Network, StartError};
 use synod_testkit::capture::Capture;
 use synod_time::TokioClock;
 use tokio::sync::mpsc;
@@ -425,11 +425,11 @@ async fn joined_names_the_seeds_that_are_silent_or_unresolved() {
     let lan = Lan::default();
     let (node, _) = lan.try_start(1, builder(1).seeds(["gossip.svc"])).unwrap();
     let text = node.joined(LIMIT).await.unwrap_err().to_string();
-    assert!(text.contains("cannot be resolved: gossip.svc"), "{text}");
+    assert!(text.contains("cannot resolve gossip.svc"), "{text}");
     lan.state().resolved = Some(vec![address(1), address(2)]);
     let text = node.joined(LIMIT).await.unwrap_err().to_string();
     assert!(
-        text.contains("20s (other seeds: [10.0.0.2:7946])"),
+        text.contains("20s (seeds: [10.0.0.1:7946, 10.0.0.2:7946])"),
         "{text}"
     );
     let _second = lan.start(2);
@@ -450,8 +450,21 @@ async fn a_wrong_advertised_address_is_reported_at_both_ends() {
             address: wrong,
         };
         assert_eq!(node.joined(LIMIT).await, Err(expected));
-        let both = format!("n2 advertises {wrong} and sends from 10.0.0.2:7946");
+        let both = format!("{wrong} is silent, but n2 sends from 10.0.0.2:7946");
         assert!(capture.count(&both) > 0);
         assert!(capture.count(r#"kind="unlisted""#) > 0);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_key_is_told_from_a_wrong_one() {
+    let capture = Capture::start();
+    let lan = Lan::default();
+    let keyed = |id| builder(id).keys(Keys::new([id as u8; 16]).unwrap());
+    let _first = lan.try_start(1, keyed(1)).unwrap();
+    let _second = lan.try_start(2, keyed(2).seeds([address(1)])).unwrap();
+    let _third = lan.start(3);
+    seconds(1).await;
+    capture.assert_lines(&[r#"kind="wrong_key" count=1 cause="10.0.0.2:7946 signs with"#]);
+    capture.assert_lines(&[r#"kind="unsigned_packet" count=1 cause="10.0.0.3:7946 has no key"#]);
 }

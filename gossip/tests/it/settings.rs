@@ -83,3 +83,14 @@ fn a_refused_tag_changes_nothing() {
     );
     assert_eq!((solo.swim.status().local, solo.swim.poll()), (before, None));
 }
+
+#[test]
+fn debug_output_is_readable() {
+    let error = Config::builder("shop", "").build(address(1)).unwrap_err();
+    assert_eq!(format!("{error:?}"), error.to_string());
+    let mut solo = Solo::new(1, |settings| settings.tag("v", "2"));
+    solo.receive(2, Vec::new());
+    let text = format!("{:?}", solo.swim.status());
+    assert!(text.contains(r#"n1 at 10.0.0.1:7946, Life(1), version 0, {"v": "2"}"#));
+    assert!(text.contains("{Malformed: 1}"), "{text}");
+}

@@ -74,7 +74,7 @@ impl Swim {
     /// Takes a probe to its next stage: a ping, helpers, and the failure.
     fn run_probe(&mut self, mut probe: Probe) {
         if probe.missing_nacks.is_some() {
-            return self.fail(&probe);
+            return self.fail(probe);
         }
         if let Some(nonce) = probe.nonce {
             // Without helpers, nothing shows that this node is healthy.
@@ -89,21 +89,20 @@ impl Swim {
         self.probes.insert(probe);
     }
 
-    fn fail(&mut self, probe: &Probe) {
+    fn fail(&mut self, probe: Probe) {
         let life = probe.target.life();
         let incarnation = probe.target.incarnation;
         match probe.purpose {
             Purpose::Detect => {
                 // If all nacks have come, the fault is the target's. memberlist charges the same.
-                let penalty = probe.missing_nacks.unwrap_or(0) as u32;
+                let penalty = probe.missing_nacks.unwrap_or(0);
                 self.health = WORST_HEALTH.min(self.health + penalty);
                 self.suspect(life, incarnation, self.local.life());
                 // One failure often comes with many. With one probe in each period, a few nodes
                 // that are cut off together would need up to nine intervals for each lost member.
-                for _ in 0..SWEEP
-                    .saturating_sub(self.probes.count(Purpose::Detect))
-                    .min(2)
-                {
+                let open = self.probes.open.keys();
+                let open = open.filter(|key| key.1 == Purpose::Detect).count();
+                for _ in open..SWEEP.min(open + 2) {
                     if let Some(next) = self.table.next_target().filter(|it| it.life() != life) {
                         self.probes.request(next, Purpose::Detect, self.now);
                     }
@@ -116,8 +115,7 @@ impl Swim {
             }
             Purpose::Admit => {
                 if let Some(source) = probe.source {
-                    self.out
-                        .count_unreachable(probe.target.member.clone(), source);
+                    self.out.count_unreachable(probe.target.member, *source);
                 }
             }
             // A twin that has answered before may only pause. If it is dead, the members declare it
@@ -135,11 +133,11 @@ impl Swim {
     }
 
     /// Asks members to ping `target`. Returns how many it has asked.
-    fn ask_helpers(&mut self, target: Life, nonce: Nonce) -> usize {
+    fn ask_helpers(&mut self, target: Life, nonce: Nonce) -> u32 {
         let items = [self.accusation(target), Some(Item::PingReq(nonce, target))];
         let sample = self.table.sample(&mut self.rng);
         let helpers = sample.filter(|life| *life != target).take(HELPERS);
-        helpers.inspect(|life| self.send_to(*life, &items)).count()
+        helpers.inspect(|life| self.send_to(*life, &items)).count() as u32
     }
 
     /// Returns the suspicion that goes before each ping of a suspect, so that the ack carries the
@@ -162,10 +160,9 @@ impl Swim {
             None => self.table.get(sender.life).is_some(),
         };
         // A restarted sender learns here which incarnation it must exceed.
-        let holder = match lists || requester.is_some() {
-            true => None,
-            false => self.table.named(sender.name).cloned(),
-        };
+        let is_stranger = !lists && requester.is_none();
+        let holder = is_stranger.then(|| self.table.named(sender.name).cloned());
+        let holder = holder.flatten();
         let record = holder.as_ref().map(|holder| Item::Alive(holder.record()));
         let own = self.local.record();
         let ack = Item::Ack(nonce, own.life, own.incarnation, lists, requester);
@@ -185,8 +182,10 @@ impl Swim {
     }
 
     pub(super) fn on_ack(&mut self, nonce: Nonce, life: Life, current: Incarnation, lists: bool) {
-        self.on_incarnation(life, current);
-        if self.table.get(life).is_some() {
+        if let Some(peer) = self.table.get(life) {
+            if peer.incarnation < current {
+                self.on_incarnation(life, current);
+            }
             let news = match lists {
                 true => self.listing.confirm(),
                 false => self.listing.deny(self.now, self.settings.probe_interval),
