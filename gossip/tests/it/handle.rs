@@ -468,3 +468,14 @@ async fn a_missing_key_is_told_from_a_wrong_one() {
     capture.assert_lines(&[r#"kind="wrong_key" count=1 cause="10.0.0.2:7946 signs with"#]);
     capture.assert_lines(&[r#"kind="unsigned_packet" count=1 cause="10.0.0.3:7946 has no key"#]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_source_that_is_mapped_to_ipv6_is_taken_as_ipv4() {
+    let lan = Lan::default();
+    let _node = lan.start(1);
+    let mapped = "[::ffff:10.0.0.9]:7946".parse().unwrap();
+    let arrival = Ok((packet(9, &[ping()]), mapped));
+    lan.state().inboxes[&address(1)].send(arrival).unwrap();
+    seconds(2).await;
+    assert_eq!(lan.state().asked[0], "10.0.0.9:7946");
+}
