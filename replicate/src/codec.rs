@@ -147,7 +147,7 @@ impl Encode for Key {
 
 impl Decode for Key {
     fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        decode_copy(input).map(Self::new)
+        Bytes::decode(input).map(Self::new)
     }
 }
 
@@ -163,14 +163,10 @@ impl Decode for Sibling {
         Ok(Self {
             dot: Dot::decode(input)?,
             timestamp: u64::decode(input)?,
-            value: decode_copy(input)?,
+            // A slice would keep the whole buffer of the input alive for as long as the value.
+            value: Bytes::copy_from_slice(&Bytes::decode(input)?),
         })
     }
-}
-
-/// Copies bytes that may be stored for long. A slice would keep the whole buffer of the input alive.
-fn decode_copy(input: &mut Bytes) -> Result<Bytes, DecodeError> {
-    Bytes::decode(input).map(|slice| Bytes::copy_from_slice(&slice))
 }
 
 fn write_text(tag: &str, bytes: &[u8], f: &mut fmt::Formatter<'_>) -> fmt::Result {

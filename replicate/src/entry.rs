@@ -44,6 +44,14 @@ impl Key {
         Self { hash, bytes }
     }
 
+    /// Returns a copy to keep. The bytes may be a slice that would keep a large buffer alive.
+    pub(crate) fn to_stored(&self) -> Self {
+        Self {
+            hash: self.hash,
+            bytes: Bytes::copy_from_slice(&self.bytes),
+        }
+    }
+
     pub(crate) const fn partition(&self) -> u8 {
         (self.hash >> 56) as u8
     }
@@ -80,6 +88,8 @@ impl Entry {
 
     pub(crate) fn insert(&mut self, sibling: Sibling) {
         if let Err(at) = self.search(sibling.dot) {
+            // Most keys have one value, and a `Vec` would grow to four.
+            self.siblings.reserve_exact(1);
             self.siblings.insert(at, sibling);
         }
     }

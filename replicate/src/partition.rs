@@ -60,24 +60,28 @@ impl Partition {
     }
 
     /// Replaces the entry of a key by one that includes it.
-    pub(crate) fn set(&mut self, key: Key, mut entry: Entry) {
+    pub(crate) fn set(&mut self, key: &Key, mut entry: Entry) {
         self.ceiling.join(&entry.context);
-        entry.context = entry.context.beyond(&self.floor);
-        if let Some(former) = self.entries.remove(&key) {
-            self.digests[bucket(&key)] ^= digest(&key, &former);
-            self.bytes -= weight(&key, &former);
-        }
+        entry.context.subtract(&self.floor);
         if entry.context.is_empty() {
-            self.beyond_floor.remove(&key);
-        } else {
-            self.beyond_floor.insert(key.clone());
+            self.beyond_floor.remove(key);
+        } else if !self.beyond_floor.contains(key) {
+            self.beyond_floor.insert(key.to_stored());
         }
-        if entry.siblings.is_empty() && entry.context.is_empty() {
+        let former = if entry.siblings.is_empty() && entry.context.is_empty() {
             self.dependencies.join(&entry.dependencies);
+            self.entries.remove(key)
         } else {
-            self.digests[bucket(&key)] ^= digest(&key, &entry);
-            self.bytes += weight(&key, &entry);
-            self.entries.insert(key, entry);
+            self.digests[bucket(key)] ^= digest(key, &entry);
+            self.bytes += weight(key, &entry);
+            match self.entries.get_mut(key) {
+                Some(stored) => Some(core::mem::replace(stored, entry)),
+                None => self.entries.insert(key.to_stored(), entry),
+            }
+        };
+        if let Some(former) = former {
+            self.digests[bucket(key)] ^= digest(key, &former);
+            self.bytes -= weight(key, &former);
         }
     }
 
@@ -117,7 +121,7 @@ impl Partition {
         }
         for key in core::mem::take(&mut self.beyond_floor) {
             let entry = self.entries[&key].clone();
-            self.set(key, entry);
+            self.set(&key, entry);
         }
     }
 

@@ -98,8 +98,8 @@ impl Token {
         if self.layouts.len() < 2 && !self.layouts.contains(&layout) {
             self.layouts.push(layout);
         }
-        self.written = self.written.beyond(stable);
-        self.read = self.read.beyond(stable);
+        self.written.subtract(stable);
+        self.read.subtract(stable);
     }
 
     fn both(&self) -> Vector {

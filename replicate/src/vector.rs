@@ -72,8 +72,15 @@ impl Vector {
 
     /// Adds the dots of `other`.
     pub(crate) fn join(&mut self, other: &Self) {
-        if !self.covers(other) {
-            *self = self.0.iter().chain(&other.0).copied().collect();
+        if self.is_empty() {
+            return self.0.clone_from(&other.0);
+        }
+        // Usually both have the same actors, and nothing is allocated.
+        for dot in &other.0 {
+            match self.search(dot.actor) {
+                Ok(at) => self.0[at].counter = self.0[at].counter.max(dot.counter),
+                Err(_) => return *self = self.0.iter().chain(&other.0).copied().collect(),
+            }
         }
     }
 
@@ -87,9 +94,10 @@ impl Vector {
         Self(dots.filter(|dot| dot.counter > 0).collect())
     }
 
-    /// Returns the actors of which this vector has more dots than `floor`.
-    pub(crate) fn beyond(&self, floor: &Self) -> Self {
-        self.filter(|dot| !floor.contains(dot))
+    /// Removes the actors of which `floor` has all dots.
+    pub(crate) fn subtract(&mut self, floor: &Self) {
+        self.0.retain(|dot| !floor.contains(*dot));
+        self.0.shrink_to_fit();
     }
 
     /// Returns the actors of one partition.

@@ -1,5 +1,6 @@
 //! The open requests of a node.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -23,7 +24,7 @@ const REVIEW_EVERY: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Default, Debug)]
 pub(super) struct Coordinator {
-    open: BTreeMap<Ticket, Operation>,
+    open: BTreeMap<Ticket, Box<Operation>>,
     review: Instant,
     pub(super) shared: Shared,
 }
@@ -37,7 +38,7 @@ impl Coordinator {
         request: Request,
     ) {
         let admission = self.admit(node, &request);
-        let mut operation = Operation::new(node, now, ticket, request);
+        let mut operation = Box::new(Operation::new(node, now, ticket, request));
         if admission.is_err() {
             let event = operation.end(node, &mut self.shared, admission);
             return node.outbox.event_now(event);

@@ -108,7 +108,7 @@ impl Node {
 
     /// Removes the dependencies that every replica satisfies.
     pub(super) fn prune(&self, entry: &mut Entry) {
-        entry.dependencies = entry.dependencies.beyond(&self.stable);
+        entry.dependencies.subtract(&self.stable);
     }
 
     pub(super) fn state(&self, partition: u8) -> &PartitionState {

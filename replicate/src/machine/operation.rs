@@ -318,6 +318,14 @@ impl Operation {
     /// Takes the replicas from the layout, with stand-ins for those without a link if the quorum is
     /// sloppy. Answers of a former replica no longer count.
     fn choose_replicas(&mut self, node: &Node) {
+        let of_layout = node.replicas(self.key.partition());
+        let is_unchanged = of_layout.len() == self.replicas.len()
+            && of_layout
+                .iter()
+                .all(|replica| self.replicas.contains(replica));
+        if is_unchanged && !self.copies.is_sloppy() {
+            return;
+        }
         let mut replicas = node.sorted_replicas(self.key.partition());
         if self.copies.is_sloppy() {
             let unreachable = replicas.iter_mut().filter(|own| !node.reaches(**own));

@@ -103,7 +103,7 @@ impl Journaled for Record {
                 if let Some(dot) = dot {
                     partition.reflect(dot);
                 }
-                partition.set(key, entry);
+                partition.set(&key, entry);
             }),
             Change::Raise {
                 partition,

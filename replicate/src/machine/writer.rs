@@ -39,8 +39,9 @@ impl Writer {
         node.check_backlog()?;
         let partition = write.key.partition();
         let dot = self.next_dot(node, partition, &write.seen);
-        let former = node.entry(&write.key);
-        let mut entry = former.clone();
+        let mut entry = node.entry(&write.key);
+        let is_new = entry.siblings.is_empty();
+        let former_bytes = entry.value_bytes();
         entry.join(&Entry {
             siblings: alloc::vec::Vec::new(),
             context: write.seen,
@@ -60,7 +61,7 @@ impl Writer {
             }
             Limit::Siblings.check(entry.siblings.len(), MAX_SIBLINGS)?;
             Limit::SiblingBytes.check(entry.bytes(), node.max_entry_bytes)?;
-            if entry.value_bytes() > former.value_bytes() || former.siblings.is_empty() {
+            if is_new || entry.value_bytes() > former_bytes {
                 let bytes = node.stored.bytes + weight(&write.key, &entry);
                 Limit::StoredBytes.check(bytes, node.config.max_bytes)?;
             }
