@@ -32,12 +32,12 @@ pub(super) fn awaited(
     let is_new = !node.stored.filled.contains(&partition);
     let compared = &node.state(partition).compared;
     let is_missing = |peer: &NodeId| *peer != node.config.id && !compared.contains(peer);
-    // Returns the replicas if a write may be on none but the missing ones.
-    let may_hide_write = |mut replicas: Vec<NodeId>| {
+    // Returns the replicas if a write may be on none but the unheard ones.
+    let may_hide_write = |mut replicas: Vec<NodeId>, is_unheard: &dyn Fn(&NodeId) -> bool| {
         replicas.sort_unstable();
         let mut unheard = NodeSet::EMPTY;
         for (position, replica) in replicas.iter().enumerate() {
-            if is_missing(replica) || *replica == node.config.id && is_new {
+            if is_unheard(replica) {
                 unheard.insert(position);
             }
         }
@@ -46,10 +46,13 @@ pub(super) fn awaited(
 
     let members = node.config.layout.members();
     let former_layout = node.former_layout.as_ref();
-    let mut needed = may_hide_write(node.replicas(partition).to_vec()).unwrap_or_default();
+    // A new disk may have replaced one with which this node has acknowledged writes.
+    let is_missing_or_lost = |peer: &NodeId| is_missing(peer) || *peer == node.config.id && is_new;
+    let mut needed =
+        may_hide_write(node.replicas(partition).to_vec(), &is_missing_or_lost).unwrap_or_default();
     if let Some(layout) = former_layout.filter(|_| is_new && copies.overlap()) {
         let (former, _) = layout.split(partition, copies.count());
-        needed.extend(may_hide_write(former.to_vec()).unwrap_or_default());
+        needed.extend(may_hide_write(former.to_vec(), &is_missing).unwrap_or_default());
     }
     let linked = node.links.keys().copied();
     if node.waits_until.is_some() {

@@ -117,6 +117,8 @@ impl Repair {
                 state.compared.clear();
             }
         }
+        self.duplicates
+            .retain(|peer| node.config.layout.members().contains(peer));
         self.offers.retain(|(at, _), _| node.is_replica(*at));
         self.transfer
             .take_if(|transfer| !node.is_replica(transfer.offer.partition));

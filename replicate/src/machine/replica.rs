@@ -282,9 +282,9 @@ impl Ticketed for Replica {
         Some(*reply)
     }
 
-    /// A layout must not be lost to a full queue.
+    /// A full queue must neither lose a layout nor make the node look stopped.
     fn is_cleanup(command: &Command) -> bool {
-        matches!(command, Command::Place(_))
+        matches!(command, Command::Place(_) | Command::Status)
     }
 
     fn ends(event: &Event) -> Option<Ticket> {

@@ -126,6 +126,12 @@ impl Abd {
         let Some(operation) = self.operations.get(&ticket).filter(|_| self.is_admitted()) else {
             return;
         };
+        // An operation that has waited owes its request to all members.
+        let members = if self.window.is_waiting(ticket) {
+            self.members()
+        } else {
+            members
+        };
         if !self.window.reserve(ticket, operation.len) {
             return;
         }

@@ -3,7 +3,7 @@
 use synod_core::NodeId;
 use synod_quorum::NodeSet;
 
-use super::Operation;
+use super::{Operation, Phase};
 use crate::machine::command::Action;
 use crate::machine::node::Node;
 use crate::token::Level;
@@ -84,7 +84,8 @@ impl Operation {
     /// Returns whether this is a read that all replicas have answered without satisfying its token.
     pub(super) fn is_searching(&self) -> bool {
         let has_all = self.filled.len() == self.copies.count();
-        has_all && self.action == Action::Read && !self.reflects_token()
+        let is_reading = self.action == Action::Read && self.phase == Phase::Gather;
+        has_all && is_reading && !self.reflects_token()
     }
 
     /// Returns whether enough replicas have the entry that a read would return.

@@ -85,3 +85,33 @@ fn a_read_finds_a_value_that_grows_while_it_asks() {
     cluster.settle();
     assert!(outcome(&cluster, 1, ticket) == Some(longer));
 }
+
+#[test]
+fn a_waiting_read_that_one_answer_wakes_asks_all_members() {
+    let mut cluster = founded(quorums(2, 2));
+    run(&mut cluster, 1, write(vec![0; MIB])).unwrap();
+    cluster.held = vec![(n(2), n(1)), (n(3), n(1))];
+    let writes = Vec::from_iter((0..16).map(|_| call(&mut cluster, 1, write(vec![0; MIB]))));
+    let ticket = call(&mut cluster, 1, read()).unwrap();
+    cluster.settle();
+    assert!(writes.iter().all(Result::is_ok));
+
+    let is_from = |id| move |sent: &Envelope<Message>| sent.from == n(id);
+    let last_of_3 = cluster.network.iter().rposition(is_from(3)).unwrap();
+    let too_long = cluster.network.remove(last_of_3);
+    for answer in Vec::from_iter(cluster.network.extract_if(.., |it| is_from(2)(it))) {
+        cluster.deliver(answer);
+    }
+    cluster.settle();
+
+    // A driver steps a whole batch before it polls: here the end of a write, and node 3's answer.
+    let first_of_2 = cluster.network.iter().position(is_from(2)).unwrap();
+    let stored = cluster.network.remove(first_of_2);
+    cluster.input(1, |machine, now| {
+        machine.step(now, stored);
+        machine.step(now, too_long);
+    });
+    cluster.held.clear();
+    cluster.settle();
+    assert!(outcome(&cluster, 1, ticket).is_some_and(|outcome| outcome.is_ok()));
+}

@@ -392,3 +392,18 @@ fn a_large_write_that_has_waited_long_fails_for_certain() {
         "{error}"
     );
 }
+
+#[test]
+fn the_removal_of_one_dead_node_lets_all_others_fill() {
+    let majority = ReadWriteQuorums::majority((1..=3).map(n)).unwrap();
+    for copies in [Copies::majority(3), Copies::of(&majority)] {
+        let mut shop = Shop::with(4, copies.unwrap(), |config| config);
+        shop.crash(4);
+        shop.place(1..=5);
+        shop.restart(5);
+        shop.run(ROUNDS);
+        shop.place([1, 2, 3, 5]);
+        shop.run(ROUNDS);
+        assert_eq!([1, 2, 3, 5].map(|id| shop.status(id).filling), [0; 4]);
+    }
+}

@@ -72,7 +72,7 @@ impl Ledger {
         let record = self.history.get(context);
         let is_later = self.losses.iter().all(|loss| *loss < record.invoked_at());
         let write = setup.quorums.write;
-        is_later ||  record.op().action != Action::Read && self.losses.len() < write
+        is_later || record.op().action != Action::Read && self.losses.len() < write
     }
 
     pub(crate) fn next_value(&self) -> Bytes {
