@@ -88,7 +88,7 @@ fn a_read_finds_a_value_that_grows_while_it_asks() {
 
 #[test]
 fn a_waiting_read_that_one_answer_wakes_asks_all_members() {
-    let mut cluster = founded(quorums(2, 2));
+    let mut cluster = founded(quorums(3, 2));
     run(&mut cluster, 1, write(vec![0; MIB])).unwrap();
     cluster.held = vec![(n(2), n(1)), (n(3), n(1))];
     let writes = Vec::from_iter((0..16).map(|_| call(&mut cluster, 1, write(vec![0; MIB]))));
@@ -97,9 +97,11 @@ fn a_waiting_read_that_one_answer_wakes_asks_all_members() {
     assert!(writes.iter().all(Result::is_ok));
 
     let is_from = |id| move |sent: &Envelope<Message>| sent.from == n(id);
-    let last_of_3 = cluster.network.iter().rposition(is_from(3)).unwrap();
-    let too_long = cluster.network.remove(last_of_3);
-    for answer in Vec::from_iter(cluster.network.extract_if(.., |it| is_from(2)(it))) {
+    let is_length =
+        |sent: &Envelope<Message>| is_from(3)(sent) && format!("{sent:?}").contains("TooLong");
+    let length_from_3 = cluster.network.iter().position(is_length).unwrap();
+    let too_long = cluster.network.remove(length_from_3);
+    for answer in std::mem::take(&mut cluster.network) {
         cluster.deliver(answer);
     }
     cluster.settle();
