@@ -58,9 +58,10 @@ impl Gossip {
     /// after the limit, so the first node of a cluster may ignore the error.
     pub async fn joined(&self, limit: Duration) -> Result<(), JoinError> {
         let Node { view, clock, .. } = &*self.node;
+        let waker = Arc::default();
         let listed = poll_fn(|cx| match view.lock() {
             state if state.is_listed && !state.has_ended => Poll::Ready(Ok(())),
-            mut state => state.poll_end(cx).map(|()| Err(JoinError::Left)),
+            mut state => state.poll_end(&waker, cx).map(|()| Err(JoinError::Left)),
         });
         let result = timeout(&**clock, limit, listed).await;
         result.unwrap_or_else(|_| Err(view.lock().obstacle(limit)))
@@ -140,10 +141,11 @@ impl Gossip {
     ///
     /// The node has one queue for all handles, so each broadcast goes to one caller.
     pub async fn next_broadcast(&self) -> Option<(Member, Bytes)> {
+        let waker = Arc::default();
         poll_fn(|cx| {
             let mut state = self.node.view.lock();
             match state.broadcasts.pop_front() {
-                None => state.poll_end(cx).map(|()| None),
+                None => state.poll_end(&waker, cx).map(|()| None),
                 next => Poll::Ready(next),
             }
         })
@@ -175,7 +177,8 @@ impl Gossip {
         if let Err(Error::Busy(_)) = self.call(Command::Leave).await {
             self.node.machine.shutdown().await;
         }
-        poll_fn(|cx| self.node.view.lock().poll_end(cx)).await;
+        let waker = Arc::default();
+        poll_fn(|cx| self.node.view.lock().poll_end(&waker, cx)).await;
     }
 
     async fn change_tag(&self, key: String, value: Option<String>) -> Result<(), Error> {

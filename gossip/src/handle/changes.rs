@@ -2,15 +2,17 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
+use alloc::sync::{Arc, Weak};
 use alloc::vec::Vec;
-use core::mem;
+
 use core::pin::Pin;
-use core::task::{Context, Poll, Waker};
+use core::task::{Context, Poll};
 use core::time::Duration;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use futures::Stream;
+use futures::task::AtomicWaker;
 
 use crate::{Change, Gossip, JoinError, Member};
 
@@ -38,7 +40,7 @@ impl Stream for Changes {
         let mut reader = self.0.reader.lock().unwrap_or_else(PoisonError::into_inner);
         let mut state = self.0.node.view.lock();
         match reader.next(&state) {
-            None => state.poll_end(cx).map(|()| None),
+            None => state.poll_end(&reader.waker, cx).map(|()| None),
             next => Poll::Ready(next),
         }
     }
@@ -53,6 +55,7 @@ pub(super) struct Reader {
     position: u64,
     /// The rest of the difference that leads to `position`.
     difference: VecDeque<Change>,
+    waker: Arc<AtomicWaker>,
 }
 
 impl Reader {
@@ -90,7 +93,10 @@ pub(super) struct State {
     pub(super) seeds: String,
     pub(super) broadcasts: VecDeque<(Member, Bytes)>,
     pub(super) has_ended: bool,
-    wakers: Vec<Waker>,
+    /// The callers that wait. One that has given up leaves only a dead reference.
+    wakers: Vec<Weak<AtomicWaker>>,
+    /// Whether the machine has reported `Alone`, and no member since.
+    is_alone: bool,
 }
 
 impl View {
@@ -105,6 +111,7 @@ impl View {
             broadcasts: VecDeque::new(),
             has_ended: false,
             wakers: Vec::new(),
+            is_alone: false,
         }))
     }
 
@@ -112,9 +119,10 @@ impl View {
     pub(super) fn update(&self, change: impl FnOnce(&mut State)) {
         let mut state = self.lock();
         change(&mut state);
-        let wakers = mem::take(&mut state.wakers);
+        // The weak references end under the lock, since a caller takes one for its registration.
+        let wakers = Vec::from_iter(state.wakers.drain(..).filter_map(|waker| waker.upgrade()));
         drop(state);
-        wakers.into_iter().for_each(Waker::wake);
+        wakers.iter().for_each(|waker| waker.wake());
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
@@ -129,6 +137,7 @@ impl State {
             return;
         }
         self.is_listed &= change != Change::Alone;
+        self.is_alone = (self.is_alone || change == Change::Alone) && self.members.len() <= 1;
         // `members` loses this node when it leaves.
         if let Some(local) = same_life(&self.members, &self.local) {
             self.local = local.clone();
@@ -140,12 +149,17 @@ impl State {
         }
     }
 
-    pub(super) fn poll_end(&mut self, cx: &Context<'_>) -> Poll<()> {
+    /// Waits for the end of the node, and wakes the owner of `waker` at the next update.
+    pub(super) fn poll_end(&mut self, waker: &Arc<AtomicWaker>, cx: &Context<'_>) -> Poll<()> {
         if self.has_ended {
             return Poll::Ready(());
         }
-        if !self.wakers.iter().any(|waker| waker.will_wake(cx.waker())) {
-            self.wakers.push(cx.waker().clone());
+        waker.register(cx.waker());
+        if Arc::weak_count(waker) == 0 {
+            if self.wakers.len() == self.wakers.capacity() {
+                self.wakers.retain(|waker| waker.strong_count() > 0);
+            }
+            self.wakers.push(Arc::downgrade(waker));
         }
         Poll::Pending
     }
@@ -171,8 +185,7 @@ impl State {
         for member in self.members.values() {
             changes.extend([Change::Up(member.clone()), Change::Changed(member.clone())]);
         }
-        let is_alone = self.members.keys().all(|name| name == local.name());
-        changes.extend(is_alone.then_some(Change::Alone));
+        changes.extend(self.is_alone.then_some(Change::Alone));
         changes.extend(is_gone(&local).then(|| Change::Left(local.clone())));
         changes
     }

@@ -42,8 +42,15 @@ impl Udp {
 #[async_trait::async_trait]
 impl Network for Udp {
     async fn send(&self, packet: &[u8], to: SocketAddr) -> io::Result<()> {
-        self.socket.send_to(packet, self.in_own_family(to)).await?;
-        Ok(())
+        let to = self.in_own_family(to);
+        // `send_to` also waits when the task has used up its budget in tokio, and the deadline of a
+        // long batch would then drop packets for which the socket has room.
+        match self.socket.try_send_to(packet, to) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                self.socket.send_to(packet, to).await.map(drop)
+            }
+            sent => sent.map(drop),
+        }
     }
 
     async fn recv(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {

@@ -81,6 +81,8 @@ pub(super) struct Outgoing {
     pub(super) records: Rumors,
     pub(super) broadcasts: Rumors,
     pub(super) drops: Drops,
+    /// Whether the last output was dropped.
+    is_backlogged: bool,
     /// The packet that is being assembled.
     packet: Vec<u8>,
 }
@@ -100,11 +102,12 @@ impl Outgoing {
     /// Adds an output that `peer` has caused or gets, if there is room. The first drop is reported.
     pub(super) fn offer(&mut self, peer: SocketAddr, output: SwimOutput) {
         if self.outputs.len() < OUTPUTS {
+            self.is_backlogged = false;
             return self.outputs.push_back(output);
         }
         let cause = DropCause::Backlog;
         *self.drops.entry(cause).or_default() += 1;
-        if self.outputs.len() == OUTPUTS {
+        if !core::mem::replace(&mut self.is_backlogged, true) {
             self.emit(Event::Dropped { cause, from: peer });
         }
     }

@@ -479,3 +479,36 @@ async fn a_source_that_is_mapped_to_ipv6_is_taken_as_ipv4() {
     seconds(2).await;
     assert_eq!(lan.state().asked[0], "10.0.0.9:7946");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_caller_that_gives_up_leaves_no_waker_behind() {
+    struct Idle;
+    impl futures::task::ArcWake for Idle {
+        fn wake_by_ref(_: &Arc<Self>) {}
+    }
+    let gossip = Lan::default().start(1);
+    let task = Arc::new(Idle);
+    let waker = futures::task::waker(Arc::clone(&task));
+    let mut context = std::task::Context::from_waker(&waker);
+    assert!(
+        gossip
+            .next_broadcast()
+            .boxed()
+            .poll_unpin(&mut context)
+            .is_pending()
+    );
+    drop(waker);
+    assert_eq!(Arc::strong_count(&task), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_difference_says_alone_only_after_the_node_has() {
+    let gossip = Lan::default().start(1);
+    for number in 0..1100 {
+        gossip.set_tag("n", number.to_string()).await.unwrap();
+    }
+    let mut changes = gossip.changes();
+    while let Some(change) = changes.next().now_or_never() {
+        assert_ne!(change, Some(Change::Alone));
+    }
+}
