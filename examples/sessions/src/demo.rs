@@ -18,7 +18,7 @@ use users::Traffic;
 
 /// The pause is long enough for gossip to notice it, and ends within the grace period.
 const PAUSE: Duration = Duration::from_secs(3);
-const GRACE_SECONDS: &str = "3";
+const GRACE_SECONDS: &str = "6";
 
 /// The running nodes. Dropping them kills them, and deletes their data.
 struct Nodes {

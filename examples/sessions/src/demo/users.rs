@@ -184,9 +184,9 @@ impl User {
                 .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
                 .body(form.to_owned().into());
             let response = http::send(node, request.expect("it is valid"), ATTEMPT).await;
-            answer = response
-                .ok()
-                .filter(|it| it.status() != StatusCode::SERVICE_UNAVAILABLE);
+            // Another program may have taken the port of the killed node.
+            let retried = [StatusCode::SERVICE_UNAVAILABLE, StatusCode::NOT_FOUND];
+            answer = response.ok().filter(|it| !retried.contains(&it.status()));
         }
         let answer = answer.filter(|it| it.status().is_success() || it.status().is_redirection());
         let mut tally = self.shared.tally();
