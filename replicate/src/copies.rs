@@ -8,7 +8,8 @@ use synod_quorum::{NodeSet, Quorum, ReadWriteQuorums};
 
 use crate::error::CopiesError;
 
-/// The number of copies of a key (N), and the sets of them that a write (W) and a read (R) wait for.
+/// The number of copies of a key (N), and the sets of them that a write (W) and a read (R) wait
+/// for.
 ///
 /// ```
 /// use synod_replicate::Copies;
@@ -76,8 +77,8 @@ impl Copies {
     /// The members stand for the replicas of a key, both in ascending order of their ids. If the
     /// layout has exactly these members, each stands for itself.
     ///
-    /// Such a system gives its replicas roles, so one that gets another role, and one that restarts,
-    /// fills as if its disk were new.
+    /// Such a system gives its replicas roles, so one that gets another role, and one that
+    /// restarts, fills as if its disk were new.
     ///
     /// # Errors
     ///

@@ -1,8 +1,8 @@
 //! The machine of a node, for drivers and simulators of your own.
 //!
 //! A [`Replica`] has three jobs. It *coordinates* the requests of its application, *stores* the
-//! partitions that the layout gives it, and *repairs* them from the other nodes. Its links must keep
-//! the contract of [`Transport`](synod_core::Transport), and a
+//! partitions that the layout gives it, and *repairs* them from the other nodes. Its links must
+//! keep the contract of [`Transport`](synod_core::Transport), and a
 //! [`Journal`](synod_core::journal) keeps its records.
 
 mod command;

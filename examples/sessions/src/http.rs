@@ -22,7 +22,8 @@ pub(crate) async fn send(
             let body = to_bytes(Body::new(body), 1 << 20).await?;
             Ok(Response::from_parts(parts, String::from_utf8(body.into())?))
         };
-        // The connection ends when the exchange drops the sender, and its errors reach the exchange.
+        // The connection ends when the exchange drops the sender, and its errors reach the
+        // exchange.
         tokio::join!(exchange, connection).0
     };
     tokio::time::timeout(limit, call).await?

@@ -56,8 +56,8 @@ impl Config {
     /// coordinates requests.
     ///
     /// **`random` must be new at every start**, for example from
-    /// [`entropy`](synod_core::machine::entropy). The names of writes derive from it, and two writes
-    /// with one name are taken for the same.
+    /// [`entropy`](synod_core::machine::entropy). The names of writes derive from it, and two
+    /// writes with one name are taken for the same.
     pub const fn new(id: NodeId, copies: Copies, layout: Layout, random: u64) -> Self {
         Self {
             id,

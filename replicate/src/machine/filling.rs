@@ -1,8 +1,8 @@
 //! When a replica begins to count for reads.
 //!
-//! It must have the writes that a read expects of it, and any peer may be a former replica with such
-//! writes. After a start or a new layout it therefore waits for all peers, for a short time. From
-//! then on it waits for those that offer it something, and for:
+//! It must have the writes that a read expects of it, and any peer may be a former replica with
+//! such writes. After a start or a new layout it therefore waits for all peers, for a short time.
+//! From then on it waits for those that offer it something, and for:
 //!
 //! | the disk | linked members | replicas | replicas of the former layout |
 //! |---|---|---|---|

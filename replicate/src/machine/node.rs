@@ -179,8 +179,8 @@ impl Node {
         self.backlog.retain(|pending, _| *pending > write);
     }
 
-    /// Refuses more work for a disk that is too slow. Requests end on the other replicas, so nothing
-    /// else would limit its backlog. Comparisons bring the missed writes later.
+    /// Refuses more work for a disk that is too slow. Requests end on the other replicas, so
+    /// nothing else would limit its backlog. Comparisons bring the missed writes later.
     pub(super) fn check_backlog(&self) -> Result<(), Exceeded> {
         Limit::Backlog.check(self.backlog.values().sum(), MAX_BACKLOG_BYTES)
     }

@@ -91,7 +91,8 @@ impl Operation {
     /// Returns whether enough replicas have the entry that a read would return.
     ///
     /// A later read meets a write quorum if they overlap, and a read quorum if R is a majority. If
-    /// R is not, waiting for W replicas would take from such reads the availability that they chose.
+    /// R is not, waiting for W replicas would take from such reads the availability that they
+    /// chose.
     pub(super) fn is_stable(&self, node: &Node) -> bool {
         self.reads_one(node)
             || self.copies.overlap() && self.copies.is_write_quorum(self.holders)
