@@ -216,7 +216,8 @@ async fn a_full_disk_stops_the_node_with_its_cause_and_loses_no_acknowledged_wri
         panic!("{cause}");
     };
     assert_eq!(server.ready(LIMIT).await, Err(cause));
-    assert_eq!(capture.count("no space left"), 1);
+    // With its feature `tracing`, the driver names the cause, too.
+    assert!(capture.count("no space left") > 0 && capture.count("stopped") > 0);
 
     files.set_capacity(1 << 20);
     let server = start().await;
