@@ -10,8 +10,8 @@ use synod::fuzzing::{decode_result, read_requests, read_responses};
 use synod_core::GroupId;
 use synod_core::frame::write_frame;
 
-/// The tag of the only response that may end with the fields of a later version.
-const DETAILS: u8 = 6;
+/// The tags of the responses that may end with the fields of a later version.
+const EXTENSIBLE: [u8; 3] = [6, 8, 9];
 
 /// The number of frames in a stream. Together they often exceed the first read.
 const COPIES: usize = 5;
@@ -22,7 +22,7 @@ pub fn wire(data: &[u8]) {
         assert_eq!(request, data, "a request has one encoding");
     }
     for response in read_copies(read_responses, data) {
-        let is_extended = response[0] == DETAILS && data.starts_with(&response);
+        let is_extended = EXTENSIBLE.contains(&response[0]) && data.starts_with(&response);
         assert!(
             response == data || is_extended,
             "a response has one encoding"
