@@ -83,7 +83,8 @@ impl Field<'_> for bool {
     }
 
     fn take(input: &mut &[u8]) -> Option<Self> {
-        u8::take(input)?.try_into().ok()
+        let byte = u8::take(input)?;
+        (byte <= 1).then_some(byte == 1)
     }
 }
 
