@@ -202,7 +202,9 @@ async fn old_and_new_nodes_start_with_the_list_of_five() {
         let admin = cluster.admin();
         assert_eq!(admin.members().await.unwrap().voters.len(), 3);
         for id in [4, 5] {
-            admin.add_voter(id, cluster.address(id)).await.unwrap();
+            let added = admin.add_voter(id, cluster.address(id)).await;
+            let log = cluster.log.text();
+            assert!(added.is_ok(), "{protocol:?}: {added:?}\n{log}");
         }
         for server in &servers[1..] {
             server.shutdown().await.unwrap();
