@@ -348,7 +348,7 @@ impl Repair {
             node.prune(&mut whole);
             let mut entry = former.clone();
             entry.join(&whole);
-            // The floor alone is no reason to write a key: the end of the pull stores it once.
+            // Skip a key that gains only the floor, since the end of the pull stores that once.
             if entry.siblings != former.siblings
                 || entry.dependencies != former.dependencies
                 || !former.context.covers(&theirs.context)

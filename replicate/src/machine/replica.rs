@@ -159,7 +159,7 @@ impl Replica {
         }
     }
 
-    /// Joins an entry. Returns `false` if it is a hint for which there is no room.
+    /// Joins an entry. Returns `false` if it is a hint that exceeds `max_hint_bytes`.
     fn put(&mut self, key: Key, theirs: &Entry, dot: Option<Dot>) -> bool {
         let node = &mut self.node;
         let mut entry = node.entry(&key);

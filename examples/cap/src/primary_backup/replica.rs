@@ -66,7 +66,7 @@ impl Replica {
             Body::Lease(sent) => self.lease_end = Some(sent + LEASE),
             Body::Request(ticket, op) => self.serve(port, now, from, ticket, op),
             Body::Response(event) => self.respond(port, port.id, event),
-            // There is no gap: the sender begins each epoch and each link with its whole log.
+            // The sender begins each epoch and each link with its whole log, without gaps.
             Body::Replicate(record) => {
                 self.upstream = Some(from);
                 self.replicate(port, record);
