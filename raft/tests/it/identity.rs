@@ -1,4 +1,4 @@
-//! The identity of nodes. `sim/tests/it/identity.rs` tests lost disks and mixed-up clusters for all
+//! The identity of nodes. `base/sim/tests/it/identity.rs` tests lost disks and mixed-up clusters for all
 //! logs.
 
 use synod_core::replicated_log::MemoryLog;

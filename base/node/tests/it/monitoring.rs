@@ -1,0 +1,114 @@
+//! Tests of reports and of the `metrics` feature, in virtual time.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use synod_core::mem::{MemNetwork, MemStorage};
+use synod_core::{NodeId, ReadLevel};
+use synod_node::{ApplyOn, Config, Handle};
+use synod_raft::Message;
+use synod_testkit::capture::Capture;
+use tokio::time::sleep;
+
+use crate::cluster::{SOON, raft, start_on};
+use crate::driver_support::Ledger;
+
+const STALL: Duration = Duration::from_millis(40);
+
+async fn start(
+    network: &MemNetwork<Message>,
+    id: u64,
+    voters: &[u64],
+    ledger: Ledger,
+) -> (Handle, MemStorage) {
+    let config = Config::builder()
+        .apply_on(ApplyOn::Driver)
+        .max_outstanding(1);
+    let (raft, storage) = (raft(id, voters).build().unwrap(), MemStorage::new());
+    let transport = network.join(NodeId(id));
+    let started = start_on(
+        transport,
+        raft,
+        storage.clone(),
+        ledger,
+        config.build().unwrap(),
+    );
+    let handle = started.await.0;
+    sleep(Duration::from_secs(3)).await;
+    (handle, storage)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stalled_disk_shows_at_the_limit_of_requests_and_then_in_the_latencies() {
+    let (node, disk) = start(&MemNetwork::new(8), 1, &[1], Ledger::default()).await;
+    disk.hold();
+    let proposal = node.propose("a".into());
+    sleep(STALL).await;
+    let during = node.report().await.unwrap();
+    assert_eq!(
+        (during.write_age, during.outstanding_requests),
+        (Some(STALL), 1)
+    );
+    disk.release();
+    proposal.await.unwrap();
+    node.read("".into(), ReadLevel::Linearizable).await.unwrap();
+    let after = node.report().await.unwrap();
+    assert_eq!((after.write_age, after.outstanding_requests), (None, 0));
+    let latencies = after.latencies;
+    assert_eq!(
+        (latencies.commit.mean(), latencies.sync.sum()),
+        (Some(STALL), STALL)
+    );
+    assert_eq!(latencies.read.mean(), Some(Duration::ZERO));
+    assert_eq!(latencies.apply.since(&during.latencies.apply).count(), 1);
+    node.shutdown().await;
+    assert!(node.report().await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_report_has_links_elections_and_the_error_of_a_snapshot() {
+    let (network, mut ledger) = (MemNetwork::new(64), Ledger::default());
+    ledger.no_snapshots = Some("no room");
+    let (node, _) = start(&network, 1, &[1, 2], ledger).await;
+    let _peer = start(&network, 2, &[1, 2], Ledger::default()).await;
+    node.snapshot().await.unwrap_err();
+    let led = node.report().await.unwrap();
+    assert_eq!(
+        (led.links, led.metrics.leader_changes),
+        (vec![NodeId(2)], 1)
+    );
+    assert!(led.cluster.is_some() && led.leader_age.unwrap() < led.uptime);
+    assert!(led.snapshot.last_error.unwrap().contains("no room"));
+    network.leave(NodeId(2));
+    sleep(SOON).await;
+    let alone = node.report().await.unwrap();
+    assert_eq!(
+        (
+            alone.links.len(),
+            alone.metrics.link_losses,
+            alone.leader_age
+        ),
+        (0, 1, None)
+    );
+    assert!(alone.metrics.elections > led.metrics.elections);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_documented_series_are_exported_by_an_idle_node_and_survive_a_restart() {
+    let capture = Capture::start();
+    for total in [2, 4] {
+        let (node, _) = start(&MemNetwork::new(8), 1, &[1], Ledger::default()).await;
+        node.propose("a".into()).await.unwrap();
+        node.propose("b".into()).await.unwrap();
+        sleep(Duration::from_millis(101)).await;
+        assert_eq!(capture.counter("synod_proposals_total"), total);
+        assert_eq!(capture.counter("synod_commit_duration_seconds"), total);
+        assert_eq!(capture.gauge("synod_is_leader"), 1.0);
+        node.shutdown().await;
+        assert_eq!(capture.gauge("synod_is_leader"), 0.0);
+    }
+    let page = std::fs::read_to_string("../../docs/monitoring.md").unwrap();
+    let is_of_node = |word: &&str| word.starts_with("synod_") && !word.starts_with("synod_task_");
+    let documented = page.split('`').filter(is_of_node).map(String::from);
+    assert_eq!(BTreeSet::from_iter(capture.names()), documented.collect());
+}

@@ -1,0 +1,145 @@
+//! Every message in the tables of the manual is provoked on real servers.
+//!
+//! A scene adds lines to its log: events, and errors after `start: ` or `stopped: `.
+
+mod directories;
+mod peers;
+mod tls;
+
+use std::path::Path;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use futures::future::{LocalBoxFuture, join_all};
+use synod::{Server, ServerBuilder};
+
+use crate::named::Log;
+use crate::support::{Counters, PATIENCE, Site};
+
+type Scene = fn(Log) -> LocalBoxFuture<'static, ()>;
+
+macro_rules! scenes {
+    ($($scene:path),* $(,)?) => {
+        [$((|log| $scene(log).boxed_local()) as Scene),*]
+    };
+}
+
+#[tokio::test]
+async fn a_server_prints_every_message_of_its_page() {
+    let scenes = scenes![
+        directories::wrong_directories,
+        directories::damaged_directories,
+        directories::failing_storages,
+        directories::failing_state_machines,
+        directories::full_disk,
+        directories::backups,
+        peers::missing_founder,
+        peers::wrong_lists,
+        peers::lost_volume,
+        peers::lost_volume_replaced,
+        peers::lost_majority,
+        peers::further_founder,
+        peers::further_founder_unseen,
+        peers::lost_disk,
+        peers::lost_disks,
+        peers::older_copy,
+        peers::other_clusters,
+        peers::missing_address,
+    ];
+    assert_printed("messages.md", &scenes).await;
+}
+
+#[tokio::test]
+async fn a_server_prints_every_message_about_tls() {
+    let scenes = scenes![tls::wrong_certificates, tls::clients, tls::crowded];
+    assert_printed("tls.md", &scenes).await;
+}
+
+async fn assert_printed(page: &str, scenes: &[Scene]) {
+    let logs = Vec::from_iter(scenes.iter().map(|_| Log::default()));
+    let played = scenes.iter().zip(&logs).map(|(it, log)| it(log.clone()));
+    let played = tokio::time::timeout(4 * PATIENCE, join_all(played)).await;
+    let printed = Vec::from_iter(logs.iter().map(Log::text)).join("\n");
+    assert!(played.is_ok(), "a scene hangs: {printed}");
+
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    // A package has no manual. There, each scene still waits for the events that it provokes.
+    if root.join("Cargo.toml.orig").exists() {
+        return;
+    }
+    let page = std::fs::read_to_string(root.join("../../docs").join(page)).unwrap();
+    let mut missing = listed(&page);
+    assert!(missing.len() > 10, "the tables are not found");
+    missing.retain(|message| !printed.lines().any(|line| matches(line, message)));
+    assert!(missing.is_empty(), "{printed}\nnot printed: {missing:#?}");
+}
+
+/// Returns the messages in the tables of a page, each after the source that its heading names.
+fn listed(page: &str) -> Vec<String> {
+    let (mut messages, mut source, mut is_in_table) = (Vec::new(), "", false);
+    for line in page.lines() {
+        match line {
+            "## Messages of a node that does not start" => source = "start: ",
+            "## Messages of a node that stops" => source = "stopped: ",
+            "## Messages" => source = "",
+            _ if line.starts_with("## ") => source = "event: ",
+            _ => {}
+        }
+        let cell = line.strip_prefix('|').and_then(|row| row.split('|').next());
+        match cell.map(str::trim) {
+            None => is_in_table = false,
+            Some("message") => is_in_table = true,
+            Some(cell) if is_in_table && !cell.starts_with("---") => {
+                assert!(cell.starts_with('`'), "no message in {line}");
+                let texts = cell.split('`').skip(1).step_by(2);
+                messages.extend(texts.map(|text| format!("{source}…{text}")));
+            }
+            Some(_) => {}
+        }
+    }
+    messages
+}
+
+/// Returns whether `line` has the parts of `message` between its wildcards, in their order.
+fn matches(line: &str, message: &str) -> bool {
+    let mut parts = message.split('…').map(str::trim);
+    let rest = parts.try_fold(line, |rest, part| Some(rest.split_once(part)?.1));
+    rest.is_some()
+}
+
+/// Starts a server whose events go to the log.
+async fn start(log: &Log, builder: ServerBuilder) -> Server<Counters> {
+    let start = log.of(builder, "event").start(Counters::default());
+    start.await.unwrap()
+}
+
+async fn refused(log: &Log, builder: ServerBuilder) {
+    let start = log.of(builder, "event").start(Counters::default());
+    log.push(format!("start: {}", start.await.unwrap_err()));
+}
+
+async fn stops<S>(log: &Log, server: Server<S>) {
+    let error = server.stopped().await.unwrap_err();
+    assert!(log.has(&[&format!("event: has ended: {error}")]));
+    log.push(format!("stopped: {error}"));
+}
+
+/// Returns the servers of a new cluster once all are ready and have its key.
+async fn cluster(log: &Log, site: &Site) -> Vec<Server<Counters>> {
+    let servers = site.found(|builder| log.of(builder, "event")).await;
+    for server in &servers {
+        server.ready(PATIENCE).await.unwrap();
+        while server.node().report().await.unwrap().cluster.is_none() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+    servers
+}
+
+/// Copies the files of a directory into a new one.
+fn copy(from: &Path, to: &Path) {
+    std::fs::create_dir(to).unwrap();
+    for file in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
+        std::fs::copy(file.path(), to.join(file.file_name())).unwrap();
+    }
+}
