@@ -62,7 +62,7 @@
 //! transaction. No database notices a deadlock that spans two, so only a time-out ends it: use the parties in one order.
 //! After a deadlock or a serialization failure in one party, [`Cause::is_conflict`] tells to retry.
 //!
-//! `docs/xa.md` in the repository describes faults, alerts and the work of operators.
+//! `docs/using/xa.md` in the repository describes faults, alerts and the work of operators.
 
 mod branch;
 mod builder;

@@ -4,7 +4,7 @@
 //! the commit, at least once and in order for each key. An [`Inbox`] lets the consumer apply it
 //! once. The calls are those of `synod_postgres::outbox`, and the [crate's page](crate) has a whole
 //! program. [`synod_commit::outbox`] states the guarantees, retries and limits, and
-//! `docs/outbox.md` in the repository is the page for operators.
+//! `docs/using/outbox.md` in the repository is the page for operators.
 //!
 //! # Order of concurrent transactions
 //!

@@ -6,7 +6,7 @@
 //! | [`PostgresSagas`] | the orchestrator's | the store for [`open`](synod_commit::saga::open) |
 //! | [`Barrier`] | each participant's | the schema, and the check for repeated, empty and late calls in your own transaction |
 //!
-//! `docs/sagas.md` in the repository uses all three, and describes the view for operators.
+//! `docs/using/sagas.md` in the repository uses all three, and describes the view for operators.
 //! The role needs `SELECT`, `INSERT`, `UPDATE` and `DELETE` on the tables.
 //!
 //! The store's writes and each transaction that enters a barrier commit synchronously, whatever the session's setting is. The

@@ -164,24 +164,39 @@ pub(crate) fn quotations(tree: &Tree) -> Vec<String> {
     let bare = |text: &str| text.replace(|c: char| c.is_whitespace() || c == ',', "");
     let mut complaints = Vec::new();
     for (page, source) in [
-        ("docs/guide.md", "servers/synod/examples/guide.rs"),
-        ("docs/backup.md", "servers/synod/examples/guide.rs"),
-        ("docs/operations.md", "servers/synod/examples/guide.rs"),
-        ("docs/tls.md", "servers/synod/examples/guide.rs"),
-        ("docs/upgrades.md", "servers/synod/tests/it/upgrades.rs"),
-        ("docs/effects.md", "servers/synod/tests/it/effects.rs"),
+        ("docs/using/guide.md", "servers/synod/examples/guide.rs"),
         (
-            "docs/outbox.md",
+            "docs/operating/backup.md",
+            "servers/synod/examples/guide.rs",
+        ),
+        (
+            "docs/operating/operations.md",
+            "servers/synod/examples/guide.rs",
+        ),
+        ("docs/operating/tls.md", "servers/synod/examples/guide.rs"),
+        (
+            "docs/using/upgrades.md",
+            "servers/synod/tests/it/upgrades.rs",
+        ),
+        ("docs/using/effects.md", "servers/synod/tests/it/effects.rs"),
+        (
+            "docs/using/outbox.md",
             "adapters/postgres/tests/it/outbox/page.rs",
         ),
-        ("docs/sagas.md", "adapters/postgres/tests/it/saga/page.rs"),
-        ("docs/xa.md", "examples/bank/tests/it/page.rs"),
         (
-            "docs/replication.md",
+            "docs/using/sagas.md",
+            "adapters/postgres/tests/it/saga/page.rs",
+        ),
+        ("docs/using/xa.md", "examples/bank/tests/it/page.rs"),
+        (
+            "docs/using/replication.md",
             "leaderless/replicate/examples/manual.rs",
         ),
-        ("docs/transport.md", "examples/transport/tests/it/page.rs"),
-        ("docs/durable.md", "examples/sqlite/src/lib.rs"),
+        (
+            "docs/using/transport.md",
+            "examples/transport/tests/it/page.rs",
+        ),
+        ("docs/using/durable.md", "examples/sqlite/src/lib.rs"),
         ("README.md", "servers/synod/README.md"),
     ] {
         let compiled = bare(tree.text(source).unwrap_or_default());

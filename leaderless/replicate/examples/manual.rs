@@ -1,4 +1,4 @@
-//! The steps of `docs/replication.md`, on four nodes in one process.
+//! The steps of `docs/using/replication.md`, on four nodes in one process.
 
 use std::error::Error;
 use std::time::Duration;

@@ -76,7 +76,7 @@
 //! restore a single member from a backup.
 //!
 //! A member whose storage is lost cannot return. [`Stored::export`] takes the values from the
-//! storages that are left, for a new cluster: `docs/registers.md` in the repository has the steps.
+//! storages that are left, for a new cluster: `docs/using/registers.md` in the repository has the steps.
 //!
 //! # Limits
 //!

@@ -1,4 +1,4 @@
-//! Tests of the handles, in virtual time. The prefixes `l1` to `l9` name the rules in `docs/locks.md`.
+//! Tests of the handles, in virtual time. The prefixes `l1` to `l9` name the rules in `docs/using/locks.md`.
 #![allow(clippy::unwrap_used, reason = "may panic")]
 
 mod cancellation;

@@ -1,5 +1,5 @@
 //! The move from ZooKeeper and back, and the restore of a backup: the commands of the program.
-//! `docs/zookeeper.md` in the repository has the procedures.
+//! `docs/operating/zookeeper.md` in the repository has the procedures.
 
 mod export;
 mod handover;

@@ -1,4 +1,4 @@
-//! The code of `docs/guide.md` and `docs/backup.md`, with all nodes in one process. `tidy` checks
+//! The code of `docs/using/guide.md` and `docs/operating/backup.md`, with all nodes in one process. `tidy` checks
 //! that these pages quote this file.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "an application")]
 

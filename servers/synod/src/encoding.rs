@@ -20,7 +20,7 @@
 //! A server refuses a command with an unknown field or variant. If it meets one in the log or in a
 //! snapshot, it stops: to skip it would give the replicas different states. So raise
 //! [`Replicated::VERSION`](crate::Replicated::VERSION) with each addition, and use the addition
-//! only in that version of the cluster. `docs/upgrades.md` in the repository has the procedure.
+//! only in that version of the cluster. `docs/using/upgrades.md` in the repository has the procedure.
 //! Clients ignore unknown fields of responses and answers.
 //!
 //! # Limits

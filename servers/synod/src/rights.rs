@@ -101,7 +101,7 @@ impl Right {
     }
 }
 
-/// Returns the rights that a request needs. `docs/tls.md` has the same table.
+/// Returns the rights that a request needs. `docs/operating/tls.md` has the same table.
 const fn needs(request: &Request) -> &'static [Right] {
     match request {
         Request::Hello(..) => &[],

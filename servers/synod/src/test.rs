@@ -1,4 +1,4 @@
-//! Tools for the tests of an application. `docs/testing.md` in the repository introduces them.
+//! Tools for the tests of an application. `docs/using/testing.md` in the repository introduces them.
 
 #[cfg(feature = "test")]
 mod check;

@@ -37,7 +37,7 @@ use server::Records;
 /// ```
 ///
 /// Leases end by the clock of the ensemble, and not with a session. The client replaces a session
-/// that has expired, and its holders keep their locks. `docs/locks.md` in the repository has the
+/// that has expired, and its holders keep their locks. `docs/using/locks.md` in the repository has the
 /// nodes and the limits.
 #[derive(Clone, Debug)]
 pub struct ZooKeeperLocks {

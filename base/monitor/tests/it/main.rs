@@ -42,7 +42,7 @@ fn each_kind_of_incident_has_its_own_limit_and_all_series_are_documented() {
     capture.assert_lines(&["ERROR", "DEBUG", r#"kind="y" count=1"#]);
     let series = "synod_task_incidents_total,task=a,name=b,kind=x";
     assert_eq!(capture.counter(series), 2);
-    let page = include_str!("../../../../docs/monitoring.md");
+    let page = include_str!("../../../../docs/operating/monitoring.md");
     for name in capture.names() {
         assert!(page.contains(&format!("| `{name}` |")), "{name}");
     }

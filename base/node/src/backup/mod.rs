@@ -19,7 +19,7 @@
 //! ```
 //!
 //! [`Survivor`] makes a backup from the directory of a stopped node. All functions of this module
-//! block. `docs/backup.md` has the procedures, their risks and the format.
+//! block. `docs/operating/backup.md` has the procedures, their risks and the format.
 
 mod error;
 mod file;

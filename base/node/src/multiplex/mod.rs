@@ -1,7 +1,7 @@
 //! Many replicated groups on one [`Transport`](synod_core::Transport), with one port and one
 //! connection for each pair of hosts.
 //!
-//! [`Multiplexer::open`] returns the transport for the node of one group. `docs/groups.md` has the
+//! [`Multiplexer::open`] returns the transport for the node of one group. `docs/using/groups.md` has the
 //! limits and the costs of a group.
 //!
 //! ```

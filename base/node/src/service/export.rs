@@ -1,4 +1,4 @@
-//! The export of reports to the `metrics` crate. `docs/monitoring.md` lists the names.
+//! The export of reports to the `metrics` crate. `docs/operating/monitoring.md` lists the names.
 
 use alloc::format;
 use alloc::string::ToString;

@@ -16,7 +16,7 @@
 //! full. Connections have a [maximum age](crate::stream::StreamConfigBuilder::max_connection_age).
 //!
 //! Keep the authority for this purpose alone: the holder of a certificate from it that names a node
-//! can be that node. `docs/tls.md` in the repository makes an authority and certificates with
+//! can be that node. `docs/operating/tls.md` in the repository makes an authority and certificates with
 //! `openssl`; the example `tls` makes them in Rust.
 
 mod certificate;

@@ -79,7 +79,7 @@
 //! new segment. So the number of files grows with the records and not with the starts.
 //!
 //! A start deletes obsolete files before it writes anything, and on a full disk also the reserve
-//! and the unused end of the newest segment. `docs/disk.md` in the repository says how much space a
+//! and the unused end of the newest segment. `docs/operating/disk.md` in the repository says how much space a
 //! node needs.
 //!
 //! # Torn writes and damage

@@ -30,7 +30,7 @@ const CASES: &[Case] = &[
         "code in the guide is compiled",
         |tree| {
             tree.put("servers/synod/examples/guide.rs", "fn main() { start(1); }");
-            tree.put("docs/guide.md", "```rust\nstart(2);\n```");
+            tree.put("docs/using/guide.md", "```rust\nstart(2);\n```");
         },
         "the block at `start(2);`",
     ),

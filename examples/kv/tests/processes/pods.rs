@@ -1,4 +1,4 @@
-//! Trials that play the StatefulSet of `docs/deployment.md`: each pod has one command line, and the
+//! Trials that play the StatefulSet of `docs/operating/deployment.md`: each pod has one command line, and the
 //! clients have only the address of the Service.
 
 mod controller;

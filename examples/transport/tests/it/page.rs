@@ -1,4 +1,4 @@
-//! The program of `docs/transport.md`, which is only compiled.
+//! The program of `docs/using/transport.md`, which is only compiled.
 #![allow(dead_code, unused_variables, reason = "the page shows no use")]
 
 use std::error::Error;

@@ -54,7 +54,7 @@ impl Site {
             .collect()
     }
 
-    /// Writes the files that `docs/tls.md` makes with `openssl`.
+    /// Writes the files that `docs/operating/tls.md` makes with `openssl`.
     pub(crate) fn issue_certificates(&self) -> Outcome {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

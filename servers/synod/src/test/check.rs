@@ -28,7 +28,7 @@ const LENGTHS: [usize; 12] = [10, 10, 20, 20, 20, 20, 40, 40, 40, 40, 80, 300];
 /// Checks that all nodes agree on the state `S` after crashes, partitions, snapshots and upgrades.
 ///
 /// `command` draws a random command. Draw keys from a small range, so that commands meet. The call
-/// takes one or two seconds. `docs/testing.md` in the repository says what is simulated.
+/// takes one or two seconds. `docs/using/testing.md` in the repository says what is simulated.
 ///
 /// ```
 /// #[derive(Default, serde::Serialize, serde::Deserialize)]

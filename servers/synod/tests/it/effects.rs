@@ -1,4 +1,4 @@
-//! Time, timers, work on the leader, the feed and local handles. `docs/effects.md` quotes this file.
+//! Time, timers, work on the leader, the feed and local handles. `docs/using/effects.md` quotes this file.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::Sender;

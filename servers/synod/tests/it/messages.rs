@@ -67,7 +67,7 @@ async fn assert_printed(page: &str, scenes: &[Scene]) {
     if root.join("Cargo.toml.orig").exists() {
         return;
     }
-    let page = std::fs::read_to_string(root.join("../../docs").join(page)).unwrap();
+    let page = std::fs::read_to_string(root.join("../../docs/operating").join(page)).unwrap();
     let mut missing = listed(&page);
     assert!(missing.len() > 10, "the tables are not found");
     missing.retain(|message| !printed.lines().any(|line| matches(line, message)));

@@ -1,4 +1,4 @@
-//! Releases of an application, and commands that it cannot apply. `docs/upgrades.md` quotes this file.
+//! Releases of an application, and commands that it cannot apply. `docs/using/upgrades.md` quotes this file.
 
 use serde::{Deserialize, Serialize};
 use synod::test::MemoryCluster;

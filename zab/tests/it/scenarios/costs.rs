@@ -1,4 +1,4 @@
-//! Counts the messages and message delays of operations, for the figures in `docs/choosing.md`.
+//! Counts the messages and message delays of operations, for the figures in `docs/using/choosing.md`.
 
 use super::play::Stage;
 

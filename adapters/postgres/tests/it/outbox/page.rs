@@ -1,4 +1,4 @@
-//! The program of `docs/outbox.md`.
+//! The program of `docs/using/outbox.md`.
 #![allow(
     dead_code,
     reason = "the test passes the URL of its server instead of calling `main`"

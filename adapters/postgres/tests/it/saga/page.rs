@@ -1,4 +1,4 @@
-//! The program of `docs/sagas.md`.
+//! The program of `docs/using/sagas.md`.
 #![allow(
     dead_code,
     reason = "the test passes the URL of its server instead of calling `main`"

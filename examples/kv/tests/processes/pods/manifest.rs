@@ -6,7 +6,7 @@ use synod_core::NodeId;
 
 use crate::cluster::Layout;
 
-const TEXT: &str = include_str!("../../../../../docs/deployment/statefulset.yaml");
+const TEXT: &str = include_str!("../../../../../docs/operating/deployment/statefulset.yaml");
 
 /// The text of a manifest.
 #[derive(Clone)]
