@@ -26,6 +26,34 @@ use crate::protocol::ClientId;
 use crate::request::{LockRequest, check_text};
 
 /// A client of a lock store. Open one for each process; clones are cheap.
+///
+/// ```
+/// use std::time::Duration;
+/// use synod_lock::{Locks, MemoryLocks, Mode, TokioClock};
+///
+/// #[tokio::main(flavor = "current_thread")]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let locks = Locks::start(MemoryLocks::new(TokioClock::new()))?;
+///     let ttl = Duration::from_secs(30);
+///
+///     // Each machine starts this hourly job, and only the first one runs it.
+///     let window = Duration::from_secs(50 * 60);
+///     assert_eq!(locks.once("invoices", window, async |_| "sent").await?, Some("sent"));
+///     assert_eq!(locks.once("invoices", window, async |_| "sent").await?, None);
+///
+///     // The holder is the leader.
+///     let _leadership = locks.acquire("scheduler", ttl).label("10.0.0.7:8080").await?;
+///     assert_eq!(locks.leader("scheduler").await?.as_deref(), Some("10.0.0.7:8080"));
+///
+///     // A cached value is current while its lease lasts. A writer waits until each reader's lease
+///     // has been given up or has expired.
+///     let lease = locks.acquire("user/7", ttl).mode(Mode::ReadLease).await?;
+///     assert!(lease.remaining().is_ok());
+///     let _writer = locks.acquire("user/7", ttl).await?;
+///     assert!(lease.remaining().is_err());
+///     Ok(())
+/// }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Locks<S = Linearizable> {
     pub(super) session: Arc<Session>,

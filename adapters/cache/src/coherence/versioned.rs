@@ -23,6 +23,34 @@ use crate::planted::planted;
 /// - any other read may return an earlier value, normally for up to one [`interval`](Polling::interval).
 ///
 /// This holds if loaders see every write that the change log has reported, and no clock runs more than 1 % slow.
+///
+/// ```
+/// use std::time::Duration;
+/// use synod_cache::{Cache, Changes, Polling, TokioClock, Version, Versioned};
+///
+/// // These stand in for your database, in which a write to user 7 has returned this version.
+/// const WRITTEN: Version = Version { log: 1, number: 1 };
+///
+/// async fn load_user(_id: u64) -> std::io::Result<String> {
+///     Ok("Ada".into())
+/// }
+///
+/// async fn changes_after(_known: Option<Version>) -> std::io::Result<Changes<u64>> {
+///     Ok(Changes { latest: WRITTEN, keys: vec![7] })
+/// }
+///
+/// #[tokio::main(flavor = "current_thread")]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let cache = Cache::builder(10_000).build(TokioClock::new())?;
+///     let polling = Polling { interval: Duration::from_millis(200), lease: Duration::from_secs(5) };
+///     let (users, follower) = Versioned::new(cache, polling, changes_after)?;
+///     tokio::spawn(follower); // polls the change log
+///
+///     // A read that passes the version of a write sees that write, on any node.
+///     assert_eq!(users.get_or_load_at(WRITTEN, 7, load_user).await?, "Ada");
+///     Ok(())
+/// }
+/// ```
 pub struct Versioned<K, V, C> {
     owner: Arc<Owner<K, V, C, Lease>>,
 }

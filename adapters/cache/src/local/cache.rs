@@ -23,6 +23,26 @@ use crate::stats::{Cause, Stats};
 ///
 /// The weight of its entries never exceeds the capacity, and it evicts a live entry only when no expired one is left.
 /// Memory grows with the entries, of which there are at most 2³² − 3.
+///
+/// ```
+/// use synod_cache::{Instant, LocalCache, Policy};
+///
+/// fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let mut pages = LocalCache::<&str, Vec<u8>>::builder(1 << 20)
+///         .policy(Policy::Lru)
+///         .weigher(|_, page| page.len() as u64)
+///         .build()?;
+///     let now = Instant::START;
+///     pages.insert(now, "/", vec![0; 512])?;
+///     assert!(pages.get(now, "/").is_some());
+///
+///     // A load that began before an invalidation stores nothing.
+///     let ticket = pages.begin_load(now, "/news");
+///     pages.invalidate("/news");
+///     assert!(!pages.finish_load(now, ticket, vec![0; 64])?);
+///     Ok(())
+/// }
+/// ```
 pub struct LocalCache<K, V> {
     rules: Rules<K, V>,
     hasher: KeyHasher,
