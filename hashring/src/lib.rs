@@ -14,6 +14,10 @@
 
 extern crate alloc;
 
+// Each rule implements `placement` with two answers: the node of a key, and the key's order of the
+// other nodes. `routing` and `guard` are the client's and the server's side of an epoch. Only the
+// feature `migration` needs another crate of the family.
+//
 // The files form layers, and imports never point to a later one:
 //
 // 1. basic types: hash, logarithm, epoch, limits, node_id, error

@@ -10,6 +10,24 @@
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
+// Each module imports only from those listed before it. `docs/using/locks.md` states the rules.
+// - `error`, `fence`, `request` and `protocol` are plain data.
+// - `server` has `LockState`, the holders and the queue of one lock.
+// - `client` has `LockClient`, which acquires, renews and releases on a majority of its servers.
+// - `backend` and `conform` have the traits of stores and their suites.
+// - `replicated` runs `LockState` in a state machine, with a time that advances by commands.
+// - `handle` has futures, guards and their driver `Renewals`.
+//
+// An acquisition on a `Store` takes these steps:
+// 1. `locks.rs::acquire` builds the request, and `acquire.rs::into_future` gives it to the client.
+// 2. `renewals.rs::run_machine` takes the outputs, and `renewals.rs::send` sends them in batches.
+// 3. `versioned.rs::write` reads the record, calls `state.rs::apply`, and writes the record if its
+//    version is unchanged. The new version is the fencing token.
+// 4. The client schedules the renewals, and resolves the future with a `Held`.
+//
+// A client has no disk and no peers, so it does not run under the driver of `synod-node`. Guards
+// share its machine under a mutex, and check their deadline even if the driver stalls.
+
 extern crate alloc;
 #[cfg(any(test, feature = "std"))]
 extern crate std;

@@ -9,6 +9,13 @@
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
+// A value is built from a formula, and checked when it is built.
+// - `expr` and `grid` have formulas, `lower` their normal form, and `gate` their compiled form.
+// - `quorum`, `highest` and `tally` evaluate a system over bit masks, values and answers.
+// - `intersect` has the proofs, for the pairs and triples in `raft`, `paxos` and `read_write`.
+// - `inspect`, `minimal`, `smallest`, `resilient` and `load` describe and compare systems.
+// - `membership` has voters and learners. `codec` and `form` have the bytes and the serde form.
+
 extern crate alloc;
 #[cfg(test)]
 extern crate std;

@@ -10,6 +10,22 @@
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
+// A node is a `Replica` of `synod-core`, the term and the vote (`node`), and a role. Only `raft`
+// changes roles, and `raft/dispatch.rs` says which message means what in which term.
+// - `election`, `follower` and `leader` are the roles, and `restore` starts from a disk.
+// - A leader sends in `leader/replicate.rs`, knows each follower by `progress`, confirms reads in
+//   `leader/read.rs`, and leads through joint configurations and transfers in `leader/changes.rs`.
+// - The timers of `config` act in `leader.rs::tick`, `replicate.rs::replicate_to` and
+//   `node.rs::election_timeout`.
+// - `base/core/src/replication/apply_pipeline.rs` decides what the application receives, and
+//   `base/core/src/replication/identity/exchange.rs` what a lost disk leads to.
+//
+// The options have their messages in `extension`. The default settings send none of them.
+// - Leases are in `lease` and `leader/lease.rs`.
+// - Witnesses and priorities are in `witness` and `leader/priority.rs`.
+// - Quiescence is in `follower/options.rs` and `leader/quiescence.rs`.
+// - Paced and delegated snapshots are in `relay` and `leader/snapshots.rs`.
+
 extern crate alloc;
 #[cfg(test)]
 extern crate std;

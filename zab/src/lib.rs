@@ -10,6 +10,18 @@
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
+// A node is built on a `Replica` of `synod-core`. Only `zab` changes roles, and `zab/dispatch.rs`
+// says which message means what in which role.
+// - `looking` is a node without a leader. Its `election` only guesses.
+// - A leader gets an epoch in `leader/discovery.rs` and a history in `leader/synchronisation.rs`,
+//   and proposes in `leader/replicate.rs`. `follower` is the other side of all three.
+// - `learner` is a leader's knowledge of one follower or observer.
+// - `node` has both epochs, and `node/voters.rs` the quorums while the voters change.
+//
+// The term of an entry is its epoch and the index after which that epoch began, so its zxid needs
+// no bytes. Each message between a leader and a follower names their session, and depends on the
+// order of the link.
+
 extern crate alloc;
 #[cfg(test)]
 extern crate std;

@@ -10,6 +10,9 @@
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
+// `local` has the policies over a slab, with timers and the tickets of loads. `concurrent` runs one
+// load for each key on `quick_cache`. `coherence` holds one lease for a whole cache.
+
 extern crate alloc;
 #[cfg(feature = "std")]
 extern crate std;

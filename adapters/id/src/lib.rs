@@ -10,6 +10,10 @@
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
+// `generator`, `layout` and `id` are the plain Snowflake, its fields and its text. `store` has the
+// loop around a conditional write, by which `seats` reserves disjoint times for each worker number,
+// and `segments` numbers for a counter. `refills` is the task that reserves ahead.
+
 extern crate alloc;
 #[cfg(feature = "std")]
 extern crate std;

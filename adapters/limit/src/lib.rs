@@ -10,6 +10,11 @@
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
+// `meter` has the three algorithms for a `quota`, in ticks of any length. `bucket` is one client,
+// and `keyed` the bounded table of many. `limiter` adds a clock, whose steps back `timeline`
+// removes, and atomic slots for the most frequent decision. `distributed::Table` is the reference
+// for stores. The other public modules each have a plain value, a shared form and a layer.
+
 extern crate alloc;
 #[cfg(feature = "std")]
 extern crate std;

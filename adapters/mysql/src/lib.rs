@@ -7,6 +7,9 @@
 //! - [`outbox`] and [`saga`] have the tables for the transactions of sqlx.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+// `xa` implements `ResourceManager`, on which `examples/bank` tests the manager. `outbox` repeats
+// `Topic` of `synod-commit` in scripts, and a test compares the two.
+
 #[cfg(any(feature = "mysql_async", feature = "sqlx"))]
 extern crate alloc;
 

@@ -9,6 +9,12 @@
 //! - [`ChangeLog`] is for `synod-cache`.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+// `locks` repeats `LockState` in PL/pgSQL, so that one call of the hidden `Store::decide_locks`
+// serves a batch. `locks/install.sql` explains how a lock moves between the procedure and clients
+// that write records. `outbox` repeats `Topic` in stored functions; `outbox/upgrade.sql` explains
+// the floors that keep requests short under an old snapshot. Tests compare both with the originals.
+// `saga/objects.sql` repeats the decoder of sagas, for the view of operators.
+
 extern crate alloc;
 
 #[cfg(feature = "cache")]

@@ -8,6 +8,10 @@
 //! - [`driver`] connects by the crate `redis`. For another driver, implement [`Connection`].
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+// `lock` and `limit` repeat `LockState` and the meters of `synod-limit` in Lua, and tests compare
+// them. In `driver`, `Reconnecting` chooses a node, a `Node` decides when to connect again, and a
+// `Link` finds the primary through Sentinels.
+
 extern crate alloc;
 
 mod connection;

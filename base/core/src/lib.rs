@@ -12,6 +12,18 @@
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
+// There is one module for each audience, and each imports only from those listed before it.
+// - `machine`, for authors of protocols and drivers: `Machine`, ids and the `Outbox`.
+// - `codec`, `frame`: values as bytes, then length, checksum, version and group around them.
+// - `replicated_log`: the contract of a log, and `MemoryLog`, the write-ahead log's reference.
+// - `replication`: the parts that Raft, Multi-Paxos and ZAB share.
+// - `io`, for authors of drivers: `Storage`, `Transport`, `Clock`, and `Calls` to await tickets.
+// - `session`, `client`, `state_machine`, for applications: a retried command is applied once.
+// - `journal`: the storage of machines that are not logs.
+// - `mem`, `conform`, for tests: an environment in memory, and the conformance suites.
+//
+// The root re-exports what most applications need. `released` keeps the names of earlier versions.
+
 extern crate alloc;
 #[cfg(any(test, feature = "std"))]
 extern crate std;

@@ -9,6 +9,18 @@
 //!   [`multiplex`] runs many groups on one transport.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+// Each module imports only from those listed before it.
+// - `sync` has locks and wake-ups, and `mailbox` the bounded queue from handles to a driver.
+// - `driver` is the event loop of any `Machine`, with the interface `App` to the layer above.
+// - `error` and `handle` are the application's access, and `apply` runs its state machine.
+// - `service` has `Node`, a log and a state machine as an `App`. `client` drives the client.
+// - `wal` is the write-ahead log, and `backup` has backups, restores and recovery.
+// - `stream`, `tls` and `multiplex` are the transports, and `clock` has the clocks of runtimes.
+//
+// `driver`, `handle`, `service`, `stream` and `multiplex` depend on no runtime. After each write,
+// `service/budget.rs` compares the free space with the next snapshot's need. It gives the log an
+// allowance of bytes, because forwarded commands never pass the driver.
+
 extern crate alloc;
 
 mod apply;

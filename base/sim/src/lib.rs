@@ -8,6 +8,19 @@
 //! - [`linear`] checks a [`history`] of clients, also one from a real cluster.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+// - `world`, `subject`, `disk` and `device` are the platform, which runs any `Machine`.
+// - A scenario uses the machines and checks invariants: `log` for replicated logs, with its
+//   `Clients`, `Oracle` and `Replica`s, and `clients` for machines with one command at a time.
+// - `plan` and `schedule` are drawn from a seed, and `check` has the invariants of logs.
+// - `campaign`, `shrink` and `trace` run many seeds, reduce a failure and show it.
+// - `erased` hides the types of a protocol, so that the simulator is compiled once.
+// - `linear`, `topology`, `slow_links` and `shard` need no world.
+//
+// The world calls the `Scenario`, which acts through `SimContext` and never calls the world. The
+// world carries out a machine's outputs after the scenario has returned. The network, the disks and
+// the nodes share only the `Kernel`: time, agenda, incidents and trace. `world/driver.rs` connects
+// them with the machines, and `world/fault.rs` applies faults.
+
 extern crate alloc;
 
 mod agenda;

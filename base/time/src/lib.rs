@@ -9,6 +9,9 @@
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
+// `time`, `store` and `monitor` are crates of their own so that limiters, ids and caches need no
+// other part of the family. `dev/tidy/src/copies.rs` refuses another time-out or back-off.
+
 extern crate alloc;
 #[cfg(feature = "std")]
 extern crate std;

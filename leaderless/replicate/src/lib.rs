@@ -9,6 +9,25 @@
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
+// This is a crate of its own so that users of `synod-quorum` compile none of it. Its data are
+// lattices: `vector` has dots and version vectors, `entry` the values of one key, and `partition` a
+// range of keys with its floor, the vector of writes whose effects a node has. The floor replaces
+// tombstones, and decides whether a comparison is needed.
+//
+// In `machine`, `replica` dispatches and `node` has the shared state. `coordinator` and `operation`
+// run requests, and `writer` gives a write its dot. `filling` decides when a replica counts for
+// reads, and `search` when a session does without a lost write. `summary` and `repair` are the two
+// sides of a comparison. A node answers itself through a loopback, so its own copy takes the path
+// of the others. `window` limits the large values in flight, also for `register`.
+//
+// Three rules carry the safety:
+// - A dot leaves its replica only when it is durable there. A replica that cannot prove that it
+//   knows its last dot takes a new actor.
+// - A floor rises only over writes whose effects are in all keys of the partition, also in the
+//   deleted ones.
+// - A node drops data only after all replicas have stored that state of it. This needs no agreement
+//   on the layout.
+
 extern crate alloc;
 #[cfg(any(test, feature = "std"))]
 extern crate std;

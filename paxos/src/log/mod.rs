@@ -76,7 +76,7 @@
 //! - A removed voter is no longer a member. It can return as a learner, with its old disk. With an empty disk give it a
 //!   new id, because a node that remembers the old disk would make it stop.
 
-// `docs/architecture.md` shows how these files build on each other.
+// `paxos/src/lib.rs` shows how these files build on each other.
 mod catch_up;
 mod codec;
 mod config;

@@ -6,6 +6,9 @@
 //! - [`synod::Admin`] has the same operations as calls.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+// The commands use only `synod`: `Admin` for a running cluster, and its readers for files.
+// `databases` uses only public calls of `synod-commit` and its adapters.
+
 mod args;
 mod backup;
 mod check;

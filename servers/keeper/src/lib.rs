@@ -6,6 +6,19 @@
 //! - [`Keeper::start`] runs a server in your program, from a [`Config`].
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+// The machine of `synod-zookeeper` runs on a `synod::Server`, behind the one mutex of `shared`.
+// - `connection` has a task for each client. A read needs no other task.
+// - `proposer` takes the outputs, so that all requests that are ready share a batch.
+// - `replica` applies entries, and encodes and decodes snapshots outside of the mutex. The first
+//   tree comes through the log (`replica/arrival.rs`), so no operator compares imports.
+// - `members` follows the list of servers, and `last_list` refuses a copy of a directory.
+// - The export in `migration` replays the log and makes its term ZooKeeper's epoch, so that
+//   ZooKeeper elects an export with all commits.
+// - `tls` reads ZooKeeper's stores. The machine admits a connection before its handshake, and
+//   learns only the subject of the certificate.
+// - `config` and `words` have ZooKeeper's formats. `admin` serves the same figures over HTTP, where
+//   a visitor reads a clone of the tree as a `Caller`.
+
 mod admin;
 mod config;
 mod connection;

@@ -9,6 +9,23 @@
 //! - [`lock`] and [`limit`] are complete services.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+// Only this crate knows all protocols. Each module imports only from those listed before it.
+// - `addresses`, `error`, `cluster` and `tls` are checked settings.
+// - `record` and `status` are the state of a node, as operators receive it.
+// - `membership` has the rules of names, founding and addresses, without I/O.
+// - `encoding` has the bytes and digests of values. Serde shows a set as a sequence, so an order
+//   counts only where type and address prove a stored list.
+// - `api`, `durable` and `replicated` are the traits of an application. `runtime` is tokio or smol.
+// - `engine` is the state machine of a server, and `feed` reads its applied commands.
+// - `files`, `address_book` and `recovery_order` store addresses and orders beside the log.
+// - `wire` is the protocol of clients. The listener checks `rights` before the endpoint.
+// - `endpoint` checks commands against the members' versions, evaluates watches, and limits memory.
+// - `client` has sessions over a route. Its `directory` derives the cluster and the routes from the
+//   last answer of each address; only given addresses can move it to another key.
+// - `admin` repeats changes, transfers and backups at each new leader.
+// - `server` has the builder, the start, the exchange of cards, the recovery and the tasks.
+// - `test`, `limit`, `store` and `lock` are built on the server.
+
 #[cfg(not(any(feature = "tokio", feature = "smol")))]
 compile_error!("synod needs a runtime: enable its feature `tokio` or `smol`");
 

@@ -15,6 +15,22 @@ extern crate alloc;
 #[cfg(feature = "zookeeper-client")]
 extern crate std;
 
+// `state` has all that is replicated, and `server` all that is local. ZooKeeper's leader decides a
+// request on a speculative state and logs the result. Here a node logs the request as it came, and
+// every replica decides it. So any log will do, and a zxid has no epoch. A write takes these steps:
+// 1. `server/connection.rs` appends it to the next batch. Later reads wait in the connection.
+// 2. `server/proposer.rs` numbers the batch within its origin, which is one start of one node, and
+//    proposes it until it is applied.
+// 3. `state` executes only the next batch of an origin, and only requests of the connection that
+//    owns their session. So a lost, repeated or reordered proposal leaves no hole, and a client
+//    does not notice an election.
+// 4. After each transaction, `server/effects.rs` queues the events, then the reply, and then
+//    executes the reads that waited.
+//
+// `server/lease.rs` has the argument for the expiry of sessions. The read-only mode resumes no real
+// session, because its client may believe in a lock. The driver polls for the requests of
+// `server/reconfig.rs`, so it keeps no state of its own.
+//
 // The modules form layers, and imports never point to a later one: planted, wire, acl, tree,
 // entry, config, state, files, server. `lock` is a client, and uses none of them.
 

@@ -1,5 +1,8 @@
 //! The times that keep a node from answering a session that may have expired.
 //!
+//! Reads and pings are not logged, so 10,000 idle sessions cost the log as much as one. The owner's
+//! node logs the expiry of a silent client, and the leader that of the sessions of a silent node.
+//!
 //! Let T be the time-out of a session, and p the time at which its node first proposed the last
 //! batch that this node has applied. The leader cannot have applied that batch before p.
 //!
@@ -10,7 +13,16 @@
 //! | p + 2T/3 | the node closes the connection, so that the client tries another node |
 //! | p + 4T/3, or later | the leader proposes the expiry, which a later batch voids |
 //!
-//! So a session lives for at least T after any reply, as in ZooKeeper.
+//! An expiry names the last batch of the node. If it precedes the batch of p in the log, the node
+//! has applied it and closed the connection. Otherwise it takes effect only if it names that batch
+//! or a later one, so the leader has proposed it after p + 4T/3.
+//!
+//! So a session lives for at least T after any reply, as in ZooKeeper. This assumes that monotonic
+//! clocks run at the same rate, also in a suspended machine. It needs neither synchronised clocks
+//! nor a unique leader. In return, a session outlives a crash of its client and node by up to 4T/3.
+//!
+//! A node that has applied no batch of its own for T/3 proposes no expiry, so an outage of the log
+//! or a pause expires nothing. A new leader starts its timers again, as in ZooKeeper.
 
 use core::time::Duration;
 
