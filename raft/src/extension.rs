@@ -14,6 +14,7 @@ use crate::tagged::put;
 
 /// A message of protocol version 2. It travels in a [`Propose`](crate::Body::Propose) with a reserved ticket, which a
 /// node of version 1 drops. A cluster with the default settings sends none.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
 pub enum Extension {
@@ -74,6 +75,7 @@ pub enum Extension {
 }
 
 /// The settings and snapshots of a follower. The default describes a follower that sends no profile.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 #[non_exhaustive]
 pub struct Profile {

@@ -24,6 +24,7 @@ pub struct Message {
     /// The sender's current term.
     pub term: Term,
     /// The content.
+    #[doc(hidden)]
     pub body: Body,
 }
 
@@ -122,6 +123,7 @@ impl Message {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 // With a tag of one byte, moves of a message would be unaligned.
+#[doc(hidden)]
 #[repr(u64)]
 pub enum Body {
     /// Requests a vote in the message's term (Raft §5.2, `RequestVote`). A pre-vote asks whether the voter would vote
@@ -333,6 +335,7 @@ impl Extension {
 }
 
 /// Entries to append to a follower's log, or none.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Append {
@@ -347,6 +350,7 @@ pub struct Append {
 }
 
 /// A chunk of a snapshot.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SnapshotChunk {

@@ -60,6 +60,7 @@ impl Decode for Term {
 
 /// An index in the log, and the term of the entry there. Two logs that agree on one position agree on all entries
 /// before it (Raft §5.3, Log Matching).
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Position {

@@ -20,6 +20,7 @@ pub struct Message {
     /// that it has accepted.
     pub generation: StorageId,
     /// The content.
+    #[doc(hidden)]
     pub body: Body,
 }
 
@@ -50,6 +51,7 @@ pub struct Message {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 // With a tag of one byte, moves of a message would be unaligned.
+#[doc(hidden)]
 #[repr(u64)]
 pub enum Body {
     /// The sender's vote, or its leader (a notification of `FastLeaderElection`). A leader that tells a learner that
@@ -237,6 +239,7 @@ impl Body {
 
 /// A vote for a leader. Votes are compared by epoch, then by the end of the candidate's log, then by id. A vote is a
 /// guess: the leader verifies its log during discovery.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Vote {
@@ -249,6 +252,7 @@ pub struct Vote {
 }
 
 /// The state of a node in an election.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum PeerState {
@@ -261,6 +265,7 @@ pub enum PeerState {
 }
 
 /// The vote of a node, with the state of the node.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Notification {
@@ -273,6 +278,7 @@ pub struct Notification {
 }
 
 /// The history of a node, in the answer to [`NewEpoch`](Body::NewEpoch).
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct History {
@@ -296,6 +302,7 @@ pub struct History {
 }
 
 /// A chunk of a snapshot.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SnapshotChunk {
@@ -310,6 +317,7 @@ pub struct SnapshotChunk {
 }
 
 /// The next entries of the leader's log, with its commit index.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Proposal {

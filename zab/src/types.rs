@@ -101,6 +101,7 @@ impl Zxid {
 
 /// The id of a session between a follower and a leader. The follower chooses it, and every message between the two
 /// carries it, so that messages of earlier sessions are dropped. (ZooKeeper opens a connection for each session.)
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Session(pub u64);

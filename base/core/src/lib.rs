@@ -4,8 +4,7 @@
 //!
 //! - An application implements [`StateMachine`]. With [`Sessions`] and a [`Client`], each of its
 //!   commands takes effect once.
-//! - A protocol implements [`Machine`], and a log also [`ReplicatedLog`]. [`machine`],
-//!   [`replicated_log`] and [`replication`] have the parts to build them from.
+//! - A protocol implements [`Machine`], and a log also [`ReplicatedLog`].
 //! - A storage implements [`Storage`], and a network [`Transport`]. [`conform`] tests both, and
 //!   [`mem`] has both in memory.
 #![cfg_attr(docsrs, feature(doc_cfg))]

@@ -1,21 +1,23 @@
-//! The parts that replicated logs are built from. For authors of protocols.
-//!
-//! | part | what it does |
-//! |---|---|
-//! | [`Replica`] | everything that a node has in every role; it contains most of the other parts |
-//! | [`StoredState`] | starts a replica from its storage |
-//! | [`ApplyPipeline`] | delivers committed entries to the application, and answers proposals and reads |
-//! | [`ApplyQueue`] | bounds what was delivered and is not applied |
-//! | [`AppliedReports`] | tells a leader how far the state machines of its peers are |
-//! | [`PendingProposals`] | knows which proposal waits for which log index |
-//! | [`ForwardQueue`] | forwards proposals and reads to the leader |
-//! | [`ReadIndexQueue`] | confirms the leadership before a read is answered |
-//! | [`LocalLog`] | what a replica needs of a log |
-//! | [`LeaderLog`] | the log of a protocol in which one leader at a time appends |
-//! | [`ConfigHistory`] | which configuration is in force at which index |
-//! | [`Identity`] | detects lost disks, older copies of disks, and other clusters |
-//! | [`LinkWindow`] | fits the bytes in flight to the speed of a link |
-//! | [`DiskWatch`] | detects a disk that hangs |
+//! The identities of nodes, and the start of a log from its storage or from a backup.
+
+// The hidden items are the parts that Raft, Multi-Paxos and ZAB are built from.
+//
+// | part | what it does |
+// |---|---|
+// | `Replica` | everything that a node has in every role; it contains most of the other parts |
+// | `StoredState` | starts a replica from its storage |
+// | `ApplyPipeline` | delivers committed entries, and answers proposals and reads |
+// | `ApplyQueue` | bounds what was delivered and is not applied |
+// | `AppliedReports` | tells a leader how far the state machines of its peers are |
+// | `PendingProposals` | knows which proposal waits for which log index |
+// | `ForwardQueue` | forwards proposals and reads to the leader |
+// | `ReadIndexQueue` | confirms the leadership before a read is answered |
+// | `LocalLog` | what a replica needs of a log |
+// | `LeaderLog` | the log of a protocol in which one leader at a time appends |
+// | `ConfigHistory` | which configuration is in force at which index |
+// | `Identity` | detects lost disks, older copies of disks, and other clusters |
+// | `LinkWindow` | fits the bytes in flight to the speed of a link |
+// | `DiskWatch` | detects a disk that hangs |
 
 mod applied_reports;
 mod apply_pipeline;

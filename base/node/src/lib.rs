@@ -5,8 +5,7 @@
 //! - [`Node::from_config`] starts a log with your [`StateMachine`] in an [`Environment`], and
 //!   returns the [`Handle`] for proposals and reads. [`Driver`] runs any other machine.
 //! - [`wal`] is the storage, [`stream`] the transport, and [`clock`] has the clocks.
-//! - [`client`] reaches a cluster from outside, [`backup`] saves and restores one, and
-//!   [`multiplex`] runs many groups on one transport.
+//! - [`client`] reaches a cluster from outside, and [`backup`] saves and restores one.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 // Each module imports only from those listed before it.

@@ -17,7 +17,7 @@
 //!
 //! The machine must be a value with `Clone`, `Eq` and `Hash`. Time stands still, so the machine
 //! needs a configuration in which all timers are due. Counters that do not influence its behaviour
-//! belong in a [`Ghost`](synod_core::machine::Ghost), or they would multiply the states.
+//! belong in a `Ghost`, or they would multiply the states.
 #![allow(
     missing_debug_implementations,
     reason = "a failure prints its path, never the tables"

@@ -2,7 +2,7 @@
 //!
 //! # Where to start
 //!
-//! - [`Copies`] has N, W and R, and [`Layout`] says which members store which keys.
+//! - [`Server`] runs a node, and [`Values`] reads and writes. [`Copies`] has N, W and R.
 //! - [`Versions`] is the answer to a read, and [`Level`] the guarantee of a session.
 //! - [`machine`] is a node without I/O. [`register`] and [`committed`] stand alone.
 #![cfg_attr(docsrs, feature(doc_cfg))]

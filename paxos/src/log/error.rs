@@ -124,7 +124,7 @@ pub enum RestoreError {
 }
 
 impl RestoreError {
-    /// Converts an error of [`StoredState`](synod_core::replication::StoredState).
+    /// Converts an error of `StoredState`.
     pub(super) fn shared(error: synod_core::replication::RestoreError) -> Self {
         use synod_core::replication::RestoreError as Shared;
         match error {

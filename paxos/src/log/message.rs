@@ -25,10 +25,12 @@ pub struct Message {
     /// The epoch of the sender. Its promises, proposals and votes count only for members of the same epoch.
     pub epoch: Epoch,
     /// The content.
+    #[doc(hidden)]
     pub body: Body,
 }
 
 /// The content of a message.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Body {
@@ -230,6 +232,7 @@ impl Body {
 }
 
 /// Entries for a follower to accept, or none.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Accept {
@@ -248,6 +251,7 @@ pub struct Accept {
 }
 
 /// The entries of a node in `after < slot <= through`: all votes, or only the chosen ones, as requested.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SlotRange {
@@ -265,6 +269,7 @@ pub struct SlotRange {
 }
 
 /// A chunk of a snapshot.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SnapshotChunk {

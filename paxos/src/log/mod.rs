@@ -48,7 +48,7 @@
 //! Two commands for one slot collide. The leader notices as soon as no command can be chosen there, and proposes in its
 //! classic ballot a command that the votes permit. The node that has offered the other command offers it again in
 //! another slot, under the same ticket. No other node does, and only one slot is open for it at a time, so it is chosen
-//! once. Commands are compared by [`ProposalId`], not by their bytes: two clients that propose equal bytes collide.
+//! once. Commands are compared by their ids, not by their bytes: two clients that propose equal bytes collide.
 //!
 //! The leader measures how long votes take. When they are late, it continues without them. It returns to classic rounds
 //! under a new ballot when fewer than a fast quorum answer, when a quarter of the last 64 slots have collided, or when

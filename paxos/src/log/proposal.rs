@@ -6,6 +6,7 @@ use synod_core::{Decode, DecodeError, Encode, LogIndex};
 
 /// The identity of a proposal: one start of the proposer's machine, and a number that it uses once. Fast rounds
 /// compare proposals by identity, not by their bytes: two clients that propose equal bytes want two entries.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct ProposalId {
@@ -100,6 +101,7 @@ impl Decode for ProposalId {
 }
 
 /// Votes in consecutive slots for consecutive proposals, or for blanks.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Votes {

@@ -6,6 +6,7 @@ use bytes::{Bytes, BytesMut};
 use synod_core::{Decode, DecodeError, Encode, LogIndex};
 
 /// A set of slots: all up to one, and perhaps runs after the first gap.
+#[doc(hidden)]
 #[derive(PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(try_from = "Plain", into = "Plain"))]

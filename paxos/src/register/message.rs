@@ -19,11 +19,13 @@ pub struct Message {
     /// The epoch of the sender's configuration, or `None` if it has no configuration yet.
     pub epoch: Option<u64>,
     /// The content.
+    #[doc(hidden)]
     pub body: Body,
 }
 
 /// The content of a message (CASPaxos §2.2). Answers repeat the key and ballot of the request, so
 /// that late answers are recognised.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Body {
@@ -112,6 +114,7 @@ impl Body {
 }
 
 /// A proposal.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Accept {
@@ -127,6 +130,7 @@ pub struct Accept {
 }
 
 /// One page of the registers for which an acceptor has a vote.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Page {
@@ -141,6 +145,7 @@ pub struct Page {
 }
 
 /// An acceptor's answer about the content of a register.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Held {
@@ -151,6 +156,7 @@ pub enum Held {
 }
 
 /// A phase of a round.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Phase {
@@ -161,6 +167,7 @@ pub enum Phase {
 }
 
 /// The reason why an acceptor refuses a request.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Nack {

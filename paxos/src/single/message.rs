@@ -13,10 +13,12 @@ pub struct Message {
     /// promises.
     pub generation: StorageId,
     /// The content.
+    #[doc(hidden)]
     pub body: Body,
 }
 
 /// The content of a message. The names in brackets are those of the papers.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Body {

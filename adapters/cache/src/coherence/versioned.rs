@@ -42,7 +42,8 @@ use crate::planted::planted;
 /// #[tokio::main(flavor = "current_thread")]
 /// async fn main() -> Result<(), Box<dyn std::error::Error>> {
 ///     let cache = Cache::builder(10_000).build(TokioClock::new())?;
-///     let polling = Polling { interval: Duration::from_millis(200), lease: Duration::from_secs(5) };
+///     let interval = Duration::from_millis(200);
+///     let polling = Polling { interval, lease: Duration::from_secs(5) };
 ///     let (users, follower) = Versioned::new(cache, polling, changes_after)?;
 ///     tokio::spawn(follower); // polls the change log
 ///

@@ -6,6 +6,7 @@ use core::ops::{Deref, DerefMut};
 
 /// A value that equals every other value of its type. Counters and ids are kept in it if they make
 /// no difference to what a machine does next, so that a model checker sees two such states as one.
+#[doc(hidden)]
 #[derive(Clone, Copy, Default)]
 pub struct Ghost<T>(pub T);
 

@@ -7,6 +7,7 @@ use alloc::collections::VecDeque;
 /// An argument of `push_back` is built on the stack and then copied, because the queue may have to
 /// grow first. The processor stalls when it copies a value whose fields it has just written. With
 /// the capacity checked beforehand, the compiler writes the fields into the queue.
+#[doc(hidden)]
 #[inline(always)]
 pub fn push_with<T>(queue: &mut VecDeque<T>, make: impl FnOnce() -> T) {
     if queue.len() == queue.capacity() {

@@ -16,6 +16,7 @@ use alloc::collections::VecDeque;
 /// queue.push_back(2);
 /// assert_eq!((queue.pop_front(), queue.front()), (Some(1), Some(&2)));
 /// ```
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct ShortQueue<T> {
     earlier: VecDeque<T>,

@@ -21,6 +21,7 @@ const GRACE: u32 = 5;
 const REPETITION: u32 = 20;
 
 /// The applied indexes that a node has reported to its leader, and has received from its peers.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct AppliedReports {
     /// The reports on the current links.

@@ -20,10 +20,12 @@ use crate::replication::{
 };
 
 /// The outbox of a replicated log with messages `M`, protocol events `D` and notes `N`.
+#[doc(hidden)]
 pub type LogOutbox<M, D, N> = Outbox<M, LogRecord, LogEvent<D>, LogLoad, N>;
 
 /// A run of committed entries as the application receives it, in parts: each with the ticket of its first entry, if the
 /// entry itself names one. Fast Paxos wraps each command with its proposer, because the proposer does not know the index.
+#[doc(hidden)]
 pub type Unwrapped = Vec<(Entries, Option<Ticket>)>;
 
 /// The stage between a [`LocalLog`] and the application. It keeps the commit index, the last
@@ -33,6 +35,7 @@ pub type Unwrapped = Vec<(Entries, Option<Ticket>)>;
 /// A machine calls [`commit_to`](Self::commit_to) when the commit index advances,
 /// [`deliver`](Self::deliver) whenever the pipeline [has work](Self::has_work), and
 /// [`tick`](Self::tick) together with its other timers.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct ApplyPipeline {
     settings: ApplyPipelineSettings,
@@ -53,6 +56,7 @@ pub struct ApplyPipeline {
 }
 
 /// The limits and time-outs of an [`ApplyPipeline`].
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct ApplyPipelineSettings {
     /// The most entries that are delivered and not applied, in bytes of

@@ -45,6 +45,7 @@ use crate::replicated_log::{Entries, SnapshotMeta};
 /// assert_eq!(queue.next_ready_read(), Some((LogIndex(2), TicketRange::one(Ticket(7)))));
 /// assert!(queue.applied_to(LogIndex(2)));
 /// ```
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct ApplyQueue {
     delivered: LogIndex,
@@ -75,6 +76,7 @@ struct WaitingReads {
 }
 
 /// The next entries for the state machine.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct NextEntries {
     /// The first entry.

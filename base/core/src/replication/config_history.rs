@@ -18,6 +18,7 @@ use crate::machine::LogIndex;
 /// assert!(history.truncate(LogIndex(5)), "entries 5 and later are removed");
 /// assert_eq!(*history.current(), "three voters");
 /// ```
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct ConfigHistory<M> {
     /// The configurations before the last one with their indexes, in ascending order.

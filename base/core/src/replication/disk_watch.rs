@@ -20,6 +20,7 @@ use crate::machine::Instant;
 /// watch.ends(Instant::from_millis(120), false); // nothing more is under way
 /// assert!(!watch.hangs(Instant::from_millis(900), limit));
 /// ```
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct DiskWatch(Option<Instant>);
 

@@ -37,6 +37,7 @@ use crate::replicated_log::{Entry, Refusal};
 /// assert_eq!(forwards.expire(until), Some(AbandonedForward::Unanswered(both)));
 /// assert!(!forwards.proposed(both), "an answer that comes later is ignored");
 /// ```
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct ForwardQueue {
     /// The commands for the next message. The first one has the ticket `first`.
@@ -73,6 +74,7 @@ enum Kind {
 
 /// A message to the leader. It may be sent before any write, since it depends on no record of the
 /// follower.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Forward {
     /// Commands to propose. The answer has the first ticket, the number of commands and the
@@ -92,6 +94,7 @@ pub enum Forward {
 }
 
 /// Requests that will not be answered.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum AbandonedForward {
     /// These proposals were never sent, so they will not be committed.
@@ -281,6 +284,7 @@ const fn weigh(command: &Bytes) -> usize {
 }
 
 /// A leader's answer to forwarded commands.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum ForwardOutcome {
@@ -294,6 +298,7 @@ pub enum ForwardOutcome {
 }
 
 /// The reason why a leader refused a forwarded request.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum ForwardRefusal {

@@ -41,6 +41,7 @@ pub use stored::StoredIdentity;
 const RENEWAL: Duration = Duration::from_secs(10);
 
 /// The rule that applies to the storage of a node.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StorageRule {
     /// The node votes and must keep its storage.
@@ -75,6 +76,7 @@ impl Introduced {
 }
 
 /// The identity of a node, and the identities of its peers.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Identity {
     node: NodeId,

@@ -38,6 +38,7 @@ use crate::replicated_log::{Entries, Entry, EntryKind, LogPosition, Stamp};
 /// log.persisted(LogIndex(2));
 /// assert_eq!(log.last_place(), LogPosition { stamp: Stamp::of(2), index: LogIndex(2) });
 /// ```
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct LeaderLog {
     /// The last compacted entry.

@@ -27,6 +27,7 @@ use crate::replication::Round;
 /// window.answered(Instant::START + Duration::from_millis(400), Round(1));
 /// assert_eq!(window.bytes(), before / 10);
 /// ```
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct LinkWindow {
     /// How long the bytes in flight may delay a heartbeat.

@@ -6,6 +6,7 @@ use crate::replication::LeaderLog;
 
 /// The log of one node, as far as a [`Replica`](crate::replication::Replica) needs it to deliver and compact committed
 /// entries. The protocol decides how entries get into it.
+#[doc(hidden)]
 pub trait LocalLog {
     /// What a new leader does with the entries of earlier ones.
     const RECOVERY: Recovery;
@@ -42,6 +43,7 @@ pub trait LocalLog {
 
 /// The way in which a new leader takes over uncommitted entries. It determines what a node may conclude about its
 /// proposal when an entry of another term is committed.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Recovery {
     /// Entries keep their term, and terms never decrease along the log (Raft, ZAB). An entry of another term is another

@@ -19,6 +19,7 @@ use crate::machine::{NodeId, StorageId};
 /// let stranger = StorageCheck::Stranger { known: StorageId(7), news: true };
 /// assert_eq!(storages.meet(NodeId(2), StorageId(8), true), stranger);
 /// ```
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct PeerStorages {
     /// The known storages, ascending by node.
@@ -28,6 +29,7 @@ pub struct PeerStorages {
 }
 
 /// The result of a comparison with the known storage of a peer.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StorageCheck {
     /// The peer has the known storage, or is not a member.

@@ -34,6 +34,7 @@ const READS: u64 = 1 << 63;
 /// assert_eq!(told[0], ProposalOutcome::Committed(committed(LogIndex(7), Stamp::of(2)), Some(first)));
 /// assert_eq!(told[1], ProposalOutcome::Displaced(second));
 /// ```
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct PendingProposals {
     last_proposal: Ghost<u64>,
@@ -60,6 +61,7 @@ struct ProposalRun {
 }
 
 /// The outcome of proposals, in the order of the log.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ProposalOutcome {
     /// These entries are committed. The first one has this ticket, and each further one the next

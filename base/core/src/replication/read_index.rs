@@ -19,6 +19,7 @@ use crate::machine::{LogIndex, NodeId, Ticket, TicketRange};
 /// The number of a leader's request for confirmation, within its term, ballot or epoch (Raft
 /// dissertation §6.4). Reads wait for a round, not for the answer to a message of their own, so a
 /// delayed or repeated answer confirms no later read.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Round(pub u64);
@@ -57,12 +58,14 @@ impl Decode for Round {
 /// let both = TicketRange { first: Ticket(1), count: 2 };
 /// assert_eq!((read.reader, read.index), (ReadOrigin::Here(both), LogIndex(5)));
 /// ```
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct ReadIndexQueue {
     waiting: VecDeque<PendingRead>,
 }
 
 /// A read that waits at a leader.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct PendingRead {
     /// The origin of the read.
@@ -74,6 +77,7 @@ pub struct PendingRead {
 }
 
 /// The origin of a read, which gets the answer.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum ReadOrigin {
     /// Reads of this node.

@@ -39,6 +39,7 @@ pub use stored::{
 /// `C` is a configuration, `M` a message, `D` an event of the protocol, `N` a note of the protocol to itself, and
 /// `L` a [`LocalLog`](crate::replication::LocalLog). The protocol starts a replica from a [`StoredState`], adds what it must
 /// remember (terms, votes, epochs) and implements [`ReplicaNode`].
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Replica<C, M, D, N, L = LeaderLog> {
     id: NodeId,

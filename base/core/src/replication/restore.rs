@@ -85,9 +85,11 @@ fn list(nodes: &[NodeId]) -> alloc::string::String {
 }
 
 /// The rule that a node breaks if its durable state machine is ahead of its log.
+#[doc(hidden)]
 pub const STATE_MACHINE_RULE: &str = "a state machine belongs to its log";
 
 /// Returns the evidence for [`STATE_MACHINE_RULE`], with what the operator can do.
+#[doc(hidden)]
 #[must_use]
 pub fn state_machine_ahead(applied: LogIndex, last: LogIndex) -> alloc::string::String {
     alloc::format!(
@@ -104,6 +106,7 @@ pub fn state_machine_ahead(applied: LogIndex, last: LogIndex) -> alloc::string::
 /// # Errors
 ///
 /// [`RestoreError::OtherVoters`], which names the current voters.
+#[doc(hidden)]
 pub fn check_voters(given: &[NodeId], stored: [&[NodeId]; 3]) -> Result<(), RestoreError> {
     let sorted = |nodes: &[NodeId]| {
         let mut nodes = nodes.to_vec();
@@ -145,6 +148,7 @@ impl Restored {
     /// # Errors
     ///
     /// [`RestoreError`] if the log has a gap or does not match its snapshot.
+    #[doc(hidden)]
     pub fn read_log<C: Decode>(
         &self,
         founding: C,

@@ -137,6 +137,7 @@ mod scan;
 mod segment;
 mod semaphore;
 mod shared;
+#[doc(hidden)]
 pub mod sim_files;
 mod snapshot;
 mod space;

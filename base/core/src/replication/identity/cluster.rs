@@ -18,6 +18,7 @@ use crate::replicated_log::Stamp;
 /// quorum has done so, every later leader finds it, and the key is final. Only two different final
 /// keys prove that there are two clusters. Voters that were added by a change adopt a final key and
 /// never draw one.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct ClusterRecord {

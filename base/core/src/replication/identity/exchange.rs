@@ -16,6 +16,7 @@ const RULE: &str = "a node keeps its storage";
 
 /// The rules by which a node judges its own storage and those of its peers. They follow from the configuration of the
 /// cluster.
+#[doc(hidden)]
 pub trait IdentityRules {
     /// Returns the rule for the storage of `node`, which may be this node.
     fn storage_rule(&self, node: NodeId) -> StorageRule;
@@ -51,6 +52,7 @@ pub trait IdentityRules {
 
 /// A node of a replicated log that introduces itself to its peers. A log implements the methods
 /// without a body, and calls those with one.
+#[doc(hidden)]
 pub trait Identified: IdentityRules {
     /// Returns the identity of this node.
     fn identity(&self) -> &Identity;

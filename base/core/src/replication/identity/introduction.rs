@@ -11,6 +11,7 @@ use crate::machine::{ClusterKey, NodeId, StorageId, Ticket};
 use crate::replicated_log::Stamp;
 
 /// The message that a node sends when a link comes up.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Introduction {
@@ -54,6 +55,7 @@ impl Introduction {
 }
 
 /// The storage that a node knows for a peer.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct KnownStorage {

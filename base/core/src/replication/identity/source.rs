@@ -30,6 +30,7 @@ impl IdentitySource {
 
 /// Returns the id for an empty storage of `node`. For machines that need nothing else of an
 /// [`Identity`](crate::replication::Identity).
+#[doc(hidden)]
 #[must_use]
 pub fn draw_storage(node: NodeId, source: IdentitySource, seed: u64) -> StorageId {
     name_storage(draw(node, source, seed), node)

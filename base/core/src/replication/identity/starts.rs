@@ -13,6 +13,7 @@ const REMEMBERED: usize = 64;
 ///
 /// A node that runs for a long time records further starts, so that any copy of its storage soon
 /// lacks a start that the peers know.
+#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct StorageStart {
@@ -23,6 +24,7 @@ pub struct StorageStart {
 }
 
 /// The starts of a node on its storage, with the tokens of the latest ones.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct StorageStarts {

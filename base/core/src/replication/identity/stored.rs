@@ -12,6 +12,7 @@ use crate::machine::{ClusterKey, NodeId, StorageId};
 const MAX_SIGHTINGS: usize = 8;
 
 /// The durable part of an identity, apart from the storage ids.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct StoredIdentity {
     /// The starts on this storage.

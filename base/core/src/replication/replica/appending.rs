@@ -12,6 +12,7 @@ use crate::replicated_log::{
 use crate::replication::{ConfigHistory, Identified, LeaderLog};
 
 /// A node whose replica has a [`LeaderLog`]. The protocol implements the methods without a body, and calls the others.
+#[doc(hidden)]
 pub trait LeaderLogNode: ReplicaNode<Log = LeaderLog> {
     /// Adopts the configuration that is now in force, and reports it.
     fn config_changed(&mut self);

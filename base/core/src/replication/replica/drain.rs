@@ -7,6 +7,7 @@ use crate::replicated_log::ReplicatedLog;
 /// Implements [`Machine::drain`](crate::Machine::drain) for a machine that is built around a [`Replica`].
 ///
 /// `flushed` returns the replica, after the machine has done the work that [`Replica::take_flush`] asks for.
+#[doc(hidden)]
 #[inline]
 pub fn drain_replica<T: ReplicatedLog, C, N, L>(
     machine: &mut T,

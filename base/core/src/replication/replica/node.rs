@@ -23,6 +23,7 @@ type ReplicaOf<T> = Replica<
 >;
 
 /// A node that is built around a [`Replica`]. It exchanges identities with its peers as an [`Identified`].
+#[doc(hidden)]
 pub trait ReplicaNode: IdentityRules + Sized {
     /// A configuration of the cluster.
     type Config: Members;

@@ -11,6 +11,7 @@ use crate::replication::{ForwardRefusal, LocalLog};
 
 /// Implements [`ReplicatedLog::limit_storage`](crate::ReplicatedLog::limit_storage). Returns the
 /// last compacted entry, or `None` if nothing was compacted.
+#[doc(hidden)]
 pub fn limit_replica<C, M, D, N>(
     replica: &mut Replica<C, M, D, N, impl LocalLog>,
     limit: StorageLimit,
@@ -64,6 +65,7 @@ impl Allowance {
 /// # Errors
 ///
 /// The answer to the follower, if nothing is left.
+#[doc(hidden)]
 pub fn spend_forwarded(
     allowance: &mut Allowance,
     commands: &[Bytes],

@@ -27,6 +27,7 @@ use crate::replication::{
 pub use disaster::{Genesis, Recoverable, StoredNode};
 
 /// The state that a node starts from: read from its storage, or drawn for an empty one.
+#[doc(hidden)]
 #[derive(Debug)]
 pub struct StoredState<P, C> {
     /// The protocol's own part.
@@ -43,7 +44,7 @@ pub trait ProtocolState: Encode + Decode + Default {
     const PROTOCOL: LogProtocol;
 }
 
-/// A configuration of a cluster, as far as a [`Replica`] needs it.
+/// A configuration of a cluster, as far as a replica needs it.
 pub trait Members: Encode + Decode + Clone {
     /// Returns the voters in ascending order.
     fn voters(&self) -> &[NodeId];
