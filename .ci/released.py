@@ -1,12 +1,14 @@
-"""Compiles the programs of released commits against today's libraries, and runs their examples.
+"""Checks today's libraries against a released commit.
 
-    python3 .ci/released.py COMMIT...
+    python3 .ci/released.py interface COMMIT    its public items and features are still there
+    python3 .ci/released.py programs COMMIT     its programs compile, and its tests of earlier names pass
+    python3 .ci/released.py examples COMMIT     its examples run
 
 The programs are the tests, examples, benches and example packages of the commit. Its tree is
 unpacked whole, and only the manifests change: each published package loses its library, and
 depends on today's instead, as a user's package does. A test that includes a README or a source
-file therefore gets that of its own commit. Tests are not run, since they assert such texts and
-other details that no release promises.
+file therefore gets that of its own commit. Most tests are not run, since they assert such texts
+and other details that no release promises.
 """
 
 import json
@@ -18,6 +20,8 @@ import tomllib
 from pathlib import Path
 from typing import Any
 
+import api
+
 ROOT = Path(__file__).resolve().parent.parent
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 
@@ -25,63 +29,108 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 EXAMPLE_SECONDS = 180
 
 # The examples of hashring place millions of keys.
-OPTIMISED = {"synod-hashring": {"opt-level": 1}}
+OPTIMISED = "--config=profile.dev.package.synod-hashring.opt-level=1"
+
+# In a package of a release, the tests that use the names of earlier releases. They become a program of their own.
+EARLIER_NAMES = Path("tests/it/released_api.rs")
 
 Table = dict[str, Any]
 
 
-def main(commits: list[str]) -> int:
-    if not commits:
+def main(arguments: list[str]) -> int:
+    checks = {"interface": check_interface, "programs": check_programs, "examples": check_examples}
+    if len(arguments) != 2 or arguments[0] not in checks:
         sys.exit(__doc__)
-    failed = [commit for commit in commits if not check(commit)]
-    print("releases that failed:", " ".join(failed) or "none")
-    return 1 if failed else 0
+    name, commit = arguments
 
-
-def check(commit: str) -> bool:
-    """Returns whether all programs of a commit compile, and all its examples end well."""
-    print(f"the programs of {commit}", flush=True)
     tree = TARGET / "released" / commit
     unpack(commit, tree)
-    redirect_workspace(commit, tree)
-    environment = {
-        # Without optimisation, a simulated cluster takes seconds.
-        "SYNOD_SEEDS": "2",
-        **os.environ,
-        # The foreign crates are shared with today's tests, but no program of today is replaced.
-        "CARGO_BUILD_BUILD_DIR": str(TARGET),
-        "CARGO_TARGET_DIR": str(tree / "target"),
-    }
-    for command in (["check", "--all-targets"], ["build", "--examples"]):
-        cargo = ["cargo", *command, "--workspace", "--all-features", "--keep-going"]
-        if subprocess.run(cargo, cwd=tree, env=environment, check=False).returncode:
-            return False
+    has_passed = checks[name](tree)
+    print(f"the {name} of {commit}: {'ok' if has_passed else 'FAILED'}")
+    return 0 if has_passed else 1
+
+
+def check_interface(tree: Path) -> bool:
+    lost = sorted(features(tree) - features(ROOT))
+    for fact in lost:
+        print("no longer true:", fact)
+    return api.compare(document(tree, tree / "before"), document(ROOT, tree / "after")) and not lost
+
+
+def check_programs(tree: Path) -> bool:
+    redirect_workspace(tree)
+    # `--all-targets` leaves out the programs with `test = false`.
+    if not cargo(tree, tree, "check", "--keep-going", "--bins", "--examples", "--bench=*", "--test=*"):
+        return False
+    return not any(tree.glob(f"**/{EARLIER_NAMES}")) or cargo(tree, tree, "test", "--test=earlier_names")
+
+
+def check_examples(tree: Path) -> bool:
+    redirect_workspace(tree)
+    if not cargo(tree, tree, "build", "--keep-going", "--examples", OPTIMISED):
+        return False
     examples = sorted(path.with_suffix("") for path in tree.glob("target/debug/examples/*.d"))
-    failed = [example for example in examples if not run(example, tree, environment)]
+    failed = [example for example in examples if not run(example, tree)]
     return bool(examples) and not failed
 
 
+def cargo(workspace: Path, output: Path, *arguments: str, **variables: str) -> bool:
+    # The foreign crates are shared with today's builds, but no program of today is replaced.
+    directories = {"CARGO_BUILD_BUILD_DIR": str(TARGET), "CARGO_TARGET_DIR": str(output / "target")}
+    command = ["cargo", *arguments, "--workspace", "--all-features"]
+    environment = {**os.environ, **directories, **variables}
+    return subprocess.run(command, cwd=workspace, env=environment, check=False).returncode == 0
+
+
+def document(workspace: Path, output: Path) -> Path:
+    """Writes rustdoc's JSON of each published library into `output`, and returns that directory."""
+    names = published(workspace)
+    # With an example, foreign crates have the features of the tests, and clippy has checked them.
+    selection = ["--no-deps", "--lib", "--example=outage"]
+    rustdoc = {"RUSTDOC": str(ROOT / ".ci/rustdoc.sh"), "RUSTDOCFLAGS": " ".join(api.RUSTDOC_OPTIONS)}
+    if not cargo(workspace, output, "doc", *selection, **rustdoc):
+        sys.exit(f"{workspace} cannot be documented")
+
+    for name in names:
+        shutil.move(output / f"target/doc/{name.replace('-', '_')}.json", output)
+    return output
+
+
+def features(tree: Path) -> set[str]:
+    """Returns the features of the published packages, and which of them turn on which others."""
+    facts = set()
+    for name, directory in published(tree).items():
+        table = {"default": [], **read(directory).get("features", {})}
+        for feature, enabled in table.items():
+            facts.add(f"{name} has the feature {feature}")
+            facts.update(f"{name}/{feature} turns on {other}" for other in enabled if other in table)
+    return facts
+
+
 def unpack(commit: str, tree: Path) -> None:
+    """Unpacks a commit with today's profile and foreign crates, so that it can share their builds."""
     shutil.rmtree(tree, ignore_errors=True)
     tree.mkdir(parents=True)
     archive = subprocess.check_output(["git", "archive", commit], cwd=ROOT)
     subprocess.run(["tar", "-x"], cwd=tree, input=archive, check=True)
     shutil.copy(ROOT / "Cargo.lock", tree)
 
+    root = read(tree)
+    root["profile"] = {"dev": read(ROOT)["profile"]["dev"]}
+    # Cargo would confuse the builds of two packages with one name, version and relative path.
+    root["workspace"]["package"]["version"] += f"+{commit}"
+    # A released program may use a deprecated name.
+    root["workspace"]["lints"] = {"rust": {"deprecated": "allow"}}
+    write(tree, root)
 
-def redirect_workspace(commit: str, tree: Path) -> None:
+
+def redirect_workspace(tree: Path) -> None:
     """Rewrites the manifests, so that no library of the commit is built."""
     today = published(ROOT)
     root = read(tree)
-    workspace = root["workspace"]
-    # It checks the sources of its commit, and uses no library.
-    workspace["members"].remove("tidy")
-    # Cargo would confuse the builds of two packages with one name, version and relative path.
-    workspace["package"]["version"] = f"0.0.0-commit.g{commit}"
-    # A released program may use a deprecated name.
-    workspace["lints"] = {"rust": {"deprecated": "allow"}}
-    root["profile"] = {"dev": {**read(ROOT)["profile"]["dev"], "package": OPTIMISED}}
-    redirect(workspace["dependencies"], today)
+    redirect(root["workspace"]["dependencies"], today)
+    write(tree, root)
+
     for directory in members(tree):
         manifest = read(directory)
         for table in [manifest, *manifest.get("target", {}).values()]:
@@ -89,8 +138,11 @@ def redirect_workspace(commit: str, tree: Path) -> None:
             redirect(table.get("dev-dependencies", {}), today)
         if is_published(manifest):
             replace_library(manifest, today)
+        if (directory / EARLIER_NAMES).exists():
+            program = directory / EARLIER_NAMES.with_stem("earlier_names")
+            program.write_text(f"mod {EARLIER_NAMES.stem};\n")
+            manifest.setdefault("test", []).append({"name": program.stem, "path": str(program)})
         write(directory, manifest)
-    write(tree, root)
 
 
 def redirect(dependencies: Table, today: dict[str, Path]) -> None:
@@ -113,11 +165,12 @@ def replace_library(manifest: Table, today: dict[str, Path]) -> None:
             enabled.append(f"{name}/{feature}")
 
 
-def run(example: Path, tree: Path, environment: dict[str, str]) -> bool:
+def run(example: Path, tree: Path) -> bool:
     done = subprocess.run(
         ["timeout", str(EXAMPLE_SECONDS), example],
         cwd=tree,
-        env=environment,
+        # Without optimisation, a simulated cluster takes seconds.
+        env={"SYNOD_SEEDS": "2", **os.environ},
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,

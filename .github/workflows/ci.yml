@@ -12,7 +12,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The stages `released` and `semver` read the released commits.
+          # The stages `api` and `released` read the released commits.
           fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v2
       # A later clippy has further lints, so the version changes only with a commit.

@@ -20,7 +20,6 @@ mod partition_rebalance;
 mod plan;
 mod plan_codec;
 mod properties;
-mod released_api;
 mod replicas;
 mod routing;
 #[allow(dead_code, reason = "the long tests use the rest")]

@@ -11,7 +11,6 @@ mod load;
 mod minimal;
 mod quoracle;
 mod reference;
-mod released_api;
 mod serde;
 mod tally;
 mod text;

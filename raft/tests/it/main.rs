@@ -30,7 +30,6 @@ mod quiescence;
 mod random_exchanges;
 mod reads;
 mod regressions;
-mod released_api;
 mod replication;
 mod scenarios;
 mod sim;

@@ -25,7 +25,6 @@ mod observers;
 mod pending_voters;
 mod planted;
 mod reads;
-mod released_api;
 mod restart;
 mod scenarios;
 mod settings;

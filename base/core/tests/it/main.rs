@@ -17,7 +17,6 @@ mod mem;
 mod memory_log;
 mod outbox;
 mod read_index;
-mod released_api;
 mod replay;
 mod serde;
 mod session;

@@ -31,7 +31,6 @@ mod multiplex_tcp;
 mod one_process;
 mod raft_cluster;
 mod raft_options;
-mod released_api;
 mod stream_clusters;
 mod stream_conform;
 mod stream_eager;
