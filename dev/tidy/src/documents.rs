@@ -39,7 +39,7 @@ pub(crate) fn blocks(text: &str) -> Vec<(&str, String)> {
     found
 }
 
-/// Links to files of the tree.
+/// Links to files of the tree, and to their headings.
 pub(crate) fn links(tree: &Tree) -> Vec<String> {
     let mut complaints = Vec::new();
     for (path, text) in tree.files("", ".md") {
@@ -50,7 +50,8 @@ pub(crate) fn links(tree: &Tree) -> Vec<String> {
                 fenced = !fenced;
             }
             let targets = line.split("](").skip(1).filter(|_| !fenced);
-            for target in targets.filter_map(|rest| rest.split([')', '#']).next()) {
+            for link in targets.filter_map(|rest| rest.split(')').next()) {
+                let (target, heading) = link.split_at(link.find('#').unwrap_or(link.len()));
                 let to_file = !target.is_empty()
                     && !target.contains("://")
                     && !target.contains("::")
@@ -58,10 +59,42 @@ pub(crate) fn links(tree: &Tree) -> Vec<String> {
                 if to_file && !tree.has(&resolve(dir, target)) {
                     complaints.push(format!("{path}: {target} is not there"));
                 }
+
+                let page = match target {
+                    "" => Some(text),
+                    _ => tree.text(&resolve(dir, target)),
+                };
+                if !heading.is_empty() && page.is_some_and(|page| !has_heading(page, heading)) {
+                    complaints.push(format!("{path}: {link} is not a heading"));
+                }
             }
         }
     }
     complaints
+}
+
+/// Returns whether a link such as `#its-limits` leads to a heading of the page.
+pub(crate) fn has_heading(page: &str, link: &str) -> bool {
+    page.lines()
+        .any(|line| line.starts_with('#') && anchor(line) == link)
+}
+
+/// Returns the target of a link to this heading.
+fn anchor(heading: &str) -> String {
+    let title = heading.trim_start_matches('#').trim().to_lowercase();
+    let plain = title.replace(|c: char| !c.is_alphanumeric() && !" -_".contains(c), "");
+    format!("#{}", plain.replace(' ', "-"))
+}
+
+/// The manual's table of contents links to each page. The results have a table of their own.
+pub(crate) fn contents(tree: &Tree) -> Vec<String> {
+    let contents = tree.text("docs/README.md").unwrap_or_default();
+    tree.files("docs/", ".md")
+        .map(|(path, _)| path.trim_start_matches("docs/"))
+        .filter(|page| *page != "README.md" && !page.starts_with("results/"))
+        .filter(|page| !contents.contains(&format!("]({page})")))
+        .map(|page| format!("docs/README.md has no link to {page}"))
+        .collect()
 }
 
 /// The documentation of a crate is shown without the repository, so a relative link is dead there.

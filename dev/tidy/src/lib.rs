@@ -4,8 +4,6 @@
 //!
 //! A [`Tree`] is the text of every file that a rule may look at; a rule is a function from a tree to
 //! complaints. So each rule is tried on a small tree that breaks it, besides the real one.
-//!
-//! Adding a crate: put it into the workspace and into the table in `layers.rs`.
 
 extern crate alloc;
 
@@ -17,6 +15,7 @@ mod manifests;
 mod modules;
 mod published;
 mod readmes;
+mod size;
 mod sources;
 mod tree;
 
@@ -64,6 +63,8 @@ pub const RULES: &[Rule] = &[
         readmes::named_directories,
     ),
     rule("only known foreign crates are exported", published::exports),
+    rule("the top level has known folders", size::folders),
+    rule("the tree does not grow", size::totals),
     rule("files are short", sources::length),
     rule("no two modules need each other", modules::circles),
     rule("core imports downwards", modules::layers),
@@ -79,6 +80,7 @@ pub const RULES: &[Rule] = &[
     ),
     rule("code in the guide is compiled", documents::quotations),
     rule("links lead somewhere", documents::links),
+    rule("the contents list each page", documents::contents),
     rule("doc comments link to no file", documents::comment_links),
     rule("we name no address for synod", documents::addresses),
     rule("files that are named are there", documents::named_files),

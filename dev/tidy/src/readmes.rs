@@ -1,7 +1,7 @@
 //! The README of a published crate, which rustdoc, the registry and a git host all show.
 
 use crate::Tree;
-use crate::documents::blocks;
+use crate::documents::{blocks, has_heading};
 
 /// How an install line names the source of our crates, as long as no registry has them.
 const SOURCE: &str = r#" --git "$SYNOD""#;
@@ -13,8 +13,6 @@ const DIRECTORIES: &[&str] = &["bench/", "docs/", "examples/", "tests/"];
 /// dead in rustdoc, and a link to an item is dead everywhere else.
 pub(crate) fn links(tree: &Tree) -> Vec<String> {
     complaints(tree, |_, text| {
-        let headings = text.lines().filter(|line| line.starts_with('#'));
-        let anchors: Vec<String> = headings.map(anchor).collect();
         let mut found = Vec::new();
         // Every second part is code, since a fence has an odd number of backticks, too.
         let prose: String = text.split('`').step_by(2).collect();
@@ -22,7 +20,7 @@ pub(crate) fn links(tree: &Tree) -> Vec<String> {
             let target = rest.strip_prefix('(').and_then(|rest| rest.split_once(')'));
             match target {
                 Some((target, _)) if target.starts_with("https://") => {}
-                Some((target, _)) if anchors.iter().any(|anchor| anchor == target) => {}
+                Some((target, _)) if has_heading(text, target) => {}
                 Some((target, _)) => found.push(format!("the link to {target} is dead somewhere")),
                 None => {
                     let next = rest.lines().next().unwrap_or_default();
@@ -32,13 +30,6 @@ pub(crate) fn links(tree: &Tree) -> Vec<String> {
         }
         found
     })
-}
-
-/// Returns the target of a link to this heading.
-fn anchor(heading: &str) -> String {
-    let title = heading.trim_start_matches('#').trim().to_lowercase();
-    let plain = title.replace(|c: char| !c.is_alphanumeric() && !" -_".contains(c), "");
-    format!("#{}", plain.replace(' ', "-"))
 }
 
 /// Only rustdoc hides the lines of an example that begin with `#`.

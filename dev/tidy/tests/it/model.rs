@@ -4,7 +4,7 @@ use synod_tidy::Tree;
 
 const ROOT: &str = r#"
 [workspace]
-members = ["core", "raft", "sim", "examples/*"]
+members = ["base/core", "raft", "base/sim", "examples/*"]
 exclude = ["bench"]
 
 [workspace.package]
@@ -33,7 +33,7 @@ cargo run -p synod-kv -- demo
 cargo test --workspace
 ```
 
-See [core](core/README.md#there), [the web](https://example.org/) and [an item](synod_core::Machine).
+See [core](base/core/README.md#a-crate), [the web](https://example.org/) and [an item](synod_core::Machine).
 ";
 
 /// The README of a published crate.
@@ -53,7 +53,7 @@ async fn main() {{ [1][0]; }}
 
 ## Its `own` limits
 
-See [above](#its-own-limits), [the web](https://example.org/), `[u8]` and `core/README.md`.
+See [above](#its-own-limits), [the web](https://example.org/), `[u8]` and `base/core/README.md`.
 "#
     )
 }
@@ -119,10 +119,10 @@ pub(crate) fn good() -> Tree {
 tokio = { version = \"1\", optional = true }
 [dev-dependencies]\nsynod-sim = { path = \"../sim\" }";
     let crates = [
-        ("core", manifest("synod-core", bytes)),
+        ("base/core", manifest("synod-core", bytes)),
         ("raft", manifest("synod-raft", core)),
         (
-            "sim",
+            "base/sim",
             manifest(
                 "synod-sim",
                 "[dependencies]\nsynod-core = { workspace = true }",
@@ -133,7 +133,7 @@ tokio = { version = \"1\", optional = true }
         tree.put(&format!("{dir}/Cargo.toml"), manifest);
         tree.put(
             &format!("{dir}/README.md"),
-            crate_readme(&format!("synod-{dir}")),
+            crate_readme(&format!("synod-{}", dir.trim_start_matches("base/"))),
         );
         tree.put(&format!("{dir}/CHANGELOG.md"), "## 0.2.0\n## 0.1.0\n");
         tree.put(&format!("{dir}/LICENSE-MIT"), "mit");
@@ -142,9 +142,9 @@ tokio = { version = \"1\", optional = true }
         tree.put(&format!("{dir}/src/lib.rs"), LIB);
     }
     let words = "// todo! dbg! #[ignore]\nfn my_todo() { \"unimplemented!()\"; }\n";
-    tree.put("core/src/words.rs", words);
+    tree.put("base/core/src/words.rs", words);
     let named = "//! See `src/words.rs`, `raft/src/lib.rs` and `lib.rs`.\n";
-    tree.put("core/src/named.rs", named);
+    tree.put("base/core/src/named.rs", named);
     let own = "#[cfg(feature = \"tokio\")]\nmod tokio;\npub use tokio::TokioClock;\n";
     tree.put("raft/src/clock.rs", own);
     tree.put("examples/kv/Cargo.toml", end("synod-kv"));

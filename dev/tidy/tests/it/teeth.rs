@@ -9,6 +9,31 @@ type Case = (&'static str, fn(&mut Tree), &'static str);
 
 const CASES: &[Case] = &[
     (
+        "the top level has known folders",
+        |tree| tree.put("queue/Cargo.toml", ""),
+        "queue/ belongs in",
+    ),
+    (
+        "the tree does not grow",
+        |tree| tree.put("raft/tests/it.rs", "\n".repeat(394_000)),
+        "lines of Rust",
+    ),
+    (
+        "the tree does not grow",
+        |tree| tree.put("raft/notes.md", "a ".repeat(95_000)),
+        "words of Markdown",
+    ),
+    (
+        "the contents list each page",
+        |tree| tree.put("docs/using/new.md", ""),
+        "no link to using/new.md",
+    ),
+    (
+        "links lead somewhere",
+        |tree| replace(tree, "README.md", "#a-crate", "#gone"),
+        "#gone is not a heading",
+    ),
+    (
         "the family has one time-out",
         |tree| {
             let code = "let alarm = clock.sleep_until(at);\nselect(work, alarm).await;";
@@ -46,12 +71,12 @@ const CASES: &[Case] = &[
         "core imports downwards",
         |tree| {
             tree.put(
-                "core/src/machine/id.rs",
+                "base/core/src/machine/id.rs",
                 "use crate::replicated_log::{Entry, Stamp};\n",
             );
-            tree.put("core/src/replicated_log.rs", "pub struct Entry;\n");
+            tree.put("base/core/src/replicated_log.rs", "pub struct Entry;\n");
         },
-        "core/src: machine imports from replicated_log",
+        "base/core/src: machine imports from replicated_log",
     ),
     (
         "a type's methods stand in few files",
@@ -75,7 +100,7 @@ const CASES: &[Case] = &[
         "dependencies point one way",
         |tree| {
             let upwards = "[dependencies]\nsynod-raft = { workspace = true }";
-            tree.put("sim/Cargo.toml", manifest("synod-sim", upwards));
+            tree.put("base/sim/Cargo.toml", manifest("synod-sim", upwards));
         },
         "synod-sim uses synod-raft",
     ),
@@ -83,20 +108,20 @@ const CASES: &[Case] = &[
         "dependencies point one way",
         |tree| {
             let upwards = "[target.'cfg(unix)'.dependencies]\nsynod-raft = { workspace = true }";
-            tree.put("core/Cargo.toml", manifest("synod-core", upwards));
+            tree.put("base/core/Cargo.toml", manifest("synod-core", upwards));
         },
         "synod-core uses synod-raft",
     ),
     (
         "dependencies point one way",
-        |tree| tree.put("sim/Cargo.toml", manifest("synod-new", "")),
+        |tree| tree.put("base/sim/Cargo.toml", manifest("synod-new", "")),
         "synod-new is not in the table",
     ),
     (
         "nothing depends on what is not published",
         |tree| {
             let end = "[dev-dependencies]\nsynod-kv = { path = \"../examples/kv\" }";
-            tree.put("sim/Cargo.toml", manifest("synod-sim", end));
+            tree.put("base/sim/Cargo.toml", manifest("synod-sim", end));
         },
         "synod-sim uses synod-kv",
     ),
@@ -104,7 +129,7 @@ const CASES: &[Case] = &[
         "foreign dependencies are known ones",
         |tree| {
             let heavy = "[dependencies]\nopenssl = \"1\"";
-            tree.put("core/Cargo.toml", manifest("synod-core", heavy));
+            tree.put("base/core/Cargo.toml", manifest("synod-core", heavy));
         },
         "synod-core needs openssl",
     ),
@@ -128,7 +153,7 @@ const CASES: &[Case] = &[
         |tree| {
             replace(
                 tree,
-                "core/Cargo.toml",
+                "base/core/Cargo.toml",
                 "edition.workspace = true",
                 "edition = \"2021\"",
             )
@@ -174,7 +199,7 @@ const CASES: &[Case] = &[
         "our own dev-dependencies have no version",
         |tree| {
             let circle = "[dev-dependencies]\nsynod-raft = { workspace = true }";
-            tree.put("sim/Cargo.toml", manifest("synod-sim", circle));
+            tree.put("base/sim/Cargo.toml", manifest("synod-sim", circle));
         },
         "synod-raft must have a path",
     ),
@@ -183,7 +208,7 @@ const CASES: &[Case] = &[
         |tree| {
             replace(
                 tree,
-                "core/Cargo.toml",
+                "base/core/Cargo.toml",
                 "default = []",
                 "default = [\"serde\"]",
             )
@@ -194,7 +219,7 @@ const CASES: &[Case] = &[
         "tokio is optional",
         |tree| {
             let runtime = "[dependencies]\ntokio = \"1\"";
-            tree.put("core/Cargo.toml", manifest("synod-core", runtime));
+            tree.put("base/core/Cargo.toml", manifest("synod-core", runtime));
         },
         "tokio is not optional",
     ),
@@ -217,13 +242,18 @@ const CASES: &[Case] = &[
         "published crates describe themselves",
         |tree| {
             let six = "\"a\", \"b\", \"c\", \"d\", \"e\", \"f\"";
-            replace(tree, "core/Cargo.toml", "\"consensus\", \"sans-io\"", six);
+            replace(
+                tree,
+                "base/core/Cargo.toml",
+                "\"consensus\", \"sans-io\"",
+                six,
+            );
         },
         "6 keywords",
     ),
     (
         "published crates describe themselves",
-        |tree| replace(tree, "core/Cargo.toml", "sans-io", "sans io"),
+        |tree| replace(tree, "base/core/Cargo.toml", "sans-io", "sans io"),
         "`sans io`",
     ),
     (
@@ -233,7 +263,14 @@ const CASES: &[Case] = &[
     ),
     (
         "published crates describe themselves",
-        |tree| replace(tree, "core/Cargo.toml", "description = \"A crate\"", ""),
+        |tree| {
+            replace(
+                tree,
+                "base/core/Cargo.toml",
+                "description = \"A crate\"",
+                "",
+            )
+        },
         "description",
     ),
     (
@@ -241,7 +278,7 @@ const CASES: &[Case] = &[
         |tree| {
             replace(
                 tree,
-                "core/Cargo.toml",
+                "base/core/Cargo.toml",
                 "all-features = true",
                 "features = []",
             )
@@ -250,13 +287,13 @@ const CASES: &[Case] = &[
     ),
     (
         "docs.rs shows the features of users",
-        |tree| replace(tree, "core/Cargo.toml", "serde = []", "planted = []"),
+        |tree| replace(tree, "base/core/Cargo.toml", "serde = []", "planted = []"),
         "shows the feature planted",
     ),
     (
         "docs.rs shows the features of users",
-        |tree| replace(tree, "core/src/lib.rs", "doc_cfg", "other"),
-        "core/src/lib.rs has no line",
+        |tree| replace(tree, "base/core/src/lib.rs", "doc_cfg", "other"),
+        "base/core/src/lib.rs has no line",
     ),
     (
         "changelogs have versions",
@@ -265,78 +302,99 @@ const CASES: &[Case] = &[
     ),
     (
         "changelogs have versions",
-        |tree| replace(tree, "sim/CHANGELOG.md", "0.1.0", "0.1.0 (next)"),
+        |tree| replace(tree, "base/sim/CHANGELOG.md", "0.1.0", "0.1.0 (next)"),
         "`0.1.0 (next)` is not a version",
     ),
     (
         "links of a README work on every site",
-        |tree| replace(tree, "sim/README.md", "#its-own-limits", "../README.md"),
+        |tree| {
+            replace(
+                tree,
+                "base/sim/README.md",
+                "#its-own-limits",
+                "../README.md",
+            )
+        },
         "the link to ../README.md",
     ),
     (
         "links of a README work on every site",
-        |tree| replace(tree, "sim/README.md", "## Its", "## Our"),
+        |tree| replace(tree, "base/sim/README.md", "## Its", "## Our"),
         "the link to #its-own-limits",
     ),
     (
         "links of a README work on every site",
-        |tree| replace(tree, "sim/README.md", "`[u8]`", "[`Plan`]"),
+        |tree| replace(tree, "base/sim/README.md", "`[u8]`", "[`Plan`]"),
         "only rustdoc resolves",
     ),
     (
         "examples of a README hide nothing",
-        |tree| replace(tree, "sim/README.md", "#[tokio", "# #[tokio"),
+        |tree| replace(tree, "base/sim/README.md", "#[tokio", "# #[tokio"),
         "hides `# #[tokio::main]`",
     ),
     (
         "a README begins with a whole program",
-        |tree| replace(tree, "sim/README.md", "```sh", "```text"),
+        |tree| replace(tree, "base/sim/README.md", "```sh", "```text"),
         "the first two blocks",
     ),
     (
         "a README begins with a whole program",
-        |tree| replace(tree, "sim/README.md", "add tokio", "test"),
+        |tree| replace(tree, "base/sim/README.md", "add tokio", "test"),
         "`cargo test` is not",
     ),
     (
         "a README begins with a whole program",
-        |tree| replace(tree, "sim/README.md", "--git", "--path"),
+        |tree| replace(tree, "base/sim/README.md", "--git", "--path"),
         "lacks --git",
     ),
     (
         "a README begins with a whole program",
-        |tree| replace(tree, "sim/README.md", "synod-sim", "synod-core"),
+        |tree| replace(tree, "base/sim/README.md", "synod-sim", "synod-core"),
         "no line adds synod-sim",
     ),
     (
         "a README begins with a whole program",
-        |tree| replace(tree, "sim/README.md", "fn main", "fn run"),
+        |tree| replace(tree, "base/sim/README.md", "fn main", "fn run"),
         "no `fn main`",
     ),
     (
         "directories in a README are there",
-        |tree| replace(tree, "sim/README.md", "core/README.md", "tests/gone"),
+        |tree| {
+            replace(
+                tree,
+                "base/sim/README.md",
+                "base/core/README.md",
+                "tests/gone",
+            )
+        },
         "tests/gone is not there",
     ),
     (
         "doc comments link to no file",
-        |tree| replace(tree, "sim/src/lib.rs", "crate::Bytes", "../README.md"),
-        "sim/src/lib.rs:2: a link to ../README.md",
+        |tree| replace(tree, "base/sim/src/lib.rs", "crate::Bytes", "../README.md"),
+        "base/sim/src/lib.rs:2: a link to ../README.md",
     ),
     (
         "we name no address for synod",
-        |tree| replace(tree, "sim/README.md", "example.org/", "example.org/synod"),
+        |tree| {
+            replace(
+                tree,
+                "base/sim/README.md",
+                "example.org/",
+                "example.org/synod",
+            )
+        },
         "example.org/synod is not ours",
     ),
     (
         "files that are named are there",
-        |tree| replace(tree, "sim/README.md", "core/README", "docs/gone"),
+        |tree| replace(tree, "base/sim/README.md", "base/core/README", "docs/gone"),
         "docs/gone.md is not there",
     ),
     (
         "the README is the crate documentation",
-        |tree| tree.put("core/src/lib.rs", "//! Mine.\n#![no_std]\n"),
-        "core/src/lib.rs",
+        |tree| tree.put("base/core/src/lib.rs", "//! Mine.\n#![no_std]\n"),
+        "base/core/src/lib.rs",
     ),
     (
         "only known foreign crates are exported",
@@ -345,8 +403,8 @@ const CASES: &[Case] = &[
     ),
     (
         "files are short",
-        |tree| tree.put("core/src/long.rs", "\n".repeat(501)),
-        "core/src/long.rs has 501 lines",
+        |tree| tree.put("base/core/src/long.rs", "\n".repeat(501)),
+        "base/core/src/long.rs has 501 lines",
     ),
     (
         "no placeholders",
@@ -355,23 +413,33 @@ const CASES: &[Case] = &[
     ),
     (
         "no placeholders",
-        |tree| tree.put("core/src/a.rs", "fn f() { my_dbg!(1); std::dbg!(2); }"),
-        "core/src/a.rs:1",
+        |tree| tree.put("base/core/src/a.rs", "fn f() { my_dbg!(1); std::dbg!(2); }"),
+        "base/core/src/a.rs:1",
     ),
     (
         "no ignored tests",
-        |tree| tree.put("core/src/a.rs", "#[test]\n#[ignore = \"slow\"]\nfn f() {}"),
-        "core/src/a.rs:2",
+        |tree| {
+            tree.put(
+                "base/core/src/a.rs",
+                "#[test]\n#[ignore = \"slow\"]\nfn f() {}",
+            )
+        },
+        "base/core/src/a.rs:2",
     ),
     (
         "no ignored documentation tests",
-        |tree| tree.put("core/src/a.rs", "/// ```rust,ignore\n/// ```\nfn f() {}"),
-        "core/src/a.rs:1",
+        |tree| {
+            tree.put(
+                "base/core/src/a.rs",
+                "/// ```rust,ignore\n/// ```\nfn f() {}",
+            )
+        },
+        "base/core/src/a.rs:1",
     ),
     (
         "no ignored documentation tests",
-        |tree| tree.put("sim/README.md", "```ignore\n```"),
-        "sim/README.md:1",
+        |tree| tree.put("base/sim/README.md", "```ignore\n```"),
+        "base/sim/README.md:1",
     ),
     (
         "the README begins with the two commands",
@@ -385,18 +453,28 @@ const CASES: &[Case] = &[
     ),
     (
         "links lead somewhere",
-        |tree| tree.put("sim/README.md", "see [it](../docs/nothing.md)"),
+        |tree| tree.put("base/sim/README.md", "see [it](../docs/nothing.md)"),
         "../docs/nothing.md",
     ),
     (
         "files that are named are there",
-        |tree| tree.put("core/src/a.rs", "/// See `tests/it/golden.rs`.\nfn f() {}"),
-        "core/src/a.rs:1: tests/it/golden.rs",
+        |tree| {
+            tree.put(
+                "base/core/src/a.rs",
+                "/// See `tests/it/golden.rs`.\nfn f() {}",
+            )
+        },
+        "base/core/src/a.rs:1: tests/it/golden.rs",
     ),
     (
         "files that are named are there",
-        |tree| tree.put("core/src/a.rs", "/// See `words.rs::my_done`.\nfn f() {}"),
-        "core/src/a.rs:1: words.rs::my_done",
+        |tree| {
+            tree.put(
+                "base/core/src/a.rs",
+                "/// See `words.rs::my_done`.\nfn f() {}",
+            )
+        },
+        "base/core/src/a.rs:1: words.rs::my_done",
     ),
 ];
 
