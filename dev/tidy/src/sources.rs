@@ -26,7 +26,7 @@ pub(crate) fn length(tree: &Tree) -> Vec<String> {
 
 /// Nothing is half done.
 pub(crate) fn placeholders(tree: &Tree) -> Vec<String> {
-    find(tree, |line| {
+    find(tree, PLACEHOLDERS, |line| {
         PLACEHOLDERS
             .iter()
             .copied()
@@ -36,17 +36,21 @@ pub(crate) fn placeholders(tree: &Tree) -> Vec<String> {
 
 /// A test runs, or it is not there.
 pub(crate) fn ignored_tests(tree: &Tree) -> Vec<String> {
-    find(tree, |line| {
+    find(tree, &["ignore"], |line| {
         let bare: String = line.chars().filter(|c| !c.is_whitespace()).collect();
         let attribute = bare.starts_with("#[ignore") || bare.contains(",ignore)]");
         attribute.then_some("#[ignore]")
     })
 }
 
-/// The lines of code in which something is found.
-fn find(tree: &Tree, what: impl Fn(&str) -> Option<&'static str>) -> Vec<String> {
+/// The lines of code in which something is found. Only a file with one of the `words` is worth
+/// the time of the lexer.
+fn find(tree: &Tree, words: &[&str], what: impl Fn(&str) -> Option<&'static str>) -> Vec<String> {
     let mut complaints = Vec::new();
     for (path, text) in tree.files("", ".rs") {
+        if !words.iter().any(|word| text.contains(word)) {
+            continue;
+        }
         for (number, line) in code_only(text).lines().enumerate() {
             if let Some(found) = what(line) {
                 complaints.push(format!("{path}:{}: {found}", number + 1));

@@ -13,11 +13,18 @@ fn read() -> Tree {
 fn the_tree_keeps_every_rule() {
     let tree = read();
     let mut report = String::new();
-    for rule in RULES {
-        for complaint in (rule.complaints)(&tree) {
-            report += &format!("{}: {complaint}\n", rule.name);
+    std::thread::scope(|scope| {
+        let checks = Vec::from_iter(
+            RULES
+                .iter()
+                .map(|rule| scope.spawn(|| (rule.complaints)(&tree))),
+        );
+        for (rule, check) in RULES.iter().zip(checks) {
+            for complaint in check.join().expect("no rule panics") {
+                report += &format!("{}: {complaint}\n", rule.name);
+            }
         }
-    }
+    });
     assert!(report.is_empty(), "\n{report}");
 }
 
