@@ -12,7 +12,7 @@
 //! that every message survives its codec, that a tick moves the deadline on, and the invariants of
 //! the protocol over all nodes. The settings of a protocol and its own actions belong in the
 //! tests of its crate: `paxos/tests/single/cluster.rs` is an example for a plain machine, and
-//! `raft/tests/it/cluster.rs` for a log.
+//! `raft/tests/it/cluster.rs` for a log. `dev/testkit/log_suite/` has the tests of all logs.
 //!
 //! | fault | means | do the nodes notice? |
 //! |---|---|---|
@@ -43,9 +43,12 @@ use synod_core::{Instant, LogIndex, Machine, NodeId};
 pub use action::Action;
 pub use log::{Applied, Log, LogStart, Logs, text};
 pub use log_cluster::LogCluster;
-pub use log_node::LogNode;
+pub use log_node::{LogNode, Played};
 pub use node::Node;
 pub use protocol::{Effect, Event, Id, Message, Polling, Protocol, Record};
+
+/// The shortest step of a clock, for the exact bounds of time-outs.
+pub const NANO: Duration = Duration::from_nanos(1);
 
 /// Returns the id of a node.
 pub const fn n(id: u64) -> NodeId {

@@ -3,18 +3,16 @@
 
 use synod_core::machine::{Link, LinkId, LoadId};
 use synod_core::replicated_log::{
-    Entries, Entry, LogEvent, LogLoad, LogRecord, MemoryLog, SnapshotMeta,
+    Entries, Entry, LogLoad, LogLoaded, LogRecord, MemoryLog, SnapshotMeta,
 };
 use synod_core::replication::Round;
 use synod_core::{Instant, Machine, ReplicatedLog, Role};
 use synod_paxos::Ballot;
-use synod_paxos::log::{
-    Accept, Body, Config, ConfigBuilder, Event, MultiPaxos, SlotRange, SnapshotChunk,
-};
+use synod_paxos::log::{Accept, Body, Config, MultiPaxos, SlotRange, SnapshotChunk};
 use synod_testkit::cluster::{i as at, n};
 use synod_testkit::records::snapshot_id;
 
-use crate::log::solo::{Peers, Solo};
+use crate::log::solo::{Peers, Solo, b as ballot, beat as idle};
 
 /// Node 1, and the simulated nodes 2 and 3.
 struct Rig {
@@ -23,36 +21,20 @@ struct Rig {
     hangs: bool,
 }
 
-fn ballot(round: u64, proposer: u64) -> Ballot {
-    let proposer = n(proposer);
-    Ballot { round, proposer }
-}
-
 /// Returns `count` entries of `ballot` from slot `first` on. Each contains its ballot.
 fn entries(first: u64, count: u64, ballot: Ballot) -> Entries {
     let command = |k| Entry::command(format!("{}@{ballot}", first + k).into_bytes().into());
     Entries::new(at(first), ballot.stamp(), (0..count).map(command))
 }
 
-fn config(seed: u64, more: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Config {
-    let builder = Config::builder(n(1)).voters([n(1), n(2), n(3)]).seed(seed);
-    more(builder).build().unwrap()
-}
-
-fn same(builder: ConfigBuilder) -> ConfigBuilder {
-    builder
-}
-
 impl Rig {
     fn new() -> Self {
-        Self::with(same)
+        Self::start(MemoryLog::new(), 1, usize::MAX)
     }
 
-    fn with(more: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
-        Self::start(MemoryLog::new(), config(1, more), usize::MAX)
-    }
-
-    fn start(mut image: MemoryLog, config: Config, tail: usize) -> Self {
+    fn start(mut image: MemoryLog, seed: u64, tail: usize) -> Self {
+        let builder = Config::builder(n(1)).voters([1, 2, 3].map(n));
+        let config = builder.seed(seed).build().unwrap();
         image.restart();
         let now = Instant::from_millis(1_000);
         let log = MultiPaxos::new(config, image.restored(tail), now).unwrap();
@@ -68,7 +50,7 @@ impl Rig {
 
     /// Restarts the node on the same disk, with at most `tail` bytes of the log in memory.
     fn restart(self, tail: usize) -> Self {
-        Self::start(self.node.disk, config(2, same), tail)
+        Self::start(self.node.disk, 2, tail)
     }
 
     fn drain(&mut self) {
@@ -86,12 +68,12 @@ impl Rig {
     }
 
     /// Returns the answer to the last load, from the present content of the disk.
-    fn read(&self) -> (LoadId, Option<synod_core::replicated_log::LogLoaded>) {
+    fn read(&self) -> (LoadId, Option<LogLoaded>) {
         let (load, what) = self.node.loads.last().unwrap();
         (*load, self.node.disk.load(what))
     }
 
-    fn loaded(&mut self, (load, answer): (LoadId, Option<synod_core::replicated_log::LogLoaded>)) {
+    fn loaded(&mut self, (load, answer): (LoadId, Option<LogLoaded>)) {
         self.node.machine.loaded(self.node.now, load, answer);
         self.drain();
     }
@@ -114,16 +96,8 @@ impl Rig {
         self.hear(ballot.proposer.0, ballot, Body::Accept(accept));
     }
 
-    fn page(&mut self, from: Ballot, after: u64, runs: Vec<Entries>, chosen: u64) {
-        let through = runs.last().map_or_else(|| at(after), Entries::last);
-        let page = SlotRange {
-            after: at(after),
-            through,
-            runs,
-            chosen: at(chosen),
-            last: through.max(at(chosen)),
-        };
-        self.hear(from.proposer.0, from, Body::Page(page));
+    fn page(&mut self, from: Ballot, run: Entries, chosen: u64) {
+        self.hear(from.proposer.0, from, page_of(run, chosen, chosen));
     }
 
     fn piece(&mut self, from: Ballot, index: u64, offset: u64, chunk: &str, size: u64) {
@@ -188,7 +162,7 @@ impl Rig {
     }
 
     /// Ends a round of the election, in which nodes 2 and 3 answer with the result of `beat`.
-    fn round(&mut self, beat: impl Fn(Round, u64) -> Body) {
+    fn round(&mut self, beat: impl Fn(u64, Round) -> Body) {
         let asked = self.said(2).into_iter().chain(self.said(3));
         let asked = asked.filter_map(|body| match body {
             Body::Ask { round } => Some(round),
@@ -196,7 +170,7 @@ impl Rig {
         });
         if let Some(round) = asked.max() {
             for peer in [2, 3] {
-                self.hear(peer, Ballot::START, beat(round, peer));
+                self.hear(peer, Ballot::START, beat(peer, round));
             }
         }
         while self.node.now < Instant::from_millis(1_000_000) {
@@ -223,28 +197,13 @@ impl Rig {
     }
 }
 
-/// Returns the answer of a node that knows no leader.
-fn idle(round: Round, peer: u64) -> Body {
-    Body::Beat {
-        round,
-        stands: ballot(0, peer),
-        follows: Ballot::START,
-        content: false,
-        priority: 0,
-    }
-}
-
 const OLD: u64 = 2;
 const OTHER: u64 = 3;
 
 /// Node 1 has voted for slots 1 and 2 in B2.2 and for slots 3 and 4 in B4.3, and has none of the
 /// votes in memory. When a candidate asks for them, the node reads them. Before the disk has
 /// answered...
-fn voted() -> (
-    Rig,
-    Ballot,
-    (LoadId, Option<synod_core::replicated_log::LogLoaded>),
-) {
+fn voted() -> (Rig, Ballot, (LoadId, Option<LogLoaded>)) {
     let (two, three, new) = (ballot(2, OLD), ballot(4, OTHER), ballot(6, OLD));
     let mut rig = Rig::new();
     rig.accept(two, entries(1, 2, two), 0, 1, 0);
@@ -264,7 +223,7 @@ fn voted() -> (
 #[test]
 fn a_page_of_votes_has_no_hole_where_one_was_overwritten() {
     let (mut rig, three, answer) = voted();
-    rig.page(three, 0, vec![entries(1, 2, three)], 2);
+    rig.page(three, entries(1, 2, three), 2);
     rig.loaded(answer);
     for page in rig.pages(OLD) {
         let held = |index| page.runs.iter().any(|run| run.contains(at(index)));
@@ -313,7 +272,7 @@ fn a_torn_installation_does_not_make_votes_chosen() {
     );
     rig.node.disk = torn;
     for tail in [0, usize::MAX] {
-        let mut rig = Rig::start(rig.node.disk.clone(), config(2, same), tail);
+        let mut rig = Rig::start(rig.node.disk.clone(), 2, tail);
         rig.fetch(three, 0, false);
         if let Some((load, LogLoad::Entries { .. })) = rig.node.loads.last().cloned() {
             let answer = rig.node.disk.load(&rig.node.loads.last().unwrap().1);
@@ -338,6 +297,17 @@ fn standing(base: u64, last: u64) -> (Rig, Ballot) {
     (rig, own)
 }
 
+/// Returns a page with one run, from a node that has votes up to `last`.
+fn page_of(run: Entries, chosen: u64, last: u64) -> Body {
+    Body::Page(SlotRange {
+        after: run.first().previous(),
+        through: run.last(),
+        runs: vec![run],
+        chosen: at(chosen),
+        last: at(last),
+    })
+}
+
 fn promise(chosen: u64, last: u64) -> Body {
     Body::Promise(SlotRange {
         after: at(0),
@@ -357,16 +327,7 @@ fn an_answer_that_brings_nothing_new_asks_for_nothing() {
     assert_eq!((rig.fetches(OLD), rig.fetches(OTHER)), (1, 1));
     rig.hear(OLD, own, promise(0, 9));
     assert_eq!(rig.fetches(OLD), 0, "the promise came twice");
-    let page = |first| {
-        let run = entries(first, 3, ballot(0, OLD));
-        Body::Page(SlotRange {
-            after: at(first - 1),
-            through: run.last(),
-            runs: vec![run],
-            chosen: at(0),
-            last: at(9),
-        })
-    };
+    let page = |first| page_of(entries(first, 3, ballot(0, OLD)), 0, 9);
     rig.hear(OLD, own, page(1));
     assert_eq!(rig.fetches(OLD), 2, "all that is left, in two pages");
     rig.hear(OLD, own, page(1));
@@ -400,7 +361,7 @@ fn what_is_acknowledged_is_held_after_a_restart() {
     let mut rig = Rig::new();
     let none = || Entries::empty(at(1), three.stamp());
     rig.accept(three, none(), 0, 1, 0);
-    rig.page(two, 0, vec![entries(1, 4, two)], 4);
+    rig.page(two, entries(1, 4, two), 4);
     rig.accept(three, none(), 0, 1, 0);
     let held = rig.said(OTHER).into_iter().filter_map(|body| match body {
         Body::Accepted { held, .. } => Some(held.through()),
@@ -439,7 +400,7 @@ fn a_follower_asks_for_no_more_than_its_disk_takes() {
                 return count;
             }
             for after in asked {
-                rig.page(two, after, vec![entries(after + 1, 1, two)], 1_000);
+                rig.page(two, entries(after + 1, 1, two), 1_000);
                 count += 1;
             }
         }
@@ -467,14 +428,7 @@ fn a_candidate_asks_for_no_more_than_its_disk_takes() {
         while rig.fetches(OLD) > 0 && count < 100 {
             let next = rig.node.status().committed.0 + 1;
             let run = entries(next, 1, ballot(0, OLD));
-            let page = SlotRange {
-                after: at(next - 1),
-                through: at(next),
-                runs: vec![run],
-                chosen: at(1_000),
-                last: at(1_000),
-            };
-            rig.hear(OLD, own, Body::Page(page));
+            rig.hear(OLD, own, page_of(run, 1_000, 1_000));
             count += 1;
         }
         count
@@ -526,7 +480,7 @@ fn a_candidate_whose_disk_hangs_does_not_stay_content() {
         });
         beats.last().unwrap()
     };
-    let follow = |round, peer| Body::Beat {
+    let follow = |peer, round| Body::Beat {
         round,
         stands: ballot(0, peer),
         follows: ballot(2, 1),
@@ -583,6 +537,5 @@ fn a_leader_without_a_quorum_steps_down_though_it_hears_of_a_higher_ballot() {
         rig.round(idle);
     }
     assert_ne!(rig.node.status().role, Role::Leader);
-    let unknown = |event: &Event| matches!(event, LogEvent::Unknown(of) if *of == ticket);
-    assert!(rig.node.events.iter().any(unknown), "{:?}", rig.node.events);
+    assert_eq!(rig.node.outcome(ticket), "unknown");
 }

@@ -3,7 +3,7 @@
 use synod_core::{LogIndex, ReplicatedLog};
 use synod_paxos::log::Body;
 
-use super::cluster::{Actions, i, ms, n};
+use super::cluster::{i, ms, n};
 use super::fast::open;
 
 /// The leader does not treat voters as failed that are far ahead of it.

@@ -3,19 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use synod_core::machine::{Rng, Ticket};
 use synod_core::replicated_log::LogEvent;
 use synod_core::{LogIndex, NodeId, ReadLevel, ReplicatedLog, Role};
 use synod_testkit::{cases, with_limits};
 
-use super::cluster::{Cluster, ms, n};
+use super::cluster::{Cluster, for_seeds, ms, n};
 
 struct RandomSchedule {
     cluster: Cluster,
     rng: Rng,
-    /// The committed entries: the same on all nodes, forever.
-    committed: BTreeMap<LogIndex, Bytes>,
     /// The leader of each term.
     leaders: BTreeMap<u64, NodeId>,
     /// How many events of each node were checked.
@@ -41,7 +38,6 @@ impl RandomSchedule {
         Self {
             cluster,
             rng,
-            committed: BTreeMap::new(),
             leaders: BTreeMap::new(),
             seen: BTreeMap::new(),
             delivered: BTreeMap::new(),
@@ -56,11 +52,11 @@ impl RandomSchedule {
         n(self.rng.within(1, self.cluster.nodes.len() as u64))
     }
 
-    fn step(&mut self, faults: bool) {
+    fn step(&mut self) {
         let id = self.any();
         let up = self.cluster.node(id).up;
         match self.rng.below(100) {
-            0..40 => self.deliver(faults),
+            0..40 => self.deliver(),
             40..60 if up => {
                 self.cluster.sync(id);
             }
@@ -72,12 +68,12 @@ impl RandomSchedule {
             70..82 if up => self.propose(id),
             82..90 if up => self.read(id),
             90..92 if up => self.snapshot(id),
-            92..94 if faults && up => self.crash(id),
+            92..94 if up => self.crash(id),
             94..97 if !up => {
                 self.forget(id);
                 self.cluster.restart(id);
             }
-            97 if faults => {
+            97 => {
                 let other = self.any();
                 self.cluster.cut.push((id, other));
             }
@@ -91,17 +87,17 @@ impl RandomSchedule {
         }
     }
 
-    fn deliver(&mut self, faults: bool) {
+    fn deliver(&mut self) {
         let len = self.cluster.network.len() as u64;
         if len == 0 {
             return;
         }
-        let at = self.rng.below(if faults { len } else { 1 }) as usize;
+        let at = self.rng.below(len) as usize;
         let envelope = self.cluster.network[at].clone();
-        if !(faults && self.rng.chance(50_000)) {
+        if !self.rng.chance(50_000) {
             self.cluster.network.remove(at);
         }
-        if faults && self.rng.chance(50_000) {
+        if self.rng.chance(50_000) {
             return;
         }
         self.cluster.deliver(envelope);
@@ -125,12 +121,8 @@ impl RandomSchedule {
         if let Ok(ticket) = self.cluster.read(id, level) {
             self.open.insert((id, ticket), 0);
             if level == ReadLevel::Linearizable {
-                let last = self
-                    .committed
-                    .keys()
-                    .next_back()
-                    .copied()
-                    .unwrap_or_default();
+                let last = self.cluster.protocol.committed.keys().next_back();
+                let last = last.copied().unwrap_or_default();
                 self.floors.insert((id, ticket), last);
             }
         }
@@ -186,18 +178,7 @@ impl RandomSchedule {
         match event {
             LogEvent::Committed(committed) => {
                 for (index, _, command, ticket) in committed.iter() {
-                    let delivered = self.delivered.entry(id).or_insert_with(|| index.previous());
-                    assert_eq!(
-                        delivered.next(),
-                        index,
-                        "entries are delivered to {id} in order"
-                    );
-                    *delivered = index;
-                    let known = self
-                        .committed
-                        .entry(index)
-                        .or_insert_with(|| command.clone());
-                    assert_eq!(known, command, "state machine safety at {index} on {id}");
+                    self.delivered.insert(id, index);
                     if let Some(ticket) = ticket {
                         let proposal = self.open.remove(&(id, ticket)).expect("an open ticket");
                         assert_eq!(
@@ -244,10 +225,8 @@ impl RandomSchedule {
                 let proposal = self.open.remove(&(id, ticket)).expect("an open ticket");
                 if !matches!(event, LogEvent::Unknown(_)) && proposal > 0 {
                     let text = proposal.to_string();
-                    assert!(
-                        self.committed.values().all(|c| *c != text),
-                        "{text} did not happen"
-                    );
+                    let mut log = self.cluster.protocol.committed.values();
+                    assert!(log.all(|it| it.1.payload != text), "{text} did not happen");
                 }
                 self.floors.remove(&(id, ticket));
             }
@@ -294,7 +273,7 @@ impl RandomSchedule {
 fn run(seed: u64) -> u64 {
     let mut schedule = RandomSchedule::new(seed);
     for _ in 0..1500 {
-        schedule.step(true);
+        schedule.step();
     }
     schedule.recover();
     schedule.acknowledged
@@ -302,27 +281,7 @@ fn run(seed: u64) -> u64 {
 
 #[test]
 fn random_schedules_break_no_invariant() {
-    let seeds = std::env::var("SEEDS")
-        .ok()
-        .and_then(|s| s.parse().ok())
-        .unwrap_or(cases!(20, 200));
-    let first = std::env::var("SEED")
-        .ok()
-        .and_then(|s| s.parse().ok())
-        .unwrap_or(0);
-    let mut acknowledged = 0;
-    for seed in first..first + seeds {
-        let result = std::panic::catch_unwind(|| run(seed));
-        match result {
-            Ok(count) => acknowledged += count,
-            Err(cause) => {
-                println!("SEED={seed} SEEDS=1 cargo test -p synod-raft --test it random_schedules");
-                std::panic::resume_unwind(cause);
-            }
-        }
-    }
-    assert!(
-        acknowledged > seeds * 10,
-        "only {acknowledged} proposals were acknowledged"
-    );
+    let acknowledged = for_seeds(cases!(20, 200), run);
+    let sum: u64 = acknowledged.iter().sum();
+    assert!(sum > acknowledged.len() as u64 * 10, "{acknowledged:?}");
 }

@@ -1,11 +1,11 @@
 //! Raft on the cluster of `synod-testkit`.
 
-use synod_core::machine::Ticket;
 use synod_core::replication::IdentitySource;
 use synod_core::{Change, NodeId};
 use synod_raft::{Body, Config, ConfigBuilder, Message, Raft};
 use synod_testkit::cluster::{Log, LogCluster, LogStart, Polling};
-pub(crate) use synod_testkit::cluster::{ms, n};
+#[allow(unused_imports, reason = "the program `long` needs only some")]
+pub(crate) use synod_testkit::cluster::{i, ms, n};
 
 pub(crate) type Cluster = LogCluster<RaftLog>;
 
@@ -73,10 +73,6 @@ pub(crate) fn add(cluster: &mut Cluster, leader: NodeId, change: Change) {
     cluster.run(ms(5));
 }
 
-pub(crate) fn is_committed(cluster: &Cluster, at: NodeId, ticket: Ticket) -> bool {
-    cluster.outcome(at, ticket).starts_with("committed")
-}
-
 /// Commits a command, and returns the voters of the leader.
 #[track_caller]
 pub(crate) fn working_voters(cluster: &mut Cluster) -> Vec<NodeId> {
@@ -84,7 +80,18 @@ pub(crate) fn working_voters(cluster: &mut Cluster) -> Vec<NodeId> {
     let leader = cluster.leader().expect("a node leads");
     let ticket = cluster.propose(leader, "z").unwrap();
     cluster.settle();
-    assert!(is_committed(cluster, leader, ticket));
+    assert!(cluster.is_committed(leader, ticket));
     assert_eq!(cluster.commands(leader)[0], "a");
     cluster.status(leader).voters
+}
+
+/// Runs a test for `count` seeds, or for those that `SEED` and `SEEDS` name. Returns the results.
+pub(crate) fn for_seeds(count: u64, test: impl Fn(u64) -> u64) -> Vec<u64> {
+    let number = |name, default| std::env::var(name).map_or(default, |it| it.parse().unwrap());
+    let first = number("SEED", 0);
+    let seeds = first..first + number("SEEDS", count);
+
+    // The last line in the output of a failed test says how to repeat it.
+    let seeds = seeds.inspect(|seed| println!("SEED={seed} SEEDS=1"));
+    seeds.map(test).collect()
 }

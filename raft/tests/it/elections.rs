@@ -1,30 +1,27 @@
 //! Elections, and the mistakes that implementations have made with them (Raft §5.2, §5.4; dissertation §9.6).
 
 use synod_core::machine::{Link, LinkId};
-use synod_core::{LogIndex, Machine, NodeId, Role};
-use synod_raft::Body;
+use synod_core::{Machine, NodeId, Role};
 
-use crate::cluster::{Cluster, ms, n};
-use crate::solo::{Peers, Solo, acks, append, appended, at, vote, voted};
+use crate::cluster::{Cluster, i, ms, n};
+use crate::solo::{Peers, Solo, acks, append, appended, at, holding, vote, voted};
 
 #[test]
 fn an_entry_of_an_older_term_is_not_committed_by_counting() {
     // Raft §5.4.2, figure 8.
-    let mut solo = Solo::new(1, 3);
-    solo.say(2, 1, append(at(0, 0), 1, 1, 0));
-    solo.settle();
+    let mut solo = holding(1, 0);
     solo.win(&[3]);
     solo.say(2, solo.term(), appended(1, 0));
     solo.say(3, solo.term(), appended(1, 0));
     assert_eq!(
         solo.status().committed,
-        LogIndex(0),
+        i(0),
         "all three hold it, and it may still be lost"
     );
     solo.say(3, solo.term(), appended(2, 0));
     assert_eq!(
         solo.status().committed,
-        LogIndex(2),
+        i(2),
         "it is committed together with the opening entry"
     );
 }
@@ -36,9 +33,9 @@ fn the_opening_entry_counts_for_the_leader_once_it_is_durable() {
     solo.say(2, 1, voted(false, 1, true));
     assert_eq!(solo.writing.len(), 1, "the opening entry is being written");
     solo.say(2, 1, appended(1, 0));
-    assert_eq!(solo.status().committed, LogIndex(0));
+    assert_eq!(solo.status().committed, i(0));
     solo.settle();
-    assert_eq!(solo.status().committed, LogIndex(1));
+    assert_eq!(solo.status().committed, i(1));
 }
 
 #[test]
@@ -50,7 +47,7 @@ fn a_single_node_opens_its_term_at_once() {
         cluster.machine(1).deadline().unwrap().why,
         "heartbeat or commit"
     );
-    assert_eq!(cluster.status(1).committed, LogIndex(1));
+    assert_eq!(cluster.status(1).committed, i(1));
 }
 
 #[test]
@@ -76,11 +73,9 @@ fn term_and_vote_are_durable_before_they_are_sent() {
 #[test]
 fn a_restarted_node_remembers_its_vote() {
     let mut solo = Solo::new(1, 3);
-    solo.say(2, 4, vote(false, at(0, 0)));
-    solo.settle();
+    solo.tell(2, 4, vote(false, at(0, 0)));
     let mut again = Solo::on(1, 3, solo.disk, |builder| builder);
-    again.say(3, 4, vote(false, at(9, 3)));
-    again.settle();
+    again.tell(3, 4, vote(false, at(9, 3)));
     assert_eq!(again.take(), [(3, voted(false, 4, false))]);
 }
 
@@ -92,8 +87,7 @@ fn a_later_term_leaves_the_vote_free() {
     assert_eq!((solo.role(), solo.term()), (Role::Follower, 7));
     solo.take();
     solo.say(3, 7, vote(false, at(0, 0)));
-    solo.say(2, 7, vote(false, at(0, 0)));
-    solo.settle();
+    solo.tell(2, 7, vote(false, at(0, 0)));
     assert_eq!(
         solo.take(),
         [(3, voted(false, 7, true)), (2, voted(false, 7, false))]
@@ -115,8 +109,7 @@ fn repeated_votes_and_votes_of_non_members_do_not_count() {
 #[test]
 fn a_pre_vote_follows_the_rules_of_a_vote_and_changes_no_state() {
     let mut solo = Solo::new(1, 3);
-    solo.say(2, 3, append(at(0, 0), 3, 2, 0));
-    solo.settle();
+    solo.tell(2, 3, append(at(0, 0), 3, 2, 0));
     solo.take();
     solo.say(3, 3, vote(true, at(2, 3)));
     assert_eq!(
@@ -146,8 +139,7 @@ fn a_pre_vote_follows_the_rules_of_a_vote_and_changes_no_state() {
 #[test]
 fn a_pre_vote_of_an_earlier_term_is_answered_with_the_later_one() {
     let mut solo = Solo::new(1, 3);
-    solo.say(2, 5, append(at(0, 0), 5, 1, 0));
-    solo.settle();
+    solo.tell(2, 5, append(at(0, 0), 5, 1, 0));
     solo.take();
     solo.say(3, 1, vote(true, at(9, 1)));
     let answer = &solo.sent;
@@ -169,8 +161,7 @@ fn late_pre_votes_do_not_start_another_election() {
 #[test]
 fn a_leader_of_an_older_term_is_answered() {
     let mut solo = Solo::new(1, 3);
-    solo.say(2, 5, vote(false, at(0, 0)));
-    solo.settle();
+    solo.tell(2, 5, vote(false, at(0, 0)));
     solo.take();
     solo.say(3, 4, append(at(0, 0), 4, 0, 0));
     let answer = &solo.sent;
@@ -202,8 +193,7 @@ fn a_learner_votes_when_it_is_asked() {
     // A candidate may know earlier than the learner that the learner has become a voter.
     let mut solo = Solo::with(4, 3, |builder| builder.learners([NodeId(4)]));
     assert_eq!(solo.role(), Role::Learner);
-    solo.say(2, 1, vote(false, at(0, 0)));
-    solo.settle();
+    solo.tell(2, 1, vote(false, at(0, 0)));
     assert_eq!(solo.take(), [(2, voted(false, 1, true))]);
     assert_eq!(solo.machine.deadline(), None, "and never stands");
 }
@@ -231,10 +221,7 @@ fn time_outs_differ_by_node_by_term_and_by_attempt() {
 #[test]
 fn a_vote_request_is_ignored_while_the_leader_is_alive() {
     // Dissertation §4.2.3: a server that was partitioned or removed deposes no live leader.
-    let mut solo = Solo::new(1, 3);
-    solo.say(2, 1, append(at(0, 0), 1, 1, 0));
-    solo.settle();
-    solo.take();
+    let mut solo = holding(1, 0);
     solo.say(3, 8, vote(false, at(9, 7)));
     assert_eq!((solo.term(), solo.take().len()), (1, 0));
     let leads = matches!(solo.status().leader, Some(NodeId(2)));
@@ -254,14 +241,7 @@ fn two_leaders_of_one_term_stop_the_node_with_the_evidence() {
         (solo.role(), solo.machine.deadline()),
         (Role::Stopped, None)
     );
-    solo.say(
-        2,
-        2,
-        Body::Vote {
-            pre: false,
-            last: at(9, 1),
-        },
-    );
+    solo.say(2, 2, vote(false, at(9, 1)));
     assert_eq!(solo.take(), [], "it says nothing any more");
 }
 
@@ -275,8 +255,7 @@ fn a_candidate_that_has_lost_votes_for_no_other() {
     }
     assert_eq!(solo.role(), Role::Follower);
     solo.take();
-    solo.say(3, 1, vote(false, at(9, 1)));
-    solo.settle();
+    solo.tell(3, 1, vote(false, at(9, 1)));
     assert_eq!(solo.take(), [(3, voted(false, 1, false))]);
 }
 

@@ -2,10 +2,10 @@
 
 use synod_core::machine::{Link, LinkId};
 use synod_core::replicated_log::{LogLoad, SnapshotMeta};
-use synod_core::{LogIndex, Machine, ReadLevel, ReplicatedLog};
+use synod_core::{ReadLevel, ReplicatedLog};
 use synod_testkit::with_limits;
 
-use crate::cluster::{ms, n};
+use crate::cluster::{i, ms, n};
 use crate::solo::{Peers, Solo, append, appended, appends, at, conflict, got, vote};
 
 const STATE: &[u8] = b"sixteen bytes...";
@@ -13,8 +13,7 @@ const STATE: &[u8] = b"sixteen bytes...";
 /// A leader whose log begins at i5. Node 3 has one entry, and its link is new.
 fn ahead_of_three() -> (Solo, SnapshotMeta) {
     let mut solo = Solo::leading(with_limits!(retained_entries: 0, snapshot_chunk_bytes: 4));
-    solo.machine.link(solo.now, n(3), Link::Up(LinkId(1)));
-    solo.pump();
+    solo.link(3, Link::Up(LinkId(1)));
     assert_eq!(
         appends(&solo.take(), 3),
         [(1, 0, 1)],
@@ -24,13 +23,12 @@ fn ahead_of_three() -> (Solo, SnapshotMeta) {
         solo.propose(&format!("c{k}"));
     }
     solo.settle();
-    solo.say(2, 1, appended(5, 0));
-    solo.settle();
-    let mut meta = solo.machine.describe(LogIndex(5)).unwrap();
+    solo.tell(2, 1, appended(5, 0));
+    let mut meta = solo.machine.describe(i(5)).unwrap();
     meta.size = STATE.len() as u64;
-    solo.snapshot(LogIndex(5), STATE);
+    solo.snapshot(i(5), STATE);
     solo.settle();
-    assert_eq!(solo.status().compacted, LogIndex(5));
+    assert_eq!(solo.status().compacted, i(5));
     solo.take();
     (solo, meta)
 }
@@ -42,10 +40,7 @@ fn reads_do_not_delay_the_snapshot() {
     let (mut solo, _) = ahead_of_three();
     for _ in 0..50 {
         solo.wait(ms(20));
-        solo.machine
-            .read(solo.now, ReadLevel::Linearizable)
-            .unwrap();
-        solo.pump();
+        solo.read(ReadLevel::Linearizable);
         solo.say(2, 1, appended(5, 0));
         for (before, ..) in appends(&solo.take(), 3) {
             solo.say(3, 1, conflict(before, at(1, 1)));

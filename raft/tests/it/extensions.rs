@@ -9,8 +9,8 @@ use synod_core::{Encode, Instant, LogIndex, ReplicatedLog};
 use synod_raft::{Body, Extension, Message, Profile, Round, Term};
 use synod_testkit::records::snapshot_meta;
 
-use crate::cluster::n;
-use crate::solo::{Peers, Solo, acks, append, at};
+use crate::cluster::{i, n};
+use crate::solo::{Peers, Solo, acks, append, at, holding};
 
 const ID: SnapshotId = SnapshotId {
     origin: StorageId(10),
@@ -114,22 +114,20 @@ fn an_unknown_extension_is_not_a_proposal() {
             },
         );
     }
-    assert_eq!((solo.status().last, solo.take()), (LogIndex(1), vec![]));
+    assert_eq!((solo.status().last, solo.take()), (i(1), vec![]));
 }
 
 #[test]
 fn an_impossible_chunk_is_not_stored() {
     let is_stored = |extension: Extension| {
-        let mut solo = Solo::new(1, 3);
-        solo.say(2, 1, append(at(0, 0), 1, 1, 0));
-        solo.settle();
+        let mut solo = holding(1, 0);
         solo.say(3, 1, extension.into());
         !solo.writing.is_empty()
     };
     assert!(is_stored(chunk(|_| {})));
     assert!(!is_stored(chunk(|meta| meta.stamp.number = 2)));
     assert!(!is_stored(chunk(|meta| meta.stamp.node = 1)));
-    assert!(!is_stored(chunk(|meta| meta.id.index = LogIndex(u64::MAX))));
+    assert!(!is_stored(chunk(|meta| meta.id.index = i(u64::MAX))));
     assert!(!is_stored(chunk(|meta| meta.size = 1)));
 }
 
@@ -146,11 +144,10 @@ fn a_message_has_the_version_of_its_body() {
 #[test]
 fn a_follower_loads_only_chunks_that_it_has_and_one_at_a_time() {
     let mut solo = Solo::with(1, 3, |builder| builder.serve_snapshots(true));
-    solo.say(2, 1, append(at(0, 0), 1, 1, 1));
-    solo.settle();
+    solo.tell(2, 1, append(at(0, 0), 1, 1, 1));
     let meta = SnapshotMeta {
         size: 9,
-        ..solo.machine.describe(LogIndex(1)).unwrap()
+        ..solo.machine.describe(i(1)).unwrap()
     };
     let own = meta.id;
     solo.machine.compact(solo.now, meta);
@@ -184,7 +181,6 @@ fn a_follower_loads_only_chunks_that_it_has_and_one_at_a_time() {
 fn a_witness_acknowledges_no_snapshot_that_it_has_only_begun() {
     let mut solo = Solo::with(1, 3, |builder| builder.witness(true));
     solo.say(2, 1, append(at(0, 0), 1, 1, 0));
-    solo.say(3, 1, chunk(|_| {}).into());
-    solo.settle();
+    solo.tell(3, 1, chunk(|_| {}).into());
     assert_eq!(acks(&solo.take()), [1]);
 }

@@ -1,10 +1,8 @@
 //! Conditions that only rare inputs reach.
 
 use synod_core::machine::LinkId;
-use synod_core::replicated_log::LogEvent;
-use synod_core::{LogIndex, Machine, ReadLevel, Refusal, ReplicatedLog, Role};
+use synod_core::{Machine, Refusal, ReplicatedLog, Role};
 use synod_quorum::{Quorum, RaftQuorums};
-use synod_raft::Body;
 
 use crate::cluster::{led, ms, n};
 use crate::solo::{Peers, Solo, append, at, vote, voted};
@@ -17,8 +15,7 @@ fn quorums(voters: u64, election: usize, replication: usize) -> RaftQuorums {
 /// Returns a follower of node 2 in term 2.
 fn following() -> Solo {
     let mut solo = Solo::new(1, 3);
-    solo.say(2, 2, append(at(0, 0), 2, 1, 1));
-    solo.settle();
+    solo.tell(2, 2, append(at(0, 0), 2, 1, 1));
     solo.take();
     solo
 }
@@ -40,8 +37,7 @@ fn a_pre_vote_for_the_current_term_is_refused() {
     solo.say(3, 1, vote(true, at(9, 1)));
     assert_eq!(solo.take_to(3), [voted(true, 2, false)]);
     // The same with a log that would be good enough.
-    solo.say(2, 3, vote(false, at(1, 2)));
-    solo.settle();
+    solo.tell(2, 3, vote(false, at(1, 2)));
     solo.say(3, 2, vote(true, at(1, 2)));
     assert_eq!(solo.take_to(3), [voted(true, 3, false)]);
 }
@@ -73,47 +69,13 @@ fn a_long_message_shows_that_its_sender_is_alive_and_no_other_node() {
 }
 
 #[test]
-fn the_read_index_of_an_earlier_start_answers_no_read() {
-    let mut solo = following();
-    solo.machine
-        .read(solo.now, ReadLevel::Linearizable)
-        .unwrap();
-    solo.settle();
-    let [Body::Read { life, ticket }] = solo.take_to(2)[..] else {
-        panic!("the read is forwarded");
-    };
-    for (life, is_answered) in [(life ^ 1, false), (life, true)] {
-        solo.say(
-            2,
-            2,
-            Body::ReadAt {
-                life,
-                ticket,
-                index: Ok(LogIndex(1)),
-            },
-        );
-        assert_eq!(
-            matches!(solo.events.last(), Some(LogEvent::Read { .. })),
-            is_answered
-        );
-    }
-}
-
-#[test]
 fn a_stopped_node_says_so() {
     let mut solo = Solo::leading(|builder| builder.witness(true));
     solo.say(2, 1, append(at(0, 0), 1, 0, 0));
-    assert_eq!(
-        solo.machine.transfer(solo.now, n(3)).unwrap_err().refusal,
-        Refusal::Stopped
-    );
-    assert_eq!(
-        solo.machine
-            .propose(solo.now, "a".into())
-            .unwrap_err()
-            .refusal,
-        Refusal::Stopped
-    );
+    let transfer = solo.machine.transfer(solo.now, n(3));
+    assert_eq!(transfer.unwrap_err().refusal, Refusal::Stopped);
+    let proposal = solo.machine.propose(solo.now, "a".into());
+    assert_eq!(proposal.unwrap_err().refusal, Refusal::Stopped);
 }
 
 #[test]
@@ -126,7 +88,7 @@ fn the_limit_of_the_transport_limits_commands() {
 #[test]
 fn new_quorums_must_be_able_to_elect_and_to_commit() {
     let mut cluster = led(3, 0);
-    cluster.crash(n(3));
+    cluster.crash(3);
     let now = cluster.now;
     for new in [quorums(3, 3, 1), quorums(3, 2, 3)] {
         assert!(cluster.machine(1).reconfigure_quorums(now, new).is_err());

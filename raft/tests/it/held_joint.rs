@@ -1,19 +1,17 @@
 //! Joint configurations that last until the application ends them.
 
 use synod_core::machine::Rng;
-use synod_core::{Change, NodeId, Refusal, ReplicatedLog};
+use synod_core::{Change, NodeId, Refusal};
 use synod_testkit::cases;
 
-use super::cluster::{Cluster, is_committed, led, ms, n, working_voters};
+use super::cluster::{Cluster, led, ms, n, working_voters};
 
 fn change(cluster: &mut Cluster, at: NodeId, change: Change) -> Result<bool, Refusal> {
-    let now = cluster.now;
     let ticket = cluster
-        .machine(at)
-        .reconfigure(now, change)
+        .reconfigure(at, change)
         .map_err(|rejected| rejected.refusal)?;
     cluster.settle();
-    Ok(is_committed(cluster, at, ticket))
+    Ok(cluster.is_committed(at, ticket))
 }
 
 /// Returns a cluster between the voters 1 to 3 and the voters 4 to 6.
@@ -31,8 +29,7 @@ fn it_outlasts_restarts_and_ends_either_way() {
         (Change::RevertJoint, [1, 2, 3]),
     ] {
         let mut cluster = held();
-        (1..=6).for_each(|id| cluster.crash(n(id)));
-        (1..=6).for_each(|id| cluster.restart(n(id)));
+        cluster.reboot(1..=6);
         assert_eq!(working_voters(&mut cluster).len(), 6);
         let leader = cluster.elect();
         assert_eq!(change(&mut cluster, leader, end.clone()), Ok(true));
@@ -58,8 +55,7 @@ fn it_permits_learners_and_transfers_but_no_other_voters() {
         change(&mut cluster, n(1), Change::AddLearner(n(7))),
         Ok(true)
     );
-    let now = cluster.now;
-    cluster.machine(1).transfer(now, n(5)).unwrap();
+    cluster.transfer(1, 5).unwrap();
     assert_eq!(working_voters(&mut cluster).len(), 6);
     assert_eq!(cluster.leader(), Some(n(5)));
 }
@@ -76,8 +72,8 @@ fn an_unfinished_leave_loses_to_a_revert() {
     separate(&mut cluster, &[1, 4]);
     assert_eq!(change(&mut cluster, n(1), Change::LeaveJoint), Ok(false));
     cluster.run(ms(3_000));
-    let (leader, now) = (cluster.elect(), cluster.now);
-    cluster.machine(leader).transfer(now, n(2)).unwrap();
+    let leader = cluster.elect();
+    cluster.transfer(leader, 2).unwrap();
     cluster.run(ms(100));
     separate(&mut cluster, &[1, 2, 3]);
     assert_eq!(change(&mut cluster, n(2), Change::RevertJoint), Ok(true));

@@ -24,7 +24,7 @@ fn a_learner_may_lose_its_disk() {
     cluster.join(4);
     add(&mut cluster, leader, Change::AddLearner(n(4)));
     cluster.run(ms(500));
-    cluster.crash(n(4));
+    cluster.crash(4);
     cluster.start(n(4), MemoryLog::new());
     cluster.run(ms(3_000));
     assert_eq!(stopped(&cluster, n(4)), None);
@@ -59,7 +59,7 @@ fn a_voter_that_missed_a_learner_s_new_disk_does_not_stop_it() {
     cluster.run(ms(500));
     let other = n(3 - leader.0);
     cluster.crash(other);
-    cluster.crash(n(4));
+    cluster.crash(4);
     cluster.start(n(4), MemoryLog::new());
     cluster.run(ms(100));
     cluster.restart(other);

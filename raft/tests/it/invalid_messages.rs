@@ -4,26 +4,19 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entries, LogLimits, Stamp};
-use synod_core::{LogIndex, ReadLevel, ReplicatedLog};
+use synod_core::{ReadLevel, ReplicatedLog};
 use synod_raft::{Body, ConfigBuilder, ForwardOutcome, Term};
 use synod_testkit::records::{snapshot_id, snapshot_meta};
 
-use crate::cluster::{ms, n};
+use crate::cluster::{i, ms, n};
 use crate::codec::any_body;
-use crate::solo::{Peers, Solo, append, appended, at, conflict, proposed, voted};
+use crate::solo::{Peers, Solo, append, appended, at, conflict, vote, voted};
+use crate::subject::{proposed, read_at};
 
 #[test]
 fn impossible_messages_change_no_state() {
     let huge = u64::MAX;
-    let meta = snapshot_meta(
-        snapshot_id(2, huge),
-        Solo::leading(|b| b)
-            .machine
-            .describe(LogIndex(1))
-            .unwrap()
-            .config,
-        0,
-    );
+    let meta = snapshot_meta(snapshot_id(2, huge), crate::snapshots::meta(1, 1).config, 0);
     let chunk = synod_raft::SnapshotChunk {
         meta,
         offset: 0,
@@ -33,20 +26,14 @@ fn impossible_messages_change_no_state() {
     let far = |term| {
         Body::Append(synod_raft::Append {
             before: Term(0),
-            entries: Entries::empty(LogIndex(huge), Stamp::of(term)),
-            commit: LogIndex(huge),
+            entries: Entries::empty(i(huge), Stamp::of(term)),
+            commit: i(huge),
             round: synod_raft::Round(huge),
         })
     };
     let bodies = [
-        Body::Vote {
-            pre: true,
-            last: at(huge, huge),
-        },
-        Body::Vote {
-            pre: false,
-            last: at(huge, huge),
-        },
+        vote(true, at(huge, huge)),
+        vote(false, at(huge, huge)),
         voted(true, huge, true),
         appended(huge, huge),
         conflict(huge, at(huge, huge)),
@@ -54,17 +41,8 @@ fn impossible_messages_change_no_state() {
         far(1),
         far(huge),
         append(at(0, 0), huge, 1, huge),
-        Body::ReadAt {
-            life: 0,
-            ticket: Ticket(huge),
-            index: Ok(LogIndex(huge)),
-        },
-        proposed(
-            0,
-            Ticket(huge),
-            u32::MAX,
-            ForwardOutcome::Accepted(LogIndex(huge)),
-        ),
+        read_at(0, Ticket(huge), Ok(i(huge))),
+        proposed(0, Ticket(huge), u32::MAX, ForwardOutcome::Accepted(i(huge))),
         Body::Propose {
             life: huge,
             first: Ticket(huge),
@@ -78,14 +56,13 @@ fn impossible_messages_change_no_state() {
     for body in bodies {
         for term in [1, 2, huge - 1, huge] {
             for mut solo in [Solo::new(1, 3), Solo::leading(|builder| builder)] {
-                solo.say(2, term, body.clone());
-                solo.settle();
+                solo.tell(2, term, body.clone());
                 assert!(
                     solo.term() <= 2,
                     "{body:?} in {term} moves the term to {}",
                     solo.term()
                 );
-                assert!(solo.status().last <= LogIndex(9));
+                assert!(solo.status().last <= i(9));
                 // The node still works.
                 solo.wait(ms(3000));
                 solo.settle();
@@ -97,13 +74,23 @@ fn impossible_messages_change_no_state() {
 #[test]
 fn entries_with_falling_terms_are_rejected() {
     let mut solo = Solo::new(1, 3);
-    solo.say(2, 5, append(at(0, 0), 5, 2, 0));
-    solo.settle();
+    solo.tell(2, 5, append(at(0, 0), 5, 2, 0));
     solo.say(2, 5, append(at(2, 5), 4, 1, 0));
-    solo.say(2, 5, append(at(2, 5), 6, 1, 0));
-    solo.settle();
-    assert_eq!(solo.status().last, LogIndex(2));
+    solo.tell(2, 5, append(at(2, 5), 6, 1, 0));
+    assert_eq!(solo.status().last, i(2));
     solo.machine.check();
+}
+
+/// A node that accepted the greatest possible term would overflow in its next election.
+#[test]
+fn the_greatest_term_and_index_are_rejected() {
+    let mut solo = Solo::new(1, 3);
+    solo.say(2, u64::MAX, vote(false, at(0, 0)));
+    assert_eq!(solo.term(), 0);
+    solo.wait(ms(10_000));
+
+    solo.say(2, 1, append(at(u64::MAX - 1, 1), 1, 0, u64::MAX));
+    assert_eq!(solo.status().committed, i(0));
 }
 
 proptest! {

@@ -2,7 +2,7 @@
 
 use synod_core::machine::Link;
 use synod_core::replicated_log::LogEvent;
-use synod_core::{Change, Instant, Machine, ReadLevel, ReplicatedLog, Role};
+use synod_core::{Change, Instant, Machine, ReadLevel, Role};
 use synod_raft::planted::LeaseBug;
 use synod_raft::{Body, Config, ConfigBuilder, Extension, Term};
 
@@ -25,17 +25,16 @@ fn serves_in(cluster: &mut Cluster, id: u64) -> bool {
     !cluster.outcome(n(id), ticket).is_empty()
 }
 
-fn grant(solo: &mut Solo, requested: Instant, millis: u64) {
+fn granted(requested: Instant, millis: u64) -> Body {
     let duration = ms(millis);
-    solo.say(
-        2,
-        solo.term(),
-        Extension::Granted {
-            requested,
-            duration,
-        }
-        .into(),
-    );
+    Body::from(Extension::Granted {
+        requested,
+        duration,
+    })
+}
+
+fn grant(solo: &mut Solo, requested: Instant, millis: u64) {
+    solo.say(2, solo.term(), granted(requested, millis));
 }
 
 fn request(millis: u64) -> Body {
@@ -56,19 +55,10 @@ fn release(term: u64, millis: u64) -> Body {
 fn grantor() -> Solo {
     let mut solo = Solo::with(1, 3, leased);
     solo.wait(ms(250));
-    solo.say(2, 1, append(at(0, 0), 1, 1, 0));
-    solo.settle();
+    solo.tell(2, 1, append(at(0, 0), 1, 1, 0));
     solo.take();
     solo.say(2, 1, request(7));
-    let (requested, duration) = (Instant::from_millis(7), ms(250));
-    assert_eq!(
-        solo.take_to(2),
-        [Extension::Granted {
-            requested,
-            duration
-        }
-        .into()]
-    );
+    assert_eq!(solo.take_to(2), [granted(Instant::from_millis(7), 250)]);
     solo
 }
 
@@ -76,8 +66,7 @@ fn grantor() -> Solo {
 fn votes(solo: &mut Solo) -> bool {
     solo.say(3, 2, appended(0, 0));
     solo.say(3, 2, vote(true, at(1, 1)));
-    solo.say(3, 2, vote(false, at(1, 1)));
-    solo.settle();
+    solo.tell(3, 2, vote(false, at(1, 1)));
     let answers = solo.take_to(3);
     let granted = answers.contains(&voted(false, 2, true));
     assert!(answers.contains(&voted(true, 3, granted)), "{answers:?}");
@@ -172,10 +161,9 @@ fn a_leader_uses_no_lease_during_a_transfer() {
         cluster.now = cluster.now + ms(50);
         cluster.tick();
         cluster.hop();
-        let now = cluster.now;
-        cluster.machine(1).transfer(now, n(2)).unwrap();
+        cluster.transfer(1, 2).unwrap();
         cluster.hop();
-        cluster.isolate(n(1));
+        cluster.isolate(1);
         cluster.settle();
         assert_eq!(cluster.leader(), Some(n(2)));
         serves_in(&mut cluster, 1)
@@ -190,8 +178,7 @@ fn a_leader_uses_no_lease_during_a_transfer() {
 fn a_successor_repeats_the_release() {
     let mut cluster = led_with(5, 0, leased);
     cluster.cut = vec![(n(1), n(3)), (n(1), n(4)), (n(1), n(5))];
-    let now = cluster.now;
-    cluster.machine(1).transfer(now, n(2)).unwrap();
+    cluster.transfer(1, 2).unwrap();
     cluster.settle();
     assert_eq!(cluster.leader(), Some(n(2)));
 }
@@ -199,9 +186,8 @@ fn a_successor_repeats_the_release() {
 #[test]
 fn the_lease_returns_after_a_failed_transfer() {
     let mut cluster = led_with(3, 0, leased);
-    cluster.isolate(n(2));
-    let now = cluster.now;
-    cluster.machine(1).transfer(now, n(2)).unwrap();
+    cluster.isolate(2);
+    cluster.transfer(1, 2).unwrap();
     // The successor may be slow, and would need the votes of unbound followers.
     cluster.run(ms(549));
     assert!(!serves_in(&mut cluster, 1));
@@ -213,8 +199,8 @@ fn the_lease_returns_after_a_failed_transfer() {
 fn a_joint_configuration_needs_grants_of_the_new_voters() {
     let mut cluster = led_with(3, 2, leased);
     assert!(serves_in(&mut cluster, 1));
-    let (now, change) = (cluster.now, Change::Voters(vec![n(1), n(4), n(5)]));
-    cluster.machine(1).reconfigure(now, change).unwrap();
+    let change = Change::Voters(vec![n(1), n(4), n(5)]);
+    cluster.reconfigure(1, change).unwrap();
     assert!(!serves_in(&mut cluster, 1));
     cluster.run(ms(50));
     assert!(serves_in(&mut cluster, 1));
@@ -250,10 +236,9 @@ fn a_lease_lies_between_a_heartbeat_and_an_election() {
 #[test]
 fn a_node_that_has_just_started_takes_over_when_it_is_unbound() {
     let mut cluster = led_with(3, 0, leased);
-    cluster.restart_with(n(2), |builder| builder);
+    cluster.restart_with(2, |builder| builder);
     cluster.run(ms(200));
-    let now = cluster.now;
-    cluster.machine(1).transfer(now, n(2)).unwrap();
+    cluster.transfer(1, 2).unwrap();
     cluster.run(ms(100));
     assert_eq!(cluster.leader(), Some(n(2)));
 }

@@ -2,7 +2,6 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![allow(clippy::print_stdout, reason = "a test says how to repeat it")]
 
-mod basics;
 mod bounded_reads;
 mod bounds;
 mod chaos;
@@ -15,28 +14,27 @@ mod extensions;
 mod golden;
 mod guards;
 mod held_joint;
-mod hung_disk;
 mod identity;
 mod invalid_messages;
 mod late_messages;
 mod leases;
 mod limits;
 mod membership;
-mod out_of_range;
 mod outputs;
 mod pitfalls;
 mod priorities;
 mod quiescence;
 mod random_exchanges;
 mod reads;
-mod regressions;
 mod replication;
 mod scenarios;
 mod sim;
-mod slow_links;
 mod snapshot_flow;
 mod snapshots;
 mod solo;
+mod subject;
+#[path = "../../../dev/testkit/log_suite/mod.rs"]
+mod suite;
 mod tickets;
 mod timeouts;
 mod transfer;

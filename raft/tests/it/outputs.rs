@@ -3,39 +3,21 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_core::machine::{Link, LinkId, Output, Ticket};
-use synod_core::replicated_log::{Entries, Entry, LogEvent, LogLimits, LogLoad, LogRecord, Stamp};
-use synod_core::{Change, LogIndex, Machine, ReadLevel, ReplicatedLog};
-use synod_raft::{Append, Body, Config, ForwardOutcome, Raft, Round, Term};
+use synod_core::machine::{Link, LinkId};
+use synod_core::replicated_log::{Entries, Entry, LogLimits, LogLoad, LogRecord, Stamp};
+use synod_core::{Change, Machine, ReadLevel, ReplicatedLog};
+use synod_raft::{Append, Body, Config, Raft, Round, Term};
 use synod_testkit::with_limits;
 
-use crate::cluster::{ms, n};
-use crate::solo::{Peers, Solo, acks, append, appended, appends, at, conflict, proposed, vote};
+use crate::cluster::{i, ms, n};
+use crate::snapshots::snapshot;
+use crate::solo::{Peers, Solo, acks, append, appended, appends, at, conflict, vote};
 
 /// The weight of a command of ten bytes.
 const TEN: usize = 10 + Entry::OVERHEAD;
 
 fn ten() -> Bytes {
     Bytes::from_static(b"0123456789")
-}
-
-/// The tickets of the reads that were answered.
-fn answered(solo: &Solo) -> Vec<Ticket> {
-    let read = |event: &synod_raft::Event| match event {
-        LogEvent::Read { ticket, .. } => Some(*ticket),
-        _ => None,
-    };
-    solo.events.iter().filter_map(read).collect()
-}
-
-#[test]
-fn appends_stay_within_their_limit() {
-    let mut solo = Solo::leading(with_limits!(message_bytes: 2 * TEN));
-    for _ in 0..5 {
-        solo.machine.propose(solo.now, ten()).unwrap();
-    }
-    solo.pump();
-    assert_eq!(appends(&solo.take(), 3), [(1, 2, 1), (3, 2, 1), (5, 1, 1)]);
 }
 
 /// A peer that lacks many small appends gets them in large ones, each as long as the limit allows.
@@ -46,8 +28,7 @@ fn small_appends_are_combined_for_a_late_peer() {
         solo.machine.propose(solo.now, ten()).unwrap();
         solo.settle();
     }
-    solo.machine.link(solo.now, n(3), Link::Up(LinkId(1)));
-    solo.pump();
+    solo.link(3, Link::Up(LinkId(1)));
     solo.take();
     solo.say(3, 1, appended(1, 0));
     assert_eq!(appends(&solo.take(), 3), [(1, 3, 1), (4, 3, 1), (7, 2, 1)]);
@@ -65,8 +46,7 @@ fn the_rest_of_a_split_append_is_sent_next() {
         }
         solo.settle();
     }
-    solo.machine.link(solo.now, n(3), Link::Up(LinkId(1)));
-    solo.pump();
+    solo.link(3, Link::Up(LinkId(1)));
     solo.take();
     solo.say(3, 1, appended(1, 0));
     assert_eq!(appends(&solo.take(), 3), [(1, 2, 1), (3, 2, 1)]);
@@ -86,7 +66,7 @@ fn a_removed_peer_gets_no_later_entry() {
         solo.say(7, 1, appended(1, 0));
         solo.take();
         let out = Change::RemoveLearner(n(7));
-        solo.machine.reconfigure(solo.now, out).unwrap();
+        solo.reconfigure(out).unwrap();
         solo.machine.propose(solo.now, ten()).unwrap();
         solo.pump();
         assert_eq!(appends(&solo.take(), 7), [(1, 1, 1)], "limit {limit}");
@@ -128,75 +108,10 @@ fn a_commit_index_is_sent_once() {
 #[test]
 fn the_round_of_a_read_is_requested_once() {
     let mut solo = Solo::leading(|builder| builder);
-    solo.machine
-        .read(solo.now, ReadLevel::Linearizable)
-        .unwrap();
-    solo.pump();
+    solo.read(ReadLevel::Linearizable);
     assert_eq!(appends(&solo.take(), 3), [(1, 0, 1)]);
     solo.propose("x");
     assert_eq!(appends(&solo.take(), 3), [(1, 1, 1)]);
-}
-
-#[test]
-fn reads_of_one_round_are_answered_together() {
-    let mut solo = Solo::leading(|builder| builder);
-    let mut read = |level| solo.machine.read(solo.now, level).unwrap();
-    let mut tickets = vec![
-        read(ReadLevel::Linearizable),
-        read(ReadLevel::Linearizable),
-        read(ReadLevel::Linearizable),
-        read(ReadLevel::Stale),
-        read(ReadLevel::Linearizable),
-    ];
-    solo.pump();
-    solo.say(2, 1, appended(1, 1));
-    let mut answered = answered(&solo);
-    answered.sort();
-    tickets.sort();
-    assert_eq!(answered, tickets);
-}
-
-/// Two reads have the same index and different rounds. The answer to the first round confirms only the first read.
-#[test]
-fn reads_of_two_rounds_are_answered_one_after_the_other() {
-    let mut solo = Solo::leading(|builder| builder);
-    let first = solo.read(ReadLevel::Linearizable);
-    let second = solo.read(ReadLevel::Linearizable);
-    solo.say(2, 1, appended(1, 1));
-    assert_eq!(answered(&solo), [first]);
-    solo.say(2, 1, appended(1, 2));
-    assert_eq!(answered(&solo), [first, second]);
-}
-
-/// Entries that have left memory are loaded in parts, each requested as soon as the one before it has arrived.
-#[test]
-fn entries_are_loaded_without_pauses() {
-    let mut solo = Solo::with(
-        1,
-        1,
-        with_limits!(log_bytes: 1, unapplied_bytes: 1, message_bytes: 1),
-    );
-    solo.wake();
-    solo.settle();
-    for _ in 0..5 {
-        solo.machine.propose(solo.now, ten()).unwrap();
-        while let Some(output) = solo.machine.poll() {
-            if let Output::Persist(write, records) = output {
-                for record in records {
-                    solo.disk.apply(record).unwrap();
-                }
-                solo.machine.persisted(solo.now, write);
-            }
-        }
-    }
-    solo.machine.applied(solo.now, LogIndex(2));
-    solo.pump();
-    let mut loads = 0;
-    while !solo.loads.is_empty() {
-        solo.load();
-        loads += 1;
-    }
-    assert_eq!((loads, solo.status().applied), (4, LogIndex(6)));
 }
 
 #[test]
@@ -234,7 +149,7 @@ fn a_restored_tail_with_a_hole_is_not_used() {
         let raft = Raft::new(config.build().unwrap(), restored, solo.now).unwrap();
         raft.check();
         let status = raft.status();
-        assert_eq!(status.last, LogIndex(6));
+        assert_eq!(status.last, i(6));
         assert_eq!(status.log_bytes > 0, remove.is_none(), "without {remove:?}");
     }
 }
@@ -249,7 +164,7 @@ fn a_change_writes_the_state_only_if_a_peer_is_forgotten() {
     };
     let mut solo = Solo::leading(|builder| builder);
     let add = Change::AddLearner(n(7));
-    solo.machine.reconfigure(solo.now, add).unwrap();
+    solo.reconfigure(add).unwrap();
     solo.pump();
     assert_eq!((solo.writing.len(), states(&solo)), (1, 0));
     solo.settle();
@@ -258,7 +173,7 @@ fn a_change_writes_the_state_only_if_a_peer_is_forgotten() {
     }
     solo.settle();
     let out = Change::RemoveLearner(n(7));
-    solo.machine.reconfigure(solo.now, out).unwrap();
+    solo.reconfigure(out).unwrap();
     solo.pump();
     assert_eq!(states(&solo), 1, "another disk may come back under its id");
 }
@@ -274,8 +189,7 @@ fn learners_are_sorted() {
 fn a_refusal_names_the_last_position_that_may_match() {
     let mut solo = Solo::new(1, 3);
     solo.say(2, 1, append(at(0, 0), 1, 10, 0));
-    solo.say(2, 2, append(at(10, 1), 2, 40, 0));
-    solo.settle();
+    solo.tell(2, 2, append(at(10, 1), 2, 40, 0));
     solo.take();
     for (asked, hint) in [
         (at(11, 3), at(11, 2)),
@@ -284,59 +198,20 @@ fn a_refusal_names_the_last_position_that_may_match() {
         (at(51, 2), at(50, 2)),
         (at(9, 0), at(0, 0)),
     ] {
-        solo.say(3, 3, append(asked, 3, 0, 0));
-        solo.settle();
+        solo.tell(3, 3, append(asked, 3, 0, 0));
         assert_eq!(solo.take(), [(3, conflict(asked.index.0, hint))]);
     }
-}
-
-/// Dropped messages are counted, and accepted ones are not.
-#[test]
-fn unexpected_answers_are_dropped() {
-    let mut solo = Solo::new(1, 3);
-    solo.say(2, 1, append(at(0, 0), 1, 1, 1));
-    solo.settle();
-    let dropped = solo.status().dropped_messages;
-    solo.take();
-    solo.propose("x").unwrap();
-    solo.machine
-        .read(solo.now, ReadLevel::Linearizable)
-        .unwrap();
-    solo.pump();
-    let mut answers = Vec::new();
-    for (_, body) in solo.take() {
-        match body {
-            Body::Propose { life, first, .. } => {
-                answers.push(proposed(life, first, 1, ForwardOutcome::Unknown));
-            }
-            Body::Read { life, ticket } => answers.push(Body::ReadAt {
-                life,
-                ticket,
-                index: Ok(LogIndex(1)),
-            }),
-            _ => {}
-        }
-    }
-    assert_eq!(answers.len(), 2);
-    for expected in [0, 1] {
-        for answer in &answers {
-            let before = solo.status().dropped_messages;
-            solo.say(2, 1, answer.clone());
-            assert_eq!(solo.status().dropped_messages, before + expected);
-        }
-    }
-    assert_eq!(solo.status().dropped_messages, dropped + 2);
 }
 
 /// Messages that contradict their own term are dropped before they change anything.
 #[test]
 fn messages_that_contradict_their_term_are_dropped() {
-    let entries = |stamp| Entries::new(LogIndex(1), stamp, [Entry::blank()]);
+    let entries = |stamp| Entries::new(i(1), stamp, [Entry::blank()]);
     let body = |before, stamp| {
         Body::Append(Append {
             before: Term(before),
             entries: entries(stamp),
-            commit: LogIndex(0),
+            commit: i(0),
             round: Round(0),
         })
     };
@@ -350,35 +225,36 @@ fn messages_that_contradict_their_term_are_dropped() {
         vote(false, at(1, 3)),
         vote(true, at(1, 3)),
         conflict(1, at(1, 3)),
-        crate::tickets::snapshot(5, 3),
+        snapshot(5, 3),
     ];
     for body in wrong {
         let mut solo = Solo::new(1, 3);
         let dropped = solo.status().dropped_messages;
-        solo.say(2, 2, body.clone());
-        solo.settle();
+        solo.tell(2, 2, body.clone());
         let status = solo.status();
         let seen = (status.era, status.last, status.dropped_messages - dropped);
-        assert_eq!(seen, (0, LogIndex(0), 1), "{body:?}");
+        assert_eq!(seen, (0, i(0), 1), "{body:?}");
         assert_eq!(solo.take(), []);
     }
     let mut solo = Solo::new(1, 3);
-    solo.say(2, 2, body(0, Stamp::of(2)));
-    solo.settle();
+    solo.tell(2, 2, body(0, Stamp::of(2)));
     assert_eq!(acks(&solo.take()), [1], "and this one can be");
 }
 
-/// Creates the leader of three nodes, whose log begins after a snapshot at i5.
+/// Creates the leader of three nodes, whose log begins after a snapshot at i5. Node 3 has
+/// just refused a probe, and needs the snapshot.
 pub(crate) fn leader_after_snapshot() -> Solo {
     let mut solo = Solo::leading(with_limits!(retained_entries: 0, snapshot_chunk_bytes: 4));
     for k in 0..4 {
         solo.propose(&format!("c{k}"));
         solo.settle();
-        solo.say(2, 1, appended(k + 2, 0));
-        solo.settle();
+        solo.tell(2, 1, appended(k + 2, 0));
     }
-    solo.snapshot(LogIndex(5), b"sixteen bytes...");
+    solo.snapshot(i(5), b"sixteen bytes...");
     solo.settle();
+
+    solo.link(3, Link::Up(LinkId(1)));
+    solo.say(3, 1, conflict(5, at(0, 0)));
     solo
 }
 
@@ -387,22 +263,15 @@ pub(crate) fn leader_after_snapshot() -> Solo {
 #[test]
 fn a_snapshot_transfer_ends_with_the_acknowledgement() {
     let mut solo = leader_after_snapshot();
-    solo.machine.link(solo.now, n(3), Link::Up(LinkId(1)));
-    solo.pump();
-    solo.say(3, 1, conflict(5, at(0, 0)));
-    let state = |solo: &Solo| {
-        let peers = solo.status().peers;
-        peers.iter().find(|p| p.node == n(3)).map(|p| p.state)
-    };
-    assert_eq!(state(&solo), Some("snapshot"));
+    assert_eq!(solo.peer(3).state, "snapshot");
     assert!(matches!(
         solo.loads[0].1,
         LogLoad::Snapshot { offset: 0, .. }
     ));
     for matched in [0, 4] {
         solo.say(3, 1, appended(matched, 0));
-        assert_eq!(state(&solo), Some("snapshot"), "with i{matched}");
+        assert_eq!(solo.peer(3).state, "snapshot", "with i{matched}");
     }
     solo.say(3, 1, appended(5, 0));
-    assert_eq!(state(&solo), Some("replicate"));
+    assert_eq!(solo.peer(3).state, "replicate");
 }

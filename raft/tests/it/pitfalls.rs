@@ -1,12 +1,12 @@
 //! Known mistakes of Raft implementations that no other module tests. `raft/tests/README.md` lists all of them.
 
 use synod_core::replicated_log::{LogLimits, MemoryLog};
-use synod_core::{Change, LogIndex, Machine, ReplicatedLog, Role};
+use synod_core::{Change, Machine, ReplicatedLog, Role};
 use synod_raft::{Body, ConfigBuilder};
 
-use crate::cluster::{Cluster, led, led_with, ms, n};
-use crate::snapshots::{chunk, meta};
-use crate::solo::{Peers, Solo, append, appended, at, voted};
+use crate::cluster::{Cluster, i, led, led_with, ms, n};
+use crate::snapshots::{chunk, snapshot};
+use crate::solo::{Peers, Solo, append, appended, at, holding, voted};
 
 fn retain_nothing(builder: ConfigBuilder) -> ConfigBuilder {
     builder.limits(LogLimits {
@@ -21,7 +21,7 @@ fn joint() -> Solo {
     let mut solo = Solo::leading(|builder| builder.learners([n(4), n(5)]));
     acknowledge(&mut solo, [4, 5], 1);
     let change = Change::Voters(vec![n(1), n(4), n(5)]);
-    solo.machine.reconfigure(solo.now, change).unwrap();
+    solo.reconfigure(change).unwrap();
     solo.settle();
     solo
 }
@@ -55,7 +55,7 @@ fn no_crash_leaves_an_entry_without_its_term() {
         solo.disk.apply(record).unwrap();
         assert_eq!(restarted(&solo.disk).term(), 7);
     }
-    assert_eq!(solo.disk.last(), LogIndex(1));
+    assert_eq!(solo.disk.last(), i(1));
 }
 
 #[test]
@@ -65,8 +65,8 @@ fn a_restarted_node_campaigns_by_a_configuration_that_it_has_not_applied() {
     assert!(wins(&solo.disk, [2, 4]));
     acknowledge(&mut solo, [2, 4], 2);
     acknowledge(&mut solo, [4, 5], 3);
-    assert_eq!(solo.status().committed, LogIndex(3));
-    assert_eq!(restarted(&solo.disk).status().applied, LogIndex(0));
+    assert_eq!(solo.status().committed, i(3));
+    assert_eq!(restarted(&solo.disk).status().applied, i(0));
     assert!(!wins(&solo.disk, [2, 3]) && wins(&solo.disk, [4, 5]));
 }
 
@@ -75,13 +75,8 @@ fn a_joint_configuration_is_restored_from_a_snapshot() {
     let mut leader = joint();
     acknowledge(&mut leader, [2, 4], 2);
     let mut solo = Solo::new(1, 3);
-    solo.say(
-        2,
-        1,
-        chunk(&leader.machine.describe(LogIndex(2)).unwrap(), 0, 0),
-    );
-    solo.settle();
-    assert_eq!(solo.status().compacted, LogIndex(2));
+    solo.tell(2, 1, chunk(&leader.machine.describe(i(2)).unwrap(), 0, 0));
+    assert_eq!(solo.status().compacted, i(2));
     assert!(!wins(&solo.disk, [2, 3]) && !wins(&solo.disk, [4, 5]));
     assert!(wins(&solo.disk, [2, 4]));
 }
@@ -107,9 +102,7 @@ fn a_full_limit_delays_no_step_of_a_change() {
     };
     let mut solo = Solo::leading(|builder| builder.limits(limits.clone()));
     while solo.propose("x").is_some() {}
-    solo.machine
-        .reconfigure(solo.now, Change::Voters(vec![n(1), n(2)]))
-        .unwrap();
+    solo.reconfigure(Change::Voters(vec![n(1), n(2)])).unwrap();
     solo.settle();
     let joint = solo.status().last.0;
     acknowledge(&mut solo, [2, 3], joint - 1);
@@ -120,10 +113,8 @@ fn a_full_limit_delays_no_step_of_a_change() {
 
 #[test]
 fn a_snapshot_that_contradicts_a_committed_entry_stops_the_node() {
-    let mut solo = Solo::new(1, 3);
-    solo.say(2, 1, append(at(0, 0), 1, 9, 6));
-    solo.settle();
-    solo.say(3, 2, chunk(&meta(6, 2), 0, 15));
+    let mut solo = holding(9, 6);
+    solo.say(3, 2, snapshot(6, 2));
     assert_eq!(
         solo.stopped(),
         Some("committed entries never change (Raft §5.4.3)")
@@ -134,19 +125,19 @@ fn a_snapshot_that_contradicts_a_committed_entry_stops_the_node() {
 fn the_receiver_of_a_snapshot_gets_no_entries_and_survives_another_compaction() {
     let mut cluster = led_with(3, 0, retain_nothing);
     let commit_and_compact = |cluster: &mut Cluster, state| {
-        cluster.propose(n(1), "b").unwrap();
+        cluster.propose(1, "b").unwrap();
         for _ in 0..4 {
-            cluster.pump(n(1));
+            cluster.pump(1);
             let mut sent = cluster.network.iter().filter(|sent| sent.to == n(3));
             assert!(!sent.any(|sent| matches!(&sent.message.body, Body::Append(append) if !append.entries.is_empty())));
             cluster.hop();
         }
         let applied = cluster.status(1).applied;
-        cluster.snapshot(n(1), applied, state);
+        cluster.snapshot(1, applied, state);
     };
-    cluster.crash(n(3));
+    cluster.crash(3);
     commit_and_compact(&mut cluster, b"the earlier state");
-    cluster.restart(n(3));
+    cluster.restart(3);
     for _ in 0..6 {
         cluster.hop();
     }
@@ -155,7 +146,7 @@ fn the_receiver_of_a_snapshot_gets_no_entries_and_survives_another_compaction() 
         "a driver can postpone its next snapshot"
     );
     commit_and_compact(&mut cluster, b"the later state");
-    cluster.propose(n(1), "c").unwrap();
+    cluster.propose(1, "c").unwrap();
     cluster.run(ms(100));
     assert_eq!(
         cluster.node(3).disk.snapshot_contents().unwrap(),
@@ -168,9 +159,8 @@ fn the_receiver_of_a_snapshot_gets_no_entries_and_survives_another_compaction() 
 fn a_successor_campaigns_only_when_the_whole_log_is_on_its_disk() {
     let mut cluster = led(3, 0);
     cluster.stuck = vec![n(2)];
-    cluster.propose(n(1), "b").unwrap();
-    let now = cluster.now;
-    cluster.machine(1).transfer(now, n(2)).unwrap();
+    cluster.propose(1, "b").unwrap();
+    cluster.transfer(1, 2).unwrap();
     cluster.run(ms(100));
     assert_eq!(cluster.status(2).role, Role::Follower);
     cluster.stuck.clear();

@@ -12,12 +12,12 @@ use crate::cluster::{led, led_with, ms, n};
 fn the_highest_priority_leads_after_one_transfer_and_stays() {
     let mut cluster = led(5, 0);
     let term = cluster.status(1).era;
-    cluster.restart_with(n(4), |builder| builder.priority(1));
+    cluster.restart_with(4, |builder| builder.priority(1));
     cluster.run(ms(500));
-    cluster.restart_with(n(3), |builder| builder.priority(2));
+    cluster.restart_with(3, |builder| builder.priority(2));
     cluster.run(ms(500));
     assert_eq!(cluster.machine(1).successor(), Some(n(3)));
-    cluster.restart_with(n(5), |builder| builder.priority(2));
+    cluster.restart_with(5, |builder| builder.priority(2));
     cluster.run(ms(690));
     assert_eq!(cluster.leader(), Some(n(1)));
     cluster.run(ms(110));
@@ -26,9 +26,8 @@ fn the_highest_priority_leads_after_one_transfer_and_stays() {
     assert_eq!(cluster.status(3).era, term + 1);
 
     // A hand-over that has succeeded does not delay the next one.
-    cluster.crash(n(5));
-    let now = cluster.now;
-    cluster.machine(3).transfer(now, n(1)).unwrap();
+    cluster.crash(5);
+    cluster.transfer(3, 1).unwrap();
     cluster.run(ms(1_300));
     assert_eq!(
         (cluster.leader(), cluster.status(3).era),
@@ -39,11 +38,11 @@ fn the_highest_priority_leads_after_one_transfer_and_stays() {
 #[test]
 fn the_lowest_priority_wins_if_it_alone_has_the_log() {
     let mut cluster = led(3, 0);
-    cluster.crash(n(3));
-    cluster.propose(n(1), "b").unwrap();
+    cluster.crash(3);
+    cluster.propose(1, "b").unwrap();
     cluster.settle();
-    cluster.crash(n(1));
-    cluster.restart_with(n(3), |builder| builder.priority(9));
+    cluster.crash(1);
+    cluster.restart_with(3, |builder| builder.priority(9));
     assert_eq!(cluster.elect(), n(2));
     cluster.run(ms(1_300));
     assert_eq!(cluster.leader(), Some(n(3)));
@@ -54,13 +53,13 @@ fn the_lowest_priority_wins_if_it_alone_has_the_log() {
 fn a_node_that_restarts_in_a_loop_does_not_lead() {
     let mut cluster = led(3, 0);
     for _ in 0..4 {
-        cluster.restart_with(n(3), |builder| builder.priority(1));
+        cluster.restart_with(3, |builder| builder.priority(1));
         cluster.run(ms(1_000));
         assert_eq!(cluster.leader(), Some(n(1)));
-        cluster.crash(n(3));
+        cluster.crash(3);
         cluster.run(ms(50));
     }
-    cluster.restart(n(3));
+    cluster.restart(3);
     cluster.run(ms(2_000));
     assert_eq!(cluster.leader(), Some(n(1)), "the priority is forgotten");
 }
@@ -69,7 +68,7 @@ fn a_node_that_restarts_in_a_loop_does_not_lead() {
 fn a_node_without_links_to_a_quorum_deposes_no_leader() {
     let mut cluster = led(5, 0);
     let (term, now) = (cluster.status(1).era, cluster.now);
-    cluster.restart_with(n(5), |builder| builder.priority(1));
+    cluster.restart_with(5, |builder| builder.priority(1));
     for peer in 2..=4 {
         cluster.machine(5).link(now, n(peer), Link::Down);
     }
@@ -80,16 +79,9 @@ fn a_node_without_links_to_a_quorum_deposes_no_leader() {
 #[test]
 fn failed_hand_overs_become_rare() {
     let mut cluster = led(3, 0);
-    cluster.restart_with(n(3), |builder| builder.priority(1));
-    for _ in 0..400 {
-        cluster.now = cluster.now + ms(50);
-        cluster.tick();
-        cluster.pump(n(1));
-        cluster
-            .network
-            .retain(|sent| sent.message.body != Body::TIMEOUT_NOW);
-        cluster.settle();
-    }
+    cluster.restart_with(3, |builder| builder.priority(1));
+    cluster.lose_unless(|sent| sent.message.body != Body::TIMEOUT_NOW);
+    cluster.run(ms(20_000));
     let failure = LogEvent::Detail(RaftEvent::TransferTimedOut { to: n(3) });
     let failures = cluster
         .node(1)
@@ -106,10 +98,10 @@ fn failed_hand_overs_become_rare() {
 #[test]
 fn a_voter_with_a_hung_disk_is_not_a_successor() {
     let mut cluster = led(3, 0);
-    cluster.restart_with(n(3), |builder| builder.priority(1));
+    cluster.restart_with(3, |builder| builder.priority(1));
     cluster.run(ms(50));
     cluster.stuck.push(n(3));
-    cluster.propose(n(1), "b").unwrap();
+    cluster.propose(1, "b").unwrap();
     cluster.run(ms(250));
     assert_eq!(
         cluster.machine(1).successor(),
@@ -126,10 +118,10 @@ fn a_leader_stays_while_no_election_could_succeed() {
         let of_five = |size| Quorum::count(size, (1..=5).map(n)).unwrap();
         builder.quorums(RaftQuorums::new(&of_five(4), &of_five(2)).unwrap())
     });
-    cluster.restart_with(n(2), |builder| builder.priority(1));
+    cluster.restart_with(2, |builder| builder.priority(1));
     cluster.run(ms(50));
     cluster.stuck = vec![n(4), n(5)];
-    cluster.propose(n(1), "b").unwrap();
+    cluster.propose(1, "b").unwrap();
     cluster.run(ms(2_000));
     assert_eq!(cluster.leader(), Some(n(1)));
     cluster.stuck.pop();
@@ -141,17 +133,14 @@ fn a_leader_stays_while_no_election_could_succeed() {
 #[test]
 fn a_priority_counts_once_the_state_machine_has_caught_up() {
     let mut cluster = led_with(3, 0, |builder| builder.quiesce_after(ms(600)));
-    cluster.restart_with(n(3), |builder| builder.priority(1));
+    cluster.restart_with(3, |builder| builder.priority(1));
     cluster.node_mut(3).application.is_idle = true;
-    cluster.propose(n(1), "b").unwrap();
+    cluster.propose(1, "b").unwrap();
     cluster.run(ms(3_000));
     assert_eq!(cluster.leader(), Some(n(1)));
     assert_eq!(cluster.machine(1).successor(), Some(n(2)));
 
-    let application = &mut cluster.node_mut(3).application;
-    application.is_idle = false;
-    let last = application.last;
-    cluster.input(3, |raft, now| raft.applied(now, last));
+    cluster.resume_applying(3);
     cluster.run(ms(1_500));
     assert_eq!(cluster.leader(), Some(n(3)));
 }

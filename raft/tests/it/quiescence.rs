@@ -4,7 +4,7 @@ use synod_core::machine::Link;
 use synod_core::{Change, Machine, ReadLevel, ReplicatedLog, Role};
 use synod_raft::Config;
 
-use crate::cluster::{Cluster, is_committed, led, led_with, ms, n};
+use crate::cluster::{Cluster, led, led_with, ms, n};
 
 /// Returns three voters and a learner that have been silent for much longer than any time-out.
 fn quiescent() -> Cluster {
@@ -33,7 +33,7 @@ fn requests_are_answered_without_delay_or_election() {
     for id in (1..=4).map(n) {
         let ticket = cluster.propose(id, "b").unwrap();
         cluster.run(ms(10));
-        assert!(is_committed(&cluster, id, ticket));
+        assert!(cluster.is_committed(id, ticket));
         assert!((1..=3).all(|id| cluster.machine(id).deadline().is_some()));
         assert!(falls_silent(&mut cluster));
         let ticket = cluster.read(id, ReadLevel::Linearizable).unwrap();
@@ -52,16 +52,13 @@ fn requests_are_answered_without_delay_or_election() {
 #[test]
 fn a_change_of_the_voters_needs_fresh_answers_and_a_transfer_does_not() {
     let mut cluster = quiescent();
-    let (now, voters) = (cluster.now, Change::Voters([1, 2, 4].map(n).to_vec()));
-    cluster
-        .machine(1)
-        .reconfigure(now, voters.clone())
-        .unwrap_err();
+    let voters = Change::Voters([1, 2, 4].map(n).to_vec());
+    cluster.reconfigure(1, voters.clone()).unwrap_err();
     cluster.run(ms(10));
-    cluster.machine(1).reconfigure(now, voters).unwrap();
+    cluster.reconfigure(1, voters).unwrap();
     assert!(falls_silent(&mut cluster));
-    let (now, successor) = (cluster.now, cluster.machine(1).successor().unwrap());
-    cluster.machine(1).transfer(now, successor).unwrap();
+    let successor = cluster.machine(1).successor().unwrap();
+    cluster.transfer(1, successor).unwrap();
     cluster.settle();
     assert_eq!(cluster.leader(), Some(successor));
 }
@@ -69,13 +66,13 @@ fn a_change_of_the_voters_needs_fresh_answers_and_a_transfer_does_not() {
 #[test]
 fn a_leader_whose_links_end_is_replaced_and_catches_up_later() {
     let mut cluster = quiescent();
-    cluster.crash(n(1));
+    cluster.crash(1);
     (2..=4).for_each(|id| unlink(&mut cluster, id, 1));
     cluster.run(ms(200));
     let leader = cluster.leader().expect("as soon as with heartbeats");
     cluster.propose(leader, "b").unwrap();
     assert!(falls_silent(&mut cluster));
-    cluster.restart(n(1));
+    cluster.restart(1);
     assert!(falls_silent(&mut cluster));
     assert_eq!(cluster.commands(1), ["a", "b"]);
 }
@@ -83,13 +80,13 @@ fn a_leader_whose_links_end_is_replaced_and_catches_up_later() {
 #[test]
 fn a_silent_leader_is_replaced_after_a_request_and_answers_no_read() {
     let mut cluster = quiescent();
-    cluster.isolate(n(1));
-    cluster.propose(n(2), "lost").unwrap();
+    cluster.isolate(1);
+    cluster.propose(2, "lost").unwrap();
     cluster.run(ms(1_500));
     assert!(cluster.status(3).leader.is_some_and(|id| id != n(1)));
-    let ticket = cluster.read(n(1), ReadLevel::Linearizable).unwrap();
+    let ticket = cluster.read(1, ReadLevel::Linearizable).unwrap();
     cluster.run(ms(1_000));
-    assert!(cluster.outcome(n(1), ticket).starts_with("refused"));
+    assert!(cluster.outcome(1, ticket).starts_with("refused"));
     assert_ne!(cluster.status(1).role, Role::Leader);
 }
 
@@ -123,7 +120,7 @@ fn heartbeats_continue_for_a_node_without_the_option() {
 #[test]
 fn a_hand_over_by_priority_comes_first() {
     let mut cluster = quiescent();
-    cluster.restart_with(n(3), |builder| builder.priority(1));
+    cluster.restart_with(3, |builder| builder.priority(1));
     assert!(falls_silent(&mut cluster));
     assert_eq!(cluster.leader(), Some(n(3)));
 }
@@ -138,8 +135,8 @@ fn the_idle_time_is_at_least_an_election_timeout() {
 #[test]
 fn a_request_wakes_a_witness() {
     let mut cluster = quiescent();
-    cluster.restart_with(n(3), |builder| builder.witness(true));
+    cluster.restart_with(3, |builder| builder.witness(true));
     assert!(falls_silent(&mut cluster));
-    cluster.propose(n(3), "rejected").unwrap_err();
+    cluster.propose(3, "rejected").unwrap_err();
     assert!(cluster.machine(3).deadline().is_some());
 }

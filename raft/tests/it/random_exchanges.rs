@@ -6,7 +6,7 @@ use synod_core::{Change, Machine, NodeId, ReadLevel, ReplicatedLog, Role};
 use synod_raft::ConfigBuilder;
 use synod_testkit::cases;
 
-use super::cluster::{Cluster, ms, n};
+use super::cluster::{Cluster, for_seeds, ms, n};
 
 struct Exchange {
     cluster: Cluster,
@@ -27,7 +27,7 @@ impl Exchange {
             })
         };
         let mut cluster = Cluster::with(3, small);
-        cluster.join(n(4));
+        cluster.join(4);
         cluster.elect();
         let rng = Rng::new(seed);
         Self { cluster, rng }
@@ -35,10 +35,6 @@ impl Exchange {
 
     fn any(&mut self) -> NodeId {
         n(self.rng.within(1, 4))
-    }
-
-    fn leader(&self) -> Option<NodeId> {
-        self.cluster.leader()
     }
 
     fn pump(&mut self) {
@@ -86,7 +82,7 @@ impl Exchange {
 
     fn step(&mut self) {
         let id = self.any();
-        let leader = self.leader();
+        let leader = self.cluster.leader();
         match self.rng.below(100) {
             0..45 => {
                 self.deliver(50_000, 50_000);
@@ -173,7 +169,7 @@ impl Exchange {
         for _ in 0..400 {
             for _ in 0..10 {
                 self.cluster.run(ms(1));
-                if let Some(leader) = self.leader() {
+                if let Some(leader) = self.cluster.leader() {
                     self.cluster.read(leader, ReadLevel::Linearizable).ok();
                 }
             }
@@ -188,7 +184,7 @@ impl Exchange {
     }
 
     fn is_whole(&self) -> bool {
-        let Some(leader) = self.leader() else {
+        let Some(leader) = self.cluster.leader() else {
             return false;
         };
         let status = self.cluster.status(leader);
@@ -208,37 +204,23 @@ impl Exchange {
 /// should have.
 #[test]
 fn without_time_every_exchange_ends() {
-    let seeds: u64 = std::env::var("SEEDS").map_or(cases!(2, 30), |s| s.parse().unwrap());
-    let first: u64 = std::env::var("SEED").map_or(0, |s| s.parse().unwrap());
-    let mut most = 0;
-    for seed in first..first + seeds {
-        let run = || {
-            let mut exchange = Exchange::new(seed);
-            let mut most = 0;
-            for _ in 0..4 {
-                for _ in 0..250 {
-                    exchange.step();
-                }
-                exchange.cluster.cut.clear();
-                // The exchanges that heartbeats start.
-                for _ in 0..3 {
-                    exchange.cluster.now = exchange.cluster.now + ms(60);
-                    exchange.cluster.tick();
-                    most = most.max(exchange.finish());
-                }
+    let deliveries = for_seeds(cases!(2, 30), |seed| {
+        let mut exchange = Exchange::new(seed);
+        let mut most = 0;
+        for _ in 0..4 {
+            for _ in 0..250 {
+                exchange.step();
             }
-            exchange.recover();
-            most
-        };
-        match std::panic::catch_unwind(run) {
-            Ok(steps) => most = most.max(steps),
-            Err(cause) => {
-                println!(
-                    "SEED={seed} SEEDS=1 cargo test -p synod-raft --test it every_exchange_ends"
-                );
-                std::panic::resume_unwind(cause);
+            exchange.cluster.cut.clear();
+            // The exchanges that heartbeats start.
+            for _ in 0..3 {
+                exchange.cluster.now = exchange.cluster.now + ms(60);
+                exchange.cluster.tick();
+                most = most.max(exchange.finish());
             }
         }
-    }
-    println!("at most {most} deliveries");
+        exchange.recover();
+        most
+    });
+    println!("the longest exchanges: {deliveries:?}");
 }

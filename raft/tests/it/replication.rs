@@ -3,51 +3,43 @@
 use proptest::prelude::*;
 use synod_core::machine::{Link, LinkId};
 use synod_core::replicated_log::LogLoad;
-use synod_core::{LogIndex, Machine, NodeId, Refusal, ReplicatedLog, Role};
+use synod_core::{Machine, NodeId, Refusal, ReplicatedLog};
 use synod_testkit::with_limits;
 
-use crate::cluster::{Cluster, ms, n};
-use crate::solo::{Peers, Solo, acks, append, appended, appends, at, conflict};
+use crate::cluster::{Cluster, i, ms};
+use crate::solo::{Peers, Solo, acks, append, appended, appends, at, conflict, holding};
 
 #[test]
 fn a_shorter_or_repeated_append_removes_no_entries() {
-    let mut solo = Solo::new(1, 3);
-    solo.say(2, 1, append(at(0, 0), 1, 5, 0));
-    solo.settle();
+    let mut solo = holding(5, 0);
     solo.say(2, 1, append(at(0, 0), 1, 2, 0));
-    solo.say(2, 1, append(at(3, 1), 1, 0, 0));
-    solo.settle();
-    assert_eq!(solo.status().last, LogIndex(5));
-    assert_eq!(solo.disk.last(), LogIndex(5));
+    solo.tell(2, 1, append(at(3, 1), 1, 0, 0));
+    assert_eq!(solo.status().last, i(5));
+    assert_eq!(solo.disk.last(), i(5));
 }
 
 #[test]
 fn a_conflict_with_a_committed_entry_stops_the_node() {
-    let mut solo = Solo::new(1, 3);
-    solo.say(2, 1, append(at(0, 0), 1, 2, 2));
-    solo.settle();
+    let mut solo = holding(2, 2);
     solo.say(3, 2, append(at(1, 1), 2, 1, 1));
     assert_eq!(
         solo.stopped(),
         Some("committed entries never change (Raft §5.4.3)")
     );
-    assert_eq!(solo.disk.last(), LogIndex(2), "and nothing of it is lost");
+    assert_eq!(solo.disk.last(), i(2), "and nothing of it is lost");
 }
 
 #[test]
 fn a_write_of_replaced_entries_does_not_make_the_new_ones_durable() {
     // An ABA problem: entries are written in term 1, and replaced in term 2 by as many others.
-    let mut solo = Solo::new(1, 3);
-    solo.say(2, 1, append(at(0, 0), 1, 3, 0));
-    solo.settle();
-    solo.take();
+    let mut solo = holding(3, 0);
     solo.say(2, 1, append(at(3, 1), 1, 3, 0));
     assert_eq!(solo.writing.len(), 1, "the first write is under way");
     solo.say(3, 2, append(at(3, 1), 2, 3, 0));
     solo.sync_one();
     assert_eq!(
         solo.status().durable,
-        LogIndex(3),
+        i(3),
         "only what was not written over"
     );
     assert_eq!(
@@ -56,7 +48,7 @@ fn a_write_of_replaced_entries_does_not_make_the_new_ones_durable() {
         "the old term's entries are not acknowledged"
     );
     solo.settle();
-    assert_eq!(solo.status().durable, LogIndex(6));
+    assert_eq!(solo.status().durable, i(6));
     assert_eq!(acks(&solo.take()), [6]);
 }
 
@@ -71,17 +63,17 @@ fn writes_may_finish_in_any_order() {
     solo.take();
     solo.machine.persisted(solo.now, writes[1]);
     solo.pump();
-    assert_eq!(solo.status().durable, LogIndex(2));
+    assert_eq!(solo.status().durable, i(2));
     solo.machine.persisted(solo.now, writes[0]);
     solo.pump();
     assert_eq!(
         solo.status().durable,
-        LogIndex(2),
+        i(2),
         "an earlier write takes nothing back"
     );
     solo.machine.persisted(solo.now, writes[2]);
     solo.pump();
-    assert_eq!(solo.status().durable, LogIndex(3));
+    assert_eq!(solo.status().durable, i(3));
     assert_eq!(acks(&solo.take()).last(), Some(&3));
 }
 
@@ -92,16 +84,12 @@ fn a_repeated_append_is_acknowledged_once_it_is_durable() {
     solo.say(2, 1, append(at(0, 0), 1, 2, 2));
     solo.say(2, 1, append(at(2, 1), 1, 0, 2));
     assert_eq!(acks(&solo.take()), []);
-    assert_eq!(
-        solo.status().applied,
-        LogIndex(0),
-        "nor is anything delivered"
-    );
+    assert_eq!(solo.status().applied, i(0), "nor is anything delivered");
     solo.settle();
     assert_eq!(acks(&solo.take()).last(), Some(&2));
     assert_eq!(
         solo.status().applied,
-        LogIndex(2),
+        i(2),
         "the leader's commit counts after the write"
     );
 }
@@ -116,22 +104,18 @@ fn outdated_and_invalid_answers_do_not_change_the_progress() {
     solo.settle();
     solo.say(2, 1, appended(3, 0));
     solo.say(2, 1, appended(2, 0));
-    assert_eq!(
-        matched(&solo),
-        LogIndex(3),
-        "late answers take nothing back"
-    );
+    assert_eq!(matched(&solo), i(3), "late answers take nothing back");
     solo.say(2, 1, appended(4, 99));
     solo.say(2, 1, appended(77, 0));
     assert_eq!(
         matched(&solo),
-        LogIndex(3),
+        i(3),
         "a round that never began, an entry that is not there"
     );
     solo.say(2, 1, conflict(2, at(1, 1)));
     assert_eq!(
         solo.status().peers[0].next,
-        LogIndex(5),
+        i(5),
         "a refusal of what is known to match"
     );
     let dropped = solo.status().dropped_messages;
@@ -139,7 +123,7 @@ fn outdated_and_invalid_answers_do_not_change_the_progress() {
     solo.say(2, 1, appended(4, 0));
     assert_eq!(
         matched(&solo),
-        LogIndex(3),
+        i(3),
         "an answer on the link before this one"
     );
     assert_eq!(solo.status().dropped_messages, dropped + 1);
@@ -172,7 +156,7 @@ fn a_full_window_still_lets_the_commit_through() {
     assert_eq!(appends(&solo.take(), 3), [(1, 1, 1)], "the window is full");
     solo.say(2, 1, appended(2, 0));
     solo.take();
-    assert_eq!(solo.status().committed, LogIndex(2));
+    assert_eq!(solo.status().committed, i(2));
     solo.wait(ms(50));
     solo.wait(ms(50));
     let sent = appends(&solo.take(), 3);
@@ -205,22 +189,19 @@ fn a_new_link_is_probed() {
 fn a_term_is_skipped_in_one_round_trip() {
     let mut solo = Solo::new(1, 3);
     solo.say(2, 1, append(at(0, 0), 1, 10, 0));
-    solo.say(2, 2, append(at(10, 1), 2, 40, 0));
-    solo.settle();
+    solo.tell(2, 2, append(at(10, 1), 2, 40, 0));
     solo.take();
     for (asked, hint) in [
         (at(60, 3), at(50, 2)),
         (at(30, 3), at(30, 2)),
         (at(45, 1), at(10, 1)),
     ] {
-        solo.say(3, 3, append(asked, 3, 1, 0));
-        solo.settle();
+        solo.tell(3, 3, append(asked, 3, 1, 0));
         assert_eq!(solo.take(), [(3, conflict(asked.index.0, hint))]);
     }
     let mut leader = Solo::new(1, 3);
     leader.say(2, 1, append(at(0, 0), 1, 10, 0));
-    leader.say(2, 3, append(at(10, 1), 3, 40, 0));
-    leader.settle();
+    leader.tell(2, 3, append(at(10, 1), 3, 40, 0));
     leader.win(&[2]);
     leader.take();
     leader.say(3, leader.term(), conflict(50, at(50, 2)));
@@ -265,10 +246,9 @@ fn the_opening_entry_ignores_a_full_limit() {
         3,
         with_limits!(uncommitted_bytes: 100, command_bytes: 50),
     );
-    solo.say(2, 1, append(at(0, 0), 1, 20, 0));
-    solo.settle();
+    solo.tell(2, 1, append(at(0, 0), 1, 20, 0));
     solo.win(&[2]);
-    assert_eq!(solo.status().last, LogIndex(21));
+    assert_eq!(solo.status().last, i(21));
     let rejected = solo.machine.propose(solo.now, "x".into()).unwrap_err();
     assert!(matches!(rejected.refusal, Refusal::Busy { limit: 100, .. }));
     assert_eq!(
@@ -277,19 +257,17 @@ fn the_opening_entry_ignores_a_full_limit() {
         "the command comes back"
     );
     solo.say(2, 2, appended(21, 0));
-    assert_eq!(solo.status().committed, LogIndex(21));
+    assert_eq!(solo.status().committed, i(21));
     assert!(solo.propose("x").is_some());
 }
 
 #[test]
 fn a_follower_commits_only_entries_that_it_has_compared() {
-    let mut solo = Solo::new(1, 3);
-    solo.say(2, 1, append(at(0, 0), 1, 3, 0));
-    solo.settle();
+    let mut solo = holding(3, 0);
     solo.say(3, 2, append(at(1, 1), 2, 0, 3));
     assert_eq!(
         solo.status().committed,
-        LogIndex(1),
+        i(1),
         "the second entry may differ from the leader's"
     );
 }
@@ -306,16 +284,7 @@ fn entries_that_the_storage_has_lost_are_not_skipped() {
     solo.machine.link(solo.now, NodeId(3), Link::Up(LinkId(1)));
     solo.take();
     solo.pump();
-    let (load, what) = solo.loads.remove(0);
-    assert!(matches!(
-        what,
-        LogLoad::Entries {
-            after: LogIndex(1),
-            ..
-        }
-    ));
-    solo.machine.loaded(solo.now, load, None);
-    solo.pump();
+    assert!(matches!(solo.fail_load(), LogLoad::Entries { after, .. } if after == i(1)));
     assert_eq!(
         appends(&solo.take(), 3),
         [],
@@ -325,39 +294,6 @@ fn entries_that_the_storage_has_lost_are_not_skipped() {
     solo.wait(ms(50));
     solo.load();
     assert_eq!(appends(&solo.take(), 3)[0].0, 1, "loaded again, and sent");
-}
-
-#[test]
-fn a_slow_state_machine_costs_bounded_memory() {
-    let mut solo = Solo::with(1, 1, with_limits!(unapplied_bytes: 1));
-    solo.wake();
-    solo.settle();
-    assert_eq!(solo.role(), Role::Leader);
-    let mut delivered = 0;
-    for _ in 0..10 {
-        solo.machine.propose(solo.now, "x".into()).unwrap();
-    }
-    // The state machine applies nothing from here on: one entry is delivered, and the others wait.
-    for _ in 0..20 {
-        while let Some(output) = solo.machine.poll() {
-            match output {
-                synod_core::machine::Output::Persist(write, records) => {
-                    solo.writing.push((write, records))
-                }
-                synod_core::machine::Output::Event(
-                    synod_core::replicated_log::LogEvent::Committed(c),
-                ) => delivered += c.entries.len(),
-                _ => {}
-            }
-        }
-        for (write, _) in std::mem::take(&mut solo.writing) {
-            solo.machine.persisted(solo.now, write);
-        }
-    }
-    assert_eq!(delivered, 1);
-    solo.machine.applied(solo.now, LogIndex(2));
-    solo.pump();
-    assert_eq!(solo.status().applied, LogIndex(11));
 }
 
 thread_local! {
@@ -385,23 +321,7 @@ proptest! {
             held[slot] = held[slot].max(matched);
             let mut sorted = held;
             sorted.sort_unstable();
-            prop_assert_eq!(solo.status().committed, LogIndex(sorted[2]));
+            prop_assert_eq!(solo.status().committed, i(sorted[2]));
         }
-    }
-}
-
-#[test]
-fn every_node_has_what_the_leader_has() {
-    let mut cluster = Cluster::new(5);
-    let leader = cluster.elect();
-    for k in 0..50 {
-        cluster.propose(n(k % 5 + 1), &k.to_string()).unwrap();
-        cluster.run(ms(1));
-    }
-    cluster.run(ms(100));
-    let all = cluster.commands(leader);
-    assert_eq!(all.len(), 50);
-    for id in 1..=5 {
-        assert_eq!(cluster.commands(id), all);
     }
 }

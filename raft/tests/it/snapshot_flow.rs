@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use synod_core::ReplicatedLog;
-use synod_core::replicated_log::{LogEvent, LogLimits, LogLoad, LogLoaded};
+use synod_core::replicated_log::{LogEvent, LogLimits};
 use synod_core::replication::IdentitySource;
 use synod_raft::{Config, ConfigBuilder, RaftEvent};
 
-use crate::cluster::{Cluster, is_committed, led_with, ms, n};
+use crate::cluster::{Cluster, led_with, ms, n};
 
 pub(crate) const LEADERS: &str = "the state of the leader, in forty bytes.";
 const FOLLOWERS: &str = "the same state as a follower encodes it.";
@@ -20,23 +20,8 @@ pub(crate) fn slow(builder: ConfigBuilder) -> ConfigBuilder {
 
 /// Returns the content of a node's current snapshot.
 pub(crate) fn stored(cluster: &Cluster, id: u64) -> Bytes {
-    let image = &cluster.node(id).disk;
-    let Some(meta) = image.restored(0).snapshot else {
-        return Bytes::new();
-    };
-    let mut content = Vec::new();
-    while (content.len() as u64) < meta.size {
-        let load = LogLoad::Snapshot {
-            id: meta.id,
-            offset: content.len() as u64,
-            max_bytes: 100,
-        };
-        let Some(LogLoaded::Snapshot { chunk, .. }) = image.load(&load) else {
-            panic!("the snapshot ends early");
-        };
-        content.extend(chunk);
-    }
-    content.into()
+    let contents = cluster.node(id).disk.snapshot_contents();
+    contents.unwrap_or_default()
 }
 
 pub(crate) fn staged(cluster: &Cluster, id: u64) -> u64 {
@@ -49,7 +34,7 @@ pub(crate) fn commit_and_compact(
     command: &str,
     states: &[(u64, &'static str)],
 ) {
-    cluster.propose(n(1), command).unwrap();
+    cluster.propose(1, command).unwrap();
     cluster.run(ms(2));
     for (id, state) in states {
         let applied = cluster.status(*id).applied;
@@ -61,11 +46,9 @@ pub(crate) fn commit_and_compact(
 /// Returns five nodes. Nodes 4 and 5 are down and need a snapshot; nodes 1 and 2 have one.
 fn lagging(follower_serves: bool) -> Cluster {
     let mut cluster = led_with(5, 0, slow);
-    cluster.restart_with(n(2), move |builder| {
-        builder.serve_snapshots(follower_serves)
-    });
-    cluster.crash(n(4));
-    cluster.crash(n(5));
+    cluster.restart_with(2, move |builder| builder.serve_snapshots(follower_serves));
+    cluster.crash(4);
+    cluster.crash(5);
     commit_and_compact(&mut cluster, "b", &[(1, LEADERS), (2, FOLLOWERS)]);
     cluster
 }
@@ -74,16 +57,16 @@ fn lagging(follower_serves: bool) -> Cluster {
 fn all_transfers_share_the_bandwidth_and_delay_no_commit() {
     for follower_serves in [false, true] {
         let mut cluster = lagging(follower_serves);
-        cluster.restart(n(4));
-        cluster.restart(n(5));
+        cluster.restart(4);
+        cluster.restart(5);
         if follower_serves {
             // The receivers learn of the leader first.
             cluster.run(ms(50));
         }
         for heartbeat in 1..=16 {
-            let ticket = cluster.propose(n(1), "c").unwrap();
+            let ticket = cluster.propose(1, "c").unwrap();
             cluster.settle();
-            assert!(is_committed(&cluster, n(1), ticket));
+            assert!(cluster.is_committed(1, ticket));
             let received = |id| staged(&cluster, id) + stored(&cluster, id).len() as u64;
             let received = received(4) + received(5);
             // The last chunk of a snapshot may be shorter than its share.
@@ -99,13 +82,13 @@ fn all_transfers_share_the_bandwidth_and_delay_no_commit() {
 fn a_follower_sends_its_snapshot_and_resumes_after_a_crash_of_the_receiver() {
     let mut cluster = lagging(true);
     assert!(!cluster.machine(2).is_sending_snapshot());
-    cluster.restart(n(4));
+    cluster.restart(4);
     cluster.run(ms(200));
     assert!(cluster.machine(2).is_sending_snapshot());
-    cluster.crash(n(4));
+    cluster.crash(4);
     cluster.run(ms(3_000));
     assert!(!cluster.machine(2).is_sending_snapshot());
-    cluster.restart(n(4));
+    cluster.restart(4);
     cluster.run(ms(200));
     assert_eq!(stored(&cluster, 4), FOLLOWERS);
     let mut events = cluster.node(1).events.iter();
@@ -115,7 +98,7 @@ fn a_follower_sends_its_snapshot_and_resumes_after_a_crash_of_the_receiver() {
 #[test]
 fn single_lost_chunks_do_not_end_a_delegation() {
     let mut cluster = lagging(true);
-    cluster.restart(n(4));
+    cluster.restart(4);
     for _ in 0..3 {
         cluster.cut.push((n(2), n(4)));
         cluster.run(ms(100));
@@ -132,17 +115,17 @@ fn single_lost_chunks_do_not_end_a_delegation() {
 fn the_leader_takes_over_a_transfer_that_fails() {
     let ends = |within, fault: fn(&mut Cluster)| {
         let mut cluster = lagging(true);
-        cluster.restart(n(4));
+        cluster.restart(4);
         cluster.run(ms(100));
         fault(&mut cluster);
         cluster.run(ms(within));
         assert_eq!(stored(&cluster, 4), LEADERS, "within {within} ms");
     };
-    ends(450, |cluster| cluster.crash(n(2)));
+    ends(450, |cluster| cluster.crash(2));
     ends(451, |cluster| {
         commit_and_compact(cluster, "c", &[(2, FOLLOWERS)])
     });
-    ends(1_100, |cluster| cluster.isolate(n(2)));
+    ends(1_100, |cluster| cluster.isolate(2));
     ends(3_000, |cluster| cluster.cut.push((n(2), n(4))));
 }
 
@@ -150,7 +133,7 @@ fn the_leader_takes_over_a_transfer_that_fails() {
 fn a_snapshot_that_the_log_does_not_continue_is_not_delegated() {
     let mut cluster = lagging(true);
     commit_and_compact(&mut cluster, "c", &[(1, LEADERS)]);
-    cluster.restart(n(4));
+    cluster.restart(4);
     cluster.run(ms(400));
     assert_eq!(stored(&cluster, 4), LEADERS);
 }
@@ -178,13 +161,13 @@ fn a_follower_far_behind_costs_bounded_memory_and_no_round_trip() {
         (limits.message_bytes, limits.command_bytes) = (LIMIT / 4, LIMIT / 4);
         builder.limits(limits)
     });
-    cluster.crash(n(3));
+    cluster.crash(3);
     let command = "x".repeat(1_000);
     for round in 0..2_000 {
         if round == 1_500 {
-            cluster.restart(n(3));
+            cluster.restart(3);
         }
-        cluster.propose(n(1), &command).unwrap();
+        cluster.propose(1, &command).unwrap();
         cluster.hop();
         cluster.hop();
         let status = cluster.status(1);
@@ -200,7 +183,7 @@ fn a_follower_far_behind_costs_bounded_memory_and_no_round_trip() {
 #[test]
 fn a_peer_of_the_first_release_gets_the_snapshot_of_the_leader() {
     let mut cluster = lagging(true);
-    cluster.restart_with(n(4), |builder| builder.identities(IdentitySource::Silent));
+    cluster.restart_with(4, |builder| builder.identities(IdentitySource::Silent));
     cluster.run(ms(500));
     assert_eq!(stored(&cluster, 4), LEADERS);
 }
@@ -209,13 +192,13 @@ fn a_peer_of_the_first_release_gets_the_snapshot_of_the_leader() {
 fn a_snapshot_that_is_being_written_makes_no_early_entry_durable() {
     let mut cluster = led_with(3, 0, |builder| slow(builder).apply_before_write(true));
     cluster.stuck.push(n(3));
-    cluster.propose(n(1), "early").unwrap();
+    cluster.propose(1, "early").unwrap();
     cluster.run(ms(10));
     assert_eq!(cluster.commands(3), ["a", "early"]);
     let early = cluster.status(3).committed;
     assert_eq!(cluster.machine(3).durable_through(early), early.previous());
     assert_eq!(cluster.machine(3).describe(early), None);
-    cluster.isolate(n(3));
+    cluster.isolate(3);
     commit_and_compact(&mut cluster, "b", &[(1, "s")]);
     cluster.heal();
     cluster.connect_to_all(3);

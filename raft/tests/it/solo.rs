@@ -1,62 +1,41 @@
 //! A single node: the test takes the part of its peers and of its disk.
 
 use synod_core::machine::{StorageId, Ticket};
-use synod_core::replicated_log::{Entries, Entry, MemoryLog, SnapshotId};
+use synod_core::replicated_log::{Entries, Entry, SnapshotId};
 use synod_core::{LogIndex, Role};
-use synod_raft::{Append, Body, ConfigBuilder, ForwardOutcome, Message, Position, Round, Term};
-use synod_testkit::cluster::LogNode;
+use synod_raft::{Append, Body, ConfigBuilder, Message, Position, Round, Term};
+use synod_testkit::cluster::{LogNode, Played};
 
 use crate::cluster::RaftLog;
 
 pub(crate) type Solo = LogNode<RaftLog>;
 
+impl Played for RaftLog {
+    fn stranger(generation: StorageId, known: StorageId) -> Message {
+        Message {
+            generation,
+            term: Term(0),
+            body: Body::Stranger { known },
+        }
+    }
+}
+
 /// The part of a node's peers.
 pub(crate) trait Peers: Sized {
-    fn new(id: u64, voters: u64) -> Self {
-        Self::with(id, voters, |builder| builder)
-    }
-
-    fn with(id: u64, voters: u64, configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
-        Self::on(id, voters, MemoryLog::new(), configure)
-    }
-
-    /// Starts a node with links to the nodes 1 to 9, whose storages it knows.
-    fn on(
-        id: u64,
-        voters: u64,
-        disk: MemoryLog,
-        configure: impl Fn(ConfigBuilder) -> ConfigBuilder,
-    ) -> Self;
     /// Creates the leader of three nodes, whose opening entry is committed at index 1.
     fn leading(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self;
     fn term(&self) -> u64;
-    fn role(&self) -> Role;
     /// Delivers a message of a peer, which keeps its storage.
     fn say(&mut self, from: u64, term: u64, body: Body);
     /// Wins an election with the votes of `voters`.
     fn win(&mut self, voters: &[u64]);
     /// Starts an election, after the pre-votes of `voters`.
     fn campaign(&mut self, voters: &[u64]);
+    /// Like [`say`](Self::say), and completes the writes that follow.
+    fn tell(&mut self, from: u64, term: u64, body: Body);
 }
 
 impl Peers for Solo {
-    fn on(
-        id: u64,
-        voters: u64,
-        disk: MemoryLog,
-        configure: impl Fn(ConfigBuilder) -> ConfigBuilder,
-    ) -> Self {
-        let mut solo = Self::alone(id, voters, disk, configure);
-        solo.connect(1..=9);
-        // The peers announce their storages, so that later answers do not wait for that record.
-        let known = solo.status().generation;
-        for peer in (1..=9).filter(|peer| *peer != id) {
-            solo.say(peer, 0, Body::Stranger { known });
-        }
-        solo.settle();
-        solo
-    }
-
     fn leading(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
         let mut solo = Self::with(1, 3, configure);
         solo.win(&[2, 3]);
@@ -69,10 +48,6 @@ impl Peers for Solo {
 
     fn term(&self) -> u64 {
         self.status().era
-    }
-
-    fn role(&self) -> Role {
-        self.status().role
     }
 
     fn say(&mut self, from: u64, term: u64, body: Body) {
@@ -102,15 +77,11 @@ impl Peers for Solo {
         self.settle();
         assert_eq!(self.term(), term + 1);
     }
-}
 
-/// A follower of node 2 in term 1, with one committed entry.
-pub(crate) fn following(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Solo {
-    let mut solo = Solo::with(1, 3, configure);
-    solo.say(2, 1, append(at(0, 0), 1, 1, 1));
-    solo.settle();
-    solo.take();
-    solo
+    fn tell(&mut self, from: u64, term: u64, body: Body) {
+        self.say(from, term, body);
+        self.settle();
+    }
 }
 
 /// A position: index and term.
@@ -184,11 +155,19 @@ pub(crate) fn acks(sent: &[(u64, Body)]) -> Vec<u64> {
     sent.iter().filter_map(of).collect()
 }
 
-pub(crate) fn proposed(life: u64, first: Ticket, count: u32, outcome: ForwardOutcome) -> Body {
-    Body::Proposed {
-        life,
-        first,
-        count,
-        outcome,
+/// A follower of node 2 in term 1 with `count` durable entries, committed up to `commit`.
+pub(crate) fn holding(count: u64, commit: u64) -> Solo {
+    let mut solo = Solo::new(1, 3);
+    solo.tell(2, 1, append(at(0, 0), 1, count, commit));
+    solo.take();
+    solo
+}
+
+/// A forwarded command of a peer's start 5.
+pub(crate) fn forwarded() -> Body {
+    Body::Propose {
+        life: 5,
+        first: Ticket(1),
+        commands: vec!["once".into()],
     }
 }

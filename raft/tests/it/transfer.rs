@@ -1,35 +1,29 @@
 //! Transfers of the leadership (dissertation §3.10).
 
 use synod_core::replicated_log::LogEvent;
-use synod_core::{Refusal, ReplicatedLog, Role};
+use synod_core::{Refusal, Role};
 use synod_raft::{Body, RaftEvent};
 
-use crate::cluster::{Cluster, is_committed, led, ms, n};
-
-fn transfer(cluster: &mut Cluster, to: u64) -> Result<(), String> {
-    let now = cluster.now;
-    let started = cluster.machine(1).transfer(now, n(to));
-    started.map_err(|rejected| rejected.refusal.to_string())
-}
+use crate::cluster::{led, ms, n};
 
 #[test]
 fn a_transfer_takes_one_term_and_no_time_out_and_loses_no_proposal() {
     let mut cluster = led(5, 0);
     let term = cluster.status(1).era;
-    let accepted = cluster.propose(n(1), "b").unwrap();
-    transfer(&mut cluster, 3).unwrap();
-    let rejected = cluster.propose(n(1), "c").unwrap_err();
+    let accepted = cluster.propose(1, "b").unwrap();
+    cluster.transfer(1, 3).unwrap();
+    let rejected = cluster.propose(1, "c").unwrap_err();
     assert_eq!(
         (rejected.refusal, rejected.command),
         (Refusal::NoLeader, Some("c".into()))
     );
-    let forwarded = cluster.propose(n(2), "d").unwrap();
+    let forwarded = cluster.propose(2, "d").unwrap();
     cluster.settle();
     assert_eq!(cluster.leader(), Some(n(3)));
     assert_eq!(cluster.status(3).era, term + 1);
-    assert!(is_committed(&cluster, n(1), accepted));
+    assert!(cluster.is_committed(1, accepted));
     assert_eq!(
-        cluster.outcome(n(2), forwarded),
+        cluster.outcome(2, forwarded),
         "refused: this node is not the leader"
     );
     assert_eq!(cluster.commands(3), ["a", "b"]);
@@ -38,46 +32,40 @@ fn a_transfer_takes_one_term_and_no_time_out_and_loses_no_proposal() {
 #[test]
 fn a_leader_continues_when_its_successor_is_silent() {
     let mut cluster = led(3, 0);
-    cluster.isolate(n(3));
-    transfer(&mut cluster, 3).unwrap();
+    cluster.isolate(3);
+    cluster.transfer(1, 3).unwrap();
     cluster.run(ms(299));
     assert_eq!(
-        transfer(&mut cluster, 3),
+        cluster.transfer(1, 3),
         Ok(()),
         "a repeated request prolongs nothing"
     );
-    assert!(transfer(&mut cluster, 2).is_err());
+    assert!(cluster.transfer(1, 2).is_err());
     cluster.run(ms(1));
     let timed_out = LogEvent::Detail(RaftEvent::TransferTimedOut { to: n(3) });
     assert!(cluster.node(1).events.contains(&timed_out));
-    let ticket = cluster.propose(n(1), "b").unwrap();
+    let ticket = cluster.propose(1, "b").unwrap();
     cluster.settle();
-    assert!(is_committed(&cluster, n(1), ticket));
+    assert!(cluster.is_committed(1, ticket));
 }
 
 #[test]
 fn only_a_voter_that_has_caught_up_succeeds() {
-    let mut cluster = led(3, 1);
-    cluster.crash(n(3));
-    assert_eq!(transfer(&mut cluster, 4).unwrap_err(), "n4 is not a voter");
-    assert_eq!(
-        transfer(&mut cluster, 3).unwrap_err(),
-        "n3 has not caught up with the leader"
-    );
-    assert_eq!(transfer(&mut cluster, 1), Ok(()));
-    cluster.propose(n(1), "b").unwrap();
+    let mut cluster = led(3, 0);
+    cluster.crash(3);
+    let refusal = cluster.transfer(1, 3).unwrap_err().refusal;
+    assert_eq!(refusal.to_string(), "n3 has not caught up with the leader");
 }
 
 #[test]
 fn a_request_of_an_earlier_term_starts_no_election() {
     let mut cluster = led(3, 0);
-    transfer(&mut cluster, 2).unwrap();
-    cluster.pump(n(1));
+    cluster.transfer(1, 2).unwrap();
+    cluster.pump(1);
     let request = cluster.network[0].clone();
     assert_eq!(request.message.body, Body::TIMEOUT_NOW);
     cluster.settle();
-    let now = cluster.now;
-    cluster.machine(2).transfer(now, n(1)).unwrap();
+    cluster.transfer(2, 1).unwrap();
     cluster.settle();
     cluster.deliver(request);
     assert_eq!(cluster.status(2).role, Role::Follower);
@@ -89,10 +77,9 @@ fn a_transfer_is_refused_without_an_election_quorum() {
         let of_five = |count| synod_quorum::Quorum::count(count, (1..=5).map(n)).unwrap();
         builder.quorums(synod_quorum::RaftQuorums::new(&of_five(4), &of_five(2)).unwrap())
     });
-    cluster.crash(n(4));
-    cluster.crash(n(5));
+    cluster.crash(4);
+    cluster.crash(5);
     cluster.run(ms(1_000));
-    let now = cluster.now;
-    let rejected = cluster.machine(1).transfer(now, n(2)).unwrap_err();
+    let rejected = cluster.transfer(1, 2).unwrap_err();
     assert!(rejected.to_string().contains("cannot be elected"));
 }

@@ -3,12 +3,12 @@
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{LogLimits, LogRecord, MemoryLog};
 use synod_core::replication::IdentitySource;
-use synod_core::{Change, LogIndex, NodeId, ReadLevel, Refusal, ReplicatedLog, Role};
+use synod_core::{Change, NodeId, ReadLevel, Refusal, ReplicatedLog, Role};
 use synod_quorum::{Quorum, RaftQuorums};
 use synod_raft::planted::ChangeBug;
 use synod_raft::{Body, Config, Raft, Round, SnapshotChunk};
 
-use crate::cluster::{Cluster, add, is_committed, led, led_with, ms, n, working_voters};
+use crate::cluster::{Cluster, add, i, led, led_with, ms, n, working_voters};
 use crate::solo::{Peers, Solo};
 
 fn ids(ids: &[u64]) -> Vec<NodeId> {
@@ -16,10 +16,7 @@ fn ids(ids: &[u64]) -> Vec<NodeId> {
 }
 
 fn change(cluster: &mut Cluster, voters: &[u64]) -> Result<Ticket, Refusal> {
-    let now = cluster.now;
-    let ticket = cluster
-        .machine(1)
-        .reconfigure(now, Change::Voters(ids(voters)));
+    let ticket = cluster.reconfigure(1, Change::Voters(ids(voters)));
     ticket.map_err(|rejected| rejected.refusal)
 }
 
@@ -30,7 +27,7 @@ fn all_voters_are_replaced_in_one_change() {
     assert_eq!(cluster.status(1).voters, ids(&[1, 2, 3, 4, 5, 6]));
     assert!((0..10).any(|_| {
         cluster.hop();
-        is_committed(&cluster, n(1), ticket)
+        cluster.is_committed(1, ticket)
     }));
     // The old voters may be switched off as soon as the ticket resolves.
     (1..=3).for_each(|id| cluster.crash(n(id)));
@@ -38,25 +35,14 @@ fn all_voters_are_replaced_in_one_change() {
     assert_eq!(cluster.status(4).learners, ids(&[1, 2, 3]));
 }
 
-#[test]
-fn a_dead_voter_is_replaced() {
-    let mut cluster = led(3, 1);
-    cluster.crash(n(3));
-    change(&mut cluster, &[1, 2, 4]).unwrap();
-    cluster.settle();
-    add(&mut cluster, n(1), Change::RemoveLearner(n(3)));
-    cluster.crash(n(1));
-    assert_eq!(working_voters(&mut cluster), ids(&[1, 2, 4]));
-}
-
 /// Returns whether the leader commits or reads during a change to 3, 4 and 5 while `silent` do not answer.
 fn decides_without(mut cluster: Cluster, silent: [u64; 2]) -> bool {
     let before = cluster.status(1).committed;
     change(&mut cluster, &[3, 4, 5]).unwrap();
     silent.iter().for_each(|id| cluster.isolate(n(*id)));
-    let read = cluster.read(n(1), ReadLevel::Linearizable).unwrap();
+    let read = cluster.read(1, ReadLevel::Linearizable).unwrap();
     cluster.run(ms(100));
-    cluster.status(1).committed > before || !cluster.outcome(n(1), read).is_empty()
+    cluster.status(1).committed > before || !cluster.outcome(1, read).is_empty()
 }
 
 #[test]
@@ -88,16 +74,16 @@ fn a_removed_leader_hands_over_without_a_time_out() {
 #[test]
 fn a_change_is_completed_or_rolled_back_after_a_crash_at_any_hop() {
     for (voters, learners, new) in [(2, 0, &[2][..]), (1, 2, &[2, 3]), (3, 2, &[3, 4, 5])] {
+        let start = led(voters, learners);
         for (hops, last_crashed) in (0..8).flat_map(|hops| [(hops, 1), (hops, voters + learners)]) {
-            let mut cluster = led(voters, learners);
+            let mut cluster = start.clone();
             let old = cluster.status(1).voters;
             let ticket = change(&mut cluster, new).unwrap();
             for _ in 0..hops {
                 cluster.hop();
             }
-            let is_acknowledged = is_committed(&cluster, n(1), ticket);
-            (1..=last_crashed).for_each(|id| cluster.crash(n(id)));
-            (1..=last_crashed).for_each(|id| cluster.restart(n(id)));
+            let is_acknowledged = cluster.is_committed(1, ticket);
+            cluster.reboot(1..=last_crashed);
             let now = working_voters(&mut cluster);
             assert!(
                 now == ids(new) || now == old && !is_acknowledged,
@@ -111,11 +97,11 @@ fn a_change_is_completed_or_rolled_back_after_a_crash_at_any_hop() {
 fn a_change_of_a_deposed_leader_is_unknown_and_rolled_back() {
     let mut cluster = led(3, 1);
     let ticket = change(&mut cluster, &[1, 4]).unwrap();
-    cluster.isolate(n(1));
+    cluster.isolate(1);
     cluster.run(ms(2_000));
     cluster.heal();
     cluster.run(ms(500));
-    assert_eq!(cluster.outcome(n(1), ticket), "unknown");
+    assert_eq!(cluster.outcome(1, ticket), "unknown");
     assert_eq!(cluster.status(1).voters, ids(&[1, 2, 3]));
 }
 
@@ -137,11 +123,13 @@ fn no_change_begins_before_the_last_one_has_ended() {
 #[test]
 fn a_change_that_would_stop_the_cluster_is_refused() {
     let mut cluster = led(3, 1);
-    cluster.isolate(n(3));
-    cluster.isolate(n(4));
+    cluster.isolate(3);
+    cluster.isolate(4);
     cluster.run(ms(400));
     let refusal = change(&mut cluster, &[1, 2, 4]).unwrap_err().to_string();
     assert!(refusal.starts_with("n4 has not caught up"), "{refusal}");
+    let refusal = change(&mut cluster, &[1, 7]).unwrap_err().to_string();
+    assert_eq!(refusal, "n7 must be a learner before it votes");
     let refusal = change(&mut cluster, &[1, 3]).unwrap_err().to_string();
     assert!(refusal.ends_with("no quorum without it"), "{refusal}");
 }
@@ -166,12 +154,12 @@ fn a_peer_of_the_first_release_prevents_a_change() {
 #[test]
 fn a_voter_that_missed_its_removal_deposes_no_leader() {
     let mut cluster = led(3, 0);
-    cluster.crash(n(3));
+    cluster.crash(3);
     change(&mut cluster, &[1, 2]).unwrap();
     cluster.settle();
     add(&mut cluster, n(1), Change::RemoveLearner(n(3)));
     let term = cluster.status(1).era;
-    cluster.restart(n(3));
+    cluster.restart(3);
     assert_eq!(working_voters(&mut cluster), ids(&[1, 2]));
     assert_eq!(cluster.status(1).era, term);
 }
@@ -190,7 +178,7 @@ fn quorums_of_their_own_are_not_replaced_by_a_list() {
         change(&mut cluster, &[1, 2]),
         Err(Refusal::Unsupported(_))
     ));
-    cluster.isolate(n(1));
+    cluster.isolate(1);
     assert_eq!(working_voters(&mut cluster), ids(&[1, 2, 3]));
 }
 
@@ -211,12 +199,12 @@ fn the_empty_disk_of_a_promoted_learner_does_not_vote() {
     add(&mut cluster, n(1), Change::AddLearner(n(4)));
     change(&mut cluster, &[1, 2, 4]).unwrap();
     cluster.run(ms(10));
-    cluster.crash(n(2));
+    cluster.crash(2);
     working_voters(&mut cluster);
-    cluster.crash(n(1));
+    cluster.crash(1);
     wipe(&mut cluster, 4);
     cluster.heal();
-    cluster.restart(n(2));
+    cluster.restart(2);
     cluster.run(ms(3_000));
     assert_eq!(cluster.leader(), None);
 }
@@ -228,10 +216,10 @@ fn an_older_copy_of_a_promoted_learner_stops() {
     change(&mut cluster, &[1, 2, 3]).unwrap();
     cluster.run(ms(10));
     let copy = cluster.node(3).disk.clone();
-    cluster.restart(n(3));
+    cluster.restart(3);
     working_voters(&mut cluster);
     cluster.node_mut(3).disk = copy;
-    cluster.restart(n(3));
+    cluster.restart(3);
     cluster.run(ms(100));
     assert_eq!(cluster.status(3).role, Role::Stopped);
 }
@@ -252,7 +240,7 @@ fn a_node_with_a_new_disk_does_not_vote_in_its_old_configurations() {
         cluster.status(1).voters == [n(1)]
     });
     assert!(reached);
-    cluster.isolate(n(1));
+    cluster.isolate(1);
     cluster.run(ms(3_000));
     assert_eq!(cluster.status(1).role, Role::Learner);
 }
@@ -264,11 +252,11 @@ fn a_change_that_the_next_leader_completes_is_not_displaced() {
     for _ in 0..2 {
         cluster.hop();
     }
-    cluster.isolate(n(1));
+    cluster.isolate(1);
     cluster.run(ms(1_000));
     cluster.heal();
     assert_eq!(working_voters(&mut cluster), ids(&[2, 3, 4]));
-    assert_eq!(cluster.outcome(n(1), ticket), "unknown");
+    assert_eq!(cluster.outcome(1, ticket), "unknown");
 }
 
 /// Only node 1 has the joint configuration. The next leader reaches only the learner before it crashes. With an entry
@@ -277,7 +265,7 @@ fn a_change_that_the_next_leader_completes_is_not_displaced() {
 fn a_learner_with_a_later_term_blocks_no_election() {
     let mut cluster = led(3, 1);
     change(&mut cluster, &[1, 2, 3, 4]).unwrap();
-    cluster.isolate(n(1));
+    cluster.isolate(1);
     let next = (0..2_000).find_map(|_| {
         cluster.now = cluster.now + ms(1);
         cluster.tick();
@@ -296,13 +284,13 @@ fn a_learner_with_a_later_term_blocks_no_election() {
 #[test]
 fn a_storage_is_forgotten_only_after_the_removal_is_written() {
     let mut cluster = led(3, 1);
-    cluster.crash(n(3));
+    cluster.crash(3);
     change(&mut cluster, &[1, 3, 4]).unwrap();
     cluster.settle();
     add(&mut cluster, n(1), Change::RemoveLearner(n(2)));
-    cluster.restart(n(3));
+    cluster.restart(3);
     cluster.hop();
-    cluster.pump(n(3));
+    cluster.pump(3);
     let mut image = cluster.node(3).disk.clone();
     let records = Vec::from_iter(cluster.node(3).writing[0].1.clone());
     assert!(
@@ -315,7 +303,7 @@ fn a_storage_is_forgotten_only_after_the_removal_is_written() {
         image.apply(record).unwrap();
         let mut cluster = cluster.clone();
         cluster.node_mut(3).disk = image.clone();
-        cluster.restart(n(3));
+        cluster.restart(3);
         wipe(&mut cluster, 2);
         cluster.run(ms(2_000));
         assert_eq!(cluster.leader(), None);
@@ -325,7 +313,7 @@ fn a_storage_is_forgotten_only_after_the_removal_is_written() {
 /// A node that has joined does not know the voters before the first configuration in the log.
 #[test]
 fn a_snapshot_without_voters_leaves_the_founding_ones() {
-    let meta = led(3, 1).machine(4).describe(LogIndex(1)).unwrap();
+    let meta = led(3, 1).machine(4).describe(i(1)).unwrap();
     let chunk = SnapshotChunk {
         meta,
         offset: 0,
@@ -333,13 +321,9 @@ fn a_snapshot_without_voters_leaves_the_founding_ones() {
         round: Round(0),
     };
     let mut solo = Solo::new(3, 3);
-    solo.say(2, 9, Body::Snapshot(Box::new(chunk)));
-    solo.settle();
+    solo.tell(2, 9, Body::Snapshot(Box::new(chunk)));
     let status = solo.status();
-    assert_eq!(
-        (status.snapshot, status.voters),
-        (LogIndex(1), ids(&[1, 2, 3]))
-    );
+    assert_eq!((status.snapshot, status.voters), (i(1), ids(&[1, 2, 3])));
 }
 
 #[test]
@@ -367,7 +351,7 @@ fn a_node_restarts_with_the_voters_before_or_after_a_change() {
 fn a_lost_introduction_does_not_prevent_changes_in_an_idle_cluster() {
     let mut cluster = led(3, 0);
     cluster.cut.push((n(3), n(1)));
-    cluster.restart(n(3));
+    cluster.restart(3);
     cluster.run(ms(100));
     cluster.heal();
     cluster.run(ms(100));

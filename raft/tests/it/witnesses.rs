@@ -3,10 +3,10 @@
 use std::rc::Rc;
 
 use synod_core::replicated_log::LogEvent;
-use synod_core::{Change, Instant, LogIndex, ReadLevel, Refusal, ReplicatedLog, Role};
+use synod_core::{Change, LogIndex, ReadLevel, Refusal, ReplicatedLog, Role};
 use synod_raft::{Body, Config, ConfigBuilder};
 
-use crate::cluster::{Cluster, led_with, ms, n};
+use crate::cluster::{Cluster, i, led_with, ms, n};
 use crate::snapshot_flow::{LEADERS, commit_and_compact, slow, staged, stored};
 
 fn witness(builder: ConfigBuilder) -> ConfigBuilder {
@@ -15,7 +15,7 @@ fn witness(builder: ConfigBuilder) -> ConfigBuilder {
 
 fn witnessed() -> Cluster {
     let mut cluster = led_with(3, 0, slow);
-    cluster.restart_with(n(3), witness);
+    cluster.restart_with(3, witness);
     cluster.settle();
     cluster
 }
@@ -29,20 +29,19 @@ fn has_delivered(cluster: &Cluster) -> bool {
 fn a_witness_serves_no_application_and_is_not_a_successor() {
     let mut cluster = witnessed();
     assert_eq!(cluster.status(3).role, Role::Witness);
-    let rejected = cluster.propose(n(3), "b").unwrap_err();
+    let rejected = cluster.propose(3, "b").unwrap_err();
     assert_eq!(
         (rejected.refusal, rejected.leader, rejected.command),
         (Refusal::NotLeader, Some(n(1)), Some("b".into()))
     );
-    assert!(cluster.read(n(3), ReadLevel::Stale).is_err());
-    assert_eq!(cluster.machine(3).describe(LogIndex(1)), None);
+    assert!(cluster.read(3, ReadLevel::Stale).is_err());
+    assert_eq!(cluster.machine(3).describe(i(1)), None);
     assert_eq!(cluster.machine(1).successor(), Some(n(2)));
 
     // The leader learns again on a new link that the node is a witness.
     cluster.connect_to_all(3);
     cluster.settle();
-    let now = cluster.now;
-    let rejected = cluster.machine(1).transfer(now, n(3)).unwrap_err();
+    let rejected = cluster.transfer(1, 3).unwrap_err();
     assert_eq!(rejected.refusal.to_string(), "n3 is a witness");
     assert!(witness(Config::builder(n(1))).priority(1).build().is_err());
 }
@@ -50,26 +49,24 @@ fn a_witness_serves_no_application_and_is_not_a_successor() {
 #[test]
 fn a_full_voter_campaigns_first() {
     let mut cluster = witnessed();
-    cluster.crash(n(1));
+    cluster.crash(1);
     assert_eq!(cluster.elect(), n(2));
 }
 
 #[test]
 fn a_witness_that_alone_has_compacted_entries_passes_them_on() {
     let mut cluster = witnessed();
-    cluster.crash(n(2));
+    cluster.crash(2);
     commit_and_compact(&mut cluster, "b", &[(1, LEADERS)]);
-    cluster.propose(n(1), "c").unwrap();
+    cluster.propose(1, "c").unwrap();
     cluster.run(ms(800));
     assert_eq!(cluster.status(3).compacted, cluster.status(1).compacted);
 
-    cluster.crash(n(1));
-    cluster.restart(n(2));
+    cluster.crash(1);
+    cluster.restart(2);
     assert_eq!(cluster.elect(), n(3));
-    let now = cluster.now;
     let rejected = cluster
-        .machine(3)
-        .reconfigure(now, Change::AddLearner(n(4)))
+        .reconfigure(3, Change::AddLearner(n(4)))
         .unwrap_err();
     assert_eq!(
         (rejected.refusal, rejected.leader),
@@ -90,7 +87,7 @@ fn a_witness_compacts_only_after_its_copy_which_resumes_after_a_crash() {
     assert!(staged(&cluster, 3) >= 25);
     assert!(cluster.machine(1).is_sending_snapshot());
     assert_eq!(cluster.status(3).compacted, LogIndex::START);
-    cluster.restart_with(n(3), witness);
+    cluster.restart_with(3, witness);
     cluster.run(ms(150));
     assert_eq!(stored(&cluster, 3), LEADERS);
     cluster.run(ms(2_000));
@@ -104,16 +101,16 @@ fn a_witness_compacts_only_after_its_copy_which_resumes_after_a_crash() {
 #[test]
 fn a_witness_restores_no_snapshot_until_it_restarts_as_a_full_voter() {
     let mut cluster = witnessed();
-    cluster.crash(n(3));
+    cluster.crash(3);
     commit_and_compact(&mut cluster, "b", &[(1, LEADERS)]);
-    cluster.propose(n(1), "c").unwrap();
+    cluster.propose(1, "c").unwrap();
     for _ in 0..2 {
-        cluster.restart_with(n(3), witness);
+        cluster.restart_with(3, witness);
         cluster.run(ms(500));
         assert_eq!(stored(&cluster, 3), LEADERS);
         assert!(!has_delivered(&cluster));
     }
-    cluster.restart_with(n(3), |builder| builder);
+    cluster.restart_with(3, |builder| builder);
     cluster.settle();
     let mut events = cluster.node(3).events.iter();
     assert!(events.any(|event| matches!(event, LogEvent::Restore(_))));
@@ -123,7 +120,7 @@ fn a_witness_restores_no_snapshot_until_it_restarts_as_a_full_voter() {
 #[test]
 fn a_witness_that_alone_reaches_a_quorum_leads_most_of_the_time() {
     let mut cluster = led_with(5, 0, slow);
-    cluster.restart_with(n(3), witness);
+    cluster.restart_with(3, witness);
     let others = [1, 2, 4, 5].map(n);
     cluster.cut = others
         .iter()
@@ -137,10 +134,10 @@ fn a_witness_that_alone_reaches_a_quorum_leads_most_of_the_time() {
 #[test]
 fn a_voter_gets_its_snapshot_before_a_witness_gets_a_copy() {
     let mut cluster = led_with(5, 0, |builder| slow(builder).snapshot_bandwidth(60));
-    cluster.restart_with(n(3), witness);
-    cluster.crash(n(4));
+    cluster.restart_with(3, witness);
+    cluster.crash(4);
     commit_and_compact(&mut cluster, "b", &[(1, LEADERS)]);
-    cluster.restart(n(4));
+    cluster.restart(4);
     cluster.run(ms(700));
     assert_eq!(stored(&cluster, 4), LEADERS);
     cluster.run(ms(700));
@@ -151,10 +148,10 @@ fn a_voter_gets_its_snapshot_before_a_witness_gets_a_copy() {
 fn a_diverged_state_is_replaced_by_a_restart_as_a_witness() {
     let mut cluster = led_with(3, 0, slow);
     commit_and_compact(&mut cluster, "b", &[(3, "diverged")]);
-    cluster.restart_with(n(3), witness);
+    cluster.restart_with(3, witness);
     commit_and_compact(&mut cluster, "c", &[(1, LEADERS)]);
     cluster.run(ms(2_000));
-    cluster.restart(n(3));
+    cluster.restart(3);
     cluster.settle();
     assert_eq!(stored(&cluster, 3), LEADERS);
     assert!(has_delivered(&cluster));
@@ -163,7 +160,7 @@ fn a_diverged_state_is_replaced_by_a_restart_as_a_witness() {
 #[test]
 fn the_voters_keep_a_replica() {
     let refuses = |cluster: &mut Cluster, change: Change| {
-        let refusal = cluster.reconfigure(n(1), change).unwrap_err().refusal;
+        let refusal = cluster.reconfigure(1, change).unwrap_err().refusal;
         assert!(refusal.to_string().contains("need a replica"), "{refusal}");
     };
     let mut cluster = witnessed();
@@ -187,7 +184,7 @@ fn a_witness_hands_over_to_the_replica_that_has_applied_most() {
         let mut cluster = witnessed();
         for id in [worse, better] {
             cluster.node_mut(id).application.is_idle = true;
-            cluster.propose(n(1), "b").unwrap();
+            cluster.propose(1, "b").unwrap();
             cluster.run(ms(600));
         }
         // Only the witness can win, because the replicas do not reach each other and their requests are lost.
@@ -196,15 +193,9 @@ fn a_witness_hands_over_to_the_replica_that_has_applied_most() {
             envelope.from == n(3) || envelope.to == n(3) && !is_request
         }));
         cluster.cut.push((n(1), n(3)));
-        while cluster.status(3).role != Role::Leader {
-            cluster.run(ms(1));
-            assert!(
-                cluster.now < Instant::START + ms(10_000),
-                "the witness leads"
-            );
-        }
-        cluster.passes = None;
-        cluster.cut.clear();
+        let took = cluster.wait("the witness", |it| it.status(3).role == Role::Leader);
+        assert!(took < ms(8_000), "{took:?}");
+        cluster.heal();
         cluster.connect_to_all(3);
         cluster.run(ms(500));
         assert_eq!(cluster.leader(), Some(n(better)));

@@ -1,14 +1,12 @@
 //! `LeaderElection`: the questions of a node, and its time-outs.
 
-use std::time::Duration;
-
+use synod_core::machine::{Link, LinkId};
+use synod_testkit::cluster::NANO;
 use synod_zab::{Body, ConfigBuilder, ElectionKind, PeerState, Vote};
 
 use crate::cluster::ms;
 use crate::fast_election::{five, gaps, joins};
 use crate::solo::{Peers, Solo, at, looking, standing, vote};
-
-const NANO: Duration = Duration::from_nanos(1);
 
 fn asking(builder: ConfigBuilder) -> ConfigBuilder {
     builder.election(ElectionKind::AskAll)
@@ -54,7 +52,7 @@ fn leads(solo: &mut Solo) -> bool {
 
 #[test]
 fn a_node_adopts_the_best_vote_for_the_next_round() {
-    let mut solo = Solo::with(1, asking);
+    let mut solo = Solo::with(1, 3, asking);
     solo.say(2, looking(1, vote(2)));
     assert_eq!(asks(&mut solo), None, "node 3 has not answered");
     solo.say(3, looking(2, vote(3)));
@@ -74,7 +72,7 @@ fn a_node_adopts_the_best_vote_for_the_next_round() {
 
 #[test]
 fn a_node_leads_when_a_quorum_votes_for_it() {
-    let mut solo = Solo::with(3, asking);
+    let mut solo = Solo::with(3, 3, asking);
     solo.say(1, looking(1, vote(1)));
     solo.say(2, looking(1, vote(2)));
     assert_eq!(asks(&mut solo), Some(2), "the node's own vote is the best");
@@ -87,7 +85,7 @@ fn a_node_leads_when_a_quorum_votes_for_it() {
 /// Node 4 has lost an entry in a crash, and node 1 still has its earlier vote.
 #[test]
 fn only_the_candidates_own_vote_describes_its_log() {
-    let mut solo = Solo::with(5, asking_five);
+    let mut solo = Solo::with(5, 3, asking_five);
     let longer = Vote {
         last: at(5, 0, 0),
         ..vote(4)
@@ -103,10 +101,10 @@ fn only_the_candidates_own_vote_describes_its_log() {
 /// The interval doubles only if no quorum has answered in time: the round trip may be longer.
 #[test]
 fn the_interval_between_unanswered_questions_doubles() {
-    let mut solo = Solo::with(1, asking);
+    let mut solo = Solo::with(1, 3, asking);
     let times = [200, 400, 800, 1_600, 3_200, 6_400, 10_000, 10_000];
     assert_eq!(gaps(&mut solo, 8), times);
-    let mut solo = Solo::with(1, asking);
+    let mut solo = Solo::with(1, 3, asking);
     for round in 1..5 {
         // Node 3 has not answered, so the vote for it does not count.
         solo.say(2, looking(round, vote(3)));
@@ -120,13 +118,13 @@ fn the_interval_between_unanswered_questions_doubles() {
 /// The quorum includes this node. After the first interval the leader's own vote is enough.
 #[test]
 fn a_node_joins_an_existing_leader() {
-    let mut solo = Solo::with(1, asking_five);
+    let mut solo = Solo::with(1, 3, asking_five);
     solo.say(4, standing(1, vote(4), PeerState::Leading));
     assert_eq!(joins(&mut solo), []);
     solo.say(2, standing(1, vote(4), PeerState::Following));
     assert_eq!(joins(&mut solo), [4]);
 
-    let mut solo = Solo::with(1, asking_five);
+    let mut solo = Solo::with(1, 3, asking_five);
     solo.say(2, standing(1, vote(4), PeerState::Following));
     solo.say(3, standing(1, vote(4), PeerState::Following));
     assert_eq!(joins(&mut solo), [], "node 4 has not answered");
@@ -137,7 +135,7 @@ fn a_node_joins_an_existing_leader() {
     solo.say(4, standing(2, vote(4), PeerState::Leading));
     assert_eq!(joins(&mut solo), [4]);
 
-    let mut solo = Solo::with(1, asking_five);
+    let mut solo = Solo::with(1, 3, asking_five);
     solo.wait(ms(200));
     solo.take();
     solo.say(4, standing(2, vote(4), PeerState::Leading));
@@ -147,7 +145,7 @@ fn a_node_joins_an_existing_leader() {
 /// A node that asks at long intervals would otherwise join too late.
 #[test]
 fn a_node_joins_a_leader_that_announces_itself() {
-    let mut solo = Solo::with(1, asking_five);
+    let mut solo = Solo::with(1, 3, asking_five);
     solo.wait(ms(200));
     solo.take();
     solo.say(4, standing(9, vote(4), PeerState::Leading));
@@ -157,9 +155,9 @@ fn a_node_joins_a_leader_that_announces_itself() {
 /// This node has a link to the leader only, and the leader's log is longer in each answer.
 #[test]
 fn a_node_joins_an_active_leader_that_is_its_only_peer() {
-    let mut solo = Solo::with(1, asking_five);
+    let mut solo = Solo::with(1, 3, asking_five);
     for peer in [2, 3, 5] {
-        solo.link(peer, synod_core::machine::Link::Down);
+        solo.link(peer, Link::Down);
     }
     let mut round = 1;
     for last in 1..20 {
@@ -188,15 +186,12 @@ fn a_node_joins_an_active_leader_that_is_its_only_peer() {
 /// The peer may return over the new link with another vote.
 #[test]
 fn answers_over_an_old_link_do_not_count() {
-    let mut solo = Solo::with(1, asking_five);
+    let mut solo = Solo::with(1, 3, asking_five);
     for peer in [2, 3] {
         solo.say(peer, standing(1, vote(4), PeerState::Following));
     }
-    solo.link(
-        3,
-        synod_core::machine::Link::Up(synod_core::machine::LinkId(1)),
-    );
-    solo.link(2, synod_core::machine::Link::Down);
+    solo.link(3, Link::Up(LinkId(1)));
+    solo.link(2, Link::Down);
     solo.say(4, looking(1, vote(4)));
     assert_eq!(joins(&mut solo), []);
 }

@@ -3,10 +3,10 @@
 use synod_core::LogIndex;
 use synod_core::replicated_log::{LogLoad, LogLoaded, LogPosition, SnapshotId};
 use synod_testkit::with_limits;
-use synod_zab::{Body, Epoch, Session};
+use synod_zab::{Body, Session};
 
-use crate::cluster::ms;
-use crate::solo::{Peers, Solo, ack, at, entries, history, proposals};
+use crate::cluster::{i, ms};
+use crate::solo::{Peers, Solo, ack, at, entries, history, join, proposals};
 
 const SESSION: Session = Session(1);
 
@@ -21,19 +21,16 @@ fn leading(covered: u64) -> (Solo, SnapshotId) {
         solo.say(2, ack(1, k.min(5), 0));
     }
     solo.pump();
-    let id = solo.snapshot(LogIndex(covered), b"0123456789").id;
+    let id = solo.snapshot(i(covered), b"0123456789").id;
     solo.settle();
     solo.take();
-    assert_eq!(solo.status().compacted, LogIndex(covered));
+    assert_eq!(solo.status().compacted, i(covered));
     (solo, id)
 }
 
 /// Lets node 1 join with a log that ends at `end`, and with a part of a snapshot.
 fn tell(solo: &mut Solo, end: LogPosition, part: Option<(SnapshotId, u64)>) {
-    let accepted = Epoch(0);
-    let session = SESSION;
-    solo.say(1, Body::Join { session, accepted });
-    solo.settle();
+    solo.tell(1, join(1, 0));
     let Body::AckEpoch(mut told) = history(SESSION, 1, &[end]) else {
         unreachable!("`history` returns a history");
     };
@@ -85,7 +82,7 @@ fn a_snapshot_is_sent_in_chunks_and_then_the_entries_after_it() {
     assert_eq!(solo.loads, [], "uncommitted entries are in memory");
     let sent = solo.take();
     assert_eq!(proposals(&sent, 1), [(6, 2, 5)]);
-    let (session, base) = (SESSION, LogIndex(0));
+    let (session, base) = (SESSION, i(0));
     let end = (1, Body::NewLeader { session, base });
     assert_eq!(sent.last(), Some(&end));
 }
@@ -132,9 +129,7 @@ fn a_log_that_reaches_the_compacted_index_needs_no_snapshot() {
 fn loaded_entries_are_sent_to_the_learner_that_needs_them() {
     let (mut solo, _) = leading(3);
     tell(&mut solo, at(3, 1, 0), None);
-    let accepted = Epoch(0);
-    let session = Session(2);
-    solo.say(2, Body::Join { session, accepted });
+    solo.say(2, join(2, 0));
     solo.load();
     assert_eq!(proposals(&solo.take(), 1), [(4, 4, 5)]);
     solo.propose("y");
@@ -151,9 +146,7 @@ fn a_failed_load_is_repeated_at_the_next_heartbeat() {
     let (mut solo, _) = leading(3);
     tell(&mut solo, at(3, 1, 0), None);
     for _ in 0..3 {
-        let (load, _) = solo.loads.remove(0);
-        synod_core::Machine::loaded(&mut solo.machine, solo.now, load, None);
-        solo.pump();
+        solo.fail_load();
         assert_eq!(solo.loads, []);
         solo.wait(ms(49));
         assert_eq!(solo.loads, []);
@@ -188,9 +181,7 @@ fn unexpected_loaded_entries_are_not_sent() {
 fn a_failed_snapshot_load_is_repeated() {
     let (mut solo, _) = leading(5);
     tell(&mut solo, LogPosition::START, None);
-    let (load, _) = solo.loads.remove(0);
-    synod_core::Machine::loaded(&mut solo.machine, solo.now, load, None);
-    solo.pump();
+    solo.fail_load();
     assert_eq!(
         next_piece(&mut solo),
         None,
@@ -211,7 +202,7 @@ fn an_unexpected_snapshot_chunk_is_not_sent() {
         if let Some(LogLoaded::Snapshot { meta, offset, .. }) = &mut answer {
             match wrong {
                 true => *offset = 0,
-                false => meta.id.index = LogIndex(4),
+                false => meta.id.index = i(4),
             }
         }
         synod_core::Machine::loaded(&mut solo.machine, solo.now, load, answer);

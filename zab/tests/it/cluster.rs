@@ -1,13 +1,12 @@
 //! ZAB on the cluster of `synod-testkit`.
 
 use std::cell::Cell;
-use std::time::Duration;
 
-use synod_core::machine::{Envelope, Ticket};
 use synod_core::replicated_log::{LogPosition, MemoryLog};
 use synod_core::replication::IdentitySource;
 use synod_core::{Change, NodeId, ReplicatedLog};
 use synod_testkit::cluster::{Action, Id, Log, LogCluster, LogStart, Polling, Protocol, text};
+#[allow(unused_imports, reason = "the program `long` needs only some")]
 pub(crate) use synod_testkit::cluster::{i, ms, n};
 use synod_zab::planted::Bug;
 use synod_zab::{Body, Config, ConfigBuilder, Message, Zab, Zxid};
@@ -73,28 +72,18 @@ pub(crate) trait Actions {
         voters: u64,
         configure: impl Fn(ConfigBuilder) -> ConfigBuilder + 'static,
     ) -> Self;
-    /// Runs until a message for which `wanted` holds is in flight.
-    fn until(&mut self, wanted: impl Fn(&Envelope<Message>) -> bool);
-    /// Runs until `is` holds, and returns how long that took.
-    fn wait(&mut self, what: &str, is: impl Fn(&Self) -> bool) -> Duration;
     /// Executes single actions, without an advance of time, until `is` holds.
     fn act_until(&mut self, is: impl Fn(&Self) -> bool);
     /// Like [`act_until`](Self::act_until), but advances the time when no action is possible.
     fn wait_in_actions(&mut self, is: impl Fn(&Self) -> bool);
     /// Proposes the words of `commands` one by one, and runs until they are committed.
     fn commit(&mut self, id: impl Id, commands: &str);
-    /// Proposes other voters.
-    fn let_vote(&mut self, id: impl Id, voters: &[u64]) -> Ticket;
-    /// Takes a snapshot of a node's state machine up to `at`, as a driver does.
-    fn compact(&mut self, id: u64, at: u64);
     /// Sends a message to a node in the name of a member that does not run, and settles. Returns
     /// the messages that the node has sent.
     fn say(&mut self, from: u64, to: u64, body: Body) -> Vec<(NodeId, Body)>;
     /// Returns the messages of a node after the first `from` messages of the cluster, each with its
     /// recipient.
     fn said(&self, id: impl Id, from: usize) -> Vec<(NodeId, Body)>;
-    /// Returns the commands in a node's state machine.
-    fn applied(&self, id: impl Id) -> String;
     /// Returns the contents of a node's disk: the zxid and the command of each entry.
     fn log(&self, id: impl Id) -> Vec<(u64, u64, String)>;
 }
@@ -120,33 +109,6 @@ impl Actions for Cluster {
         cluster
     }
 
-    fn until(&mut self, wanted: impl Fn(&Envelope<Message>) -> bool) {
-        for _ in 0..100_000 {
-            self.ids().into_iter().for_each(|id| self.pump(id));
-            let in_transit = self.in_transit.iter().map(|(_, it)| it);
-            if self.network.iter().chain(in_transit).any(&wanted) {
-                return;
-            }
-            if !self.step() {
-                self.now = self.next_event().expect("a timer is pending");
-                self.tick();
-            }
-        }
-        panic!("no such message was sent");
-    }
-
-    fn wait(&mut self, what: &str, is: impl Fn(&Self) -> bool) -> Duration {
-        let start = self.now;
-        self.settle();
-        while !is(self) {
-            let next = self.next_event().filter(|at| *at < start + ms(60_000));
-            let next = next.unwrap_or_else(|| panic!("not within a minute: {what}"));
-            let wait = next.since(self.now);
-            self.run(wait);
-        }
-        self.now.since(start)
-    }
-
     fn act_until(&mut self, is: impl Fn(&Self) -> bool) {
         let start = self.now;
         self.wait_in_actions(is);
@@ -166,21 +128,11 @@ impl Actions for Cluster {
         panic!("the condition never holds");
     }
 
-    fn let_vote(&mut self, id: impl Id, voters: &[u64]) -> Ticket {
-        let voters = voters.iter().copied().map(n).collect();
-        self.reconfigure(id, Change::Voters(voters)).unwrap()
-    }
-
     fn commit(&mut self, id: impl Id, commands: &str) {
         for command in commands.split(' ') {
             self.propose(id, command).unwrap();
         }
         self.run(ms(1));
-    }
-
-    fn compact(&mut self, id: u64, at: u64) {
-        let state = self.node(id).state_through(i(at));
-        self.snapshot(id, i(at), state.as_bytes());
     }
 
     fn say(&mut self, from: u64, to: u64, body: Body) -> Vec<(NodeId, Body)> {
@@ -198,11 +150,6 @@ impl Actions for Cluster {
         own.map(|it| (it.to, it.message.body.clone())).collect()
     }
 
-    fn applied(&self, id: impl Id) -> String {
-        let state = self.node(id).state().into_iter();
-        Vec::from_iter(state.map(|(_, command)| command)).join(" ")
-    }
-
     fn log(&self, id: impl Id) -> Vec<(u64, u64, String)> {
         let entries = self.node(id).disk.iter().map(|(index, stamp, entry)| {
             let zxid = Zxid::of(LogPosition { stamp, index });
@@ -210,4 +157,29 @@ impl Actions for Cluster {
         });
         entries.collect()
     }
+}
+
+/// Starts the voters 1 to `size`, and waits for their leader.
+pub(crate) fn led(size: u64) -> Cluster {
+    led_with(size, |builder| builder)
+}
+
+pub(crate) fn led_with(
+    size: u64,
+    configure: impl Fn(ConfigBuilder) -> ConfigBuilder + 'static,
+) -> Cluster {
+    let mut cluster = Cluster::with(size, configure);
+    assert_eq!(cluster.elect(), n(size), "the greatest id wins");
+    cluster
+}
+
+/// Takes all links of a node down.
+pub(crate) fn unlink(cluster: &mut Cluster, id: u64) {
+    for other in cluster.running().into_iter().filter(|it| *it != n(id)) {
+        cluster.disconnect(id, other);
+    }
+}
+
+pub(crate) fn voters(ids: &[u64]) -> Change {
+    Change::Voters(ids.iter().copied().map(n).collect())
 }

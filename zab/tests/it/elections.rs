@@ -4,7 +4,7 @@ use synod_core::Role;
 use synod_quorum::{Quorum, RaftQuorums};
 use synod_zab::{Body, ElectionKind, Epoch, Vote};
 
-use crate::cluster::{Actions, Cluster, ms, n};
+use crate::cluster::{Actions, Cluster, led, ms, n};
 use crate::solo::{at, looking};
 
 fn vote(epoch: u64, last: (u64, u64), leader: u64) -> Vote {
@@ -116,7 +116,7 @@ fn a_vote_for_an_unreachable_node_is_withdrawn_at_once() {
     let best = vote(0, (0, 0), 4);
     assert_eq!(choice(&cluster.say(4, 1, looking(1, best))), Some(best));
     let before = cluster.sent.len();
-    cluster.disconnect(n(1), n(4));
+    cluster.disconnect(1, 4);
     cluster.settle();
     let now = choice(&cluster.said(1, before));
     assert_eq!(
@@ -137,8 +137,7 @@ fn an_election_ends_at_once_when_all_voters_agree() {
 /// The latecomer's log may even be longer. The leader stays, and no committed entry is dropped.
 #[test]
 fn a_latecomer_joins_the_existing_leader() {
-    let mut cluster = Cluster::new(3);
-    cluster.elect();
+    let mut cluster = led(3);
     cluster.commit(3, "a");
     cluster.crash(3);
     cluster.elect();
@@ -146,11 +145,11 @@ fn a_latecomer_joins_the_existing_leader() {
         // The other nodes are in a later round than the latecomer.
         cluster.crash(1);
         cluster.run(ms(1_500));
-        cluster.restart(n(1));
+        cluster.restart(1);
         cluster.elect();
     }
     let (leader, era) = (cluster.leader(), cluster.status(2).era);
-    cluster.restart(n(3));
+    cluster.restart(3);
     cluster.run(ms(500));
     assert_eq!(cluster.status(3).role, Role::Follower);
     assert_eq!((cluster.leader(), cluster.status(2).era), (leader, era));
@@ -159,7 +158,7 @@ fn a_latecomer_joins_the_existing_leader() {
 #[test]
 fn a_node_without_a_link_to_the_best_candidate_does_not_prevent_its_election() {
     let mut cluster = Cluster::new(3);
-    cluster.disconnect(n(1), n(3));
+    cluster.disconnect(1, 3);
     let leader = cluster.elect().0;
     let era = cluster.status(leader).era;
     cluster.commit(leader, "a");
@@ -170,7 +169,7 @@ fn a_node_without_a_link_to_the_best_candidate_does_not_prevent_its_election() {
         era,
         "the leader stays in its epoch"
     );
-    cluster.connect(n(1), n(3));
+    cluster.connect(1, 3);
     cluster.run(ms(2_000));
     for id in 1..=3 {
         assert_eq!(cluster.applied(id), "a", "n{id}");
@@ -201,14 +200,14 @@ fn the_only_server_with_links_to_a_quorum_is_elected() {
 fn nodes_without_a_quorum_send_few_messages() {
     for kind in [ElectionKind::Fast, ElectionKind::AskAll] {
         let mut cluster = Cluster::off(1..=5, [], move |builder| builder.election(kind));
-        cluster.restart(n(1));
-        cluster.restart(n(2));
+        cluster.restart(1);
+        cluster.restart(2);
         cluster.run(ms(60_000));
         let before = cluster.sent.len();
         cluster.run(ms(60_000));
         let sent = cluster.sent.len() - before;
         assert!(sent <= 4 * 6, "{sent} in a minute, repeated every 10 s");
-        cluster.restart(n(3));
+        cluster.restart(3);
         assert_eq!(cluster.elect().0, 3);
     }
 }
@@ -216,8 +215,7 @@ fn nodes_without_a_quorum_send_few_messages() {
 /// Only the messages from the leader to node 1 are delayed. The other nodes continue.
 #[test]
 fn a_node_that_receives_nothing_from_the_leader_does_not_disturb_it() {
-    let mut cluster = Cluster::new(3);
-    cluster.elect();
+    let mut cluster = led(3);
     let era = cluster.status(3).era;
     cluster.held = vec![(n(3), n(1))];
     cluster.run(ms(5_000));
@@ -237,7 +235,7 @@ fn ask_all_elects_a_leader() {
     cluster.crash(3);
     assert_eq!(cluster.elect().0, 2);
     cluster.commit(2, "b");
-    cluster.restart(n(3));
+    cluster.restart(3);
     cluster.run(ms(2_000));
     assert_eq!(cluster.applied(3), "a b");
     assert_eq!(cluster.leader(), Some(n(2)));
@@ -278,7 +276,7 @@ fn a_server_with_most_of_the_weight_is_a_quorum() {
     );
     cluster.crash(2);
     cluster.crash(3);
-    cluster.restart(n(1));
+    cluster.restart(1);
     assert_eq!(cluster.elect().0, 1);
     cluster.commit(1, "a");
     assert_eq!(cluster.applied(1), "a");
@@ -303,7 +301,7 @@ fn hierarchical_quorums_need_a_majority_of_groups() {
     );
     cluster.crash(3);
     cluster.crash(7);
-    cluster.restart(n(5));
+    cluster.restart(5);
     cluster.elect();
     let leader = cluster.leader().unwrap();
     cluster.commit(leader, "a");

@@ -53,8 +53,9 @@ fn a_hung_leader_is_replaced_within_the_sync_limit_and_an_election() {
 #[test]
 fn a_crashed_candidate_delays_recovery_by_one_election() {
     for latency in LATENCIES {
+        let (start, old) = running(5, latency);
         for fifths in 0..40 {
-            let (mut cluster, old) = running(5, latency);
+            let mut cluster = start.clone();
             cluster.crash(old);
             cluster.run(latency * fifths / 5);
             cluster.crash(old - 1);

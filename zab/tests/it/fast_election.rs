@@ -5,12 +5,11 @@ use std::time::Duration;
 use synod_core::machine::{Link, LinkId};
 use synod_core::replicated_log::{LogPosition, MemoryLog};
 use synod_core::{Instant, Machine, NodeId};
+use synod_testkit::cluster::NANO;
 use synod_zab::{Body, ConfigBuilder, Epoch, Notification, PeerState, Session, Vote};
 
 use crate::cluster::ms;
-use crate::solo::{Peers, Solo, at, history, looking, standing, vote};
-
-const NANO: Duration = Duration::from_nanos(1);
+use crate::solo::{Peers, Solo, announce, at, history, looking, opened, standing, vote};
 
 pub(crate) fn five(builder: ConfigBuilder) -> ConfigBuilder {
     builder.voters((1..=5).map(NodeId))
@@ -49,7 +48,7 @@ pub(crate) fn joins(solo: &mut Solo) -> Vec<u64> {
 
 #[test]
 fn a_vote_is_sent_to_peers_that_do_not_have_it() {
-    let mut solo = Solo::with(2, five);
+    let mut solo = Solo::with(2, 3, five);
     solo.say(1, looking(1, vote(1)));
     assert_eq!(
         votes(&mut solo),
@@ -71,7 +70,7 @@ fn a_vote_is_sent_to_peers_that_do_not_have_it() {
 /// Votes of earlier rounds do not count, and neither does the vote that this node had adopted in one.
 #[test]
 fn a_later_round_discards_the_votes_of_earlier_ones() {
-    let mut solo = Solo::with(2, five);
+    let mut solo = Solo::with(2, 3, five);
     solo.say(1, looking(1, vote(4)));
     solo.say(3, looking(1, vote(4)));
     assert_eq!(votes(&mut solo).last(), Some(&(3, 1, 4)));
@@ -91,7 +90,7 @@ fn a_later_round_discards_the_votes_of_earlier_ones() {
 
 #[test]
 fn unreachable_nodes_are_not_elected() {
-    let mut solo = Solo::new(1);
+    let mut solo = Solo::new(1, 3);
     solo.link(3, Link::Down);
     solo.take();
     solo.say(2, looking(1, vote(3)));
@@ -107,31 +106,27 @@ fn a_node_votes_only_for_peers_that_have_sent_a_message() {
     let mut solo = Solo::started(1, MemoryLog::new(), five);
     solo.take();
     solo.say(2, looking(1, vote(4)));
-    solo.say(3, looking(1, vote(4)));
-    solo.settle();
+    solo.tell(3, looking(1, vote(4)));
     assert_eq!(votes(&mut solo), [(2, 1, 1), (3, 1, 1)]);
-    solo.say(4, looking(1, vote(4)));
-    solo.settle();
+    solo.tell(4, looking(1, vote(4)));
     assert_eq!(votes(&mut solo), all(1, 1, 4));
 }
 
 #[test]
 fn a_candidate_without_answers_of_a_quorum_withdraws() {
     let mut solo = Solo::started(5, MemoryLog::new(), five);
-    solo.say(1, looking(1, vote(1)));
-    solo.settle();
+    solo.tell(1, looking(1, vote(1)));
     assert_eq!(votes(&mut solo).last(), Some(&(1, 1, 5)));
     solo.wait(ms(200));
     assert_eq!(votes(&mut solo), all(5, 2, 0), "only node 1 has answered");
-    solo.say(2, looking(2, vote(2)));
-    solo.settle();
+    solo.tell(2, looking(2, vote(2)));
     assert_eq!(votes(&mut solo), all(5, 2, 5));
 }
 
 /// Without this rule the node would be elected and resign again and again.
 #[test]
 fn voters_with_a_longer_history_do_not_support_a_candidate() {
-    let mut solo = Solo::with(3, five);
+    let mut solo = Solo::with(3, 3, five);
     for peer in [4, 5] {
         solo.link(peer, Link::Down);
     }
@@ -159,7 +154,7 @@ fn voters_with_a_longer_history_do_not_support_a_candidate() {
 /// The node withdraws its vote for itself in another round, because the nodes that have adopted it keep it in this one.
 #[test]
 fn a_node_without_links_to_a_quorum_has_no_vote() {
-    let mut solo = Solo::new(3);
+    let mut solo = Solo::new(3, 3);
     solo.link(1, Link::Down);
     assert_eq!(votes(&mut solo), [], "node 2 completes a quorum");
     solo.link(2, Link::Down);
@@ -173,7 +168,7 @@ fn a_node_without_links_to_a_quorum_has_no_vote() {
 /// The quorum includes this node. After the first interval the leader's own vote is enough.
 #[test]
 fn a_node_joins_a_leader_that_a_quorum_follows() {
-    let mut solo = Solo::with(1, five);
+    let mut solo = Solo::with(1, 3, five);
     let says = |solo: &mut Solo, peer, leader, said| {
         solo.say(peer, standing(7, vote(leader), said));
         joins(solo)
@@ -182,7 +177,7 @@ fn a_node_joins_a_leader_that_a_quorum_follows() {
     assert_eq!(says(&mut solo, 3, 5, PeerState::Following), []);
     assert_eq!(says(&mut solo, 2, 4, PeerState::Following), [4]);
 
-    let mut solo = Solo::with(1, five);
+    let mut solo = Solo::with(1, 3, five);
     assert_eq!(says(&mut solo, 2, 4, PeerState::Following), []);
     assert_eq!(says(&mut solo, 3, 4, PeerState::Following), []);
     assert_eq!(
@@ -192,7 +187,7 @@ fn a_node_joins_a_leader_that_a_quorum_follows() {
     );
     assert_eq!(says(&mut solo, 4, 4, PeerState::Leading), [4]);
 
-    let mut solo = Solo::with(1, five);
+    let mut solo = Solo::with(1, 3, five);
     assert_eq!(says(&mut solo, 4, 4, PeerState::Leading), []);
     solo.wait(ms(200) - NANO);
     assert_eq!(joins(&mut solo), []);
@@ -202,7 +197,7 @@ fn a_node_joins_a_leader_that_a_quorum_follows() {
 
 #[test]
 fn an_election_waits_for_better_votes_for_the_finalise_wait() {
-    let mut solo = Solo::with(1, five);
+    let mut solo = Solo::with(1, 3, five);
     solo.wait(ms(50));
     solo.say(2, looking(1, vote(4)));
     solo.say(4, looking(1, vote(4)));
@@ -234,7 +229,7 @@ pub(crate) fn gaps(solo: &mut Solo, count: usize) -> Vec<u128> {
 
 #[test]
 fn the_interval_between_repeated_votes_doubles() {
-    let mut solo = Solo::new(1);
+    let mut solo = Solo::new(1, 3);
     assert_eq!(
         gaps(&mut solo, 8),
         [200, 400, 800, 1_600, 3_200, 6_400, 10_000, 10_000]
@@ -247,17 +242,11 @@ fn a_node_pauses_after_failed_elections() {
     let nobody = |builder: ConfigBuilder| builder.voters([]);
     let pauses = |mut solo: Solo| -> Vec<u32> {
         let pause = |_| {
-            let round = solo.round();
             solo.take();
-            solo.say(2, standing(round, vote(3), PeerState::Following));
-            solo.say(3, standing(round, vote(3), PeerState::Leading));
+            announce(&mut solo, 3);
             let mut waited = 0;
             loop {
-                let joined = solo.take().into_iter().find_map(|(_, body)| match body {
-                    Body::Join { session, .. } => Some(session),
-                    _ => None,
-                });
-                if let Some(session) = joined {
+                if let Some(session) = opened(&mut solo, 3) {
                     solo.say(3, Body::Leave { session });
                     return waited;
                 }
@@ -267,16 +256,19 @@ fn a_node_pauses_after_failed_elections() {
         };
         (0..9).map(pause).collect()
     };
-    assert_eq!(pauses(Solo::new(1)), [0, 0, 0, 50, 100, 200, 250, 250, 250]);
     assert_eq!(
-        pauses(Solo::with(9, nobody)),
+        pauses(Solo::new(1, 3)),
+        [0, 0, 0, 50, 100, 200, 250, 250, 250]
+    );
+    assert_eq!(
+        pauses(Solo::with(9, 3, nobody)),
         [0, 0, 0, 50, 100, 200, 400, 800, 1_000]
     );
 }
 
 #[test]
 fn an_established_leader_resets_the_pause() {
-    let mut solo = Solo::new(1);
+    let mut solo = Solo::new(1, 3);
     for _ in 0..5 {
         // Without a pause, the node joins at once.
         let session = solo.follow();
@@ -287,16 +279,14 @@ fn an_established_leader_resets_the_pause() {
 /// The election may be decided during the pause, and then no other timer is left.
 #[test]
 fn the_end_of_a_pause_is_a_deadline() {
-    let mut solo = Solo::new(1);
+    let mut solo = Solo::new(1, 3);
     for _ in 0..3 {
         let session = solo.join();
         solo.say(3, Body::Leave { session });
     }
     let began = solo.now;
     solo.take();
-    let round = solo.round();
-    solo.say(2, standing(round, vote(3), PeerState::Following));
-    solo.say(3, standing(round, vote(3), PeerState::Leading));
+    announce(&mut solo, 3);
     assert_eq!(solo.machine.deadline().unwrap().at, began + ms(50));
     solo.wait(ms(50));
     assert_eq!(joins(&mut solo), [3]);
@@ -305,7 +295,7 @@ fn the_end_of_a_pause_is_a_deadline() {
 /// The next election begins after the latest round that was received.
 #[test]
 fn an_election_begins_after_the_last_round() {
-    let mut solo = Solo::new(1);
+    let mut solo = Solo::new(1, 3);
     for peer in [2, 3] {
         solo.say(peer, looking(7, vote(3)));
     }
@@ -319,7 +309,7 @@ fn an_election_begins_after_the_last_round() {
 fn a_question_for_a_vote_is_answered_in_its_round() {
     let (following, _) = Solo::following(|builder| builder);
     for (mut solo, standing) in [
-        (Solo::new(1), PeerState::Looking),
+        (Solo::new(1, 3), PeerState::Looking),
         (following, PeerState::Following),
         (Solo::leading(|builder| builder), PeerState::Leading),
     ] {
@@ -333,7 +323,7 @@ fn a_question_for_a_vote_is_answered_in_its_round() {
 
 #[test]
 fn a_vote_is_sent_once_over_a_new_link() {
-    let mut solo = Solo::new(1);
+    let mut solo = Solo::new(1, 3);
     solo.link(2, Link::Up(LinkId(1)));
     assert_eq!(votes(&mut solo), [(2, 1, 1)]);
     solo.link(2, Link::Down);
@@ -352,7 +342,7 @@ fn a_vote_is_sent_once_over_a_new_link() {
 #[test]
 fn an_observer_joins_any_node_that_leads() {
     let observed = |builder: ConfigBuilder| five(builder).learners([NodeId(7)]);
-    let mut solo = Solo::with(7, observed);
+    let mut solo = Solo::with(7, 3, observed);
     solo.say(4, standing(3, vote(4), PeerState::Following));
     assert_eq!(joins(&mut solo), []);
     solo.say(4, standing(3, vote(4), PeerState::Leading));

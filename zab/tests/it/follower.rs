@@ -1,33 +1,29 @@
 //! The follower: how it takes over a leader's log, and when it acknowledges.
 
-use std::time::Duration;
-
-use synod_core::machine::LinkId;
 use synod_core::replicated_log::{Entries, LogLimits, LogPosition, SnapshotMeta, Stamp};
-use synod_core::{LogIndex, Machine, NodeId, ReadLevel, Refusal, ReplicatedLog, Role};
+use synod_core::{Machine, NodeId, ReadLevel, Refusal, ReplicatedLog, Role};
 use synod_quorum::{Membership, RaftQuorums};
+use synod_testkit::cluster::NANO;
 use synod_testkit::records::snapshot_id;
 use synod_zab::{Body, ConfigBuilder, Epoch, PeerState, Session, SnapshotChunk};
 
-use crate::cluster::ms;
+use crate::cluster::{i, ms};
 use crate::solo::{
-    Peers, Solo, acks, at, diff, entries, looking, new_epoch, new_leader, propose, standing, vote,
+    Peers, Solo, acks, announce, at, diff, entries, looking, new_epoch, new_leader, opened,
+    propose, standing, vote,
 };
-
-const NANO: Duration = Duration::from_nanos(1);
 
 /// A follower of node 3 with `count` entries of epoch 1, committed up to `commit`.
 fn holding(count: u64, commit: u64) -> (Solo, Session) {
     let (mut solo, session) = Solo::following(|builder| builder);
-    solo.say(3, propose(session, entries(1, (1, 0), count), commit, 0));
-    solo.settle();
+    solo.tell(3, propose(session, entries(1, (1, 0), count), commit, 0));
     solo.take();
     (solo, session)
 }
 
 /// Returns a heartbeat.
 fn ping(session: Session, commit: u64, round: u64) -> Body {
-    let none = Entries::empty(LogIndex(1), Stamp::START);
+    let none = Entries::empty(i(1), Stamp::START);
     propose(session, none, commit, round)
 }
 
@@ -48,24 +44,23 @@ fn a_follower_continues_from_a_position_in_its_log() {
     for (to, has) in places {
         let (mut solo, session) = holding(3, 0);
         solo.accept(session, 2);
-        solo.say(3, diff(session, to));
-        solo.settle();
+        solo.tell(3, diff(session, to));
         assert_eq!(leaves(&mut solo, session), !has, "{to:?}");
-        let last = if has { to.index } else { LogIndex(3) };
+        let last = if has { to.index } else { i(3) };
         assert_eq!(solo.status().last, last, "{to:?}");
     }
 }
 
 #[test]
 fn a_log_is_truncated_only_after_an_epoch_is_accepted() {
-    let mut solo = Solo::new(1);
+    let mut solo = Solo::new(1, 3);
     let session = solo.join();
     solo.say(3, diff(session, LogPosition::START));
     assert!(leaves(&mut solo, session));
     let (mut solo, session) = holding(3, 0);
     solo.say(3, diff(session, at(1, 1, 0)));
     assert!(leaves(&mut solo, session));
-    assert_eq!(solo.status().last, LogIndex(3));
+    assert_eq!(solo.status().last, i(3));
 }
 
 /// Zab §IV, agreement: a committed entry is never dropped.
@@ -80,7 +75,7 @@ fn a_follower_stops_before_it_drops_a_committed_entry() {
             stops,
             "the log is truncated after i{to}"
         );
-        assert_eq!(solo.status().last, LogIndex(if stops { 3 } else { 2 }));
+        assert_eq!(solo.status().last, i(if stops { 3 } else { 2 }));
     }
 }
 
@@ -100,7 +95,7 @@ fn proposals_continue_the_log_in_an_accepted_epoch() {
         solo.say(3, diff(session, at(3, 1, 0)));
         solo.say(3, propose(session, run.clone(), 0, 0));
         assert_eq!(leaves(&mut solo, session), !takes, "{run:?}");
-        let last = LogIndex(if takes { 4 } else { 3 });
+        let last = i(if takes { 4 } else { 3 });
         assert_eq!(solo.status().last, last, "{run:?}");
     }
 }
@@ -114,7 +109,7 @@ fn proposals_of_an_earlier_epoch_are_refused() {
     solo.say(3, propose(session, entries(4, (2, 3), 1), 0, 0));
     solo.say(3, propose(session, entries(5, (1, 0), 1), 0, 0));
     assert!(leaves(&mut solo, session));
-    assert_eq!(solo.status().last, LogIndex(4));
+    assert_eq!(solo.status().last, i(4));
 }
 
 /// Until then, the follower's log may differ from the leader's at the same indexes.
@@ -125,14 +120,13 @@ fn indexes_count_only_after_the_logs_agree() {
     solo.take();
     solo.say(3, ping(session, 3, 1));
     assert_eq!(acks(&solo.take()), [(0, 1)]);
-    assert_eq!(solo.status().committed, LogIndex(0));
-    solo.say(3, diff(session, at(2, 1, 0)));
-    solo.settle();
+    assert_eq!(solo.status().committed, i(0));
+    solo.tell(3, diff(session, at(2, 1, 0)));
     solo.say(3, ping(session, 3, 2));
     assert_eq!(acks(&solo.take()), [(2, 2)]);
     assert_eq!(
         solo.status().committed,
-        LogIndex(2),
+        i(2),
         "the commit index does not exceed the log"
     );
 
@@ -155,10 +149,10 @@ fn indexes_count_only_after_the_logs_agree() {
 /// The steps follow the paper (Zab §III).
 #[test]
 fn a_leader_is_followed_only_after_it_was_acknowledged() {
-    let mut solo = Solo::new(1);
+    let mut solo = Solo::new(1, 3);
     let session = solo.join();
     solo.accept(session, 1);
-    assert_eq!(solo.status().role, Role::Candidate);
+    assert_eq!(solo.role(), Role::Candidate);
     let early = solo.machine.read(solo.now, ReadLevel::Linearizable);
     assert_eq!(early.unwrap_err().refusal, Refusal::NoLeader);
     solo.say(3, diff(session, LogPosition::START));
@@ -212,7 +206,7 @@ fn the_write_of_a_truncated_entry_does_not_count_for_its_successor() {
     assert_eq!(solo.writing.len(), 4);
     for durable in [1, 1, 1, 3] {
         solo.sync_one();
-        assert_eq!(solo.status().durable, LogIndex(durable));
+        assert_eq!(solo.status().durable, i(durable));
     }
 }
 
@@ -231,7 +225,7 @@ fn entries_that_are_truncated_at_once_are_not_durable() {
     }
     solo.settle();
     let status = solo.status();
-    assert_eq!((status.last, status.durable), (LogIndex(1), LogIndex(1)));
+    assert_eq!((status.last, status.durable), (i(1), i(1)));
 }
 
 #[test]
@@ -251,15 +245,11 @@ fn a_follower_leaves_a_silent_leader_at_the_sync_limit() {
 #[test]
 fn a_follower_waits_for_a_leader_that_does_not_know_the_result() {
     for (later, elected, waits) in [(0, 3, true), (1, 3, false), (0, 2, false)] {
-        let mut solo = Solo::new(1);
+        let mut solo = Solo::new(1, 3);
         let round = solo.round();
         solo.say(2, looking(round, vote(3)));
         solo.say(3, looking(round, vote(3)));
-        let join = solo.take_to(3).into_iter().find_map(|body| match body {
-            Body::Join { session, .. } => Some(session),
-            _ => None,
-        });
-        let session = join.expect("the node joins the leader");
+        let session = opened(&mut solo, 3).expect("the node joins the leader");
         let round = round + later;
         solo.say(3, looking(round, vote(elected)));
         let said = solo.take_to(3);
@@ -268,14 +258,10 @@ fn a_follower_waits_for_a_leader_that_does_not_know_the_result() {
         assert!(left || said.is_empty(), "{said:?}");
     }
     // A leader that has announced itself knows the result, so a later vote means that it looks for another leader.
-    let mut solo = Solo::new(1);
-    let round = solo.round();
-    solo.say(2, standing(round, vote(3), PeerState::Following));
-    solo.say(3, standing(round, vote(3), PeerState::Leading));
-    let said = solo.take_to(3);
-    let joins = |body: &Body| matches!(body, Body::Join { .. });
-    assert!(said.iter().any(joins), "{said:?}");
-    solo.say(3, looking(round, vote(3)));
+    let mut solo = Solo::new(1, 3);
+    announce(&mut solo, 3);
+    assert!(opened(&mut solo, 3).is_some());
+    solo.say(3, looking(solo.round(), vote(3)));
     let left = |body: &Body| matches!(body, Body::Leave { .. });
     assert!(solo.take_to(3).iter().any(left));
 }
@@ -293,10 +279,10 @@ fn a_follower_names_its_leader_to_a_peer_without_one() {
     assert_eq!(heard.vote.map(|vote| vote.leader), Some(NodeId(3)));
     solo.say(2, standing(round, vote(2), PeerState::Leading));
     assert_eq!(solo.take(), [], "a peer with a leader needs no answer");
-    assert_eq!(solo.status().role, Role::Follower);
+    assert_eq!(solo.role(), Role::Follower);
 }
 
-/// The messages belong to an earlier session, or have the wrong sender, link or recipient.
+/// The messages belong to an earlier session, or have the wrong sender.
 #[test]
 fn messages_of_other_sessions_are_dropped() {
     let (mut solo, earlier) = Solo::following(|builder| builder);
@@ -308,15 +294,6 @@ fn messages_of_other_sessions_are_dropped() {
     solo.take();
     assert!(solo.drops(3, diff(earlier, LogPosition::START)));
     assert!(solo.drops(2, diff(session, LogPosition::START)));
-    let mut old = solo.envelope(3, diff(session, LogPosition::START));
-    old.link = LinkId(7);
-    let mut astray = solo.envelope(3, diff(session, LogPosition::START));
-    astray.to = NodeId(2);
-    for envelope in [old, astray] {
-        let before = solo.status().dropped_messages;
-        solo.deliver(envelope);
-        assert_eq!(solo.status().dropped_messages, before + 1);
-    }
     solo.say(3, Body::Leave { session: earlier });
     solo.say(2, Body::Leave { session });
     assert_eq!(solo.take(), []);
@@ -332,20 +309,13 @@ fn messages_of_other_sessions_are_dropped() {
 fn session_ids_are_unique_between_two_nodes() {
     let mut named = std::collections::BTreeSet::new();
     for (me, leader) in [(1, 3), (3, 1)] {
-        let mut solo = Solo::new(me);
+        let mut solo = Solo::new(me, 3);
         for _ in 0..4 {
             solo.take();
-            let round = solo.round();
-            solo.say(2, standing(round, vote(leader), PeerState::Following));
-            solo.say(leader, standing(round, vote(leader), PeerState::Leading));
+            announce(&mut solo, leader);
             // The node pauses after failed elections.
             solo.wait(ms(1_000));
-            let said = solo.take_to(leader).into_iter();
-            let mut joined = said.filter_map(|body| match body {
-                Body::Join { session, .. } => Some(session),
-                _ => None,
-            });
-            let session = joined.next().expect("the node joins the leader");
+            let session = opened(&mut solo, leader).expect("the node joins the leader");
             assert!(named.insert(session), "{session:?} again");
             solo.say(leader, Body::Leave { session });
         }
@@ -357,7 +327,7 @@ fn snapshot() -> SnapshotMeta {
     let voters = RaftQuorums::majority([1, 2, 3].map(NodeId)).unwrap();
     SnapshotMeta {
         id: snapshot_id(3, 5),
-        stamp: Epoch(1).stamp(LogIndex(0)),
+        stamp: Epoch(1).stamp(i(0)),
         config: Membership::new(voters, []).unwrap().to_bytes(),
         size: 8,
     }
@@ -395,38 +365,36 @@ fn snapshot_chunks_continue_or_start_again() {
         ((4, 0), None),
     ];
     for ((offset, length), expected) in cases {
-        let mut solo = Solo::new(1);
+        let mut solo = Solo::new(1, 3);
         let session = solo.join();
         solo.accept(session, 2);
         solo.say(3, piece(session, 0, 4));
         assert_eq!(got(&mut solo), [], "the chunk is not durable yet");
         solo.settle();
         assert_eq!(got(&mut solo), [4]);
-        solo.say(3, piece(session, offset, length));
-        solo.settle();
+        solo.tell(3, piece(session, offset, length));
         assert_eq!(
             got(&mut solo),
             Vec::from_iter(expected),
             "{length} bytes from {offset} on"
         );
         let whole = expected == Some(8);
-        assert_eq!(solo.status().last, LogIndex(if whole { 5 } else { 0 }));
+        assert_eq!(solo.status().last, i(if whole { 5 } else { 0 }));
     }
 }
 
 #[test]
 fn an_empty_snapshot_has_one_chunk() {
-    let mut solo = Solo::new(1);
+    let mut solo = Solo::new(1, 3);
     let session = solo.join();
     solo.accept(session, 2);
     let Body::Snapshot(mut empty) = piece(session, 0, 0) else {
         unreachable!("`piece` returns a chunk");
     };
     empty.meta.size = 0;
-    solo.say(3, Body::Snapshot(empty));
-    solo.settle();
+    solo.tell(3, Body::Snapshot(empty));
     assert_eq!(got(&mut solo), [0]);
-    assert_eq!(solo.status().last, LogIndex(5));
+    assert_eq!(solo.status().last, i(5));
 }
 
 /// The write of a message from an earlier leader ends after the node has joined the next one.
@@ -437,17 +405,14 @@ fn a_write_for_an_earlier_leader_is_not_acknowledged_to_the_next_one() {
         |session| propose(session, entries(1, (1, 0), 1), 0, 0),
     ];
     for tell in told {
-        let mut solo = Solo::new(1);
+        let mut solo = Solo::new(1, 3);
         let session = solo.join();
         solo.accept(session, 2);
         solo.say(3, diff(session, LogPosition::START));
         solo.say(3, tell(session));
         solo.say(3, Body::Leave { session });
-        let round = solo.round();
-        solo.say(2, standing(round, vote(3), PeerState::Following));
-        solo.say(3, standing(round, vote(3), PeerState::Leading));
-        let joins = |body: &Body| matches!(body, Body::Join { .. });
-        assert!(solo.take_to(3).iter().any(joins));
+        announce(&mut solo, 3);
+        assert!(opened(&mut solo, 3).is_some());
         solo.settle();
         assert_eq!(solo.take(), []);
     }
@@ -458,20 +423,19 @@ fn a_write_for_an_earlier_leader_is_not_acknowledged_to_the_next_one() {
 fn a_snapshot_that_ends_before_the_commit_index_is_refused() {
     for (commit, takes) in [(5, true), (6, false)] {
         let (mut solo, session) = holding(7, commit);
-        assert_eq!(solo.status().committed, LogIndex(commit));
+        assert_eq!(solo.status().committed, i(commit));
         solo.say(3, piece(session, 0, 8));
         assert!(leaves(&mut solo, session), "the follower needs no snapshot");
         let session = solo.join();
         solo.accept(session, 2);
         solo.take();
-        solo.say(3, piece(session, 0, 8));
-        solo.settle();
+        solo.tell(3, piece(session, 0, 8));
         assert_eq!(
             leaves(&mut solo, session),
             !takes,
             "committed up to {commit}"
         );
-        assert_eq!(solo.status().last, LogIndex(if takes { 5 } else { 7 }));
+        assert_eq!(solo.status().last, i(if takes { 5 } else { 7 }));
     }
 }
 

@@ -7,7 +7,7 @@ use synod_zab::{Body, ConfigBuilder, Session};
 
 use crate::cluster::{Actions, Cluster, ms, n};
 use crate::codec::any_body;
-use crate::solo::{history, looking, vote};
+use crate::solo::{diff, history, looking, new_epoch, new_leader, vote};
 
 fn small(builder: ConfigBuilder) -> ConfigBuilder {
     builder.limits(LogLimits {
@@ -41,18 +41,9 @@ fn among(part: u8) -> Cluster {
 /// Lets node 2 follow node 3, by correct messages.
 fn follow(cluster: &mut Cluster) {
     let session = joined(cluster).expect("the node has joined the leader");
-    let epoch = synod_zab::Epoch(1);
-    let to = LogPosition::default();
-    let new_epoch = Body::NewEpoch {
-        session,
-        epoch,
-        before: None,
-        committed: to,
-    };
-    let base = to.index;
-    cluster.say(3, 2, new_epoch);
-    cluster.say(3, 2, Body::Diff { session, to });
-    cluster.say(3, 2, Body::NewLeader { session, base });
+    cluster.say(3, 2, new_epoch(session, 1));
+    cluster.say(3, 2, diff(session, LogPosition::START));
+    cluster.say(3, 2, new_leader(session, 0));
     cluster.say(3, 2, Body::UpToDate { session });
     assert_eq!(cluster.status(2).leader, Some(n(3)));
 }
@@ -124,7 +115,7 @@ proptest! {
                     let now = cluster.now;
                     cluster.machine(2).tick(now);
                 }
-                5 => cluster.connect(n(2), from),
+                5 => cluster.connect(2, from),
                 _ => {}
             }
             cluster.settle();

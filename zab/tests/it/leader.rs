@@ -1,23 +1,13 @@
 //! The leader: discovery, synchronisation, acknowledgements and time-outs.
 
-use std::time::Duration;
-
 use synod_core::machine::{Link, LinkId, Ticket};
 use synod_core::replicated_log::{LogEvent, LogPosition};
-use synod_core::{Change, LogIndex, Machine, NodeId, ReadLevel, Refusal, ReplicatedLog, Role};
+use synod_core::{Machine, NodeId, ReadLevel, Refusal, ReplicatedLog, Role};
+use synod_testkit::cluster::NANO;
 use synod_zab::{Body, Epoch, Session};
 
-use crate::cluster::ms;
-use crate::solo::{Peers, Solo, ack, at, history, proposals};
-
-const NANO: Duration = Duration::from_nanos(1);
-
-fn join(session: u64, accepted: u64) -> Body {
-    Body::Join {
-        session: Session(session),
-        accepted: Epoch(accepted),
-    }
-}
+use crate::cluster::{i, ms, voters};
+use crate::solo::{Peers, Solo, ack, ack_leader, at, history, join, leave, proposals};
 
 fn left(sent: &[(u64, Body)], peer: u64) -> bool {
     let leave = |(to, body): &(u64, Body)| *to == peer && matches!(body, Body::Leave { .. });
@@ -37,7 +27,7 @@ fn new_epochs(sent: &[(u64, Body)]) -> Vec<(u64, u64)> {
 /// Zab §III: the leader itself is one of the nodes that accept the epoch and acknowledge the history.
 #[test]
 fn a_leader_is_established_after_its_own_history_is_durable() {
-    let mut solo = Solo::new(3);
+    let mut solo = Solo::new(3, 3);
     solo.win();
     solo.say(2, join(1, 0));
     assert_eq!(
@@ -48,30 +38,23 @@ fn a_leader_is_established_after_its_own_history_is_durable() {
     solo.settle();
     assert_eq!(new_epochs(&solo.take()), [(2, 1)]);
     solo.say(2, history(Session(1), 1, &[LogPosition::START]));
-    solo.say(
-        2,
-        Body::AckLeader {
-            session: Session(1),
-        },
-    );
-    assert_eq!(solo.status().role, Role::Candidate);
+    solo.say(2, ack_leader(1));
+    assert_eq!(solo.role(), Role::Candidate);
     assert!(solo.propose("early").is_none());
     let early = solo.machine.read(solo.now, ReadLevel::Linearizable);
     assert_eq!(early.unwrap_err().refusal, Refusal::NoLeader);
     solo.settle();
-    assert_eq!(solo.status().role, Role::Leader);
+    assert_eq!(solo.role(), Role::Leader);
 }
 
 /// The epoch is greater than all epochs that a node has named, even if that node does not follow any more.
 #[test]
 fn a_new_epoch_is_greater_than_all_epochs_that_were_named() {
-    let mut solo = Solo::new(3);
+    let mut solo = Solo::new(3, 3);
     solo.win();
-    solo.say(2, join(1, 4));
-    solo.settle();
+    solo.tell(2, join(1, 4));
     assert_eq!(new_epochs(&solo.take()), [(2, 5)]);
-    solo.say(1, join(1, 5));
-    solo.settle();
+    solo.tell(1, join(1, 5));
     assert_eq!(
         new_epochs(&solo.take()),
         [(1, 5)],
@@ -83,8 +66,7 @@ fn a_new_epoch_is_greater_than_all_epochs_that_were_named() {
         "node 1 could never follow this leader"
     );
     solo.win();
-    solo.say(2, join(2, 5));
-    solo.settle();
+    solo.tell(2, join(2, 5));
     assert_eq!(new_epochs(&solo.take()), [(2, 7)]);
 }
 
@@ -92,10 +74,9 @@ fn a_new_epoch_is_greater_than_all_epochs_that_were_named() {
 #[test]
 fn epochs_end_at_the_last_one_that_fits_into_a_zxid() {
     for (accepted, stops) in [(Epoch::LAST.0 - 1, false), (Epoch::LAST.0, true)] {
-        let mut solo = Solo::new(3);
+        let mut solo = Solo::new(3, 3);
         solo.win();
-        solo.say(2, join(1, accepted));
-        solo.settle();
+        solo.tell(2, join(1, accepted));
         assert_eq!(solo.stopped().is_some(), stops);
         assert_eq!(new_epochs(&solo.take()).len(), usize::from(!stops));
     }
@@ -103,8 +84,7 @@ fn epochs_end_at_the_last_one_that_fits_into_a_zxid() {
     let mut solo = Solo::leading(|builder| builder);
     solo.say(1, join(1, Epoch::LAST.0));
     solo.win();
-    solo.say(2, join(2, 1));
-    solo.settle();
+    solo.tell(2, join(2, 1));
     assert_eq!(solo.stopped(), None);
     assert_eq!(new_epochs(&solo.take()), [(2, 2)]);
 }
@@ -113,19 +93,16 @@ fn epochs_end_at_the_last_one_that_fits_into_a_zxid() {
 /// the entries that the leader does not have.
 #[test]
 fn only_voters_of_the_accepting_quorum_must_not_have_a_longer_history() {
-    let mut solo = Solo::with(3, |builder| builder.learners([NodeId(7)]));
+    let mut solo = Solo::with(3, 3, |builder| builder.learners([NodeId(7)]));
     solo.win();
     solo.say(7, join(1, 4));
-    solo.say(2, join(1, 4));
-    solo.settle();
+    solo.tell(2, join(1, 4));
     solo.take();
     let more = [at(1, 4, 0), LogPosition::START];
     solo.say(7, history(Session(1), 5, &more));
     assert!(!left(&solo.take(), 7), "an observer does not count");
-    solo.say(2, history(Session(1), 5, &[LogPosition::START]));
-    solo.settle();
-    solo.say(1, join(1, 4));
-    solo.settle();
+    solo.tell(2, history(Session(1), 5, &[LogPosition::START]));
+    solo.tell(1, join(1, 4));
     solo.say(1, history(Session(1), 5, &more));
     let sent = solo.take();
     assert!(!left(&sent, 1), "the quorum has accepted the epoch already");
@@ -135,28 +112,22 @@ fn only_voters_of_the_accepting_quorum_must_not_have_a_longer_history() {
 
 #[test]
 fn a_history_counts_once_and_for_the_proposed_epoch_only() {
-    let mut solo = Solo::new(3);
+    let mut solo = Solo::new(3, 3);
     solo.win();
-    solo.say(2, join(1, 0));
-    solo.settle();
+    solo.tell(2, join(1, 0));
     let told = |epoch| history(Session(1), epoch, &[LogPosition::START]);
     assert!(solo.drops(2, told(2)));
     assert!(!solo.drops(2, told(1)));
     assert!(solo.drops(2, told(1)));
     solo.settle();
     solo.say(2, history(Session(9), 1, &[LogPosition::START]));
-    assert!(solo.take().contains(&(
-        2,
-        Body::Leave {
-            session: Session(9)
-        }
-    )));
+    assert!(solo.take().contains(&(2, leave(9))));
 }
 
 /// The node joins again over its new link.
 #[test]
 fn a_replaced_link_withdraws_a_request_to_follow() {
-    let mut solo = Solo::new(3);
+    let mut solo = Solo::new(3, 3);
     solo.say(1, join(1, 0));
     solo.say(2, join(1, 0));
     solo.link(2, Link::Up(LinkId(1)));
@@ -172,7 +143,7 @@ fn requests_to_follow_are_kept_until_the_election_ends() {
         (Some(1), vec![(2, 1)]),
         (None, vec![(2, 1)]),
     ] {
-        let mut solo = Solo::new(3);
+        let mut solo = Solo::new(3, 3);
         solo.say(2, join(1, 0));
         solo.say(2, join(2, 0));
         if let Some(session) = leaves {
@@ -210,27 +181,20 @@ fn acknowledgements_of_unsent_entries_are_dropped() {
     assert_eq!(committed(&solo), 3);
 }
 
-fn change(solo: &mut Solo, voters: &[u64]) -> Result<Ticket, Refusal> {
-    let voters = voters.iter().copied().map(NodeId).collect();
-    let changed = solo.machine.reconfigure(solo.now, Change::Voters(voters));
-    changed.map_err(|rejected| rejected.refusal)
-}
-
 /// A quorum of the new voters must have all committed entries, so that the cluster can commit at once after the change.
 #[test]
 fn new_voters_need_a_quorum_that_is_up_to_date() {
-    let mut solo = Solo::with(3, |builder| builder.learners([NodeId(7)]));
+    let mut solo = Solo::with(3, 3, |builder| builder.learners([NodeId(7)]));
     solo.win();
     solo.admit(2, 1);
-    solo.say(7, join(1, 0));
-    solo.settle();
+    solo.tell(7, join(1, 0));
     let rule = "has not caught up with the leader, and no quorum of the new voters has";
     let behind = Refusal::BadChange {
         node: NodeId(7),
         rule,
     };
     assert_eq!(
-        change(&mut solo, &[3, 7]),
+        solo.reconfigure(voters(&[3, 7])),
         Err(behind),
         "node 7 does not follow yet"
     );
@@ -238,14 +202,14 @@ fn new_voters_need_a_quorum_that_is_up_to_date() {
     solo.propose("a");
     solo.settle();
     solo.say(2, ack(1, 1, 0));
-    assert_eq!(solo.status().committed, LogIndex(1));
+    assert_eq!(solo.status().committed, i(1));
     assert_eq!(
-        change(&mut solo, &[3, 7]),
+        solo.reconfigure(voters(&[3, 7])),
         Err(behind),
         "node 7 lacks an entry"
     );
     solo.say(7, ack(2, 1, 0));
-    assert!(change(&mut solo, &[3, 7]).is_ok());
+    assert!(solo.reconfigure(voters(&[3, 7])).is_ok());
 }
 
 // Time.
@@ -258,7 +222,7 @@ fn a_commit_is_announced_after_the_commit_delay() {
     solo.settle();
     solo.take();
     solo.say(2, ack(1, 1, 0));
-    assert_eq!(solo.status().committed, LogIndex(1));
+    assert_eq!(solo.status().committed, i(1));
     assert_eq!(solo.machine.deadline().unwrap().at, solo.now + ms(3));
     solo.wait(ms(3) - NANO);
     assert_eq!(proposals(&solo.take(), 2), []);
@@ -303,18 +267,17 @@ fn a_leader_resigns_after_the_sync_limit_without_a_quorum() {
     solo.wait(ms(600));
     solo.say(2, ack(1, 0, 0));
     solo.wait(ms(1_000));
-    assert_eq!(solo.status().role, Role::Leader);
+    assert_eq!(solo.role(), Role::Leader);
     solo.wait(NANO);
-    assert_eq!(solo.status().role, Role::Candidate);
+    assert_eq!(solo.role(), Role::Candidate);
 }
 
 /// The peer stays in contact, but accepts no epoch.
 #[test]
 fn a_discovery_ends_after_twice_the_sync_limit() {
-    let mut solo = Solo::new(3);
+    let mut solo = Solo::new(3, 3);
     solo.win();
-    solo.say(2, join(1, 0));
-    solo.settle();
+    solo.tell(2, join(1, 0));
     solo.take();
     for _ in 0..4 {
         solo.wait(ms(500));
@@ -335,15 +298,15 @@ fn a_leader_with_a_hung_disk_resigns_after_twice_the_sync_limit() {
         solo.wait(ms(500));
         solo.say(2, ack(1, 0, 0));
     }
-    assert_eq!(solo.status().role, Role::Leader);
+    assert_eq!(solo.role(), Role::Leader);
     solo.wait(NANO);
-    assert_eq!(solo.status().role, Role::Candidate);
+    assert_eq!(solo.role(), Role::Candidate);
 }
 
 /// Observers are sent an entry only after its commit, so the leader does not delay it.
 #[test]
 fn observers_receive_committed_entries_at_once() {
-    let mut solo = Solo::with(3, |builder| builder.learners([NodeId(7)]));
+    let mut solo = Solo::with(3, 3, |builder| builder.learners([NodeId(7)]));
     solo.win();
     solo.admit(2, 1);
     solo.admit(7, 1);
@@ -354,7 +317,7 @@ fn observers_receive_committed_entries_at_once() {
     assert_eq!(proposals(&solo.take(), 7), [(1, 1, 1)]);
 
     let alone = [NodeId(3)];
-    let mut solo = Solo::with(3, |builder| builder.voters(alone).learners([NodeId(7)]));
+    let mut solo = Solo::with(3, 3, |builder| builder.voters(alone).learners([NodeId(7)]));
     solo.admit(7, 1);
     solo.take();
     solo.propose("a");
@@ -371,19 +334,9 @@ fn observers_receive_committed_entries_at_once() {
 #[test]
 fn a_follower_that_leaves_is_removed() {
     let mut solo = Solo::leading(|builder| builder);
-    solo.say(
-        2,
-        Body::Leave {
-            session: Session(9),
-        },
-    );
+    solo.say(2, leave(9));
     assert_eq!(solo.status().peers.len(), 1, "the session is unknown");
-    solo.say(
-        2,
-        Body::Leave {
-            session: Session(1),
-        },
-    );
+    solo.say(2, leave(1));
     assert_eq!(solo.status().peers.len(), 0);
     solo.admit(2, 2);
     solo.admit(1, 1);

@@ -3,52 +3,27 @@
 use std::collections::BTreeSet;
 
 use synod_core::machine::Ticket;
-use synod_core::{Change, Refusal, ReplicatedLog, Role};
+use synod_core::{Change, Refusal, Role};
 use synod_quorum::{Quorum, RaftQuorums};
 use synod_zab::{Body, ElectionKind, Epoch, Session};
 
-use crate::cluster::{Actions, Cluster, ms, n};
-
-fn voters(ids: &[u64]) -> Change {
-    Change::Voters(ids.iter().map(|id| n(*id)).collect())
-}
+use crate::cluster::{Actions, Cluster, led, led_with, ms, n, voters};
 
 fn change(cluster: &mut Cluster, leader: u64, change: Change) -> Result<Ticket, Refusal> {
-    let now = cluster.now;
-    let changed = cluster.machine(leader).reconfigure(now, change);
+    let changed = cluster.reconfigure(leader, change);
     cluster.run(ms(100));
     changed.map_err(|rejected| rejected.refusal)
 }
 
 /// A cluster of three voters, and a fourth node that was added as a learner.
 fn grown() -> Cluster {
-    let mut cluster = Cluster::new(3);
-    cluster.elect();
+    let mut cluster = led(3);
     cluster.commit(3, "a");
-    cluster.restart(n(4));
+    cluster.restart(4);
     change(&mut cluster, 3, Change::AddLearner(n(4))).unwrap();
     cluster.run(ms(1_000));
     assert_eq!(cluster.applied(4), "a");
     cluster
-}
-
-#[test]
-fn a_learner_becomes_a_voter_and_a_voter_is_removed() {
-    let mut cluster = grown();
-    change(&mut cluster, 3, voters(&[1, 3, 4])).unwrap();
-    assert_eq!(cluster.status(4).role, Role::Follower);
-    assert_eq!(cluster.status(2).role, Role::Learner);
-    change(&mut cluster, 3, Change::RemoveLearner(n(2))).unwrap();
-    cluster.crash(1);
-    cluster.commit(3, "b");
-    assert_eq!(cluster.applied(4), "a b", "3 and 4 are a majority");
-    cluster.run(ms(5_000));
-    assert_eq!(cluster.applied(2), "a", "a removed node receives nothing");
-    assert_eq!(
-        cluster.leader(),
-        Some(n(3)),
-        "a removed node does not disturb the leader"
-    );
 }
 
 #[test]
@@ -67,7 +42,7 @@ fn a_removed_leader_is_replaced() {
 #[test]
 pub(crate) fn a_change_of_the_voters_needs_quorums_of_both_sets() {
     let mut cluster = grown();
-    cluster.restart(n(5));
+    cluster.restart(5);
     change(&mut cluster, 3, Change::AddLearner(n(5))).unwrap();
     cluster.run(ms(1_000));
     cluster.stuck = vec![n(1), n(2)];
@@ -100,11 +75,7 @@ pub(crate) fn a_change_of_the_voters_needs_quorums_of_both_sets() {
 fn the_next_leader_completes_a_change_of_the_voters() {
     let mut cluster = grown();
     cluster.stuck = vec![n(1), n(3)];
-    let now = cluster.now;
-    cluster
-        .machine(3)
-        .reconfigure(now, voters(&[1, 2, 4]))
-        .unwrap();
+    cluster.reconfigure(3, voters(&[1, 2, 4])).unwrap();
     cluster.run(ms(10));
     cluster.crash(3);
     cluster.stuck.clear();
@@ -119,8 +90,7 @@ fn the_next_leader_completes_a_change_of_the_voters() {
 
 #[test]
 fn the_quorum_system_can_change() {
-    let mut cluster = Cluster::new(3);
-    cluster.elect();
+    let mut cluster = led(3);
     let weights = [(n(1), 1), (n(2), 1), (n(3), 3)];
     let heavy = Quorum::weighted_majority(weights).unwrap();
     let now = cluster.now;
@@ -146,17 +116,11 @@ fn the_quorum_system_can_change() {
 fn invalid_and_blocking_changes_are_refused() {
     let mut cluster = grown();
     let mut text = |what| change(&mut cluster, 3, what).unwrap_err().to_string();
-    assert_eq!(text(Change::AddLearner(n(4))), "n4 is a member already");
-    assert_eq!(text(Change::RemoveLearner(n(1))), "n1 is not a learner");
     assert_eq!(
         text(voters(&[1, 9])),
         "n9 must be a learner before it votes"
     );
     assert!(text(voters(&[])).contains("empty"));
-    assert_eq!(
-        change(&mut cluster, 1, voters(&[1])),
-        Err(Refusal::NotLeader)
-    );
     cluster.crash(4);
     let behind = change(&mut cluster, 3, voters(&[3, 4]));
     let rule = "has not caught up with the leader, and no quorum of the new voters has";
@@ -167,8 +131,7 @@ fn invalid_and_blocking_changes_are_refused() {
 #[test]
 fn a_node_that_missed_a_change_of_all_voters_finds_the_new_ones() {
     for kind in [ElectionKind::Fast, ElectionKind::AskAll] {
-        let mut cluster = Cluster::with(3, move |builder| builder.election(kind));
-        cluster.elect();
+        let mut cluster = led_with(3, move |builder| builder.election(kind));
         cluster.commit(3, "a");
         for id in 4..=6 {
             cluster.restart(n(id));
@@ -183,7 +146,7 @@ fn a_node_that_missed_a_change_of_all_voters_finds_the_new_ones() {
         cluster.crash(2);
         cluster.crash(3);
         cluster.commit(leader, "b");
-        cluster.restart(n(1));
+        cluster.restart(1);
         cluster.run(ms(3_000));
         assert_eq!(cluster.applied(1), "a b");
         assert_eq!(cluster.status(1).role, Role::Learner);
@@ -195,11 +158,11 @@ fn a_node_that_missed_a_change_of_all_voters_finds_the_new_ones() {
 fn a_non_member_that_asks_during_the_election_is_not_synchronised() {
     let mut cluster = grown();
     (1..=4).for_each(|id| cluster.crash(id));
-    cluster.restart(n(3));
-    cluster.connect(n(3), n(9));
+    cluster.restart(3);
+    cluster.connect(3, 9);
     let (session, accepted) = (Session(1), Epoch::START);
     cluster.say(9, 3, Body::Join { session, accepted });
-    cluster.restart(n(2));
+    cluster.restart(2);
     assert_eq!(cluster.elect().0, 3);
     let sent = cluster.said(3, 0);
     assert!(sent.contains(&(n(9), Body::Leave { session })));

@@ -4,16 +4,11 @@ use synod_core::replicated_log::MemoryLog;
 use synod_core::replication::IdentitySource;
 use synod_core::{Change, Refusal, ReplicatedLog};
 
-use crate::cluster::{Cluster, ms, n};
+use crate::cluster::{Cluster, ms, n, voters};
 use crate::solo::{Peers, Solo};
 
-fn voters(ids: &[u64]) -> Change {
-    Change::Voters(ids.iter().copied().map(n).collect())
-}
-
 fn change(cluster: &mut Cluster, change: Change) -> Result<(), Refusal> {
-    let now = cluster.now;
-    let outcome = cluster.machine(3).reconfigure(now, change);
+    let outcome = cluster.reconfigure(3, change);
     cluster.run(ms(200));
     outcome.map(drop).map_err(|rejected| rejected.refusal)
 }
@@ -29,13 +24,13 @@ fn cluster() -> Cluster {
 /// Node 1 is down when node 4 becomes one of the voters `new`. Returns whether node 4 refuses an empty node 1 afterwards.
 fn refuses_empty_disk(mut cluster: Cluster, new: &[u64]) -> bool {
     cluster.crash(1);
-    cluster.restart(n(4));
+    cluster.restart(4);
     cluster.run(ms(1_000));
     change(&mut cluster, voters(new)).unwrap();
     cluster.crash(2);
     cluster.crash(3);
-    cluster.node_mut(n(1)).disk = MemoryLog::new();
-    cluster.restart(n(1));
+    cluster.node_mut(1).disk = MemoryLog::new();
+    cluster.restart(1);
     cluster.run(ms(200));
     format!("{:?}", cluster.node(4).events).contains("Amnesia")
 }
@@ -50,7 +45,7 @@ fn a_silent_link_does_not_prevent_the_names() {
     let mut cluster = cluster();
     change(&mut cluster, Change::AddLearner(n(5))).unwrap();
     cluster.held.push((n(5), n(3)));
-    cluster.restart(n(5));
+    cluster.restart(5);
     assert!(refuses_empty_disk(cluster, &[1, 3, 4]));
 }
 

@@ -54,7 +54,7 @@ fn voters_change_where_an_epoch_has_one_entry() {
     let leader = cluster.leader().unwrap();
     let change = cluster.let_vote(leader, &[leader.0, 4, 5]);
     cluster.run(ms(1_000));
-    assert!(cluster.outcome(leader, change).starts_with("committed"));
+    assert!(cluster.is_committed(leader, change));
 }
 
 /// The entries that a durable state machine has applied were committed, and so were the
@@ -162,7 +162,7 @@ fn a_voter_that_lost_its_disk_elects_nobody_as_the_learner_that_it_was() {
     cluster.disconnect(2, 3);
     let ticket = cluster.propose(3, "a").unwrap();
     cluster.settle();
-    assert!(cluster.outcome(3, ticket).starts_with("committed"));
+    assert!(cluster.is_committed(3, ticket));
     let end = cluster.status(3).committed;
 
     cluster.crash(4);
@@ -211,7 +211,7 @@ fn with_a_torn_witness() -> (Cluster, LogIndex, MemoryLog) {
     cluster.restart(2);
     cluster.disconnect(2, 1);
     cluster.disconnect(2, 4);
-    cluster.wait_in_actions(|cluster| cluster.outcome(3, write).starts_with("committed"));
+    cluster.wait_in_actions(|cluster| cluster.is_committed(3, write));
     cluster.crash(3);
     (cluster, written, torn)
 }
@@ -220,8 +220,7 @@ fn with_a_torn_witness() -> (Cluster, LogIndex, MemoryLog) {
 fn a_voter_that_rejoins_with_the_witness_learns_of_the_commit() {
     let (mut cluster, ..) = with_a_torn_witness();
     cluster.crash(1);
-    cluster.crash(2);
-    cluster.restart(2);
+    cluster.reboot([2]);
     cluster.run(ms(10_000));
     assert_eq!(cluster.leader(), Some(n(2)));
 }
@@ -260,7 +259,7 @@ fn entries_after_the_witness_are_committed_by_the_new_voters_alone() {
     cluster.wait_in_actions(|cluster| !cluster.outcome(2, change).is_empty());
     cluster.crash(1);
     cluster.run(ms(5_000));
-    assert!(cluster.outcome(2, write).starts_with("committed"));
+    assert!(cluster.is_committed(2, write));
 }
 
 /// Each session of node 2 ends before `UpToDate`, so it becomes the only voter without the key.

@@ -4,7 +4,7 @@
 use synod_zab::planted::Bug;
 
 use crate::cluster::passes_with;
-use crate::{broadcast, elections, membership, observers, reads, synchronisation, zookeeper as zk};
+use crate::{broadcast, elections, membership, observers, suite, synchronisation, zookeeper as zk};
 
 /// Returns the tests that must fail with a bug.
 fn caught_by(bug: Bug) -> Vec<fn()> {
@@ -46,7 +46,7 @@ fn caught_by(bug: Bug) -> Vec<fn()> {
             vec![broadcast::a_proposal_is_committed_after_a_quorum_has_written_it]
         }
         Bug::ReadUnconfirmed => vec![
-            reads::an_isolated_leader_answers_no_linearizable_read,
+            suite::reads::a_partitioned_leader_answers_no_read,
             zk::zk1675_a_replaced_leader_answers_no_linearizable_read,
         ],
         Bug::MajorityMinusOne => vec![

@@ -6,7 +6,7 @@ use synod_core::replicated_log::LogPosition;
 use synod_core::{LogIndex, NodeId};
 use synod_zab::{Config, ConfigBuilder, Epoch, Zxid};
 
-use crate::cluster::ms;
+use crate::cluster::{i, ms};
 
 #[test]
 fn settings_may_equal_their_bounds() {
@@ -33,21 +33,11 @@ fn settings_may_equal_their_bounds() {
 }
 
 #[test]
-fn a_configuration_without_voters_is_valid() {
-    assert!(Config::builder(NodeId(1)).build().is_ok());
-    let observer = Config::builder(NodeId(1)).learners([NodeId(1)]);
-    assert!(
-        observer.build().is_err(),
-        "a cluster without voters cannot be founded"
-    );
-}
-
-#[test]
 fn epochs_and_zxids_have_their_usual_format() {
     let epoch = Epoch(7);
     assert_eq!(format!("{epoch} {epoch:?}"), "E7 E7");
     let position = LogPosition {
-        stamp: epoch.stamp(LogIndex(40)),
+        stamp: epoch.stamp(i(40)),
         index: LogIndex(43),
     };
     assert_eq!(Zxid::of(position).as_u64(), 0x7_0000_0003);

@@ -3,7 +3,7 @@
 use synod_core::machine::{Envelope, Link, LinkId, StorageId};
 use synod_core::replicated_log::{Entries, Entry, LogPosition, MemoryLog};
 use synod_core::{LogIndex, NodeId, Role};
-use synod_testkit::cluster::LogNode;
+use synod_testkit::cluster::{LogNode, Played};
 use synod_zab::{
     Body, ConfigBuilder, Epoch, History, Message, Notification, PeerState, Proposal, Round,
     Session, Vote, ZabEvent,
@@ -13,11 +13,15 @@ use crate::cluster::ZabLog;
 
 pub(crate) type Solo = LogNode<ZabLog>;
 
+impl Played for ZabLog {
+    fn stranger(generation: StorageId, known: StorageId) -> Message {
+        let body = Body::Stranger { known };
+        Message { generation, body }
+    }
+}
+
 /// The part of a node's peers.
 pub(crate) trait Peers: Sized {
-    /// One of three voters that knows its peers.
-    fn new(id: u64) -> Self;
-    fn with(id: u64, configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self;
     /// A node that has started on `disk` and has a link to each peer.
     fn started(
         id: u64,
@@ -45,25 +49,11 @@ pub(crate) trait Peers: Sized {
     fn envelope(&self, from: u64, body: Body) -> Envelope<Message>;
     /// Delivers a message of a peer, and returns whether the node has dropped it.
     fn drops(&mut self, from: u64, body: Body) -> bool;
+    /// Like [`say`](Self::say), and completes the writes that follow.
+    fn tell(&mut self, from: u64, body: Body);
 }
 
 impl Peers for Solo {
-    fn new(id: u64) -> Self {
-        Self::with(id, |builder| builder)
-    }
-
-    fn with(id: u64, configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
-        let mut solo = Self::started(id, MemoryLog::new(), configure);
-        // The node has stored the ids of all peers, so later answers do not wait for that write.
-        let known = solo.status().generation;
-        for peer in (1..=9).filter(|peer| *peer != id) {
-            solo.say(peer, Body::Stranger { known });
-        }
-        solo.settle();
-        solo.take();
-        solo
-    }
-
     fn started(
         id: u64,
         disk: MemoryLog,
@@ -78,7 +68,7 @@ impl Peers for Solo {
     }
 
     fn leading(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
-        let mut solo = Self::with(3, configure);
+        let mut solo = Self::with(3, 3, configure);
         solo.win();
         solo.admit(2, 1);
         assert_eq!(solo.status().role, Role::Leader);
@@ -87,7 +77,7 @@ impl Peers for Solo {
     }
 
     fn following(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> (Self, Session) {
-        let mut solo = Self::with(1, configure);
+        let mut solo = Self::with(1, 3, configure);
         let session = solo.follow();
         assert_eq!(solo.status().role, Role::Follower);
         (solo, session)
@@ -119,21 +109,14 @@ impl Peers for Solo {
     }
 
     fn admit(&mut self, peer: u64, session: u64) {
-        let session = Session(session);
-        let accepted = Epoch(0);
-        self.say(peer, Body::Join { session, accepted });
-        self.settle();
-        let epoch = self.status().era;
-        self.say(peer, history(session, epoch, &[LogPosition::START]));
-        self.settle();
-        self.say(peer, Body::AckLeader { session });
-        self.settle();
+        self.tell(peer, join(session, 0));
+        let history = history(Session(session), self.status().era, &[LogPosition::START]);
+        self.tell(peer, history);
+        self.tell(peer, ack_leader(session));
     }
 
     fn join(&mut self) -> Session {
-        for (peer, said) in [(2, PeerState::Following), (3, PeerState::Leading)] {
-            self.say(peer, standing(self.round(), vote(3), said));
-        }
+        announce(self, 3);
         self.settle();
         let join = |sent: &Envelope<Message>| match sent.message.body {
             Body::Join { session, .. } if sent.to == NodeId(3) => Some(session),
@@ -172,6 +155,11 @@ impl Peers for Solo {
         let before = self.status().dropped_messages;
         self.say(from, body);
         self.status().dropped_messages > before
+    }
+
+    fn tell(&mut self, from: u64, body: Body) {
+        self.say(from, body);
+        self.settle();
     }
 }
 
@@ -275,4 +263,37 @@ pub(crate) fn acks(sent: &[(u64, Body)]) -> Vec<(u64, u64)> {
         _ => None,
     };
     sent.iter().filter_map(of).collect()
+}
+
+pub(crate) fn join(session: u64, accepted: u64) -> Body {
+    Body::Join {
+        session: Session(session),
+        accepted: Epoch(accepted),
+    }
+}
+
+pub(crate) fn leave(session: u64) -> Body {
+    let session = Session(session);
+    Body::Leave { session }
+}
+
+pub(crate) fn ack_leader(session: u64) -> Body {
+    let session = Session(session);
+    Body::AckLeader { session }
+}
+
+/// Returns the first session that the node has opened with `leader` since the last call.
+pub(crate) fn opened(solo: &mut Solo, leader: u64) -> Option<Session> {
+    let mut sent = solo.take_to(leader).into_iter();
+    sent.find_map(|body| match body {
+        Body::Join { session, .. } => Some(session),
+        _ => None,
+    })
+}
+
+/// Lets `leader` announce that it leads, and node 2 that it follows.
+pub(crate) fn announce(solo: &mut Solo, leader: u64) {
+    let round = solo.round();
+    solo.say(2, standing(round, vote(leader), PeerState::Following));
+    solo.say(leader, standing(round, vote(leader), PeerState::Leading));
 }

@@ -1,13 +1,12 @@
 //! Discovery and synchronisation: the epochs that nodes accept, and the way in which a follower receives its leader's
 //! log.
 
-use synod_core::replicated_log::{Entries, Entry, LogEvent, LogPosition, Stamp};
+use synod_core::replicated_log::{LogEvent, LogPosition};
 use synod_core::{LogIndex, Role};
-use synod_testkit::with_limits;
-use synod_zab::{Body, Epoch, History, PeerState, Proposal, Round, Session, ZabEvent};
+use synod_zab::{Body, Epoch, History, PeerState, Session, ZabEvent};
 
-use crate::cluster::{Actions, Cluster, i, ms, n};
-use crate::solo::{at, history, looking, standing, vote};
+use crate::cluster::{Actions, Cluster, i, led, ms, n, unlink};
+use crate::solo::{at, entries, history, join, looking, propose, standing, vote};
 
 /// Returns the ways in which `id` was synchronised after the first `before` messages: `DIFF`, `TRUNC` or `SNAP`.
 fn modes(cluster: &Cluster, id: u64, before: usize) -> Vec<String> {
@@ -32,26 +31,14 @@ fn truncated(cluster: &Cluster, id: u64) -> Vec<(u64, u64)> {
     cuts.collect()
 }
 
-/// Cuts all links of a node, or brings them up again.
-fn alone(cluster: &mut Cluster, id: u64, alone: bool) {
-    for other in cluster.running() {
-        match (other == n(id), alone) {
-            (true, _) => {}
-            (false, true) => cluster.disconnect(n(id), other),
-            (false, false) => cluster.connect(n(id), other),
-        }
-    }
-}
-
 #[test]
 fn a_late_follower_receives_only_the_missing_entries() {
-    let mut cluster = Cluster::new(3);
-    cluster.elect();
+    let mut cluster = led(3);
     cluster.commit(3, "a b");
-    alone(&mut cluster, 1, true);
+    unlink(&mut cluster, 1);
     cluster.commit(3, "c d");
     let before = cluster.sent.len();
-    alone(&mut cluster, 1, false);
+    cluster.connect_to_all(1);
     cluster.run(ms(1_000));
     assert_eq!(modes(&cluster, 1, before), ["diff from i2"]);
     assert_eq!(cluster.applied(1), "a b c d");
@@ -66,15 +53,14 @@ fn a_late_follower_receives_only_the_missing_entries() {
 
 #[test]
 pub(crate) fn a_follower_drops_entries_that_the_new_leader_lacks() {
-    let mut cluster = Cluster::new(3);
-    cluster.elect();
+    let mut cluster = led(3);
     cluster.commit(3, "a");
-    alone(&mut cluster, 3, true);
+    unlink(&mut cluster, 3);
     let lost = cluster.propose(3, "lost").unwrap();
     cluster.propose(3, "too").unwrap();
     cluster.run(ms(2_000));
     let before = cluster.sent.len();
-    alone(&mut cluster, 3, false);
+    cluster.connect_to_all(3);
     cluster.run(ms(1_000));
     assert_eq!(modes(&cluster, 3, before), ["diff from i1"]);
     assert_eq!(truncated(&cluster, 3), [(2, 3)]);
@@ -86,22 +72,21 @@ pub(crate) fn a_follower_drops_entries_that_the_new_leader_lacks() {
 /// Two leaders in a row have each appended an entry that no other node has. ZooKeeper sends a snapshot in this case.
 #[test]
 fn diverged_logs_continue_from_their_last_common_position() {
-    let mut cluster = Cluster::new(5);
-    cluster.elect();
+    let mut cluster = led(5);
     cluster.commit(5, "a");
-    alone(&mut cluster, 5, true);
+    unlink(&mut cluster, 5);
     cluster.propose(5, "lost").unwrap();
     cluster.run(ms(2_000));
     assert_eq!(cluster.leader(), Some(n(4)));
     cluster.commit(4, "b c");
-    alone(&mut cluster, 4, true);
+    unlink(&mut cluster, 4);
     cluster.propose(4, "too").unwrap();
     cluster.run(ms(2_000));
     assert_eq!(cluster.leader(), Some(n(3)));
     cluster.commit(3, "d e");
     let before = cluster.sent.len();
-    alone(&mut cluster, 4, false);
-    alone(&mut cluster, 5, false);
+    cluster.connect_to_all(4);
+    cluster.connect_to_all(5);
     cluster.run(ms(2_000));
     assert_eq!(modes(&cluster, 5, before), ["diff from i1"]);
     assert_eq!(modes(&cluster, 4, before), ["diff from i3"]);
@@ -113,53 +98,6 @@ fn diverged_logs_continue_from_their_last_common_position() {
         assert_eq!(cluster.applied(id), "a b c d e", "n{id}");
         assert_eq!(cluster.log(id), cluster.log(3));
     }
-}
-
-/// Returns the offsets of the snapshot chunks that `id` was sent.
-fn pieces(cluster: &Cluster, id: u64, before: usize) -> Vec<u64> {
-    let to_it = cluster.sent[before..].iter().filter(|s| s.to == n(id));
-    let pieces = to_it.filter_map(|sent| match &sent.message.body {
-        Body::Snapshot(piece) => Some(piece.offset),
-        _ => None,
-    });
-    pieces.collect()
-}
-
-#[test]
-fn an_interrupted_snapshot_transfer_continues() {
-    let mut cluster = Cluster::with(
-        3,
-        with_limits!(snapshot_chunk_bytes: 4, retained_entries: 0),
-    );
-    cluster.elect();
-    cluster.crash(1);
-    cluster.commit(3, "a b c d e f");
-    cluster.compact(3, 5);
-    let before = cluster.sent.len();
-    cluster.restart(n(1));
-    let halfway = |sent: &synod_core::machine::Envelope<_>| match &sent.message {
-        synod_zab::Message {
-            body: Body::Snapshot(piece),
-            ..
-        } => piece.offset == 8,
-        _ => false,
-    };
-    cluster.until(halfway);
-    // The transfer is interrupted by a new link, and then by a crash.
-    alone(&mut cluster, 1, true);
-    alone(&mut cluster, 1, false);
-    cluster.until(halfway);
-    cluster.crash(1);
-    cluster.restart(n(1));
-    cluster.run(ms(500));
-    let pieces = pieces(&cluster, 1, before);
-    assert_eq!(
-        pieces,
-        [0, 4, 8, 8, 8, 12, 16],
-        "only lost chunks are sent again"
-    );
-    assert_eq!(cluster.applied(1), "a b c d e f");
-    assert_eq!(cluster.status(1).snapshot, i(5));
 }
 
 /// Lets node 1 follow node 3, which the test plays, and returns the session.
@@ -200,8 +138,7 @@ pub(crate) fn an_epoch_is_accepted_from_one_leader_only() {
     let session = follow(&mut cluster);
     let said = cluster.say(3, 1, new_epoch(session, 7, None));
     assert_eq!(told(&said).current, Some(Epoch(0)));
-    cluster.crash(1);
-    cluster.restart(n(1));
+    cluster.reboot([1]);
     cluster.settle();
     let session = follow(&mut cluster);
     let said = cluster.say(3, 1, new_epoch(session, 7, None));
@@ -223,20 +160,8 @@ fn a_history_of_many_epochs_is_sent_in_parts() {
     let to = LogPosition::default();
     cluster.say(3, 1, Body::Diff { session, to });
     for k in 1..=300 {
-        let stamp = Epoch(k + 1).stamp(i(k - 1));
-        let entry = Entry::command("lost".into());
-        let entries = Entries::new(i(k), stamp, [entry]);
-        let (commit, round) = (i(0), Round(0));
-        cluster.say(
-            3,
-            1,
-            Body::Propose(Proposal {
-                session,
-                entries,
-                commit,
-                round,
-            }),
-        );
+        let lost = entries(k, (k + 1, k - 1), 1);
+        cluster.say(3, 1, propose(session, lost, 0, 0));
     }
     let first = told(&cluster.say(3, 1, new_epoch(session, 401, None)));
     assert_eq!((first.ends.len(), first.more), (256, true));
@@ -252,12 +177,12 @@ fn a_history_of_many_epochs_is_sent_in_parts() {
     // The test stops playing the other nodes, and these commit an entry.
     cluster.crash(1);
     cluster.played.clear();
-    cluster.restart(n(2));
-    cluster.restart(n(3));
+    cluster.restart(2);
+    cluster.restart(3);
     cluster.elect();
     cluster.commit(3, "a");
     let before = cluster.sent.len();
-    cluster.restart(n(1));
+    cluster.restart(1);
     cluster.run(ms(3_000));
     assert_eq!(modes(&cluster, 1, before), ["diff from i0"]);
     assert_eq!(truncated(&cluster, 1), [(1, 300)]);
@@ -272,14 +197,7 @@ fn a_follower_refuses_a_proposal_after_a_gap() {
     cluster.say(3, 1, new_epoch(session, 1, None));
     let to = LogPosition::default();
     cluster.say(3, 1, Body::Diff { session, to });
-    let entries = Entries::new(i(2), Stamp::of(1), [Entry::blank()]);
-    let hole = Proposal {
-        session,
-        entries,
-        commit: i(0),
-        round: Round(0),
-    };
-    let said = cluster.say(3, 1, Body::Propose(hole));
+    let said = cluster.say(3, 1, propose(session, entries(2, (1, 0), 1), 0, 0));
     assert!(said.contains(&(n(3), Body::Leave { session })), "{said:?}");
     assert_eq!(cluster.status(1).last, i(0));
     assert_eq!(cluster.status(1).role, Role::Candidate);
@@ -309,11 +227,7 @@ pub(crate) fn a_leader_resigns_if_a_voter_has_a_longer_history() {
     cluster.say(1, 3, looking(1, vote(3)));
     cluster.say(2, 3, looking(1, vote(3)));
     let session = Session(1);
-    let join = Body::Join {
-        session,
-        accepted: Epoch(4),
-    };
-    let said = cluster.say(1, 3, join);
+    let said = cluster.say(1, 3, join(1, 4));
     assert!(
         said.contains(&(n(1), new_epoch(session, 5, None))),
         "{said:?}"

@@ -20,8 +20,7 @@ fn clusters(voters: u64) -> [Cluster; 2] {
 }
 
 fn transfer(cluster: &mut Cluster, from: u64, to: u64) -> Result<(), Refusal> {
-    let now = cluster.now;
-    let asked = cluster.machine(from).transfer(now, n(to));
+    let asked = cluster.transfer(from, n(to));
     asked.map_err(|rejected| rejected.refusal)
 }
 
@@ -133,7 +132,7 @@ fn a_transfer_times_out_and_withdraws_its_nomination() {
 #[test]
 fn a_successor_without_links_to_a_quorum_declines() {
     for mut cluster in clusters(5) {
-        (2..=4).for_each(|peer| cluster.disconnect(n(1), n(peer)));
+        (2..=4).for_each(|peer| cluster.disconnect(1, n(peer)));
         transfer(&mut cluster, 5, 1).unwrap();
         cluster.run(ms(2));
         assert!(has_aborted(&cluster, 5));
@@ -201,12 +200,7 @@ fn a_transfer_needs_a_leader_and_a_voter_that_answers() {
 #[test]
 fn transfers_and_changes_of_the_members_do_not_overlap() {
     let [mut cluster, _] = clusters(3);
-    let add = |cluster: &mut Cluster, id| {
-        let now = cluster.now;
-        cluster
-            .machine(3)
-            .reconfigure(now, Change::AddLearner(n(id)))
-    };
+    let add = |cluster: &mut Cluster, id| cluster.reconfigure(3, Change::AddLearner(n(id)));
     add(&mut cluster, 8).unwrap();
     assert_eq!(
         transfer(&mut cluster, 3, 1),
@@ -248,7 +242,7 @@ fn a_leader_whose_quorum_needs_the_successor_survives_an_abort() {
 fn a_follower_without_a_link_to_the_successor_learns_of_the_last_commit() {
     let [mut cluster, _] = clusters(3);
     cluster.latency = ms(0);
-    cluster.disconnect(n(1), n(2));
+    cluster.disconnect(1, 2);
     cluster.propose(3, "a").unwrap();
     transfer(&mut cluster, 3, 1).unwrap();
     cluster.settle();

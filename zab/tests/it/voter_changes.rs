@@ -1,47 +1,36 @@
 //! Changes of the voters at the leader, and the status of its followers.
 
-use synod_core::machine::Ticket;
-use synod_core::replicated_log::{Entry, LogLimits};
-use synod_core::{Change, LogIndex, NodeId, Refusal, ReplicatedLog, Role};
+use synod_core::replicated_log::{Entry, LogLimits, LogPosition};
+use synod_core::{Change, NodeId, Refusal, ReplicatedLog, Role};
 use synod_quorum::{Quorum, RaftQuorums};
-use synod_zab::{Body, ConfigBuilder, ForwardOutcome, ForwardRefusal, Session, Zxid};
+use synod_zab::{Body, ConfigBuilder, Session, Zxid};
 
-use crate::solo::{Peers, Solo, ack, history, proposals};
-
-fn voters(ids: impl IntoIterator<Item = u64>) -> Change {
-    Change::Voters(ids.into_iter().map(NodeId).collect())
-}
+use crate::cluster::{i, voters};
+use crate::solo::{Peers, Solo, ack, ack_leader, history, proposals};
 
 /// The blank entry that announces a change of the voters needs a number in the epoch, too.
 #[test]
 fn a_change_of_the_voters_in_a_full_epoch_ends_in_the_next_one() {
     let mut solo = Solo::leading(|builder| builder.epoch_entries(3));
-    solo.machine.reconfigure(solo.now, voters([2, 3])).unwrap();
+    solo.reconfigure(voters(&[2, 3])).unwrap();
     solo.settle();
     for _ in 0..2 {
         solo.machine.propose(solo.now, "x".into()).unwrap();
     }
     let envelope = solo.envelope(2, ack(1, 1, 0));
     synod_core::Machine::step(&mut solo.machine, solo.now, envelope);
-    assert_eq!(solo.status().last, LogIndex(3));
+    assert_eq!(solo.status().last, i(3));
     solo.settle();
     assert_eq!(
-        solo.status().role,
+        solo.role(),
         Role::Candidate,
         "the leader begins another epoch"
     );
-    solo.say(2, history(Session(1), 2, &[crate::solo::at(3, 1, 0)]));
-    solo.settle();
-    solo.say(
-        2,
-        Body::AckLeader {
-            session: Session(1),
-        },
-    );
-    solo.settle();
-    assert_eq!(solo.status().last, LogIndex(4));
+    solo.tell(2, history(Session(1), 2, &[crate::solo::at(3, 1, 0)]));
+    solo.tell(2, ack_leader(1));
+    assert_eq!(solo.status().last, i(4));
     let zxids = solo.disk.iter().map(|(index, stamp, _)| {
-        let zxid = Zxid::of(synod_core::replicated_log::LogPosition { stamp, index });
+        let zxid = Zxid::of(LogPosition { stamp, index });
         (zxid.epoch.0, zxid.counter)
     });
     assert_eq!(Vec::from_iter(zxids), [(1, 1), (1, 2), (1, 3), (2, 1)]);
@@ -51,24 +40,24 @@ fn a_change_of_the_voters_in_a_full_epoch_ends_in_the_next_one() {
 #[test]
 fn a_change_of_the_voters_is_committed_after_a_quorum_knows() {
     let mut solo = Solo::leading(|builder| builder);
-    solo.machine.reconfigure(solo.now, voters([2, 3])).unwrap();
+    solo.reconfigure(voters(&[2, 3])).unwrap();
     solo.settle();
     solo.take();
     solo.say(2, ack(1, 1, 0));
-    assert_eq!(solo.status().committed, LogIndex(0));
+    assert_eq!(solo.status().committed, i(0));
     assert_eq!(proposals(&solo.take(), 2), [(2, 1, 1)]);
     solo.settle();
     solo.say(2, ack(1, 1, 0));
-    assert_eq!(solo.status().committed, LogIndex(0));
+    assert_eq!(solo.status().committed, i(0));
     solo.say(2, ack(1, 2, 0));
-    assert_eq!(solo.status().committed, LogIndex(2));
+    assert_eq!(solo.status().committed, i(2));
 }
 
 /// The leader's own disk may be the last one that the quorum needs.
 #[test]
 fn followers_learn_of_new_voters_as_soon_as_a_quorum_holds_them() {
     let mut solo = Solo::leading(|builder| builder);
-    solo.machine.reconfigure(solo.now, voters([2, 3])).unwrap();
+    solo.reconfigure(voters(&[2, 3])).unwrap();
     solo.pump();
     solo.say(2, ack(1, 1, 0));
     solo.take();
@@ -85,18 +74,20 @@ fn a_change_with_too_many_voters_is_refused() {
         let phases = RaftQuorums::same(&quorum).unwrap();
         builder.quorums(phases).learners((41..=80).map(NodeId))
     };
-    let mut solo = Solo::with(3, heavy);
+    let mut solo = Solo::with(3, 3, heavy);
     solo.wait(crate::cluster::ms(1_000));
     solo.settle();
-    assert_eq!(solo.status().role, Role::Leader);
-    let rejected = solo.machine.reconfigure(solo.now, voters(41..=80));
+    assert_eq!(solo.role(), Role::Leader);
+    let rejected = solo
+        .machine
+        .reconfigure(solo.now, voters(&Vec::from_iter(41..=80)));
     let why = Refusal::Unsupported("so many voters in one change");
     assert_eq!(rejected.unwrap_err().refusal, why);
 }
 
 #[test]
 fn the_status_shows_the_phase_of_each_learner() {
-    let mut solo = Solo::with(3, |builder| builder.learners([NodeId(7)]));
+    let mut solo = Solo::with(3, 3, |builder| builder.learners([NodeId(7)]));
     solo.win();
     let state = |solo: &Solo, peer| {
         let peers = solo.status().peers;
@@ -110,23 +101,9 @@ fn the_status_shows_the_phase_of_each_learner() {
     solo.say(2, Body::Join { session, accepted });
     assert_eq!(state(&solo, 2), Some(("joined", true, 0)));
     solo.settle();
-    solo.say(
-        7,
-        history(
-            session,
-            1,
-            &[synod_core::replicated_log::LogPosition::START],
-        ),
-    );
+    solo.say(7, history(session, 1, &[LogPosition::START]));
     assert_eq!(state(&solo, 7), Some(("accepted", false, 0)));
-    solo.say(
-        2,
-        history(
-            session,
-            1,
-            &[synod_core::replicated_log::LogPosition::START],
-        ),
-    );
+    solo.say(2, history(session, 1, &[LogPosition::START]));
     assert_eq!(state(&solo, 2), Some(("synchronising", true, 0)));
     solo.settle();
     solo.say(2, Body::AckLeader { session });
@@ -150,13 +127,13 @@ fn a_removed_learner_receives_the_configuration_first() {
     solo.admit(7, 1);
     solo.propose("a");
     let out = Change::RemoveLearner(NodeId(7));
-    solo.machine.reconfigure(solo.now, out).unwrap();
+    solo.reconfigure(out).unwrap();
     solo.settle();
     for last in 1..=2 {
         solo.say(2, ack(1, last, 0));
     }
     solo.take();
-    assert_eq!(solo.status().committed, LogIndex(2));
+    assert_eq!(solo.status().committed, i(2));
     assert_eq!(solo.status().peers.len(), 2);
     solo.say(7, ack(1, 1, 0));
     let sent = solo.take();
@@ -164,42 +141,4 @@ fn a_removed_learner_receives_the_configuration_first() {
     let session = Session(1);
     assert_eq!(sent.last(), Some(&(7, Body::Leave { session })));
     assert_eq!(solo.status().peers.len(), 1);
-}
-
-/// The followers commit without the leader's disk. The entries stay in the leader's memory until they are written.
-#[test]
-fn a_leader_with_a_slow_disk_limits_its_memory() {
-    let ten = 10 + Entry::OVERHEAD;
-    let limits = LogLimits {
-        command_bytes: 10,
-        uncommitted_bytes: 2 * ten,
-        log_bytes: 3 * ten,
-        ..LogLimits::default()
-    };
-    let mut solo = Solo::leading(|builder| builder.limits(limits.clone()));
-    solo.admit(1, 1);
-    let mut taken = 0;
-    while solo.propose("0123456789").is_some() {
-        taken += 1;
-        solo.say(1, ack(1, taken, 0));
-        solo.say(2, ack(1, taken, 0));
-        assert_eq!(solo.status().committed, LogIndex(taken));
-    }
-    assert_eq!(taken, 6, "the last proposal may exceed the limit");
-    solo.take();
-    let request = Body::Request {
-        session: Session(1),
-        first: Ticket(1),
-        commands: vec!["x".into()],
-    };
-    solo.say(2, request);
-    let [Body::Requested { outcome, .. }] = &solo.take_to(2)[..] else {
-        panic!("exactly one answer is expected");
-    };
-    assert!(matches!(
-        outcome,
-        ForwardOutcome::Refused(ForwardRefusal::Busy { .. })
-    ));
-    solo.settle();
-    assert!(solo.propose("0123456789").is_some());
 }

@@ -7,7 +7,7 @@ use synod_testkit::cluster::Protocol;
 use synod_testkit::with_limits;
 use synod_zab::{Body, ZabEvent};
 
-use crate::cluster::{Actions, Cluster, i, ms, n};
+use crate::cluster::{Actions, Cluster, i, led, led_with, ms, n, unlink};
 
 /// Limits a message to one entry, and a link to one message in flight.
 fn one_entry_at_a_time(builder: synod_zab::ConfigBuilder) -> synod_zab::ConfigBuilder {
@@ -26,18 +26,15 @@ fn one_entry_at_a_time(builder: synod_zab::ConfigBuilder) -> synod_zab::ConfigBu
 /// `TruncationSkipped`.
 #[test]
 pub(crate) fn zk2845_a_deposed_leader_drops_its_uncommitted_entries() {
-    let mut cluster = Cluster::new(3);
-    cluster.elect();
+    let mut cluster = led(3);
     cluster.commit(3, "a");
-    cluster.disconnect(n(3), n(1));
-    cluster.disconnect(n(3), n(2));
+    unlink(&mut cluster, 3);
     cluster.propose(3, "lost").unwrap();
     cluster.run(ms(2_000));
     assert_eq!(cluster.log(3).len(), 2, "the lost proposal is on disk");
     assert_eq!(cluster.leader(), Some(n(2)));
     cluster.commit(2, "b c");
-    cluster.connect(n(3), n(1));
-    cluster.connect(n(3), n(2));
+    cluster.connect_to_all(3);
     cluster.run(ms(1_000));
     assert_eq!(cluster.applied(3), "a b c");
     assert_eq!(cluster.log(3), cluster.log(2));
@@ -47,13 +44,12 @@ pub(crate) fn zk2845_a_deposed_leader_drops_its_uncommitted_entries() {
 /// leader's proposals to it.
 #[test]
 fn zk3642_an_incomplete_snapshot_changes_nothing() {
-    let mut cluster = Cluster::with(3, one_entry_at_a_time);
-    cluster.elect();
+    let mut cluster = led_with(3, one_entry_at_a_time);
     cluster.commit(3, "a b");
     cluster.crash(1);
     cluster.commit(3, "c d e f");
     cluster.compact(3, 6);
-    cluster.restart(n(1));
+    cluster.restart(1);
     cluster.until(|sent| match &sent.message.body {
         Body::Snapshot(piece) => piece.offset >= 12,
         _ => false,
@@ -75,12 +71,11 @@ fn zk3642_an_incomplete_snapshot_changes_nothing() {
 /// without them.
 #[test]
 fn zk3104_new_leader_is_sent_after_the_initial_history() {
-    let mut cluster = Cluster::with(3, one_entry_at_a_time);
-    cluster.elect();
+    let mut cluster = led_with(3, one_entry_at_a_time);
     cluster.crash(1);
     cluster.commit(3, "a b c d e");
     let before = cluster.sent.len();
-    cluster.restart(n(1));
+    cluster.restart(1);
     cluster.run(ms(100));
     let mut last = i(0);
     for (_, body) in cluster.said(3, before).iter().filter(|(to, _)| *to == n(1)) {
@@ -99,13 +94,12 @@ fn zk3104_new_leader_is_sent_after_the_initial_history() {
 /// `AckLeaderBeforeSync`.
 #[test]
 pub(crate) fn zk3911_a_leader_is_acknowledged_after_its_history_is_durable() {
-    let mut cluster = Cluster::new(3);
-    cluster.elect();
+    let mut cluster = led(3);
     cluster.crash(1);
     cluster.commit(3, "a b c");
     cluster.crash(2);
     cluster.run(ms(2_000));
-    cluster.restart(n(1));
+    cluster.restart(1);
     cluster.until(|sent| matches!(sent.message.body, Body::Diff { .. }) && sent.to == n(1));
     cluster.stuck = vec![n(1)];
     cluster.run(ms(200));
@@ -125,14 +119,13 @@ pub(crate) fn zk3911_a_leader_is_acknowledged_after_its_history_is_durable() {
 /// `OldAckCounted`.
 #[test]
 pub(crate) fn zk3911_acknowledgements_count_after_the_leader_is_acknowledged() {
-    let mut cluster = Cluster::new(3);
-    cluster.elect();
+    let mut cluster = led(3);
     cluster.commit(3, "a");
     cluster.crash(1);
     cluster.stuck = vec![n(2)];
     cluster.propose(3, "b").unwrap();
     cluster.run(ms(1));
-    cluster.restart(n(1));
+    cluster.restart(1);
     cluster.until(|sent| match sent.message.body {
         Body::Ack { last, .. } => sent.from == n(1) && last == i(2),
         _ => false,
@@ -150,18 +143,17 @@ pub(crate) fn zk3911_acknowledgements_count_after_the_leader_is_acknowledged() {
 /// committed entries. The planted bug is `EpochBeforeHistory`.
 #[test]
 pub(crate) fn zk4643_an_epoch_without_its_history_wins_no_election() {
-    let mut cluster = Cluster::new(3);
-    cluster.elect();
+    let mut cluster = led(3);
     cluster.crash(1);
     cluster.commit(3, "a b");
     cluster.crash(2);
     cluster.run(ms(2_000));
-    cluster.restart(n(1));
+    cluster.restart(1);
     cluster.until(|sent| matches!(sent.message.body, Body::AckEpoch(_)) && sent.from == n(1));
     cluster.crash(1);
     cluster.crash(3);
-    cluster.restart(n(1));
-    cluster.restart(n(2));
+    cluster.restart(1);
+    cluster.restart(2);
     assert_eq!(cluster.elect().0, 2);
     cluster.run(ms(1));
     assert_eq!(cluster.applied(1), "a b");
@@ -172,11 +164,10 @@ pub(crate) fn zk4643_an_epoch_without_its_history_wins_no_election() {
 /// `CommitsWhileSyncingLost`.
 #[test]
 pub(crate) fn zk4394_proposals_during_a_synchronisation_arrive() {
-    let mut cluster = Cluster::new(3);
-    cluster.elect();
+    let mut cluster = led(3);
     cluster.crash(1);
     cluster.commit(3, "a b");
-    cluster.restart(n(1));
+    cluster.restart(1);
     cluster.until(|sent| matches!(sent.message.body, Body::NewLeader { .. }) && sent.to == n(1));
     cluster.propose(3, "c").unwrap();
     cluster.run(ms(10));
@@ -188,19 +179,18 @@ pub(crate) fn zk4394_proposals_during_a_synchronisation_arrive() {
 /// committed proposals. When the server led later, it sent a history with a gap.
 #[test]
 fn zk4925_a_synchronised_follower_can_synchronise_others() {
-    let mut cluster = Cluster::new(5);
-    cluster.elect();
+    let mut cluster = led(5);
     cluster.commit(5, "a");
     cluster.crash(1);
     cluster.crash(5);
     cluster.elect();
     cluster.commit(4, "b c");
-    cluster.restart(n(5));
+    cluster.restart(5);
     cluster.run(ms(100));
     cluster.commit(4, "d");
     cluster.crash(4);
     cluster.crash(3);
-    cluster.restart(n(1));
+    cluster.restart(1);
     assert_eq!(cluster.elect().0, 5);
     cluster.commit(5, "e");
     assert_eq!(cluster.applied(1), "a b c d e");
@@ -212,18 +202,15 @@ fn zk4925_a_synchronised_follower_can_synchronise_others() {
 /// does not count for the entries that have replaced its own.
 #[test]
 fn zk4712_writes_of_an_earlier_role_do_not_count() {
-    let mut cluster = Cluster::with(3, with_limits!(writes_in_flight: 4));
-    cluster.elect();
+    let mut cluster = led_with(3, with_limits!(writes_in_flight: 4));
     cluster.commit(3, "a");
-    cluster.disconnect(n(3), n(1));
-    cluster.disconnect(n(3), n(2));
+    unlink(&mut cluster, 3);
     cluster.stuck = vec![n(3)];
     cluster.propose(3, "lost").unwrap();
     cluster.propose(3, "too").unwrap();
     cluster.run(ms(2_000));
     cluster.commit(2, "b c d");
-    cluster.connect(n(3), n(1));
-    cluster.connect(n(3), n(2));
+    cluster.connect_to_all(3);
     let before = cluster.sent.len();
     cluster.run(ms(100));
     let speaks = |(_, body): &(_, Body)| matches!(body, Body::AckEpoch(_) | Body::AckLeader { .. });
@@ -238,11 +225,10 @@ fn zk4712_writes_of_an_earlier_role_do_not_count() {
 /// never received the rest.
 #[test]
 fn zk2355_an_interrupted_synchronisation_is_completed() {
-    let mut cluster = Cluster::with(3, one_entry_at_a_time);
-    cluster.elect();
+    let mut cluster = led_with(3, one_entry_at_a_time);
     cluster.crash(1);
     cluster.commit(3, "a b c d");
-    cluster.restart(n(1));
+    cluster.restart(1);
     cluster.until(|sent| match &sent.message.body {
         Body::Propose(proposal) => sent.to == n(1) && proposal.entries.last() == i(3),
         _ => false,
@@ -259,11 +245,10 @@ fn zk2355_an_interrupted_synchronisation_is_completed() {
 /// initial history. The planted bug is `InFlightLost`.
 #[test]
 pub(crate) fn zk2355_proposals_in_flight_do_not_count_as_durable() {
-    let mut cluster = Cluster::new(3);
-    cluster.elect();
+    let mut cluster = led(3);
     cluster.crash(1);
     cluster.commit(3, "a");
-    cluster.restart(n(1));
+    cluster.restart(1);
     cluster.until(|sent| matches!(sent.message.body, Body::AckLeader { .. }) && sent.from == n(1));
     cluster.stuck = vec![n(1), n(2)];
     cluster.propose(3, "b").unwrap();
@@ -279,18 +264,15 @@ pub(crate) fn zk2355_proposals_in_flight_do_not_count_as_durable() {
 /// prefix of its writes.
 #[test]
 pub(crate) fn zk2307_a_server_starts_from_every_prefix_of_its_writes() {
-    let mut cluster = Cluster::new(3);
-    cluster.elect();
+    let mut cluster = led(3);
     cluster.commit(3, "a");
-    cluster.disconnect(n(3), n(1));
-    cluster.disconnect(n(3), n(2));
+    unlink(&mut cluster, 3);
     cluster.propose(3, "lost").unwrap();
     cluster.run(ms(2_000));
     cluster.commit(2, "b c");
     // From here on, every prefix of the writes is checked: node 3 accepts an epoch, drops an entry and appends others.
     cluster.stuck = vec![n(3)];
-    cluster.connect(n(3), n(1));
-    cluster.connect(n(3), n(2));
+    cluster.connect_to_all(3);
     let mut starts = 0;
     for _ in 0..200 {
         cluster.run(ms(1));
@@ -303,7 +285,7 @@ pub(crate) fn zk2307_a_server_starts_from_every_prefix_of_its_writes() {
             cluster.protocol.start(n(3), 9, &left, cluster.now).check();
             starts += 1;
         }
-        cluster.sync(n(3));
+        cluster.sync(3);
     }
     assert!(starts >= 4, "{starts}");
     assert_eq!(cluster.applied(3), "a b c");
@@ -314,8 +296,7 @@ pub(crate) fn zk2307_a_server_starts_from_every_prefix_of_its_writes() {
 /// The planted bug is `CounterOverflows`.
 #[test]
 pub(crate) fn zk1277_the_leader_begins_another_epoch_when_one_is_full() {
-    let mut cluster = Cluster::with(3, |builder| builder.epoch_entries(3));
-    cluster.elect();
+    let mut cluster = led_with(3, |builder| builder.epoch_entries(3));
     let elections = |cluster: &Cluster| {
         let events = (1..=3).flat_map(|id| &cluster.node(id).events);
         let election = |event: &&_| matches!(event, LogEvent::Detail(ZabEvent::Election { .. }));
@@ -344,8 +325,7 @@ pub(crate) fn zk1277_the_leader_begins_another_epoch_when_one_is_full() {
 /// and the client reads old data. The planted bug is `ReadUnconfirmed`.
 #[test]
 pub(crate) fn zk1675_a_replaced_leader_answers_no_linearizable_read() {
-    let mut cluster = Cluster::new(3);
-    cluster.elect();
+    let mut cluster = led(3);
     cluster.commit(3, "a");
     cluster.hung = vec![n(3)];
     assert_eq!(cluster.elect().0, 2);

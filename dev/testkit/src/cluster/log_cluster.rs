@@ -5,14 +5,14 @@ use std::ops::{Deref, DerefMut};
 use std::rc::Rc;
 use std::time::Duration;
 
-use synod_core::machine::Ticket;
+use synod_core::machine::{Envelope, Ticket};
 use synod_core::replicated_log::MemoryLog;
 use synod_core::{Change, LogIndex, NodeId, ReadLevel, Rejected, ReplicatedLog, Role, Status};
 
 use super::log::{Log, Logs};
 use super::node::Node;
-use super::protocol::Id;
-use super::{Cluster, ms};
+use super::protocol::{Id, Message};
+use super::{Cluster, i, ms, n};
 
 /// A [`Cluster`] of a replicated log.
 #[derive(Clone)]
@@ -76,6 +76,59 @@ impl<L: Log> LogCluster<L> {
         self.protocol.configure = common;
     }
 
+    /// Crashes all of these nodes, and then restarts them.
+    pub fn reboot(&mut self, ids: impl IntoIterator<Item = u64> + Clone) {
+        ids.clone().into_iter().for_each(|id| self.crash(id));
+        ids.into_iter().for_each(|id| self.restart(id));
+    }
+
+    /// Loses every message for which `passes` is false.
+    pub fn lose_unless(&mut self, passes: impl Fn(&Envelope<Message<Logs<L>>>) -> bool + 'static) {
+        self.passes = Some(Rc::new(passes));
+    }
+
+    /// Runs until a message for which `wanted` holds is in flight.
+    pub fn until(&mut self, wanted: impl Fn(&Envelope<Message<Logs<L>>>) -> bool) {
+        for _ in 0..100_000 {
+            self.ids().into_iter().for_each(|id| self.pump(id));
+            let in_transit = self.in_transit.iter().map(|(_, it)| it);
+            if self.network.iter().chain(in_transit).any(&wanted) {
+                return;
+            }
+            if !self.step() {
+                self.now = self.next_event().expect("a timer is pending");
+                self.tick();
+            }
+        }
+        panic!("no such message was sent");
+    }
+
+    /// Runs until `is` holds, and returns how long that took.
+    pub fn wait(&mut self, what: &str, is: impl Fn(&Self) -> bool) -> Duration {
+        let start = self.now;
+        self.settle();
+        while !is(self) {
+            let next = self.next_event().filter(|at| *at < start + ms(60_000));
+            let next = next.unwrap_or_else(|| panic!("not within a minute: {what}"));
+            let wait = next.since(self.now);
+            self.run(wait);
+        }
+        self.now.since(start)
+    }
+
+    /// Makes a node the leader. Runs for `settles` after the election, and after a transfer.
+    pub fn led_by(&mut self, id: impl Id, settles: Duration) {
+        self.wait("a leader", |cluster| cluster.leader().is_some());
+        self.run(settles);
+
+        let leader = self.leader().unwrap();
+        if leader != id.node() {
+            self.transfer(leader, id).unwrap();
+            self.run(settles);
+        }
+        assert_eq!(self.leader(), Some(id.node()));
+    }
+
     /// Runs in steps of 1 ms until a node leads, and returns it.
     pub fn elect(&mut self) -> NodeId {
         self.elect_within(ms(3_000))
@@ -104,6 +157,27 @@ impl<L: Log> LogCluster<L> {
         self.input(id, |log, now| log.propose(now, command.to_owned().into()))
     }
 
+    /// Proposes the words of `commands` together, and runs until the followers can know of their
+    /// commit. Returns the commit index.
+    #[track_caller]
+    pub fn write(&mut self, id: impl Id, commands: &str) -> LogIndex {
+        let tickets = Vec::from_iter(commands.split(' ').map(|it| self.propose(id, it).unwrap()));
+        let time = ms(1) + 4 * self.latency;
+        self.run(time);
+
+        assert!(tickets.iter().all(|it| self.is_committed(id, *it)));
+        self.status(id).committed
+    }
+
+    /// Commits the commands `0`, `1` and so on at a leader, each after the one before it.
+    pub fn write_each(&mut self, id: impl Id, count: u64) {
+        for k in 0..count {
+            self.propose(id, &k.to_string()).unwrap();
+            let last = self.status(id).last;
+            self.wait("a commit", |it| it.status(id).committed >= last);
+        }
+    }
+
     /// Requests a read at a node.
     pub fn read(&mut self, id: impl Id, level: ReadLevel) -> Result<Ticket, Rejected> {
         self.input(id, |log, now| log.read(now, level))
@@ -112,6 +186,12 @@ impl<L: Log> LogCluster<L> {
     /// Proposes a change of the membership at a node.
     pub fn reconfigure(&mut self, id: impl Id, change: Change) -> Result<Ticket, Rejected> {
         self.input(id, |log, now| log.reconfigure(now, change))
+    }
+
+    /// Proposes other voters at a leader, which must accept them.
+    pub fn let_vote(&mut self, id: impl Id, voters: &[u64]) -> Ticket {
+        let voters = voters.iter().copied().map(n).collect();
+        self.reconfigure(id, Change::Voters(voters)).unwrap()
     }
 
     /// Asks a leader to transfer its leadership.
@@ -125,6 +205,20 @@ impl<L: Log> LogCluster<L> {
         self.settle();
     }
 
+    /// Takes a snapshot of a node's state machine up to `at`, as a driver does.
+    pub fn compact(&mut self, id: u64, at: u64) {
+        let state = self.node(id).state_through(i(at));
+        self.snapshot(id, i(at), state.as_bytes());
+    }
+
+    /// Lets an idle state machine report its progress again, and settles.
+    pub fn resume_applying(&mut self, id: impl Id) {
+        self.node_mut(id).application.is_idle = false;
+        let last = self.node(id).application.last;
+        self.input(id, |log, now| log.applied(now, last));
+        self.settle();
+    }
+
     /// Returns the status of a node.
     pub fn status(&self, id: impl Id) -> Status {
         self.node(id).status()
@@ -134,6 +228,17 @@ impl<L: Log> LogCluster<L> {
     pub fn commands(&self, id: impl Id) -> Vec<String> {
         let commands = self.node(id).application.commands.iter();
         commands.map(|(_, command)| command.clone()).collect()
+    }
+
+    /// Returns the commands in a node's [state machine](Node::state), as words.
+    pub fn applied(&self, id: impl Id) -> String {
+        let commands = self.node(id).state().into_iter().map(|it| it.1);
+        Vec::from_iter(commands.filter(|it| !it.is_empty())).join(" ")
+    }
+
+    /// Returns whether a node has reported a ticket as committed.
+    pub fn is_committed(&self, id: impl Id, ticket: Ticket) -> bool {
+        self.outcome(id, ticket).starts_with("committed")
     }
 
     /// Returns the [result of a ticket](Node::outcome) at a node.

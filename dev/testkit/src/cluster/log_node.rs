@@ -1,18 +1,60 @@
 //! One node of a replicated log: its snapshots, and the results that it has reported.
 
 use bytes::Bytes;
-use synod_core::machine::Ticket;
+use synod_core::machine::{StorageId, Ticket};
 use synod_core::replicated_log::{
-    FailStop, LogDisposition, LogEvent, LogRecord, MemoryLog, SnapshotMeta, SnapshotSource,
+    FailStop, LogDisposition, LogEvent, LogLoad, LogRecord, MemoryLog, PeerStatus, SnapshotMeta,
+    SnapshotSource,
 };
-use synod_core::{Instant, LogIndex, NodeId, ReadLevel, ReplicatedLog, Status};
+use synod_core::{
+    Change, Instant, LogIndex, Machine, NodeId, ReadLevel, Refusal, ReplicatedLog, Role, Status,
+};
 
 use super::log::{Log, LogStart, Logs, text};
 use super::node::Node;
-use super::protocol::Event;
+use super::protocol::{Event, Message};
 
 /// A node of a replicated log.
 pub type LogNode<L> = Node<Logs<L>>;
+
+/// A log whose peers a test can play.
+pub trait Played: Log {
+    /// Returns the message with which the storage `from` says that it knows the storage `known`.
+    fn stranger(from: StorageId, known: StorageId) -> Message<Logs<Self>>;
+}
+
+impl<L: Played> LogNode<L> {
+    /// Like [`on`](Self::on), with an empty disk and the default settings.
+    pub fn new(id: u64, voters: u64) -> Self {
+        Self::with(id, voters, |builder| builder)
+    }
+
+    /// Like [`on`](Self::on), with an empty disk.
+    pub fn with(id: u64, voters: u64, configure: impl Fn(L::Builder) -> L::Builder) -> Self {
+        Self::on(id, voters, MemoryLog::new(), configure)
+    }
+
+    /// Starts one of the voters 1 to `voters`, with links to the nodes 1 to 9. The node has stored
+    /// the ids of their storages, so that later answers do not wait for that write.
+    pub fn on(
+        id: u64,
+        voters: u64,
+        disk: MemoryLog,
+        configure: impl Fn(L::Builder) -> L::Builder,
+    ) -> Self {
+        let mut node = Self::alone(id, voters, disk, configure);
+        node.connect(1..=9);
+        node.settle();
+
+        let known = node.status().generation;
+        for peer in (1..=9).filter(|peer| *peer != id) {
+            node.deliver(node.addressed(peer, L::stranger(StorageId(peer), known)));
+        }
+        node.settle();
+        node.take();
+        node
+    }
+}
 
 impl<L: Log> LogNode<L> {
     /// Starts one of the voters 1 to `voters` on `disk`, with seed 0 and without links.
@@ -48,6 +90,20 @@ impl<L: Log> LogNode<L> {
         let ticket = self.machine.read(self.now, level).unwrap();
         self.pump();
         ticket
+    }
+
+    /// Proposes a change of the membership. Does not poll.
+    pub fn reconfigure(&mut self, change: Change) -> Result<Ticket, Refusal> {
+        let ticket = self.machine.reconfigure(self.now, change);
+        ticket.map_err(|rejected| rejected.refusal)
+    }
+
+    /// Answers the first pending load as a storage that lacks the data, and returns the load.
+    pub fn fail_load(&mut self) -> LogLoad {
+        let (id, load) = self.loads.remove(0);
+        self.machine.loaded(self.now, id, None);
+        self.pump();
+        load
     }
 
     /// Returns the messages since the last call, each with its receiver.
@@ -113,6 +169,17 @@ impl<L: Log> LogNode<L> {
     /// Returns the status of the log.
     pub fn status(&self) -> Status {
         self.machine.status()
+    }
+
+    /// Returns the role of the node.
+    pub fn role(&self) -> Role {
+        self.status().role
+    }
+
+    /// Returns what this leader knows of a peer.
+    pub fn peer(&self, id: u64) -> PeerStatus {
+        let mut peers = self.status().peers.into_iter();
+        peers.find(|it| it.node.0 == id).expect("it is a peer")
     }
 
     /// Returns the result of a ticket as text, or an empty string if there is none yet. Checks that

@@ -7,8 +7,8 @@ use synod_paxos::log::planted::Bug;
 use synod_paxos::log::{Body, Epoch, Message, PaxosEvent};
 use synod_testkit::with_limits;
 
-use super::cluster::{Actions, Cluster, i, ms, n};
-use super::solo::{Peers, Solo, accept, accepted, b, fetch, page, votes};
+use super::cluster::{Actions, Cluster, i, led, led_with, ms, n};
+use super::solo::{Peers, Solo, accept, accepted, b, fetch, page, promise, votes};
 
 /// Commits commands at node 1, in one batch.
 fn commit_many(cluster: &mut Cluster, count: u64) {
@@ -19,7 +19,7 @@ fn commit_many(cluster: &mut Cluster, count: u64) {
             .propose(now, k.to_string().into())
             .unwrap();
     }
-    cluster.commit(n(1), "the last");
+    cluster.commit(1, "the last");
 }
 
 fn ids(of: &[u64]) -> Vec<NodeId> {
@@ -27,9 +27,7 @@ fn ids(of: &[u64]) -> Vec<NodeId> {
 }
 
 pub(super) fn change(cluster: &mut Cluster, at: NodeId, change: Change) -> Result<Ticket, String> {
-    let now = cluster.now;
-    let ticket = cluster.machine(at).reconfigure(now, change);
-    cluster.settle();
+    let ticket = cluster.reconfigure(at, change);
     ticket.map_err(|rejected| rejected.refusal.to_string())
 }
 
@@ -51,11 +49,7 @@ pub(super) fn take_in(cluster: &mut Cluster, at: NodeId, of: &[u64]) {
 /// Checks that all of these nodes know each other as the voters, and have the same commit index.
 #[track_caller]
 fn agreed(cluster: &Cluster, of: &[u64]) {
-    for id in ids(of) {
-        let status = cluster.status(id);
-        assert_eq!(status.voters, ids(of), "{id}");
-        assert_eq!(status.committed, cluster.status(n(of[0])).committed, "{id}");
-    }
+    agreed_among(cluster, of, of);
 }
 
 fn epoch(cluster: &Cluster, id: u64) -> u64 {
@@ -71,32 +65,25 @@ fn epoch(cluster: &Cluster, id: u64) -> u64 {
 
 #[test]
 fn three_voters_become_four() {
-    let mut cluster = Cluster::new(3);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
-    take_in(&mut cluster, n(1), &[4]);
+    let mut cluster = four();
     let start = cluster.now;
     let ticket = voters(&mut cluster, 1, &[1, 2, 3, 4]).unwrap();
     let progress = cluster.progress(ms(1000)).unwrap();
-    assert_eq!(cluster.outcome(n(1), ticket), "committed i3");
+    assert_eq!(cluster.outcome(1, ticket), "committed i3");
     assert!(progress <= ms(10), "the leader goes on: {progress:?}");
     assert_eq!(cluster.leader(), Some(n(1)));
     assert_eq!(cluster.ballots_since(start), 1, "by one more phase 1");
     cluster.run(ms(100));
     agreed(&cluster, &[1, 2, 3, 4]);
-    assert_eq!(cluster.status(n(4)).role, Role::Follower);
+    assert_eq!(cluster.status(4).role, Role::Follower);
     // Three of four are needed now.
-    cluster.crash(n(2));
-    cluster.commit(n(1), "three");
-    cluster.crash(n(3));
-    let ticket = cluster.propose(n(1), "two").unwrap();
+    cluster.crash(2);
+    cluster.commit(1, "three");
+    cluster.crash(3);
+    let ticket = cluster.propose(1, "two").unwrap();
     cluster.run(ms(1000));
-    assert_eq!(
-        cluster.outcome(n(1), ticket),
-        "",
-        "two of four are not enough"
-    );
-    cluster.restart(n(3));
+    assert_eq!(cluster.outcome(1, ticket), "", "two of four are not enough");
+    cluster.restart(3);
     let leader = cluster.elect();
     cluster.commit(leader, "three again");
     cluster.run(ms(100));
@@ -115,9 +102,8 @@ fn agreed_among(cluster: &Cluster, of: &[u64], voters: &[u64]) {
 
 #[test]
 fn a_cluster_grows_and_shrinks() {
-    let mut cluster = Cluster::new(1);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "alone");
+    let mut cluster = led(1);
+    cluster.commit(1, "alone");
     for (new, all) in [
         (&[2, 3][..], &[1, 2, 3][..]),
         (&[4, 5], &[1, 2, 3, 4, 5]),
@@ -140,13 +126,12 @@ fn a_cluster_grows_and_shrinks() {
 
 #[test]
 fn all_voters_are_replaced() {
-    let mut cluster = Cluster::new(3);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "before");
+    let mut cluster = led(3);
+    cluster.commit(1, "before");
     take_in(&mut cluster, n(1), &[4, 5, 6]);
     let ticket = voters(&mut cluster, 1, &[4, 5, 6]).unwrap();
     cluster.run(ms(20));
-    assert_eq!(cluster.outcome(n(1), ticket), "committed i5");
+    assert_eq!(cluster.outcome(1, ticket), "committed i5");
     let leader = cluster.leader().expect("handed over at once");
     assert!(ids(&[4, 5, 6]).contains(&leader));
     for id in [1, 2, 3] {
@@ -168,8 +153,7 @@ fn all_voters_are_replaced() {
 /// added again.
 #[test]
 fn a_learner_is_taken_out() {
-    let mut cluster = Cluster::new(3);
-    cluster.led_by(n(1));
+    let mut cluster = led(3);
     take_in(&mut cluster, n(1), &[4]);
     for times in 1..=2 {
         change(&mut cluster, n(1), Change::RemoveLearner(n(4))).unwrap();
@@ -179,9 +163,9 @@ fn a_learner_is_taken_out() {
         assert_eq!(said, times);
         change(&mut cluster, n(1), Change::AddLearner(n(4))).unwrap();
         cluster.run(ms(300));
-        cluster.commit(n(1), "news");
+        cluster.commit(1, "news");
         cluster.run(ms(100));
-        assert_eq!(cluster.commands(n(4)).len(), times);
+        assert_eq!(cluster.commands(4).len(), times);
     }
 }
 
@@ -189,25 +173,24 @@ fn a_learner_is_taken_out() {
 /// a few delays.
 #[test]
 fn a_leader_takes_itself_out() {
-    let mut cluster = Cluster::new(3);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
+    let mut cluster = led(3);
+    cluster.commit(1, "a");
     let ticket = voters(&mut cluster, 1, &[2, 3]).unwrap();
     let progress = cluster.progress(ms(1000)).unwrap();
     assert!(progress <= ms(12), "{progress:?}");
-    assert_eq!(cluster.outcome(n(1), ticket), "committed i2");
+    assert_eq!(cluster.outcome(1, ticket), "committed i2");
     cluster.run(ms(200));
     agreed(&cluster, &[2, 3]);
-    assert_eq!(cluster.status(n(1)).role, Role::Learner);
+    assert_eq!(cluster.status(1).role, Role::Learner);
     assert_eq!(
-        cluster.propose(n(1), "x").unwrap_err().refusal.to_string(),
+        cluster.propose(1, "x").unwrap_err().refusal.to_string(),
         "no leader is known"
     );
     // The removed node stops sending when all voters know.
     cluster.sent.clear();
     let asks = |cluster: &Cluster| cluster.count("Ask");
-    cluster.crash(n(2));
-    cluster.crash(n(3));
+    cluster.crash(2);
+    cluster.crash(3);
     cluster.run(ms(2000));
     assert_eq!(asks(&cluster), 0);
 }
@@ -215,9 +198,8 @@ fn a_leader_takes_itself_out() {
 /// The request to take over is lost. The voters elect a leader without it.
 #[test]
 fn who_follows_a_leader_that_left_needs_no_word_of_it() {
-    let mut cluster = Cluster::new(3);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
+    let mut cluster = led(3);
+    cluster.commit(1, "a");
     voters(&mut cluster, 1, &[2, 3]).unwrap();
     cluster.lose_unless(|envelope| !matches!(envelope.message.body, Body::TakeOver));
     let progress = cluster.progress(ms(2000)).unwrap();
@@ -231,46 +213,29 @@ fn who_follows_a_leader_that_left_needs_no_word_of_it() {
 
 #[test]
 fn voters_that_are_not_ready_are_refused() {
-    let mut cluster = Cluster::new(3);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
-    let refused = |cluster: &mut Cluster, of: &[u64]| voters(cluster, 1, of).unwrap_err();
+    let mut cluster = led(3);
+    cluster.commit(1, "a");
+    let refused = |cluster: &mut Cluster| voters(cluster, 1, &[1, 2, 3, 4]).unwrap_err();
     assert_eq!(
-        refused(&mut cluster, &[1, 2, 3, 4]),
+        refused(&mut cluster),
         "n4 is no learner: a voter gets the log first"
-    );
-    assert_eq!(
-        voters(&mut cluster, 2, &[1, 2]).unwrap_err(),
-        "this node is not the leader"
     );
     let not_ready = "n4 lacks more than 1,000 slots or has not answered for two rounds: a voter is \
                      there and has the log";
     change(&mut cluster, n(1), Change::AddLearner(n(4))).unwrap();
     cluster.run(ms(300));
-    assert_eq!(
-        refused(&mut cluster, &[1, 2, 3, 4]),
-        not_ready,
-        "nobody has seen it"
-    );
+    assert_eq!(refused(&mut cluster), not_ready, "nobody has seen it");
     cluster.join(4);
     cluster.run(ms(300));
-    cluster.crash(n(4));
+    cluster.crash(4);
     cluster.run(ms(1));
-    assert_eq!(
-        refused(&mut cluster, &[1, 2, 3, 4]),
-        not_ready,
-        "it is down"
-    );
+    assert_eq!(refused(&mut cluster), not_ready, "it is down");
     commit_many(&mut cluster, 1_200);
     // The node is up again, and catches up slowly.
-    cluster.restart(n(4));
+    cluster.restart(4);
     cluster.stuck.push(n(4));
     cluster.run(ms(60));
-    assert_eq!(
-        refused(&mut cluster, &[1, 2, 3, 4]),
-        not_ready,
-        "it is behind"
-    );
+    assert_eq!(refused(&mut cluster), not_ready, "it is behind");
     cluster.stuck.clear();
     cluster.run(ms(600));
     voters(&mut cluster, 1, &[1, 2, 3, 4]).unwrap();
@@ -290,7 +255,7 @@ fn a_learner_with_a_new_disk_becomes_a_voter_once_it_has_the_log() {
         Body::Page(_) | Body::Piece(_) => envelope.to != n(5),
         _ => true,
     });
-    cluster.join(n(5));
+    cluster.join(5);
     cluster.run(ms(60));
     let refused = voters(&mut cluster, 1, &[1, 2, 3, 4, 5]).unwrap_err();
     assert!(
@@ -306,9 +271,8 @@ fn a_learner_with_a_new_disk_becomes_a_voter_once_it_has_the_log() {
 /// no proposal is lost.
 #[test]
 fn nothing_is_proposed_behind_a_stop_sign() {
-    let mut cluster = Cluster::new(3);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
+    let mut cluster = led(3);
+    cluster.commit(1, "a");
     // The proposal does not reach the acceptors for a while, but their messages arrive.
     cluster.lose_unless(|envelope| match &envelope.message.body {
         Body::Accept(accept) => accept.entries.is_empty(),
@@ -316,20 +280,20 @@ fn nothing_is_proposed_behind_a_stop_sign() {
     });
     let ticket = voters(&mut cluster, 1, &[1, 2]).unwrap();
     let under_way = "another membership change is under way at i2";
-    let refused = cluster.propose(n(1), "x").unwrap_err();
+    let refused = cluster.propose(1, "x").unwrap_err();
     assert_eq!(refused.refusal.to_string(), under_way);
     assert_eq!(refused.command.unwrap(), "x", "it is handed back");
     let more = change(&mut cluster, n(1), Change::AddLearner(n(9)));
     assert_eq!(more.unwrap_err(), under_way);
-    let forwarded = cluster.propose(n(2), "y").unwrap();
+    let forwarded = cluster.propose(2, "y").unwrap();
     cluster.run(ms(10));
     assert_eq!(
-        cluster.outcome(n(2), forwarded),
+        cluster.outcome(2, forwarded),
         format!("refused: {under_way}")
     );
     cluster.heal();
     cluster.run(ms(500));
-    assert_eq!(cluster.outcome(n(1), ticket), "committed i2");
+    assert_eq!(cluster.outcome(1, ticket), "committed i2");
     let leader = cluster.leader().unwrap();
     assert_eq!(cluster.commit(leader, "z"), i(3));
 }
@@ -338,16 +302,15 @@ fn nothing_is_proposed_behind_a_stop_sign() {
 
 /// Starts voters 1, 2 and 3 and learner 4. Node 1 leads.
 fn four() -> Cluster {
-    let mut cluster = Cluster::new(3);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
+    let mut cluster = led(3);
+    cluster.commit(1, "a");
     take_in(&mut cluster, n(1), &[4]);
     cluster
 }
 
 /// Continues without node 1 until an entry is chosen. Returns the current voters.
 fn without_1(cluster: &mut Cluster) -> Vec<NodeId> {
-    cluster.crash(n(1));
+    cluster.crash(1);
     let progress = cluster.progress(ms(3000));
     assert!(progress.is_some(), "nobody goes on");
     cluster.run(ms(300));
@@ -358,15 +321,15 @@ fn without_1(cluster: &mut Cluster) -> Vec<NodeId> {
 #[test]
 fn a_stop_sign_that_nobody_has_seen_is_gone() {
     let mut cluster = four();
-    cluster.isolate(n(1));
+    cluster.isolate(1);
     let ticket = voters(&mut cluster, 1, &[2, 3, 4]).unwrap();
     cluster.run(ms(5));
     assert_eq!(without_1(&mut cluster), ids(&[1, 2, 3]));
     cluster.heal();
-    cluster.restart(n(1));
+    cluster.restart(1);
     cluster.run(ms(500));
     agreed_among(&cluster, &[1, 2, 3, 4], &[1, 2, 3]);
-    assert_eq!(cluster.outcome(n(1), ticket), "", "its life is over");
+    assert_eq!(cluster.outcome(1, ticket), "", "its life is over");
 }
 
 #[test]
@@ -379,13 +342,9 @@ fn a_stop_sign_with_one_vote_is_proposed_again() {
     // Node 2 has the stop-sign, and reports it in phase 1.
     assert_eq!(without_1(&mut cluster), ids(&[2, 3, 4]));
     agreed(&cluster, &[2, 3, 4]);
-    cluster.restart(n(1));
+    cluster.restart(1);
     cluster.run(ms(500));
-    assert_eq!(
-        cluster.status(n(1)).voters,
-        ids(&[2, 3, 4]),
-        "it hears of it"
-    );
+    assert_eq!(cluster.status(1).voters, ids(&[2, 3, 4]), "it hears of it");
 }
 
 #[test]
@@ -397,7 +356,7 @@ fn a_stop_sign_that_was_chosen_unheard_is_found() {
     });
     voters(&mut cluster, 1, &[2, 3, 4]).unwrap();
     cluster.run(ms(5));
-    assert_eq!(cluster.status(n(1)).committed, i(2));
+    assert_eq!(cluster.status(1).committed, i(2));
     cluster.heal();
     assert_eq!(without_1(&mut cluster), ids(&[2, 3, 4]));
     agreed(&cluster, &[2, 3, 4]);
@@ -419,7 +378,7 @@ fn who_knows_of_the_next_voters_tells_the_others() {
         });
         voters(&mut cluster, 1, &[2, 3, 4]).unwrap();
         cluster.run(ms(4));
-        assert_eq!(cluster.status(n(1)).voters, all, "it knows");
+        assert_eq!(cluster.status(1).voters, all, "it knows");
         for id in [2, 3, 4] {
             let knows = cluster.status(n(id)).voters == all;
             assert_eq!(knows, told.contains(&id), "{told:?}: n{id}");
@@ -434,20 +393,19 @@ fn who_knows_of_the_next_voters_tells_the_others() {
 /// new one after a restart.
 #[test]
 fn the_only_one_that_knows_tells_after_a_restart() {
-    let mut cluster = Cluster::new(1);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
+    let mut cluster = led(1);
+    cluster.commit(1, "a");
     take_in(&mut cluster, n(1), &[2]);
     cluster.lose_unless(|envelope| envelope.from != n(1));
     voters(&mut cluster, 1, &[2]).unwrap();
     cluster.run(ms(50));
-    assert_eq!(cluster.status(n(1)).voters, [n(2)]);
-    assert_eq!(cluster.status(n(2)).voters, [n(1)]);
-    cluster.crash(n(1));
+    assert_eq!(cluster.status(1).voters, [n(2)]);
+    assert_eq!(cluster.status(2).voters, [n(1)]);
+    cluster.crash(1);
     cluster.heal();
     cluster.run(ms(1000));
     assert_eq!(cluster.leader(), None);
-    cluster.restart(n(1));
+    cluster.restart(1);
     assert!(cluster.progress(ms(1000)).is_some());
     assert_eq!(cluster.leader(), Some(n(2)));
 }
@@ -456,18 +414,17 @@ fn the_only_one_that_knows_tells_after_a_restart() {
 /// between.
 #[test]
 fn the_only_one_that_knows_waits_for_a_disk() {
-    let mut cluster = Cluster::new(1);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
+    let mut cluster = led(1);
+    cluster.commit(1, "a");
     take_in(&mut cluster, n(1), &[2]);
     cluster.stuck.push(n(2));
     voters(&mut cluster, 1, &[2]).unwrap();
     cluster.run(ms(300));
-    assert_eq!(cluster.status(n(2)).voters, [n(2)]);
-    cluster.crash(n(2));
+    assert_eq!(cluster.status(2).voters, [n(2)]);
+    cluster.crash(2);
     cluster.stuck.clear();
-    cluster.restart(n(2));
-    assert_eq!(cluster.status(n(2)).voters, [n(1)], "it has forgotten that");
+    cluster.restart(2);
+    assert_eq!(cluster.status(2).voters, [n(1)], "it has forgotten that");
     assert!(cluster.progress(ms(1000)).is_some());
     assert_eq!(cluster.leader(), Some(n(2)));
 }
@@ -483,13 +440,12 @@ fn slot(envelope: &Envelope<Message>) -> Option<LogIndex> {
 }
 
 /// Starts nodes 1 to `size`, with or without a planted bug. Node 1 leads, and one entry is chosen.
-fn led(size: u64, bug: Option<Bug>) -> Cluster {
-    let mut cluster = Cluster::with(size, move |builder| match bug {
+fn planted(size: u64, bug: Option<Bug>) -> Cluster {
+    let mut cluster = led_with(size, move |builder| match bug {
         Some(bug) => builder.danger_plant(bug),
         None => builder,
     });
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
+    cluster.commit(1, "a");
     cluster.run(ms(100));
     cluster
 }
@@ -497,12 +453,12 @@ fn led(size: u64, bug: Option<Bug>) -> Cluster {
 /// The schedule of `stop.rs`: the stop-sign of a failed leader has no effect any more when a later
 /// leader has proposed entries after its slot.
 fn overtaken(bug: Option<Bug>) {
-    let mut cluster = led(3, bug);
+    let mut cluster = planted(3, bug);
     // Node 1 writes the stop-sign into slot 2, only on its own disk, and is cut off.
-    cluster.isolate(n(1));
+    cluster.isolate(1);
     voters(&mut cluster, 1, &[1, 2]).unwrap();
     cluster.run(ms(1));
-    cluster.crash(n(1));
+    cluster.crash(1);
     // Another node leads without the stop-sign and proposes x and y. Proposal x reaches no other
     // node, and y reaches the third.
     cluster.heal();
@@ -522,7 +478,7 @@ fn overtaken(bug: Option<Bug>) {
     // The third node leads. It finds the stop-sign and y.
     cluster.crash(next);
     cluster.heal();
-    cluster.restart(n(1));
+    cluster.restart(1);
     let leader = cluster.elect();
     assert!([third, n(1)].contains(&leader));
     cluster.run(ms(500));
@@ -545,7 +501,7 @@ fn a_stop_sign_that_was_overtaken_is_void() {
 /// 2 proposed this command after the stop-sign, nodes 3, 4 and 5 would conclude that the stop-sign
 /// has no effect.
 fn continued(bug: Option<Bug>) {
-    let mut cluster = led(5, bug);
+    let mut cluster = planted(5, bug);
     cluster.lose_unless(|envelope| {
         let late = [n(4), n(5)].contains(&envelope.to) && slot(envelope) == Some(i(2));
         let news = envelope.message.epoch > Epoch(0)
@@ -554,8 +510,8 @@ fn continued(bug: Option<Bug>) {
     });
     voters(&mut cluster, 1, &[1, 2, 3]).unwrap();
     cluster.run(ms(4));
-    assert_eq!(cluster.status(n(1)).committed, i(2));
-    cluster.crash(n(1));
+    assert_eq!(cluster.status(1).committed, i(2));
+    cluster.crash(1);
     // Only node 2 can lead: the others have no links with each other any more.
     let between = [(3, 4), (3, 5), (4, 5)].map(|(a, b)| [(n(a), n(b)), (n(b), n(a))]);
     cluster.cut = between.concat();
@@ -563,9 +519,9 @@ fn continued(bug: Option<Bug>) {
         slot(envelope).is_none_or(|first| first > i(2) && envelope.to != n(3))
     });
     assert_eq!(cluster.elect(), n(2));
-    drop(cluster.propose(n(2), "x"));
+    drop(cluster.propose(2, "x"));
     cluster.run(ms(10));
-    cluster.crash(n(2));
+    cluster.crash(2);
     cluster.heal();
     cluster.run(ms(2000));
     for id in [1, 2] {
@@ -586,7 +542,7 @@ fn a_stop_sign_that_was_chosen_is_never_void() {
 /// that it is chosen, and node 3 does not have it when it is asked for a vote after it. Then nodes
 /// 1 and 4 fail, while nodes 2 and 3 are still a quorum of the previous epoch.
 fn unready(bug: Option<Bug>) {
-    let mut cluster = led(3, bug);
+    let mut cluster = planted(3, bug);
     take_in(&mut cluster, n(1), &[4]);
     let stop = i(3);
     cluster.lose_unless(move |envelope| {
@@ -601,10 +557,10 @@ fn unready(bug: Option<Bug>) {
     });
     voters(&mut cluster, 1, &[1, 3, 4]).unwrap();
     cluster.run(ms(20));
-    cluster.commit(n(1), "x");
+    cluster.commit(1, "x");
     cluster.run(ms(5));
-    cluster.crash(n(1));
-    cluster.crash(n(4));
+    cluster.crash(1);
+    cluster.crash(4);
     cluster.heal();
     cluster.run(ms(2000));
     for id in [1, 4] {
@@ -623,17 +579,17 @@ fn nobody_votes_behind_a_stop_sign_that_it_does_not_know_to_be_chosen() {
 
 /// A leader that is cut off makes itself the only voter and continues alone. So do the others.
 fn hasty(bug: Option<Bug>) {
-    let mut cluster = led(3, bug);
-    cluster.isolate(n(1));
+    let mut cluster = planted(3, bug);
+    cluster.isolate(1);
     voters(&mut cluster, 1, &[1]).unwrap();
     cluster.run(ms(5));
-    drop(cluster.propose(n(1), "alone"));
+    drop(cluster.propose(1, "alone"));
     cluster.run(ms(5));
-    cluster.crash(n(1));
+    cluster.crash(1);
     cluster.heal();
     let leader = cluster.elect();
     cluster.commit(leader, "b");
-    cluster.restart(n(1));
+    cluster.restart(1);
     cluster.run(ms(500));
     agreed(&cluster, &[1, 2, 3]);
 }
@@ -665,63 +621,40 @@ fn each_broken_rule_breaks_its_story() {
 
 // Nodes that were down or cut off during a change.
 
-/// A voter that was removed while it was down does not disturb the others, and is informed of its
-/// removal.
-#[test]
-fn a_voter_that_slept_through_its_removal_disturbs_nobody() {
-    let mut cluster = four();
-    cluster.crash(n(3));
-    voters(&mut cluster, 1, &[1, 2, 4]).unwrap();
-    cluster.run(ms(300));
-    cluster.commit(n(1), "b");
-    let start = cluster.now;
-    cluster.restart(n(3));
-    cluster.run(ms(1000));
-    assert_eq!(cluster.ballots_since(start), 0, "nobody prepares");
-    assert_eq!(cluster.leader(), Some(n(1)));
-    let status = cluster.status(n(3));
-    assert_eq!(
-        (status.role, status.voters),
-        (Role::Learner, ids(&[1, 2, 4]))
-    );
-}
-
 /// The same with working links, while the removed voter starts an election: no voter promises it
 /// anything.
 #[test]
 fn a_candidate_of_an_earlier_epoch_is_promised_nothing() {
     let mut cluster = four();
-    cluster.isolate(n(3));
+    cluster.isolate(3);
     voters(&mut cluster, 1, &[1, 2, 4]).unwrap();
     cluster.run(ms(300));
-    let era = cluster.status(n(1)).era;
+    let era = cluster.status(1).era;
     // Only its requests for promises arrive, but no answers.
     cluster.heal();
     cluster.cut = vec![(n(1), n(3)), (n(2), n(3)), (n(4), n(3))];
     cluster.run(ms(2000));
-    assert_eq!(cluster.status(n(1)).era, era);
+    assert_eq!(cluster.status(1).era, era);
     assert_eq!(cluster.leader(), Some(n(1)));
     cluster.heal();
     cluster.run(ms(500));
-    assert_eq!(cluster.status(n(3)).voters, ids(&[1, 2, 4]));
+    assert_eq!(cluster.status(3).voters, ids(&[1, 2, 4]));
 }
 
 /// A removed node is added again with its old disk.
 #[test]
 fn a_voter_comes_back_with_its_old_disk() {
     let mut cluster = four();
-    cluster.crash(n(3));
+    cluster.crash(3);
     voters(&mut cluster, 1, &[1, 2, 4]).unwrap();
     cluster.run(ms(300));
-    for k in 0..20 {
-        cluster.commit(n(1), &k.to_string());
-    }
-    cluster.restart(n(3));
+    cluster.write_each(1, 20);
+    cluster.restart(3);
     take_in(&mut cluster, n(1), &[3]);
     voters(&mut cluster, 1, &[1, 3, 4]).unwrap();
     cluster.run(ms(300));
     agreed(&cluster, &[1, 3, 4]);
-    cluster.crash(n(1));
+    cluster.crash(1);
     let leader = cluster.elect();
     cluster.commit(leader, "b");
 }
@@ -740,7 +673,7 @@ fn a_lost_disk_does_not_vote_in_epochs_that_are_over() {
     solo.say_in(0, 2, ballot, learned);
     solo.settle();
     assert_eq!(solo.status().voters, ids(&[1, 2, 3]));
-    assert_eq!(solo.status().role, Role::Learner);
+    assert_eq!(solo.role(), Role::Learner);
     solo.take();
     for body in [
         Body::Prepare { after: i(1) },
@@ -759,30 +692,29 @@ fn a_lost_disk_does_not_vote_in_epochs_that_are_over() {
 #[test]
 fn a_voter_comes_back_with_a_new_disk() {
     let mut cluster = four();
-    cluster.crash(n(3));
+    cluster.crash(3);
     voters(&mut cluster, 1, &[1, 2, 4]).unwrap();
     cluster.run(ms(300));
-    cluster.commit(n(1), "b");
+    cluster.commit(1, "b");
     cluster.nodes.remove(&n(3));
-    cluster.join(n(3));
+    cluster.join(3);
     take_in(&mut cluster, n(1), &[3]);
     voters(&mut cluster, 1, &[1, 3, 4]).unwrap();
     cluster.run(ms(300));
     agreed(&cluster, &[1, 3, 4]);
-    assert_eq!(cluster.status(n(3)).role, Role::Follower);
-    cluster.crash(n(4));
-    cluster.commit(n(1), "its vote counts");
+    assert_eq!(cluster.status(3).role, Role::Follower);
+    cluster.crash(4);
+    cluster.commit(1, "its vote counts");
 }
 
 /// A node that missed several changes goes through all of them.
 #[test]
 fn a_node_enters_several_epochs_at_once() {
     for snapshot in [false, true] {
-        let mut cluster = Cluster::with(3, with_limits!(retained_entries: 0));
-        cluster.led_by(n(1));
-        cluster.commit(n(1), "a");
+        let mut cluster = led_with(3, with_limits!(retained_entries: 0));
+        cluster.commit(1, "a");
         take_in(&mut cluster, n(1), &[4]);
-        cluster.crash(n(3));
+        cluster.crash(3);
         voters(&mut cluster, 1, &[1, 2, 3, 4]).unwrap();
         cluster.run(ms(300));
         voters(&mut cluster, 1, &[1, 2, 3]).unwrap();
@@ -790,27 +722,22 @@ fn a_node_enters_several_epochs_at_once() {
         take_in(&mut cluster, n(1), &[4]);
         voters(&mut cluster, 1, &[1, 2, 3, 4]).unwrap();
         cluster.run(ms(300));
-        cluster.commit(n(1), "b");
+        cluster.commit(1, "b");
         if snapshot {
-            let last = cluster.status(n(1)).committed;
+            let last = cluster.status(1).committed;
             for id in [1, 2, 4] {
                 cluster.run(ms(50));
                 cluster.snapshot(n(id), last, b"all");
             }
         }
-        cluster.restart(n(3));
+        cluster.restart(3);
         cluster.run(ms(600));
         agreed(&cluster, &[1, 2, 3, 4]);
-        cluster.crash(n(2));
-        cluster.commit(n(1), "needs node 3");
+        cluster.crash(2);
+        cluster.commit(1, "needs node 3");
         // The epochs that it has entered are durable.
-        cluster.crash(n(3));
-        cluster.restart(n(3));
-        assert_eq!(
-            cluster.status(n(3)).voters,
-            ids(&[1, 2, 3, 4]),
-            "{snapshot}"
-        );
+        cluster.reboot([3]);
+        assert_eq!(cluster.status(3).voters, ids(&[1, 2, 3, 4]), "{snapshot}");
     }
 }
 
@@ -821,19 +748,20 @@ fn a_node_enters_several_epochs_at_once() {
 /// to be chosen.
 #[test]
 fn no_vote_of_an_epoch_is_on_a_disk_that_is_not_in_it() {
+    let start = four();
     for kept in 0..12 {
-        let mut cluster = four();
+        let mut cluster = start.clone();
         cluster.stuck.push(n(3));
         voters(&mut cluster, 1, &[1, 2, 3, 4]).unwrap();
         cluster.run(ms(20));
-        cluster.commit(n(1), "b");
+        cluster.commit(1, "b");
         cluster.run(ms(20));
-        cluster.crash_keeping(n(3), kept);
+        cluster.crash_keeping(3, kept);
         let image = cluster.node(3).disk.clone();
         let behind = image.iter().any(|(index, ..)| index > i(3));
         cluster.stuck.clear();
-        cluster.restart(n(3));
-        let knows = cluster.status(n(3)).voters.len() == 4;
+        cluster.restart(3);
+        let knows = cluster.status(3).voters.len() == 4;
         assert!(knows || !behind, "{kept} records");
         cluster.run(ms(500));
         agreed(&cluster, &[1, 2, 3, 4]);
@@ -846,17 +774,21 @@ pub(super) fn stop_sign(slot: u64, ballot: synod_paxos::Ballot) -> Entries {
     Entries::new(i(slot), ballot.stamp(), [Entry { kind, payload }])
 }
 
+/// Returns a page which says that B4.3 has chosen a stop-sign in slot 1.
+fn chosen_stop_sign() -> Body {
+    Body::Page(page(0, 1, 1, &[stop_sign(1, b(4, 3))]))
+}
+
 /// Votes after the stop-sign are dropped when the next epoch begins. Otherwise they would look like
 /// votes of that epoch.
 #[test]
 fn votes_behind_a_chosen_stop_sign_are_dropped() {
     let mut solo = Solo::new(1, 3);
-    solo.say(
+    solo.tell(
         2,
         b(2, 2),
         accept(votes(1, b(2, 2), &["x", "y", "z"]), 0, 1),
     );
-    solo.settle();
     let page = page(0, 1, 1, &[stop_sign(1, b(4, 3))]);
     solo.say_in(1, 3, b(4, 3), Body::Page(page));
     let status = solo.status();
@@ -893,12 +825,7 @@ fn what_is_of_another_epoch_does_not_count() {
         );
         assert_eq!((solo.status().era, solo.status().last), (0, i(0)));
         // Now this node is in that epoch, and the other one is not.
-        solo.say_in(
-            1,
-            3,
-            b(4, 3),
-            Body::Page(page(0, 1, 1, &[stop_sign(1, b(4, 3))])),
-        );
+        solo.say_in(1, 3, b(4, 3), chosen_stop_sign());
         solo.settle();
         solo.take();
         solo.say_in(0, 2, later, body);
@@ -918,21 +845,16 @@ fn a_leader_of_an_earlier_epoch_gives_way() {
     let ballot = solo.ballot();
     solo.say_in(1, 2, ballot, accepted(1, &[]));
     assert_eq!(solo.status().committed, i(0), "that is not its vote");
-    assert_eq!(solo.status().role, Role::Follower);
-    solo.say_in(
-        1,
-        2,
-        b(4, 3),
-        Body::Page(page(0, 1, 1, &[stop_sign(1, b(4, 3))])),
-    );
+    assert_eq!(solo.role(), Role::Follower);
+    solo.say_in(1, 2, b(4, 3), chosen_stop_sign());
     solo.settle();
     assert_eq!(solo.outcome(ticket), "displaced");
     let mut solo = Solo::new(1, 3);
     solo.stand(&[2, 3]);
-    let nothing = || super::solo::promise(page(0, 0, 0, &[]));
+    let nothing = || promise(page(0, 0, 0, &[]));
     solo.say_in(1, 2, solo.ballot(), nothing());
     solo.say(3, solo.ballot(), nothing());
-    assert_eq!(solo.status().role, Role::Follower);
+    assert_eq!(solo.role(), Role::Follower);
 }
 
 /// A stop-sign names a new storage for node 3. After a crash at any record, a node that is in the new epoch knows that
@@ -951,8 +873,7 @@ fn the_storages_of_a_configuration_survive_a_crash() {
     let stop = Entries::new(i(1), ballot.stamp(), [Entry { kind, payload }]);
 
     let mut solo = Solo::new(1, 3);
-    solo.say(3, ballot, Body::Nack);
-    solo.settle();
+    solo.tell(3, ballot, Body::Nack);
     solo.say(2, ballot, accept(stop, 1, 1));
     let mut entered = 0;
     for record in std::mem::take(&mut solo.writing).remove(0).1 {
@@ -980,8 +901,7 @@ fn a_snapshot_without_voters_leaves_the_founding_ones() {
         chunk,
     };
     let mut solo = Solo::new(3, 3);
-    solo.say(1, ballot, Body::Piece(Box::new(chunk)));
-    solo.settle();
+    solo.tell(1, ballot, Body::Piece(Box::new(chunk)));
     for status in [solo.status(), solo.restarted(3).status()] {
         assert_eq!((status.snapshot, status.voters), (i(1), ids(&[1, 2, 3])));
     }

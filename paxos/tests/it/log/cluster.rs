@@ -2,17 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::rc::Rc;
 use std::time::Duration;
 
-use synod_core::machine::{Envelope, Ticket};
+use synod_core::machine::Ticket;
 use synod_core::replicated_log::LogEvent;
 use synod_core::replication::IdentitySource;
 use synod_core::{Instant, LogIndex, NodeId, Role};
 use synod_paxos::Ballot;
 use synod_paxos::log::planted::Bug;
 use synod_paxos::log::{Body, Config, ConfigBuilder, Message, MultiPaxos, PaxosEvent};
-use synod_testkit::cluster::{Log, LogCluster, LogStart, Polling};
+use synod_testkit::cluster::{Id, Log, LogCluster, LogStart, Polling};
 pub(crate) use synod_testkit::cluster::{i, ms, n};
 
 /// The time that a message takes.
@@ -70,22 +69,11 @@ fn plant(builder: ConfigBuilder) -> ConfigBuilder {
 
 /// The actions and measurements of tests.
 pub(crate) trait Actions {
-    /// Makes `id` the leader, and waits until all nodes accept it.
-    fn led_by(&mut self, id: NodeId) {
-        self.led_by_in(id, ms(300));
-    }
-
-    /// Like [`led_by`](Self::led_by), for election rounds of any duration.
-    fn led_by_in(&mut self, id: NodeId, settles: Duration);
-    /// Runs to the next event.
-    fn step_once(&mut self);
     /// Proposes on `leader` and runs until the command is chosen.
-    fn commit(&mut self, leader: NodeId, command: &str) -> LogIndex;
+    fn commit(&mut self, leader: impl Id, command: &str) -> LogIndex;
     /// Returns the time until a new proposal is chosen. The client repeatedly tries every node that
     /// leads.
     fn progress(&mut self, limit: Duration) -> Option<Duration>;
-    /// Drops every message for which `passes` is false.
-    fn lose_unless(&mut self, passes: impl Fn(&Envelope<Message>) -> bool + 'static);
     /// Returns the phases 1 that have begun: time and ballot.
     fn ballots(&self) -> Vec<(Instant, Ballot)>;
     /// Returns the number of sent messages of each kind.
@@ -103,31 +91,10 @@ pub(crate) trait Actions {
 }
 
 impl Actions for Cluster {
-    fn led_by_in(&mut self, id: NodeId, settles: Duration) {
-        while self.leader().is_none() {
-            self.step_once();
-        }
-        self.run(settles);
-        let leader = self.leader().unwrap();
-        if leader != id {
-            self.transfer(leader, id).unwrap();
-            self.run(settles);
-        }
-        assert_eq!(self.leader(), Some(id));
-    }
-
-    fn step_once(&mut self) {
-        let wait = self
-            .next_event()
-            .expect("something happens")
-            .since(self.now);
-        self.run(wait);
-    }
-
-    fn commit(&mut self, leader: NodeId, command: &str) -> LogIndex {
+    fn commit(&mut self, leader: impl Id, command: &str) -> LogIndex {
         let ticket = self.propose(leader, command).unwrap();
         for _ in 0..1_000 {
-            if let Some(index) = committed(self, leader, ticket) {
+            if let Some(index) = committed(self, leader.node(), ticket) {
                 return index;
             }
             self.run(ms(1));
@@ -157,10 +124,6 @@ impl Actions for Cluster {
             self.run(ms(1));
         }
         None
-    }
-
-    fn lose_unless(&mut self, passes: impl Fn(&Envelope<Message>) -> bool + 'static) {
-        self.passes = Some(Rc::new(passes));
     }
 
     fn ballots(&self) -> Vec<(Instant, Ballot)> {
@@ -217,4 +180,18 @@ pub(crate) fn kind(body: &Body) -> &'static str {
         Body::Granted { .. } => "Granted",
         Body::Stranger { .. } => "Stranger",
     }
+}
+
+/// Starts the voters 1 to `size`, and waits until all accept node 1 as their leader.
+pub(crate) fn led(size: u64) -> Cluster {
+    led_with(size, |builder| builder)
+}
+
+pub(crate) fn led_with(
+    size: u64,
+    configure: impl Fn(ConfigBuilder) -> ConfigBuilder + 'static,
+) -> Cluster {
+    let mut cluster = Cluster::with(size, configure);
+    cluster.led_by(1, ms(300));
+    cluster
 }

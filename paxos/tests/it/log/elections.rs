@@ -42,15 +42,7 @@ fn recovers(cluster: &mut Cluster, story: &str) -> Duration {
     cluster.run(LIMIT.saturating_sub(took));
     let rest = cluster.now;
     cluster.run(ms(3000));
-    let ballots: Vec<_> = cluster
-        .ballots()
-        .into_iter()
-        .filter(|(at, _)| *at > rest)
-        .collect();
-    assert!(
-        ballots.is_empty(),
-        "{story}: ballots go on to rise: {ballots:?}"
-    );
+    assert_eq!(cluster.ballots_since(rest), 0, "{story}: ballots rise");
     assert!(
         cluster.progress(ms(20)).is_some(),
         "{story}: and progress goes on"
@@ -61,14 +53,14 @@ fn recovers(cluster: &mut Cluster, story: &str) -> Duration {
 /// Starts five nodes, and runs until the leader is established.
 fn five(leader: u64) -> Cluster {
     let mut cluster = Cluster::new(5);
-    cluster.led_by(n(leader));
+    cluster.led_by(n(leader), ms(300));
     cluster.commit(n(leader), "before");
     cluster.run(ms(250));
     cluster
 }
 
 /// Returns all pairs of these nodes.
-fn pairs(nodes: &[u64]) -> Vec<(NodeId, NodeId)> {
+pub(super) fn pairs(nodes: &[u64]) -> Vec<(NodeId, NodeId)> {
     let mut pairs = Vec::new();
     for (k, a) in nodes.iter().enumerate() {
         pairs.extend(nodes[k + 1..].iter().map(|b| (n(*a), n(*b))));
@@ -137,7 +129,7 @@ fn any_cut_around_a_hub_leaves_progress() {
 fn constrained_election() {
     for (leader, hub) in [(1, 2), (5, 3), (3, 5)].into_iter().take(cases!(1, 3)) {
         let mut before = Cluster::new(5);
-        before.led_by(n(leader));
+        before.led_by(n(leader), ms(300));
         before.isolate(n(hub));
         for k in 0..20 {
             before.commit(n(leader), &format!("missed {k}"));
@@ -172,7 +164,7 @@ fn chained() {
         .take(cases!(1, 5))
     {
         let mut before = Cluster::new(3);
-        before.led_by(n(leader));
+        before.led_by(n(leader), ms(300));
         before.run(ms(250));
         for how in CUTS {
             let mut cluster = before.clone();
@@ -218,7 +210,7 @@ fn any_two_of_three_that_hear_each_other_go_on() {
     const HOW: [Cut; 4] = [Cut::None, Cut::Both, Cut::Up, Cut::Down];
     for leader in 1..=3 {
         let mut before = Cluster::new(3);
-        before.led_by(n(leader));
+        before.led_by(n(leader), ms(300));
         before.run(ms(250));
         for code in (0..64).step_by(cases!(11, 1)) {
             let ways = [HOW[code % 4], HOW[code / 4 % 4], HOW[code / 16]];
@@ -243,7 +235,7 @@ fn a_leader_that_dies_is_replaced() {
     for size in [3, 5] {
         for leader in 1..=cases!(1, size) {
             let mut cluster = Cluster::new(size);
-            cluster.led_by(n(leader));
+            cluster.led_by(n(leader), ms(300));
             cluster.run(ms(250));
             cluster.crash(n(leader));
             recovers(&mut cluster, &format!("{leader} of {size}"));
@@ -257,7 +249,7 @@ fn a_leader_that_falls_silent_is_replaced() {
     for size in [3, 5] {
         for leader in 1..=cases!(1, size) {
             let mut cluster = Cluster::new(size);
-            cluster.led_by(n(leader));
+            cluster.led_by(n(leader), ms(300));
             cluster.run(ms(250));
             cluster.isolate(n(leader));
             recovers(&mut cluster, &format!("{leader} of {size}"));

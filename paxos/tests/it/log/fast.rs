@@ -8,7 +8,7 @@ use synod_core::{Change, NodeId, ReadLevel, Refusal, ReplicatedLog};
 use synod_paxos::log::{Body, ConfigBuilder, ConfigError, PaxosEvent};
 use synod_testkit::cases;
 
-use super::cluster::{Actions, Cluster, DELAY, i, ms, n};
+use super::cluster::{Actions, Cluster, DELAY, i, led_with, ms, n};
 
 /// Starts a cluster in which node 1 leads and has opened slots.
 pub(super) fn open(size: u64) -> Cluster {
@@ -19,8 +19,7 @@ pub(super) fn open_with(
     size: u64,
     configure: impl Fn(ConfigBuilder) -> ConfigBuilder + 'static,
 ) -> Cluster {
-    let mut cluster = Cluster::with(size, move |builder| configure(builder.fast_rounds()));
-    cluster.led_by(n(1));
+    let mut cluster = led_with(size, move |builder| configure(builder.fast_rounds()));
     cluster.run(ms(300));
     assert!(opened(&cluster, n(1)) > 0, "slots are open");
     cluster
@@ -59,7 +58,7 @@ fn without_a_conflict_it_takes_two_message_delays() {
         }
     }
     let mut classic = Cluster::new(5);
-    classic.led_by(n(1));
+    classic.led_by(n(1), ms(300));
     let ticket = classic.propose(n(2), "a").unwrap();
     classic.run(2 * DELAY);
     assert_eq!(classic.outcome(n(2), ticket), "");
@@ -69,11 +68,11 @@ fn without_a_conflict_it_takes_two_message_delays() {
 #[test]
 fn equal_bytes_are_two_values() {
     let mut cluster = open(5);
-    let first = cluster.propose(n(2), "same").unwrap();
-    let second = cluster.propose(n(3), "same").unwrap();
+    let first = cluster.propose(2, "same").unwrap();
+    let second = cluster.propose(3, "same").unwrap();
     cluster.run(ms(300));
     all_have(&cluster, &["same", "same"]);
-    let places = [cluster.outcome(n(2), first), cluster.outcome(n(3), second)];
+    let places = [cluster.outcome(2, first), cluster.outcome(3, second)];
     assert!(places[0] != places[1], "{places:?}");
     assert!(
         places.iter().all(|place| place.starts_with("committed")),
@@ -104,12 +103,9 @@ fn many_commands_are_offered_together() {
         "one to each of the others"
     );
     assert_eq!(cluster.count("Voted"), 20, "each tells each other");
-    assert_eq!(cluster.commands(n(5)), texts);
+    assert_eq!(cluster.commands(5), texts);
     for (k, ticket) in tickets.iter().enumerate() {
-        assert_eq!(
-            cluster.outcome(n(3), *ticket),
-            format!("committed i{}", k + 1)
-        );
+        assert_eq!(cluster.outcome(3, *ticket), format!("committed i{}", k + 1));
     }
 }
 
@@ -119,8 +115,8 @@ pub(super) fn collide(cluster: &mut Cluster) -> (Ticket, Ticket) {
         let offer = matches!(envelope.message.body, Body::Offer(_));
         !(offer && envelope.from == n(2) && envelope.to >= n(3))
     });
-    let a = cluster.propose(n(2), "a").unwrap();
-    let b = cluster.propose(n(3), "b").unwrap();
+    let a = cluster.propose(2, "a").unwrap();
+    let b = cluster.propose(3, "b").unwrap();
     (a, b)
 }
 
@@ -131,13 +127,13 @@ fn a_collision_is_recovered_without_a_timer() {
     let mut cluster = open(5);
     let (a, b) = collide(&mut cluster);
     cluster.run(2 * DELAY);
-    assert_eq!(cluster.outcome(n(2), a) + &cluster.outcome(n(3), b), "");
+    assert_eq!(cluster.outcome(2, a) + &cluster.outcome(3, b), "");
     cluster.passes = None;
     // First two delays for the votes. Then the classic proposal, the commit message, and two delays
     // for the new offer.
     cluster.run(6 * DELAY);
-    assert_eq!(cluster.outcome(n(3), b), "committed i1");
-    assert_eq!(cluster.outcome(n(2), a), "committed i2");
+    assert_eq!(cluster.outcome(3, b), "committed i1");
+    assert_eq!(cluster.outcome(2, a), "committed i2");
     cluster.run(ms(200));
     all_have(&cluster, &["a", "b"]);
 }
@@ -151,20 +147,16 @@ fn a_gap_that_a_lost_offer_leaves_is_filled() {
         let offer = matches!(envelope.message.body, Body::Offer(_));
         !(offer && envelope.from == n(2) && envelope.to != n(3))
     });
-    cluster.propose(n(2), "gone").unwrap();
+    cluster.propose(2, "gone").unwrap();
     cluster.run(DELAY);
-    cluster.crash(n(2));
-    let ticket = cluster.propose(n(3), "x").unwrap();
+    cluster.crash(2);
+    let ticket = cluster.propose(3, "x").unwrap();
     cluster.run(2 * DELAY);
-    assert_eq!(
-        cluster.outcome(n(3), ticket),
-        "",
-        "it is chosen, behind a gap"
-    );
+    assert_eq!(cluster.outcome(3, ticket), "", "it is chosen, behind a gap");
     cluster.run(ms(200));
-    assert_eq!(cluster.outcome(n(3), ticket), "committed i2");
+    assert_eq!(cluster.outcome(3, ticket), "committed i2");
     cluster.passes = None;
-    cluster.restart(n(2));
+    cluster.restart(2);
     cluster.run(ms(500));
     for id in cluster.ids() {
         let commands = cluster.commands(id);
@@ -184,14 +176,11 @@ fn the_leader_dies_in_a_collision() {
     let mut cluster = open(5);
     let (a, b) = collide(&mut cluster);
     cluster.run(DELAY);
-    cluster.crash(n(1));
+    cluster.crash(1);
     cluster.passes = None;
     cluster.run(ms(2000));
-    for (id, ticket) in [(n(2), a), (n(3), b)] {
-        let outcome = cluster.outcome(id, ticket);
-        assert!(outcome.starts_with("committed"), "{id}: {outcome}");
-    }
-    cluster.restart(n(1));
+    assert!(cluster.is_committed(2, a) && cluster.is_committed(3, b));
+    cluster.restart(1);
     cluster.run(ms(1000));
     all_have(&cluster, &["a", "b"]);
 }
@@ -203,20 +192,20 @@ fn what_is_chosen_and_unknown_survives() {
     let mut cluster = open(5);
     cluster.lose_unless(|envelope| !matches!(envelope.message.body, Body::Voted(_)));
     // Node 5 alone votes for another value in the same slot.
-    let lonely = cluster.propose(n(5), "other").unwrap();
+    let lonely = cluster.propose(5, "other").unwrap();
     cluster.lose_unless(|envelope| {
         let other = envelope.from == n(5) && matches!(envelope.message.body, Body::Offer(_));
         !other && !matches!(envelope.message.body, Body::Voted(_))
     });
-    let ticket = cluster.propose(n(2), "chosen").unwrap();
+    let ticket = cluster.propose(2, "chosen").unwrap();
     cluster.run(DELAY);
-    cluster.crash(n(1));
-    cluster.crash(n(2));
+    cluster.crash(1);
+    cluster.crash(2);
     cluster.passes = None;
     cluster.run(ms(2000));
-    assert_eq!(cluster.commands(n(3)), ["chosen", "other"]);
-    assert_eq!(cluster.outcome(n(5), lonely), "committed i2");
-    assert_eq!(cluster.outcome(n(2), ticket), "");
+    assert_eq!(cluster.commands(3), ["chosen", "other"]);
+    assert_eq!(cluster.outcome(5, lonely), "committed i2");
+    assert_eq!(cluster.outcome(2, ticket), "");
 }
 
 /// Without a fast quorum the leader returns to classic rounds. It opens fast rounds again when all
@@ -224,32 +213,32 @@ fn what_is_chosen_and_unknown_survives() {
 #[test]
 fn too_few_voters_mean_classic_rounds() {
     let mut cluster = open(5);
-    cluster.crash(n(4));
-    let one = cluster.propose(n(2), "with four").unwrap();
+    cluster.crash(4);
+    let one = cluster.propose(2, "with four").unwrap();
     cluster.run(2 * DELAY);
-    assert_eq!(cluster.outcome(n(2), one), "committed i1");
-    cluster.crash(n(5));
-    let two = cluster.propose(n(2), "with three").unwrap();
+    assert_eq!(cluster.outcome(2, one), "committed i1");
+    cluster.crash(5);
+    let two = cluster.propose(2, "with three").unwrap();
     cluster.run(ms(1000));
-    assert_eq!(cluster.outcome(n(2), two), "committed i2");
+    assert_eq!(cluster.outcome(2, two), "committed i2");
     let leader = cluster.leader().unwrap();
     let before = opened(&cluster, leader);
-    let three = cluster.propose(n(3), "classic").unwrap();
+    let three = cluster.propose(3, "classic").unwrap();
     cluster.run(ms(20));
-    assert!(cluster.outcome(n(3), three).starts_with("committed"));
+    assert!(cluster.is_committed(3, three));
     assert_eq!(
         opened(&cluster, leader),
         before,
         "three of five open nothing"
     );
-    cluster.restart(n(4));
-    cluster.restart(n(5));
+    cluster.restart(4);
+    cluster.restart(5);
     cluster.run(ms(5000));
     let leader = cluster.leader().unwrap();
     assert!(opened(&cluster, leader) > before, "it is fast again");
-    let four = cluster.propose(n(5), "fast").unwrap();
+    let four = cluster.propose(5, "fast").unwrap();
     cluster.run(2 * DELAY);
-    assert!(cluster.outcome(n(5), four).starts_with("committed"));
+    assert!(cluster.is_committed(5, four));
     all_have(&cluster, &["with four", "with three", "classic", "fast"]);
 }
 
@@ -309,16 +298,15 @@ fn collided_commands_are_chosen_once() {
             }
             cluster.run(ms(rng.below(12)));
             if rng.chance(30_000) {
-                let now = cluster.now;
                 if let Some(leader) = cluster.leader() {
                     let to = n(rng.within(1, size));
-                    drop(cluster.machine(leader).transfer(now, to));
+                    drop(cluster.transfer(leader, to));
                 }
             }
         }
         cluster.passes = None;
         cluster.run(ms(6000));
-        let log = cluster.commands(n(1));
+        let log = cluster.commands(1);
         let mut count: BTreeMap<&String, usize> = BTreeMap::new();
         for text in &log {
             *count.entry(text).or_default() += 1;
@@ -356,21 +344,21 @@ fn collided_commands_are_chosen_once() {
 #[test]
 fn a_read_sees_what_was_committed_before_it() {
     let mut cluster = open(5);
-    cluster.propose(n(2), "a").unwrap();
+    cluster.propose(2, "a").unwrap();
     cluster.run(2 * DELAY);
     // Node 4 does not know that the entry is chosen.
     cluster.cut = vec![(n(2), n(4)), (n(3), n(4))];
-    cluster.propose(n(2), "b").unwrap();
+    cluster.propose(2, "b").unwrap();
     cluster.run(2 * DELAY);
-    assert_eq!(cluster.commands(n(2)), ["a", "b"]);
-    let read = cluster.read(n(4), ReadLevel::Linearizable).unwrap();
+    assert_eq!(cluster.commands(2), ["a", "b"]);
+    let read = cluster.read(4, ReadLevel::Linearizable).unwrap();
     cluster.heal();
     cluster.run(ms(400));
-    assert_eq!(cluster.outcome(n(4), read), "read i2");
-    assert_eq!(cluster.commands(n(4)), ["a", "b"]);
-    let read = cluster.read(n(5), ReadLevel::Linearizable).unwrap();
+    assert_eq!(cluster.outcome(4, read), "read i2");
+    assert_eq!(cluster.commands(4), ["a", "b"]);
+    let read = cluster.read(5, ReadLevel::Linearizable).unwrap();
     cluster.run(2 * DELAY);
-    assert_eq!(cluster.outcome(n(5), read), "read i2");
+    assert_eq!(cluster.outcome(5, read), "read i2");
 }
 
 /// A learner forwards proposals and reads, and recognises its commands by their proposal ids.
@@ -380,15 +368,15 @@ fn a_learner_passes_proposals_and_reads_on() {
         let voters = (1..=4).map(n);
         builder.voters(voters).learners([n(5)]).fast_rounds()
     });
-    cluster.led_by(n(1));
+    cluster.led_by(1, ms(300));
     cluster.run(ms(300));
     assert_eq!(opened(&cluster, n(1)), 1);
-    let ticket = cluster.propose(n(5), "a").unwrap();
+    let ticket = cluster.propose(5, "a").unwrap();
     cluster.run(ms(100));
-    assert_eq!(cluster.outcome(n(5), ticket), "committed i1");
-    let read = cluster.read(n(5), ReadLevel::Linearizable).unwrap();
+    assert_eq!(cluster.outcome(5, ticket), "committed i1");
+    let read = cluster.read(5, ReadLevel::Linearizable).unwrap();
     cluster.run(ms(100));
-    assert_eq!(cluster.outcome(n(5), read), "read i1");
+    assert_eq!(cluster.outcome(5, read), "read i1");
     all_have(&cluster, &["a"]);
 }
 
@@ -396,18 +384,18 @@ fn a_learner_passes_proposals_and_reads_on() {
 #[test]
 fn a_voter_that_comes_back_catches_up() {
     let mut cluster = open(5);
-    cluster.crash(n(4));
+    cluster.crash(4);
     for k in 0..20 {
-        cluster.propose(n(2), &format!("{k}")).unwrap();
+        cluster.propose(2, &format!("{k}")).unwrap();
         cluster.run(ms(3));
     }
-    cluster.restart(n(4));
+    cluster.restart(4);
     cluster.run(ms(500));
-    assert_eq!(cluster.commands(n(4)), cluster.commands(n(2)));
-    cluster.crash(n(5));
-    let ticket = cluster.propose(n(3), "needs node 4").unwrap();
+    assert_eq!(cluster.commands(4), cluster.commands(2));
+    cluster.crash(5);
+    let ticket = cluster.propose(3, "needs node 4").unwrap();
     cluster.run(2 * DELAY);
-    assert_eq!(cluster.outcome(n(3), ticket), "committed i21");
+    assert_eq!(cluster.outcome(3, ticket), "committed i21");
 }
 
 /// An acceptor that restarts in the middle of a slot still has its vote, repeats it, and votes for
@@ -420,19 +408,14 @@ fn a_vote_outlives_a_restart() {
         Body::Offer(_) => envelope.to != n(3),
         _ => true,
     });
-    let ticket = cluster.propose(n(2), "a").unwrap();
+    let ticket = cluster.propose(2, "a").unwrap();
     cluster.run(2 * DELAY);
-    assert_eq!(
-        cluster.outcome(n(2), ticket),
-        "",
-        "votes of 1 and 2 are known"
-    );
-    cluster.crash(n(4));
-    cluster.restart(n(4));
+    assert_eq!(cluster.outcome(2, ticket), "", "votes of 1 and 2 are known");
+    cluster.reboot([4]);
     cluster.run(ms(100));
     cluster.passes = None;
     cluster.run(ms(400));
-    assert_eq!(cluster.outcome(n(2), ticket), "committed i1");
+    assert_eq!(cluster.outcome(2, ticket), "committed i1");
     all_have(&cluster, &["a"]);
 }
 
@@ -444,14 +427,11 @@ fn what_lost_in_fast_rounds_goes_on_in_classic_ones() {
     let (a, b) = collide(&mut cluster);
     cluster.run(DELAY);
     // Two of the voters have failed, so only classic rounds can choose a value.
-    cluster.crash(n(4));
-    cluster.crash(n(5));
+    cluster.crash(4);
+    cluster.crash(5);
     cluster.run(ms(1500));
-    for (id, ticket) in [(n(2), a), (n(3), b)] {
-        let outcome = cluster.outcome(id, ticket);
-        assert!(outcome.starts_with("committed"), "{id}: {outcome}");
-    }
-    let commands = cluster.commands(n(1));
+    assert!(cluster.is_committed(2, a) && cluster.is_committed(3, b));
+    let commands = cluster.commands(1);
     assert_eq!(commands.len(), 2, "{commands:?}");
 }
 
@@ -459,15 +439,15 @@ fn what_lost_in_fast_rounds_goes_on_in_classic_ones() {
 #[test]
 fn a_node_that_is_cut_off_gives_its_offers_up() {
     let mut cluster = open(5);
-    cluster.isolate(n(2));
-    let ticket = cluster.propose(n(2), "a").unwrap();
-    let read = cluster.read(n(2), ReadLevel::Linearizable).unwrap();
+    cluster.isolate(2);
+    let ticket = cluster.propose(2, "a").unwrap();
+    let read = cluster.read(2, ReadLevel::Linearizable).unwrap();
     cluster.run(ms(4000));
-    assert_eq!(cluster.outcome(n(2), ticket), "unknown");
-    assert!(cluster.outcome(n(2), read).starts_with("refused"));
+    assert_eq!(cluster.outcome(2, ticket), "unknown");
+    assert!(cluster.outcome(2, read).starts_with("refused"));
     cluster.heal();
     cluster.run(ms(3000));
-    cluster.commit(n(1), "b");
+    cluster.commit(1, "b");
     let twice = cluster
         .commands(n(1))
         .iter()
@@ -480,68 +460,62 @@ fn a_node_that_is_cut_off_gives_its_offers_up() {
 #[test]
 fn a_change_of_the_configuration_is_made_in_classic_rounds() {
     let mut cluster = open(5);
-    cluster.commit(n(2), "a");
+    cluster.commit(2, "a");
     cluster.join(6);
-    let now = cluster.now;
     let change = Change::AddLearner(n(6));
-    let ticket = cluster
-        .machine(n(1))
-        .reconfigure(now, change.clone())
-        .unwrap();
-    let again = cluster.machine(n(1)).reconfigure(now, change).unwrap_err();
+    let ticket = cluster.reconfigure(1, change.clone()).unwrap();
+    let again = cluster.reconfigure(1, change).unwrap_err();
     assert_eq!(again.refusal, Refusal::NotLeader, "it prepares a ballot");
     cluster.run(8 * DELAY);
-    assert_eq!(cluster.status(n(1)).learners, [n(6)]);
-    assert!(cluster.outcome(n(1), ticket).starts_with("committed"));
+    assert_eq!(cluster.status(1).learners, [n(6)]);
+    assert!(cluster.is_committed(1, ticket));
     cluster.run(ms(3000));
-    assert_eq!(cluster.commands(n(6)), ["a"]);
+    assert_eq!(cluster.commands(6), ["a"]);
     let leader = cluster.leader().unwrap();
     assert!(opened(&cluster, leader) > 0);
-    let ticket = cluster.propose(n(2), "b").unwrap();
+    let ticket = cluster.propose(2, "b").unwrap();
     cluster.run(2 * DELAY);
-    assert!(cluster.outcome(n(2), ticket).starts_with("committed"));
+    assert!(cluster.is_committed(2, ticket));
     cluster.run(ms(200));
-    assert_eq!(cluster.commands(n(6)), ["a", "b"]);
-    assert!(cluster.status(n(6)).committed >= i(3));
+    assert_eq!(cluster.commands(6), ["a", "b"]);
+    assert!(cluster.status(6).committed >= i(3));
 }
 
 /// The same holds for a change of voters, which first have to answer in the new ballot.
 #[test]
 fn voters_change_out_of_fast_rounds() {
     let mut cluster = open(5);
-    cluster.commit(n(2), "a");
-    let now = cluster.now;
+    cluster.commit(2, "a");
     let change = Change::Voters((1..=4).map(n).collect());
-    let ticket = cluster.machine(n(1)).reconfigure(now, change).unwrap();
+    let ticket = cluster.reconfigure(1, change).unwrap();
     cluster.run(ms(100));
-    assert!(cluster.outcome(n(1), ticket).starts_with("committed"));
-    assert_eq!(cluster.status(n(1)).voters, [n(1), n(2), n(3), n(4)]);
+    assert!(cluster.is_committed(1, ticket));
+    assert_eq!(cluster.status(1).voters, [n(1), n(2), n(3), n(4)]);
 }
 
 /// An invalid change is refused and does not end fast rounds.
 #[test]
 fn a_change_that_cannot_be_ends_no_fast_rounds() {
     let mut cluster = open(5);
-    let (now, era) = (cluster.now, cluster.status(n(1)).era);
+    let era = cluster.status(1).era;
     let change = Change::RemoveLearner(n(6));
-    let refused = cluster.machine(n(1)).reconfigure(now, change).unwrap_err();
+    let refused = cluster.reconfigure(1, change).unwrap_err();
     assert_eq!(refused.refusal.to_string(), "n6 is not a learner");
     cluster.run(ms(100));
-    assert_eq!(cluster.status(n(1)).era, era);
+    assert_eq!(cluster.status(1).era, era);
 }
 
 /// If the node is cut off in the meantime, it reports that in time.
 #[test]
 fn a_change_that_waits_for_classic_rounds_is_given_up() {
     let mut cluster = open(5);
-    cluster.isolate(n(1));
-    let now = cluster.now;
+    cluster.isolate(1);
     let change = Change::Voters((1..=4).map(n).collect());
-    let ticket = cluster.machine(n(1)).reconfigure(now, change).unwrap();
+    let ticket = cluster.reconfigure(1, change).unwrap();
     cluster.run(ms(1000));
-    let outcome = cluster.outcome(n(1), ticket);
+    let outcome = cluster.outcome(1, ticket);
     assert_eq!(outcome, "refused: no answer came in time");
-    assert_eq!(cluster.status(n(2)).voters.len(), 5);
+    assert_eq!(cluster.status(2).voters.len(), 5);
 }
 
 #[test]

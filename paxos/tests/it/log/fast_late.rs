@@ -2,14 +2,14 @@
 
 use synod_paxos::log::Body;
 
-use super::cluster::{Actions, Cluster, DELAY, ms, n};
+use super::cluster::{Cluster, DELAY, ms, n};
 use super::fast::{all_have, collide, open, open_with};
 
 /// Starts a cluster that has chosen some commands, so that the leader knows how long votes take.
 fn warm(size: u64) -> Cluster {
     let mut cluster = open(size);
     for k in 0..12 {
-        cluster.propose(n(2), &format!("warm {k}")).unwrap();
+        cluster.propose(2, &format!("warm {k}")).unwrap();
         cluster.run(ms(3));
     }
     cluster
@@ -26,13 +26,13 @@ fn a_lost_vote_holds_nothing_back_until_the_next_heartbeat() {
             Body::Voted(_) => envelope.from != n(3),
             _ => true,
         });
-        let first = cluster.propose(n(2), "a").unwrap();
+        let first = cluster.propose(2, "a").unwrap();
         cluster.run(ms(15));
-        assert_eq!(cluster.outcome(n(2), first), "committed i13");
+        assert_eq!(cluster.outcome(2, first), "committed i13");
         cluster.passes = None;
         cluster.run(ms(300));
-        assert_eq!(cluster.commands(n(3)).last().unwrap(), "a");
-        assert_eq!(cluster.commands(n(3)).len(), 13, "it is chosen once");
+        assert_eq!(cluster.commands(3).last().unwrap(), "a");
+        assert_eq!(cluster.commands(3).len(), 13, "it is chosen once");
     }
 }
 
@@ -45,30 +45,30 @@ fn a_value_that_the_leader_was_not_offered_is_asked_for() {
         let offer = matches!(envelope.message.body, Body::Offer(_));
         !(offer && envelope.to == n(1))
     });
-    let ticket = cluster.propose(n(2), "a").unwrap();
+    let ticket = cluster.propose(2, "a").unwrap();
     cluster.run(2 * DELAY);
     cluster.passes = None;
     cluster.run(ms(20));
-    assert_eq!(cluster.outcome(n(2), ticket), "committed i13");
+    assert_eq!(cluster.outcome(2, ticket), "committed i13");
 }
 
 /// If slow disks have not accepted the leader's own proposals yet, another phase 1 would not help.
 #[test]
 fn a_leader_stays_while_disks_hold_back_what_it_proposed() {
     let mut cluster = open(5);
-    let era = cluster.status(n(1)).era;
+    let era = cluster.status(1).era;
     let (a, b) = collide(&mut cluster);
     cluster.run(2 * DELAY);
     cluster.passes = None;
     cluster.stuck = (2..=5).map(n).collect();
     cluster.run(ms(1500));
-    assert_eq!(cluster.outcome(n(3), b), "", "no disk has accepted it");
-    assert_eq!(cluster.status(n(1)).era, era);
+    assert_eq!(cluster.outcome(3, b), "", "no disk has accepted it");
+    assert_eq!(cluster.status(1).era, era);
     cluster.stuck.clear();
     cluster.run(ms(100));
-    assert_eq!(cluster.outcome(n(3), b), "committed i1");
-    assert_eq!(cluster.outcome(n(2), a), "committed i2");
-    assert_eq!(cluster.status(n(1)).era, era);
+    assert_eq!(cluster.outcome(3, b), "committed i1");
+    assert_eq!(cluster.outcome(2, a), "committed i2");
+    assert_eq!(cluster.status(1).era, era);
 }
 
 /// In thrifty mode, the leader sends its own proposals to a quorum first. Offers and votes still go
@@ -76,25 +76,23 @@ fn a_leader_stays_while_disks_hold_back_what_it_proposed() {
 #[test]
 fn thrift_changes_nothing_of_fast_rounds() {
     let mut cluster = open_with(5, |builder| builder.thrifty(true));
-    let first = cluster.propose(n(2), "first").unwrap();
+    let first = cluster.propose(2, "first").unwrap();
     cluster.run(2 * DELAY);
-    assert_eq!(cluster.outcome(n(2), first), "committed i1");
+    assert_eq!(cluster.outcome(2, first), "committed i1");
     let (a, b) = collide(&mut cluster);
     cluster.run(2 * DELAY);
     cluster.passes = None;
     cluster.run(ms(100));
-    assert_eq!(cluster.outcome(n(3), b), "committed i2");
-    assert_eq!(cluster.outcome(n(2), a), "committed i3");
+    assert_eq!(cluster.outcome(3, b), "committed i2");
+    assert_eq!(cluster.outcome(2, a), "committed i3");
     // One member of that quorum fails during a collision.
     let (c, d) = collide(&mut cluster);
     cluster.run(2 * DELAY);
-    cluster.crash(n(4));
+    cluster.crash(4);
     cluster.passes = None;
     cluster.run(ms(500));
-    for (id, ticket) in [(n(2), c), (n(3), d)] {
-        assert!(cluster.outcome(id, ticket).starts_with("committed"));
-    }
-    cluster.restart(n(4));
+    assert!(cluster.is_committed(2, c) && cluster.is_committed(3, d));
+    cluster.restart(4);
     cluster.run(ms(1_000));
     all_have(&cluster, &["first", "a", "b", "a", "b"]);
 }

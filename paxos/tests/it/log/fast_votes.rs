@@ -2,7 +2,6 @@
 
 use synod_core::replicated_log::{Entries, Entry, EntryKind, Stamp};
 use synod_core::{Encode, LogIndex};
-
 use synod_paxos::Ballot;
 use synod_paxos::log::{Accept, Body, ProposalId, Votes};
 
@@ -36,8 +35,7 @@ fn voted(slot: u64, count: u32, number: u64) -> Body {
 /// Node 1 of five follows node 2, which has opened all slots after slot 1.
 fn following() -> Solo {
     let mut solo = Solo::with(1, 5, |builder| builder.fast_rounds());
-    solo.say(2, LEADER, opening());
-    solo.settle();
+    solo.tell(2, LEADER, opening());
     solo.take();
     solo
 }
@@ -69,12 +67,10 @@ fn said(solo: &mut Solo) -> Vec<Votes> {
 #[test]
 fn it_votes_once_in_a_slot() {
     let mut solo = following();
-    solo.say(3, LEADER, offer(2, &[7]));
-    solo.settle();
+    solo.tell(3, LEADER, offer(2, &[7]));
     assert_eq!(Body::Voted(said(&mut solo)), voted(2, 1, 7));
     // When another value is offered for the same slot, the acceptor repeats its vote.
-    solo.say(3, LEADER, offer(2, &[8, 9]));
-    solo.settle();
+    solo.tell(3, LEADER, offer(2, &[8, 9]));
     let again = said(&mut solo);
     let slots: Vec<_> = again
         .iter()
@@ -98,8 +94,7 @@ fn a_value_that_passes_for_a_blank_is_refused() {
         kind: EntryKind::Named,
         payload: [&b"x"[..], &name.to_bytes()].concat().into(),
     };
-    solo.say(3, LEADER, Body::Offer(Entries::new(i(2), FAST, [entry])));
-    solo.settle();
+    solo.tell(3, LEADER, Body::Offer(Entries::new(i(2), FAST, [entry])));
     assert_eq!(said(&mut solo), []);
     assert_eq!(solo.disk.get(i(2)), None);
 }
@@ -118,34 +113,28 @@ fn a_vote_is_durable_before_it_is_told() {
 fn it_votes_only_in_open_slots_of_what_it_has_promised() {
     // No slot is open.
     let mut solo = Solo::with(1, 5, |builder| builder.fast_rounds());
-    solo.say(
+    solo.tell(
         2,
         LEADER,
         accept(Entries::empty(i(1), LEADER.stamp()), 0, 1),
     );
-    solo.settle();
     solo.take();
-    solo.say(3, LEADER, offer(2, &[7]));
-    solo.settle();
+    solo.tell(3, LEADER, offer(2, &[7]));
     assert_eq!(solo.disk.get(i(2)), None);
     // Slot 1 is not open, and slot 2 is.
     let mut solo = following();
-    solo.say(3, LEADER, offer(1, &[7, 8]));
-    solo.settle();
+    solo.tell(3, LEADER, offer(1, &[7, 8]));
     assert_eq!(solo.disk.get(i(1)), None);
     assert_eq!(solo.disk.get(i(2)).unwrap().1, &named(8));
     // The acceptor promises another ballot, which closes the open slots.
-    solo.say(3, b(4, 3), Body::Prepare { after: i(0) });
-    solo.settle();
+    solo.tell(3, b(4, 3), Body::Prepare { after: i(0) });
     solo.say(4, LEADER, offer(3, &[9]));
     let late = Entries::new(i(3), Stamp { number: 5, node: 3 }, [named(9)]);
-    solo.say(4, b(4, 3), Body::Offer(late));
-    solo.settle();
+    solo.tell(4, b(4, 3), Body::Offer(late));
     assert_eq!(solo.disk.get(i(3)), None);
     // Slots that are far ahead are not open either.
     let mut solo = following();
-    solo.say(3, LEADER, offer(5_000, &[7]));
-    solo.settle();
+    solo.tell(3, LEADER, offer(5_000, &[7]));
     assert_eq!(solo.status().last, i(0));
 }
 
@@ -154,12 +143,9 @@ fn it_votes_only_in_open_slots_of_what_it_has_promised() {
 #[test]
 fn the_leaders_own_proposal_comes_after_fast_votes() {
     let mut solo = following();
-    solo.say(3, LEADER, offer(2, &[7]));
-    solo.settle();
-    solo.say(2, LEADER, accept(votes(2, LEADER, &["mine", "next"]), 0, 2));
-    solo.settle();
-    solo.say(3, LEADER, offer(2, &[7, 8]));
-    solo.settle();
+    solo.tell(3, LEADER, offer(2, &[7]));
+    solo.tell(2, LEADER, accept(votes(2, LEADER, &["mine", "next"]), 0, 2));
+    solo.tell(3, LEADER, offer(2, &[7, 8]));
     for slot in [2, 3] {
         assert_eq!(solo.disk.get(i(slot)).unwrap().0, LEADER.stamp());
     }
@@ -170,8 +156,7 @@ fn the_leaders_own_proposal_comes_after_fast_votes() {
 fn votes_for_what_is_not_open_count_nothing() {
     let mut solo = Solo::with(1, 5, |builder| builder.fast_rounds());
     let idle = accept(Entries::empty(i(1), LEADER.stamp()), 0, 1);
-    solo.say(2, LEADER, idle);
-    solo.settle();
+    solo.tell(2, LEADER, idle);
     for voter in 2..=5 {
         solo.say(voter, LEADER, voted(1, 1, 7));
     }
@@ -183,11 +168,9 @@ fn votes_for_what_is_not_open_count_nothing() {
 #[test]
 fn a_value_is_chosen_by_a_fast_quorum_of_different_voters() {
     let mut solo = following();
-    solo.say(3, LEADER, offer(2, &[7]));
-    solo.settle();
+    solo.tell(3, LEADER, offer(2, &[7]));
     // The leader proposes slot 1 itself.
-    solo.say(2, LEADER, accept(votes(1, LEADER, &["one"]), 1, 1));
-    solo.settle();
+    solo.tell(2, LEADER, accept(votes(1, LEADER, &["one"]), 1, 1));
     for voter in [3, 3, 3, 9, 4] {
         solo.say(voter, LEADER, voted(2, 1, 7));
     }
@@ -197,11 +180,9 @@ fn a_value_is_chosen_by_a_fast_quorum_of_different_voters() {
         i(1),
         "its own vote, and those of 3 and 4"
     );
-    solo.say(5, LEADER, voted(2, 1, 8));
-    solo.settle();
+    solo.tell(5, LEADER, voted(2, 1, 8));
     assert_eq!(solo.status().committed, i(1));
-    solo.say(2, LEADER, voted(2, 1, 7));
-    solo.settle();
+    solo.tell(2, LEADER, voted(2, 1, 7));
     assert_eq!(solo.status().committed, i(2));
     // Its own vote still has the fast ballot, in which it was cast.
     assert_eq!(solo.disk.get(i(2)).unwrap().0, FAST);
@@ -213,8 +194,7 @@ fn a_value_is_chosen_by_a_fast_quorum_of_different_voters() {
 fn a_vote_that_was_not_cast_is_not_made_up() {
     let mut solo = following();
     solo.say(2, LEADER, accept(votes(1, LEADER, &["one"]), 1, 1));
-    solo.say(4, LEADER, offer(2, &[8]));
-    solo.settle();
+    solo.tell(4, LEADER, offer(2, &[8]));
     solo.say(3, LEADER, offer(2, &[7]));
     for voter in 2..=5 {
         solo.say(voter, LEADER, voted(2, 1, 7));
@@ -231,15 +211,13 @@ fn a_vote_that_was_not_cast_is_not_made_up() {
 fn a_restart_holds_no_fast_vote() {
     let mut solo = following();
     solo.say(2, LEADER, accept(votes(1, LEADER, &["one"]), 1, 1));
-    solo.say(3, LEADER, offer(2, &[7]));
-    solo.settle();
+    solo.tell(3, LEADER, offer(2, &[7]));
     let mut again = Solo::on(1, 5, solo.disk.clone(), |builder| builder.fast_rounds());
-    again.say(
+    again.tell(
         2,
         LEADER,
         accept(Entries::empty(i(3), LEADER.stamp()), 2, 1),
     );
-    again.settle();
     assert_eq!(
         again.status().committed,
         i(1),

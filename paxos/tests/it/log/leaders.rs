@@ -1,12 +1,12 @@
 //! Leaders: the first election, voters with a higher promise, restarts, transfers, and unusual
 //! clusters.
 
-use synod_core::{ReplicatedLog, Role};
+use synod_core::Role;
 use synod_paxos::Ballot;
 use synod_paxos::log::{Body, PaxosEvent};
 use synod_testkit::{cases, with_limits};
 
-use super::cluster::{Actions, Cluster, LONGEST_ROUND, i, ms, n};
+use super::cluster::{Actions, Cluster, LONGEST_ROUND, i, led, ms, n};
 
 const LIMIT: core::time::Duration = LONGEST_ROUND.saturating_mul(4);
 
@@ -29,27 +29,11 @@ fn the_first_election_takes_no_longer_than_any_other() {
 }
 
 #[test]
-fn one_node_is_a_cluster() {
-    let mut cluster = Cluster::new(1);
-    cluster.run(ms(1));
-    assert_eq!(cluster.leader(), Some(n(1)), "at once: it waits for nobody");
-    assert_eq!(cluster.commit(n(1), "a"), i(1));
-    cluster.crash(n(1));
-    cluster.restart(n(1));
-    cluster.run(ms(1));
-    assert_eq!(cluster.commit(n(1), "b"), i(2));
-    assert_eq!(cluster.commands(n(1)), ["a", "b"]);
-    assert_eq!(cluster.sent.len(), 0, "and talks to nobody");
-}
-
-#[test]
 fn ids_are_names_and_not_places() {
     let ids = [7, 40, 1000, u64::MAX - 1, u64::MAX];
     let mut cluster = Cluster::off(ids, [], with_limits!(retained_entries: 0)).started();
     let leader = cluster.elect();
-    for k in 0..50 {
-        cluster.commit(leader, &k.to_string());
-    }
+    cluster.write_each(leader, 50);
     cluster.run(ms(10));
     for id in ids.map(n) {
         assert_eq!(cluster.commands(id).len(), 50, "{id}");
@@ -72,10 +56,9 @@ fn ids_are_names_and_not_places() {
 /// needed.
 #[test]
 fn a_stranded_voter_is_won_back() {
-    let mut cluster = Cluster::new(3);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
-    cluster.crash(n(1));
+    let mut cluster = led(3);
+    cluster.commit(1, "a");
+    cluster.crash(1);
     cluster.stuck = vec![n(2), n(3)];
     let start = cluster.now;
     while cluster.ballots_since(start) == 0 {
@@ -87,7 +70,7 @@ fn a_stranded_voter_is_won_back() {
     cluster.crash_keeping(stranded, usize::MAX);
     cluster.stuck.clear();
     // The others continue in the lowest possible ballot.
-    cluster.restart(n(1));
+    cluster.restart(1);
     let leader = cluster.elect();
     cluster.commit(leader, "b");
     cluster.run(ms(500));
@@ -97,11 +80,8 @@ fn a_stranded_voter_is_won_back() {
         high.round,
         "it keeps its promise"
     );
-    let start = cluster.now;
-    while cluster.status(stranded).leader.is_none() {
-        cluster.run(ms(1));
-        assert!(cluster.now.since(start) < LIMIT, "nobody wins it back");
-    }
+    let took = cluster.wait("its return", |it| it.status(stranded).leader.is_some());
+    assert!(took < LIMIT, "{took:?}");
     cluster.run(ms(200));
     let leader = cluster.leader().unwrap();
     let third = [n(1), other, stranded]
@@ -122,16 +102,15 @@ fn a_stranded_voter_is_won_back() {
 /// must already be higher.
 #[test]
 fn a_voter_far_above_is_won_back_at_once() {
-    let mut cluster = Cluster::new(3);
-    cluster.led_by(n(1));
+    let mut cluster = led(3);
     // Without connections, the voter cannot become a candidate. But it may have promised the ballot
     // of a node that failed, here of node 2.
-    cluster.part(n(2), n(3));
+    cluster.part(2, 3);
     let high = Ballot {
         round: 1_000,
         proposer: n(2),
     };
-    let status = cluster.status(n(2));
+    let status = cluster.status(2);
     let message = synod_paxos::log::Message {
         generation: status.generation,
         ballot: high,
@@ -139,12 +118,9 @@ fn a_voter_far_above_is_won_back_at_once() {
         body: Body::Prepare { after: i(0) },
     };
     cluster.forge(2, 3, message);
-    assert_eq!(cluster.status(n(3)).era, 1_000);
+    assert_eq!(cluster.status(3).era, 1_000);
     let start = cluster.now;
-    while cluster.status(n(3)).leader.is_none() {
-        cluster.run(ms(1));
-        assert!(cluster.now.since(start) < LIMIT, "nobody wins it back");
-    }
+    assert!(cluster.wait("its return", |it| it.status(3).leader.is_some()) < LIMIT);
     assert_eq!(cluster.ballots_since(start), 1, "one attempt is enough");
     cluster.run(ms(1000));
     assert_eq!(cluster.ballots_since(start), 1);
@@ -155,14 +131,12 @@ fn a_voter_far_above_is_won_back_at_once() {
 #[test]
 fn a_leader_that_restarts_does_not_lead_on() {
     for size in [1, 3] {
-        let mut cluster = Cluster::new(size);
-        cluster.led_by(n(1));
-        cluster.commit(n(1), "a");
-        let old = cluster.status(n(1)).era;
-        cluster.crash(n(1));
-        cluster.restart(n(1));
+        let mut cluster = led(size);
+        cluster.commit(1, "a");
+        let old = cluster.status(1).era;
+        cluster.reboot([1]);
         let start = cluster.now;
-        let status = cluster.status(n(1));
+        let status = cluster.status(1);
         assert_eq!(status.era, old, "its promise is durable");
         assert!(size == 1 || status.role == Role::Follower);
         assert!(cluster.progress(LIMIT).is_some());
@@ -179,14 +153,12 @@ fn a_leader_that_restarts_does_not_lead_on() {
 
 #[test]
 fn leadership_is_handed_over() {
-    let mut cluster = Cluster::new(3);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
+    let mut cluster = led(3);
+    cluster.commit(1, "a");
     for to in [2, 3, 1] {
         let leader = cluster.leader().unwrap();
-        let (now, start) = (cluster.now, cluster.now);
-        cluster.machine(leader).transfer(now, n(to)).unwrap();
-        cluster.settle();
+        let start = cluster.now;
+        cluster.transfer(leader, n(to)).unwrap();
         cluster.run(ms(6));
         assert_eq!(cluster.leader(), Some(n(to)));
         assert_eq!(cluster.status(leader).role, Role::Follower);
@@ -199,23 +171,18 @@ fn leadership_is_handed_over() {
 /// A new leader may lack entries, and gets them in phase 1.
 #[test]
 fn leadership_goes_to_one_that_is_behind() {
-    let mut cluster = Cluster::new(3);
-    cluster.led_by(n(1));
+    let mut cluster = led(3);
     cluster.run(ms(100));
     // Node 3 receives all messages except entries.
     cluster.lose_unless(|envelope| {
         let accept = matches!(&envelope.message.body, Body::Accept(_));
         envelope.to != n(3) || !accept
     });
-    for k in 0..10 {
-        cluster.commit(n(1), &k.to_string());
-    }
-    let now = cluster.now;
-    cluster.machine(n(1)).transfer(now, n(3)).unwrap();
-    cluster.settle();
+    cluster.write_each(1, 10);
+    cluster.transfer(1, 3).unwrap();
     cluster.run(ms(10));
     assert_eq!(cluster.leader(), Some(n(3)));
-    assert_eq!(cluster.commands(n(3)).len(), 10);
+    assert_eq!(cluster.commands(3).len(), 10);
     let recovered = cluster.node(3).details().filter_map(|detail| match detail {
         PaxosEvent::Recovered {
             through, blanks, ..
@@ -229,48 +196,16 @@ fn leadership_goes_to_one_that_is_behind() {
     );
 }
 
-#[test]
-fn leadership_goes_to_voters_and_from_the_leader() {
-    let mut cluster = Cluster::with(4, |builder| {
-        builder.voters([n(1), n(2), n(3)]).learners([n(4)])
-    });
-    cluster.led_by(n(1));
-    let now = cluster.now;
-    let mut ask = |at, to| {
-        let refused = cluster.machine(n(at)).transfer(now, n(to));
-        refused.map_err(|rejected| rejected.to_string())
-    };
-    assert_eq!(ask(1, 1), Ok(()), "it leads already");
-    assert_eq!(
-        ask(1, 4),
-        Err("n4 is not a voter (the leader is n1)".into())
-    );
-    assert_eq!(
-        ask(1, 9),
-        Err("n9 is not a voter (the leader is n1)".into())
-    );
-    assert_eq!(
-        ask(2, 3),
-        Err("this node is not the leader (the leader is n1)".into())
-    );
-    assert_eq!(
-        ask(4, 1),
-        Err("this node is not the leader (the leader is n1)".into())
-    );
-}
-
 /// The successor completes phase 1 without the old leader, and has no command for the slot.
 #[test]
 fn a_proposal_that_misses_a_hand_over_is_displaced_without_a_time_out() {
-    let mut cluster = Cluster::new(3);
-    cluster.led_by(n(1));
+    let mut cluster = led(3);
     cluster.lose_unless(|sent| {
         sent.from != n(1) || !matches!(sent.message.body, Body::Accept(_) | Body::Promise(_))
     });
-    let now = cluster.now;
-    cluster.machine(n(1)).transfer(now, n(2)).unwrap();
-    let ticket = cluster.propose(n(1), "late").unwrap();
+    cluster.transfer(1, 2).unwrap();
+    let ticket = cluster.propose(1, "late").unwrap();
     cluster.run(ms(20));
     assert_eq!(cluster.leader(), Some(n(2)));
-    assert_eq!(cluster.outcome(n(1), ticket), "displaced");
+    assert_eq!(cluster.outcome(1, ticket), "displaced");
 }

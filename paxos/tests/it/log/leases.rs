@@ -8,8 +8,8 @@ use synod_core::{Change, Instant, ReadLevel, ReplicatedLog, Role};
 use synod_paxos::log::{Body, Config, ConfigBuilder};
 
 use super::changes::stop_sign;
-use super::cluster::{Actions, Cluster, LONGEST_ROUND, i, ms, n};
-use super::solo::{Peers, Solo, accept, b, held, page, promise, votes};
+use super::cluster::{Actions, LONGEST_ROUND, i, led_with, ms, n};
+use super::solo::{Peers, Solo, accept, b, beat, following, held, page, promise, votes};
 
 /// The duration of a lease, and the maximum drift of clocks during it.
 const LEASE: Duration = ms(300);
@@ -41,12 +41,8 @@ fn promises(solo: &mut Solo) -> usize {
 
 /// Returns node 1 of three, which follows node 2 and has just granted it a lease.
 fn grantor() -> Solo {
-    let mut solo = Solo::with(1, 3, ON);
-    let ballot = b(2, 2);
-    solo.say(2, ballot, accept(votes(1, ballot, &["a"]), 1, 1));
-    solo.settle();
-    solo.take();
-    solo.say(2, ballot, lease(1, LEASE));
+    let mut solo = following(3, ON);
+    solo.say(2, b(2, 2), lease(1, LEASE));
     assert_eq!(solo.take_to(2), [granted(1, LEASE)]);
     solo
 }
@@ -85,18 +81,17 @@ fn the_holder_may_prepare() {
 fn a_grantor_does_not_stand_itself() {
     let mut solo = grantor();
     let start = solo.now;
-    while solo.status().role != Role::Candidate {
+    while solo.role() != Role::Candidate {
         solo.wake();
         let rounds = solo.take().into_iter().filter_map(|(to, body)| match body {
             Body::Ask { round } if to == 3 => Some(round),
             _ => None,
         });
         for round in rounds.collect::<Vec<_>>() {
-            solo.say(3, b(2, 2), super::solo::beat(3, round));
+            solo.say(3, b(2, 2), beat(3, round));
         }
         // A late request to take over does not end the lease either.
-        solo.say(2, b(2, 2), Body::TakeOver);
-        solo.settle();
+        solo.tell(2, b(2, 2), Body::TakeOver);
     }
     let waited = solo.now.since(start);
     assert!(waited >= LEASE, "{waited:?}");
@@ -116,9 +111,8 @@ fn a_leader_that_gives_its_lease_up_may_be_followed_at_once() {
     }
     let mut asked = solo.clone();
     assert_eq!(prepare(&mut solo, 3, 8), 1);
-    asked.say(2, ballot, Body::TakeOver);
-    asked.settle();
-    assert_eq!(asked.status().role, Role::Candidate);
+    asked.tell(2, ballot, Body::TakeOver);
+    assert_eq!(asked.role(), Role::Candidate);
 }
 
 #[test]
@@ -149,8 +143,7 @@ fn a_restart_waits_for_what_may_have_been_granted() {
 fn a_lease_is_granted_once_the_promise_is_durable() {
     let (first, second) = (b(2, 3), b(4, 2));
     let mut solo = Solo::with(1, 5, ON);
-    solo.say(3, first, accept(votes(1, first, &["a"]), 1, 1));
-    solo.settle();
+    solo.tell(3, first, accept(votes(1, first, &["a"]), 1, 1));
     solo.take();
     let granted_to = |solo: &mut Solo| {
         let sent = solo.take();
@@ -205,26 +198,18 @@ fn a_restart_waits_in_the_next_epoch_too() {
 
 #[test]
 fn a_lease_is_granted_to_the_leader_of_the_promised_ballot_alone() {
-    let follows = |configure: fn(ConfigBuilder) -> ConfigBuilder| {
-        let mut solo = Solo::with(1, 3, configure);
-        let ballot = b(2, 2);
-        solo.say(2, ballot, accept(votes(1, ballot, &["a"]), 1, 1));
-        solo.settle();
-        solo.take();
-        solo
-    };
     for (from, ballot) in [(3, b(2, 2)), (3, b(0, 3)), (3, b(8, 3)), (2, b(8, 2))] {
-        let mut solo = follows(ON);
+        let mut solo = following(3, ON);
         solo.say(from, ballot, lease(1, LEASE));
         assert_eq!(solo.take(), [], "{from} in {ballot}");
         assert_eq!(prepare(&mut solo, 3, 8), 1);
     }
     // The lease is never longer than this node's own setting, and without that setting there is
     // none.
-    let mut solo = follows(ON);
+    let mut solo = following(3, ON);
     solo.say(2, b(2, 2), lease(1, ms(10_000)));
     assert_eq!(solo.take(), [(2, granted(1, LEASE))]);
-    let mut solo = follows(|builder| builder);
+    let mut solo = following(3, |builder| builder);
     solo.say(2, b(2, 2), lease(1, LEASE));
     assert_eq!(solo.take(), []);
     assert_eq!(prepare(&mut solo, 3, 8), 1);
@@ -341,8 +326,7 @@ fn no_read_is_served_by_lease_before_recovery() {
         promise(page(0, 0, 1, &[votes(1, b(0, 2), &["a"])])),
     );
     let round = questions(&mut solo)[0].1;
-    solo.say(2, ballot, granted(round, LEASE));
-    solo.settle();
+    solo.tell(2, ballot, granted(round, LEASE));
     assert!(!is_held(&solo), "a may be chosen");
     let round = Round(0);
     let held = held(1, &[]);
@@ -358,7 +342,7 @@ fn no_read_is_served_by_lease_while_the_members_change() {
     solo.say(2, solo.ballot(), granted(round, LEASE));
     assert!(is_held(&solo));
     let change = Change::AddLearner(n(4));
-    solo.machine.reconfigure(solo.now, change).unwrap();
+    solo.reconfigure(change).unwrap();
     solo.pump();
     assert!(!is_held(&solo));
 }
@@ -383,7 +367,7 @@ fn a_leader_gives_its_lease_up_before_it_hands_over() {
     while rounds.is_empty() {
         solo.wake();
         rounds = questions(&mut solo);
-        if solo.status().role != Role::Leader {
+        if solo.role() != Role::Leader {
             return;
         }
     }
@@ -392,30 +376,27 @@ fn a_leader_gives_its_lease_up_before_it_hands_over() {
 
 #[test]
 fn without_a_lease_such_a_read_is_a_linearizable_one() {
-    let mut cluster = Cluster::with(3, ON);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
-    cluster.run(ms(10));
-    let ticket = cluster.read(n(2), ReadLevel::Lease).unwrap();
+    let mut cluster = led_with(3, ON);
+    cluster.write(1, "a");
+    let ticket = cluster.read(2, ReadLevel::Lease).unwrap();
     cluster.run(ms(6));
-    assert_eq!(cluster.outcome(n(2), ticket), "read i1", "at a follower");
+    assert_eq!(cluster.outcome(2, ticket), "read i1", "at a follower");
     cluster.lose_unless(|envelope| !matches!(envelope.message.body, Body::Granted { .. }));
     cluster.run(LEASE);
-    let ticket = cluster.read(n(1), ReadLevel::Lease).unwrap();
-    assert_eq!(cluster.outcome(n(1), ticket), "", "no grant came lately");
+    let ticket = cluster.read(1, ReadLevel::Lease).unwrap();
+    assert_eq!(cluster.outcome(1, ticket), "", "no grant came lately");
     cluster.run(ms(3));
-    assert_eq!(cluster.outcome(n(1), ticket), "read i1");
+    assert_eq!(cluster.outcome(1, ticket), "read i1");
 }
 
 #[test]
 fn a_read_by_lease_costs_no_message() {
-    let mut cluster = Cluster::with(5, ON);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
+    let mut cluster = led_with(5, ON);
+    cluster.commit(1, "a");
     cluster.run(ms(200));
     cluster.sent.clear();
-    let ticket = cluster.read(n(1), ReadLevel::Lease).unwrap();
-    assert_eq!(cluster.outcome(n(1), ticket), "read i1", "at once");
+    let ticket = cluster.read(1, ReadLevel::Lease).unwrap();
+    assert_eq!(cluster.outcome(1, ticket), "read i1", "at once");
     assert!(cluster.sent.is_empty(), "{:?}", cluster.sent);
 }
 
@@ -426,16 +407,15 @@ fn a_read_by_lease_costs_no_message() {
 #[test]
 fn a_leader_that_is_cut_off_answers_nothing_stale() {
     for size in [3, 4, 5] {
-        let mut cluster = Cluster::with(size, ON);
-        cluster.led_by(n(1));
-        cluster.commit(n(1), "before");
+        let mut cluster = led_with(size, ON);
+        cluster.commit(1, "before");
         cluster.run(ms(100));
-        cluster.isolate(n(1));
+        cluster.isolate(1);
         let (mut served, mut late) = (0, Vec::new());
         let mut wrote = false;
         for _ in 0..1_000 {
-            if let Ok(ticket) = cluster.read(n(1), ReadLevel::Lease) {
-                served += usize::from(cluster.outcome(n(1), ticket) == "read i1");
+            if let Ok(ticket) = cluster.read(1, ReadLevel::Lease) {
+                served += usize::from(cluster.outcome(1, ticket) == "read i1");
                 if wrote {
                     late.push(ticket);
                 }
@@ -449,7 +429,7 @@ fn a_leader_that_is_cut_off_answers_nothing_stale() {
         }
         assert!(wrote && served > 100, "{size}: {wrote} {served}");
         for ticket in late {
-            assert_ne!(cluster.outcome(n(1), ticket), "read i1", "of {size}");
+            assert_ne!(cluster.outcome(1, ticket), "read i1", "of {size}");
         }
     }
 }
@@ -457,11 +437,10 @@ fn a_leader_that_is_cut_off_answers_nothing_stale() {
 /// A lease remains valid if the voters that granted it restart.
 #[test]
 fn a_lease_outlives_restarts_of_those_who_granted_it() {
-    let mut cluster = Cluster::with(3, ON);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "before");
+    let mut cluster = led_with(3, ON);
+    cluster.commit(1, "before");
     cluster.run(ms(100));
-    cluster.isolate(n(1));
+    cluster.isolate(1);
     for id in [2, 3].map(n) {
         cluster.crash(id);
         cluster.restart(id);
@@ -469,8 +448,8 @@ fn a_lease_outlives_restarts_of_those_who_granted_it() {
     let start = cluster.now;
     while cluster.now.since(start) < LEASE - DRIFT - ms(60) {
         // The old leader may find out earlier that it no longer leads.
-        if let Ok(ticket) = cluster.read(n(1), ReadLevel::Lease) {
-            assert_eq!(cluster.outcome(n(1), ticket), "read i1");
+        if let Ok(ticket) = cluster.read(1, ReadLevel::Lease) {
+            assert_eq!(cluster.outcome(1, ticket), "read i1");
         }
         let others = [2, 3].map(|id| cluster.status(n(id)).role);
         assert!(!others.contains(&Role::Leader), "{others:?}");
@@ -484,25 +463,24 @@ fn a_lease_outlives_restarts_of_those_who_granted_it() {
 /// by its lease, so the others need not wait for the end of the lease.
 #[test]
 fn a_leader_that_is_left_out_holds_nobody_up() {
-    let mut cluster = Cluster::with(3, |builder| builder.leader_lease(ms(2_000), DRIFT));
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
+    let mut cluster = led_with(3, |builder| builder.leader_lease(ms(2_000), DRIFT));
+    cluster.commit(1, "a");
     cluster.run(ms(100));
-    let near = cluster.read(n(1), ReadLevel::Lease).unwrap();
-    assert_eq!(cluster.outcome(n(1), near), "read i1");
+    let near = cluster.read(1, ReadLevel::Lease).unwrap();
+    assert_eq!(cluster.outcome(1, near), "read i1");
     let (start, next) = (cluster.now, Change::Voters(vec![n(2), n(3)]));
-    cluster.machine(n(1)).reconfigure(start, next).unwrap();
-    let late = cluster.read(n(1), ReadLevel::Lease).unwrap();
-    assert_eq!(cluster.outcome(n(1), late), "");
+    cluster.machine(1).reconfigure(start, next).unwrap();
+    let late = cluster.read(1, ReadLevel::Lease).unwrap();
+    assert_eq!(cluster.outcome(1, late), "");
     while cluster.leader().is_none_or(|leader| leader == n(1)) {
         cluster.run(ms(1));
         assert!(cluster.now.since(start) <= 4 * LONGEST_ROUND);
     }
     let leader = cluster.leader().unwrap();
     let index = cluster.commit(leader, "b");
-    if let Ok(ticket) = cluster.read(n(1), ReadLevel::Lease) {
+    if let Ok(ticket) = cluster.read(1, ReadLevel::Lease) {
         cluster.run(ms(3_000));
-        let what = cluster.outcome(n(1), ticket);
+        let what = cluster.outcome(1, ticket);
         assert!(
             what == format!("read {index}") || what.starts_with("refused"),
             "{what}"
@@ -515,19 +493,14 @@ fn a_leader_that_is_left_out_holds_nobody_up() {
 fn a_leader_that_dies_is_replaced_in_time() {
     for size in [3, 5] {
         for silent in [false, true] {
-            let mut cluster = Cluster::with(size, ON);
-            cluster.led_by(n(1));
-            cluster.commit(n(1), "a");
+            let mut cluster = led_with(size, ON);
+            cluster.commit(1, "a");
             if silent {
-                cluster.isolate(n(1));
+                cluster.isolate(1);
             } else {
-                cluster.crash(n(1));
+                cluster.crash(1);
             }
-            let start = cluster.now;
-            while cluster.leader().is_none_or(|leader| leader == n(1)) {
-                cluster.run(ms(1));
-            }
-            let took = cluster.now.since(start);
+            let took = cluster.wait("a successor", |it| it.leader() > Some(n(1)));
             println!("{size} nodes, silent {silent}: {took:?}");
             assert!(took <= LEASE + 4 * LONGEST_ROUND, "{took:?}");
         }
@@ -537,21 +510,15 @@ fn a_leader_that_dies_is_replaced_in_time() {
 #[test]
 fn leadership_is_handed_over_all_the_same() {
     for size in [2, 3, 5] {
-        let mut cluster = Cluster::with(size, ON);
-        cluster.led_by(n(1));
+        let mut cluster = led_with(size, ON);
         cluster.run(ms(200));
-        let now = cluster.now;
-        cluster.machine(n(1)).transfer(now, n(2)).unwrap();
-        let start = cluster.now;
-        while cluster.leader() != Some(n(2)) {
-            cluster.run(ms(1));
-            let took = cluster.now.since(start);
-            assert!(took <= 2 * LONGEST_ROUND, "of {size}: {took:?}");
-        }
+        cluster.transfer(1, 2).unwrap();
+        let took = cluster.wait("node 2", |it| it.leader() == Some(n(2)));
+        assert!(took <= 2 * LONGEST_ROUND, "of {size}: {took:?}");
         // The next leader soon has a lease, too.
         cluster.run(ms(300));
-        let ticket = cluster.read(n(2), ReadLevel::Lease).unwrap();
-        assert!(!cluster.outcome(n(2), ticket).is_empty());
+        let ticket = cluster.read(2, ReadLevel::Lease).unwrap();
+        assert!(!cluster.outcome(2, ticket).is_empty());
     }
 }
 

@@ -1,9 +1,10 @@
 //! The number of messages for each entry.
 
-use synod_core::Encode;
+use synod_core::{Encode, ReplicatedLog};
+use synod_paxos::log::ConfigBuilder;
 use synod_testkit::cases;
 
-use super::cluster::{Actions, Cluster, ms, n};
+use super::cluster::{Actions, Cluster, led, ms};
 
 const KINDS: [&str; 6] = [
     "Accept",
@@ -16,13 +17,13 @@ const KINDS: [&str; 6] = [
 
 /// Counts only the messages for entries: no election rounds, and with a long heartbeat interval no
 /// messages of an idle leader.
-fn quiet(size: u64) -> Cluster {
-    let mut cluster = Cluster::with(size, |builder| {
-        builder
+fn quiet(size: u64, configure: impl Fn(ConfigBuilder) -> ConfigBuilder + 'static) -> Cluster {
+    let mut cluster = Cluster::with(size, move |builder| {
+        configure(builder)
             .election_round(ms(10_000))
             .heartbeat_interval(ms(10_000))
     });
-    cluster.led_by_in(n(1), ms(95_000));
+    cluster.led_by(1, ms(95_000));
     cluster.sent.clear();
     cluster
 }
@@ -36,13 +37,11 @@ fn total(cluster: &Cluster) -> u64 {
 #[test]
 fn a_loaded_leader_of_three_needs_four_messages_for_an_entry() {
     for (size, expected) in [(1, 0), (3, 4), (5, 8)] {
-        let mut cluster = quiet(size);
+        let mut cluster = quiet(size, |builder| builder);
         for k in 0..100 {
             // Each follows as soon as the first answer has arrived, within half a millisecond.
-            let ticket = cluster.propose(n(1), &k.to_string()).unwrap();
-            while cluster.outcome(n(1), ticket).is_empty() {
-                cluster.step_once();
-            }
+            let ticket = cluster.propose(1, &k.to_string()).unwrap();
+            cluster.wait("a commit", |it| it.is_committed(1, ticket));
         }
         let loaded = total(&cluster);
         cluster.run(ms(10));
@@ -61,9 +60,9 @@ fn a_loaded_leader_of_three_needs_four_messages_for_an_entry() {
 /// answered.
 #[test]
 fn an_idle_leader_of_three_needs_eight_messages_for_an_entry() {
-    let mut cluster = quiet(3);
+    let mut cluster = quiet(3, |builder| builder);
     for k in 0..100 {
-        cluster.commit(n(1), &k.to_string());
+        cluster.commit(1, &k.to_string());
         cluster.run(ms(10));
     }
     let idle = total(&cluster);
@@ -74,12 +73,10 @@ fn an_idle_leader_of_three_needs_eight_messages_for_an_entry() {
 /// A forwarded proposal takes one message to the leader and its answer.
 #[test]
 fn a_forwarded_entry_costs_two_messages_more() {
-    let mut cluster = quiet(3);
+    let mut cluster = quiet(3, |builder| builder);
     for k in 0..100 {
-        let ticket = cluster.propose(n(2), &k.to_string()).unwrap();
-        while cluster.outcome(n(2), ticket).is_empty() {
-            cluster.step_once();
-        }
+        let ticket = cluster.propose(2, &k.to_string()).unwrap();
+        cluster.wait("a commit", |it| it.is_committed(2, ticket));
     }
     println!(
         "3 nodes: {:?} for 100 entries through a follower",
@@ -92,11 +89,11 @@ fn a_forwarded_entry_costs_two_messages_more() {
 /// Proposals that arrive together share their messages.
 #[test]
 fn many_entries_at_once_cost_what_one_does() {
-    let mut cluster = quiet(3);
+    let mut cluster = quiet(3, |builder| builder);
     let now = cluster.now;
     for k in 0..64 {
         let command = k.to_string().into();
-        synod_core::ReplicatedLog::propose(cluster.machine(n(1)), now, command).unwrap();
+        ReplicatedLog::propose(cluster.machine(1), now, command).unwrap();
     }
     cluster.run(ms(10));
     let all = total(&cluster);
@@ -105,32 +102,10 @@ fn many_entries_at_once_cost_what_one_does() {
     assert_eq!(cluster.count("Accept"), 2);
 }
 
-/// Reads that arrive together share one round.
-#[test]
-fn reads_that_come_together_share_a_round() {
-    let mut cluster = quiet(3);
-    cluster.commit(n(1), "a");
-    cluster.run(ms(10));
-    cluster.sent.clear();
-    let now = cluster.now;
-    let level = synod_core::ReadLevel::Linearizable;
-    let mut tickets = Vec::new();
-    for _ in 0..50 {
-        tickets.push(synod_core::ReplicatedLog::read(cluster.machine(n(1)), now, level).unwrap());
-    }
-    cluster.run(ms(10));
-    for ticket in tickets {
-        assert_eq!(cluster.outcome(n(1), ticket), "read i1");
-    }
-    println!("3 nodes: {:?} for 50 reads at once", cluster.counts());
-    assert!(total(&cluster) <= 4);
-}
-
 /// An idle group only sends heartbeats and the messages of election rounds.
 #[test]
 fn an_idle_group_says_little() {
-    let mut cluster = Cluster::new(3);
-    cluster.led_by(n(1));
+    let mut cluster = led(3);
     cluster.run(ms(1000));
     cluster.sent.clear();
     cluster.run(ms(10_000));
@@ -153,19 +128,10 @@ fn a_thrifty_leader_asks_no_more_than_a_quorum() {
     let entries = cases!(100, 1_000);
     for (size, plain, thrifty) in [(3, 4.1, 2.2), (5, 8.1, 4.3)] {
         for (on, most) in [(false, plain), (true, thrifty)] {
-            let mut cluster = Cluster::with(size, move |builder| {
-                builder
-                    .thrifty(on)
-                    .election_round(ms(10_000))
-                    .heartbeat_interval(ms(10_000))
-            });
-            cluster.led_by_in(n(1), ms(95_000));
-            cluster.sent.clear();
+            let mut cluster = quiet(size, move |builder| builder.thrifty(on));
             for _ in 0..entries {
-                let ticket = cluster.propose(n(1), &"x".repeat(256)).unwrap();
-                while cluster.outcome(n(1), ticket).is_empty() {
-                    cluster.step_once();
-                }
+                let ticket = cluster.propose(1, &"x".repeat(256)).unwrap();
+                cluster.wait("a commit", |it| it.is_committed(1, ticket));
             }
             // The others get the remaining entries.
             cluster.run(ms(10_000));
@@ -188,27 +154,15 @@ fn a_thrifty_leader_asks_no_more_than_a_quorum() {
 #[test]
 fn quorum_reads_that_come_together_share_their_questions() {
     for (size, most) in [(3, 4), (5, 8)] {
-        let mut cluster = Cluster::with(size, |builder| {
-            builder
-                .quorum_reads(true)
-                .election_round(ms(10_000))
-                .heartbeat_interval(ms(10_000))
-        });
-        cluster.led_by_in(n(1), ms(95_000));
-        cluster.commit(n(1), "a");
-        cluster.run(ms(10));
+        let mut cluster = quiet(size, |builder| builder.quorum_reads(true));
+        cluster.write(1, "a");
         cluster.sent.clear();
         let now = cluster.now;
         let level = synod_core::ReadLevel::Linearizable;
-        let read = |log: &mut synod_paxos::log::MultiPaxos| {
-            synod_core::ReplicatedLog::read(log, now, level)
-        };
-        let tickets: Vec<_> = (0..50)
-            .map(|_| read(cluster.machine(n(2))).unwrap())
-            .collect();
+        let tickets = [level; 50].map(|level| cluster.machine(2).read(now, level).unwrap());
         cluster.run(ms(2));
         for ticket in tickets {
-            assert_eq!(cluster.outcome(n(2), ticket), "read i1", "one round trip");
+            assert_eq!(cluster.outcome(2, ticket), "read i1", "one round trip");
         }
         cluster.run(ms(10));
         println!(

@@ -13,7 +13,6 @@ mod fetch;
 mod golden;
 mod leaders;
 mod leases;
-mod limits;
 mod membership;
 mod messages;
 mod nonsense;
@@ -23,7 +22,9 @@ mod reads;
 mod recovery;
 mod refusals;
 mod slots;
-mod slow_links;
 pub(crate) mod solo;
+mod subject;
+#[path = "../../../../dev/testkit/log_suite/mod.rs"]
+mod suite;
 mod thrifty;
 mod tickets;

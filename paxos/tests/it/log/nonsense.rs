@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use synod_core::machine::{StorageId, Ticket};
+use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entries, LogLimits, SnapshotMeta, Stamp};
 use synod_core::replication::{ForwardOutcome, Round};
 use synod_core::{LogIndex, NodeId, ReadLevel, ReplicatedLog};
@@ -126,8 +126,7 @@ fn what_a_peer_makes_up_neither_panics_nor_stays() {
     for body in made_up() {
         for ballot in [b(0, 2), b(2, 2), b(2, 3), b(HUGE, 2), b(1 << 62, 9)] {
             for mut solo in [Solo::new(1, 3), Solo::leading(|builder| builder)] {
-                solo.say(2, ballot, body.clone());
-                solo.settle();
+                solo.tell(2, ballot, body.clone());
                 let era = solo.status().era;
                 assert!(
                     era <= 1 << 62,
@@ -190,8 +189,7 @@ fn implausible_messages_are_counted() {
     for (why, body) in pages.chain(others) {
         let mut solo = Solo::new(1, 3);
         let before = solo.status();
-        solo.say(2, ballot, body.clone());
-        solo.settle();
+        solo.tell(2, ballot, body.clone());
         let after = solo.status();
         assert_eq!(
             after.dropped_messages,
@@ -202,37 +200,13 @@ fn implausible_messages_are_counted() {
     }
 }
 
-/// Messages for other nodes, of other links, or from nodes without a link are dropped.
 #[test]
-fn messages_of_other_links_are_dropped() {
+fn a_ballot_counts_only_from_its_proposer_which_must_be_a_voter() {
     let mut solo = Solo::new(1, 3);
-    let before = solo.status().dropped_messages;
-    let ballot = b(2, 2);
-    let message = synod_paxos::log::Message {
-        generation: StorageId(2),
-        ballot,
-        epoch: synod_paxos::log::Epoch(0),
-        body: Body::Prepare { after: i(0) },
-    };
-    for (from, to, link) in [(2, 1, 7), (2, 3, 1), (77, 1, 1)] {
-        let envelope = synod_core::machine::Envelope {
-            from: n(from),
-            to: n(to),
-            link: synod_core::machine::LinkId(link),
-            message: message.clone(),
-        };
-        synod_core::Machine::step(&mut solo.machine, solo.now, envelope);
-    }
-    solo.settle();
-    assert_eq!(solo.status().dropped_messages, before + 3);
-    assert_eq!(solo.status().era, 0);
-    // Only the proposer of a ballot may send it, and only if it is a voter.
-    solo.say(3, ballot, Body::Prepare { after: i(0) });
+    solo.say(3, b(2, 2), Body::Prepare { after: i(0) });
     solo.say(9, b(2, 9), Body::Prepare { after: i(0) });
-    solo.say(3, ballot, accept(votes(1, ballot, &["x"]), 0, 1));
-    solo.settle();
-    assert_eq!(solo.status().era, 0);
-    assert_eq!(solo.status().last, i(0));
+    solo.tell(3, b(2, 2), accept(votes(1, b(2, 2), &["x"]), 0, 1));
+    assert_eq!((solo.status().era, solo.status().last), (0, i(0)));
 }
 
 /// An acknowledgement of entries that the leader has not sent is invalid.
@@ -262,12 +236,11 @@ fn a_configuration_that_cannot_be_read_stops_the_node() {
     let mut solo = Solo::new(1, 3);
     let ballot = b(2, 2);
     let entry = config_entry("nonsense".into());
-    solo.say(
+    solo.tell(
         2,
         ballot,
         accept(Entries::new(i(1), ballot.stamp(), [entry]), 1, 1),
     );
-    solo.settle();
     assert_eq!(
         solo.stopped(),
         Some("configurations in the log are readable")
@@ -281,8 +254,7 @@ fn leads_with(payload: Bytes) -> Solo {
     let ballot = b(2, 2);
     let entry = config_entry(payload);
     let entries = Entries::new(i(1), ballot.stamp(), [entry]);
-    solo.say(2, ballot, accept(entries, 0, 1));
-    solo.settle();
+    solo.tell(2, ballot, accept(entries, 0, 1));
     for _ in 0..9 {
         solo.wake_if_any();
         if !solo.writing.is_empty() {
@@ -291,7 +263,7 @@ fn leads_with(payload: Bytes) -> Solo {
     }
     // Its promise is durable, and it leads.
     solo.sync_one();
-    assert_eq!(solo.status().role, synod_core::Role::Leader);
+    assert_eq!(solo.role(), synod_core::Role::Leader);
     solo
 }
 
@@ -321,13 +293,13 @@ fn a_stop_sign_that_was_found_ends_the_ballot() {
     let none = promise(page(1, 1, 1, &[]));
     solo.say(3, solo.ballot(), none.clone());
     assert_eq!(
-        solo.status().role,
+        solo.role(),
         synod_core::Role::Candidate,
         "of an epoch that is over"
     );
     solo.say_in(1, 3, solo.ballot(), none);
     solo.settle();
-    assert_eq!(solo.status().role, synod_core::Role::Leader);
+    assert_eq!(solo.role(), synod_core::Role::Leader);
     solo.propose("x").unwrap();
     solo.settle();
     solo.say(3, solo.ballot(), accepted(2, &[]));
@@ -357,8 +329,7 @@ fn start(how: &Start, small: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Solo {
         Start::Leader => Solo::leading(small),
         Start::Behind => {
             let mut solo = Solo::with(1, 3, small);
-            solo.say(2, b(2, 2), accept(votes(6, b(2, 2), &["x", "y"]), 5, 6));
-            solo.settle();
+            solo.tell(2, b(2, 2), accept(votes(6, b(2, 2), &["x", "y"]), 5, 6));
             solo
         }
         Start::Open => {
@@ -367,8 +338,7 @@ fn start(how: &Start, small: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Solo {
             if let Body::Accept(accept) = &mut opening {
                 accept.fast = Some(i(2));
             }
-            solo.say(2, b(2, 2), opening);
-            solo.settle();
+            solo.tell(2, b(2, 2), opening);
             solo
         }
         Start::Opened => {

@@ -45,17 +45,17 @@ fn leadership_comes_back_to_it_when_it_does() {
     let mut cluster = Cluster::with(3, prefers(2, 1));
     cluster.run(ms(3_000));
     assert_eq!(cluster.leader(), Some(n(2)));
-    cluster.commit(n(2), "a");
-    cluster.crash(n(2));
+    cluster.commit(2, "a");
+    cluster.crash(2);
     let next = cluster.elect();
     cluster.commit(next, "b");
-    cluster.restart(n(2));
+    cluster.restart(2);
     cluster.run(ms(600));
     assert_eq!(cluster.leader(), Some(next), "not before some rounds");
     cluster.run(ms(900));
     assert_eq!(cluster.leader(), Some(n(2)));
-    cluster.commit(n(2), "c");
-    assert_eq!(cluster.commands(n(2)), ["a", "b", "c"]);
+    cluster.commit(2, "c");
+    assert_eq!(cluster.commands(2), ["a", "b", "c"]);
 }
 
 /// A node that lacks chosen entries does not become the leader, however high its priority.
@@ -63,10 +63,10 @@ fn leadership_comes_back_to_it_when_it_does() {
 fn one_that_is_behind_is_not_handed_the_lead() {
     let mut cluster = Cluster::with(3, prefers(2, 1));
     cluster.run(ms(3_000));
-    cluster.crash(n(2));
+    cluster.crash(2);
     let leader = cluster.elect();
     cluster.commit(leader, "a");
-    cluster.restart(n(2));
+    cluster.restart(2);
     // It is in contact with the leader, but gets no entries.
     cluster.lose_unless(|envelope| {
         let entries = match &envelope.message.body {
@@ -91,7 +91,7 @@ fn one_that_is_behind_is_not_handed_the_lead() {
 fn an_heir_that_fails_is_asked_ever_less_often() {
     let mut cluster = Cluster::with(5, prefers(2, 1));
     for other in [3, 4, 5].map(n) {
-        cluster.part(n(2), other);
+        cluster.part(2, other);
     }
     for (a, b) in [(3, 4), (3, 5), (4, 5)] {
         // Only node 1 reaches a quorum.
@@ -121,7 +121,7 @@ fn a_lower_priority_waits_for_one_round() {
     let stands_after = |own: u32, other: u32| {
         let mut solo = Solo::with(1, 3, move |builder| builder.priority(own));
         let start = solo.now;
-        while solo.status().role != Role::Candidate {
+        while solo.role() != Role::Candidate {
             solo.wake();
             let rounds = solo.take().into_iter().filter_map(|(to, body)| match body {
                 Body::Ask { round } if to == 3 => Some(round),
@@ -165,30 +165,18 @@ fn partial_connectivity_is_survived_with_any_priorities() {
         let mut ids = cluster.ids();
         ids.retain(|id| *id != leader);
         let hub = ids[rng.below(4) as usize];
+        let all = super::elections::pairs(&[1, 2, 3, 4, 5]).into_iter();
+        let without_hub = all.filter(|(a, other)| *a != hub && *other != hub);
         match seed % 3 {
             // Quorum loss: all nodes reach only the hub.
-            0 => {
-                for a in cluster.ids() {
-                    for other in cluster.ids() {
-                        if a < other && a != hub && other != hub {
-                            cluster.part(a, other);
-                        }
-                    }
-                }
-            }
+            0 => without_hub.for_each(|(a, other)| cluster.part(a, other)),
             // Constrained election: the hub lacks entries and is then the only node with a quorum.
             1 => {
                 cluster.part(leader, hub);
                 cluster.run(ms(20));
                 cluster.commit(leader, "b");
                 cluster.isolate(leader);
-                for a in ids.clone() {
-                    for other in ids.clone() {
-                        if a < other && a != hub && other != hub {
-                            cluster.part(a, other);
-                        }
-                    }
-                }
+                without_hub.for_each(|(a, other)| cluster.part(a, other));
             }
             // Chained: one node does not reach the leader.
             _ => cluster.part(leader, hub),

@@ -8,21 +8,11 @@ use synod_paxos::log::{Body, Config, ConfigBuilder, MultiPaxos};
 use synod_quorum::{PaxosQuorums, Quorum};
 use synod_testkit::records::config_entry;
 
-use super::cluster::{Actions, Cluster, i, ms, n};
+use super::cluster::{Actions, Cluster, i, led_with, ms, n};
 use super::codec::some_config;
-use super::solo::{Peers, Solo, accept, b, fetch, page, votes};
+use super::solo::{Peers, Solo, accept, b, fetch, following, page, votes};
 
 const ON: fn(ConfigBuilder) -> ConfigBuilder = |builder| builder.quorum_reads(true);
-
-/// Returns node 1 of `voters`. It follows node 2 and knows that "a" is chosen in slot 1.
-fn follower(voters: u64) -> Solo {
-    let mut solo = Solo::with(1, voters, ON);
-    let ballot = b(2, 2);
-    solo.say(2, ballot, accept(votes(1, ballot, &["a"]), 1, 1));
-    solo.settle();
-    solo.take();
-    solo
-}
 
 /// Returns the voters that were asked since the last call, with the start and round of the request.
 fn asked(solo: &mut Solo) -> (Vec<u64>, Option<(u64, Round)>) {
@@ -54,20 +44,18 @@ fn at((life, round): (u64, Round), last: u64, chosen: u64) -> Body {
 
 #[test]
 fn a_follower_asks_the_voters_and_not_the_leader() {
-    let mut cluster = Cluster::with(3, ON);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
-    cluster.run(ms(10));
+    let mut cluster = led_with(3, ON);
+    cluster.write(1, "a");
     cluster.sent.clear();
-    let ticket = cluster.read(n(2), ReadLevel::Linearizable).unwrap();
+    let ticket = cluster.read(2, ReadLevel::Linearizable).unwrap();
     cluster.run(ms(2));
-    assert_eq!(cluster.outcome(n(2), ticket), "read i1", "one round trip");
+    assert_eq!(cluster.outcome(2, ticket), "read i1", "one round trip");
     assert_eq!(cluster.count("Read"), 0);
     assert_eq!(cluster.count("QuorumRead"), 2);
     // On the leader, a read index costs the same and does not wait for proposals in progress.
-    let ticket = cluster.read(n(1), ReadLevel::Linearizable).unwrap();
+    let ticket = cluster.read(1, ReadLevel::Linearizable).unwrap();
     cluster.run(ms(3));
-    assert_eq!(cluster.outcome(n(1), ticket), "read i1");
+    assert_eq!(cluster.outcome(1, ticket), "read i1");
     assert_eq!(cluster.count("QuorumRead"), 2);
 }
 
@@ -79,43 +67,40 @@ fn reads_need_no_leader() {
             .election_round(ms(10_000))
             .heartbeat_interval(ms(50))
     });
-    cluster.led_by_in(n(1), ms(95_000));
-    cluster.commit(n(1), "a");
+    cluster.led_by(1, ms(95_000));
+    cluster.commit(1, "a");
     cluster.run(ms(60));
-    cluster.crash(n(1));
-    let ticket = cluster.read(n(3), ReadLevel::Linearizable).unwrap();
+    cluster.crash(1);
+    let ticket = cluster.read(3, ReadLevel::Linearizable).unwrap();
     cluster.run(ms(3));
-    assert_eq!(cluster.outcome(n(3), ticket), "read i1");
+    assert_eq!(cluster.outcome(3, ticket), "read i1");
     assert_eq!(cluster.leader(), None);
 }
 
 #[test]
 fn a_learner_reads_by_a_quorum_of_the_voters() {
-    let mut cluster = Cluster::with(4, |builder| {
+    let mut cluster = led_with(4, |builder| {
         ON(builder.voters([1, 2, 3].map(NodeId)).learners([n(4)]))
     });
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
-    cluster.run(ms(10));
+    cluster.write(1, "a");
     cluster.cut.push((n(1), n(4)));
     cluster.sent.clear();
-    let ticket = cluster.read(n(4), ReadLevel::Linearizable).unwrap();
+    let ticket = cluster.read(4, ReadLevel::Linearizable).unwrap();
     cluster.run(ms(3));
-    assert_eq!(cluster.outcome(n(4), ticket), "read i1");
+    assert_eq!(cluster.outcome(4, ticket), "read i1");
     assert_eq!(cluster.count("QuorumRead"), 3);
 }
 
 /// A read waits for every entry with a vote, because it may have been chosen before the read began.
 #[test]
 fn a_read_waits_for_the_last_slot_that_was_voted_in() {
-    let mut solo = follower(3);
+    let mut solo = following(3, ON);
     let ticket = solo.read(ReadLevel::Linearizable);
     let round = question(&mut solo);
     solo.say(3, b(2, 2), at(round, 3, 1));
     assert_eq!(solo.outcome(ticket), "", "3 has voted in slot 3");
     let ballot = b(2, 2);
-    solo.say(2, ballot, accept(votes(2, ballot, &["b", "c"]), 2, 1));
-    solo.settle();
+    solo.tell(2, ballot, accept(votes(2, ballot, &["b", "c"]), 2, 1));
     assert_eq!(solo.outcome(ticket), "", "slot 3 is open");
     solo.say(2, ballot, accept(votes(4, ballot, &[]), 3, 1));
     assert_eq!(solo.outcome(ticket), "read i3");
@@ -124,10 +109,9 @@ fn a_read_waits_for_the_last_slot_that_was_voted_in() {
 /// This node's own vote counts, too: it may belong to a phase-2 quorum.
 #[test]
 fn a_read_waits_for_what_the_reader_has_voted_for() {
-    let mut solo = follower(3);
+    let mut solo = following(3, ON);
     let ballot = b(2, 2);
-    solo.say(2, ballot, accept(votes(2, ballot, &["b"]), 1, 1));
-    solo.settle();
+    solo.tell(2, ballot, accept(votes(2, ballot, &["b"]), 1, 1));
     solo.take();
     let ticket = solo.read(ReadLevel::Linearizable);
     let round = question(&mut solo);
@@ -140,7 +124,7 @@ fn a_read_waits_for_what_the_reader_has_voted_for() {
 /// Only answers of voters to this round and this start count, each voter once.
 #[test]
 fn only_a_quorum_of_the_voters_places_a_read() {
-    let mut solo = follower(5);
+    let mut solo = following(5, ON);
     let ticket = solo.read(ReadLevel::Linearizable);
     let (whom, what) = asked(&mut solo);
     assert_eq!(whom, [2, 3, 4, 5]);
@@ -191,7 +175,7 @@ fn flexible_quorums_need_a_quorum_of_phase_1() {
 
 #[test]
 fn reads_that_wait_share_a_round() {
-    let mut solo = follower(3);
+    let mut solo = following(3, ON);
     let now = solo.now;
     let some = |solo: &mut Solo| {
         let ask = |_| solo.machine.read(now, ReadLevel::Linearizable).unwrap();
@@ -219,7 +203,7 @@ fn reads_that_wait_share_a_round() {
 /// gets a new slot for the read.
 #[test]
 fn a_slot_that_stays_open_is_filled() {
-    let mut solo = follower(3);
+    let mut solo = following(3, ON);
     let ballot = b(2, 2);
     let ticket = solo.read(ReadLevel::Linearizable);
     let round = question(&mut solo);
@@ -243,15 +227,14 @@ fn a_slot_that_stays_open_is_filled() {
     // Alternatively, the leader has filled the slots.
     filled.wait(ms(50));
     let blanks = votes(2, ballot, &["", "", "", "", "", ""]);
-    filled.say(2, ballot, accept(blanks, 7, 1));
-    filled.settle();
+    filled.tell(2, ballot, accept(blanks, 7, 1));
     assert_eq!(filled.outcome(ticket), "read i7");
 }
 
 /// If a later round returns a higher slot, earlier reads do not wait for it.
 #[test]
 fn each_read_waits_for_its_own_slot() {
-    let mut solo = follower(3);
+    let mut solo = following(3, ON);
     let ballot = b(2, 2);
     let first = solo.read(ReadLevel::Linearizable);
     let round = question(&mut solo);
@@ -259,8 +242,7 @@ fn each_read_waits_for_its_own_slot() {
     let second = solo.read(ReadLevel::Linearizable);
     let round = question(&mut solo);
     solo.say(3, ballot, at(round, 3, 1));
-    solo.say(2, ballot, accept(votes(2, ballot, &["b", "c"]), 2, 1));
-    solo.settle();
+    solo.tell(2, ballot, accept(votes(2, ballot, &["b", "c"]), 2, 1));
     assert_eq!(solo.outcome(first), "read i2");
     assert_eq!(solo.outcome(second), "");
     solo.say(2, ballot, accept(votes(4, ballot, &[]), 3, 1));
@@ -270,8 +252,7 @@ fn each_read_waits_for_its_own_slot() {
 #[test]
 fn a_leader_fills_what_it_is_asked_to() {
     let mut solo = Solo::leading(ON);
-    solo.say(2, solo.ballot(), Body::Fill { through: i(3) });
-    solo.settle();
+    solo.tell(2, solo.ballot(), Body::Fill { through: i(3) });
     assert_eq!(solo.status().last, i(3));
     // These slots already have entries.
     solo.say(3, solo.ballot(), Body::Fill { through: i(2) });
@@ -288,7 +269,7 @@ fn a_leader_fills_what_it_is_asked_to() {
     // A message from a node outside of the cluster has no effect.
     solo.say(9, solo.ballot(), Body::Fill { through: i(2_000) });
     assert_eq!(solo.status().last, i(1_003));
-    let mut solo = follower(3);
+    let mut solo = following(3, ON);
     solo.say(3, b(2, 2), Body::Fill { through: i(9) });
     assert_eq!(solo.status().last, i(1), "a follower proposes nothing");
 }
@@ -297,17 +278,15 @@ fn a_leader_fills_what_it_is_asked_to() {
 /// and there are no writes.
 #[test]
 fn a_vote_that_its_leader_has_left_behind_holds_no_read_up() {
-    let mut cluster = Cluster::with(5, ON);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
-    cluster.run(ms(10));
+    let mut cluster = led_with(5, ON);
+    cluster.write(1, "a");
     cluster.stuck = vec![n(1)];
     cluster.cut = [2, 3, 4].map(|to| (n(1), n(to))).to_vec();
-    cluster.propose(n(1), "left behind").unwrap();
+    cluster.propose(1, "left behind").unwrap();
     cluster.run(ms(3));
-    assert_eq!(cluster.status(n(5)).last, i(2), "5 has voted");
-    cluster.crash(n(1));
-    cluster.isolate(n(5));
+    assert_eq!(cluster.status(5).last, i(2), "5 has voted");
+    cluster.crash(1);
+    cluster.isolate(5);
     cluster.run(ms(800));
     let leader = cluster.leader().unwrap();
     assert_eq!(cluster.status(leader).last, i(1), "it has not heard of it");
@@ -325,55 +304,50 @@ fn a_vote_that_its_leader_has_left_behind_holds_no_read_up() {
 
 #[test]
 fn a_read_without_a_quorum_is_refused_in_time() {
-    let mut cluster = Cluster::with(3, |builder| ON(builder).request_timeout(ms(300)));
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
-    cluster.run(ms(10));
-    cluster.isolate(n(2));
-    let ticket = cluster.read(n(2), ReadLevel::Linearizable).unwrap();
+    let mut cluster = led_with(3, |builder| ON(builder).request_timeout(ms(300)));
+    cluster.write(1, "a");
+    cluster.isolate(2);
+    let ticket = cluster.read(2, ReadLevel::Linearizable).unwrap();
     cluster.run(ms(100));
-    let later = cluster.read(n(2), ReadLevel::Linearizable).unwrap();
+    let later = cluster.read(2, ReadLevel::Linearizable).unwrap();
     cluster.run(ms(199));
-    assert_eq!(cluster.outcome(n(2), ticket), "");
+    assert_eq!(cluster.outcome(2, ticket), "");
     cluster.run(ms(2));
     let late = "refused: no answer came in time";
-    assert_eq!(cluster.outcome(n(2), ticket), late);
+    assert_eq!(cluster.outcome(2, ticket), late);
     assert_eq!(
-        cluster.outcome(n(2), later),
+        cluster.outcome(2, later),
         "",
         "that has 99 ms left: its own time counts"
     );
     cluster.run(ms(100));
-    assert_eq!(cluster.outcome(n(2), later), late);
+    assert_eq!(cluster.outcome(2, later), late);
     // No state is left: the node has no timer for reads.
     cluster.run(ms(400));
-    let wake = synod_core::Machine::deadline(cluster.machine(n(2))).unwrap();
+    let wake = synod_core::Machine::deadline(cluster.machine(2)).unwrap();
     assert_eq!(wake.why, "the end of a round of the election");
 }
 
 /// Lost requests are repeated, and a voter whose link comes up is asked at once.
 #[test]
 fn lost_questions_are_asked_again() {
-    let mut cluster = Cluster::with(3, ON);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
-    cluster.run(ms(10));
+    let mut cluster = led_with(3, ON);
+    cluster.write(1, "a");
     cluster.lose_unless(|envelope| !matches!(envelope.message.body, Body::QuorumRead { .. }));
-    let ticket = cluster.read(n(2), ReadLevel::Linearizable).unwrap();
+    let ticket = cluster.read(2, ReadLevel::Linearizable).unwrap();
     cluster.run(ms(90));
     cluster.heal();
-    assert_eq!(cluster.outcome(n(2), ticket), "");
+    assert_eq!(cluster.outcome(2, ticket), "");
     cluster.run(ms(15));
-    assert_eq!(cluster.outcome(n(2), ticket), "read i1");
+    assert_eq!(cluster.outcome(2, ticket), "read i1");
 }
 
 /// Votes that are durable are reported after every restart. Others may be reported.
 #[test]
 fn a_restart_names_every_durable_vote() {
-    let mut solo = follower(3);
+    let mut solo = following(3, ON);
     let ballot = b(2, 2);
-    solo.say(2, ballot, accept(votes(2, ballot, &["b"]), 1, 1));
-    solo.settle();
+    solo.tell(2, ballot, accept(votes(2, ballot, &["b"]), 1, 1));
     solo.say(2, ballot, accept(votes(3, ballot, &["c"]), 1, 1));
     solo.take();
     let name = |solo: &mut Solo| {
@@ -401,8 +375,7 @@ fn without_a_leader_the_reader_fetches_what_is_chosen() {
     let fetches = solo.take_to(3);
     assert!(fetches.contains(&fetch(0)), "{fetches:?}");
     let whole = page(0, 2, 2, &[votes(1, ballot, &["a", "b"])]);
-    solo.say(3, ballot, Body::Page(whole));
-    solo.settle();
+    solo.tell(3, ballot, Body::Page(whole));
     assert_eq!(solo.outcome(ticket), "read i2");
 }
 
@@ -410,15 +383,14 @@ fn without_a_leader_the_reader_fetches_what_is_chosen() {
 /// again.
 #[test]
 fn a_read_asks_the_voters_of_the_configuration_at_its_slot() {
-    let mut solo = follower(3);
+    let mut solo = following(3, ON);
     let ballot = b(2, 2);
     let ticket = solo.read(ReadLevel::Linearizable);
     let round = question(&mut solo);
     solo.say(3, ballot, at(round, 2, 1));
     let config = config_entry(some_config());
     let config = synod_core::replicated_log::Entries::new(i(2), ballot.stamp(), [config]);
-    solo.say(2, ballot, accept(config, 2, 1));
-    solo.settle();
+    solo.tell(2, ballot, accept(config, 2, 1));
     assert_eq!(solo.outcome(ticket), "", "slot 2 is chosen");
     let round = question(&mut solo);
     solo.say(3, ballot, at(round, 2, 2));
@@ -437,23 +409,16 @@ fn a_node_that_knows_no_voters_refuses() {
 /// A reader that becomes a candidate or the leader keeps its reads.
 #[test]
 fn reads_outlive_elections() {
-    let mut cluster = Cluster::with(3, ON);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
-    cluster.run(ms(10));
-    cluster.isolate(n(2));
-    let ticket = cluster.read(n(2), ReadLevel::Linearizable).unwrap();
-    cluster.crash(n(1));
+    let mut cluster = led_with(3, ON);
+    cluster.write(1, "a");
+    cluster.isolate(2);
+    let ticket = cluster.read(2, ReadLevel::Linearizable).unwrap();
+    cluster.crash(1);
     cluster.run(ms(300));
-    assert_ne!(cluster.status(n(2)).role, Role::Leader);
+    assert_ne!(cluster.status(2).role, Role::Leader);
     cluster.heal();
     cluster.run(ms(800));
-    assert_eq!(cluster.outcome(n(2), ticket), "read i1");
-    let events = &cluster.node(2).events;
-    let reads = events
-        .iter()
-        .filter(|e| matches!(e, LogEvent::Read { .. } | LogEvent::Refused(..)));
-    assert_eq!(reads.count(), 1);
+    assert_eq!(cluster.outcome(2, ticket), "read i1");
 }
 
 /// Node 3 has returned with an empty disk, and passes through an epoch in which it was the only voter. Its own answer
@@ -473,8 +438,7 @@ fn a_node_does_not_answer_for_its_lost_disk() {
     let config = Entries::new(i(1), ballot.stamp(), [Entry { kind, payload }]);
 
     let mut solo = Solo::with(3, 3, |builder| ON(builder.voters([])));
-    solo.say(2, ballot, Body::Page(page(0, 1, 1, &[config])));
-    solo.settle();
+    solo.tell(2, ballot, Body::Page(page(0, 1, 1, &[config])));
     assert_eq!(solo.status().voters, [n(3)]);
     let ticket = solo.read(ReadLevel::Linearizable);
     solo.wait(ms(5_000));

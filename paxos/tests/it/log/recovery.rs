@@ -6,8 +6,8 @@ use synod_core::{ReplicatedLog, Role};
 use synod_paxos::log::{Body, PaxosEvent, SlotRange};
 use synod_testkit::with_limits;
 
-use super::cluster::{Actions, Cluster, DELAY, i, ms, n};
-use super::solo::{Peers, Solo, accept, accepted, accepts, b, held, page, promise, votes};
+use super::cluster::{Actions, DELAY, i, led_with, ms, n};
+use super::solo::{Peers, Solo, accept, accepted, accepts, b, beat, held, page, promise, votes};
 
 /// Returns node 1 of five as a candidate. It knows no chosen entries.
 fn candidate() -> Solo {
@@ -31,13 +31,13 @@ fn recovered(solo: &Solo) -> Option<(u64, u64)> {
 fn nobody_hears_of_a_ballot_before_it_is_durable() {
     let mut solo = Solo::new(1, 3);
     for _ in 0..8 {
-        if solo.status().role == Role::Candidate {
+        if solo.role() == Role::Candidate {
             break;
         }
         solo.wake();
         for (to, body) in solo.take() {
             if let Body::Ask { round } = body {
-                solo.say(to, b(0, 0), super::solo::beat(to, round));
+                solo.say(to, b(0, 0), beat(to, round));
             }
         }
     }
@@ -59,8 +59,7 @@ fn a_promise_is_kept() {
     assert_eq!(solo.take(), [], "not durable yet");
     let mut lost = solo.restarted(3);
     assert_eq!(lost.status().era, 0);
-    lost.say(3, b(2, 3), Body::Prepare { after: i(0) });
-    lost.settle();
+    lost.tell(3, b(2, 3), Body::Prepare { after: i(0) });
     assert!(
         matches!(lost.take_to(3)[..], [Body::Promise(_)]),
         "nobody has heard of it"
@@ -69,11 +68,9 @@ fn a_promise_is_kept() {
     assert!(matches!(solo.take_to(2)[..], [Body::Promise(_)]));
     let mut kept = solo.restarted(3);
     assert_eq!(kept.status().era, 4);
-    kept.say(3, b(2, 3), Body::Prepare { after: i(0) });
-    kept.settle();
+    kept.tell(3, b(2, 3), Body::Prepare { after: i(0) });
     assert_eq!(kept.take_to(3), [Body::Nack]);
-    kept.say(3, b(2, 3), accept(votes(1, b(2, 3), &["x"]), 0, 1));
-    kept.settle();
+    kept.tell(3, b(2, 3), accept(votes(1, b(2, 3), &["x"]), 0, 1));
     assert_eq!(kept.take_to(3), [Body::Nack]);
     assert_eq!(kept.status().last, i(0));
 }
@@ -82,21 +79,18 @@ fn a_promise_is_kept() {
 fn the_same_ballot_is_promised_again_and_a_lower_one_refused() {
     let mut solo = Solo::new(1, 3);
     for _ in 0..2 {
-        solo.say(2, b(4, 2), Body::Prepare { after: i(0) });
-        solo.settle();
+        solo.tell(2, b(4, 2), Body::Prepare { after: i(0) });
         assert!(
             matches!(solo.take_to(2)[..], [Body::Promise(_)]),
             "the answer was lost"
         );
     }
-    solo.say(3, b(4, 3), Body::Prepare { after: i(0) });
-    solo.settle();
+    solo.tell(3, b(4, 3), Body::Prepare { after: i(0) });
     assert!(
         matches!(solo.take_to(3)[..], [Body::Promise(_)]),
         "proposers order a round"
     );
-    solo.say(2, b(4, 2), Body::Prepare { after: i(0) });
-    solo.settle();
+    solo.tell(2, b(4, 2), Body::Prepare { after: i(0) });
     assert_eq!(solo.take_to(2), [Body::Nack]);
 }
 
@@ -105,11 +99,9 @@ fn the_same_ballot_is_promised_again_and_a_lower_one_refused() {
 fn votes_are_reported_in_their_ballot() {
     let mut solo = Solo::new(1, 3);
     solo.say(2, b(2, 2), accept(votes(1, b(2, 2), &["a", "b"]), 0, 1));
-    solo.say(3, b(4, 3), accept(votes(2, b(4, 3), &["c"]), 0, 2));
-    solo.settle();
+    solo.tell(3, b(4, 3), accept(votes(2, b(4, 3), &["c"]), 0, 2));
     solo.take();
-    solo.say(3, b(6, 3), Body::Prepare { after: i(0) });
-    solo.settle();
+    solo.tell(3, b(6, 3), Body::Prepare { after: i(0) });
     let expected = SlotRange {
         after: i(0),
         through: i(2),
@@ -141,14 +133,13 @@ fn the_highest_vote_wins_and_gaps_are_filled() {
     for order in [[2, 3], [3, 2]] {
         let mut solo = candidate();
         // Its ballot is higher than these.
-        assert_eq!(solo.status().role, Role::Candidate);
+        assert_eq!(solo.role(), Role::Candidate);
         let ballot = solo.ballot();
         if ballot < b(4, 5) {
             // A Nack names the higher ballot, and the candidate starts again.
             solo.say(4, b(4, 5), Body::Nack);
             solo.say(5, b(4, 5), Body::Nack);
-            solo.say(2, b(4, 5), Body::Nack);
-            solo.settle();
+            solo.tell(2, b(4, 5), Body::Nack);
             solo.stand(&[2, 3, 4]);
             solo.take();
         }
@@ -157,7 +148,7 @@ fn the_highest_vote_wins_and_gaps_are_filled() {
             let page = if peer == 2 { &two } else { &three };
             solo.say(peer, solo.ballot(), promise(page.clone()));
         }
-        assert_eq!(solo.status().role, Role::Leader);
+        assert_eq!(solo.role(), Role::Leader);
         assert_eq!(recovered(&solo), Some((6, 2)), "slots 3 and 5");
         let expected = ["A", "b", "", "d", "", "f"];
         let expected: Vec<_> = (1..).zip(expected.map(String::from)).collect();
@@ -206,10 +197,10 @@ fn a_quorum_is_of_distinct_voters_in_one_ballot() {
         (3, b(90, 3)),
     ] {
         solo.say(from, ballot, nothing());
-        assert_eq!(solo.status().role, Role::Candidate, "{from} in {ballot}");
+        assert_eq!(solo.role(), Role::Candidate, "{from} in {ballot}");
     }
     solo.say(3, ballot, nothing());
-    assert_eq!(solo.status().role, Role::Leader);
+    assert_eq!(solo.role(), Role::Leader);
 }
 
 /// The candidate's own votes count like any other. In this test there are no others.
@@ -217,8 +208,7 @@ fn a_quorum_is_of_distinct_voters_in_one_ballot() {
 fn a_candidate_reads_its_own_votes_from_disk() {
     let mut old = Solo::with(1, 3, with_limits!(log_bytes: 1, message_bytes: 60));
     for slot in 1..=6 {
-        old.say(2, b(2, 2), accept(votes(slot, b(2, 2), &["vote"]), 0, 1));
-        old.settle();
+        old.tell(2, b(2, 2), accept(votes(slot, b(2, 2), &["vote"]), 0, 1));
     }
     // After a start that reads no entries into memory, the votes are only on the disk.
     let config = synod_paxos::log::Config::builder(n(1))
@@ -235,22 +225,19 @@ fn a_candidate_reads_its_own_votes_from_disk() {
     assert_eq!(log.status().log_bytes, 0);
     let mut solo = old.clone();
     solo.machine = log;
-    for peer in [2, 3] {
-        let up = synod_core::machine::Link::Up(synod_core::machine::LinkId(1));
-        synod_core::Machine::link(&mut solo.machine, solo.now, n(peer), up);
-    }
+    solo.connect([2, 3]);
     solo.stand(&[2, 3]);
     assert_eq!(solo.loads.len(), 1, "it reads");
     solo.say(3, solo.ballot(), promise(page(0, 0, 0, &[])));
     assert_eq!(
-        solo.status().role,
+        solo.role(),
         Role::Candidate,
         "its own votes are not known yet"
     );
     for _ in 0..10 {
         solo.load();
     }
-    assert_eq!(solo.status().role, Role::Leader);
+    assert_eq!(solo.role(), Role::Leader);
     assert_eq!(recovered(&solo), Some((6, 0)));
 }
 
@@ -258,8 +245,7 @@ fn a_candidate_reads_its_own_votes_from_disk() {
 #[test]
 fn promises_come_in_pages() {
     for limit in [1, 40, 100, 1000] {
-        let mut cluster = Cluster::with(3, with_limits!(message_bytes: limit));
-        cluster.led_by(n(1));
+        let mut cluster = led_with(3, with_limits!(message_bytes: limit));
         cluster.run(ms(300));
         // Node 2 receives all messages, but its answers are lost, so nothing is chosen.
         cluster.lose_unless(|envelope| {
@@ -267,20 +253,19 @@ fn promises_come_in_pages() {
             envelope.to != n(3) && !accepted
         });
         for k in 0..60 {
-            cluster.propose(n(1), &format!("open {k}")).unwrap();
+            cluster.propose(1, &format!("open {k}")).unwrap();
         }
         cluster.run(ms(90));
-        assert_eq!(cluster.status(n(2)).last, i(60));
-        assert_eq!(cluster.status(n(1)).committed, i(0));
-        cluster.crash(n(1));
+        assert_eq!(cluster.status(2).last, i(60));
+        assert_eq!(cluster.status(1).committed, i(0));
+        cluster.crash(1);
         cluster.heal();
         cluster.sent.clear();
         // Node 3 has none of the entries and may become the leader or a follower.
-        let now = cluster.now;
         cluster.run(ms(700));
         let leader = cluster.leader().unwrap();
         if leader != n(3) {
-            cluster.machine(leader).transfer(now, n(3)).unwrap();
+            cluster.transfer(leader, 3).unwrap();
             cluster.run(ms(300));
         }
         for id in [n(2), n(3)] {
@@ -315,13 +300,13 @@ fn a_page_from_further_on_covers_nothing_before_it() {
         ballot,
         Body::Page(page(4, 0, 6, &[votes(5, b(0, 2), &["e", "f"])])),
     );
-    assert_eq!(solo.status().role, Role::Candidate);
+    assert_eq!(solo.role(), Role::Candidate);
     let between = SlotRange {
         last: i(6),
         ..page(2, 0, 4, &[votes(3, b(0, 2), &["c", "d"])])
     };
     solo.say(2, ballot, Body::Page(between));
-    assert_eq!(solo.status().role, Role::Leader);
+    assert_eq!(solo.role(), Role::Leader);
     assert_eq!(recovered(&solo), Some((6, 0)));
 }
 
@@ -341,7 +326,7 @@ fn what_is_known_to_be_chosen_is_taken_over() {
         ballot,
         promise(page(0, 0, 1, &[votes(1, b(0, 3), &["z"])])),
     );
-    assert_eq!(solo.status().role, Role::Leader);
+    assert_eq!(solo.role(), Role::Leader);
     assert_eq!(solo.status().committed, i(3));
     assert_eq!(recovered(&solo), Some((4, 0)));
     assert_eq!(accepts(&solo.take(), 3), [(4, "d".into())]);
@@ -381,44 +366,17 @@ fn a_late_promise_changes_nothing() {
     assert_eq!(solo.handed(), ["a", "b"]);
 }
 
-/// Slots after the last vote of the quorum may have votes of other nodes. These cannot have been
-/// chosen, and the leader uses the slots for new entries.
-#[test]
-fn votes_that_no_quorum_tells_of_are_overwritten() {
-    let mut cluster = Cluster::new(3);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
-    cluster.run(ms(100));
-    cluster.isolate(n(1));
-    let lost = cluster.propose(n(1), "lost").unwrap();
-    let next = {
-        cluster.run(ms(600));
-        cluster.leader().unwrap()
-    };
-    assert_ne!(next, n(1));
-    cluster.commit(next, "b");
-    cluster.heal();
-    cluster.run(ms(1000));
-    assert_eq!(cluster.outcome(n(1), lost), "displaced");
-    for id in cluster.ids() {
-        assert_eq!(cluster.commands(id), ["a", "b"]);
-    }
-}
-
 /// If an acceptor has compacted entries that the candidate lacks, it sends its snapshot instead.
 #[test]
 fn an_acceptor_may_have_compacted_what_the_candidate_lacks() {
-    let mut cluster = Cluster::with(
+    let mut cluster = led_with(
         3,
         with_limits!(retained_entries: 0, snapshot_chunk_bytes: 5),
     );
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "first");
+    cluster.commit(1, "first");
     cluster.run(ms(200));
-    cluster.isolate(n(3));
-    for k in 0..20 {
-        cluster.commit(n(1), &k.to_string());
-    }
+    cluster.isolate(3);
+    cluster.write_each(1, 20);
     cluster.run(ms(10));
     for id in [n(1), n(2)] {
         cluster.snapshot(id, i(18), b"all up to the eighteenth");
@@ -426,21 +384,20 @@ fn an_acceptor_may_have_compacted_what_the_candidate_lacks() {
     }
     // Now only node 3 can get a quorum, with node 2.
     cluster.heal();
-    cluster.isolate(n(1));
+    cluster.isolate(1);
     let start = cluster.now;
-    let now = cluster.now;
     // Node 2 could win as well, so it is asked to let node 3 lead.
     while cluster.leader() != Some(n(3)) {
         cluster.run(ms(1));
         if cluster.leader() == Some(n(2)) {
-            let _ = cluster.machine(n(2)).transfer(now, n(3));
+            let _ = cluster.transfer(2, 3);
         }
         assert!(cluster.now.since(start) < ms(2000), "node 3 does not lead");
     }
-    assert_eq!(cluster.status(n(3)).snapshot, i(18));
-    cluster.commit(n(3), "after");
+    assert_eq!(cluster.status(3).snapshot, i(18));
+    cluster.commit(3, "after");
     cluster.run(ms(50));
-    assert_eq!(cluster.commands(n(3)), ["first", "17", "18", "19", "after"]);
+    assert_eq!(cluster.commands(3), ["first", "17", "18", "19", "after"]);
 }
 
 /// A candidate continues with its ballot when requests or answers are lost.
@@ -465,8 +422,7 @@ fn a_leader_that_falls_tells_of_what_it_took_on() {
     let ballot = solo.ballot();
     // The entry is accepted by the leader, but neither written nor sent yet.
     solo.machine.propose(solo.now, "x".into()).unwrap();
-    solo.say(2, b(90, 2), Body::Prepare { after: i(0) });
-    solo.settle();
+    solo.tell(2, b(90, 2), Body::Prepare { after: i(0) });
     let expected = page(0, 0, 1, &[votes(1, ballot, &["x"])]);
     let sent = solo.take_to(2);
     assert!(sent.contains(&promise(expected)), "{sent:?}");
@@ -526,19 +482,16 @@ fn any_prefix_of_a_write_is_a_start() {
 fn a_long_open_suffix_is_found_in_fewer_round_trips_than_pages() {
     const PAGES: u64 = 25;
     let weight = synod_core::replicated_log::Entry::command("command 123".into()).weight();
-    let mut cluster = Cluster::with(3, with_limits!(message_bytes: 10 * weight));
-    cluster.led_by(n(1));
+    let mut cluster = led_with(3, with_limits!(message_bytes: 10 * weight));
     cluster.lose_unless(|envelope| !matches!(envelope.message.body, Body::Accepted { .. }));
     for k in 0..10 * PAGES {
-        cluster.propose(n(1), &format!("command {k:03}")).unwrap();
+        cluster.propose(1, &format!("command {k:03}")).unwrap();
     }
     cluster.run(ms(20));
-    cluster.crash(n(1));
+    cluster.crash(1);
     cluster.heal();
     let (before, pages) = (cluster.ballots().len(), cluster.count("Page"));
-    while cluster.leader().is_none() {
-        cluster.step_once();
-    }
+    cluster.wait("a leader", |it| it.leader().is_some());
     let (begun, _) = *cluster.ballots().last().unwrap();
     assert_eq!(cluster.ballots().len(), before + 1);
     let took = cluster.now.since(begun).as_micros() / (2 * DELAY.as_micros());

@@ -5,7 +5,6 @@ use synod_core::replicated_log::{Entries, LogRecord, MemoryLog, Restored, Stamp}
 use synod_paxos::log::{Config, ConfigBuilder, MultiPaxos, RestoreError};
 use synod_quorum::{PaxosQuorums, Quorum};
 use synod_testkit::records::config_entry;
-use synod_testkit::with_limits;
 
 use super::cluster::{i, ms, n};
 use super::solo::{Peers, Solo, accept, b, votes};
@@ -24,47 +23,6 @@ fn each_rule_of_the_settings_has_its_words() {
     assert_eq!(
         refused(|b| b.heartbeat_interval(ms(0))),
         "election_round (100ms) must be at least the heartbeat_interval (0ns), which must not be 0"
-    );
-    assert_eq!(
-        refused(with_limits!(message_bytes: 9 << 20)),
-        "message_bytes (9437184) must not be greater than in_flight_bytes (8388608)"
-    );
-    assert_eq!(
-        refused(with_limits!(command_bytes: 100, uncommitted_bytes: 99)),
-        "command_bytes (100) must not be greater than uncommitted_bytes (99)"
-    );
-}
-
-#[test]
-fn voters_and_learners_are_distinct_members() {
-    let voters =
-        |ids: &'static [u64]| move |b: ConfigBuilder| b.voters(ids.iter().map(|id| n(*id)));
-    assert_eq!(
-        refused(voters(&[1, 2, 2])),
-        "the voters are not usable: n2 is listed twice"
-    );
-    assert_eq!(
-        refused(voters(&[2, 3])),
-        "n1 is neither a voter nor a learner of the cluster that it is to found"
-    );
-    assert_eq!(
-        refused(|b| b.learners([n(2)])),
-        "n2 is named twice among voters and learners"
-    );
-    assert_eq!(
-        refused(|b| b.learners([n(4), n(4)])),
-        "n4 is named twice among voters and learners"
-    );
-    let none = refused(|b| b.voters([]).learners([n(1)]));
-    assert!(none.starts_with("the voters are not usable: "), "{none}");
-    // A node without founding voters waits until it is added to a cluster.
-    assert!(Config::builder(n(1)).build().is_ok());
-    assert!(
-        Config::builder(n(1))
-            .voters([n(2)])
-            .learners([n(1)])
-            .build()
-            .is_ok()
     );
 }
 
@@ -92,8 +50,7 @@ fn image() -> MemoryLog {
     let mut solo = Solo::new(1, 3);
     solo.say(2, b(2, 2), accept(votes(1, b(2, 2), &["a"]), 1, 1));
     solo.say(2, b(2, 2), accept(votes(3, b(2, 2), &["c"]), 1, 1));
-    solo.say(3, b(4, 3), synod_paxos::log::Body::Prepare { after: i(1) });
-    solo.settle();
+    solo.tell(3, b(4, 3), synod_paxos::log::Body::Prepare { after: i(1) });
     solo.disk
 }
 
@@ -123,15 +80,6 @@ fn each_damage_has_its_words() {
     assert_eq!(
         error(damaged),
         "there are votes up to i3 but no state: the promise is lost, this disk must not vote again"
-    );
-    let other = Config::builder(n(2))
-        .voters([n(1), n(2), n(3)])
-        .build()
-        .unwrap();
-    let refused = MultiPaxos::new(other, restored(), Instant::START).unwrap_err();
-    assert_eq!(
-        refused.to_string(),
-        "the storage belongs to n1, this node is n2"
     );
     let mut damaged = restored();
     damaged.runs.remove(0);

@@ -6,8 +6,8 @@ use synod_core::replication::Round;
 use synod_paxos::log::{Accept, Body, PaxosEvent};
 use synod_testkit::with_limits;
 
-use super::cluster::{Actions, Cluster, i, ms, n};
-use super::solo::{Peers, Solo, accept, accepted, accepts, b, fetch, page, votes};
+use super::cluster::{i, led_with, ms, n};
+use super::solo::{Peers, Solo, accept, accepted, accepts, b, fetch, page, promise, votes};
 
 fn commits(solo: &mut Solo, peer: u64) -> Vec<u64> {
     let told = |body: &Body| match body {
@@ -23,23 +23,18 @@ fn commits(solo: &mut Solo, peer: u64) -> Vec<u64> {
 fn a_slot_that_is_lost_holds_back_nothing_but_the_handing_out() {
     let mut solo = Solo::new(1, 3);
     let ballot = b(2, 2);
-    solo.say(2, ballot, accept(votes(1, ballot, &["a"]), 0, 1));
-    solo.settle();
-    solo.say(2, ballot, accept(votes(3, ballot, &["c", "d"]), 0, 1));
-    solo.settle();
-    solo.say(2, ballot, accept(votes(6, ballot, &["f"]), 4, 1));
-    solo.settle();
+    solo.tell(2, ballot, accept(votes(1, ballot, &["a"]), 0, 1));
+    solo.tell(2, ballot, accept(votes(3, ballot, &["c", "d"]), 0, 1));
+    solo.tell(2, ballot, accept(votes(6, ballot, &["f"]), 4, 1));
     assert_eq!(
         solo.take_to(2).last(),
         Some(&accepted(1, &[(3, 4), (6, 6)]))
     );
     assert_eq!(solo.handed(), ["a"]);
-    solo.say(2, ballot, accept(votes(2, ballot, &["b"]), 4, 1));
-    solo.settle();
+    solo.tell(2, ballot, accept(votes(2, ballot, &["b"]), 4, 1));
     assert_eq!(solo.take_to(2).last(), Some(&accepted(4, &[(6, 6)])));
     assert_eq!(solo.handed(), ["a", "b", "c", "d"], "in order");
-    solo.say(2, ballot, accept(votes(5, ballot, &["e"]), 6, 1));
-    solo.settle();
+    solo.tell(2, ballot, accept(votes(5, ballot, &["e"]), 6, 1));
     assert_eq!(solo.handed().len(), 6);
 }
 
@@ -75,9 +70,9 @@ fn a_quorum_is_for_one_slot() {
     solo.stand(&[2, 3, 4, 5]);
     let ballot = solo.ballot();
     for peer in [2, 3] {
-        solo.say(peer, ballot, super::solo::promise(page(0, 0, 0, &[])));
+        solo.say(peer, ballot, promise(page(0, 0, 0, &[])));
     }
-    assert_eq!(solo.status().role, Role::Leader);
+    assert_eq!(solo.role(), Role::Leader);
     for command in ["a", "b"] {
         solo.propose(command);
     }
@@ -98,7 +93,7 @@ fn votes_are_counted_by_voter_and_ballot() {
     solo.stand(&[2, 3, 4, 5]);
     let ballot = solo.ballot();
     for peer in [2, 3] {
-        solo.say(peer, ballot, super::solo::promise(page(0, 0, 0, &[])));
+        solo.say(peer, ballot, promise(page(0, 0, 0, &[])));
     }
     solo.propose("a");
     solo.settle();
@@ -157,8 +152,7 @@ fn votes_are_durable_before_they_are_told() {
 #[test]
 fn an_old_vote_is_not_what_is_chosen() {
     let mut solo = Solo::new(1, 3);
-    solo.say(2, b(2, 2), accept(votes(1, b(2, 2), &["old"]), 0, 1));
-    solo.settle();
+    solo.tell(2, b(2, 2), accept(votes(1, b(2, 2), &["old"]), 0, 1));
     solo.take();
     let chosen = Body::Accept(Accept {
         entries: votes(2, b(4, 3), &["new"]),
@@ -167,8 +161,7 @@ fn an_old_vote_is_not_what_is_chosen() {
         round: Round(0),
         fast: None,
     });
-    solo.say(3, b(4, 3), chosen);
-    solo.settle();
+    solo.tell(3, b(4, 3), chosen);
     assert_eq!(
         solo.handed(),
         [""; 0],
@@ -177,8 +170,7 @@ fn an_old_vote_is_not_what_is_chosen() {
     let sent = solo.take_to(3);
     assert!(sent.contains(&fetch(0)), "{sent:?}");
     let answer = page(0, 2, 2, &[votes(1, b(4, 3), &["right", "new"])]);
-    solo.say(3, b(4, 3), Body::Page(answer));
-    solo.settle();
+    solo.tell(3, b(4, 3), Body::Page(answer));
     assert_eq!(solo.handed(), ["right", "new"]);
 }
 
@@ -187,27 +179,23 @@ fn an_old_vote_is_not_what_is_chosen() {
 fn what_is_chosen_stays_chosen() {
     let mut solo = Solo::new(1, 3);
     let ballot = b(2, 2);
-    solo.say(2, ballot, accept(votes(1, ballot, &["a", "b", "c"]), 3, 1));
-    solo.settle();
+    solo.tell(2, ballot, accept(votes(1, ballot, &["a", "b", "c"]), 3, 1));
     for late in [0, 1, 2, 0] {
-        solo.say(
+        solo.tell(
             2,
             ballot,
             accept(votes(1, ballot, &["a", "b", "c"]), late, 1),
         );
-        solo.settle();
         assert_eq!(solo.status().committed, i(3));
     }
     solo.say(3, b(4, 3), Body::Prepare { after: i(0) });
-    solo.say(3, b(4, 3), accept(votes(4, b(4, 3), &["d"]), 0, 4));
-    solo.settle();
+    solo.tell(3, b(4, 3), accept(votes(4, b(4, 3), &["d"]), 0, 4));
     assert_eq!(solo.status().committed, i(3));
     assert_eq!(solo.handed(), ["a", "b", "c"]);
     let before = solo.disk.iter().count();
     // A late message of an earlier ballot, for a slot that is chosen.
     solo.say(2, ballot, accept(votes(2, ballot, &["b"]), 1, 1));
-    solo.say(3, b(4, 3), accept(votes(2, b(4, 3), &["X"]), 3, 4));
-    solo.settle();
+    solo.tell(3, b(4, 3), accept(votes(2, b(4, 3), &["X"]), 3, 4));
     assert_eq!(solo.disk.iter().count(), before);
     assert_eq!(solo.disk.get(i(2)).unwrap().1.payload, "b");
 }
@@ -240,90 +228,52 @@ fn commits_ride_on_the_next_entries() {
 #[test]
 fn a_lost_accept_is_made_up_for() {
     for lost in 1..=10 {
-        let mut cluster = Cluster::with(3, with_limits!(message_bytes: 1));
-        cluster.led_by(n(1));
+        let mut cluster = led_with(3, with_limits!(message_bytes: 1));
         cluster.run(ms(300));
         cluster.lose_unless(move |envelope| match &envelope.message.body {
             Body::Accept(accept) => envelope.to != n(2) || !accept.entries.contains(i(lost)),
             _ => true,
         });
         let tickets: Vec<_> = (0..10)
-            .map(|k| cluster.propose(n(1), &k.to_string()).unwrap())
+            .map(|k| cluster.propose(1, &k.to_string()).unwrap())
             .collect();
         cluster.run(ms(5));
         for ticket in tickets {
-            assert!(
-                cluster.outcome(n(1), ticket).starts_with("committed"),
-                "node 3 has all"
-            );
+            assert!(cluster.is_committed(1, ticket), "node 3 has all");
         }
         assert_eq!(
-            cluster.commands(n(2)).len(),
+            cluster.commands(2).len(),
             usize::try_from(lost).unwrap() - 1
         );
         cluster.heal();
         cluster.run(ms(400));
-        assert_eq!(cluster.commands(n(2)).len(), 10, "slot {lost} came later");
+        assert_eq!(cluster.commands(2).len(), 10, "slot {lost} came later");
     }
-}
-
-/// The leader limits the entries in flight to each follower.
-#[test]
-fn the_window_of_a_follower_is_bounded() {
-    let mut solo = Solo::leading(with_limits!(in_flight_messages: 3, in_flight_bytes: 1 << 20));
-    let ballot = solo.ballot();
-    for k in 0..10 {
-        solo.propose(&k.to_string());
-        solo.settle();
-    }
-    let sent = solo.take();
-    assert_eq!(accepts(&sent, 2).len(), 3);
-    solo.say(2, ballot, accepted(2, &[]));
-    let sent = solo.take();
-    let more: Vec<u64> = accepts(&sent, 2).iter().map(|(slot, _)| *slot).collect();
-    assert_eq!(
-        more,
-        (4..=10).collect::<Vec<_>>(),
-        "what has gathered goes in one message"
-    );
-    let messages = |peer| sent.iter().filter(|(to, _)| *to == peer).count();
-    assert_eq!(messages(2), 1);
-    assert_eq!(solo.status().committed, i(2));
-
-    let mut solo =
-        Solo::leading(with_limits!(message_bytes: 40, in_flight_messages: 9, in_flight_bytes: 60));
-    for k in 0..10 {
-        solo.propose(&k.to_string());
-        solo.settle();
-    }
-    let bytes = solo.status().peers[0].in_flight_bytes;
-    assert!((60..=100).contains(&bytes), "{bytes} bytes are under way");
 }
 
 /// A follower's acknowledgement has a limited number of ranges. The leader sends the entries of the
 /// omitted ranges again.
 #[test]
 fn every_second_slot_lost_is_made_up_for() {
-    let mut cluster = Cluster::with(
+    let mut cluster = led_with(
         3,
         with_limits!(message_bytes: 1, in_flight_messages: 500, in_flight_bytes: 1 << 20),
     );
-    cluster.led_by(n(1));
     cluster.run(ms(300));
     cluster.lose_unless(|envelope| match &envelope.message.body {
         Body::Accept(accept) => envelope.to == n(3) || accept.entries.first().0 % 2 == 0,
         _ => true,
     });
     for k in 0..200 {
-        cluster.propose(n(1), &k.to_string()).unwrap();
+        cluster.propose(1, &k.to_string()).unwrap();
     }
     cluster.run(ms(5));
-    assert_eq!(cluster.status(n(1)).committed, i(200));
-    let told = cluster.status(n(1)).peers[0].matched;
+    assert_eq!(cluster.status(1).committed, i(200));
+    let told = cluster.status(1).peers[0].matched;
     assert_eq!(told, i(0), "slot 1 is missing");
     cluster.heal();
     cluster.run(ms(1000));
-    assert_eq!(cluster.commands(n(2)).len(), 200);
+    assert_eq!(cluster.commands(2).len(), 200);
 }
 
 /// A follower that lacks entries before those that the leader pushes requests them from the leader,
@@ -332,18 +282,11 @@ fn every_second_slot_lost_is_made_up_for() {
 fn who_is_behind_the_pushed_slots_asks() {
     let mut solo = Solo::new(1, 3);
     let ballot = b(4, 2);
-    solo.say(2, ballot, accept(votes(9, ballot, &["i"]), 8, 9));
-    solo.settle();
-    let asked = |after, votes| Body::Fetch {
-        after: i(after),
-        through: None,
-        votes,
-        staged: None,
-    };
-    assert!(solo.take_to(2).contains(&asked(0, false)));
+    solo.tell(2, ballot, accept(votes(9, ballot, &["i"]), 8, 9));
+    assert!(solo.take_to(2).contains(&fetch(0)));
     for _ in 0..3 {
         solo.say(2, ballot, accept(votes(10, ballot, &[]), 8, 9));
-        assert!(!solo.take_to(2).contains(&asked(0, false)), "once");
+        assert!(!solo.take_to(2).contains(&fetch(0)), "once");
     }
     let part =
         |after: u64, commands: &[&str]| page(after, 8, 9, &[votes(after + 1, b(2, 3), commands)]);
@@ -352,16 +295,12 @@ fn who_is_behind_the_pushed_slots_asks() {
         ..part(0, &["a", "b", "c"])
     };
     solo.say(2, ballot, Body::Page(first));
-    assert!(
-        solo.take_to(2).contains(&asked(3, false)),
-        "and goes on at once"
-    );
+    assert!(solo.take_to(2).contains(&fetch(3)), "and goes on at once");
     let rest = synod_paxos::log::SlotRange {
         through: i(8),
         ..part(3, &["d", "e", "f", "g", "h"])
     };
-    solo.say(2, ballot, Body::Page(rest));
-    solo.settle();
+    solo.tell(2, ballot, Body::Page(rest));
     assert_eq!(solo.handed(), ["a", "b", "c", "d", "e", "f", "g", "h"]);
     assert!(solo.take_to(2).contains(&accepted(9, &[])));
     let fetching = solo

@@ -2,34 +2,30 @@
 
 use bytes::Bytes;
 use synod_core::machine::StorageId;
-use synod_core::replicated_log::{Entries, Entry, LogEvent, MemoryLog};
+use synod_core::replicated_log::{Entries, Entry, LogEvent};
 use synod_core::replication::Round;
 use synod_core::{LogIndex, NodeId, Role};
 use synod_paxos::Ballot;
 use synod_paxos::log::{Accept, Body, ConfigBuilder, Epoch, Message, SlotRange, SlotSet};
-use synod_testkit::cluster::{LogNode, text};
+use synod_testkit::cluster::{LogNode, Played, text};
 
 use super::cluster::{PaxosLog, i};
 
 pub(crate) type Solo = LogNode<PaxosLog>;
 
+impl Played for PaxosLog {
+    fn stranger(generation: StorageId, known: StorageId) -> Message {
+        Message {
+            generation,
+            ballot: Ballot::START,
+            epoch: Epoch(0),
+            body: Body::Stranger { known },
+        }
+    }
+}
+
 /// The part of a node's peers.
 pub(crate) trait Peers: Sized {
-    fn new(id: u64, voters: u64) -> Self {
-        Self::with(id, voters, |builder| builder)
-    }
-
-    fn with(id: u64, voters: u64, configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
-        Self::on(id, voters, MemoryLog::new(), configure)
-    }
-
-    /// Starts a machine with links to nodes 1 to 9, whose storage ids are known.
-    fn on(
-        id: u64,
-        voters: u64,
-        disk: MemoryLog,
-        configure: impl Fn(ConfigBuilder) -> ConfigBuilder,
-    ) -> Self;
     /// Returns node 1 of three as the leader of an empty log.
     fn leading(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self;
     /// Starts another machine from the durable state of this one.
@@ -48,26 +44,11 @@ pub(crate) trait Peers: Sized {
     fn say(&mut self, from: u64, ballot: Ballot, body: Body) {
         self.say_in(0, from, ballot, body);
     }
+    /// Like [`say`](Self::say), and completes the writes that follow.
+    fn tell(&mut self, from: u64, ballot: Ballot, body: Body);
 }
 
 impl Peers for Solo {
-    fn on(
-        id: u64,
-        voters: u64,
-        disk: MemoryLog,
-        configure: impl Fn(ConfigBuilder) -> ConfigBuilder,
-    ) -> Self {
-        let mut solo = Self::alone(id, voters, disk, configure);
-        solo.connect(1..=9);
-        let known = solo.status().generation;
-        for peer in (1..=9).filter(|peer| *peer != id) {
-            solo.say(peer, Ballot::START, Body::Stranger { known });
-        }
-        solo.settle();
-        solo.take();
-        solo
-    }
-
     fn leading(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
         let mut solo = Self::with(1, 3, configure);
         solo.stand(&[2, 3]);
@@ -120,6 +101,11 @@ impl Peers for Solo {
             body,
         };
         self.deliver(self.addressed(from, message));
+    }
+
+    fn tell(&mut self, from: u64, ballot: Ballot, body: Body) {
+        self.say(from, ballot, body);
+        self.settle();
     }
 }
 
@@ -216,4 +202,12 @@ pub(crate) fn accepts(sent: &[(u64, Body)], to: u64) -> Vec<(u64, String)> {
     entries
         .map(|(index, entry)| (index.0, text(&entry.payload)))
         .collect()
+}
+
+/// Returns node 1 of `voters`. It follows node 2 in B2.2, and knows that "a" is chosen in slot 1.
+pub(crate) fn following(voters: u64, configure: fn(ConfigBuilder) -> ConfigBuilder) -> Solo {
+    let mut solo = Solo::with(1, voters, configure);
+    solo.tell(2, b(2, 2), accept(votes(1, b(2, 2), &["a"]), 1, 1));
+    solo.take();
+    solo
 }

@@ -4,16 +4,15 @@
 use synod_core::{NodeId, ReadLevel};
 use synod_paxos::log::ConfigBuilder;
 
-use super::cluster::{Actions, Cluster, LONGEST_ROUND, i, ms, n};
+use super::cluster::{Actions, Cluster, LONGEST_ROUND, i, led_with, ms, n};
 
 const ON: fn(ConfigBuilder) -> ConfigBuilder = |builder| builder.thrifty(true);
 
 /// Starts a cluster with node 1 as the leader and a heartbeat interval of 50 ms. Also returns the
 /// members that get entries first.
 fn thrifty(size: u64) -> (Cluster, Vec<NodeId>) {
-    let mut cluster = Cluster::with(size, ON);
-    cluster.led_by(n(1));
-    cluster.commit(n(1), "a");
+    let mut cluster = led_with(size, ON);
+    cluster.commit(1, "a");
     let first = holders(&cluster, 1);
     (cluster, first)
 }
@@ -35,7 +34,7 @@ fn entries_go_to_a_quorum_first_and_to_the_others_once_they_are_chosen() {
             assert_eq!(cluster.commands(id), ["a"]);
         }
         // The leader uses the same members again.
-        cluster.commit(n(1), "b");
+        cluster.commit(1, "b");
         assert_eq!(holders(&cluster, 2), first);
     }
 }
@@ -49,10 +48,10 @@ fn a_member_that_falls_silent_is_replaced() {
             if crash {
                 cluster.crash(first[0]);
             } else {
-                cluster.part(n(1), first[0]);
+                cluster.part(1, first[0]);
             }
             let start = cluster.now;
-            cluster.commit(n(1), "b");
+            cluster.commit(1, "b");
             let took = cluster.now.since(start);
             println!("{size} nodes, crash {crash}: {took:?}");
             assert!(took <= LONGEST_ROUND + ms(55), "{took:?}");
@@ -61,7 +60,7 @@ fn a_member_that_falls_silent_is_replaced() {
             assert!(!now.contains(&first[0]) && now.len() >= first.len());
             // Later entries do not wait for the failed member.
             let start = cluster.now;
-            cluster.commit(n(1), "c");
+            cluster.commit(1, "c");
             assert!(cluster.now.since(start) <= ms(5));
         }
     }
@@ -76,11 +75,11 @@ fn without_a_quorum_all_are_asked() {
     for id in [2, 3].map(n) {
         cluster.crash(id);
     }
-    let ticket = cluster.propose(n(1), "b").unwrap();
+    let ticket = cluster.propose(1, "b").unwrap();
     cluster.run(ms(20));
-    cluster.restart(n(3));
+    cluster.restart(3);
     cluster.run(ms(20));
-    assert_eq!(cluster.outcome(n(1), ticket), "committed i2");
+    assert_eq!(cluster.outcome(1, ticket), "committed i2");
 }
 
 /// A node that forwards a proposal or read gets the result as soon as without thrifty mode.
@@ -94,7 +93,7 @@ fn forwarded_proposals_and_reads_do_not_wait_for_heartbeats() {
     cluster.run(ms(6));
     assert_eq!(cluster.outcome(other, ticket), "committed i2");
     cluster.run(ms(200));
-    cluster.commit(n(1), "c");
+    cluster.commit(1, "c");
     let ticket = cluster.read(other, ReadLevel::Linearizable).unwrap();
     cluster.run(ms(60));
     assert_eq!(cluster.outcome(other, ticket), "read i3");
@@ -109,10 +108,8 @@ fn the_others_are_not_left_far_behind() {
             .election_round(ms(10_000))
             .heartbeat_interval(ms(10_000)))
     });
-    cluster.led_by_in(n(1), ms(95_000));
-    for k in 0..600 {
-        cluster.commit(n(1), &k.to_string());
-    }
+    cluster.led_by(1, ms(95_000));
+    cluster.write_each(1, 600);
     let least = [2, 3].map(|id| cluster.status(n(id)).last);
     assert!(least.into_iter().min() >= Some(i(256)), "{least:?}");
 }

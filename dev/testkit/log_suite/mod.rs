@@ -1,0 +1,33 @@
+//! The behaviour that all replicated logs share. The test program of each log includes this
+//! directory with `#[path]`, so every test runs once for each protocol.
+//!
+//! The tests know their protocol through the module `subject` beside the including line.
+//! `raft/tests/it/subject.rs` is an example. It has these items:
+//!
+//! | item | meaning |
+//! |---|---|
+//! | `Cluster` | the `LogCluster` of the protocol |
+//! | `Config`, `ConfigBuilder`, `Message`, `Body`, `Detail` | the types of the protocol |
+//! | `NEEDS_ORDERED_LINKS` | whether a link must end if it loses or repeats a message |
+//! | `TRUNCATES` | whether a follower drops the entries beyond the end of its leader's log |
+//! | `RESIGNS_WITH_HUNG_DISK` | whether a leader steps down if only its own disk hangs |
+//! | `RESIGNS_WITHIN` | the longest time for which a leader without a quorum leads |
+//! | `kind`, `life` | the [`Kind`] of a message, and the start or session that a request names |
+//! | `proposed`, `read_at` | a leader's answers to forwarded requests |
+
+mod disks;
+mod forwarding;
+mod identity;
+mod limits;
+mod membership;
+mod operation;
+pub(crate) mod reads;
+mod rig;
+mod snapshots;
+mod starts;
+mod tickets;
+mod transfer;
+
+pub(crate) use rig::Kind;
+
+use super::subject;

@@ -1,0 +1,51 @@
+//! ZAB as the subject of the tests in `dev/testkit/log_suite/`.
+
+use std::time::Duration;
+
+use synod_core::LogIndex;
+use synod_core::machine::Ticket;
+use synod_core::replication::{ForwardOutcome, ForwardRefusal};
+use synod_zab::Session;
+pub(crate) use synod_zab::{Body, Config, ConfigBuilder, Message, ZabEvent as Detail};
+
+pub(crate) use super::cluster::Cluster;
+use super::suite::Kind;
+
+pub(crate) const NEEDS_ORDERED_LINKS: bool = true;
+pub(crate) const TRUNCATES: bool = true;
+pub(crate) const RESIGNS_WITH_HUNG_DISK: bool = true;
+pub(crate) const RESIGNS_WITHIN: Duration = Duration::from_millis(1_100);
+
+pub(crate) fn kind(body: &Body) -> Kind {
+    match body {
+        Body::Propose(it) => Kind::Entries(it.entries.len()),
+        Body::Snapshot(chunk) => Kind::Chunk(chunk.offset),
+        Body::Request { commands, .. } => Kind::Propose(commands.len()),
+        Body::Read { .. } => Kind::Read,
+        _ => Kind::Other,
+    }
+}
+
+pub(crate) fn life(body: &Body) -> Option<u64> {
+    match body {
+        Body::Request { session, .. } | Body::Read { session, .. } => Some(session.0),
+        _ => None,
+    }
+}
+
+pub(crate) fn proposed(life: u64, first: Ticket, count: u32, outcome: ForwardOutcome) -> Body {
+    Body::Requested {
+        session: Session(life),
+        first,
+        count,
+        outcome,
+    }
+}
+
+pub(crate) fn read_at(life: u64, ticket: Ticket, index: Result<LogIndex, ForwardRefusal>) -> Body {
+    Body::ReadAt {
+        session: Session(life),
+        ticket,
+        index,
+    }
+}
