@@ -79,7 +79,7 @@ pub mod planted;
 mod record;
 
 #[cfg(feature = "std")]
-pub(crate) use codec::{FORMAT, check_format};
+pub(crate) use codec::FORMAT;
 pub use config::{Config, ConfigBuilder};
 pub use event::{Command, Event, OpenTransaction, Outcome, Reason, Rejected, Reply, Role, Waiting};
 #[cfg(feature = "std")]

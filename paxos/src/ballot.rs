@@ -2,9 +2,8 @@
 
 use core::fmt;
 
-use bytes::{Bytes, BytesMut};
+use synod_core::NodeId;
 use synod_core::replicated_log::Stamp;
-use synod_core::{Decode, DecodeError, Encode, NodeId};
 
 /// A ballot: a round and the proposer that owns it (Lamport, *Paxos Made Simple*, §2.2, "proposal
 /// number"). Ballots are ordered by round, then by proposer.
@@ -131,26 +130,8 @@ impl fmt::Debug for Ballot {
     }
 }
 
-/// 16 bytes: round and proposer.
-impl Encode for Ballot {
-    fn encode(&self, out: &mut BytesMut) {
-        self.round.encode(out);
-        self.proposer.encode(out);
-    }
-}
-
-impl Decode for Ballot {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let ballot = Self {
-            round: Decode::decode(input)?,
-            proposer: Decode::decode(input)?,
-        };
-        if ballot.round > Self::LAST_ROUND {
-            return Err(DecodeError::Invalid {
-                what: "ballot",
-                why: "has a round above 2^62",
-            });
-        }
-        Ok(ballot)
-    }
+synod_core::codec! {
+    /// 16 bytes: round and proposer.
+    struct Ballot: "ballot" { round, proposer },
+        require |ballot| ballot.round <= Self::LAST_ROUND => "has a round above 2^62";
 }

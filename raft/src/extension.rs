@@ -3,14 +3,14 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
+use synod_core::codec::formats::{instant, nanos};
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{SnapshotId, SnapshotMeta};
 use synod_core::replication::Round;
-use synod_core::{Decode, DecodeError, Encode, Instant, LogIndex, NodeId};
+use synod_core::{DecodeError, Instant, LogIndex, NodeId};
 
 use crate::Term;
-use crate::tagged::put;
 
 /// A message of protocol version 2. It travels in a [`Propose`](crate::Body::Propose) with a reserved ticket, which a
 /// node of version 1 drops. A cluster with the default settings sends none.
@@ -91,113 +91,56 @@ pub struct Profile {
     pub staged: Option<(SnapshotId, u64)>,
 }
 
-/// One tag for each kind of extension. A tag is never reused for another kind.
-mod tag {
-    pub(super) const LEASE: u8 = 1;
-    pub(super) const GRANTED: u8 = 2;
-    pub(super) const RELEASE: u8 = 3;
-    pub(super) const PROFILE: u8 = 4;
-    pub(super) const SEND_CHUNK: u8 = 5;
-    pub(super) const CHUNK: u8 = 6;
-    pub(super) const QUIESCE: u8 = 7;
-    pub(super) const QUIESCED: u8 = 8;
-    pub(super) const WAKE: u8 = 9;
-}
-
 impl Extension {
     /// The ticket that marks an extension. No proposal has it.
     pub(crate) const TICKET: Ticket = Ticket(u64::MAX - 1);
 
     /// Returns the encoded fields. The content of a chunk is a second command, so that it is not copied.
     pub(crate) fn into_commands(self) -> Vec<Bytes> {
-        let nanos = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
-        let (mut fields, mut content) = (BytesMut::new(), None);
-        let out = &mut fields;
-        match self {
-            Self::Lease {
-                requested,
-                duration,
-            } => put!(out, tag::LEASE, requested.as_nanos(), nanos(duration)),
-            Self::Granted {
-                requested,
-                duration,
-            } => put!(out, tag::GRANTED, requested.as_nanos(), nanos(duration)),
-            Self::Release { term, through } => put!(out, tag::RELEASE, term, through.as_nanos()),
-            Self::Profile(of) => put!(
-                out,
-                tag::PROFILE,
-                of.priority,
-                of.is_witness,
-                of.serves_snapshots,
-                of.snapshot,
-                of.staged
-            ),
-            Self::SendChunk {
-                to,
-                id,
-                offset,
-                max_bytes,
-            } => put!(out, tag::SEND_CHUNK, to, id, offset, max_bytes),
-            Self::Chunk {
-                meta,
-                offset,
-                chunk,
-            } => {
-                put!(out, tag::CHUNK, meta, offset);
-                content = Some(chunk);
-            }
-            Self::Quiesce { round, last } => put!(out, tag::QUIESCE, round, last),
-            Self::Quiesced(round) => put!(out, tag::QUIESCED, round),
-            Self::Wake => out.put_u8(tag::WAKE),
-        }
+        let mut fields = BytesMut::new();
+        ExtensionFormat::encode(&self, &mut fields);
+
+        let content = if let Self::Chunk { chunk, .. } = self {
+            Some(chunk)
+        } else {
+            None
+        };
         [fields.freeze()].into_iter().chain(content).collect()
     }
 
     /// Reads an extension. Ignores bytes after the known fields, so that a later version can add some.
     pub(crate) fn from_commands(commands: &[Bytes]) -> Result<Self, DecodeError> {
         let command = |at: usize| commands.get(at).cloned().unwrap_or_default();
-        let input = &mut command(0);
-        Ok(match u8::decode(input)? {
-            tag::LEASE => Self::Lease {
-                requested: Instant::from_nanos(Decode::decode(input)?),
-                duration: Duration::from_nanos(Decode::decode(input)?),
-            },
-            tag::GRANTED => Self::Granted {
-                requested: Instant::from_nanos(Decode::decode(input)?),
-                duration: Duration::from_nanos(Decode::decode(input)?),
-            },
-            tag::RELEASE => Self::Release {
-                term: Decode::decode(input)?,
-                through: Instant::from_nanos(Decode::decode(input)?),
-            },
-            tag::PROFILE => Self::Profile(Profile {
-                priority: Decode::decode(input)?,
-                is_witness: Decode::decode(input)?,
-                serves_snapshots: Decode::decode(input)?,
-                snapshot: Decode::decode(input)?,
-                staged: Decode::decode(input)?,
-            }),
-            tag::SEND_CHUNK => Self::SendChunk {
-                to: Decode::decode(input)?,
-                id: Decode::decode(input)?,
-                offset: Decode::decode(input)?,
-                max_bytes: Decode::decode(input)?,
-            },
-            tag::CHUNK => Self::Chunk {
-                meta: Decode::decode(input)?,
-                offset: Decode::decode(input)?,
-                chunk: command(1),
-            },
-            tag::QUIESCE => Self::Quiesce {
-                round: Decode::decode(input)?,
-                last: Decode::decode(input)?,
-            },
-            tag::QUIESCED => Self::Quiesced(Decode::decode(input)?),
-            tag::WAKE => Self::Wake,
-            tag => {
-                let what = "raft extension";
-                return Err(DecodeError::Tag { what, tag });
-            }
-        })
+        let mut extension = ExtensionFormat::decode(&mut command(0))?;
+
+        if let Self::Chunk { chunk, .. } = &mut extension {
+            *chunk = command(1);
+        }
+        Ok(extension)
+    }
+}
+
+synod_core::codec! {
+    enum Extension as ExtensionFormat: "raft extension" {
+        1 => Lease { requested as instant, duration as nanos },
+        2 => Granted { requested as instant, duration as nanos },
+        3 => Release { term, through as instant },
+        4 => Profile(Profile { priority, is_witness, serves_snapshots, snapshot, staged }),
+        5 => SendChunk { to, id, offset, max_bytes },
+        6 => Chunk { meta, offset, chunk as SecondCommand },
+        7 => Quiesce { round, last },
+        8 => Quiesced(round),
+        9 => Wake,
+    };
+}
+
+/// The encoding of a field that travels in the second command, and takes no bytes in the first.
+struct SecondCommand;
+
+impl SecondCommand {
+    const fn encode(_: &Bytes, _: &BytesMut) {}
+
+    const fn decode(_: &Bytes) -> Result<Bytes, DecodeError> {
+        Ok(Bytes::new())
     }
 }

@@ -53,7 +53,6 @@ mod relay;
 mod replicated;
 mod restore;
 mod snapshot;
-mod tagged;
 mod types;
 mod witness;
 

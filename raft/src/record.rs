@@ -1,9 +1,8 @@
 //! The durable state of a node besides its log.
 
-use bytes::{Bytes, BytesMut};
+use synod_core::NodeId;
 use synod_core::machine::LogProtocol;
 use synod_core::replication::ProtocolState;
-use synod_core::{Decode, DecodeError, Encode, NodeId};
 
 use crate::Term;
 
@@ -21,18 +20,6 @@ impl ProtocolState for HardState {
     const PROTOCOL: LogProtocol = LogProtocol::Raft;
 }
 
-impl Encode for HardState {
-    fn encode(&self, out: &mut BytesMut) {
-        self.term.encode(out);
-        self.vote.encode(out);
-    }
-}
-
-impl Decode for HardState {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            term: Decode::decode(input)?,
-            vote: Decode::decode(input)?,
-        })
-    }
+synod_core::codec! {
+    struct HardState { term, vote };
 }

@@ -2,9 +2,7 @@
 
 use core::fmt;
 
-use bytes::{Bytes, BytesMut};
 use synod_core::replicated_log::{LogPosition, Stamp};
-use synod_core::{Decode, DecodeError, Encode};
 
 /// A term (Raft §5.1): a period with at most one leader. The term before the first election is 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -46,16 +44,9 @@ impl fmt::Debug for Term {
     }
 }
 
-impl Encode for Term {
-    fn encode(&self, out: &mut BytesMut) {
-        self.0.encode(out);
-    }
-}
-
-impl Decode for Term {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        u64::decode(input).map(Self)
-    }
+synod_core::codec! {
+    struct Term(number);
+    struct Position { term, index };
 }
 
 /// An index in the log, and the term of the entry there. Two logs that agree on one position agree on all entries
@@ -97,21 +88,5 @@ impl From<LogPosition> for Position {
 impl fmt::Debug for Position {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}@{}", self.index, self.term)
-    }
-}
-
-impl Encode for Position {
-    fn encode(&self, out: &mut BytesMut) {
-        self.term.encode(out);
-        self.index.encode(out);
-    }
-}
-
-impl Decode for Position {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            term: Decode::decode(input)?,
-            index: Decode::decode(input)?,
-        })
     }
 }

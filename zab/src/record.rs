@@ -1,9 +1,8 @@
 //! The durable state of a node besides its log.
 
-use bytes::{Bytes, BytesMut};
+use synod_core::LogIndex;
 use synod_core::machine::LogProtocol;
 use synod_core::replication::ProtocolState;
-use synod_core::{Decode, DecodeError, Encode, LogIndex};
 
 use crate::Epoch;
 
@@ -23,31 +22,17 @@ impl ProtocolState for HardState {
     const PROTOCOL: LogProtocol = LogProtocol::Zab;
 }
 
-impl Encode for HardState {
-    fn encode(&self, out: &mut BytesMut) {
-        self.accepted.encode(out);
-        self.current.encode(out);
-        self.settled.encode(out);
-    }
-}
-
-impl Decode for HardState {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let state = Self {
-            accepted: Decode::decode(input)?,
-            current: Decode::decode(input)?,
-            settled: Decode::decode(input)?,
-        };
-        if state.current > state.accepted {
-            let (what, why) = ("zab state", "follows an epoch that it has not accepted");
-            return Err(DecodeError::Invalid { what, why });
-        }
-        Ok(state)
-    }
+synod_core::codec! {
+    struct HardState: "zab state" { accepted, current, settled },
+        require |state| state.current <= state.accepted
+            => "follows an epoch that it has not accepted";
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::BytesMut;
+    use synod_core::{Decode, Encode};
+
     use super::*;
 
     fn is_readable(accepted: u64, current: u64) -> bool {

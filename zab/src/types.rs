@@ -2,9 +2,8 @@
 
 use core::fmt;
 
-use bytes::{Bytes, BytesMut};
+use synod_core::LogIndex;
 use synod_core::replicated_log::{LogPosition, Stamp};
-use synod_core::{Decode, DecodeError, Encode, LogIndex};
 
 /// An epoch: a period with at most one established leader (Junqueira, Reed, Serafini: *Zab*, 2011, §III). The first one
 /// is 1.
@@ -47,16 +46,9 @@ impl fmt::Debug for Epoch {
     }
 }
 
-impl Encode for Epoch {
-    fn encode(&self, out: &mut BytesMut) {
-        self.0.encode(out);
-    }
-}
-
-impl Decode for Epoch {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        u64::decode(input).map(Self)
-    }
+synod_core::codec! {
+    struct Epoch(number);
+    struct Session(number);
 }
 
 /// The id of a transaction in ZooKeeper: its epoch, and a counter that starts at 1 in each epoch.
@@ -105,15 +97,3 @@ impl Zxid {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Session(pub u64);
-
-impl Encode for Session {
-    fn encode(&self, out: &mut BytesMut) {
-        self.0.encode(out);
-    }
-}
-
-impl Decode for Session {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        u64::decode(input).map(Self)
-    }
-}

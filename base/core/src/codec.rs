@@ -1,10 +1,16 @@
 //! The encoding of values for the network and the disk. Frames carry the version, all lengths are
 //! checked, and payloads are not copied.
 
+#[doc(hidden)]
+pub mod formats;
+mod table;
+
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+
+use crate::machine::{ClusterId, GroupId, LinkId, LogIndex, NodeId, StorageId, Ticket};
 
 /// A value that can be encoded as bytes.
 pub trait Encode {
@@ -303,20 +309,12 @@ pub fn decode_count(input: &mut Bytes, what: &'static str) -> Result<usize, Deco
     Ok(count)
 }
 
-macro_rules! newtype {
-    ($($type:ident)*) => {$(
-        impl Encode for crate::machine::$type {
-            fn encode(&self, out: &mut BytesMut) {
-                self.0.encode(out);
-            }
-        }
-
-        impl Decode for crate::machine::$type {
-            fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-                u64::decode(input).map(Self)
-            }
-        }
-    )*};
+crate::codec! {
+    struct NodeId(number);
+    struct GroupId(number);
+    struct ClusterId(number);
+    struct StorageId(number);
+    struct LogIndex(number);
+    struct Ticket(number);
+    struct LinkId(number);
 }
-
-newtype! { NodeId GroupId ClusterId StorageId LogIndex Ticket LinkId }

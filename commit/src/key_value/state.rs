@@ -84,46 +84,28 @@ impl Journaled for Record {
     }
 }
 
-impl Encode for Record {
-    fn encode(&self, out: &mut BytesMut) {
-        match self {
-            Self::Written(writes) => {
-                1_u8.encode(out);
-                writes.encode(out);
-            }
-            Self::Prepared(xid, writes) => {
-                (2_u8, xid.to_string()).encode(out);
-                writes.encode(out);
-            }
-            Self::Finished(xid, decision) => (3_u8, (xid.to_string(), *decision)).encode(out),
-            Self::Register(name, version, value) => {
-                (4_u8, (name.clone(), (*version, value.clone()))).encode(out)
-            }
-        }
-    }
+synod_core::codec! {
+    enum Record: "record of a key-value party" {
+        1 => Written(writes),
+        2 => Prepared(xid as XidText, writes),
+        3 => Finished(xid as XidText, decision),
+        4 => Register(name, version, value),
+    };
 }
 
-impl Decode for Record {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let what = "record of a key-value party";
-        let xid = |input: &mut Bytes| {
-            String::decode(input)?
-                .parse()
-                .map_err(|_| DecodeError::Invalid {
-                    what,
-                    why: "has an invalid branch",
-                })
-        };
-        Ok(match u8::decode(input)? {
-            1 => Self::Written(Decode::decode(input)?),
-            2 => Self::Prepared(xid(input)?, Decode::decode(input)?),
-            3 => Self::Finished(xid(input)?, Decode::decode(input)?),
-            4 => Self::Register(
-                Decode::decode(input)?,
-                Decode::decode(input)?,
-                Decode::decode(input)?,
-            ),
-            tag => return Err(DecodeError::Tag { what, tag }),
+/// The encoding of a branch as its text.
+struct XidText;
+
+impl XidText {
+    fn encode(xid: &Xid, out: &mut BytesMut) {
+        xid.to_string().encode(out);
+    }
+
+    fn decode(input: &mut Bytes) -> Result<Xid, DecodeError> {
+        let text = String::decode(input)?;
+        text.parse().map_err(|_| DecodeError::Invalid {
+            what: "record of a key-value party",
+            why: "has an invalid branch",
         })
     }
 }

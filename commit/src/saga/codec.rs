@@ -2,9 +2,9 @@
 
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use synod_core::codec::formats::{decode_version, nanos};
 use synod_core::codec::{Decode, DecodeError, Encode, encode_len};
 
 use super::instance::{Attempts, CallState, Instance, Progress, Stage};
@@ -43,13 +43,9 @@ impl Encode for Instance {
         encode_plan(&self.plan, out);
         self.id.encode(out);
         self.input.encode(out);
-        for step in &self.steps {
-            step.stage.encode(out);
-            step.result.encode(out);
-            step.attempts.count.encode(out);
-            step.attempts.state.encode(out);
-            step.attempts.last_failure.encode(out);
-        }
+        self.steps
+            .iter()
+            .for_each(|step| ProgressFormat::encode(step, out));
         self.abort_reason.encode(out);
         self.interventions.encode(out);
     }
@@ -58,29 +54,15 @@ impl Encode for Instance {
 impl Decode for Instance {
     fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
         let what = "saga";
-        let found = u8::decode(input)?;
-        if found != VERSION {
-            return Err(DecodeError::Version {
-                what,
-                found,
-                supported: VERSION,
-            });
-        }
+        decode_version(input, what, VERSION)?;
+
         let invalid = |why| DecodeError::Invalid { what, why };
         let (name, groups) = <(String, Vec<Vec<(String, Role)>>)>::decode(input)?;
         let plan = Plan::new(&name, groups).map_err(|_| invalid("has an invalid plan"))?;
         let mut instance = Self::new(&plan, &String::decode(input)?, Bytes::decode(input)?)
             .map_err(|_| invalid("has an invalid id or input"))?;
         for step in &mut instance.steps {
-            *step = Progress {
-                stage: Decode::decode(input)?,
-                result: Decode::decode(input)?,
-                attempts: Attempts {
-                    count: Decode::decode(input)?,
-                    state: Decode::decode(input)?,
-                    last_failure: Decode::decode(input)?,
-                },
-            };
+            *step = ProgressFormat::decode(input)?;
         }
         instance.abort_reason = Decode::decode(input)?;
         instance.interventions = Decode::decode(input)?;
@@ -88,44 +70,13 @@ impl Decode for Instance {
     }
 }
 
-impl Encode for Intervention {
-    fn encode(&self, out: &mut BytesMut) {
-        let nanos = u64::try_from(self.age.as_nanos()).unwrap_or(u64::MAX);
-        nanos.encode(out);
-        self.change.encode(out);
-        self.note.encode(out);
-    }
-}
-
-impl Decode for Intervention {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            age: Duration::from_nanos(Decode::decode(input)?),
-            change: Decode::decode(input)?,
-            note: Decode::decode(input)?,
-        })
-    }
-}
-
-macro_rules! tags {
-    ($type:ident, $what:literal, $($variant:ident = $tag:literal),*) => {
-        impl Encode for $type {
-            fn encode(&self, out: &mut BytesMut) {
-                u8::encode(&match self { $(Self::$variant => $tag),* }, out);
-            }
-        }
-
-        impl Decode for $type {
-            fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-                match u8::decode(input)? {
-                    $($tag => Ok(Self::$variant),)*
-                    tag => Err(DecodeError::Tag { what: $what, tag }),
-                }
-            }
-        }
+synod_core::codec! {
+    struct Intervention { age as nanos, change, note };
+    struct Progress as ProgressFormat {
+        stage, result, attempts: Attempts { count, state, last_failure },
     };
-}
 
-tags! { Role, "role of a step", Compensable = 0, Tcc = 1, Pivot = 2, Retriable = 3 }
-tags! { Stage, "stage of a step", Untouched = 0, MayHaveBegun = 1, Done = 2, Settled = 3 }
-tags! { CallState, "state of a call", Ready = 0, Open = 1, NeedsBackoff = 2, Refused = 3 }
+    enum Role: "role of a step" { 0 => Compensable, 1 => Tcc, 2 => Pivot, 3 => Retriable };
+    enum Stage: "stage of a step" { 0 => Untouched, 1 => MayHaveBegun, 2 => Done, 3 => Settled };
+    enum CallState: "state of a call" { 0 => Ready, 1 => Open, 2 => NeedsBackoff, 3 => Refused };
+}

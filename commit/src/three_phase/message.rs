@@ -1,8 +1,6 @@
 //! Messages and records, and their bytes: the format version and a tag.
 
-use bytes::{Bytes, BytesMut};
 use synod_core::journal::Journaled;
-use synod_core::{Decode, DecodeError, Encode};
 
 use crate::protocol::Decision;
 
@@ -51,63 +49,21 @@ impl Journaled for Record {
     }
 }
 
-/// The tag of a value is its index plus one.
-const MESSAGES: [Message; 8] = [
-    Message::Prepare,
-    Message::Yes,
-    Message::PreCommit,
-    Message::PreAbort,
-    Message::Ack,
-    Message::Decision(Decision::Commit),
-    Message::Decision(Decision::Abort),
-    Message::Restarted,
-];
+synod_core::codec! {
+    enum Message: "message of three-phase commit", version FORMAT {
+        1 => Prepare,
+        2 => Yes,
+        3 => PreCommit,
+        4 => PreAbort,
+        5 => Ack,
+        6 => Decision(Decision::Commit),
+        7 => Decision(Decision::Abort),
+        8 => Restarted,
+    };
 
-const RECORDS: [Record; 3] = [
-    Record::Prepared,
-    Record::Decided(Decision::Commit),
-    Record::Decided(Decision::Abort),
-];
-
-fn encode<T: PartialEq>(value: &T, all: &[T], out: &mut BytesMut) {
-    let tag = (1_u8..).zip(all).find(|(_, known)| *known == value);
-    (FORMAT, tag.expect("the list has all values").0).encode(out);
-}
-
-fn decode<T: Copy>(input: &mut Bytes, all: &[T], what: &'static str) -> Result<T, DecodeError> {
-    let (found, supported) = (u8::decode(input)?, FORMAT);
-    if found != supported {
-        return Err(DecodeError::Version {
-            what,
-            found,
-            supported,
-        });
-    }
-    let tag = u8::decode(input)?;
-    let value = all.get(usize::from(tag.wrapping_sub(1)));
-    value.copied().ok_or(DecodeError::Tag { what, tag })
-}
-
-impl Encode for Message {
-    fn encode(&self, out: &mut BytesMut) {
-        encode(self, &MESSAGES, out);
-    }
-}
-
-impl Decode for Message {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        decode(input, &MESSAGES, "message of three-phase commit")
-    }
-}
-
-impl Encode for Record {
-    fn encode(&self, out: &mut BytesMut) {
-        encode(self, &RECORDS, out);
-    }
-}
-
-impl Decode for Record {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        decode(input, &RECORDS, "record of three-phase commit")
-    }
+    enum Record: "record of three-phase commit", version FORMAT {
+        1 => Prepared,
+        2 => Decided(Decision::Commit),
+        3 => Decided(Decision::Abort),
+    };
 }

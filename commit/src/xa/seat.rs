@@ -7,13 +7,14 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use synod_core::codec::formats::decode_version;
 use synod_core::{Decode, DecodeError, Encode, NodeId};
 
 use super::evidence::Evidence;
 use super::outcome::Answer;
 use super::status::Incident;
 use super::xid::Xid;
-use crate::protocol::{FORMAT, Record, Saved, TransactionId, check_format};
+use crate::protocol::{FORMAT, Record, Saved, TransactionId};
 
 /// The seats of a log. Their numbers are the coordinators' ids, and those of the parties follow.
 pub(super) const SEATS: u64 = 4096;
@@ -127,7 +128,7 @@ impl Encode for Seat {
 
 impl Decode for Seat {
     fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        check_format(input, "seat")?;
+        decode_version(input, "seat", FORMAT)?;
         let (holder, lease_ms) = Decode::decode(input)?;
         let parties = Vec::<String>::decode(input)?;
         let records = Vec::<Record>::decode(input)?;

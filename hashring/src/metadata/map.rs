@@ -4,12 +4,13 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
+use synod_core::codec::formats::decode_version;
 use synod_core::{Chunks, Decode, DecodeError, Encode, LogIndex, StateMachine, StateMachineError};
 
 use super::{
     Change, Command, MAX_ADDRESS, MAX_SHARDS, MapUpdate, Member, Query, Rejected, Response,
 };
-use crate::codec::{decode_version, encode_version};
+use crate::codec::VERSION;
 use crate::epoch::Epoch;
 use crate::limits::{MAX_NODES, MAX_WEIGHT};
 use crate::node_id::NodeId;
@@ -330,7 +331,7 @@ impl<S: Span + Encode + Decode> StateMachine for ShardMap<S> {
 
     fn snapshot(&self) -> Result<Chunks, StateMachineError> {
         let mut out = BytesMut::new();
-        encode_version(&mut out);
+        VERSION.encode(&mut out);
         self.version.encode(&mut out);
         self.migration.encode(&mut out);
         self.members_changed.encode(&mut out);
@@ -356,7 +357,7 @@ fn decode<S: Span + Decode>(input: &mut Bytes) -> Result<ShardMap<S>, DecodeErro
         true => Ok(()),
         false => Err(DecodeError::Invalid { what: WHAT, why }),
     };
-    decode_version(input, WHAT)?;
+    decode_version(input, WHAT, VERSION)?;
     let (version, migration): (u64, u64) = Decode::decode(input)?;
     let members_changed = Decode::decode(input)?;
     let members = Vec::<(u64, Member)>::decode(input)?;

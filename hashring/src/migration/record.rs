@@ -2,12 +2,12 @@
 
 use alloc::collections::BTreeMap;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use synod_core::journal::Journaled;
 use synod_core::{Decode, DecodeError, Encode};
 
 use super::{CatchUp, End, MAX_CURSOR, Step};
-use crate::codec::{decode_version, encode_version};
+use crate::codec::{VERSION, check_len};
 use crate::plan::Plan;
 use crate::span::{HashRange, Span};
 
@@ -63,78 +63,35 @@ impl<S: Span + Encode + Decode + Send + 'static> Journaled for Record<S> {
     }
 }
 
-/// The tag of each variant. A tag is never reused for another variant.
-mod tag {
-    pub(super) const PLAN: u8 = 1;
-    pub(super) const LIFE: u8 = 2;
-    pub(super) const ABORTED: u8 = 3;
-    pub(super) const STEP: u8 = 4;
-    pub(super) const ENDED: u8 = 5;
+synod_core::codec! {
+    /// The first byte is the format version, which is 1.
+    struct Record<S: Span>: "a migration's record", version VERSION { version, note as NoteFormat };
+
+    enum Note<S: Span> as NoteFormat: "a migration's record" {
+        1 => Plan(plan, catch_up),
+        2 => Life(life),
+        3 => Aborted,
+        4 => Step(at, step, cursor via decode_cursor),
+        5 => Ended(at, end),
+    };
+
+    enum Step: "a step of a migration" {
+        1 => Mirror,
+        2 => Copy,
+        3 => CatchUp,
+        4 => Close,
+        5 => Flip,
+        6 => Drop,
+        7 => Undo,
+    };
+
+    enum CatchUp: "how a migration catches up" { 1 => Log, 2 => Mirror };
+    enum End: "the end of a move" { 1 => Moved, 2 => Undone, 3 => Displaced };
 }
 
-const WHAT: &str = "a migration's record";
-
-/// The first byte is the format version, which is 1.
-impl<S: Span + Encode> Encode for Record<S> {
-    fn encode(&self, out: &mut BytesMut) {
-        encode_version(out);
-        self.version.encode(out);
-        match &self.note {
-            Note::Plan(plan, catch_up) => {
-                out.put_u8(tag::PLAN);
-                plan.encode(out);
-                catch_up.encode(out);
-            }
-            Note::Life(life) => {
-                out.put_u8(tag::LIFE);
-                life.encode(out);
-            }
-            Note::Aborted => out.put_u8(tag::ABORTED),
-            Note::Step(at, step, cursor) => {
-                out.put_u8(tag::STEP);
-                at.encode(out);
-                step.encode(out);
-                cursor.encode(out);
-            }
-            Note::Ended(at, end) => {
-                out.put_u8(tag::ENDED);
-                at.encode(out);
-                end.encode(out);
-            }
-        }
-    }
+fn decode_cursor(input: &mut Bytes) -> Result<Option<Bytes>, DecodeError> {
+    let cursor = Option::<Bytes>::decode(input)?;
+    let len = cursor.as_ref().map_or(0, Bytes::len);
+    check_len("a cursor", len, MAX_CURSOR)?;
+    Ok(cursor)
 }
-
-impl<S: Span + Decode> Decode for Record<S> {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        decode_version(input, WHAT)?;
-        let version = Decode::decode(input)?;
-        let note = match u8::decode(input)? {
-            tag::PLAN => Note::Plan(Decode::decode(input)?, Decode::decode(input)?),
-            tag::LIFE => Note::Life(Decode::decode(input)?),
-            tag::ABORTED => Note::Aborted,
-            tag::STEP => {
-                let (at, step) = Decode::decode(input)?;
-                let cursor: Option<Bytes> = Decode::decode(input)?;
-                let len = cursor.as_ref().map_or(0, Bytes::len);
-                if len > MAX_CURSOR {
-                    return Err(DecodeError::TooLong {
-                        what: "a cursor",
-                        len: len as u64,
-                        limit: MAX_CURSOR as u64,
-                    });
-                }
-                Note::Step(at, step, cursor)
-            }
-            tag::ENDED => Note::Ended(Decode::decode(input)?, Decode::decode(input)?),
-            tag => return Err(DecodeError::Tag { what: WHAT, tag }),
-        };
-        Ok(Self { version, note })
-    }
-}
-
-crate::codec::names! { Step, "a step of a migration":
-    Mirror = 1, Copy = 2, CatchUp = 3, Close = 4, Flip = 5, Drop = 6, Undo = 7
-}
-crate::codec::names! { CatchUp, "how a migration catches up": Log = 1, Mirror = 2 }
-crate::codec::names! { End, "the end of a move": Moved = 1, Undone = 2, Displaced = 3 }

@@ -14,50 +14,6 @@ use crate::token::Token;
 use crate::vector::{Actor, Dot, Vector};
 use crate::versions::Seen;
 
-/// Encodes and decodes a struct as these fields, in this order.
-macro_rules! fields {
-    ($type:ty: $($field:ident),*) => {
-        impl synod_core::Encode for $type {
-            fn encode(&self, out: &mut bytes::BytesMut) {
-                $(synod_core::Encode::encode(&self.$field, out);)*
-            }
-        }
-
-        impl synod_core::Decode for $type {
-            fn decode(input: &mut bytes::Bytes) -> Result<Self, synod_core::DecodeError> {
-                Ok(Self { $($field: synod_core::Decode::decode(input)?),* })
-            }
-        }
-    };
-}
-
-/// Encodes and decodes an enum as a tag and the fields of the variant.
-macro_rules! variants {
-    ($type:ty, $what:literal: $($tag:literal => $variant:ident { $($field:ident),* },)*) => {
-        impl synod_core::Encode for $type {
-            fn encode(&self, out: &mut bytes::BytesMut) {
-                match self {$(
-                    Self::$variant { $($field),* } => {
-                        <u8 as synod_core::Encode>::encode(&$tag, out);
-                        $(synod_core::Encode::encode($field, out);)*
-                    }
-                )*}
-            }
-        }
-
-        impl synod_core::Decode for $type {
-            fn decode(input: &mut bytes::Bytes) -> Result<Self, synod_core::DecodeError> {
-                match <u8 as synod_core::Decode>::decode(input)? {
-                    $($tag => Ok(Self::$variant {
-                        $($field: synod_core::Decode::decode(input)?),*
-                    }),)*
-                    tag => Err(synod_core::DecodeError::Tag { what: $what, tag }),
-                }
-            }
-        }
-    };
-}
-
 /// Writes and reads a type as text. The tag names the type and the version of its format.
 macro_rules! text {
     ($type:ty, $what:literal, $tag:literal) => {
@@ -77,53 +33,36 @@ macro_rules! text {
     };
 }
 
-pub(crate) use {fields, variants};
-
-fields!(Entry: siblings, context, dependencies);
-fields!(Exceeded: what, value, limit);
-fields!(Seen: key_hash, context, timestamp);
-fields!(Token: written, read, timestamp, layouts);
 text!(Seen, "the text of a `Seen`", "s1");
 text!(Token, "the text of a `Token`", "t1");
 
-variants! { Limit, "a limit":
-    0 => Key {},
-    1 => Value {},
-    2 => Siblings {},
-    3 => SiblingBytes {},
-    4 => StoredBytes {},
-    5 => Requests {},
-    6 => Backlog {},
-    7 => Actors {},
-    8 => BytesInFlight {},
+synod_core::codec! {
+    struct Actor(number);
+    struct Dot: "a dot" { actor, counter },
+        require |dot| dot.counter != 0 => "its counter must not be 0";
+    struct Sibling { dot, timestamp, value via copied };
+    struct Entry { siblings, context, dependencies };
+    struct Exceeded { what, value, limit };
+    struct Seen { key_hash, context, timestamp };
+    struct Token { written, read, timestamp, layouts };
+
+    enum Limit: "a limit" {
+        0 => Key,
+        1 => Value,
+        2 => Siblings,
+        3 => SiblingBytes,
+        4 => StoredBytes,
+        5 => Requests,
+        6 => Backlog,
+        7 => Actors,
+        8 => BytesInFlight,
+    };
 }
 
-impl Encode for Actor {
-    fn encode(&self, out: &mut BytesMut) {
-        self.0.encode(out);
-    }
-}
-
-impl Decode for Actor {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        u64::decode(input).map(Self)
-    }
-}
-
-impl Encode for Dot {
-    fn encode(&self, out: &mut BytesMut) {
-        (self.actor, self.counter).encode(out);
-    }
-}
-
-impl Decode for Dot {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let actor = Actor::decode(input)?;
-        match u64::decode(input)? {
-            0 => Err(invalid("a dot", "its counter must not be 0")),
-            counter => Ok(Self { actor, counter }),
-        }
-    }
+/// Decodes bytes into a buffer of their own. A slice would keep the whole buffer of the input alive
+/// for as long as the value.
+pub(crate) fn copied(input: &mut Bytes) -> Result<Bytes, DecodeError> {
+    Ok(Bytes::copy_from_slice(&Bytes::decode(input)?))
 }
 
 impl Encode for Vector {
@@ -148,24 +87,6 @@ impl Encode for Key {
 impl Decode for Key {
     fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
         Bytes::decode(input).map(Self::new)
-    }
-}
-
-impl Encode for Sibling {
-    fn encode(&self, out: &mut BytesMut) {
-        (self.dot, self.timestamp).encode(out);
-        self.value.encode(out);
-    }
-}
-
-impl Decode for Sibling {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            dot: Dot::decode(input)?,
-            timestamp: u64::decode(input)?,
-            // A slice would keep the whole buffer of the input alive for as long as the value.
-            value: Bytes::copy_from_slice(&Bytes::decode(input)?),
-        })
     }
 }
 

@@ -5,10 +5,10 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-use synod_core::{Decode, DecodeError, Encode, Instant, LogIndex};
+use synod_core::codec::formats::{instant, nanos};
+use synod_core::{Instant, LogIndex};
 
-use crate::protocol::codec::{duration, nanos, put, text};
+use crate::protocol::codec::text;
 use crate::protocol::{ClientId, Operation, Request};
 
 /// The first byte of every command, query, response and snapshot.
@@ -61,105 +61,25 @@ pub(super) const fn is_renewal(request: &Request) -> bool {
     matches!(request.operation, Operation::Renew { .. })
 }
 
-pub(super) fn check_format(what: &'static str, input: &mut Bytes) -> Result<(), DecodeError> {
-    match u8::decode(input)? {
-        FORMAT => Ok(()),
-        found => Err(DecodeError::Version {
-            what,
-            found,
-            supported: FORMAT,
-        }),
-    }
-}
+synod_core::codec! {
+    struct Position { now as instant, index };
 
-impl Encode for Command {
-    fn encode(&self, out: &mut BytesMut) {
-        match self {
-            Self::Request(request) => put!(out, FORMAT, 1_u8, request),
-            Self::Tick { from, by } => put!(out, FORMAT, 2_u8, from, nanos(*by)),
-            Self::Renewals(requests) => put!(out, FORMAT, 3_u8, requests),
-        }
-    }
-}
+    enum Command: "lock command", version FORMAT {
+        1 => Request(request),
+        2 => Tick { from, by as nanos },
+        3 => Renewals(requests),
+    };
 
-impl Decode for Command {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let what = "lock command";
-        check_format(what, input)?;
-        match u8::decode(input)? {
-            1 => Request::decode(input).map(Self::Request),
-            2 => Ok(Self::Tick {
-                from: Position::decode(input)?,
-                by: duration(input)?,
-            }),
-            3 => Decode::decode(input).map(Self::Renewals),
-            tag => Err(DecodeError::Tag { what, tag }),
-        }
-    }
-}
+    enum Query: "lock query", version FORMAT {
+        1 => Inspect(name via text),
+        2 => Names { after via text, limit },
+        3 => Woken(client),
+        4 => Position,
+    };
 
-impl Encode for Query {
-    fn encode(&self, out: &mut BytesMut) {
-        match self {
-            Self::Inspect(name) => put!(out, FORMAT, 1_u8, name),
-            Self::Names { after, limit } => put!(out, FORMAT, 2_u8, after, limit),
-            Self::Woken(client) => put!(out, FORMAT, 3_u8, client),
-            Self::Position => put!(out, FORMAT, 4_u8),
-        }
-    }
-}
-
-impl Decode for Query {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let what = "lock query";
-        check_format(what, input)?;
-        match u8::decode(input)? {
-            1 => text(input).map(Self::Inspect),
-            2 => Ok(Self::Names {
-                after: text(input)?,
-                limit: u32::decode(input)?,
-            }),
-            3 => ClientId::decode(input).map(Self::Woken),
-            4 => Ok(Self::Position),
-            tag => Err(DecodeError::Tag { what, tag }),
-        }
-    }
-}
-
-impl Encode for Position {
-    fn encode(&self, out: &mut BytesMut) {
-        put!(out, self.now.as_nanos(), self.index);
-    }
-}
-
-impl Decode for Position {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            now: Instant::START + duration(input)?,
-            index: LogIndex::decode(input)?,
-        })
-    }
-}
-
-impl<T: Encode> Encode for Response<T> {
-    fn encode(&self, out: &mut BytesMut) {
-        match self {
-            Self::Done(value) => put!(out, FORMAT, 1_u8, value),
-            Self::Invalid(rule) => put!(out, FORMAT, 2_u8, rule),
-            Self::Full(limit) => put!(out, FORMAT, 3_u8, limit),
-        }
-    }
-}
-
-impl<T: Decode> Decode for Response<T> {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let what = "lock response";
-        check_format(what, input)?;
-        match u8::decode(input)? {
-            1 => T::decode(input).map(Self::Done),
-            2 => String::decode(input).map(Self::Invalid),
-            3 => u64::decode(input).map(Self::Full),
-            tag => Err(DecodeError::Tag { what, tag }),
-        }
-    }
+    enum Response<T>: "lock response", version FORMAT {
+        1 => Done(value),
+        2 => Invalid(rule),
+        3 => Full(limit),
+    };
 }

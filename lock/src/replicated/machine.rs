@@ -9,13 +9,11 @@ use core::fmt;
 use core::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use synod_core::codec::formats::decode_version;
 use synod_core::{Chunks, Decode, Encode, Instant, LogIndex, StateMachine, StateMachineError};
 
-use super::codec::{
-    Command, FORMAT, HANDED_OVER, Position, Query, Response, UPGRADED, check_format, is_renewal,
-};
+use super::codec::{Command, FORMAT, HANDED_OVER, Position, Query, Response, UPGRADED, is_renewal};
 use crate::error::Error;
-use crate::protocol::codec::put;
 use crate::protocol::{ClientId, Notice, Operation, Outcome, Owner, Request};
 use crate::request::{LockRequest, check_text};
 use crate::server::{Applied, LockTable};
@@ -231,7 +229,9 @@ impl StateMachine for LockMachine {
 
     fn snapshot(&self) -> Result<Chunks, StateMachineError> {
         let mut out = BytesMut::from_iter(self.is_upgraded.then_some(UPGRADED));
-        put!(&mut out, FORMAT, self.position, self.seen, self.table);
+        (FORMAT, self.position).encode(&mut out);
+        self.seen.encode(&mut out);
+        self.table.encode(&mut out);
         Ok(out.freeze().into())
     }
 
@@ -239,13 +239,17 @@ impl StateMachine for LockMachine {
         let input = snapshot.collect_bytes()?;
         let is_upgraded = input.starts_with(&[UPGRADED]);
         let mut input = input.slice(usize::from(is_upgraded)..);
-        (self.position, (self.seen, self.table)) = check_format("lock snapshot", &mut input)
-            .and_then(|()| Decode::decode_all(input))
-            .map_err(|error| {
-                StateMachineError::new(format!(
-                    "{error}; start this node with the program and release that wrote the snapshot"
-                ))
-            })?;
+        (self.position, (self.seen, self.table)) = decode_version(
+            &mut input,
+            "lock snapshot",
+            FORMAT,
+        )
+        .and_then(|()| Decode::decode_all(input))
+        .map_err(|error| {
+            StateMachineError::new(format!(
+                "{error}; start this node with the program and release that wrote the snapshot"
+            ))
+        })?;
         self.unseen = self.table.after("").map(|(name, _)| name.clone()).collect();
         self.woken.clear();
         self.is_upgraded = is_upgraded;

@@ -3,11 +3,11 @@
 use alloc::sync::Arc;
 use core::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-use synod_core::{Decode, DecodeError, Encode, Instant};
+use synod_core::Instant;
+use synod_core::codec::formats::{instant, nanos};
 
 use crate::fence::Token;
-use crate::protocol::codec::{duration, nanos, put, text};
+use crate::protocol::codec::text;
 use crate::protocol::{LeaseInfo, LeaseState, Owner};
 use crate::request::Mode;
 
@@ -68,26 +68,9 @@ impl Lease {
     }
 }
 
-impl Encode for Lease {
-    fn encode(&self, out: &mut BytesMut) {
-        put!(out, self.owner, self.label, self.mode, self.state);
-        put!(out, self.since.as_nanos(), self.expires.as_nanos());
-        put!(out, nanos(self.length), self.version, self.is_woken);
-    }
-}
-
-impl Decode for Lease {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            owner: Owner::decode(input)?,
-            label: text(input)?,
-            mode: Mode::decode(input)?,
-            state: LeaseState::decode(input)?,
-            since: Instant::START + duration(input)?,
-            expires: Instant::START + duration(input)?,
-            length: duration(input)?,
-            version: u64::decode(input)?,
-            is_woken: bool::decode(input)?,
-        })
-    }
+synod_core::codec! {
+    struct Lease {
+        owner, label via text, mode, state, since as instant, expires as instant, length as nanos,
+        version, is_woken,
+    };
 }

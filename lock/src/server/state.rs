@@ -3,8 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-use synod_core::{Decode, DecodeError, Encode, Instant};
+use synod_core::Instant;
 
 use super::lease::{Lease, Moment};
 use crate::fence::Token;
@@ -255,22 +254,6 @@ impl LockState {
     }
 }
 
-impl Encode for LockState {
-    fn encode(&self, out: &mut BytesMut) {
-        FORMAT.encode(out);
-        self.leases.encode(out);
-    }
-}
-
-impl Decode for LockState {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        match u8::decode(input)? {
-            FORMAT => Decode::decode(input).map(|leases| Self { leases }),
-            found => Err(DecodeError::Version {
-                what: "lock record",
-                found,
-                supported: FORMAT,
-            }),
-        }
-    }
+synod_core::codec! {
+    struct LockState: "lock record", version FORMAT { leases };
 }

@@ -10,7 +10,7 @@ use bytes::{Bytes, BytesMut};
 use synod_core::{Decode, DecodeError, Encode, Instant};
 
 use super::state::{Applied, LockState};
-use crate::protocol::codec::{put, text};
+use crate::protocol::codec::text;
 use crate::protocol::{Notice, Outcome, Owner, Request, WAITER_TTL};
 
 /// The locks that have a lease. A free lock takes no memory, and an idle one no time.
@@ -113,7 +113,8 @@ impl Encode for LockTable {
     fn encode(&self, out: &mut BytesMut) {
         (self.locks.len() as u64).encode(out);
         for (name, lock) in &self.locks {
-            put!(out, name, lock);
+            name.encode(out);
+            lock.encode(out);
         }
     }
 }

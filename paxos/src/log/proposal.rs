@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use synod_core::replicated_log::{Entries, Entry, EntryKind};
-use synod_core::{Decode, DecodeError, Encode, LogIndex};
+use synod_core::{Decode, Encode, LogIndex};
 
 /// The identity of a proposal: one start of the proposer's machine, and a number that it uses once. Fast rounds
 /// compare proposals by identity, not by their bytes: two clients that propose equal bytes want two entries.
@@ -83,21 +83,10 @@ fn split(payload: &Bytes) -> Option<(Bytes, Bytes)> {
     Some((payload.slice(..at), payload.slice(at..)))
 }
 
-/// 16 bytes.
-impl Encode for ProposalId {
-    fn encode(&self, out: &mut BytesMut) {
-        self.life.encode(out);
-        self.number.encode(out);
-    }
-}
-
-impl Decode for ProposalId {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            life: Decode::decode(input)?,
-            number: Decode::decode(input)?,
-        })
-    }
+synod_core::codec! {
+    /// 16 bytes.
+    struct ProposalId { life, number };
+    struct Votes { first, count, name };
 }
 
 /// Votes in consecutive slots for consecutive proposals, or for blanks.
@@ -148,23 +137,5 @@ impl Votes {
                 Self::push(all, at, id);
             }
         }
-    }
-}
-
-impl Encode for Votes {
-    fn encode(&self, out: &mut BytesMut) {
-        self.first.encode(out);
-        self.count.encode(out);
-        self.name.encode(out);
-    }
-}
-
-impl Decode for Votes {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            first: Decode::decode(input)?,
-            count: Decode::decode(input)?,
-            name: Decode::decode(input)?,
-        })
     }
 }

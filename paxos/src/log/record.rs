@@ -1,9 +1,8 @@
 //! The durable state of a node besides its slots.
 
-use bytes::{Bytes, BytesMut};
+use synod_core::LogIndex;
 use synod_core::machine::LogProtocol;
 use synod_core::replication::ProtocolState;
-use synod_core::{Decode, DecodeError, Encode, LogIndex};
 
 use crate::Ballot;
 
@@ -21,18 +20,6 @@ impl ProtocolState for HardState {
     const PROTOCOL: LogProtocol = LogProtocol::MultiPaxos;
 }
 
-impl Encode for HardState {
-    fn encode(&self, out: &mut BytesMut) {
-        self.promised.encode(out);
-        self.chosen.encode(out);
-    }
-}
-
-impl Decode for HardState {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            promised: Decode::decode(input)?,
-            chosen: Decode::decode(input)?,
-        })
-    }
+synod_core::codec! {
+    struct HardState { promised, chosen };
 }

@@ -2,8 +2,7 @@
 
 use alloc::vec::Vec;
 
-use bytes::{Bytes, BytesMut};
-use synod_core::{Decode, DecodeError, Encode, LogIndex};
+use synod_core::LogIndex;
 
 /// A set of slots: all up to one, and perhaps runs after the first gap.
 #[doc(hidden)]
@@ -168,27 +167,9 @@ impl Clone for SlotSet {
     }
 }
 
-impl Encode for SlotSet {
-    fn encode(&self, out: &mut BytesMut) {
-        self.through.encode(out);
-        self.beyond.encode(out);
-    }
-}
-
-impl Decode for SlotSet {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let slots = Self {
-            through: Decode::decode(input)?,
-            beyond: Decode::decode(input)?,
-        };
-        if !slots.is_in_order() {
-            return Err(DecodeError::Invalid {
-                what: "slot set",
-                why: "has runs that are not apart and in order",
-            });
-        }
-        Ok(slots)
-    }
+synod_core::codec! {
+    struct SlotSet: "slot set" { through, beyond },
+        require Self::is_in_order => "has runs that are not apart and in order";
 }
 
 /// The serialised form of a [`SlotSet`].
@@ -231,6 +212,7 @@ mod tests {
     use super::*;
     use alloc::collections::BTreeSet;
     use synod_core::machine::Rng;
+    use synod_core::{Decode, Encode};
 
     fn listed(slots: &SlotSet) -> BTreeSet<u64> {
         (1..60)

@@ -36,6 +36,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
+use synod_core::codec::formats::decode_version;
 use synod_core::{Decode, DecodeError, Encode, NodeId};
 use synod_quorum::{PaxosQuorums, Quorum, QuorumError, SystemError};
 
@@ -280,14 +281,7 @@ impl Encode for Configuration {
 
 impl Decode for Configuration {
     fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let found = u8::decode(input)?;
-        if found != 1 {
-            return Err(DecodeError::Version {
-                what: "configuration",
-                found,
-                supported: 1,
-            });
-        }
+        decode_version(input, "configuration", 1)?;
         let epoch = u64::decode(input)?;
         let (phase1, phase2) = (take(input)?, take(input)?);
         let phases = PaxosQuorums::new(&phase1, &phase2)

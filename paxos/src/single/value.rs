@@ -2,8 +2,7 @@
 
 use core::fmt;
 
-use bytes::{Bytes, BytesMut};
-use synod_core::{Decode, DecodeError, Encode};
+use bytes::Bytes;
 
 /// The identity of a value: the client that proposed it, and its sequence number there.
 ///
@@ -52,35 +51,8 @@ impl Value {
     }
 }
 
-/// The encoding has 16 bytes: client and sequence.
-impl Encode for ValueId {
-    fn encode(&self, out: &mut BytesMut) {
-        self.client.encode(out);
-        self.sequence.encode(out);
-    }
-}
-
-impl Decode for ValueId {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            client: Decode::decode(input)?,
-            sequence: Decode::decode(input)?,
-        })
-    }
-}
-
-impl Encode for Value {
-    fn encode(&self, out: &mut BytesMut) {
-        self.id.encode(out);
-        self.payload.encode(out);
-    }
-}
-
-impl Decode for Value {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            id: Decode::decode(input)?,
-            payload: Decode::decode(input)?,
-        })
-    }
+synod_core::codec! {
+    /// The encoding has 16 bytes: client and sequence.
+    struct ValueId { client, sequence };
+    struct Value { id, payload };
 }

@@ -11,7 +11,7 @@
 
 // Only this crate knows all protocols. Each module imports only from those listed before it.
 // - `addresses`, `error`, `cluster` and `tls` are checked settings.
-// - `record` and `status` are the state of a node, as operators receive it.
+// - `status` is the state of a node, as operators receive it.
 // - `membership` has the rules of names, founding and addresses, without I/O.
 // - `encoding` has the bytes and digests of values. Serde shows a set as a sequence, so an order
 //   counts only where type and address prove a stored list.
@@ -50,7 +50,6 @@ pub mod limit;
 #[cfg(feature = "lock")]
 pub mod lock;
 mod membership;
-mod record;
 mod recovery_order;
 mod replicated;
 mod rights;

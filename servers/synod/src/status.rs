@@ -5,128 +5,126 @@ use std::time::Duration;
 use synod_core::{LogIndex, NodeId, Status};
 use synod_node::handle::{Histogram, NodeReport};
 
-use crate::record::encoded;
-
-encoded! {
-    /// The role and the progress of a node, and the members that it knows.
-    pub NodeStatus {
-        /// The node.
-        node: NodeId,
-        /// Its [`Role`](crate::Role) in lower case. A later release may have further roles.
-        role: String,
-        /// Its term, ballot or epoch.
-        era: u64,
-        /// The leader, if the node knows one.
-        leader: Option<NodeId>,
-        /// The last entry that the node knows to be committed.
-        committed: LogIndex,
-        /// The last entry in its state machine.
-        applied: LogIndex,
-        /// The last entry on its disk.
-        durable: LogIndex,
-        /// The last entry in its snapshot.
-        snapshot: LogIndex,
-        /// The members that vote.
-        voters: Vec<NodeId>,
-        /// The members that only receive the log.
-        learners: Vec<NodeId>,
-    }
+/// The role and the progress of a node, and the members that it knows.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+pub struct NodeStatus {
+    /// The node.
+    pub node: NodeId,
+    /// Its [`Role`](crate::Role) in lower case. A later release may have further roles.
+    pub role: String,
+    /// Its term, ballot or epoch.
+    pub era: u64,
+    /// The leader, if the node knows one.
+    pub leader: Option<NodeId>,
+    /// The last entry that the node knows to be committed.
+    pub committed: LogIndex,
+    /// The last entry in its state machine.
+    pub applied: LogIndex,
+    /// The last entry on its disk.
+    pub durable: LogIndex,
+    /// The last entry in its snapshot.
+    pub snapshot: LogIndex,
+    /// The members that vote.
+    pub voters: Vec<NodeId>,
+    /// The members that only receive the log.
+    pub learners: Vec<NodeId>,
 }
 
-encoded! {
-    /// The parts of a [`NodeReport`] that a [`NodeStatus`] lacks.
-    pub NodeDetails {
-        /// The version of this crate.
-        version: String,
-        /// The name of the [`Protocol`](crate::Protocol).
-        protocol: String,
-        /// The key that the first leader has drawn.
-        cluster: Option<String>,
-        /// The time since the start.
-        uptime_ms: u64,
-        /// The time since the leader has changed.
-        leader_age_ms: Option<u64>,
-        /// The age of the unfinished write to the disk.
-        write_age_ms: Option<u64>,
-        /// The last entry in the log.
-        last: LogIndex,
-        /// The last entry that was removed from the start of the log.
-        compacted: LogIndex,
-        /// The size of the entries in memory.
-        log_bytes: u64,
-        /// The size of the uncommitted entries.
-        uncommitted_bytes: u64,
-        /// The number of requests under way.
-        outstanding_requests: u64,
-        /// The connected peers.
-        links: Vec<NodeId>,
-        /// The progress of the other members, if this node leads.
-        peers: Vec<PeerDetails>,
-        /// The present work on snapshots.
-        snapshot_activity: String,
-        /// The size of the last snapshot.
-        snapshot_bytes: Option<u64>,
-        /// The reason why the last snapshot has failed.
-        snapshot_error: Option<String>,
-        /// The [`Metrics`](synod_node::Metrics) by name.
-        counters: Vec<(String, u64)>,
-        /// The latencies of commits.
-        commit: Histogram,
-        /// The latencies of writes to the disk.
-        sync: Histogram,
-        /// The latencies of the state machine.
-        apply: Histogram,
-        /// The latencies of reads.
-        read: Histogram,
-    }
+/// The parts of a [`NodeReport`] that a [`NodeStatus`] lacks.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+pub struct NodeDetails {
+    /// The version of this crate.
+    pub version: String,
+    /// The name of the [`Protocol`](crate::Protocol).
+    pub protocol: String,
+    /// The key that the first leader has drawn.
+    pub cluster: Option<String>,
+    /// The time since the start.
+    pub uptime_ms: u64,
+    /// The time since the leader has changed.
+    pub leader_age_ms: Option<u64>,
+    /// The age of the unfinished write to the disk.
+    pub write_age_ms: Option<u64>,
+    /// The last entry in the log.
+    pub last: LogIndex,
+    /// The last entry that was removed from the start of the log.
+    pub compacted: LogIndex,
+    /// The size of the entries in memory.
+    pub log_bytes: u64,
+    /// The size of the uncommitted entries.
+    pub uncommitted_bytes: u64,
+    /// The number of requests under way.
+    pub outstanding_requests: u64,
+    /// The connected peers.
+    pub links: Vec<NodeId>,
+    /// The progress of the other members, if this node leads.
+    pub peers: Vec<PeerDetails>,
+    /// The present work on snapshots.
+    pub snapshot_activity: String,
+    /// The size of the last snapshot.
+    pub snapshot_bytes: Option<u64>,
+    /// The reason why the last snapshot has failed.
+    pub snapshot_error: Option<String>,
+    /// The [`Metrics`](synod_node::Metrics) by name.
+    pub counters: Vec<(String, u64)>,
+    /// The latencies of commits.
+    pub commit: Histogram,
+    /// The latencies of writes to the disk.
+    pub sync: Histogram,
+    /// The latencies of the state machine.
+    pub apply: Histogram,
+    /// The latencies of reads.
+    pub read: Histogram,
 }
 
-encoded! {
-    /// The progress of a peer, as its leader sees it.
-    pub PeerDetails {
-        /// The peer.
-        node: NodeId,
-        /// The last entry that it has acknowledged.
-        matched: LogIndex,
-        /// The size of the entries that are sent and not acknowledged.
-        in_flight_bytes: u64,
-        /// The state of its replication, in the words of the protocol.
-        state: String,
-        /// The time since its last answer.
-        silent_ms: Option<u64>,
-    }
+/// The progress of a peer, as its leader sees it.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+pub struct PeerDetails {
+    /// The peer.
+    pub node: NodeId,
+    /// The last entry that it has acknowledged.
+    pub matched: LogIndex,
+    /// The size of the entries that are sent and not acknowledged.
+    pub in_flight_bytes: u64,
+    /// The state of its replication, in the words of the protocol.
+    pub state: String,
+    /// The time since its last answer.
+    pub silent_ms: Option<u64>,
 }
 
-encoded! {
-    /// The nodes of a cluster with their present addresses, as one of them knows them.
-    pub Roster {
-        /// The node that has answered.
-        node: NodeId,
-        /// The id of its cluster, which is the hash of the name if the cluster has one.
-        cluster_id: u64,
-        /// The name of its cluster.
-        cluster_name: Option<String>,
-        /// The key that the first leader has drawn. It tells clusters with one name apart.
-        cluster_key: Option<String>,
-        /// The members, and the running nodes that are not members, in the order of their ids.
-        entries: Vec<RosterEntry>,
-    }
+/// The nodes of a cluster with their present addresses, as one of them knows them.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+pub struct Roster {
+    /// The node that has answered.
+    pub node: NodeId,
+    /// The id of its cluster, which is the hash of the name if the cluster has one.
+    pub cluster_id: u64,
+    /// The name of its cluster.
+    pub cluster_name: Option<String>,
+    /// The key that the first leader has drawn. It tells clusters with one name apart.
+    pub cluster_key: Option<String>,
+    /// The members, and the running nodes that are not members, in the order of their ids.
+    pub entries: Vec<RosterEntry>,
 }
 
-encoded! {
-    /// The name and the addresses of a node.
-    pub RosterEntry {
-        /// The node.
-        node: NodeId,
-        /// Its name. A node that has lost its volume shares the name with its former self, until it replaces that.
-        name: Option<String>,
-        /// Its address for peers.
-        address: String,
-        /// Its address for clients, if it has announced one.
-        client_address: Option<String>,
-        /// Whether it has answered or called during the last seconds.
-        is_running: bool,
-    }
+/// The name and the addresses of a node.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+pub struct RosterEntry {
+    /// The node.
+    pub node: NodeId,
+    /// Its name. A node that has lost its volume shares the name with its former self, until it replaces that.
+    pub name: Option<String>,
+    /// Its address for peers.
+    pub address: String,
+    /// Its address for clients, if it has announced one.
+    pub client_address: Option<String>,
+    /// Whether it has answered or called during the last seconds.
+    pub is_running: bool,
 }
 
 impl NodeStatus {
@@ -207,4 +205,18 @@ impl NodeDetails {
             .iter()
             .find_map(|(other, count)| (other == name).then_some(*count))
     }
+}
+
+synod_core::codec! {
+    struct NodeStatus {
+        node, role, era, leader, committed, applied, durable, snapshot, voters, learners,
+    };
+    struct NodeDetails {
+        version, protocol, cluster, uptime_ms, leader_age_ms, write_age_ms, last, compacted,
+        log_bytes, uncommitted_bytes, outstanding_requests, links, peers, snapshot_activity,
+        snapshot_bytes, snapshot_error, counters, commit, sync, apply, read,
+    };
+    struct PeerDetails { node, matched, in_flight_bytes, state, silent_ms };
+    struct Roster { node, cluster_id, cluster_name, cluster_key, entries };
+    struct RosterEntry { node, name, address, client_address, is_running };
 }

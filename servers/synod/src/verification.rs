@@ -5,8 +5,6 @@ use std::fmt;
 
 use synod_core::{LogIndex, NodeId};
 
-use crate::record::encoded;
-
 /// The reaction of a node whose state differs from that of a majority of the voters. Without such
 /// a majority, all nodes only report the difference.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -22,21 +20,21 @@ pub enum Divergence {
     Repair,
 }
 
-encoded! {
-    /// A comparison of the states that the members had at one entry.
-    pub Verification {
-        /// The entry.
-        index: LogIndex,
-        /// The entry of the last earlier comparison without a difference, if one is known that
-        /// covers these nodes.
-        agreed: Option<LogIndex>,
-        /// The nodes that were compared, with the hashes of their states.
-        digests: Vec<(NodeId, u64)>,
-        /// The other members, with the reasons. They do not count as a difference.
-        not_compared: Vec<(NodeId, String)>,
-        /// The nodes with the digest on which a majority of the voters agree, if there is one.
-        majority: Vec<NodeId>,
-    }
+/// A comparison of the states that the members had at one entry.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+pub struct Verification {
+    /// The entry.
+    pub index: LogIndex,
+    /// The entry of the last earlier comparison without a difference, if one is known that
+    /// covers these nodes.
+    pub agreed: Option<LogIndex>,
+    /// The nodes that were compared, with the hashes of their states.
+    pub digests: Vec<(NodeId, u64)>,
+    /// The other members, with the reasons. They do not count as a difference.
+    pub not_compared: Vec<(NodeId, String)>,
+    /// The nodes with the digest on which a majority of the voters agree, if there is one.
+    pub majority: Vec<NodeId>,
 }
 
 impl Verification {
@@ -110,6 +108,10 @@ impl fmt::Display for Verification {
             f.write_str(&why.replace(char::is_control, " "))
         })
     }
+}
+
+synod_core::codec! {
+    struct Verification { index, agreed, digests, not_compared, majority };
 }
 
 #[cfg(test)]

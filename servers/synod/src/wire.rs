@@ -7,9 +7,10 @@ mod watchdog;
 
 use std::time::Duration;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use synod_core::client::{ClientRequest, ClientResponse, RequestId};
-use synod_core::{ClusterId, Decode, DecodeError, Encode, LogIndex, NodeId, ReadLevel};
+use synod_core::codec::formats::{boxed, nanos};
+use synod_core::{ClusterId, Decode, DecodeError, LogIndex, NodeId, ReadLevel};
 
 use crate::status::{NodeDetails, NodeStatus, Roster};
 use crate::verification::Verification;
@@ -120,124 +121,44 @@ pub(crate) fn digest(answer: &[u8]) -> u64 {
     xxhash_rust::xxh3::xxh3_64(answer)
 }
 
-/// Writes a tag and the fields after it. A tag is never reused for another kind.
-macro_rules! put {
-    ($out:expr, $tag:expr $(, $field:expr)*) => {{
-        $out.put_u8($tag);
-        $($field.encode($out);)*
-    }};
+synod_core::codec! {
+    enum Request: "request" {
+        0 => Call(Call::Session(request)),
+        1 => Admin(Operation::Status),
+        2 => Admin(Operation::Introduce(node, address)),
+        3 => Admin(Operation::AddLearner(node)),
+        4 => Admin(Operation::RemoveLearner(node)),
+        5 => Admin(Operation::Replace(old, new)),
+        6 => Admin(Operation::Promote(node)),
+        7 => Admin(Operation::Demote(node)),
+        8 => Admin(Operation::Transfer(node)),
+        9 => Admin(Operation::Forget(node)),
+        10 => Admin(Operation::StepDown),
+        11 => Admin(Operation::Details),
+        12 => Admin(Operation::Backup(level)),
+        13 => Admin(Operation::Roster),
+        14 => Admin(Operation::Ready),
+        15 => Admin(Operation::Recover),
+        16 => Admin(Operation::Verify(after)),
+        32 => Hello(cluster, node),
+        33 => Call(Call::Recent(RecentQuery { id, query, max_staleness as nanos, seen, unless })),
+    };
+
+    enum Response: "response" {
+        0 => Call(response),
+        1 => Status(status via boxed),
+        2 => Done(index),
+        3 => Refused(leader, why),
+        4 => Unknown,
+        5 => Unfinished(why),
+        6 => Details(details via extensible),
+        7 => Chunk(chunk),
+        8 => Roster(roster via extensible),
+        9 => Verified(found via extensible),
+    };
 }
 
-impl Encode for Request {
-    fn encode(&self, out: &mut BytesMut) {
-        match self {
-            Self::Call(Call::Session(request)) => put!(out, 0, request),
-            Self::Admin(Operation::Status) => put!(out, 1),
-            Self::Admin(Operation::Introduce(node, address)) => put!(out, 2, node, address),
-            Self::Admin(Operation::AddLearner(node)) => put!(out, 3, node),
-            Self::Admin(Operation::RemoveLearner(node)) => put!(out, 4, node),
-            Self::Admin(Operation::Replace(old, new)) => put!(out, 5, old, new),
-            Self::Admin(Operation::Promote(node)) => put!(out, 6, node),
-            Self::Admin(Operation::Demote(node)) => put!(out, 7, node),
-            Self::Admin(Operation::Transfer(node)) => put!(out, 8, node),
-            Self::Admin(Operation::Forget(node)) => put!(out, 9, node),
-            Self::Admin(Operation::StepDown) => put!(out, 10),
-            Self::Admin(Operation::Details) => put!(out, 11),
-            Self::Admin(Operation::Backup(level)) => put!(out, 12, level),
-            Self::Admin(Operation::Roster) => put!(out, 13),
-            Self::Admin(Operation::Ready) => put!(out, 14),
-            Self::Admin(Operation::Recover) => put!(out, 15),
-            Self::Admin(Operation::Verify(after)) => put!(out, 16, after),
-            Self::Hello(cluster, node) => put!(out, 32, cluster, node),
-            Self::Call(Call::Recent(it)) => {
-                let nanos = u64::try_from(it.max_staleness.as_nanos()).unwrap_or(u64::MAX);
-                put!(out, 33, it.id.0, it.query, nanos, it.seen, it.unless);
-            }
-        }
-    }
-}
-
-impl Decode for Request {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(match u8::decode(input)? {
-            0 => Self::Call(Call::Session(Decode::decode(input)?)),
-            1 => Self::Admin(Operation::Status),
-            2 => Self::Admin(Operation::Introduce(
-                Decode::decode(input)?,
-                Decode::decode(input)?,
-            )),
-            3 => Self::Admin(Operation::AddLearner(Decode::decode(input)?)),
-            4 => Self::Admin(Operation::RemoveLearner(Decode::decode(input)?)),
-            5 => Self::Admin(Operation::Replace(
-                Decode::decode(input)?,
-                Decode::decode(input)?,
-            )),
-            6 => Self::Admin(Operation::Promote(Decode::decode(input)?)),
-            7 => Self::Admin(Operation::Demote(Decode::decode(input)?)),
-            8 => Self::Admin(Operation::Transfer(Decode::decode(input)?)),
-            9 => Self::Admin(Operation::Forget(Decode::decode(input)?)),
-            10 => Self::Admin(Operation::StepDown),
-            11 => Self::Admin(Operation::Details),
-            12 => Self::Admin(Operation::Backup(Decode::decode(input)?)),
-            13 => Self::Admin(Operation::Roster),
-            14 => Self::Admin(Operation::Ready),
-            15 => Self::Admin(Operation::Recover),
-            16 => Self::Admin(Operation::Verify(Decode::decode(input)?)),
-            32 => Self::Hello(Decode::decode(input)?, Decode::decode(input)?),
-            33 => Self::Call(Call::Recent(RecentQuery {
-                id: RequestId(Decode::decode(input)?),
-                query: Decode::decode(input)?,
-                max_staleness: Duration::from_nanos(Decode::decode(input)?),
-                seen: Decode::decode(input)?,
-                unless: Decode::decode(input)?,
-            })),
-            tag => {
-                return Err(DecodeError::Tag {
-                    what: "request",
-                    tag,
-                });
-            }
-        })
-    }
-}
-
-impl Encode for Response {
-    fn encode(&self, out: &mut BytesMut) {
-        match self {
-            Self::Call(response) => put!(out, 0, response),
-            Self::Status(status) => put!(out, 1, status),
-            Self::Done(index) => put!(out, 2, index),
-            Self::Refused(leader, why) => put!(out, 3, leader, why),
-            Self::Unknown => put!(out, 4),
-            Self::Unfinished(why) => put!(out, 5, why),
-            Self::Details(details) => put!(out, 6, details),
-            Self::Chunk(chunk) => put!(out, 7, chunk),
-            Self::Roster(roster) => put!(out, 8, roster),
-            Self::Verified(found) => put!(out, 9, found),
-        }
-    }
-}
-
-impl Decode for Response {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(match u8::decode(input)? {
-            0 => Self::Call(Decode::decode(input)?),
-            1 => Self::Status(Box::new(Decode::decode(input)?)),
-            2 => Self::Done(Decode::decode(input)?),
-            3 => Self::Refused(Decode::decode(input)?, Decode::decode(input)?),
-            4 => Self::Unknown,
-            5 => Self::Unfinished(Decode::decode(input)?),
-            // Skips the fields of later versions.
-            6 => Self::Details(Box::new(Decode::decode(&mut std::mem::take(input))?)),
-            7 => Self::Chunk(Decode::decode(input)?),
-            8 => Self::Roster(Box::new(Decode::decode(&mut std::mem::take(input))?)),
-            9 => Self::Verified(Box::new(Decode::decode(&mut std::mem::take(input))?)),
-            tag => {
-                return Err(DecodeError::Tag {
-                    what: "response",
-                    tag,
-                });
-            }
-        })
-    }
+/// Decodes the last value of a response. Skips the fields of later versions.
+fn extensible<T: Decode>(input: &mut Bytes) -> Result<Box<T>, DecodeError> {
+    boxed(&mut std::mem::take(input))
 }

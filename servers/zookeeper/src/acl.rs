@@ -11,9 +11,6 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
-use bytes::{Bytes, BytesMut};
-use synod_core::{Decode, DecodeError, Encode};
-
 use crate::wire::{Acl, ErrorCode, Id, Permissions};
 use ip::Network;
 
@@ -43,9 +40,9 @@ pub struct Caller {
 /// A scheme whose identities a client gets by a login.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Scheme {
-    Digest = 1,
-    Sasl = 2,
-    X509 = 3,
+    Digest,
+    Sasl,
+    X509,
 }
 
 impl Caller {
@@ -252,37 +249,8 @@ fn size_bytes(acl: &[Acl]) -> usize {
     acl.iter().map(size).sum()
 }
 
-impl Encode for Scheme {
-    fn encode(&self, out: &mut BytesMut) {
-        (*self as u8).encode(out);
-    }
-}
+synod_core::codec! {
+    struct Caller { address as ip, logins, is_super, skips_acls };
 
-impl Decode for Scheme {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let what = "the scheme of a login";
-        let tag = u8::decode(input)?;
-        let found = Self::ALL.into_iter().find(|scheme| *scheme as u8 == tag);
-        found.ok_or(DecodeError::Tag { what, tag })
-    }
-}
-
-impl Encode for Caller {
-    fn encode(&self, out: &mut BytesMut) {
-        ip::encode(self.address, out);
-        self.logins.encode(out);
-        self.is_super.encode(out);
-        self.skips_acls.encode(out);
-    }
-}
-
-impl Decode for Caller {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            address: ip::decode(input)?,
-            logins: Decode::decode(input)?,
-            is_super: Decode::decode(input)?,
-            skips_acls: Decode::decode(input)?,
-        })
-    }
+    enum Scheme: "the scheme of a login" { 1 => Digest, 2 => Sasl, 3 => X509 };
 }

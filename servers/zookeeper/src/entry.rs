@@ -7,6 +7,7 @@ use alloc::string::String;
 use core::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
+use synod_core::codec::formats::decode_version;
 use synod_core::codec::{encode_len, need};
 use synod_core::{Decode, DecodeError, Encode, NodeId};
 
@@ -18,12 +19,8 @@ const VERSION: u8 = 1;
 const REGISTRATION: u8 = 1;
 const BATCH: u8 = 2;
 
-const HANDSHAKE: u8 = 1;
+/// The tag of [`Operation::Requests`].
 const REQUESTS: u8 = 2;
-const EXPIRE: u8 = 3;
-const EXPIRE_ORIGIN: u8 = 4;
-const SWEEP: u8 = 5;
-const LIST: u8 = 6;
 
 /// The length of the version, the tag and the header of a batch.
 const PREFIX_BYTES: usize = 34;
@@ -68,110 +65,82 @@ pub(crate) enum Operation {
     List(NewList),
 }
 
-/// Declares structs whose encoding is that of their fields, in order.
-macro_rules! records {
-    ($($(#[$meta:meta])* struct $name:ident {
-        $($(#[$doc:meta])* $field:ident: $type:ty,)*
-    })*) => {$(
-        $(#[$meta])*
-        pub(crate) struct $name {
-            $($(#[$doc])* pub(crate) $field: $type,)*
-        }
-
-        impl Encode for $name {
-            fn encode(&self, out: &mut BytesMut) {
-                $(self.$field.encode(out);)*
-            }
-        }
-
-        impl Decode for $name {
-            fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-                Ok(Self { $($field: Decode::decode(input)?,)* })
-            }
-        }
-    )*};
+/// A source of batches: one node, from a registration to its next one.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Origin {
+    pub(crate) node: NodeId,
+    pub(crate) generation: u64,
 }
 
-pub(crate) use records;
+/// The connection on which a session was last opened or resumed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Owner {
+    pub(crate) origin: Origin,
+    pub(crate) connection: ConnectionId,
+}
 
-records! {
-    /// A source of batches: one node, from a registration to its next one.
-    #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-    struct Origin {
-        node: NodeId,
-        generation: u64,
-    }
+/// A node's request for a new origin. It takes effect only if the generation is greater than
+/// all earlier ones of the node, so a late registration of a crashed start displaces nothing.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Registration {
+    pub(crate) origin: Origin,
+    /// Tells a start whether the origin is its own. An earlier start may have asked for the
+    /// same generation.
+    pub(crate) nonce: u64,
+}
 
-    /// The connection on which a session was last opened or resumed.
-    #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-    struct Owner {
-        origin: Origin,
-        connection: ConnectionId,
-    }
+/// The beginning of a batch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Header {
+    pub(crate) origin: Origin,
+    /// The number of earlier batches of the origin.
+    pub(crate) number: u64,
+    /// The wall time of all operations, in milliseconds since 1970.
+    pub(crate) unix_ms: u64,
+}
 
-    /// A node's request for a new origin. It takes effect only if the generation is greater than
-    /// all earlier ones of the node, so a late registration of a crashed start displaces nothing.
-    #[derive(Clone, Copy, Debug)]
-    struct Registration {
-        origin: Origin,
-        /// Tells a start whether the origin is its own. An earlier start may have asked for the
-        /// same generation.
-        nonce: u64,
-    }
+/// A client's request for a session.
+#[derive(Clone, Debug)]
+pub(crate) struct Handshake {
+    pub(crate) connection: ConnectionId,
+    pub(crate) timeout: Timeout,
+    pub(crate) password: Password,
+    pub(crate) last_zxid_seen: Zxid,
+    /// The session to resume, or `None` to open one.
+    pub(crate) session: Option<SessionId>,
+    /// The owner of that session in the state of the proposing node.
+    pub(crate) expected_owner: Option<Owner>,
+}
 
-    /// The beginning of a batch.
-    #[derive(Clone, Copy, Debug)]
-    struct Header {
-        origin: Origin,
-        /// The number of earlier batches of the origin.
-        number: u64,
-        /// The wall time of all operations, in milliseconds since 1970.
-        unix_ms: u64,
-    }
+/// The connection that has sent requests, with the settings of its node that affect them.
+#[derive(Debug)]
+pub(crate) struct Sender {
+    pub(crate) session: SessionId,
+    pub(crate) connection: ConnectionId,
+    pub(crate) allows_ttl_nodes: bool,
+    pub(crate) allows_reconfig: bool,
+    pub(crate) enforces_quotas: bool,
+    pub(crate) caller: Caller,
+}
 
-    /// A client's request for a session.
-    #[derive(Clone, Debug)]
-    struct Handshake {
-        connection: ConnectionId,
-        timeout: Timeout,
-        password: Password,
-        last_zxid_seen: Zxid,
-        /// The session to resume, or `None` to open one.
-        session: Option<SessionId>,
-        /// The owner of that session in the state of the proposing node.
-        expected_owner: Option<Owner>,
-    }
+/// A list of members, which takes effect only in place of the one that it was made from.
+#[derive(Debug)]
+pub(crate) struct NewList {
+    /// The connection whose request has led to it.
+    pub(crate) connection: Option<ConnectionId>,
+    pub(crate) expected_version: u64,
+    pub(crate) ensemble: u64,
+    pub(crate) lines: String,
+}
 
-    /// The connection that has sent requests, with the settings of its node that affect them.
-    #[derive(Debug)]
-    struct Sender {
-        session: SessionId,
-        connection: ConnectionId,
-        allows_ttl_nodes: bool,
-        allows_reconfig: bool,
-        enforces_quotas: bool,
-        caller: Caller,
-    }
-
-    /// A list of members, which takes effect only in place of the one that it was made from.
-    #[derive(Debug)]
-    struct NewList {
-        /// The connection whose request has led to it.
-        connection: Option<ConnectionId>,
-        expected_version: u64,
-        ensemble: u64,
-        lines: String,
-    }
-
-    /// The leader's finding that an origin has logged nothing for a long time.
-    #[derive(Debug)]
-    struct Silence {
-        origin: Origin,
-        /// The number of the batch that the leader has waited for. That batch voids the finding.
-        next_batch: u64,
-        /// The longest time-out that has passed.
-        timeout: Timeout,
-    }
+/// The leader's finding that an origin has logged nothing for a long time.
+#[derive(Debug)]
+pub(crate) struct Silence {
+    pub(crate) origin: Origin,
+    /// The number of the batch that the leader has waited for. That batch voids the finding.
+    pub(crate) next_batch: u64,
+    /// The longest time-out that has passed.
+    pub(crate) timeout: Timeout,
 }
 
 /// The name of a connection on its node. A [`Server`](crate::Server) never uses it again.
@@ -299,65 +268,26 @@ impl Decode for Entry {
     }
 }
 
-/// Removes the version of a format, and checks it.
-pub(crate) fn decode_version(
-    input: &mut Bytes,
-    what: &'static str,
-    supported: u8,
-) -> Result<(), DecodeError> {
-    match u8::decode(input)? {
-        found if found == supported => Ok(()),
-        found => Err(DecodeError::Version {
-            what,
-            found,
-            supported,
-        }),
-    }
-}
+synod_core::codec! {
+    struct Origin { node, generation };
+    struct Owner { origin, connection };
+    struct Registration { origin, nonce };
+    struct Header { origin, number, unix_ms };
+    struct Handshake { connection, timeout, password, last_zxid_seen, session, expected_owner };
+    struct Sender {
+        session, connection, allows_ttl_nodes, allows_reconfig, enforces_quotas, caller,
+    };
+    struct NewList { connection, expected_version, ensemble, lines };
+    struct Silence { origin, next_batch, timeout };
 
-impl Encode for Operation {
-    fn encode(&self, out: &mut BytesMut) {
-        match self {
-            Self::Handshake(handshake) => {
-                HANDSHAKE.encode(out);
-                handshake.encode(out);
-            }
-            Self::Requests(sender, requests) => {
-                REQUESTS.encode(out);
-                sender.encode(out);
-                requests.encode(out);
-            }
-            Self::Expire(session, owner) => {
-                EXPIRE.encode(out);
-                session.encode(out);
-                owner.encode(out);
-            }
-            Self::ExpireOrigin(silence) => {
-                EXPIRE_ORIGIN.encode(out);
-                silence.encode(out);
-            }
-            Self::Sweep => SWEEP.encode(out),
-            Self::List(list) => {
-                LIST.encode(out);
-                list.encode(out);
-            }
-        }
-    }
-}
-
-impl Decode for Operation {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let what = "an operation of ZooKeeper";
-        Ok(match u8::decode(input)? {
-            HANDSHAKE => Self::Handshake(Handshake::decode(input)?),
-            REQUESTS => Self::Requests(Sender::decode(input)?, Bytes::decode(input)?),
-            EXPIRE => Self::Expire(SessionId::decode(input)?, Owner::decode(input)?),
-            EXPIRE_ORIGIN => Self::ExpireOrigin(Silence::decode(input)?),
-            SWEEP => Self::Sweep,
-            LIST => Self::List(NewList::decode(input)?),
-            tag => return Err(DecodeError::Tag { what, tag }),
-        })
-    }
+    enum Operation: "an operation of ZooKeeper" {
+        1 => Handshake(handshake),
+        REQUESTS => Requests(sender, requests),
+        3 => Expire(session, owner),
+        4 => ExpireOrigin(silence),
+        5 => Sweep,
+        6 => List(list),
+    };
 }
 
 /// Encodes newtypes of numbers as an unsigned number of the same size.

@@ -11,11 +11,11 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use synod_core::codec::formats::decode_version;
 use synod_core::{Chunks, Decode, DecodeError, Encode, LogIndex, NodeId, StateMachineError};
 
 use crate::entry::{
-    ConnectionId, Entry, Handshake, Header, Operation, Origin, Owner, Registration, Sender,
-    Silence, decode_version,
+    ConnectionId, Entry, Handshake, Header, Operation, Origin, Owner, Registration, Sender, Silence,
 };
 use crate::planted::planted;
 use crate::tree::{Change, Transaction, Tree};

@@ -4,9 +4,8 @@
 use alloc::string::{String, ToString};
 use core::fmt;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 
-use crate::codec::{Decode, DecodeError, Encode};
 use crate::machine::{LogIndex, NodeId};
 use crate::replicated_log::{ReadLevel, Refusal, SessionToken};
 use crate::session::{ClientId, SessionCommand};
@@ -164,183 +163,35 @@ impl From<Refusal> for ClientAnswer {
     }
 }
 
-fn version(input: &mut Bytes, what: &'static str) -> Result<(), DecodeError> {
-    match u8::decode(input)? {
-        VERSION => Ok(()),
-        found => Err(DecodeError::Version {
-            what,
-            found,
-            supported: VERSION,
-        }),
-    }
-}
+crate::codec! {
+    struct RequestId(number);
 
-impl Encode for RequestId {
-    fn encode(&self, out: &mut BytesMut) {
-        self.0.encode(out);
-    }
-}
+    enum ReadLevel: "read level" {
+        0 => Linearizable,
+        1 => Lease,
+        2 => Session(SessionToken(index)),
+        3 => Stale,
+    };
 
-impl Decode for RequestId {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        u64::decode(input).map(Self)
-    }
-}
+    struct ClientRequest: "client request", version VERSION { id, attempt, call as CallFormat };
 
-impl Encode for ReadLevel {
-    fn encode(&self, out: &mut BytesMut) {
-        match self {
-            Self::Linearizable => out.put_u8(0),
-            Self::Lease => out.put_u8(1),
-            Self::Session(token) => {
-                out.put_u8(2);
-                token.0.encode(out);
-            }
-            Self::Stale => out.put_u8(3),
-        }
-    }
-}
+    enum ClientCall as CallFormat: "client request" {
+        0 => Open { nonce },
+        1 => Command { client, seq, below, command },
+        2 => Read { level, query },
+        3 => Close { client },
+    };
 
-impl Decode for ReadLevel {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(match u8::decode(input)? {
-            0 => Self::Linearizable,
-            1 => Self::Lease,
-            2 => Self::Session(SessionToken(Decode::decode(input)?)),
-            3 => Self::Stale,
-            tag => {
-                return Err(DecodeError::Tag {
-                    what: "read level",
-                    tag,
-                });
-            }
-        })
-    }
-}
+    struct ClientResponse: "client response", version VERSION {
+        id, attempt, leader, answer as AnswerFormat,
+    };
 
-impl Encode for ClientRequest {
-    fn encode(&self, out: &mut BytesMut) {
-        out.put_u8(VERSION);
-        self.id.encode(out);
-        self.attempt.encode(out);
-        match &self.call {
-            ClientCall::Open { nonce } => {
-                out.put_u8(0);
-                nonce.encode(out);
-            }
-            ClientCall::Command {
-                client,
-                seq,
-                below,
-                command,
-            } => {
-                out.put_u8(1);
-                client.encode(out);
-                seq.encode(out);
-                below.encode(out);
-                command.encode(out);
-            }
-            ClientCall::Read { query, level } => {
-                out.put_u8(2);
-                level.encode(out);
-                query.encode(out);
-            }
-            ClientCall::Close { client } => {
-                out.put_u8(3);
-                client.encode(out);
-            }
-        }
-    }
-}
-
-impl Decode for ClientRequest {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        version(input, "client request")?;
-        let id = Decode::decode(input)?;
-        let attempt = Decode::decode(input)?;
-        let call = match u8::decode(input)? {
-            0 => ClientCall::Open {
-                nonce: Decode::decode(input)?,
-            },
-            1 => ClientCall::Command {
-                client: Decode::decode(input)?,
-                seq: Decode::decode(input)?,
-                below: Decode::decode(input)?,
-                command: Decode::decode(input)?,
-            },
-            2 => ClientCall::Read {
-                level: Decode::decode(input)?,
-                query: Decode::decode(input)?,
-            },
-            3 => ClientCall::Close {
-                client: Decode::decode(input)?,
-            },
-            tag => {
-                return Err(DecodeError::Tag {
-                    what: "client request",
-                    tag,
-                });
-            }
-        };
-        Ok(Self { id, attempt, call })
-    }
-}
-
-impl Encode for ClientResponse {
-    fn encode(&self, out: &mut BytesMut) {
-        out.put_u8(VERSION);
-        self.id.encode(out);
-        self.attempt.encode(out);
-        self.leader.encode(out);
-        match &self.answer {
-            ClientAnswer::Applied { index, response } => {
-                out.put_u8(0);
-                index.encode(out);
-                response.encode(out);
-            }
-            ClientAnswer::Read { index, response } => {
-                out.put_u8(1);
-                index.encode(out);
-                response.encode(out);
-            }
-            ClientAnswer::NotLeader => out.put_u8(2),
-            ClientAnswer::Busy => out.put_u8(3),
-            ClientAnswer::Unknown => out.put_u8(4),
-            ClientAnswer::Refused(reason) => {
-                out.put_u8(5);
-                reason.encode(out);
-            }
-        }
-    }
-}
-
-impl Decode for ClientResponse {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        version(input, "client response")?;
-        Ok(Self {
-            id: Decode::decode(input)?,
-            attempt: Decode::decode(input)?,
-            leader: Decode::decode(input)?,
-            answer: match u8::decode(input)? {
-                0 => ClientAnswer::Applied {
-                    index: Decode::decode(input)?,
-                    response: Decode::decode(input)?,
-                },
-                1 => ClientAnswer::Read {
-                    index: Decode::decode(input)?,
-                    response: Decode::decode(input)?,
-                },
-                2 => ClientAnswer::NotLeader,
-                3 => ClientAnswer::Busy,
-                4 => ClientAnswer::Unknown,
-                5 => ClientAnswer::Refused(Decode::decode(input)?),
-                tag => {
-                    return Err(DecodeError::Tag {
-                        what: "client response",
-                        tag,
-                    });
-                }
-            },
-        })
-    }
+    enum ClientAnswer as AnswerFormat: "client response" {
+        0 => Applied { index, response },
+        1 => Read { index, response },
+        2 => NotLeader,
+        3 => Busy,
+        4 => Unknown,
+        5 => Refused(reason),
+    };
 }

@@ -5,9 +5,8 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::mem;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 
-use crate::codec::{Decode, DecodeError, Encode};
 use crate::machine::{Ghost, Instant, LogIndex, Ticket, TicketRange};
 use crate::replicated_log::{Entry, Refusal};
 
@@ -343,77 +342,18 @@ impl From<ForwardRefusal> for Refusal {
         }
     }
 }
-impl Encode for ForwardRefusal {
-    fn encode(&self, out: &mut BytesMut) {
-        match self {
-            Self::NotLeader => out.put_u8(1),
-            Self::Busy { limit } => {
-                out.put_u8(2);
-                limit.encode(out);
-            }
-            Self::TooLarge { len, limit } => {
-                out.put_u8(3);
-                len.encode(out);
-                limit.encode(out);
-            }
-            Self::ChangeUnderWay(index) => {
-                out.put_u8(4);
-                index.encode(out);
-            }
-        }
-    }
-}
 
-impl Decode for ForwardRefusal {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(match u8::decode(input)? {
-            1 => Self::NotLeader,
-            2 => Self::Busy {
-                limit: Decode::decode(input)?,
-            },
-            3 => Self::TooLarge {
-                len: Decode::decode(input)?,
-                limit: Decode::decode(input)?,
-            },
-            4 => Self::ChangeUnderWay(Decode::decode(input)?),
-            tag => {
-                return Err(DecodeError::Tag {
-                    what: "denial",
-                    tag,
-                });
-            }
-        })
-    }
-}
+crate::codec! {
+    enum ForwardRefusal: "denial" {
+        1 => NotLeader,
+        2 => Busy { limit },
+        3 => TooLarge { len, limit },
+        4 => ChangeUnderWay(index),
+    };
 
-impl Encode for ForwardOutcome {
-    fn encode(&self, out: &mut BytesMut) {
-        match self {
-            Self::Accepted(index) => {
-                out.put_u8(1);
-                index.encode(out);
-            }
-            Self::Refused(refusal) => {
-                out.put_u8(2);
-                refusal.encode(out);
-            }
-            Self::Unknown => out.put_u8(3),
-        }
-    }
-}
-
-impl Decode for ForwardOutcome {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(match u8::decode(input)? {
-            1 => Self::Accepted(Decode::decode(input)?),
-            2 => Self::Refused(Decode::decode(input)?),
-            3 => Self::Unknown,
-            tag => {
-                return Err(DecodeError::Tag {
-                    what: "outcome",
-                    tag,
-                });
-            }
-        })
-    }
+    enum ForwardOutcome: "outcome" {
+        1 => Accepted(index),
+        2 => Refused(refusal),
+        3 => Unknown,
+    };
 }

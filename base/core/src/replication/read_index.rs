@@ -11,9 +11,6 @@
 
 use alloc::collections::VecDeque;
 
-use bytes::{Bytes, BytesMut};
-
-use crate::codec::{Decode, DecodeError, Encode};
 use crate::machine::{LogIndex, NodeId, Ticket, TicketRange};
 
 /// The number of a leader's request for confirmation, within its term, ballot or epoch (Raft
@@ -24,16 +21,8 @@ use crate::machine::{LogIndex, NodeId, Ticket, TicketRange};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Round(pub u64);
 
-impl Encode for Round {
-    fn encode(&self, out: &mut BytesMut) {
-        self.0.encode(out);
-    }
-}
-
-impl Decode for Round {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        u64::decode(input).map(Self)
-    }
+crate::codec! {
+    struct Round(number);
 }
 
 /// The reads that wait at a leader, in the order of their rounds.

@@ -3,10 +3,10 @@
 
 use core::fmt;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 
 use super::SessionLimits;
-use crate::codec::{Decode, DecodeError, Encode};
+use crate::codec::Encode;
 use crate::machine::LogIndex;
 
 /// The format version that this build writes, and the only one that it reads.
@@ -99,141 +99,46 @@ pub enum SessionResponse {
     Malformed,
 }
 
-fn version(input: &mut Bytes, what: &'static str) -> Result<(), DecodeError> {
-    match u8::decode(input)? {
-        VERSION => Ok(()),
-        found => Err(DecodeError::Version {
-            what,
-            found,
-            supported: VERSION,
-        }),
-    }
+crate::codec! {
+    struct ClientId(index);
+    struct SessionLimits { ttl_ms, sessions, window, cached_bytes };
+
+    enum SessionCommand: "session command", version VERSION {
+        0 => Plain(command),
+        1 => Open { nonce, time },
+        2 => Command { client, seq, below, time, command },
+        3 => Close { client, time },
+        4 => Limits(limits),
+    }, to_bytes = command_to_bytes;
+
+    enum SessionResponse: "session response", version VERSION {
+        0 => Plain(response),
+        1 => Opened(client),
+        2 => Done(response),
+        3 => Stale,
+        4 => Expired,
+        5 => Ahead,
+        6 => Closed,
+        7 => Limited,
+        8 => Malformed,
+    }, to_bytes = response_to_bytes;
 }
 
-impl Encode for ClientId {
-    fn encode(&self, out: &mut BytesMut) {
-        self.0.encode(out);
-    }
+fn command_to_bytes(value: &SessionCommand) -> Bytes {
+    // The version, the tag, the numbers, the length and the command.
+    let len = match value {
+        SessionCommand::Plain(command) => 2 + 4 + command.len(),
+        SessionCommand::Command { command, .. } => 2 + 4 * 8 + 4 + command.len(),
+        SessionCommand::Open { .. } | SessionCommand::Close { .. } | SessionCommand::Limits(_) => 0,
+    };
+    encode_with_capacity(value, len)
 }
 
-impl Decode for ClientId {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        LogIndex::decode(input).map(Self)
-    }
-}
-
-impl Encode for SessionCommand {
-    fn encode(&self, out: &mut BytesMut) {
-        out.put_u8(VERSION);
-        match self {
-            Self::Plain(command) => {
-                out.put_u8(0);
-                command.encode(out);
-            }
-            Self::Open { nonce, time } => {
-                out.put_u8(1);
-                nonce.encode(out);
-                time.encode(out);
-            }
-            Self::Command {
-                client,
-                seq,
-                below,
-                time,
-                command,
-            } => {
-                out.put_u8(2);
-                client.encode(out);
-                seq.encode(out);
-                below.encode(out);
-                time.encode(out);
-                command.encode(out);
-            }
-            Self::Close { client, time } => {
-                out.put_u8(3);
-                client.encode(out);
-                time.encode(out);
-            }
-            Self::Limits(limits) => {
-                out.put_u8(4);
-                limits.encode(out);
-            }
-        }
-    }
-
-    fn to_bytes(&self) -> Bytes {
-        // The version, the tag, the numbers, the length and the command.
-        let len = match self {
-            Self::Plain(command) => 2 + 4 + command.len(),
-            Self::Command { command, .. } => 2 + 4 * 8 + 4 + command.len(),
-            Self::Open { .. } | Self::Close { .. } | Self::Limits(_) => 0,
-        };
-        encode_with_capacity(self, len)
-    }
-}
-
-impl Decode for SessionCommand {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        version(input, "session command")?;
-        Ok(match u8::decode(input)? {
-            0 => Self::Plain(Decode::decode(input)?),
-            1 => Self::Open {
-                nonce: Decode::decode(input)?,
-                time: Decode::decode(input)?,
-            },
-            2 => Self::Command {
-                client: Decode::decode(input)?,
-                seq: Decode::decode(input)?,
-                below: Decode::decode(input)?,
-                time: Decode::decode(input)?,
-                command: Decode::decode(input)?,
-            },
-            3 => Self::Close {
-                client: Decode::decode(input)?,
-                time: Decode::decode(input)?,
-            },
-            4 => Self::Limits(Decode::decode(input)?),
-            tag => {
-                return Err(DecodeError::Tag {
-                    what: "session command",
-                    tag,
-                });
-            }
-        })
-    }
-}
-
-impl Encode for SessionResponse {
-    fn encode(&self, out: &mut BytesMut) {
-        out.put_u8(VERSION);
-        match self {
-            Self::Plain(response) => {
-                out.put_u8(0);
-                response.encode(out);
-            }
-            Self::Opened(client) => {
-                out.put_u8(1);
-                client.encode(out);
-            }
-            Self::Done(response) => {
-                out.put_u8(2);
-                response.encode(out);
-            }
-            Self::Stale => out.put_u8(3),
-            Self::Expired => out.put_u8(4),
-            Self::Ahead => out.put_u8(5),
-            Self::Closed => out.put_u8(6),
-            Self::Limited => out.put_u8(7),
-            Self::Malformed => out.put_u8(8),
-        }
-    }
-
-    fn to_bytes(&self) -> Bytes {
-        let (Self::Plain(response) | Self::Done(response)) = self else {
-            return encode_with_capacity(self, 0);
-        };
-        encode_with_capacity(self, 2 + 4 + response.len())
-    }
+fn response_to_bytes(value: &SessionResponse) -> Bytes {
+    let (SessionResponse::Plain(response) | SessionResponse::Done(response)) = value else {
+        return encode_with_capacity(value, 0);
+    };
+    encode_with_capacity(value, 2 + 4 + response.len())
 }
 
 /// Encodes a value of `len` bytes with one allocation. A buffer that starts empty grows four times
@@ -242,47 +147,4 @@ fn encode_with_capacity(value: &impl Encode, len: usize) -> Bytes {
     let mut out = BytesMut::with_capacity(len);
     value.encode(&mut out);
     out.freeze()
-}
-
-impl Decode for SessionResponse {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        version(input, "session response")?;
-        Ok(match u8::decode(input)? {
-            0 => Self::Plain(Decode::decode(input)?),
-            1 => Self::Opened(Decode::decode(input)?),
-            2 => Self::Done(Decode::decode(input)?),
-            3 => Self::Stale,
-            4 => Self::Expired,
-            5 => Self::Ahead,
-            6 => Self::Closed,
-            7 => Self::Limited,
-            8 => Self::Malformed,
-            tag => {
-                return Err(DecodeError::Tag {
-                    what: "session response",
-                    tag,
-                });
-            }
-        })
-    }
-}
-
-impl Encode for SessionLimits {
-    fn encode(&self, out: &mut BytesMut) {
-        self.ttl_ms.encode(out);
-        self.sessions.encode(out);
-        self.window.encode(out);
-        self.cached_bytes.encode(out);
-    }
-}
-
-impl Decode for SessionLimits {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            ttl_ms: Decode::decode(input)?,
-            sessions: Decode::decode(input)?,
-            window: Decode::decode(input)?,
-            cached_bytes: Decode::decode(input)?,
-        })
-    }
 }

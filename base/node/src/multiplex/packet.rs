@@ -1,7 +1,7 @@
 //! The messages between two multiplexers, and their bytes.
 
-use bytes::{BufMut, Bytes, BytesMut};
-use synod_core::{Decode, DecodeError, Encode, GroupId};
+use bytes::Bytes;
+use synod_core::GroupId;
 
 const VERSION: u8 = 1;
 
@@ -51,64 +51,21 @@ impl Body {
     }
 }
 
-impl Encode for Packet {
-    fn encode(&self, out: &mut BytesMut) {
-        out.put_u8(VERSION);
-        match &self.0 {
-            Body::Open(group, token) => {
-                out.put_u8(1);
-                (*group, token.0).encode(out);
-            }
-            Body::Close(group) => {
-                out.put_u8(2);
-                group.encode(out);
-            }
-            Body::Data(group, token, fragment) => {
-                out.put_u8(3);
-                (*group, token.0).encode(out);
-                fragment.since_protocol.encode(out);
-                fragment.is_last.encode(out);
-                fragment.bytes.encode(out);
-            }
-            Body::AckRequest => out.put_u8(4),
-            Body::Ack => out.put_u8(5),
-        }
-    }
+synod_core::codec! {
+    struct Packet(body), since_protocol = since_protocol;
 
-    fn since_protocol(&self) -> u16 {
-        match &self.0 {
-            Body::Data(_, _, fragment) => fragment.since_protocol,
-            Body::Open(..) | Body::Close(_) | Body::AckRequest | Body::Ack => 1,
-        }
-    }
+    enum Body: "packet of a multiplexer", version VERSION {
+        1 => Open(group, Token(token)),
+        2 => Close(group),
+        3 => Data(group, Token(token), Fragment { since_protocol, is_last, bytes }),
+        4 => AckRequest,
+        5 => Ack,
+    };
 }
 
-impl Decode for Packet {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let what = "packet of a multiplexer";
-        let found = u8::decode(input)?;
-        if found != VERSION {
-            return Err(DecodeError::Version {
-                what,
-                found,
-                supported: VERSION,
-            });
-        }
-        Ok(Self(match u8::decode(input)? {
-            1 => Body::Open(GroupId::decode(input)?, Token(u64::decode(input)?)),
-            2 => Body::Close(GroupId::decode(input)?),
-            3 => Body::Data(
-                GroupId::decode(input)?,
-                Token(u64::decode(input)?),
-                Fragment {
-                    since_protocol: Decode::decode(input)?,
-                    is_last: Decode::decode(input)?,
-                    bytes: Decode::decode(input)?,
-                },
-            ),
-            4 => Body::AckRequest,
-            5 => Body::Ack,
-            tag => return Err(DecodeError::Tag { what, tag }),
-        }))
+fn since_protocol(packet: &Packet) -> u16 {
+    match &packet.0 {
+        Body::Data(_, _, fragment) => fragment.since_protocol,
+        Body::Open(..) | Body::Close(_) | Body::AckRequest | Body::Ack => 1,
     }
 }

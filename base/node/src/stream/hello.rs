@@ -272,32 +272,8 @@ fn unseal(input: &mut Bytes) -> Result<(u8, Bytes), DecodeError> {
     Ok((tag, body))
 }
 
-impl Encode for Hello {
-    fn encode(&self, out: &mut BytesMut) {
-        self.oldest.encode(out);
-        self.newest.encode(out);
-        self.cluster.encode(out);
-        self.groups.encode(out);
-        self.from.encode(out);
-        self.to.encode(out);
-        self.boot.encode(out);
-        self.max_frame.encode(out);
-    }
-}
-
-impl Decode for Hello {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            oldest: u16::decode(input)?,
-            newest: u16::decode(input)?,
-            cluster: ClusterId::decode(input)?,
-            groups: Groups::decode(input)?,
-            from: NodeId::decode(input)?,
-            to: NodeId::decode(input)?,
-            boot: u64::decode(input)?,
-            max_frame: u32::decode(input)?,
-        })
-    }
+synod_core::codec! {
+    struct Hello { oldest, newest, cluster, groups, from, to, boot, max_frame };
 }
 
 fn checksum(tag: u8, body: &[u8]) -> u32 {

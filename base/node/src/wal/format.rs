@@ -13,6 +13,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use synod_core::codec::formats::decode_version;
 use synod_core::codec::{Decode, DecodeError, Encode};
 use synod_core::frame::{self, write_frame};
 use synod_core::replicated_log::{
@@ -51,18 +52,6 @@ macro_rules! number {
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 write!(f, concat!($prefix, "{}"), self.0)
-            }
-        }
-
-        impl Encode for $name {
-            fn encode(&self, out: &mut BytesMut) {
-                self.0.encode(out);
-            }
-        }
-
-        impl Decode for $name {
-            fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-                u64::decode(input).map(Self)
             }
         }
     };
@@ -149,34 +138,13 @@ pub(super) struct Staged {
     pub(super) len: u64,
 }
 
-impl Encode for Staged {
-    fn encode(&self, out: &mut BytesMut) {
-        out.put_u8(slot(self.lane) as u8);
-        self.serial.encode(out);
-        self.id.encode(out);
-        self.len.encode(out);
-    }
-}
+synod_core::codec! {
+    struct Number(number);
+    struct Seq(number);
+    struct Serial(number);
+    struct Staged { lane as LaneFormat, serial, id, len };
 
-impl Decode for Staged {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let lane = match u8::decode(input)? {
-            0 => SnapshotSource::Taken,
-            1 => SnapshotSource::Received,
-            tag => {
-                return Err(DecodeError::Tag {
-                    what: "snapshot lane",
-                    tag,
-                });
-            }
-        };
-        Ok(Self {
-            lane,
-            serial: Decode::decode(input)?,
-            id: Decode::decode(input)?,
-            len: Decode::decode(input)?,
-        })
-    }
+    enum SnapshotSource as LaneFormat: "snapshot lane" { 0 => Taken, 1 => Received };
 }
 
 /// Returns the index of a source of snapshots in arrays.
@@ -256,7 +224,7 @@ impl SegmentHeader {
 
     /// Reads the body of the header's frame.
     pub(super) fn from_body(mut body: Bytes) -> Result<Self, DecodeError> {
-        check_layout(&mut body, "segment")?;
+        decode_version(&mut body, "segment", LAYOUT)?;
         let header = Self {
             log: Decode::decode(&mut body)?,
             seq: Decode::decode(&mut body)?,
@@ -278,18 +246,6 @@ impl SegmentHeader {
             });
         }
         Ok(header)
-    }
-}
-
-/// Reads and checks the layout version.
-pub(super) fn check_layout(body: &mut Bytes, what: &'static str) -> Result<(), DecodeError> {
-    match u8::decode(body)? {
-        LAYOUT => Ok(()),
-        found => Err(DecodeError::Version {
-            what,
-            found,
-            supported: LAYOUT,
-        }),
     }
 }
 

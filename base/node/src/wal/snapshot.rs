@@ -12,13 +12,14 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use synod_core::codec::formats::decode_version;
 use synod_core::codec::{Decode, Encode};
 use synod_core::frame::{HEADER, frame_len, read_frame, write_frame};
 use synod_core::io::StorageError;
 use synod_core::replicated_log::SnapshotId;
 use synod_core::{DecodeError, GroupId};
 
-use super::format::{FileName, LAYOUT, Serial, advise, check_layout};
+use super::format::{FileName, LAYOUT, Serial, advise};
 use super::log_files::{LogDirectory, LogFile};
 
 const MAGIC: [u8; 8] = *b"synodsnp";
@@ -267,7 +268,7 @@ fn check_header(
             });
         }
         let (group, mut body) = read_frame(&mut rest, LONGEST)?;
-        check_layout(&mut body, "snapshot")?;
+        decode_version(&mut body, "snapshot", LAYOUT)?;
         let log = u64::decode(&mut body)?;
         let found = <(Serial, SnapshotId)>::decode(&mut body)?;
         if (group, log, found) != (owner.group, owner.log, expected) {

@@ -4,9 +4,10 @@ use alloc::format;
 use alloc::string::String;
 
 use bytes::{Bytes, BytesMut};
+use synod_core::codec::formats::decode_version;
 use synod_core::{Decode, DecodeError, Encode};
 
-use crate::protocol::{FORMAT, check_format};
+use crate::protocol::FORMAT;
 
 /// The state of an acceptor: the record of one seat in one store.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
@@ -40,22 +41,8 @@ pub fn decode<T: Decode>(value: Bytes) -> Result<Option<T>, String> {
     (record.transpose()).map_err(|error| format!("a record is unreadable: {error}"))
 }
 
-impl Encode for Record {
-    fn encode(&self, out: &mut BytesMut) {
-        (FORMAT, (self.promised, self.accepted)).encode(out);
-        self.value.encode(out);
-    }
-}
-
-impl Decode for Record {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        check_format(input, "record of a seat")?;
-        Ok(Self {
-            promised: Decode::decode(input)?,
-            accepted: Decode::decode(input)?,
-            value: Decode::decode(input)?,
-        })
-    }
+synod_core::codec! {
+    struct Record: "record of a seat", version FORMAT { promised, accepted, value };
 }
 
 impl Encode for Identity {
@@ -67,7 +54,7 @@ impl Encode for Identity {
 
 impl Decode for Identity {
     fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        check_format(input, "identity of a log")?;
+        decode_version(input, "identity of a log", FORMAT)?;
         let (log, (stores, position)) = Decode::decode(input)?;
         Ok(Self {
             log,

@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::Ticket;
 
-use crate::codec::{fields, variants};
 use crate::entry::{Entry, Key};
 use crate::error::Exceeded;
 use crate::partition::weight;
@@ -158,25 +157,27 @@ impl Page {
     }
 }
 
-fields!(Message: body);
-fields!(Write: key, value, seen, dependencies, timestamp, last_writer_wins);
-fields!(Summary: start, layout, wanted, offers, stable, wants_summary);
-fields!(Offer: partition, floor, ceiling, edition);
-fields!(Pull: number, partition, after, digests, floor);
-fields!(Page: number, offer, dependencies, buckets, entries, is_last);
+synod_core::codec! {
+    struct Message { body };
+    struct Write { key, value, seen, dependencies, timestamp, last_writer_wins };
+    struct Summary { start, layout, wanted, offers, stable, wants_summary };
+    struct Offer { partition, floor, ceiling, edition };
+    struct Pull { number, partition, after, digests, floor };
+    struct Page { number, offer, dependencies, buckets, entries, is_last };
 
-variants! { Body, "a message of a replica":
-    0 => Get { ticket, key, max_bytes, layout },
-    1 => Got { ticket, entry, is_filled },
-    2 => Begin { ticket, write },
-    3 => Begun { ticket, entry, dot },
-    4 => Refused { ticket, why },
-    5 => Put { ticket, key, entry, dot },
-    6 => Stored { ticket },
-    7 => Summary { summary },
-    8 => Pull { pull },
-    9 => Page { page },
-    10 => Taken { partition, edition },
-    11 => Large { ticket, bytes },
-    12 => Busy { ticket },
+    enum Body: "a message of a replica" {
+        0 => Get { ticket, key, max_bytes, layout },
+        1 => Got { ticket, entry, is_filled },
+        2 => Begin { ticket, write },
+        3 => Begun { ticket, entry, dot },
+        4 => Refused { ticket, why },
+        5 => Put { ticket, key, entry, dot },
+        6 => Stored { ticket },
+        7 => Summary { summary },
+        8 => Pull { pull },
+        9 => Page { page },
+        10 => Taken { partition, edition },
+        11 => Large { ticket, bytes },
+        12 => Busy { ticket },
+    };
 }

@@ -7,7 +7,6 @@ use alloc::vec::Vec;
 use synod_core::journal::Journaled;
 use synod_core::{ClusterId, NodeId};
 
-use crate::codec::{fields, variants};
 use crate::entry::{Entry, Key};
 use crate::partition::Partition;
 use crate::vector::{Actor, Dot, Vector};
@@ -146,13 +145,15 @@ impl Journaled for Record {
     }
 }
 
-fields!(Record: change);
+synod_core::codec! {
+    struct Record { change };
 
-variants! { Change, "a record of a replica":
-    0 => Start { id, cluster },
-    1 => Actor { actor },
-    2 => Set { key, entry, dot },
-    3 => Raise { partition, floor, dependencies },
-    4 => Drop { partition },
-    5 => Filled { partition, is_filled },
+    enum Change: "a record of a replica" {
+        0 => Start { id, cluster },
+        1 => Actor { actor },
+        2 => Set { key, entry, dot },
+        3 => Raise { partition, floor, dependencies },
+        4 => Drop { partition },
+        5 => Filled { partition, is_filled },
+    };
 }

@@ -1,8 +1,7 @@
 //! The protocol between members, and its bytes. The frame of a message has the format's version.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use synod_core::machine::{StorageId, Ticket};
-use synod_core::{Decode, DecodeError, Encode};
 
 /// A message between two [`Abd`](super::Abd)s.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -58,62 +57,16 @@ pub(super) type Tag = (u64, OperationId);
 /// The id of a read or write: the random id of its node's start, and its ticket.
 pub(super) type OperationId = (u64, Ticket);
 
-impl Encode for Message {
-    fn encode(&self, out: &mut BytesMut) {
-        self.storage.encode(out);
-        match &self.body {
-            Body::Hello(quorums, admitted) => variant(1, &[quorums, admitted], out),
-            Body::Request(id, key, Request::Read(len)) => variant(2, &[id, key, len], out),
-            Body::Request(id, key, Request::Query(len)) => variant(3, &[id, key, len], out),
-            Body::Request(id, key, Request::Store(version)) => variant(4, &[id, key, version], out),
-            Body::Answer(id, Answer { held, is_full }) => variant(5, &[id, held, is_full], out),
-            Body::TooLong(id, len) => variant(6, &[id, len], out),
-        }
-    }
-}
+synod_core::codec! {
+    struct Message { storage, body };
+    struct Version { tag, value };
 
-impl Decode for Message {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let what = "a message of the register";
-        let storage = take(input)?;
-        let body = match take(input)? {
-            1 => Body::Hello(take(input)?, take(input)?),
-            2 => Body::Request(take(input)?, take(input)?, Request::Read(take(input)?)),
-            3 => Body::Request(take(input)?, take(input)?, Request::Query(take(input)?)),
-            4 => Body::Request(take(input)?, take(input)?, Request::Store(take(input)?)),
-            5 => Body::Answer(take(input)?, take(input)?),
-            6 => Body::TooLong(take(input)?, take(input)?),
-            tag => return Err(DecodeError::Tag { what, tag }),
-        };
-        Ok(Self { storage, body })
-    }
-}
-
-impl Decode for Answer {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        take(input).map(|(held, is_full)| Self { held, is_full })
-    }
-}
-
-impl Encode for Version {
-    fn encode(&self, out: &mut BytesMut) {
-        self.tag.encode(out);
-        self.value.encode(out);
-    }
-}
-
-impl Decode for Version {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        take(input).map(|(tag, value)| Self { tag, value })
-    }
-}
-
-/// Encodes the tag of a variant and its fields.
-pub(super) fn variant(tag: u8, fields: &[&dyn Encode], out: &mut BytesMut) {
-    tag.encode(out);
-    fields.iter().for_each(|field| field.encode(out));
-}
-
-pub(super) fn take<T: Decode>(input: &mut Bytes) -> Result<T, DecodeError> {
-    T::decode(input)
+    enum Body: "a message of the register" {
+        1 => Hello(quorums, admitted),
+        2 => Request(id, key, Request::Read(len)),
+        3 => Request(id, key, Request::Query(len)),
+        4 => Request(id, key, Request::Store(version)),
+        5 => Answer(id, Answer { held, is_full }),
+        6 => TooLong(id, len),
+    };
 }

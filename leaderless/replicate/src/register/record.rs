@@ -10,7 +10,8 @@ use synod_core::{Decode, DecodeError, Encode, NodeId};
 use synod_quorum::NodeSet;
 
 use super::error::MixedClusters;
-use super::message::{Version, take, variant};
+use super::message::Version;
+use crate::codec::copied;
 
 /// The size of a register or a request without its key and value. No message needs more.
 pub(super) const OVERHEAD_BYTES: usize = 128;
@@ -116,31 +117,24 @@ impl Journaled for Record {
     }
 }
 
-impl Encode for Record {
-    fn encode(&self, out: &mut BytesMut) {
-        match &self.0 {
-            Change::Identity(own) => {
-                variant(1, &[&own.node, &own.storage, &own.quorums, &own.peers], out);
-                own.admitted_by.bits().encode(out);
-            }
-            Change::Register(key, version) => variant(2, &[key, version], out),
-        }
-    }
+synod_core::codec! {
+    struct Record(change);
+
+    enum Change: "a record of the register" {
+        1 => Identity(Identity { node, storage, quorums via copied, peers, admitted_by as Bits }),
+        2 => Register(key via copied, Version { tag, value via copied }),
+    };
 }
 
-impl Decode for Record {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let what = "a record of the register";
-        match take(input)? {
-            1 => Ok(Self(Change::Identity(Identity {
-                node: take(input)?,
-                storage: take(input)?,
-                quorums: Bytes::copy_from_slice(&Bytes::decode(input)?),
-                peers: take(input)?,
-                admitted_by: NodeSet::from_bits(take(input)?),
-            }))),
-            2 => Ok(Self::register(&Bytes::decode(input)?, take(input)?)),
-            tag => Err(DecodeError::Tag { what, tag }),
-        }
+/// The encoding of a set of members as its bits.
+struct Bits;
+
+impl Bits {
+    fn encode(members: &NodeSet, out: &mut BytesMut) {
+        members.bits().encode(out);
+    }
+
+    fn decode(input: &mut Bytes) -> Result<NodeSet, DecodeError> {
+        Decode::decode(input).map(NodeSet::from_bits)
     }
 }

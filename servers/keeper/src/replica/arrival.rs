@@ -147,41 +147,9 @@ impl Import {
     }
 }
 
-impl Encode for Import {
-    fn encode(&self, out: &mut BytesMut) {
-        (self.rank(), (self.length, self.checksum)).encode(out);
-    }
-}
-
-impl Decode for Import {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let ((epoch, zxid), (length, checksum)) = Decode::decode(input)?;
-        Ok(Self {
-            epoch,
-            zxid,
-            length,
-            checksum,
-        })
-    }
-}
-
-impl Encode for Progress {
-    fn encode(&self, out: &mut BytesMut) {
-        self.offers.encode(out);
-        (self.winner, (self.received, self.is_complete)).encode(out);
-    }
-}
-
-impl Decode for Progress {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let (offers, (winner, (received, is_complete))) = Decode::decode(input)?;
-        Ok(Self {
-            offers,
-            winner,
-            received,
-            is_complete,
-        })
-    }
+synod::core::codec! {
+    struct Import { epoch, zxid, length, checksum };
+    struct Progress { offers, winner, received, is_complete };
 }
 
 impl Encode for Entry {

@@ -3,12 +3,10 @@
 //! They are commands of a session that cannot exist. So they carry the time like any command, and a node of a release
 //! without them applies nothing.
 
-use bytes::{BufMut as _, Bytes, BytesMut};
 use synod_core::client::ClientCall;
 use synod_core::session::ClientId;
-use synod_core::{Decode, DecodeError, Encode, LogIndex, NodeId};
+use synod_core::{Encode, LogIndex, NodeId};
 
-use crate::record::encoded;
 use crate::verification::Verification;
 
 /// The session of all controls. A server refuses clients that claim it.
@@ -34,14 +32,13 @@ pub(crate) enum Control {
     Repair(Transfer),
 }
 
-encoded! {
-    /// The transfer of a state from a donor to a receiver.
-    pub(crate) Transfer {
-        from: NodeId,
-        to: NodeId,
-        /// Tells this attempt from earlier ones.
-        nonce: u64,
-    }
+/// The transfer of a state from a donor to a receiver.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub(crate) struct Transfer {
+    pub(crate) from: NodeId,
+    pub(crate) to: NodeId,
+    /// Tells this attempt from earlier ones.
+    pub(crate) nonce: u64,
 }
 
 impl Control {
@@ -55,36 +52,22 @@ impl Control {
     }
 }
 
-impl Encode for Control {
-    fn encode(&self, out: &mut BytesMut) {
-        match self {
-            Self::Upgrade { common, first } => (0_u8, (*common, *first)).encode(out),
-            Self::Timer => out.put_u8(1),
-            Self::Compare => out.put_u8(2),
-            Self::Verdict(found) => (3_u8, found.clone()).encode(out),
-            Self::Repair(transfer) => (4_u8, transfer.clone()).encode(out),
-        }
-    }
-}
+synod_core::codec! {
+    struct Transfer { from, to, nonce };
 
-impl Decode for Control {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        match u8::decode(input)? {
-            0 => Decode::decode(input).map(|(common, first)| Self::Upgrade { common, first }),
-            1 => Ok(Self::Timer),
-            2 => Ok(Self::Compare),
-            3 => Decode::decode(input).map(Self::Verdict),
-            4 => Decode::decode(input).map(Self::Repair),
-            tag => Err(DecodeError::Tag {
-                what: "control",
-                tag,
-            }),
-        }
-    }
+    enum Control: "control" {
+        0 => Upgrade { common, first },
+        1 => Timer,
+        2 => Compare,
+        3 => Verdict(found),
+        4 => Repair(transfer),
+    };
 }
 
 #[cfg(test)]
 mod tests {
+    use synod_core::Decode;
+
     use super::*;
 
     #[test]

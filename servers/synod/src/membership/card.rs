@@ -5,68 +5,63 @@ use synod_core::frame::{read_frame, write_frame};
 use synod_core::{Decode as _, Encode as _, GroupId, LogIndex, NodeId, Status};
 
 use crate::addresses::{parse_address, parse_name};
-use crate::record::encoded;
 
 /// The most earlier addresses in a contact.
 const FORMER: usize = 4;
 
-encoded! {
-    /// The question and the answer of every inquiry, and the content of the file `members`. A later version may add
-    /// fields at the end.
-    pub(crate) Card {
-        own: Contact,
-        /// The names of the founders, while this named node has not started its log.
-        waits_with: Vec<String>,
-        /// Whether this waiting node has heard from a started one during the last seconds.
-        sees_cluster: bool,
-        /// Whether this waiting node has run for long enough to be called by every node that knows it.
-        has_listened: bool,
-        /// The first voters of a cluster of named nodes, in ascending order.
-        founders: Vec<NodeId>,
-        /// The key of the cluster, if the log of this node has it.
-        key: Option<u64>,
-        /// Whether the node has a key or an entry.
-        has_data: bool,
-        view: View,
-        /// The other members.
-        others: Vec<Contact>,
-        /// The sender's clock, in ms since the Unix epoch; 0 in the file.
-        unix_ms: u64,
-    }
+/// The question and the answer of every inquiry, and the content of the file `members`. A later version may add
+/// fields at the end.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub(crate) struct Card {
+    pub(crate) own: Contact,
+    /// The names of the founders, while this named node has not started its log.
+    pub(crate) waits_with: Vec<String>,
+    /// Whether this waiting node has heard from a started one during the last seconds.
+    pub(crate) sees_cluster: bool,
+    /// Whether this waiting node has run for long enough to be called by every node that knows it.
+    pub(crate) has_listened: bool,
+    /// The first voters of a cluster of named nodes, in ascending order.
+    pub(crate) founders: Vec<NodeId>,
+    /// The key of the cluster, if the log of this node has it.
+    pub(crate) key: Option<u64>,
+    /// Whether the node has a key or an entry.
+    pub(crate) has_data: bool,
+    pub(crate) view: View,
+    /// The other members.
+    pub(crate) others: Vec<Contact>,
+    /// The sender's clock, in ms since the Unix epoch; 0 in the file.
+    pub(crate) unix_ms: u64,
 }
 
-encoded! {
-    /// The name and the addresses of a node.
-    pub(crate) Contact {
-        node: NodeId,
-        name: Option<String>,
-        address: String,
-        client_address: Option<String>,
-        /// Grows with each change by the node itself. It is 0 if only another node's settings name the address.
-        edition: u64,
-        /// Earlier addresses for peers. An entry of a list that has one of them is outdated.
-        former: Vec<String>,
-        release: Release,
-    }
+/// The name and the addresses of a node.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub(crate) struct Contact {
+    pub(crate) node: NodeId,
+    pub(crate) name: Option<String>,
+    pub(crate) address: String,
+    pub(crate) client_address: Option<String>,
+    /// Grows with each change by the node itself. It is 0 if only another node's settings name the address.
+    pub(crate) edition: u64,
+    /// Earlier addresses for peers. An entry of a list that has one of them is outdated.
+    pub(crate) former: Vec<String>,
+    pub(crate) release: Release,
 }
 
-encoded! {
-    /// The release of the application on a node.
-    pub(crate) Release {
-        version: u32,
-        /// The variants of its commands. Empty if they are unknown.
-        commands: Vec<String>,
-    }
+/// The release of the application on a node.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub(crate) struct Release {
+    pub(crate) version: u32,
+    /// The variants of its commands. Empty if they are unknown.
+    pub(crate) commands: Vec<String>,
 }
 
-encoded! {
-    /// A committed membership. With the index 0, it may be an uncommitted one of a restarted node.
-    pub(crate) View {
-        /// An index at which it was in force.
-        index: LogIndex,
-        voters: Vec<NodeId>,
-        learners: Vec<NodeId>,
-    }
+/// A committed membership. With the index 0, it may be an uncommitted one of a restarted node.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub(crate) struct View {
+    /// An index at which it was in force.
+    pub(crate) index: LogIndex,
+    pub(crate) voters: Vec<NodeId>,
+    pub(crate) learners: Vec<NodeId>,
 }
 
 impl Card {
@@ -167,4 +162,13 @@ pub(crate) fn is_left_out<'a>(node: NodeId, cards: impl Iterator<Item = &'a Card
 fn is_unspecified(address: &str) -> bool {
     let address = address.parse::<std::net::SocketAddr>();
     address.is_ok_and(|address| address.ip().is_unspecified())
+}
+
+synod_core::codec! {
+    struct Card {
+        own, waits_with, sees_cluster, has_listened, founders, key, has_data, view, others, unix_ms,
+    };
+    struct Contact { node, name, address, client_address, edition, former, release };
+    struct Release { version, commands };
+    struct View { index, voters, learners };
 }

@@ -1,5 +1,6 @@
 //! Golden bytes. The tags 0 to 4 of both directions are those of the first release of `synod-kv`.
 
+use synod_core::Encode;
 use synod_core::client::{ClientAnswer, ClientCall};
 use synod_node::handle::Histogram;
 

@@ -67,7 +67,7 @@ pub(super) fn spell(address: IpAddr) -> String {
 }
 
 /// Appends the version of the protocol, 4 or 6, and the address.
-pub(super) fn encode(address: IpAddr, out: &mut BytesMut) {
+pub(super) fn encode(address: &IpAddr, out: &mut BytesMut) {
     match address {
         IpAddr::V4(address) => {
             out.put_u8(4);

@@ -3,8 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-use synod_core::{Decode, DecodeError, Encode, Instant};
+use synod_core::{Decode, DecodeError, Instant};
 use synod_lock::protocol::{Notice, Outcome, Request};
 use synod_lock::server::LockState;
 use zookeeper_client::Stat;
@@ -63,28 +62,6 @@ pub(super) fn time_of(stat: &Stat) -> Instant {
     Instant::START + Duration::from_millis(stat.mtime.try_into().unwrap_or(0))
 }
 
-impl Encode for Record {
-    fn encode(&self, out: &mut BytesMut) {
-        FORMAT.encode(out);
-        self.origin.encode(out);
-        self.before.encode(out);
-        self.request.encode(out);
-    }
-}
-
-impl Decode for Record {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        match u8::decode(input)? {
-            FORMAT => Ok(Self {
-                origin: Decode::decode(input)?,
-                before: LockState::decode(input)?,
-                request: Request::decode(input)?,
-            }),
-            found => Err(DecodeError::Version {
-                what: "node of a lock",
-                found,
-                supported: FORMAT,
-            }),
-        }
-    }
+synod_core::codec! {
+    struct Record: "node of a lock", version FORMAT { origin, before, request };
 }

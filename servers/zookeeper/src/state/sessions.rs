@@ -8,7 +8,7 @@ use synod_core::codec::{decode_count, encode_len};
 use synod_core::{Decode, DecodeError, Encode, NodeId};
 
 use super::{SessionInfo, State};
-use crate::entry::{ConnectionId, Origin, Owner, Password, Timeout, records};
+use crate::entry::{ConnectionId, Origin, Owner, Password, Timeout};
 use crate::tree::Tree;
 use crate::wire::{SessionId, Zxid};
 
@@ -21,14 +21,12 @@ pub(crate) struct Sessions {
     origins: BTreeMap<Origin, OriginRow>,
 }
 
-records! {
-    /// The replicated part of a session.
-    #[derive(Clone, Copy, Debug)]
-    struct Session {
-        timeout: Timeout,
-        password: Password,
-        owner: Owner,
-    }
+/// The replicated part of a session.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Session {
+    pub(crate) timeout: Timeout,
+    pub(crate) password: Password,
+    pub(crate) owner: Owner,
 }
 
 /// The progress of an origin, and the sessions that it owns.
@@ -216,4 +214,8 @@ impl Decode for Sessions {
         }
         Ok(table)
     }
+}
+
+synod_core::codec! {
+    struct Session { timeout, password, owner };
 }

@@ -3,10 +3,7 @@
 
 use alloc::vec::Vec;
 
-use bytes::{Bytes, BytesMut};
-
 use super::{Identity, IdentitySource, Introduced};
-use crate::codec::{Decode, DecodeError, Encode};
 use crate::machine::{ClusterKey, NodeId, mix};
 use crate::replicated_log::Stamp;
 
@@ -125,22 +122,8 @@ impl Introduced {
     }
 }
 
-impl Encode for ClusterRecord {
-    fn encode(&self, out: &mut BytesMut) {
-        self.key.0.encode(out);
-        self.proposed.encode(out);
-        self.is_final.encode(out);
-    }
-}
-
-impl Decode for ClusterRecord {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            key: ClusterKey(Decode::decode(input)?),
-            proposed: Decode::decode(input)?,
-            is_final: Decode::decode(input)?,
-        })
-    }
+crate::codec! {
+    struct ClusterRecord { key: ClusterKey(key), proposed, is_final };
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use core::fmt;
 use bytes::{Bytes, BytesMut};
 
 use super::{ClusterRecord, StorageStart, StorageStarts};
-use crate::codec::{Decode, DecodeError, Encode};
+use crate::codec::{Decode, Encode};
 use crate::machine::{ClusterKey, NodeId, StorageId, Ticket};
 use crate::replicated_log::Stamp;
 
@@ -159,40 +159,7 @@ impl fmt::Display for IdentityEvent {
     }
 }
 
-impl Encode for KnownStorage {
-    fn encode(&self, out: &mut BytesMut) {
-        self.storage.encode(out);
-        self.start.encode(out);
-    }
-}
-
-impl Decode for KnownStorage {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            storage: Decode::decode(input)?,
-            start: Decode::decode(input)?,
-        })
-    }
-}
-
-impl Encode for Introduction {
-    fn encode(&self, out: &mut BytesMut) {
-        self.storage.encode(out);
-        self.starts.encode(out);
-        self.cluster.encode(out);
-        self.follows.encode(out);
-        self.known.encode(out);
-    }
-}
-
-impl Decode for Introduction {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            storage: Decode::decode(input)?,
-            starts: Decode::decode(input)?,
-            cluster: Decode::decode(input)?,
-            follows: Decode::decode(input)?,
-            known: Decode::decode(input)?,
-        })
-    }
+crate::codec! {
+    struct KnownStorage { storage, start };
+    struct Introduction { storage, starts, cluster, follows, known };
 }

@@ -2,10 +2,6 @@
 
 use alloc::vec::Vec;
 
-use bytes::{Bytes, BytesMut};
-
-use crate::codec::{Decode, DecodeError, Encode};
-
 /// The number of starts whose tokens are kept. For older starts, only the number is compared.
 const REMEMBERED: usize = 64;
 
@@ -67,51 +63,22 @@ impl StorageStarts {
     }
 }
 
-impl Encode for StorageStart {
-    fn encode(&self, out: &mut BytesMut) {
-        self.number.encode(out);
-        self.token.encode(out);
-    }
+crate::codec! {
+    struct StorageStart { number, token };
+    struct StorageStarts: "starts of a storage" { number, tokens },
+        require tokens_fit => "the tokens do not fit the number";
 }
 
-impl Decode for StorageStart {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            number: Decode::decode(input)?,
-            token: Decode::decode(input)?,
-        })
-    }
-}
-
-impl Encode for StorageStarts {
-    fn encode(&self, out: &mut BytesMut) {
-        self.number.encode(out);
-        self.tokens.encode(out);
-    }
-}
-
-impl Decode for StorageStarts {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let starts = Self {
-            number: Decode::decode(input)?,
-            tokens: Decode::decode(input)?,
-        };
-        // The limit is never reached, and leaves room for the next number.
-        let counts = starts.number <= 1 << 62;
-        if !counts || starts.tokens.len() > REMEMBERED || starts.tokens.len() as u64 > starts.number
-        {
-            return Err(DecodeError::Invalid {
-                what: "starts of a storage",
-                why: "the tokens do not fit the number",
-            });
-        }
-        Ok(starts)
-    }
+fn tokens_fit(starts: &StorageStarts) -> bool {
+    // The limit is never reached, and leaves room for the next number.
+    let counts = starts.number <= 1 << 62;
+    counts && starts.tokens.len() <= REMEMBERED && starts.tokens.len() as u64 <= starts.number
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::codec::{Decode, Encode};
 
     #[test]
     fn a_storage_knows_its_own_starts() {

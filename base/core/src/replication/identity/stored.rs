@@ -142,22 +142,8 @@ impl Decode for StoredIdentity {
     }
 }
 
-impl Encode for Sighting {
-    fn encode(&self, out: &mut BytesMut) {
-        (self.node, self.key.0).encode(out);
-        (self.storage, self.start).encode(out);
-    }
-}
-
-impl Decode for Sighting {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            node: Decode::decode(input)?,
-            key: ClusterKey(Decode::decode(input)?),
-            storage: Decode::decode(input)?,
-            start: Decode::decode(input)?,
-        })
-    }
+crate::codec! {
+    struct Sighting { node, key: ClusterKey(key), storage, start };
 }
 
 #[cfg(test)]
