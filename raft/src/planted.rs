@@ -86,29 +86,8 @@ pub enum LeaseBug {
     GrantForgotten,
 }
 
-/// Whether a bug is planted in a node. Without the feature, this is `false` at compile time.
-macro_rules! planted {
-    ($node:expr, ChangeBug::$bug:ident) => {{
-        #[cfg(feature = "planted")]
-        let planted = $node.config.planted_change == Some(crate::planted::ChangeBug::$bug);
-        #[cfg(not(feature = "planted"))]
-        let planted = false;
-        planted
-    }};
-    ($node:expr, LeaseBug::$bug:ident) => {{
-        #[cfg(feature = "planted")]
-        let planted = $node.config.planted_lease == Some(crate::planted::LeaseBug::$bug);
-        #[cfg(not(feature = "planted"))]
-        let planted = false;
-        planted
-    }};
-    ($node:expr, $bug:ident) => {{
-        #[cfg(feature = "planted")]
-        let planted = $node.config.planted == Some(crate::planted::Bug::$bug);
-        #[cfg(not(feature = "planted"))]
-        let planted = false;
-        planted
-    }};
+synod_core::define_planted! {
+    crate::planted::Bug, in .config.planted;
+    ChangeBug = crate::planted::ChangeBug, in .config.planted_change;
+    LeaseBug = crate::planted::LeaseBug, in .config.planted_lease
 }
-
-pub(crate) use planted;

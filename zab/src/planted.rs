@@ -59,15 +59,4 @@ impl Bug {
     ];
 }
 
-/// Whether this bug is planted in a node; `false` at compile time without the feature.
-macro_rules! planted {
-    ($node:expr, $bug:ident) => {{
-        #[cfg(feature = "planted")]
-        let planted = $node.config.planted == Some(crate::planted::Bug::$bug);
-        #[cfg(not(feature = "planted"))]
-        let planted = false;
-        planted
-    }};
-}
-
-pub(crate) use planted;
+synod_core::define_planted!(crate::planted::Bug, in .config.planted);

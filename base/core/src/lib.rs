@@ -37,6 +37,7 @@ pub mod journal;
 pub mod machine;
 #[cfg(feature = "std")]
 pub mod mem;
+mod planted;
 mod released;
 pub mod replicated_log;
 pub mod replication;

@@ -36,19 +36,4 @@ std::thread_local! {
     pub static BUG: core::cell::Cell<Option<Bug>> = const { core::cell::Cell::new(None) };
 }
 
-/// Returns whether this thread has the bug.
-#[cfg(feature = "planted")]
-macro_rules! planted {
-    ($bug:ident) => {
-        super::planted::BUG.get() == Some(super::planted::Bug::$bug)
-    };
-}
-
-#[cfg(not(feature = "planted"))]
-macro_rules! planted {
-    ($bug:ident) => {
-        false
-    };
-}
-
-pub(super) use planted;
+synod_core::define_planted!(crate::outbox::planted::Bug, in static crate::outbox::planted::BUG);

@@ -38,14 +38,4 @@ pub enum Bug {
     RefusalAloneNotRemembered,
 }
 
-/// Returns whether the configuration has a bug.
-macro_rules! planted {
-    ($config:expr, $bug:ident) => {{
-        #[cfg(feature = "planted")]
-        let is_planted = $config.bug == Some($crate::protocol::planted::Bug::$bug);
-        #[cfg(not(feature = "planted"))]
-        let is_planted = false;
-        is_planted
-    }};
-}
-pub(super) use planted;
+synod_core::define_planted!(crate::protocol::planted::Bug, in .bug);

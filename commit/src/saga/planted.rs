@@ -26,17 +26,7 @@ pub enum Bug {
     RetryIgnoresLease,
 }
 
-/// Returns whether a bug is planted.
-macro_rules! planted {
-    ($bug:ident) => {{
-        #[cfg(feature = "planted")]
-        let is_planted = $crate::saga::planted::BUG.get() == Some($crate::saga::planted::Bug::$bug);
-        #[cfg(not(feature = "planted"))]
-        let is_planted = false;
-        is_planted
-    }};
-}
-pub(super) use planted;
+synod_core::define_planted!(crate::saga::planted::Bug, in static crate::saga::planted::BUG);
 
 #[cfg(feature = "planted")]
 std::thread_local! {

@@ -33,15 +33,4 @@ impl Bug {
     ];
 }
 
-/// Returns whether this bug is planted. Without the feature, the result is `false` at compile time.
-macro_rules! planted {
-    ($config:expr, $bug:ident) => {{
-        #[cfg(feature = "planted")]
-        let planted = $config.planted == Some(super::planted::Bug::$bug);
-        #[cfg(not(feature = "planted"))]
-        let planted = false;
-        planted
-    }};
-}
-
-pub(super) use planted;
+synod_core::define_planted!(crate::migration::planted::Bug, in .planted);

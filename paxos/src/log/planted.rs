@@ -118,18 +118,4 @@ impl Bug {
     ];
 }
 
-/// Returns whether a bug is planted in a node. Without the feature this is `false` at compile time.
-macro_rules! planted {
-    ($node:expr, $bug:ident) => {{
-        #[cfg(feature = "planted")]
-        let planted = $node.config.planted == Some(crate::log::planted::Bug::$bug);
-        #[cfg(not(feature = "planted"))]
-        let planted = {
-            let _ = &$node;
-            false
-        };
-        planted
-    }};
-}
-
-pub(crate) use planted;
+synod_core::define_planted!(crate::log::planted::Bug, in .config.planted);

@@ -56,15 +56,4 @@ impl Bug {
     ];
 }
 
-/// Whether this bug is planted in a node. Without the feature this is `false` at compile time.
-macro_rules! planted {
-    ($node:expr, $bug:ident) => {{
-        #[cfg(feature = "planted")]
-        let planted = $node.config.planted == Some(crate::register::planted::Bug::$bug);
-        #[cfg(not(feature = "planted"))]
-        let planted = false;
-        planted
-    }};
-}
-
-pub(crate) use planted;
+synod_core::define_planted!(crate::register::planted::Bug, in .config.planted);

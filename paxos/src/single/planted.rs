@@ -50,19 +50,4 @@ impl Bug {
     ];
 }
 
-/// Whether this bug is planted in a configuration. Without the feature this is `false` at compile
-/// time.
-macro_rules! planted {
-    ($config:expr, $bug:ident) => {{
-        #[cfg(feature = "planted")]
-        let planted = $config.planted == Some($crate::single::planted::Bug::$bug);
-        #[cfg(not(feature = "planted"))]
-        let planted = {
-            let _ = &$config;
-            false
-        };
-        planted
-    }};
-}
-
-pub(crate) use planted;
+synod_core::define_planted!(crate::single::planted::Bug, in .planted);

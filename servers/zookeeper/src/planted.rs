@@ -41,15 +41,4 @@ impl Bug {
     ];
 }
 
-/// Whether `holder` has a planted bug. Without the feature, this is `false` at compile time.
-macro_rules! planted {
-    ($holder:expr, $bug:ident) => {{
-        #[cfg(feature = "planted")]
-        let planted = $holder.planted == Some(crate::planted::Bug::$bug);
-        #[cfg(not(feature = "planted"))]
-        let planted = false;
-        planted
-    }};
-}
-
-pub(crate) use planted;
+synod_core::define_planted!(crate::planted::Bug, in .planted);

@@ -22,14 +22,4 @@ pub enum Bug {
     IgnoresRenewals,
 }
 
-/// Returns whether the register has a bug.
-macro_rules! planted {
-    ($register:expr, $bug:ident) => {{
-        #[cfg(feature = "planted")]
-        let is_planted = $register.bug == Some(planted::Bug::$bug);
-        #[cfg(not(feature = "planted"))]
-        let is_planted = false;
-        is_planted
-    }};
-}
-pub(super) use planted;
+synod_core::define_planted!(crate::xa::register::planted::Bug, in .bug);

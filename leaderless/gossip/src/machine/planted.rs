@@ -15,15 +15,4 @@ pub enum Bug {
     IgnoreStall,
 }
 
-/// Returns whether the settings have the named bug.
-macro_rules! planted {
-    ($settings:expr, $bug:ident) => {{
-        #[cfg(feature = "planted")]
-        let is_planted = $settings.bug == Some($crate::machine::Bug::$bug);
-        #[cfg(not(feature = "planted"))]
-        let is_planted = false;
-        is_planted
-    }};
-}
-
-pub(super) use planted;
+synod_core::define_planted!(crate::machine::planted::Bug, in .bug);

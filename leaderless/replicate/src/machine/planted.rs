@@ -25,15 +25,4 @@ pub enum Bug {
     FillingCounts,
 }
 
-/// Whether this bug is planted in a node. Without the feature this is `false` at compile time.
-macro_rules! planted {
-    ($config:expr, $bug:ident) => {{
-        #[cfg(feature = "planted")]
-        let planted = $config.planted == Some(crate::machine::planted::Bug::$bug);
-        #[cfg(not(feature = "planted"))]
-        let planted = false;
-        planted
-    }};
-}
-
-pub(crate) use planted;
+synod_core::define_planted!(crate::machine::planted::Bug, in .planted);

@@ -51,15 +51,4 @@ pub enum Bug {
     AdmittedByOne,
 }
 
-/// Whether this bug is planted. Without the feature this is `false` at compile time.
-macro_rules! planted {
-    ($config:expr, $bug:ident) => {{
-        #[cfg(feature = "planted")]
-        let planted = $config.planted == Some(crate::register::config::Bug::$bug);
-        #[cfg(not(feature = "planted"))]
-        let planted = false;
-        planted
-    }};
-}
-
-pub(super) use planted;
+synod_core::define_planted!(crate::register::config::Bug, in .planted);
