@@ -16,6 +16,7 @@ pub mod recording;
 pub mod records;
 pub mod seeds;
 pub mod settings;
+pub mod storage;
 pub mod transcript;
 #[cfg(feature = "trials")]
 pub mod trials;

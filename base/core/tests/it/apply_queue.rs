@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
-use synod_core::machine::{LoadId, StorageId, Ticket, TicketRange, Wake};
-use synod_core::replicated_log::{Entries, Entry, SnapshotId, SnapshotMeta, Stamp};
+use synod_core::machine::{LoadId, Ticket, TicketRange, Wake};
+use synod_core::replicated_log::{Entries, Entry, SnapshotMeta, Stamp};
 use synod_core::replication::{ApplyQueue, NextEntries};
 use synod_core::{Instant, LogIndex};
+use synod_testkit::records::{snapshot_id, snapshot_meta};
 
 /// The weight of an entry in these tests.
 const WEIGHT: usize = Entry::OVERHEAD + 10;
@@ -18,11 +19,11 @@ fn at(index: u64) -> LogIndex {
     LogIndex(index)
 }
 
-fn ms(time: u64) -> Instant {
+pub(crate) fn ms(time: u64) -> Instant {
     Instant::from_millis(time)
 }
 
-fn row(first: u64, count: u32) -> TicketRange {
+pub(crate) fn row(first: u64, count: u32) -> TicketRange {
     TicketRange {
         first: Ticket(first),
         count,
@@ -36,15 +37,7 @@ fn run(first: u64, last: u64) -> Entries {
 }
 
 fn snapshot(index: u64) -> SnapshotMeta {
-    SnapshotMeta {
-        id: SnapshotId {
-            origin: StorageId(1),
-            index: at(index),
-        },
-        stamp: Stamp::of(1),
-        config: Bytes::new(),
-        size: 0,
-    }
+    snapshot_meta(snapshot_id(1, index), "", 0)
 }
 
 /// Returns a queue that has delivered the first `delivered` entries, of which `applied` are

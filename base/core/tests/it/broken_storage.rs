@@ -6,11 +6,14 @@ use futures::executor::block_on;
 use synod_core::conform::{self, ReopenStorage, rule};
 use synod_core::io::StorageError;
 use synod_core::machine::Batch;
+use synod_core::replicated_log::LogRecord::{Activate, Compact, Put, Stage, State, Truncate};
 use synod_core::replicated_log::{
     Entries, LogDisposition, LogLoad, LogLoaded, LogRecord, MemoryLog, Restored, SnapshotMeta,
     SnapshotSource, Stamp,
 };
 use synod_core::{LogIndex, Storage};
+use synod_testkit::records::{snapshot_meta, stage};
+use synod_testkit::storage::load_entries;
 
 /// A fault of a storage.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -80,92 +83,40 @@ impl Faulty {
 
     /// Applies a record in the way of the fault. Records that do not fit the faulty content are
     /// ignored.
-    fn apply(&self, disk: &mut Disk, record: LogRecord) {
+    fn apply(&self, disk: &mut Disk, mut record: LogRecord) {
         let image = &mut disk.image;
         let last = image.last();
-        let _ = match (self.fault, record) {
-            (Fault::KeepsTheFirstState, LogRecord::State(_)) if image.state().is_some() => Ok(()),
-            (Fault::TruncatesNothing, LogRecord::Truncate { .. }) => Ok(()),
-            (Fault::TruncatesOneTooFew, LogRecord::Truncate { from }) if from < last => {
-                image.apply(LogRecord::Truncate { from: from.next() })
-            }
-            (Fault::PutKeepsOld, LogRecord::Put(run)) if run.first() <= last => {
-                image.apply(LogRecord::Put(run.after(last)))
-            }
-            (Fault::PutTruncates, LogRecord::Put(run)) => {
-                image
-                    .apply(LogRecord::Truncate { from: run.first() })
-                    .unwrap();
-                image.apply(LogRecord::Put(run))
-            }
-            (Fault::ForgetsTheMark, LogRecord::Compact { through, .. }) => {
-                image.apply(LogRecord::Compact {
-                    through,
-                    stamp: Stamp::START,
-                })
-            }
-            (Fault::CompactsNothing, LogRecord::Compact { .. }) => Ok(()),
+        let snapshot = image.snapshot().map(SnapshotMeta::index);
+        match (self.fault, &mut record) {
+            (Fault::KeepsTheFirstState, State(_)) if image.state().is_some() => return,
+            (Fault::CutsLargeRecords, State(state)) => state.truncate(1 << 15),
+            (Fault::TruncatesNothing, Truncate { .. }) => return,
+            (Fault::TruncatesOneTooFew, Truncate { from }) if *from < last => *from = from.next(),
+            (Fault::PutKeepsOld, Put(run)) if run.first() <= last => *run = run.after(last),
+            (Fault::PutTruncates, Put(run)) => image.apply(Truncate { from: run.first() }).unwrap(),
+            (Fault::ForgetsTheMark, Compact { stamp, .. }) => *stamp = Stamp::START,
+            (Fault::CompactsNothing, Compact { .. }) => return,
             (
                 Fault::KeepsOldPieces,
-                LogRecord::Stage {
-                    lane,
-                    id,
-                    offset: 0,
-                    chunk,
+                Stage {
+                    lane, id, offset, ..
                 },
-            ) if image
-                .staged_in(lane)
-                .is_some_and(|(staged, _)| staged == id) =>
-            {
-                let offset = image.staged_in(lane).unwrap().1;
-                image.apply(LogRecord::Stage {
-                    lane,
-                    id,
-                    offset,
-                    chunk,
-                })
+            ) if *offset == 0 => {
+                let same = image.staged_in(*lane).filter(|(staged, _)| staged == id);
+                *offset = same.map_or(0, |(_, len)| len);
             }
-            (
-                Fault::OneLane,
-                LogRecord::Stage {
-                    id, offset, chunk, ..
-                },
-            ) => image.apply(LogRecord::Stage {
-                lane: SnapshotSource::Received,
-                id,
-                offset,
-                chunk,
-            }),
-            (Fault::ReplacesNothing, LogRecord::Activate { meta, .. }) => {
-                let log = LogDisposition::Keep;
-                image.apply(LogRecord::Activate { meta, log })
-            }
-            (Fault::GoesBackASnapshot, LogRecord::Activate { meta, log })
-                if image
-                    .snapshot()
-                    .is_some_and(|old| old.index() > meta.index()) =>
-            {
+            (Fault::OneLane, Stage { lane, .. }) => *lane = SnapshotSource::Received,
+            (Fault::ReplacesNothing, Activate { log, .. }) => *log = LogDisposition::Keep,
+            (Fault::GoesBackASnapshot, Activate { meta, .. }) if snapshot > Some(meta.index()) => {
                 *image = MemoryLog::new();
-                image
-                    .apply(LogRecord::Stage {
-                        lane: SnapshotSource::Received,
-                        id: meta.id,
-                        offset: 0,
-                        chunk: vec![0; meta.size as usize].into(),
-                    })
-                    .unwrap();
-                image.apply(LogRecord::Activate { meta, log })
+                let zeros = vec![0; meta.size as usize];
+                let staged = stage(SnapshotSource::Received, meta.id, 0, zeros);
+                image.apply(staged).unwrap();
             }
-            (Fault::KeepsTheOldSnapshot, LogRecord::Activate { .. })
-                if image.snapshot().is_some() =>
-            {
-                Ok(())
-            }
-            (Fault::CutsLargeRecords, LogRecord::State(state)) => {
-                image.apply(LogRecord::State(state.slice(..state.len().min(1 << 15))))
-            }
-            (_, record) => image.apply(record),
-        };
+            (Fault::KeepsTheOldSnapshot, Activate { .. }) if snapshot.is_some() => return,
+            _ => {}
+        }
+        let _ = image.apply(record);
     }
 }
 
@@ -204,7 +155,7 @@ impl Storage for Faulty {
             return Ok(());
         }
         let mut records: Vec<LogRecord> = records.into_iter().collect();
-        let has_entries = records.iter().any(|r| matches!(r, LogRecord::Put(_)));
+        let has_entries = records.iter().any(|r| matches!(r, Put(_)));
         let keeps_unsynced = match self.fault {
             Fault::NeverSyncs => true,
             Fault::SyncsEntriesOnly => !has_entries,
@@ -220,7 +171,7 @@ impl Storage for Faulty {
             records.reverse();
         }
         for record in records {
-            if let LogRecord::Put(run) = &record {
+            if let Put(run) = &record {
                 let configs = run.iter().filter(|(_, entry)| {
                     entry.kind == synod_core::replicated_log::EntryKind::Config
                 });
@@ -230,14 +181,8 @@ impl Storage for Faulty {
                     return Err(StorageError::Failed("a gap".into()));
                 }
             }
-            if let LogRecord::Stage { id, .. } = &record {
-                let meta = SnapshotMeta {
-                    id: *id,
-                    stamp: Stamp::of(1),
-                    config: "config".into(),
-                    size: 12,
-                };
-                disk.staged_meta = Some(meta);
+            if let Stage { id, .. } = &record {
+                disk.staged_meta = Some(snapshot_meta(*id, "config", 12));
             }
             self.apply(&mut disk, record);
         }
@@ -286,13 +231,7 @@ impl Faulty {
         through: LogIndex,
         max_bytes: usize,
     ) -> Option<LogLoaded> {
-        let load = |after, max_bytes| {
-            image.load(&LogLoad::Entries {
-                after,
-                through,
-                max_bytes,
-            })
-        };
+        let load = |after: LogIndex, max| image.load(&load_entries(after.0, through.0, max));
         match self.fault {
             Fault::IgnoresTheLimit => load(after, usize::MAX),
             Fault::LimitLeavesNothing if max_bytes < 60 => {
@@ -388,9 +327,7 @@ impl ReopenStorage for Factory {
             let record = match (storage.fault, record) {
                 (Fault::TornInTheMiddle, _) if k < kept => continue,
                 (Fault::TornInTheMiddle, record) => record,
-                (Fault::TornRecord, LogRecord::Put(run)) if k == kept => {
-                    LogRecord::Put(run.through(run.first()))
-                }
+                (Fault::TornRecord, Put(run)) if k == kept => Put(run.through(run.first())),
                 (_, _) if k >= kept => continue,
                 (_, record) => record,
             };

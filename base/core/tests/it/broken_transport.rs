@@ -56,7 +56,6 @@ struct State {
     arrived: u64,
     kept: Vec<Delivery<Bytes>>,
     dead: bool,
-    stuck: bool,
 }
 
 /// The fault affects the first number that arrives for each of these keys.
@@ -81,53 +80,40 @@ impl Faulty {
                 None => vec![],
             },
             Fault::LosesInAFlood if (6000..6010).contains(&state.sent) => vec![],
-            Fault::StuckAfterFlood => {
-                state.stuck |= state.sent > 9000;
-                if state.stuck && envelope.to == NodeId(2) {
-                    vec![]
-                } else {
-                    vec![envelope]
-                }
-            }
+            Fault::StuckAfterFlood if state.sent > 9000 && envelope.to == NodeId(2) => vec![],
             _ => vec![envelope],
         }
     }
 
     /// Applies the fault to an item that arrives.
     fn incoming(&self, state: &mut State, delivery: Delivery<Bytes>) -> Vec<Delivery<Bytes>> {
-        match delivery {
-            Delivery::Link(peer, Link::Up(link)) => {
-                let old = state.links.insert(peer, link);
-                let again = old.is_some();
-                match self.fault {
-                    Fault::NeverUp => vec![],
-                    Fault::StaysBroken if again => vec![Delivery::Link(peer, Link::Down)],
-                    Fault::SameLinkAgain => vec![Delivery::Link(peer, Link::Up(LinkId(1)))],
-                    Fault::OldAfterNew | Fault::OldUnderNewName => {
-                        let mut all = vec![Delivery::Link(peer, Link::Up(link))];
-                        all.append(&mut state.kept);
-                        if self.fault == Fault::OldUnderNewName {
-                            for delivery in &mut all {
-                                if let Delivery::Message(envelope) = delivery {
-                                    envelope.link = link;
-                                }
-                            }
-                        }
-                        all
-                    }
-                    _ => vec![Delivery::Link(peer, Link::Up(link))],
-                }
+        let (peer, link) = match delivery {
+            Delivery::Message(envelope) => return self.message(state, envelope),
+            Delivery::Link(peer, Link::Up(link)) => (peer, link),
+            Delivery::Link(_, Link::Down) => {
+                state.dead = self.fault == Fault::WaitsForTheDead;
+                return match self.fault {
+                    Fault::NeverDown => vec![],
+                    Fault::OneIsNeverDown if self.node == NodeId(3) => vec![],
+                    _ => vec![delivery],
+                };
             }
-            Delivery::Link(peer, Link::Down) => match self.fault {
-                Fault::NeverDown => vec![],
-                Fault::OneIsNeverDown if self.node == NodeId(3) => vec![],
-                Fault::WaitsForTheDead => {
-                    state.dead = true;
-                    vec![Delivery::Link(peer, Link::Down)]
-                }
-                _ => vec![Delivery::Link(peer, Link::Down)],
-            },
-            Delivery::Message(envelope) => self.message(state, envelope),
+        };
+
+        let again = state.links.insert(peer, link).is_some();
+        for kept in &mut state.kept {
+            if let (Fault::OldUnderNewName, Delivery::Message(envelope)) = (self.fault, kept) {
+                envelope.link = link;
+            }
+        }
+        match self.fault {
+            Fault::NeverUp => vec![],
+            Fault::StaysBroken if again => vec![Delivery::Link(peer, Link::Down)],
+            Fault::SameLinkAgain => vec![Delivery::Link(peer, Link::Up(LinkId(1)))],
+            Fault::OldAfterNew | Fault::OldUnderNewName => {
+                [delivery].into_iter().chain(state.kept.drain(..)).collect()
+            }
+            _ => vec![delivery],
         }
     }
 

@@ -50,11 +50,8 @@ fn done(request: &ClientRequest, index: u64) -> ClientResponse {
 }
 
 fn opened(request: &ClientRequest, index: u64) -> ClientResponse {
-    applied(
-        request,
-        index,
-        &SessionResponse::Opened(ClientId(LogIndex(index))),
-    )
+    let session = ClientId(LogIndex(index));
+    applied(request, index, &SessionResponse::Opened(session))
 }
 
 /// Returns a client whose session 10 was opened by `A`.
@@ -82,6 +79,26 @@ pub(crate) fn failed(id: RequestId, error: ClientError) -> Option<ClientOutput> 
     Some(ClientOutput::Failed { id, error })
 }
 
+pub(crate) fn succeeded(id: RequestId, text: &str, index: LogIndex) -> Option<ClientOutput> {
+    Some(ClientOutput::Done {
+        id,
+        response: text.to_owned().into(),
+        index,
+    })
+}
+
+/// Answers the next request.
+fn respond(client: &mut Client, now: u64, answer: ClientAnswer) {
+    let (to, request) = sent(client);
+    client.answer(at(now), to, reply(&request, answer));
+}
+
+/// Breaks the connection after the next request is sent.
+fn lose_attempt(client: &mut Client, now: u64) {
+    let (to, _) = sent(client);
+    client.unreachable(at(now), to);
+}
+
 #[test]
 fn a_command_is_sent_in_a_session() {
     let mut client = client();
@@ -93,15 +110,7 @@ fn a_command_is_sent_in_a_session() {
     assert_eq!((to, place(&put)), (A, (10, 0, 0)));
     client.answer(at(2), A, done(&put, 12));
     let index = LogIndex(12);
-    let response = Bytes::from("ok");
-    assert_eq!(
-        client.poll(),
-        Some(ClientOutput::Done {
-            id,
-            response,
-            index
-        })
-    );
+    assert_eq!(client.poll(), succeeded(id, "ok", index));
     assert_eq!(client.token(), SessionToken(index));
     assert_eq!((client.outstanding(), client.deadline()), (0, None));
 }
@@ -208,8 +217,7 @@ fn a_command_that_was_never_sent_times_out() {
 fn a_refused_command_times_out() {
     let mut client = with_session();
     let id = client.submit(at(3), "put".into(), at(10)).unwrap();
-    let (to, put) = sent(&mut client);
-    client.answer(at(4), to, reply(&put, ClientAnswer::Busy));
+    respond(&mut client, 4, ClientAnswer::Busy);
     client.tick(at(10));
     assert_eq!(client.poll(), failed(id, ClientError::TimedOut));
 }
@@ -225,16 +233,13 @@ fn an_unanswered_command_has_an_unknown_result() {
     // The result is also unknown if the deadline passes during a pause: after a node that does not
     // know the outcome, and after one attempt without an answer and another that was refused.
     let id = client.submit(at(11), "put".into(), at(15)).unwrap();
-    let (to, put) = sent(&mut client);
-    client.answer(at(12), to, reply(&put, ClientAnswer::Unknown));
+    respond(&mut client, 12, ClientAnswer::Unknown);
     client.tick(at(15));
     assert_eq!(client.poll(), failed(id, ClientError::Unknown));
 
     let id = client.submit(at(16), "put".into(), at(20)).unwrap();
-    let (to, _) = sent(&mut client);
-    client.unreachable(at(17), to);
-    let (to, put) = sent(&mut client);
-    client.answer(at(18), to, reply(&put, ClientAnswer::Busy));
+    lose_attempt(&mut client, 17);
+    respond(&mut client, 18, ClientAnswer::Busy);
     client.tick(at(20));
     assert_eq!(client.poll(), failed(id, ClientError::Unknown));
 }
@@ -244,18 +249,15 @@ fn a_refusal_after_an_unanswered_attempt_is_unknown() {
     let refused = || ClientAnswer::Refused("too long".into());
     let mut client = with_session();
     let id = client.submit(at(3), "put".into(), at(5000)).unwrap();
-    let (to, put) = sent(&mut client);
-    client.answer(at(4), to, reply(&put, refused()));
+    respond(&mut client, 4, refused());
     assert_eq!(
         client.poll(),
         failed(id, ClientError::Refused("too long".into()))
     );
 
     let id = client.submit(at(5), "put".into(), at(5000)).unwrap();
-    let (to, _) = sent(&mut client);
-    client.unreachable(at(6), to);
-    let (to, put) = sent(&mut client);
-    client.answer(at(7), to, reply(&put, refused()));
+    lose_attempt(&mut client, 6);
+    respond(&mut client, 7, refused());
     assert_eq!(client.poll(), failed(id, ClientError::Unknown));
 }
 
@@ -264,16 +266,10 @@ fn a_service_without_sessions_refuses_all_commands() {
     let mut client = client();
     let one = client.submit(at(0), "a".into(), at(5000)).unwrap();
     let two = client.submit(at(0), "b".into(), at(5000)).unwrap();
-    let (to, open) = sent(&mut client);
-    client.answer(at(1), to, reply(&open, ClientAnswer::Refused("no".into())));
-    assert_eq!(
-        client.poll(),
-        failed(one, ClientError::Refused("no".into()))
-    );
-    assert_eq!(
-        client.poll(),
-        failed(two, ClientError::Refused("no".into()))
-    );
+    respond(&mut client, 1, ClientAnswer::Refused("no".into()));
+    for id in [one, two] {
+        assert_eq!(client.poll(), failed(id, ClientError::Refused("no".into())));
+    }
     assert_eq!(client.poll(), None);
 }
 
@@ -317,8 +313,7 @@ fn an_expired_session_is_replaced() {
 
     // An attempt without an answer may have been applied before the session expired.
     let id = client.submit(at(7), "put".into(), at(5000)).unwrap();
-    let (to, _) = sent(&mut client);
-    client.unreachable(at(8), to);
+    lose_attempt(&mut client, 8);
     let (to, put) = sent(&mut client);
     client.answer(at(9), to, expired(&put));
     assert_eq!(client.poll(), failed(id, ClientError::Unknown));
@@ -442,16 +437,10 @@ fn late_and_invalid_answers_are_ignored() {
     client.unreachable(at(4), to);
     let (other, _) = sent(&mut client);
     // Refusals that belong to an earlier attempt, or come from a node that was not asked.
-    let refused = reply(&put, ClientAnswer::Refused("late".into()));
+    let mut refused = reply(&put, ClientAnswer::Refused("late".into()));
     client.answer(at(5), to, refused.clone());
-    client.answer(
-        at(5),
-        NodeId(77),
-        ClientResponse {
-            attempt: 2,
-            ..refused
-        },
-    );
+    refused.attempt = 2;
+    client.answer(at(5), NodeId(77), refused);
     // Answers that do not fit a command.
     let read = ClientAnswer::Read {
         index: LogIndex(1),

@@ -3,11 +3,12 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-use synod_core::client::{ClientAnswer, ClientCall, ClientConfigError, ClientError, ClientOutput};
+use synod_core::client::ClientConfigError::{NoNodes, Twice, Zero};
+use synod_core::client::{ClientAnswer, ClientCall, ClientError};
 use synod_core::session::SessionCommand;
 use synod_core::{Client, ClientConfig, LogIndex, ReadLevel, Refusal, SessionToken};
 
-use crate::client::{A, B, C, at, client, failed, reply, sent, with_session};
+use crate::client::{A, B, C, at, client, failed, reply, sent, succeeded, with_session};
 
 #[test]
 fn session_reads_see_what_the_client_has_seen() {
@@ -25,15 +26,7 @@ fn session_reads_see_what_the_client_has_seen() {
     };
     client.answer(at(4), to, reply(&get, answer));
     let index = LogIndex(20);
-    let response = Bytes::from("value");
-    assert_eq!(
-        client.poll(),
-        Some(ClientOutput::Done {
-            id,
-            response,
-            index
-        })
-    );
+    assert_eq!(client.poll(), succeeded(id, "value", index));
     assert_eq!(client.token(), SessionToken(index));
 }
 
@@ -70,16 +63,10 @@ fn an_invalid_configuration_is_refused() {
         change(&mut config);
         Client::new(config).unwrap_err()
     };
-    assert_eq!(broken(|c| c.nodes.clear()), ClientConfigError::NoNodes);
-    assert_eq!(broken(|c| c.nodes.push(A)), ClientConfigError::Twice(A));
-    assert_eq!(
-        broken(|c| c.in_flight = 0),
-        ClientConfigError::Zero("in_flight")
-    );
-    assert_eq!(
-        broken(|c| c.capacity = 0),
-        ClientConfigError::Zero("capacity")
-    );
+    assert_eq!(broken(|c| c.nodes.clear()), NoNodes);
+    assert_eq!(broken(|c| c.nodes.push(A)), Twice(A));
+    assert_eq!(broken(|c| c.in_flight = 0), Zero("in_flight"));
+    assert_eq!(broken(|c| c.capacity = 0), Zero("capacity"));
     let backoff = broken(|c| c.backoff_min = Duration::from_secs(9));
     let text = backoff.to_string();
     assert_eq!(

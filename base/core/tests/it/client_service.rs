@@ -4,42 +4,21 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use proptest::prelude::*;
 use synod_core::client::{
     ClientAnswer, ClientCall, ClientError, ClientOutput, ClientRequest, ClientResponse, RequestId,
 };
 use synod_core::machine::Rng;
 use synod_core::{
-    Chunks, Client, ClientConfig, Encode, Instant, LogIndex, NodeId, ReadLevel, SessionLimits,
-    SessionToken, Sessions, StateMachine, StateMachineError,
+    Client, ClientConfig, Encode, Instant, LogIndex, NodeId, ReadLevel, SessionLimits,
+    SessionToken, Sessions, StateMachine,
 };
 
-/// Counts how often each command was applied.
-#[derive(Default)]
-struct Tally(BTreeMap<u64, u64>);
-
-impl StateMachine for Tally {
-    fn apply(&mut self, _: LogIndex, command: &Bytes) -> Bytes {
-        *self.0.entry(command.clone().get_u64_le()).or_insert(0) += 1;
-        command.clone()
-    }
-
-    fn query(&self, _: &Bytes) -> Bytes {
-        Bytes::new()
-    }
-
-    fn snapshot(&self) -> Result<Chunks, StateMachineError> {
-        Err(StateMachineError::new("not here"))
-    }
-
-    fn restore(&mut self, _: Chunks) -> Result<(), StateMachineError> {
-        Err(StateMachineError::new("not here"))
-    }
-}
+use crate::session::Ledger;
 
 /// The rates of faults, per million.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Faults {
     lost: u32,
     slow: u32,
@@ -48,15 +27,6 @@ struct Faults {
     moves: u32,
     restarts: u32,
 }
-
-const NONE: Faults = Faults {
-    lost: 0,
-    slow: 0,
-    refused: 0,
-    unknown: 0,
-    moves: 0,
-    restarts: 0,
-};
 
 const MANY: Faults = Faults {
     lost: 80_000,
@@ -83,7 +53,7 @@ enum Said {
 struct World {
     rng: Rng,
     faults: Faults,
-    service: Sessions<Tally>,
+    service: Sessions<Ledger>,
     index: u64,
     leader: NodeId,
     now: Instant,
@@ -112,7 +82,7 @@ impl World {
         Self {
             rng: Rng::new(seed),
             faults,
-            service: Sessions::new(Tally::default(), limits),
+            service: Sessions::new(Ledger::default(), limits),
             index: 0,
             leader: NODES[0],
             now: Instant::START,
@@ -274,7 +244,7 @@ impl World {
                 index,
             } => {
                 if let Some(number) = self.commands.get(&(who, id)) {
-                    assert_eq!(response, &number.to_le_bytes()[..]);
+                    assert_eq!(response[..8], number.to_le_bytes());
                 }
                 (id, Some(SessionToken(index)), Said::Done)
             }
@@ -362,7 +332,7 @@ proptest! {
 
 #[test]
 fn without_faults_every_command_is_done() {
-    let mut world = World::new(5, NONE, 2);
+    let mut world = World::new(5, Faults::default(), 2);
     world.run(300);
     world.check();
     assert_eq!(world.count(&Said::Done), world.commands.len());

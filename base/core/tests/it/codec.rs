@@ -7,7 +7,6 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use synod_core::client::{ClientAnswer, ClientCall, ClientRequest, ClientResponse, RequestId};
 use synod_core::frame::{frame_len, read_frame, write_frame};
-use synod_core::machine::StorageId;
 use synod_core::replicated_log::{
     Entries, Entry, LogDisposition, LogRecord, SnapshotId, SnapshotMeta, SnapshotSource, Stamp,
 };
@@ -15,27 +14,15 @@ use synod_core::session::{ClientId, SessionCommand, SessionResponse, SessionTabl
 use synod_core::{
     Decode, DecodeError, Encode, GroupId, LogIndex, NodeId, ReadLevel, SessionLimits, SessionToken,
 };
+use synod_testkit::formats::assert_refused_or_canonical;
+use synod_testkit::records::{snapshot_id, stage};
 
 use crate::strategies::{entry, payload, run, stamp};
-
-fn encoded<T: Encode>(value: &T) -> Bytes {
-    let mut out = BytesMut::new();
-    value.encode(&mut out);
-    out.freeze()
-}
-
-/// Encodes what it has decoded: each value has one encoding, and no bytes are ignored.
-#[track_caller]
-pub(crate) fn value_or_error<T: Encode + Decode + Debug>(bytes: &Bytes) {
-    if let Ok(value) = T::decode_all(bytes.clone()) {
-        assert_eq!(encoded(&value), bytes, "{value:?}");
-    }
-}
 
 /// Decodes what it has encoded, and checks that every shorter input is an error.
 #[track_caller]
 pub(crate) fn round_trip<T: Encode + Decode + Debug + PartialEq>(value: &T) {
-    let bytes = encoded(value);
+    let bytes = value.to_bytes();
     assert_eq!(T::decode_all(bytes.clone()).as_ref(), Ok(value));
     for len in 0..bytes.len() {
         assert!(T::decode_all(bytes.slice(..len)).is_err(), "{len} bytes");
@@ -47,10 +34,7 @@ pub(crate) fn round_trip<T: Encode + Decode + Debug + PartialEq>(value: &T) {
 }
 
 fn id() -> impl Strategy<Value = SnapshotId> {
-    (any::<u64>(), any::<u64>()).prop_map(|(origin, index)| SnapshotId {
-        origin: StorageId(origin),
-        index: LogIndex(index),
-    })
+    any::<[u64; 2]>().prop_map(|[origin, index]| snapshot_id(origin, index))
 }
 
 pub(crate) fn record() -> impl Strategy<Value = LogRecord> {
@@ -68,14 +52,8 @@ pub(crate) fn record() -> impl Strategy<Value = LogRecord> {
         payload(40).prop_map(LogRecord::State),
         run(u64::MAX - 100, 9).prop_map(LogRecord::Put),
         index.prop_map(|from| LogRecord::Truncate { from }),
-        (lane, id(), any::<u64>(), payload(40)).prop_map(|(lane, id, offset, chunk)| {
-            LogRecord::Stage {
-                lane,
-                id,
-                offset,
-                chunk,
-            }
-        }),
+        (lane, id(), any::<u64>(), payload(40))
+            .prop_map(|(lane, id, offset, chunk)| stage(lane, id, offset, chunk)),
         (meta, log).prop_map(|(meta, log)| LogRecord::Activate { meta, log }),
         (any::<u64>(), stamp()).prop_map(|(through, stamp)| LogRecord::Compact {
             through: LogIndex(through),
@@ -180,7 +158,7 @@ fn response() -> impl Strategy<Value = ClientResponse> {
 
 /// Returns the encoding of a value with one byte overwritten.
 fn damaged(value: &impl Encode, at: prop::sample::Index, byte: u8) -> Bytes {
-    let mut bytes = BytesMut::from(&encoded(value)[..]);
+    let mut bytes = BytesMut::from(&value.to_bytes()[..]);
     let at = at.index(bytes.len());
     bytes[at] = byte;
     bytes.freeze()
@@ -207,21 +185,21 @@ proptest! {
 
     #[test]
     fn any_bytes_are_a_value_or_an_error(bytes in payload(200)) {
-        value_or_error::<LogRecord>(&bytes);
-        value_or_error::<Entries>(&bytes);
-        value_or_error::<SnapshotMeta>(&bytes);
-        value_or_error::<Vec<Entry>>(&bytes);
-        value_or_error::<Vec<Option<Stamp>>>(&bytes);
-        value_or_error::<(String, bool)>(&bytes);
-        value_or_error::<SessionTable>(&bytes);
+        assert_refused_or_canonical::<LogRecord>(&bytes);
+        assert_refused_or_canonical::<Entries>(&bytes);
+        assert_refused_or_canonical::<SnapshotMeta>(&bytes);
+        assert_refused_or_canonical::<Vec<Entry>>(&bytes);
+        assert_refused_or_canonical::<Vec<Option<Stamp>>>(&bytes);
+        assert_refused_or_canonical::<(String, bool)>(&bytes);
+        assert_refused_or_canonical::<SessionTable>(&bytes);
         // Most inputs start with version 1; otherwise decoding would stop there.
         let mut versioned = BytesMut::from(&[1][..]);
         versioned.extend_from_slice(&bytes);
         let bytes = versioned.freeze();
-        value_or_error::<SessionCommand>(&bytes);
-        value_or_error::<SessionResponse>(&bytes);
-        value_or_error::<ClientRequest>(&bytes);
-        value_or_error::<ClientResponse>(&bytes);
+        assert_refused_or_canonical::<SessionCommand>(&bytes);
+        assert_refused_or_canonical::<SessionResponse>(&bytes);
+        assert_refused_or_canonical::<ClientRequest>(&bytes);
+        assert_refused_or_canonical::<ClientResponse>(&bytes);
         let _ = read_frame(&mut bytes.clone(), 100);
     }
 
@@ -244,8 +222,8 @@ proptest! {
         at in any::<prop::sample::Index>(),
         byte in any::<u8>(),
     ) {
-        value_or_error::<ClientRequest>(&damaged(&request, at, byte));
-        value_or_error::<ClientResponse>(&damaged(&response, at, byte));
+        assert_refused_or_canonical::<ClientRequest>(&damaged(&request, at, byte));
+        assert_refused_or_canonical::<ClientResponse>(&damaged(&response, at, byte));
     }
 
     #[test]
@@ -254,7 +232,7 @@ proptest! {
         at in any::<prop::sample::Index>(),
         byte in any::<u8>(),
     ) {
-        value_or_error::<LogRecord>(&damaged(&record, at, byte));
+        assert_refused_or_canonical::<LogRecord>(&damaged(&record, at, byte));
     }
 
     #[test]
@@ -286,7 +264,7 @@ fn a_huge_count_allocates_nothing() {
 
 #[test]
 fn payloads_share_the_input() {
-    let bytes = encoded(&Bytes::from(vec![7; 1000]));
+    let bytes = Bytes::from(vec![7; 1000]).to_bytes();
     let read = Bytes::decode_all(bytes.clone()).unwrap();
     assert_eq!(read.as_ptr(), bytes[4..].as_ptr());
 }

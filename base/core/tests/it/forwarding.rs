@@ -1,19 +1,18 @@
 //! Forwarded requests are sent in order and within limits, and each ends once.
 
-use core::hash::{Hash, Hasher};
 use core::time::Duration;
-use std::hash::DefaultHasher;
 
 use bytes::Bytes;
-use synod_core::machine::{Ticket, TicketRange};
+use synod_core::machine::Ticket;
 use synod_core::replicated_log::Entry;
-use synod_core::replication::{
-    AbandonedForward, Forward, ForwardOutcome, ForwardQueue, ForwardRefusal,
-};
-use synod_core::{Instant, LogIndex, Refusal};
+use synod_core::replication::AbandonedForward::{Reads, Unanswered, Unsent};
+use synod_core::replication::{Forward, ForwardOutcome, ForwardQueue, ForwardRefusal};
+use synod_core::{LogIndex, Refusal};
 
+use crate::apply_queue::{ms, row};
 use crate::codec::round_trip;
 use crate::golden::golden;
+use crate::strategies::hash;
 
 /// The weight of a command in these tests.
 const WEIGHT: usize = Entry::OVERHEAD + 4;
@@ -21,17 +20,6 @@ const MUCH: usize = 1 << 20;
 
 fn command(number: u64) -> Bytes {
     Bytes::from(format!("c{number:03}"))
-}
-
-fn ms(time: u64) -> Instant {
-    Instant::from_millis(time)
-}
-
-fn row(first: u64, count: u32) -> TicketRange {
-    TicketRange {
-        first: Ticket(first),
-        count,
-    }
 }
 
 /// Adds commands with these tickets.
@@ -190,17 +178,11 @@ fn unanswered_messages_expire() {
     gather(&mut forwards, 3..4);
     assert_eq!(forwards.deadline(), Some(ms(10)));
     assert_eq!(forwards.expire(ms(10) - Duration::from_nanos(1)), None);
-    assert_eq!(
-        forwards.expire(ms(10)),
-        Some(AbandonedForward::Unanswered(row(1, 2)))
-    );
+    assert_eq!(forwards.expire(ms(10)), Some(Unanswered(row(1, 2))));
     assert_eq!(forwards.bytes(), WEIGHT);
     assert_eq!(forwards.expire(ms(10)), None);
     assert_eq!(forwards.deadline(), Some(ms(20)));
-    assert_eq!(
-        forwards.expire(ms(20)),
-        Some(AbandonedForward::Reads(row(90, 1)))
-    );
+    assert_eq!(forwards.expire(ms(20)), Some(Reads(row(90, 1))));
     assert_eq!(forwards.deadline(), None);
     assert!(!forwards.proposed(row(1, 2)), "too late");
     assert_eq!(forwards.next(ms(30), MUCH), proposal(3, 1));
@@ -218,11 +200,11 @@ fn give_up_tells_sent_from_unsent_requests() {
     forwards.read(Ticket(91));
     forwards.read(Ticket(93));
     let lost = [
-        AbandonedForward::Unsent(row(3, 3)),
-        AbandonedForward::Reads(row(91, 1)),
-        AbandonedForward::Reads(row(93, 1)),
-        AbandonedForward::Unanswered(row(1, 2)),
-        AbandonedForward::Reads(row(90, 1)),
+        Unsent(row(3, 3)),
+        Reads(row(91, 1)),
+        Reads(row(93, 1)),
+        Unanswered(row(1, 2)),
+        Reads(row(90, 1)),
     ];
     assert_eq!(forwards.give_up(), lost);
     assert_eq!(forwards.give_up(), []);
@@ -240,9 +222,7 @@ fn ticket_numbers_do_not_affect_equality() {
         }
         forwards.read(Ticket(first));
         assert!(forwards.next(ms(10), WEIGHT).is_some());
-        let mut hasher = DefaultHasher::new();
-        forwards.hash(&mut hasher);
-        (forwards, hasher.finish())
+        (hash(&forwards), forwards)
     };
     assert_eq!(sent(1), sent(100));
 }

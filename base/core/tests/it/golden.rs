@@ -7,37 +7,24 @@ use bytes::{Bytes, BytesMut};
 use synod_core::frame::{read_frame, write_frame};
 use synod_core::machine::{LinkId, StorageId, Ticket};
 use synod_core::replicated_log::{
-    Entries, Entry, EntryKind, LogDisposition, LogRecord, SnapshotId, SnapshotMeta, SnapshotSource,
-    Stamp,
+    Entries, Entry, EntryKind, LogDisposition, LogRecord, SnapshotMeta, SnapshotSource, Stamp,
 };
 use synod_core::{ClusterId, Decode, Encode, GroupId, LogIndex, NodeId};
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn unhex(text: &str) -> Bytes {
-    let digits: Vec<u8> = text.bytes().filter(u8::is_ascii_hexdigit).collect();
-    let byte = |pair: &[u8]| u8::from_str_radix(core::str::from_utf8(pair).unwrap(), 16).unwrap();
-    digits.chunks(2).map(byte).collect()
-}
+use synod_testkit::formats::{hex, unhex};
+use synod_testkit::records::{config_entry, snapshot_id, stage};
 
 /// Checks that the value has this encoding and decodes from it. Spaces in `text` separate the
 /// fields.
 #[track_caller]
 pub(crate) fn golden<T: Encode + Decode + PartialEq + Debug>(value: &T, text: &str) {
-    let mut out = BytesMut::new();
-    value.encode(&mut out);
-    assert_eq!(hex(&out), text.replace(' ', ""), "{value:?}");
-    assert_eq!(T::decode_all(unhex(text)).as_ref(), Ok(value));
+    let text = text.replace(' ', "");
+    assert_eq!(hex(&value.to_bytes()), text, "{value:?}");
+    assert_eq!(T::decode_all(unhex(&text)).as_ref(), Ok(value));
 }
 
 fn meta() -> SnapshotMeta {
     SnapshotMeta {
-        id: SnapshotId {
-            origin: StorageId(0xa1),
-            index: LogIndex(9),
-        },
+        id: snapshot_id(0xa1, 9),
         stamp: Stamp::of(3),
         config: Bytes::from_static(b"cfg"),
         size: 1000,
@@ -45,10 +32,7 @@ fn meta() -> SnapshotMeta {
 }
 
 fn entries() -> Entries {
-    let config = Entry {
-        kind: EntryKind::Config,
-        payload: Bytes::from_static(b"c"),
-    };
+    let config = config_entry("c".into());
     let stamp = Stamp { number: 2, node: 1 };
     let command = Entry::command(Bytes::from_static(b"hi"));
     Entries::new(LogIndex(5), stamp, [command, Entry::blank(), config])
@@ -106,12 +90,7 @@ fn log_records() {
         (SnapshotSource::Taken, "01"),
         (SnapshotSource::Received, "02"),
     ] {
-        let stage = LogRecord::Stage {
-            lane,
-            id: meta().id,
-            offset: 256,
-            chunk: "x".into(),
-        };
+        let stage = stage(lane, meta().id, 256, "x");
         let rest = "a100000000000000 0900000000000000 0001000000000000 01000000 78";
         golden(&stage, &format!("04 {tag} {rest}"));
     }
@@ -144,7 +123,7 @@ fn a_frame() {
     // Length, checksum (as computed by zlib), version, group, body.
     let text = "10000000 8c9bbf62 01 0700000000000000 01 02000000 7374";
     assert_eq!(hex(&out), text.replace(' ', ""));
-    let (group, body) = read_frame(&mut unhex(text), 100).unwrap();
+    let (group, body) = read_frame(&mut out.freeze(), 100).unwrap();
     assert_eq!(group, GroupId(7));
     assert_eq!(LogRecord::decode_all(body), Ok(record));
 }

@@ -1,11 +1,12 @@
 //! The disk, the network and the clock in memory.
 
 use core::time::Duration;
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
-use std::{future::Future, pin::pin};
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 use futures::executor::block_on;
 use synod_core::conform::{self, ReopenStorage, rule};
 use synod_core::io::{Delivery, StorageError};
@@ -142,11 +143,8 @@ fn a_dropped_sleeper_is_removed() {
 
 fn recv(transport: &MemTransport<u32>) -> Vec<Delivery<u32>> {
     let mut into = Vec::new();
-    let counter = Arc::new(Counter::default());
-    match poll(pin!(transport.recv(&mut into)), &counter) {
-        Poll::Ready(result) => result.unwrap(),
-        Poll::Pending => {}
-    }
+    let received = transport.recv(&mut into).now_or_never();
+    received.transpose().unwrap();
     into
 }
 
@@ -168,6 +166,13 @@ fn send(transport: &MemTransport<u32>, to: NodeId, link: LinkId, messages: &[u32
     block_on(transport.send(&mut envelopes.collect()));
 }
 
+fn linked(capacity: usize) -> (MemNetwork<u32>, [MemTransport<u32>; 2], LinkId) {
+    let network = MemNetwork::new(capacity);
+    let ends = [A, B].map(|node| network.join(node));
+    let [up, _] = ends.each_ref().map(link);
+    (network, ends, up)
+}
+
 fn numbers(deliveries: &[Delivery<u32>]) -> Vec<u32> {
     let messages = deliveries.iter().filter_map(|delivery| match delivery {
         Delivery::Message(envelope) => Some(envelope.message),
@@ -178,10 +183,7 @@ fn numbers(deliveries: &[Delivery<u32>]) -> Vec<u32> {
 
 #[test]
 fn messages_arrive_in_order() {
-    let network = MemNetwork::new(3);
-    let (a, b) = (network.join(A), network.join(B));
-    let up = link(&a);
-    recv(&b);
+    let (_network, [a, b], up) = linked(3);
     send(&a, B, up, &[1, 2, 3]);
     assert_eq!(numbers(&recv(&b)), [1, 2, 3]);
     send(&a, B, up, &[4]);
@@ -190,10 +192,7 @@ fn messages_arrive_in_order() {
 
 #[test]
 fn a_full_queue_ends_the_incarnation() {
-    let network = MemNetwork::new(3);
-    let (a, b) = (network.join(A), network.join(B));
-    let old = link(&a);
-    recv(&b);
+    let (network, [a, b], old) = linked(3);
     send(&a, B, old, &[1, 2, 3, 4, 5]);
     assert_eq!(network.dropped(), 2);
     let new = link(&a);
@@ -209,10 +208,7 @@ fn a_full_queue_ends_the_incarnation() {
 
 #[test]
 fn nothing_of_an_old_incarnation_arrives() {
-    let network = MemNetwork::new(9);
-    let (a, b) = (network.join(A), network.join(B));
-    let old = link(&a);
-    recv(&b);
+    let (network, [a, b], old) = linked(9);
     send(&a, B, old, &[1]);
     network.renew(A, B);
     send(&a, B, old, &[2]);
@@ -225,10 +221,7 @@ fn nothing_of_an_old_incarnation_arrives() {
 
 #[test]
 fn a_cut_link_is_down_until_it_is_mended() {
-    let network = MemNetwork::new(9);
-    let (a, b) = (network.join(A), network.join(B));
-    let old = link(&a);
-    recv(&b);
+    let (network, [a, b], old) = linked(9);
     network.cut(B, A);
     assert_eq!(recv(&a), [Delivery::Link(B, Link::Down)]);
     send(&a, B, old, &[1]);
@@ -244,10 +237,7 @@ fn a_cut_link_is_down_until_it_is_mended() {
 
 #[test]
 fn joining_again_ends_the_earlier_transport() {
-    let network = MemNetwork::<u32>::new(9);
-    let (a, b) = (network.join(A), network.join(B));
-    recv(&a);
-    recv(&b);
+    let (network, [a, b], _) = linked(9);
     let again = network.join(B);
     assert!(block_on(b.recv(&mut Vec::new())).is_err());
     drop(b);
@@ -289,7 +279,7 @@ impl ReopenStorage for Memory {
 
 #[test]
 fn the_storage_in_memory_conforms() {
-    for seed in 0..5 {
+    for seed in 0..synod_testkit::cases!(1, 5) {
         let report = block_on(conform::storage(Memory(MemStorage::new(), 0), seed)).unwrap();
         assert!(report.checked.contains(&rule::TORN), "{report:?}");
     }

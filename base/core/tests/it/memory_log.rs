@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use synod_core::LogIndex;
-use synod_core::machine::StorageId;
 use synod_core::replicated_log::{
     Entries, Entry, EntryKind, LogDisposition, LogLoad, LogLoaded, LogRecord, MemoryLog,
-    MemoryLogError, Run, SnapshotId, SnapshotMeta, SnapshotSource, Stamp,
+    MemoryLogError, Run, SnapshotMeta, SnapshotSource, Stamp,
 };
+use synod_testkit::records::{self, snapshot_id, snapshot_meta};
+use synod_testkit::storage::{activate, compact, load_chunk, load_entries};
 
-use crate::strategies::run;
+use crate::strategies::{hash, run};
 
 /// A map with one entry for each index.
 #[derive(Default)]
@@ -87,24 +87,11 @@ fn op() -> impl Strategy<Value = Op> {
 }
 
 pub(crate) fn meta(index: u64, size: u64) -> SnapshotMeta {
-    SnapshotMeta {
-        id: SnapshotId {
-            origin: StorageId(9),
-            index: LogIndex(index),
-        },
-        stamp: Stamp::of(1),
-        config: Bytes::from_static(b"config"),
-        size,
-    }
+    snapshot_meta(snapshot_id(9, index), "config", size)
 }
 
 pub(crate) fn stage(meta: &SnapshotMeta, offset: u64, chunk: &'static [u8]) -> LogRecord {
-    LogRecord::Stage {
-        lane: SnapshotSource::Received,
-        id: meta.id,
-        offset,
-        chunk: Bytes::from_static(chunk),
-    }
+    records::stage(SnapshotSource::Received, meta.id, offset, chunk)
 }
 
 fn blanks(first: u64, term: u64, count: usize) -> Entries {
@@ -120,12 +107,7 @@ fn covered() -> MemoryLog {
     let mut image = MemoryLog::new();
     let meta = meta(1000, 0);
     image.apply(stage(&meta, 0, b"")).unwrap();
-    image
-        .apply(LogRecord::Activate {
-            meta,
-            log: LogDisposition::Keep,
-        })
-        .unwrap();
+    image.apply(activate(meta)).unwrap();
     image
 }
 
@@ -243,13 +225,6 @@ proptest! {
     }
 }
 
-fn hash(image: &MemoryLog) -> u64 {
-    use std::hash::{DefaultHasher, Hash, Hasher};
-    let mut hasher = DefaultHasher::new();
-    image.hash(&mut hasher);
-    hasher.finish()
-}
-
 #[test]
 fn a_load_names_the_term_of_the_last_compacted_entry() {
     let mut image = covered();
@@ -259,13 +234,7 @@ fn a_load_names_the_term_of_the_last_compacted_entry() {
         stamp: Stamp::of(3),
     };
     image.apply(compact).unwrap();
-    let load = |after| {
-        image.load(&LogLoad::Entries {
-            after: LogIndex(after),
-            through: LogIndex(6),
-            max_bytes: 0,
-        })
-    };
+    let load = |after| image.load(&load_entries(after, 6, 0));
     assert_eq!(load(3), None, "compacted");
     let runs = vec![blanks(5, 3, 1)];
     let before = Stamp::of(3);
@@ -282,10 +251,7 @@ fn a_snapshot_is_current_only_when_complete() {
     assert_eq!(image.staged(), Some((meta.id, 3)));
     let gap = image.apply(stage(&meta, 4, b"x"));
     assert!(matches!(gap, Err(MemoryLogError::StageGap { .. })));
-    let early = image.apply(LogRecord::Activate {
-        meta: meta.clone(),
-        log: LogDisposition::Keep,
-    });
+    let early = image.apply(activate(meta.clone()));
     assert!(matches!(early, Err(MemoryLogError::NotStaged { .. })));
     assert_eq!(
         image.staged(),
@@ -294,12 +260,7 @@ fn a_snapshot_is_current_only_when_complete() {
     );
 
     image.apply(stage(&meta, 3, b"def")).unwrap();
-    image
-        .apply(LogRecord::Activate {
-            meta: meta.clone(),
-            log: LogDisposition::Keep,
-        })
-        .unwrap();
+    image.apply(activate(meta.clone())).unwrap();
     assert_eq!(image.staged(), None);
     assert_eq!(image.snapshot(), Some(&meta));
     assert_eq!(image.snapshot_contents().unwrap(), "abcdef");
@@ -310,21 +271,13 @@ fn a_snapshot_is_current_only_when_complete() {
         (6, 9, ""),
         (5, 0, "f"),
     ] {
-        let load = LogLoad::Snapshot {
-            id: meta.id,
-            offset,
-            max_bytes,
-        };
+        let load = load_chunk(meta.id, offset, max_bytes);
         let Some(LogLoaded::Snapshot { chunk, .. }) = image.load(&load) else {
             panic!("{load:?} is not answered");
         };
         assert_eq!(chunk, expected);
     }
-    let beyond = LogLoad::Snapshot {
-        id: meta.id,
-        offset: 7,
-        max_bytes: 1,
-    };
+    let beyond = load_chunk(meta.id, 7, 1);
     assert_eq!(image.load(&beyond), None);
 }
 
@@ -334,38 +287,21 @@ fn a_chunk_at_offset_0_discards_the_staged_snapshot() {
     let (one, other) = (meta(5, 3), meta(6, 3));
     image.apply(stage(&one, 0, b"abc")).unwrap();
     image.apply(stage(&other, 0, b"de")).unwrap();
-    let gone = image.apply(LogRecord::Activate {
-        meta: one,
-        log: LogDisposition::Keep,
-    });
+    let gone = image.apply(activate(one));
     assert!(matches!(gone, Err(MemoryLogError::NotStaged { .. })));
     image.apply(stage(&other, 0, b"xyz")).unwrap();
-    image
-        .apply(LogRecord::Activate {
-            meta: other,
-            log: LogDisposition::Keep,
-        })
-        .unwrap();
+    image.apply(activate(other)).unwrap();
     assert_eq!(image.snapshot_contents().unwrap(), "xyz");
 }
 
 #[test]
 fn only_entries_in_a_snapshot_are_compacted() {
     let mut image = MemoryLog::new();
-    let compact = |through| LogRecord::Compact {
-        through: LogIndex(through),
-        stamp: Stamp::of(1),
-    };
     image.apply(LogRecord::Put(blanks(1, 1, 9))).unwrap();
     let early = image.apply(compact(3));
     assert!(matches!(early, Err(MemoryLogError::NotCovered { .. })));
     image.apply(stage(&meta(5, 0), 0, b"")).unwrap();
-    image
-        .apply(LogRecord::Activate {
-            meta: meta(5, 0),
-            log: LogDisposition::Keep,
-        })
-        .unwrap();
+    image.apply(activate(meta(5, 0))).unwrap();
     let beyond = image.apply(compact(6));
     assert!(matches!(beyond, Err(MemoryLogError::NotCovered { .. })));
     image.apply(compact(5)).unwrap();
@@ -395,11 +331,7 @@ fn single_appends_are_joined_to_few_runs() {
     }
     let tail = image.restored(usize::MAX).tail;
     assert!(tail.len() < 120, "{} runs", tail.len());
-    let all = LogLoad::Entries {
-        after: LogIndex(99_000),
-        through: LogIndex(100_000),
-        max_bytes: usize::MAX,
-    };
+    let all = load_entries(99_000, 100_000, usize::MAX);
     let Some(LogLoaded::Entries { runs, .. }) = image.load(&all) else {
         panic!("the entries are there");
     };

@@ -1,13 +1,13 @@
 //! No output precedes a write that it depends on, whatever the order of calls.
 
-use core::hash::{Hash, Hasher};
 use std::collections::VecDeque;
-use std::hash::DefaultHasher;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
 use synod_core::NodeId;
 use synod_core::machine::{Envelope, LinkId, Outbox, Output, WriteId};
+
+use crate::strategies::hash;
 
 type Box = Outbox<u32, u32, u32, u32, u32>;
 
@@ -201,12 +201,6 @@ proptest! {
             prop_assert_eq!(hash(&young), hash(&old));
         }
     }
-}
-
-fn hash(outbox: &Box) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    outbox.hash(&mut hasher);
-    hasher.finish()
 }
 
 fn write(outbox: &mut Box) -> WriteId {

@@ -1,16 +1,15 @@
 //! Reads at a leader wait for their index and for a round that starts after they have arrived.
 
-use synod_core::machine::{Ticket, TicketRange};
+use synod_core::machine::Ticket;
 use synod_core::replication::{PendingRead, ReadIndexQueue, ReadOrigin, Round};
 use synod_core::{LogIndex, NodeId};
+
+use crate::apply_queue::row;
 
 const ALL: (Round, LogIndex) = (Round(99), LogIndex(99));
 
 fn here(first: u64, count: u32) -> ReadOrigin {
-    ReadOrigin::Here(TicketRange {
-        first: Ticket(first),
-        count,
-    })
+    ReadOrigin::Here(row(first, count))
 }
 
 fn peer(ticket: u64) -> ReadOrigin {

@@ -4,16 +4,19 @@ use std::collections::BTreeMap;
 
 use bytes::{Buf, Bytes, BytesMut};
 use proptest::prelude::*;
-use synod_core::Planted;
 use synod_core::machine::Rng;
+use synod_core::session::SessionResponse::{
+    Ahead, Closed, Done, Expired, Limited, Malformed, Opened, Plain, Stale,
+};
 use synod_core::session::{ClientId, SessionCommand, SessionResponse, SessionTable};
 use synod_core::{
-    Chunks, Decode, Encode, LogIndex, SessionLimits, Sessions, StateMachine, StateMachineError,
+    Chunks, Decode, Encode, LogIndex, Planted, SessionLimits, Sessions, StateMachine,
+    StateMachineError,
 };
 
 /// Counts how often each command was applied.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
-pub(crate) struct Ledger(BTreeMap<u64, u64>);
+pub(crate) struct Ledger(pub(crate) BTreeMap<u64, u64>);
 
 impl StateMachine for Ledger {
     fn apply(&mut self, index: LogIndex, command: &Bytes) -> Bytes {
@@ -174,14 +177,14 @@ impl History {
 
     fn note(&mut self, command: &SessionCommand, answer: &SessionResponse) -> Result<(), String> {
         let kind = match answer {
-            SessionResponse::Plain(_) => "plain",
-            SessionResponse::Opened(client) => {
+            Plain(_) => "plain",
+            Opened(client) => {
                 if !self.clients.contains(client) {
                     self.clients.push(*client);
                 }
                 "opened"
             }
-            SessionResponse::Done(response) => {
+            Done(response) => {
                 let SessionCommand::Command { client, seq, .. } = command else {
                     return Err(format!("{command:?} is done"));
                 };
@@ -191,12 +194,12 @@ impl History {
                 }
                 "done"
             }
-            SessionResponse::Stale => "stale",
-            SessionResponse::Expired => "expired",
-            SessionResponse::Ahead => "ahead",
-            SessionResponse::Closed => "closed",
-            SessionResponse::Limited => "limited",
-            SessionResponse::Malformed => return Err("malformed".into()),
+            Stale => "stale",
+            Expired => "expired",
+            Ahead => "ahead",
+            Closed => "closed",
+            Limited => "limited",
+            Malformed => return Err("malformed".into()),
         };
         *self.met.entry(kind).or_insert(0) += 1;
         Ok(())
@@ -297,6 +300,11 @@ pub(crate) fn put(client: u64, seq: u64, below: u64, time: u64) -> SessionComman
     }
 }
 
+#[track_caller]
+fn assert_done(response: SessionResponse) {
+    assert!(matches!(response, Done(_)), "{response:?}");
+}
+
 fn machine() -> Sessions<Ledger> {
     Sessions::new(Ledger::default(), LIMITS)
 }
@@ -304,10 +312,10 @@ fn machine() -> Sessions<Ledger> {
 #[test]
 fn a_session_has_the_index_of_its_command_and_is_found_by_its_nonce() {
     let mut m = machine();
-    let five = SessionResponse::Opened(ClientId(LogIndex(5)));
+    let five = Opened(ClientId(LogIndex(5)));
     assert_eq!(give(&mut m, 5, open(7, 0)), five);
     assert_eq!(give(&mut m, 6, open(7, 1)), five, "a retry");
-    let seven = SessionResponse::Opened(ClientId(LogIndex(7)));
+    let seven = Opened(ClientId(LogIndex(7)));
     assert_eq!(give(&mut m, 7, open(8, 1)), seven);
 }
 
@@ -315,18 +323,9 @@ fn a_session_has_the_index_of_its_command_and_is_found_by_its_nonce() {
 fn commands_may_arrive_in_any_order() {
     let mut m = machine();
     give(&mut m, 1, open(7, 0));
-    assert!(matches!(
-        give(&mut m, 2, put(1, 2, 0, 1)),
-        SessionResponse::Done(_)
-    ));
-    assert!(matches!(
-        give(&mut m, 3, put(1, 0, 0, 1)),
-        SessionResponse::Done(_)
-    ));
-    assert!(matches!(
-        give(&mut m, 4, put(1, 1, 0, 1)),
-        SessionResponse::Done(_)
-    ));
+    assert_done(give(&mut m, 2, put(1, 2, 0, 1)));
+    assert_done(give(&mut m, 3, put(1, 0, 0, 1)));
+    assert_done(give(&mut m, 4, put(1, 1, 0, 1)));
     assert_eq!(m.inner().0.len(), 3);
 }
 
@@ -336,12 +335,9 @@ fn acknowledged_responses_are_dropped() {
     give(&mut m, 1, open(7, 0));
     give(&mut m, 2, put(1, 0, 0, 1));
     give(&mut m, 3, put(1, 1, 1, 1));
-    assert_eq!(give(&mut m, 4, put(1, 0, 0, 1)), SessionResponse::Stale);
-    assert_eq!(give(&mut m, 5, put(1, 5, 1, 1)), SessionResponse::Ahead);
-    assert!(matches!(
-        give(&mut m, 6, put(1, 4, 1, 1)),
-        SessionResponse::Done(_)
-    ));
+    assert_eq!(give(&mut m, 4, put(1, 0, 0, 1)), Stale);
+    assert_eq!(give(&mut m, 5, put(1, 5, 1, 1)), Ahead);
+    assert_done(give(&mut m, 6, put(1, 4, 1, 1)));
 }
 
 #[test]
@@ -349,19 +345,10 @@ fn an_idle_session_expires_by_the_times_in_the_log() {
     let mut m = machine();
     give(&mut m, 1, open(7, 1000));
     give(&mut m, 2, open(8, 1050));
-    assert!(matches!(
-        give(&mut m, 3, put(1, 0, 0, 1100)),
-        SessionResponse::Done(_)
-    ));
-    assert_eq!(
-        give(&mut m, 4, put(2, 0, 0, 1151)),
-        SessionResponse::Expired
-    );
+    assert_done(give(&mut m, 3, put(1, 0, 0, 1100)));
+    assert_eq!(give(&mut m, 4, put(2, 0, 0, 1151)), Expired);
     // The clock does not go back, and session 1 was used at 1100.
-    assert!(matches!(
-        give(&mut m, 5, put(1, 1, 0, 900)),
-        SessionResponse::Done(_)
-    ));
+    assert_done(give(&mut m, 5, put(1, 1, 0, 900)));
     assert_eq!(m.inner().0.len(), 2);
 }
 
@@ -373,29 +360,19 @@ fn the_least_recently_used_session_is_evicted() {
     }
     give(&mut m, 4, put(1, 0, 0, 0));
     give(&mut m, 5, open(4, 0));
-    assert_eq!(give(&mut m, 6, put(2, 0, 0, 0)), SessionResponse::Expired);
-    assert!(matches!(
-        give(&mut m, 7, put(1, 1, 0, 0)),
-        SessionResponse::Done(_)
-    ));
+    assert_eq!(give(&mut m, 6, put(2, 0, 0, 0)), Expired);
+    assert_done(give(&mut m, 7, put(1, 1, 0, 0)));
 }
 
 #[test]
 fn responses_above_the_limit_are_not_kept() {
-    let mut m = Sessions::new(
-        Ledger::default(),
-        SessionLimits {
-            cached_bytes: 100,
-            ..LIMITS
-        },
-    );
+    let mut limits = LIMITS;
+    limits.cached_bytes = 100;
+    let mut m = Sessions::new(Ledger::default(), limits);
     give(&mut m, 1, open(7, 0));
     // The response to payload 106 has 46 bytes, and keeping it costs 64 more.
-    assert!(matches!(
-        give(&mut m, 2, put(1, 6, 6, 0)),
-        SessionResponse::Done(_)
-    ));
-    assert_eq!(give(&mut m, 3, put(1, 6, 6, 0)), SessionResponse::Stale);
+    assert_done(give(&mut m, 2, put(1, 6, 6, 0)));
+    assert_eq!(give(&mut m, 3, put(1, 6, 6, 0)), Stale);
     assert_eq!(m.inner().0[&106], 1);
 }
 
@@ -403,17 +380,11 @@ fn responses_above_the_limit_are_not_kept() {
 fn plain_commands_are_applied_and_invalid_ones_refused() {
     let mut m = machine();
     let plain = SessionCommand::Plain(Bytes::copy_from_slice(&9_u64.to_le_bytes()));
-    assert!(matches!(
-        give(&mut m, 1, plain.clone()),
-        SessionResponse::Plain(_)
-    ));
-    assert!(matches!(give(&mut m, 2, plain), SessionResponse::Plain(_)));
+    assert!(matches!(give(&mut m, 1, plain.clone()), Plain(_)));
+    assert!(matches!(give(&mut m, 2, plain), Plain(_)));
     assert_eq!(m.inner().0[&9], 2);
     let answer = m.apply(LogIndex(3), &Bytes::from_static(b"nonsense"));
-    assert_eq!(
-        SessionResponse::decode_all(answer),
-        Ok(SessionResponse::Malformed)
-    );
+    assert_eq!(SessionResponse::decode_all(answer), Ok(Malformed));
 }
 
 #[test]

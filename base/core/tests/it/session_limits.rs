@@ -1,6 +1,6 @@
 //! The sessions that are evicted when the kept responses exceed their limit.
 
-use synod_core::client::{ClientCall, ClientOutput};
+use synod_core::client::ClientCall;
 use synod_core::session::SessionResponse;
 use synod_core::{Client, ClientConfig, Instant, NodeId, SessionLimits, Sessions};
 
@@ -40,11 +40,8 @@ fn large_responses_evict_no_other_client() {
         let mut client = Client::new(ClientConfig::new(vec![NodeId(1)], seed)).unwrap();
         let submitted = client.submit(Instant::START, "x".into(), Instant::NEVER);
         submitted.unwrap();
-        match client.poll() {
-            Some(ClientOutput::Send { request, .. }) => match request.call {
-                ClientCall::Open { nonce } => nonce,
-                other => panic!("{other:?}"),
-            },
+        match crate::client::sent(&mut client).1.call {
+            ClientCall::Open { nonce } => nonce,
             other => panic!("{other:?}"),
         }
     };

@@ -39,18 +39,7 @@ fn responses_and_snapshots_are_those_of_the_first_release() {
     let mut digest = 0_u64;
     for index in 1..20_000 {
         let client = &mut clients[rng.below(6) as usize];
-        let response = match table.admit(LogIndex(index), draw(&mut rng, *client, index)) {
-            Admission::Apply {
-                client,
-                seq,
-                command,
-            } => {
-                table.done(client, seq, command.clone());
-                SessionResponse::Done(command)
-            }
-            Admission::ApplyPlain(command) => SessionResponse::Plain(command),
-            Admission::Answer(response) => response,
-        };
+        let response = give(&mut table, index, draw(&mut rng, *client, index));
         if let SessionResponse::Opened(opened) = response {
             *client = opened;
         }
@@ -63,18 +52,20 @@ fn responses_and_snapshots_are_those_of_the_first_release() {
     assert_eq!(digest, 0xf8c2_1ab1_e526_5cd5);
 }
 
-/// Applies a command that returns itself, and returns a session that it has opened.
-fn give(table: &mut SessionTable, index: u64, command: SessionCommand) -> Option<ClientId> {
+/// Applies a command that returns itself.
+fn give(table: &mut SessionTable, index: u64, command: SessionCommand) -> SessionResponse {
     match table.admit(LogIndex(index), command) {
         Admission::Apply {
             client,
             seq,
             command,
-        } => table.done(client, seq, command),
-        Admission::Answer(SessionResponse::Opened(client)) => return Some(client),
-        Admission::ApplyPlain(_) | Admission::Answer(_) => {}
+        } => {
+            table.done(client, seq, command.clone());
+            SessionResponse::Done(command)
+        }
+        Admission::ApplyPlain(command) => SessionResponse::Plain(command),
+        Admission::Answer(response) => response,
     }
-    None
 }
 
 #[test]
@@ -97,7 +88,9 @@ fn the_changed_records_rebuild_the_table() {
                 _ => {}
             }
             give(&mut reference, index, command.clone());
-            *client = give(&mut table, index, command).unwrap_or(*client);
+            if let SessionResponse::Opened(opened) = give(&mut table, index, command) {
+                *client = opened;
+            }
             if rng.below(3) > 0 {
                 continue;
             }

@@ -16,3 +16,5 @@ mod session;
 mod strategies;
 
 const CASES: u32 = 256;
+#[path = "../it/mem.rs"]
+mod mem;
