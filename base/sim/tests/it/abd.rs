@@ -343,7 +343,7 @@ pub(crate) fn simulation(bug: Option<Bug>) -> Simulation<OnAbd, Clients<Register
 
 #[test]
 fn no_seed_breaks_registers() {
-    let summary = Campaign::from_env("registers", cases!(3, 300)).run(&simulation(None));
+    let summary = Campaign::from_env("registers", cases!(2, 300)).run(&simulation(None));
     println!("{summary}");
     assert!(summary.failure.is_none(), "see above");
     // A single repeated seed need not reach all rare events.

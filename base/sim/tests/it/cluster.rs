@@ -1,9 +1,19 @@
 //! The simulator must repeat its runs.
 
-use synod_core::replicated_log::MemoryLog;
+use synod_core::replicated_log::{LogLimits, MemoryLog};
 use synod_raft::{Config, Raft};
 use synod_sim::{Campaign, Kv, LogUnderTest, Simulation, Start, SystemUnderTest};
 use synod_testkit::cases;
+
+pub(crate) fn raft(start: Start<'_>, limits: LogLimits) -> Raft {
+    let config = Config::builder(start.id)
+        .voters(start.voters.iter().copied())
+        .seed(start.seed)
+        .identities(synod_core::replication::IdentitySource::Seed)
+        .limits(limits);
+    let config = config.build().expect("these settings are valid");
+    Raft::new(config, start.restored, start.now).expect("the disk is readable")
+}
 
 pub(crate) struct OnRaft;
 
@@ -12,13 +22,7 @@ impl SystemUnderTest for OnRaft {
     type Disk = MemoryLog;
 
     fn start(&self, start: Start<'_>) -> Raft {
-        let voters = start.voters.iter().copied();
-        let config = Config::builder(start.id)
-            .voters(voters)
-            .seed(start.seed)
-            .identities(synod_core::replication::IdentitySource::Seed);
-        let config = config.build().expect("these settings are valid");
-        Raft::new(config, start.restored, start.now).expect("the disk is readable")
+        raft(start, LogLimits::default())
     }
 }
 

@@ -1,10 +1,8 @@
 //! Recording of histories.
 
-use synod_sim::history::{ClientId, History, Instant, Outcome};
+use synod_sim::history::{ClientId, History, Outcome};
 
-fn at(nanos: u64) -> Instant {
-    Instant::from_nanos(nanos)
-}
+use crate::script::at;
 
 #[test]
 fn a_record_tells_what_was_recorded() {

@@ -158,11 +158,7 @@ fn two_copies_of_a_disk_are_told_apart<L: Log>() {
     cluster.crash(b);
     cluster.start(b, copy);
     cluster.run(1_000);
-    assert!(
-        cluster
-            .stopped(b)
-            .is_some_and(|why| why.contains("older copy"))
-    );
+    assert!(cluster.stopped(b).unwrap().contains("older copy"));
     cluster.write(a);
 }
 
@@ -178,11 +174,7 @@ fn a_copy_of_a_running_node_is_told_from_it<L: Log>() {
     cluster.crash(b);
     cluster.start(b, copy);
     cluster.run(3_000);
-    assert!(
-        cluster
-            .stopped(b)
-            .is_some_and(|why| why.contains("older copy"))
-    );
+    assert!(cluster.stopped(b).unwrap().contains("older copy"));
     cluster.write(a);
 }
 

@@ -84,10 +84,6 @@ fn each_key_has_its_own_limit() {
     let bad = history.invoke(ClientId(1), RegisterOp::Read { key: 'b' }, at(10));
     history.complete(bad, RegisterRet::Value(9), at(15));
     let verdict = checker.check(&history);
-    assert_eq!(
-        verdict
-            .violation()
-            .map(|violation| (violation.key, violation.stuck)),
-        Some(('b', bad))
-    );
+    let violation = verdict.violation().unwrap();
+    assert_eq!((violation.key, violation.stuck), ('b', bad));
 }

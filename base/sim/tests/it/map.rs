@@ -59,10 +59,7 @@ fn a_retried_append_that_happened_twice_is_seen() {
     let mut map = Map::default();
     map.run("k", KvAction::Append("a".into()), KvRet::Length(1));
     let get = map.run("k", KvAction::Get, value("aa"));
-    assert_eq!(
-        map.verdict().violation().map(|violation| violation.stuck),
-        Some(get)
-    );
+    assert_eq!(map.verdict().violation().unwrap().stuck, get);
 }
 
 #[test]
@@ -83,10 +80,5 @@ fn a_lost_increment_is_seen() {
 fn an_answer_of_the_wrong_kind_is_wrong() {
     let mut map = Map::default();
     let get = map.run("k", KvAction::Get, KvRet::Done);
-    assert_eq!(
-        map.verdict()
-            .violation()
-            .map(|violation| violation.ops.clone()),
-        Some(vec![get])
-    );
+    assert_eq!(map.verdict().violation().unwrap().ops, [get]);
 }

@@ -1,6 +1,7 @@
 //! Tests of the direct check of a known order.
 
-use synod_sim::linear::{OrderFault, Register, verify_order};
+use synod_sim::linear::OrderFault::{Answer, Missing, RealTime, Twice};
+use synod_sim::linear::{Register, verify_order};
 
 use crate::script::Script;
 
@@ -16,27 +17,18 @@ fn each_fault_is_named() {
     assert_eq!(verify(&[first, second, read]), Ok(()));
     assert_eq!(verify(&[unknown, first, second, read]), Ok(()));
     assert_eq!(verify(&[first, second, read, unknown]), Ok(()));
-    assert_eq!(
-        verify(&[second, first, read]),
-        Err(OrderFault::Answer { op: read })
-    );
+    assert_eq!(verify(&[second, first, read]), Err(Answer { op: read }));
     assert_eq!(
         verify(&[first, second, unknown, read]),
-        Err(OrderFault::Answer { op: read })
+        Err(Answer { op: read })
     );
-    let backwards = OrderFault::RealTime {
+    let backwards = RealTime {
         earlier: read,
         later: second,
     };
     assert_eq!(verify(&[first, read, second]), Err(backwards));
-    assert_eq!(
-        verify(&[first, read]),
-        Err(OrderFault::Missing { op: second })
-    );
-    assert_eq!(
-        verify(&[first, first, read]),
-        Err(OrderFault::Twice { op: first })
-    );
+    assert_eq!(verify(&[first, read]), Err(Missing { op: second }));
+    assert_eq!(verify(&[first, first, read]), Err(Twice { op: first }));
     let failed = verify(&[failed, first, second, read]).map_err(|fault| fault.to_string());
     assert_eq!(failed, Err("op0 is in the order, but it failed".into()));
 }
@@ -50,7 +42,7 @@ fn real_time_reaches_over_what_lies_between() {
     let long = script.write(2, 2, 5..100);
     let late = script.write(3, 3, 20..30);
     let verify = |order: &[_]| verify_order(&Register::new(0), &script.history, order);
-    let fault = OrderFault::RealTime {
+    let fault = RealTime {
         earlier: late,
         later: early,
     };

@@ -3,8 +3,6 @@
 extern crate alloc;
 
 use alloc::collections::BTreeMap;
-use core::iter::Peekable;
-use core::str::Chars;
 use std::sync::LazyLock;
 
 use synod_sim::trace::{SHIVIZ_PARSER, Trace, What};
@@ -37,13 +35,7 @@ fn all_steps_are_there_and_only_the_last_are_kept() {
     assert!(trace.dropped > 0);
     let sent = |what: &What| matches!(what, What::Send { .. });
     assert!(trace.steps.iter().any(|step| sent(&step.what)));
-    assert!(
-        trace
-            .steps
-            .iter()
-            .zip(trace.steps.iter().skip(1))
-            .all(|(a, b)| a.at <= b.at)
-    );
+    assert!(trace.steps.iter().is_sorted_by_key(|step| step.at));
     assert_eq!(trace.clone().last(7).steps.len(), 7);
 }
 
@@ -90,9 +82,8 @@ fn the_log_for_shiviz_is_as_its_manual_asks() {
     while let Some(first) = lines.next() {
         let (host, clock) = first.split_once(' ').expect("a host and its clock");
         assert!(!host.is_empty() && !host.contains(char::is_whitespace));
-        let clock = counts(&mut clock.chars().peekable()).expect("a JSON object of counts");
-        let mine = clock.iter().find(|(name, _)| name == host);
-        let (_, mine) = mine.expect("a host knows of itself");
+        let clock: BTreeMap<String, u64> = serde_json::from_str(clock).unwrap();
+        let mine = clock.get(host).expect("a host knows of itself");
         let before: u64 = own.insert(host.to_owned(), *mine).unwrap_or(0);
         assert_eq!(*mine, before + 1, "{first}");
         for (name, count) in &clock {
@@ -105,22 +96,4 @@ fn the_log_for_shiviz_is_as_its_manual_asks() {
     assert!(events > 1_000, "{events}");
     let others = log.lines().filter(|line| line.matches("\":").count() > 1);
     assert!(others.count() > 100, "clocks travel with messages");
-}
-
-fn counts(input: &mut Peekable<Chars<'_>>) -> Option<Vec<(String, u64)>> {
-    let mut all = Vec::new();
-    (input.next()? == '{').then_some(())?;
-    while input.peek()? != &'}' {
-        (input.next()? == '"').then_some(())?;
-        let name: String = input.by_ref().take_while(|c| *c != '"').collect();
-        (input.next()? == ':').then_some(())?;
-        let mut count = String::new();
-        while let Some(digit) = input.next_if(char::is_ascii_digit) {
-            count.push(digit);
-        }
-        all.push((name, count.parse().ok()?));
-        input.next_if_eq(&',');
-    }
-    input.next();
-    input.next().is_none().then_some(all)
 }

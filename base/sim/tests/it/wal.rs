@@ -11,7 +11,7 @@ use synod_core::machine::{Batch, Rng};
 use synod_core::replicated_log::{LogLimits, LogLoad, LogLoaded, LogRecord, MemoryLog, Restored};
 use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_node::wal::{Engine, WalConfig};
-use synod_raft::{Config, Raft};
+use synod_raft::Raft;
 use synod_sim::{
     Budget, Campaign, Device, Kv, LogUnderTest, Plan, Simulation, Start, SystemUnderTest,
 };
@@ -99,20 +99,12 @@ impl SystemUnderTest for OnWal {
     type Disk = MemoryLog;
 
     fn start(&self, start: Start<'_>) -> Raft {
-        let voters = start.voters.iter().copied();
-        let config = Config::builder(start.id)
-            .voters(voters)
-            .seed(start.seed)
-            .identities(synod_core::replication::IdentitySource::Seed);
-        let config = config
-            .limits(LogLimits {
-                retained_entries: 20,
-                log_bytes: 2_000,
-                ..LogLimits::default()
-            })
-            .build();
-        let config = config.expect("these settings are valid");
-        Raft::new(config, start.restored, start.now).expect("the disk is readable")
+        let limits = LogLimits {
+            retained_entries: 20,
+            log_bytes: 2_000,
+            ..LogLimits::default()
+        };
+        crate::cluster::raft(start, limits)
     }
 
     fn budget(&self, voters: usize) -> Budget {

@@ -10,7 +10,7 @@ use synod_core::replicated_log::{
 use synod_core::{
     Change, Instant, LogIndex, Machine, NodeId, ReadLevel, Rejected, ReplicatedLog, Status,
 };
-use synod_raft::{Config, Message, Raft, RaftEvent};
+use synod_raft::{Message, Raft, RaftEvent};
 use synod_sim::check::InvariantViolation;
 use synod_sim::{Campaign, Kv, LogUnderTest, Plan, Simulation, Start, SystemUnderTest};
 
@@ -144,18 +144,11 @@ impl SystemUnderTest for Bug {
     type Disk = MemoryLog;
 
     fn start(&self, start: Start<'_>) -> Planted {
-        let voters = start.voters.iter().copied();
-        let config = Config::builder(start.id)
-            .voters(voters)
-            .seed(start.seed)
-            .identities(synod_core::replication::IdentitySource::Seed);
-        let config = config.build().expect("these settings are valid");
-        let raft = Raft::new(config, start.restored, start.now).expect("the disk is readable");
         Planted {
             bug: *self,
             stale: None,
-            raft,
             now: start.now,
+            raft: crate::cluster::OnRaft.start(start),
         }
     }
 }

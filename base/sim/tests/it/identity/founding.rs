@@ -36,20 +36,7 @@ fn two_empty_nodes_found_no_cluster<L: Log>() {
     }
 }
 
-#[test]
-fn two_empty_raft_nodes_found_no_cluster() {
-    two_empty_nodes_found_no_cluster::<Raft>();
-}
-
-#[test]
-fn two_empty_multi_paxos_nodes_found_no_cluster() {
-    two_empty_nodes_found_no_cluster::<MultiPaxos>();
-}
-
-#[test]
-fn two_empty_zab_nodes_found_no_cluster() {
-    two_empty_nodes_found_no_cluster::<Zab>();
-}
+super::stories! { two_empty_nodes_found_no_cluster }
 
 /// Learner 4 has a configuration without itself, as after a snapshot from before its addition. All
 /// voters tell it that they know another disk.
