@@ -20,40 +20,15 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cluster::{Disks, Live, Wire, introduce, leader, raft, start};
+use cluster::{Disks, Live, Stateless, Wire, introduce, leader, raft, start, start_on};
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use synod_core::io::StorageError;
+use synod_core::NodeId;
 use synod_core::mem::{MemNetwork, MemStorage};
-use synod_core::{Chunks, Clock, LogIndex, NodeId, StateMachine, StateMachineError};
-use synod_node::clock::TokioClock;
 use synod_node::wal::{Wal, WalConfig, WalStats};
-use synod_node::{ApplyOn, Config, Environment, Handle, Node};
-use synod_raft::Raft;
+use synod_node::{ApplyOn, Config, Handle};
 use tokio::runtime::Runtime;
 
 const CLIENTS: [u64; 3] = [1, 64, 1024];
-
-/// A state machine that counts commands.
-struct Count(u64);
-
-impl StateMachine for Count {
-    fn apply(&mut self, _: LogIndex, _: &Bytes) -> Bytes {
-        self.0 += 1;
-        Bytes::new()
-    }
-
-    fn query(&self, _: &Bytes) -> Bytes {
-        Bytes::new()
-    }
-
-    fn snapshot(&self) -> Result<Chunks, StateMachineError> {
-        Ok(Chunks::from(Bytes::new()))
-    }
-
-    fn restore(&mut self, _: Chunks) -> Result<(), StateMachineError> {
-        Ok(())
-    }
-}
 
 /// Three nodes, and the position of the leader.
 struct Cluster {
@@ -70,9 +45,9 @@ impl Cluster {
         for id in 1..=3 {
             let wal = disks.open(id, WalConfig::default());
             let wire = Wire::start(id, |config| config).await;
-            let raft = raft(id, &[1, 2, 3]).build().unwrap();
+            let raft = raft(id, &[1, 2, 3]);
             wals.push(wal.clone());
-            nodes.push(start(wire, raft, wal, Count(0), Config::default()).await);
+            nodes.push(start(wire, raft, wal, Stateless(0), Config::default()).await);
         }
         introduce(&nodes);
         let leader = leader(&nodes).await;
@@ -188,24 +163,14 @@ fn report_idle(runtime: &Runtime, who: &str) {
 fn idle_followers() {
     const FOLLOWERS: u64 = 10_000;
     let runtime = Runtime::new().unwrap();
-    let clock = TokioClock::new();
     let config = Config::builder().apply_on(ApplyOn::Driver).build().unwrap();
     let hour = Duration::from_secs(3600);
     for id in 1..=FOLLOWERS {
         let raft = raft(id, &[id, id + FOLLOWERS]).election_timeout(hour..=2 * hour);
-        let environment = Environment {
-            storage: MemStorage::new(),
-            transport: MemNetwork::new(16).join(NodeId(id)),
-            clock,
-        };
-        let config = config.clone();
-        runtime.block_on(async {
-            let opened = Node::open(environment, Count(0), config, |restored| {
-                let raft = Raft::new(raft.build().unwrap(), restored, clock.now());
-                raft.map_err(|error| StorageError::Failed(error.to_string()))
-            });
-            tokio::spawn(opened.await.unwrap().0.run());
-        });
+        let raft = raft.build().unwrap();
+        let link = MemNetwork::new(16).join(NodeId(id));
+        let started = start_on(link, raft, MemStorage::new(), Stateless(0), config.clone());
+        runtime.block_on(started);
     }
     runtime.block_on(async { tokio::time::sleep(Duration::from_millis(500)).await });
     report_idle(&runtime, "10,000 followers between two deadlines");

@@ -18,12 +18,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
+use criterion::measurement::WallTime;
+use criterion::{
+    BenchmarkGroup, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main,
+};
 use futures::executor::block_on;
 use synod_core::machine::Batch;
 use synod_core::replicated_log::{Entries, Entry, LogRecord, Stamp};
 use synod_core::{LogIndex, Storage};
 use synod_node::wal::{Directory, Engine, File, OsDirectory, Wal, WalConfig};
+use synod_testkit::storage::put_entries;
 use tempfile::TempDir;
 
 use crate::wal_hooks::{Hooked, Hooks};
@@ -62,11 +66,7 @@ fn records(next: &mut u64, count: usize, payload: &Bytes) -> Batch<LogRecord> {
     let mut batch = Batch::new();
     for _ in 0..count {
         let entry = Entry::command(payload.clone());
-        batch.push(LogRecord::Put(Entries::new(
-            LogIndex(*next),
-            Stamp::of(1),
-            [entry],
-        )));
+        batch.push(put_entries(*next, [entry]));
         *next += 1;
     }
     batch
@@ -127,44 +127,34 @@ fn encoded(count: usize, payload: usize) -> usize {
     count * (67 + payload)
 }
 
+fn group<'a>(of: &'a mut Criterion, name: &str, seconds: u64) -> BenchmarkGroup<'a, WallTime> {
+    let mut group = of.benchmark_group(name);
+    let time = Duration::from_secs(seconds);
+    group.sample_size(10).measurement_time(time);
+    group
+}
+
 fn appends(criterion: &mut Criterion) {
-    for (name, sync) in [("append/sync", true), ("append/memory", false)] {
-        let mut group = criterion.benchmark_group(name);
-        group
-            .sample_size(10)
-            .measurement_time(Duration::from_secs(2));
+    for kind in ["sync", "memory", "bare"] {
+        let mut group = group(criterion, &format!("append/{kind}"), 2);
         for count in [1, 64, 1024] {
             for size in [16, 256, 4096] {
                 let payload = Bytes::from(vec![7; size]);
+                let measure = |turns| match kind {
+                    "bare" => bare(turns, encoded(count, size)),
+                    _ => append(turns, count, &payload, kind == "sync").0,
+                };
                 group.throughput(Throughput::Elements(count as u64));
                 let id = BenchmarkId::new(format!("{count}"), size);
-                group.bench_function(id, |bencher| {
-                    bencher.iter_custom(|turns| append(turns, count, &payload, sync).0);
-                });
+                group.bench_function(id, |bencher| bencher.iter_custom(measure));
             }
-        }
-    }
-    let mut group = criterion.benchmark_group("append/bare");
-    group
-        .sample_size(10)
-        .measurement_time(Duration::from_secs(2));
-    for count in [1, 64, 1024] {
-        for size in [16, 256, 4096] {
-            group.throughput(Throughput::Elements(count as u64));
-            let id = BenchmarkId::new(format!("{count}"), size);
-            group.bench_function(id, |bencher| {
-                bencher.iter_custom(|turns| bare(turns, encoded(count, size)));
-            });
         }
     }
 }
 
 /// Measures the log with its threads and one writer that waits for each write.
 fn handle(criterion: &mut Criterion) {
-    let mut group = criterion.benchmark_group("append/handle");
-    group
-        .sample_size(10)
-        .measurement_time(Duration::from_secs(2));
+    let mut group = group(criterion, "append/handle", 2);
     let payload = Bytes::from(vec![7; 256]);
     for count in [1, 64] {
         let path = directory();
@@ -215,10 +205,7 @@ fn syncs(_: &mut Criterion) {
 }
 
 fn recover(criterion: &mut Criterion) {
-    let mut group = criterion.benchmark_group("recover");
-    group
-        .sample_size(10)
-        .measurement_time(Duration::from_secs(3));
+    let mut group = group(criterion, "recover", 3);
     let payload = Bytes::from(vec![7; 64]);
     for (name, total) in [("100k", 100_000), ("1M", 1_000_000)] {
         for (shape, count) in [("records of 1", 1), ("records of 64", 64)] {

@@ -19,12 +19,11 @@ use synod_core::machine::Batch;
 use synod_core::mem::MemNetwork;
 use synod_core::replicated_log::{LogLoad, LogLoaded, LogRecord, MemoryLog, Restored};
 use synod_core::{
-    Chunks, Clock, Decode, Encode, GroupId, LogIndex, NodeId, ReadLevel, Role, StateMachine,
+    Chunks, Decode, Encode, GroupId, LogIndex, NodeId, ReadLevel, Role, StateMachine,
     StateMachineError, Storage, conform,
 };
 use synod_node::clock::TokioClock;
 use synod_node::{Config, Environment, Handle, Node, NodeError};
-use synod_raft::Raft;
 use tokio::task::JoinHandle;
 
 const LONGEST: usize = 64 << 20;
@@ -219,21 +218,12 @@ impl StateMachine for Count {
 async fn start(path: &Path) -> Result<(Handle, JoinHandle<Result<(), NodeError>>), Box<dyn Error>> {
     let id = NodeId(1);
     let config = synod_raft::Config::builder(id).voters([id]).build()?;
-    let clock = TokioClock::new();
     let environment = Environment {
         storage: Journal::open(path)?,
         transport: MemNetwork::new(16).join(id),
-        clock,
+        clock: TokioClock::new(),
     };
-    let opened = Node::open(
-        environment,
-        Count::default(),
-        Config::default(),
-        |restored| {
-            let raft = Raft::new(config, restored, clock.now());
-            raft.map_err(|error| StorageError::Failed(error.to_string()))
-        },
-    );
+    let opened = Node::from_config(environment, Count::default(), Config::default(), config);
     let (node, handle) = opened.await?;
     let running = tokio::spawn(node.run());
     let soon = Duration::from_secs(10);

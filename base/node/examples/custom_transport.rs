@@ -13,16 +13,16 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_core::io::{Delivery, StorageError, TransportError};
+use synod_core::io::{Delivery, TransportError};
 use synod_core::machine::{Envelope, Link, LinkId};
 use synod_core::mem::MemStorage;
 use synod_core::{
-    Chunks, Clock, Decode, Encode, LogIndex, NodeId, ReadLevel, Role, StateMachine,
-    StateMachineError, Transport, conform,
+    Chunks, Decode, Encode, LogIndex, NodeId, ReadLevel, Role, StateMachine, StateMachineError,
+    Transport, conform,
 };
 use synod_node::clock::TokioClock;
 use synod_node::{Config, Environment, Handle, Node};
-use synod_raft::{Message, Raft};
+use synod_raft::Message;
 
 /// The most messages from one node that wait for another. A further one ends the incarnation of the
 /// link.
@@ -226,21 +226,12 @@ async fn start(id: NodeId, office: &Office<Message>) -> Result<Handle, Box<dyn E
     let config = synod_raft::Config::builder(id)
         .voters([NodeId(1), NodeId(2), NodeId(3)])
         .build()?;
-    let clock = TokioClock::new();
     let environment = Environment {
         storage: MemStorage::new(),
         transport: office.join(id),
-        clock,
+        clock: TokioClock::new(),
     };
-    let opened = Node::open(
-        environment,
-        Count::default(),
-        Config::default(),
-        |restored| {
-            let raft = Raft::new(config, restored, clock.now());
-            raft.map_err(|error| StorageError::Failed(error.to_string()))
-        },
-    );
+    let opened = Node::from_config(environment, Count::default(), Config::default(), config);
     let (node, handle) = opened.await?;
     tokio::spawn(node.run());
     Ok(handle)

@@ -8,15 +8,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_core::io::StorageError;
 use synod_core::mem::{MemNetwork, MemStorage};
 use synod_core::{
-    Chunks, Clock, Decode, Encode, LogIndex, NodeId, ReadLevel, Role, StateMachine,
-    StateMachineError,
+    Chunks, Decode, Encode, LogIndex, NodeId, ReadLevel, Role, StateMachine, StateMachineError,
 };
 use synod_node::clock::TokioClock;
 use synod_node::{Config, Environment, Handle, Node};
-use synod_raft::{Message, Raft};
+use synod_raft::Message;
 
 type Error = Box<dyn std::error::Error>;
 
@@ -58,21 +56,12 @@ async fn start(id: u64, network: &MemNetwork<Message>) -> Result<Handle, Error> 
     let config = synod_raft::Config::builder(id)
         .voters([NodeId(1), NodeId(2), NodeId(3)])
         .build()?;
-    let clock = TokioClock::new();
     let environment = Environment {
         storage: MemStorage::new(),
         transport: network.join(id),
-        clock,
+        clock: TokioClock::new(),
     };
-    let opened = Node::open(
-        environment,
-        Store::default(),
-        Config::default(),
-        |restored| {
-            let raft = Raft::new(config, restored, clock.now());
-            raft.map_err(|error| StorageError::Failed(error.to_string()))
-        },
-    );
+    let opened = Node::from_config(environment, Store::default(), Config::default(), config);
     let (node, handle) = opened.await?;
     tokio::spawn(node.run());
     Ok(handle)

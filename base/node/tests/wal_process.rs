@@ -10,6 +10,7 @@
     reason = "tests fail loudly"
 )]
 
+use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -21,15 +22,15 @@ use bytes::Bytes;
 use futures::executor::block_on;
 use futures::future::join_all;
 use synod_core::io::StorageError;
-use synod_core::machine::{Batch, Rng, StorageId, mix};
+use synod_core::machine::{Batch, Rng, mix};
 use synod_core::replicated_log::{
-    Entries, Entry, LogDisposition, LogLoad, LogLoaded, LogRecord, Restored, SnapshotId,
-    SnapshotMeta, SnapshotSource, Stamp,
+    Entries, Entry, LogLoaded, LogRecord, SnapshotMeta, SnapshotSource,
 };
-use synod_core::{LogIndex, Storage};
+use synod_core::{Decode, Encode, LogIndex, Storage};
 use synod_node::wal::{Wal, WalConfig};
 use synod_testkit::process::Process;
-use synod_testkit::records::stage;
+use synod_testkit::records::{snapshot_id, snapshot_meta, stage, whole_snapshot};
+use synod_testkit::storage::{activate, compact, load_chunk, load_entries, put, put_entries};
 use synod_testkit::trials;
 use tempfile::TempDir;
 
@@ -44,25 +45,23 @@ fn main() -> ExitCode {
         let directory = Path::new(directory);
         match role.as_str() {
             "mounted" => mounted(directory),
+            "without descriptors" => without_descriptors(directory),
             role => writer(role, directory, seed.parse().unwrap()),
         }
         return ExitCode::SUCCESS;
     }
-    let test =
-        |name, test: fn() -> Result<(), String>| trials::plain(name, move || test().unwrap());
-    trials::run_in_sequence(vec![
-        test("a_kill_at_any_moment_loses_nothing_acknowledged", kills),
-        test("a_writer_that_acknowledges_early_is_caught", kill_a_liar),
-        test(
-            "a_limit_on_files_ends_the_log_and_loses_nothing",
-            file_limit,
-        ),
-        trials::needing(
-            "a_full_disk_ends_the_log_and_loses_nothing",
-            full_disk,
-            |output| assert!(output.status.success(), "{output:?}"),
-        ),
-    ])
+    let mut tests = trials![trials::plain;
+        a_kill_at_any_moment_loses_nothing_acknowledged,
+        a_writer_that_acknowledges_early_is_caught,
+        a_limit_on_files_ends_the_log_and_loses_nothing,
+        a_log_goes_on_when_the_process_may_open_nothing_more,
+    ];
+    tests.push(trials::needing(
+        "a_full_disk_ends_the_log_and_loses_nothing",
+        full_disk,
+        |output| assert!(output.status.success(), "{output:?}"),
+    ));
+    trials::run_in_sequence(tests)
 }
 
 /// Returns the settings of the log: small segments, so that there are many.
@@ -74,37 +73,15 @@ fn open(directory: &Path) -> Result<Wal, StorageError> {
 
 /// Returns the expected payload of an entry.
 fn payload(index: LogIndex) -> Bytes {
-    let len = usize::try_from(mix(index.0, 1) % 700).unwrap();
-    index
-        .0
-        .to_le_bytes()
-        .into_iter()
-        .cycle()
-        .take(len)
-        .collect()
+    repeated(index.0.to_le_bytes(), mix(index.0, 1) % 700)
 }
 
 fn contents(index: LogIndex) -> Bytes {
-    let len = usize::try_from(mix(index.0, 2) % 30_000).unwrap();
-    index
-        .0
-        .to_be_bytes()
-        .into_iter()
-        .cycle()
-        .take(len)
-        .collect()
+    repeated(index.0.to_be_bytes(), mix(index.0, 2) % 30_000)
 }
 
-fn state(last: LogIndex) -> Bytes {
-    Bytes::copy_from_slice(&last.0.to_le_bytes())
-}
-
-fn state_of(restored: &Restored) -> LogIndex {
-    let bytes = restored
-        .state
-        .as_ref()
-        .map(|state| state[..].try_into().unwrap());
-    LogIndex(bytes.map_or(0, u64::from_le_bytes))
+fn repeated(word: [u8; 8], len: u64) -> Bytes {
+    word.into_iter().cycle().take(len as usize).collect()
 }
 
 fn say(word: &str, number: u64) {
@@ -157,10 +134,8 @@ fn batch(rng: &mut Rng, last: &mut LogIndex) -> Batch<LogRecord> {
     };
     *last = last.plus(count);
     let entries = (first.0..=last.0).map(|index| Entry::command(payload(LogIndex(index))));
-    let put = Entries::new(first, Stamp::of(1), entries);
-    let mut batch = Batch::new();
-    batch.push(LogRecord::Put(put));
-    batch.push(LogRecord::State(state(*last)));
+    let state = LogRecord::State(last.to_bytes());
+    let mut batch = Batch::from_iter([put_entries(first.0, entries), state]);
     if rng.below(8) == 0 {
         snapshot(*last, &mut batch);
     }
@@ -168,34 +143,18 @@ fn batch(rng: &mut Rng, last: &mut LogIndex) -> Batch<LogRecord> {
 }
 
 fn snapshot(index: LogIndex, batch: &mut Batch<LogRecord>) {
-    let origin = StorageId(1);
-    let (id, stamp) = (SnapshotId { origin, index }, Stamp::of(1));
+    let id = snapshot_id(1, index.0);
     let whole = contents(index);
-    let mut offset = 0;
-    let pieces = if whole.is_empty() {
-        vec![whole.clone()]
-    } else {
-        Vec::new()
-    };
-    for chunk in whole.chunks(9000).map(Bytes::copy_from_slice).chain(pieces) {
-        let len = chunk.len() as u64;
-        let lane = SnapshotSource::Taken;
-        batch.push(stage(lane, id, offset, chunk));
-        offset += len;
+    // An empty snapshot has one empty chunk.
+    for offset in (0..whole.len().max(1)).step_by(9000) {
+        let chunk = whole.slice(offset..whole.len().min(offset + 9000));
+        batch.push(stage(SnapshotSource::Taken, id, offset as u64, chunk));
     }
-    let meta = SnapshotMeta {
-        id,
-        stamp,
-        config: Bytes::new(),
-        size: offset,
-    };
-    batch.push(LogRecord::Activate {
-        meta,
-        log: LogDisposition::Keep,
-    });
+    batch.push(activate(snapshot_meta(id, "", whole.len() as u64)));
+
     // Some of the covered entries stay. The previous snapshot covered fewer.
-    if let Some(through) = index.0.checked_sub(40).map(LogIndex) {
-        batch.push(LogRecord::Compact { through, stamp });
+    if let Some(through) = index.0.checked_sub(40) {
+        batch.push(compact(through));
     }
 }
 
@@ -249,17 +208,14 @@ fn check(directory: &Path, allowed: &RangeInclusive<u64>) -> Result<LogIndex, St
         return Err(format!("the log ends at {last}, should be in {allowed:?}"));
     }
     // A record after the entries, which may be torn.
-    let state = state_of(&restored);
+    let state = restored.state.map(|it| LogIndex::decode_all(it).unwrap());
+    let state = state.unwrap_or(LogIndex::START);
     if !allowed.contains(&state.0) || state > last {
         return Err(format!("the state is of {state}, should be in {allowed:?}"));
     }
     let mut next = restored.compacted.0;
     while next < last {
-        let load = LogLoad::Entries {
-            after: next,
-            through: last,
-            max_bytes: 5000,
-        };
+        let load = load_entries(next.0, last.0, 5000);
         let answer = block_on(wal.load(load)).map_err(|error| error.to_string())?;
         let Some(LogLoaded::Entries { runs, .. }) = answer else {
             return Err(format!("nothing behind {next}"));
@@ -279,11 +235,7 @@ fn check(directory: &Path, allowed: &RangeInclusive<u64>) -> Result<LogIndex, St
 
 fn check_snapshot(wal: &Wal, meta: &SnapshotMeta) -> Result<(), String> {
     let (id, whole) = (meta.id, contents(meta.index()));
-    let load = LogLoad::Snapshot {
-        id,
-        offset: 0,
-        max_bytes: usize::MAX,
-    };
+    let load = load_chunk(id, 0, usize::MAX);
     match block_on(wal.load(load)) {
         Ok(Some(LogLoaded::Snapshot { chunk, .. })) if chunk == whole => Ok(()),
         other => Err(format!("the snapshot of {id}: {other:?}")),
@@ -328,41 +280,32 @@ fn kill_often(role: &str, times: u64, seed: u64) -> Result<LogIndex, String> {
     Ok(last)
 }
 
-fn kills() -> Result<(), String> {
+fn a_kill_at_any_moment_loses_nothing_acknowledged() {
     let times = env::var("SYNOD_WAL_KILLS").map_or(60, |times| times.parse().unwrap());
     for (seed, times) in [(1, times / 2), (2, times - times / 2)] {
-        let last = kill_often("writer", times, seed)?;
+        let last = kill_often("writer", times, seed).unwrap();
         assert!(last > LogIndex(100), "the writers did not come far: {last}");
     }
-    Ok(())
 }
 
 /// The test above detects a writer that acknowledges before it writes.
-fn kill_a_liar() -> Result<(), String> {
-    match kill_often("liar", 20, 3) {
-        Err(told) if told.contains("should be in") => Ok(()),
-        other => Err(format!("the liar went unnoticed: {other:?}")),
-    }
+fn a_writer_that_acknowledges_early_is_caught() {
+    let told = kill_often("liar", 20, 3).unwrap_err();
+    assert!(told.contains("should be in"), "{told}");
 }
 
 /// With `ulimit -f`, a write beyond the limit fails like one on a full disk.
-fn file_limit() -> Result<(), String> {
+fn a_limit_on_files_ends_the_log_and_loses_nothing() {
     let directory = scratch();
     let path = directory.path().join("log");
     // The limit is in blocks of 512 or 1024 bytes, and less than the zeros that a segment writes
     // ahead.
-    let script = "trap '' XFSZ; ulimit -f 14; exec \"$@\"";
+    let limits = "trap '' XFSZ; ulimit -f 14";
     for seed in 0..5 {
         let writer = writer_command("writer", &path, seed);
-        let mut command = Command::new("sh");
-        command
-            .args(["-c", script, "sh"])
-            .arg(writer.get_program())
-            .args(writer.get_args());
-        let said = run_until_full(&mut command);
-        check(&path, &said.allowed())?;
+        let said = run_until_full(&mut limited(limits, &writer));
+        check(&path, &said.allowed()).unwrap();
     }
-    Ok(())
 }
 
 /// Reads the output of a writer that must end by itself, because it can write nothing more.
@@ -433,4 +376,43 @@ fn mounted(directory: &Path) {
 
 fn scratch() -> TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
+}
+
+/// Returns the command of a writer under the limits that a line of the shell sets.
+fn limited(limits: &str, writer: &Command) -> Command {
+    let mut command = Command::new("sh");
+    command.args(["-c", &format!("{limits}; exec \"$@\""), "sh"]);
+    command.arg(writer.get_program()).args(writer.get_args());
+    command
+}
+
+fn a_log_goes_on_when_the_process_may_open_nothing_more() {
+    let directory = scratch();
+    let writer = writer_command("without descriptors", directory.path(), 0);
+    // Without this limit there may be a million descriptors.
+    assert!(limited("ulimit -n 64", &writer).status().unwrap().success());
+}
+
+fn without_descriptors(directory: &Path) {
+    let config = WalConfig::builder().segment_bytes(4096).build().unwrap();
+    let (wal, _) = Wal::open(directory, config).unwrap();
+    let taken = Vec::from_iter(std::iter::from_fn(|| File::open("/dev/null").ok()));
+    assert!(!taken.is_empty());
+    let write = |batch: Batch<LogRecord>| block_on(wal.write(batch)).unwrap();
+    for index in 1..=100 {
+        write(Batch::from(put(index, 1000)));
+        if index % 20 == 0 {
+            let id = snapshot_id(1, index);
+            let records = whole_snapshot(SnapshotSource::Taken, id, "contents").into_iter();
+            let compaction = (index > 20).then(|| compact(index - 20));
+            write(records.chain(compaction).collect());
+        }
+    }
+    assert!(wal.stats().segments > 20);
+    for after in 80..100 {
+        let load = load_entries(after, 100, usize::MAX);
+        let loaded = block_on(wal.load(load)).unwrap();
+        assert!(matches!(loaded, Some(LogLoaded::Entries { .. })));
+    }
+    drop(taken);
 }

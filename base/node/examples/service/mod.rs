@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{BoxFuture, FutureExt};
-use synod_core::io::StorageError;
 use synod_core::{
     Chunks, Clock, ClusterId, Decode, Encode, LogIndex, NodeId, ReadLevel, Role, StateMachine,
     StateMachineError,
@@ -106,17 +105,12 @@ async fn open<C: Clock + Clone + 'static>(
         .voters(voters.iter().copied())
         .build()?;
     let (storage, _) = Wal::open(path, WalConfig::default())?;
-    let now = clock.now();
     let environment = Environment {
         storage,
         transport,
         clock,
     };
-    let opened = Node::open(environment, Sum::default(), Config::default(), |restored| {
-        let raft = Raft::new(raft, restored, now);
-        raft.map_err(|error| StorageError::Failed(error.to_string()))
-    });
-    Ok(opened.await?)
+    Ok(Node::from_config(environment, Sum::default(), Config::default(), raft).await?)
 }
 
 /// Adds 1 to 100 at the leader, all at once, and asks every node for the sum.

@@ -3,19 +3,25 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use synod_core::io::StorageError;
-use synod_core::{Clock, ClusterId, LogStorage, NodeId, Role, StateMachine, Status, Transport};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use synod_core::replicated_log::LogConfig;
+use synod_core::{
+    Chunks, Clock, ClusterId, Decode, Encode, LogIndex, LogStorage, NodeId, ReplicatedLog, Role,
+    StateMachine, StateMachineError, Status, Transport,
+};
 use synod_node::clock::TokioClock;
 use synod_node::stream::{
     InsecurePlaintext, StreamConfig, StreamConfigBuilder, StreamTransport, TokioTcp,
 };
 use synod_node::wal::{Wal, WalConfig};
 use synod_node::{Config, Environment, Handle, Node, NodeError};
-use synod_raft::{Config as RaftConfig, ConfigBuilder as RaftBuilder, Message, Raft};
+use synod_raft::{Config as RaftConfig, ConfigBuilder as RaftBuilder, Message};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 pub(crate) const SOON: Duration = Duration::from_secs(20);
 
@@ -24,13 +30,13 @@ pub(crate) fn raft(id: u64, voters: &[u64]) -> RaftBuilder {
 }
 
 /// A transport that listens on an address, with the task of its connections.
-pub(crate) struct Wire {
-    pub(crate) transport: StreamTransport<Message>,
+pub(crate) struct Wire<M = Message> {
+    pub(crate) transport: StreamTransport<M>,
     pub(crate) address: String,
     pub(crate) connections: JoinHandle<()>,
 }
 
-impl Wire {
+impl<M: Encode + Decode + Send + 'static> Wire<M> {
     pub(crate) async fn start(
         id: u64,
         settings: impl FnOnce(StreamConfigBuilder) -> StreamConfigBuilder,
@@ -85,11 +91,12 @@ impl Live {
 /// Runs a node over `wire`.
 pub(crate) async fn start<S: LogStorage + 'static>(
     wire: Wire,
-    raft: RaftConfig,
+    raft: RaftBuilder,
     storage: S,
     machine: impl StateMachine + Send + 'static,
     config: Config,
 ) -> Live {
+    let raft = raft.build().unwrap();
     let transport = wire.transport.clone();
     let (handle, running) = start_on(transport, raft, storage, machine, config).await;
     Live {
@@ -99,68 +106,106 @@ pub(crate) async fn start<S: LogStorage + 'static>(
     }
 }
 
-/// Runs a node over any transport.
-pub(crate) async fn start_on<S: LogStorage + 'static, T: Transport<Message> + 'static>(
-    transport: T,
-    raft: RaftConfig,
-    storage: S,
+/// Runs a node on the current tokio runtime.
+pub(crate) async fn start_on<L: Log>(
+    transport: impl Transport<L::Message> + 'static,
+    protocol: impl LogConfig<Log = L>,
+    storage: impl LogStorage + 'static,
     machine: impl StateMachine + Send + 'static,
     config: Config,
 ) -> (Handle, JoinHandle<Result<(), NodeError>>) {
-    let clock = TokioClock::new();
+    let parts = (storage, transport, TokioClock::new());
+    let (run, handle) = open(protocol, parts, machine, config).await;
+    (handle, tokio::spawn(run))
+}
+
+/// A log that a node can run on any thread.
+pub(crate) trait Log:
+    ReplicatedLog<Message: Send, Detail: Send + Sync> + Send + 'static
+{
+}
+
+impl<L: ReplicatedLog<Message: Send, Detail: Send + Sync> + Send + 'static> Log for L {}
+
+/// The future of a node. With one type for all nodes, the executors are compiled only once.
+pub(crate) type Run = BoxFuture<'static, Result<(), NodeError>>;
+
+/// Makes a node that does not run yet.
+pub(crate) async fn open<L: Log, T: Transport<L::Message> + 'static>(
+    protocol: impl LogConfig<Log = L>,
+    (storage, transport, clock): (impl LogStorage + 'static, T, impl Clock + 'static),
+    machine: impl StateMachine + Send + 'static,
+    config: Config,
+) -> (Run, Handle) {
     let environment = Environment {
         storage,
         transport,
         clock,
     };
-    let opened = Node::open(environment, machine, config, |restored| {
-        let raft = Raft::new(raft, restored, clock.now());
-        raft.map_err(|error| StorageError::Failed(error.to_string()))
-    });
+    let opened = Node::from_config(environment, machine, config, protocol);
     let (node, handle) = opened.await.unwrap();
-    (handle, tokio::spawn(node.run()))
+    (Box::pin(node.run()), handle)
+}
+
+/// Waits until the status of a node meets a condition.
+pub(crate) async fn reach(node: &Handle, condition: &dyn Fn(&Status) -> bool) -> Status {
+    node.wait_for_status(condition, SOON).await.unwrap()
+}
+
+/// Repeats an attempt until it succeeds, because a loaded machine may cause an election.
+pub(crate) async fn retry<T, E: std::fmt::Debug>(attempt: impl AsyncFn() -> Result<T, E>) -> T {
+    let began = Instant::now();
+    loop {
+        match attempt().await {
+            Ok(value) => return value,
+            Err(error) => assert!(began.elapsed() < SOON, "{error:?}"),
+        }
+        tokio::time::sleep(Duration::from_millis(2)).await;
+    }
+}
+
+/// Waits until one of the nodes considers itself the leader. The others may have stopped.
+pub(crate) async fn any_leader(nodes: Vec<&Handle>) -> &Handle {
+    let find = async || {
+        for node in &nodes {
+            if node.status().await.is_ok_and(|s| s.role == Role::Leader) {
+                return Ok(*node);
+            }
+        }
+        Err("no leader")
+    };
+    retry(find).await
 }
 
 /// Gives all nodes the addresses of all others.
 pub(crate) fn introduce(nodes: &[Live]) {
-    introduce_wires(nodes.iter().map(|node| (node.id(), &node.wire)));
-}
-
-/// Like [`introduce`], for transports whose nodes need not run yet.
-pub(crate) fn introduce_wires<'a>(wires: impl IntoIterator<Item = (u64, &'a Wire)> + Clone) {
-    for (id, wire) in wires.clone() {
-        for (peer, other) in wires.clone() {
-            if peer != id {
-                let entered = wire.transport.set_peer(NodeId(peer), &other.address);
-                entered.unwrap();
-            }
+    for node in nodes {
+        for peer in nodes.iter().filter(|peer| peer.id() != node.id()) {
+            let id = peer.handle.node();
+            node.wire
+                .transport
+                .set_peer(id, &peer.wire.address)
+                .unwrap();
         }
     }
 }
 
 /// Returns the leader, once all nodes agree on it.
 pub(crate) async fn leader(nodes: &[Live]) -> usize {
-    let started = Instant::now();
-    loop {
+    let agreed = async || {
         let mut leaders = Vec::new();
         for node in nodes {
-            let known = node
-                .handle
-                .wait_for_status(|status| status.leader.is_some(), SOON);
-            leaders.push(known.await.unwrap().leader.unwrap());
+            leaders.push(node.status().await.leader);
         }
-        let place = nodes
-            .iter()
-            .position(|node| node.handle.node() == leaders[0]);
-        if let Some(place) = place
-            && leaders.iter().all(|leader| *leader == leaders[0])
-            && nodes[place].status().await.role == Role::Leader
-        {
-            return place;
+        for (position, node) in nodes.iter().enumerate() {
+            let is_followed = leaders.iter().all(|id| *id == Some(node.handle.node()));
+            if is_followed && node.status().await.role == Role::Leader {
+                return Ok(position);
+            }
         }
-        assert!(started.elapsed() < SOON, "{leaders:?}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+        Err(leaders)
+    };
+    retry(agreed).await
 }
 
 /// Directories for write-ahead logs, removed at the end.
@@ -177,5 +222,26 @@ impl Disks {
 
     pub(crate) fn open(&self, id: u64, config: WalConfig) -> Wal {
         Wal::open(self.path(id), config).unwrap().0
+    }
+}
+
+/// A state machine without a state, whose answer to any query has this length.
+pub(crate) struct Stateless(pub(crate) usize);
+
+impl StateMachine for Stateless {
+    fn apply(&mut self, _: LogIndex, _: &Bytes) -> Bytes {
+        Bytes::new()
+    }
+
+    fn query(&self, _: &Bytes) -> Bytes {
+        vec![7; self.0].into()
+    }
+
+    fn snapshot(&self) -> Result<Chunks, StateMachineError> {
+        Ok(Bytes::from("snapshot").into())
+    }
+
+    fn restore(&mut self, _: Chunks) -> Result<(), StateMachineError> {
+        Ok(())
     }
 }

@@ -9,52 +9,25 @@ use futures::channel::oneshot;
 use futures::executor::block_on;
 use futures::future::join_all;
 use synod_core::client::{ClientAnswer, ClientError, ClientRequest, ClientResponse};
-use synod_core::io::StorageError;
 use synod_core::machine::mix;
-use synod_core::mem::{MemNetwork, MemStorage};
 use synod_core::session::{SessionCommand, SessionResponse};
-use synod_core::{
-    Client, ClientConfig, Decode, Encode, LogIndex, NodeId, ReadLevel, Refusal, SessionLimits,
-    Sessions,
-};
+use synod_core::{Client, ClientConfig, Decode, Encode, LogIndex, NodeId, ReadLevel, Refusal};
 use synod_node::client::{
     AskError, ClientCallError, ClientHandle, ClientTransport, Local, connect,
 };
-use synod_node::{Config, Environment, Node, ProposeError};
-use synod_raft::Raft;
+use synod_node::clock::AsyncIoClock;
+use synod_node::{Config, ProposeError};
 
-use crate::driver_support::{
-    Ledger, One, RUNTIMES, Rt, Running, SOON, WallClock, one, raft_config, spawn, text,
-};
+use crate::cluster::SOON;
+use crate::driver_support::{One, RUNTIMES, Rt, Running, Setup, one, spawn, text, voters};
 
 /// Starts three nodes whose ledgers are wrapped in sessions.
 fn service(rt: Rt) -> Vec<One> {
-    let network = MemNetwork::new(1024);
-    let node = |id| {
-        let (storage, ledger, clock) = (MemStorage::new(), Ledger::default(), WallClock::new());
-        let environment = Environment {
-            storage: storage.clone(),
-            transport: network.join(NodeId(id)),
-            clock,
-        };
-        let sessions = Sessions::new(ledger.clone(), SessionLimits::default());
-        let open = Node::open(environment, sessions, Config::default(), |restored| {
-            let raft = Raft::new(
-                raft_config(id, &[1, 2, 3]),
-                restored,
-                synod_core::Clock::now(&clock),
-            );
-            raft.map_err(|error| StorageError::Failed(error.to_string()))
-        });
-        let (node, handle) = block_on(open).unwrap();
-        One {
-            handle,
-            storage,
-            ledger,
-            running: spawn(rt, node.run()),
-        }
+    let setup = || Setup {
+        has_sessions: true,
+        ..Setup::default()
     };
-    (1..=3).map(node).collect()
+    voters(rt, &setup).into()
 }
 
 fn local(nodes: &[One]) -> Local {
@@ -62,18 +35,18 @@ fn local(nodes: &[One]) -> Local {
 }
 
 fn client(rt: Rt, transport: impl ClientTransport + 'static) -> (Running<()>, ClientHandle) {
-    client_of(vec![NodeId(1), NodeId(2), NodeId(3)], rt, transport)
+    let mut config = ClientConfig::new(vec![NodeId(1), NodeId(2), NodeId(3)], 7);
+    config.attempt_timeout = Duration::from_millis(500);
+    client_of(config, rt, Box::new(transport))
 }
 
 fn client_of(
-    nodes: Vec<NodeId>,
+    config: ClientConfig,
     rt: Rt,
-    transport: impl ClientTransport + 'static,
+    transport: Box<dyn ClientTransport>,
 ) -> (Running<()>, ClientHandle) {
-    let mut config = ClientConfig::new(nodes, 7);
-    config.attempt_timeout = Duration::from_millis(500);
     let machine = Client::new(config).unwrap();
-    let (driver, handle) = connect(machine, transport, WallClock::new());
+    let (driver, handle) = connect(machine, transport, AsyncIoClock::new());
     (spawn(rt, driver.run()), handle)
 }
 
@@ -149,10 +122,7 @@ fn a_client_that_starts_again_with_its_seed_has_its_commands_applied() {
 #[test]
 fn a_command_that_sessions_would_not_apply_is_rejected() {
     let nodes = service(Rt::Tokio);
-    let leader = nodes[0]
-        .handle
-        .wait_for_status(|s| s.leader.is_some(), SOON);
-    block_on(leader).unwrap();
+    nodes[0].reach(|s| s.leader.is_some());
     let handle = &nodes[0].handle;
     let rejected = |outcome| match outcome {
         Err(ProposeError::Rejected(rejected)) => (rejected.command, rejected.refusal),
@@ -176,7 +146,8 @@ fn a_command_that_sessions_would_not_apply_is_rejected() {
 fn a_client_of_a_state_machine_without_sessions_is_refused() {
     let node = one(Rt::Tokio, Config::default());
     let transport = Local(vec![node.handle.clone()]);
-    let (_running, client) = client_of(vec![NodeId(1)], Rt::Tokio, transport);
+    let config = ClientConfig::new(vec![NodeId(1)], 7);
+    let (_running, client) = client_of(config, Rt::Tokio, Box::new(transport));
     for _ in 0..3 {
         match block_on(client.submit("x".into(), SOON)) {
             Err(ClientCallError::Failed(ClientError::Refused(why))) => {
@@ -249,9 +220,7 @@ fn the_oldest_attempts_are_dropped_and_the_others_still_get_answers() {
     config.in_flight = 258;
     config.attempt_timeout = SOON;
     let (sender, asked) = std::sync::mpsc::channel();
-    let machine = Client::new(config).unwrap();
-    let (driver, client) = connect(machine, Manual(sender), WallClock::new());
-    let _running = spawn(Rt::Tokio, driver.run());
+    let (_running, client) = client_of(config, Rt::Tokio, Box::new(Manual(sender)));
     let ask = |_| {
         let read = client.read(Bytes::new(), ReadLevel::Stale, SOON);
         (read, asked.recv_timeout(SOON).unwrap())

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use synod_core::mem::{MemNetwork, MemStorage};
-use synod_core::{Change, NodeId, Refusal, Role};
-use synod_node::{ApplyOn, Config, Handle, MembershipError, TransferError};
+use synod_core::mem::MemNetwork;
+use synod_core::{Change, NodeId, Refusal};
+use synod_node::{Config, Handle, MembershipError, TransferError};
 use synod_raft::Message;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use crate::cluster::{SOON, raft, start_on};
-use crate::driver_support::Ledger;
+use crate::cluster::{SOON, any_leader, raft};
+use crate::driver_support::{Ledger, in_virtual_time};
 
 const NEW: NodeId = NodeId(4);
 
@@ -39,33 +39,13 @@ impl Cluster {
     }
 
     async fn start(&mut self, id: NodeId, voters: &[u64]) {
-        let config = Config::builder().apply_on(ApplyOn::Driver).build().unwrap();
-        let (transport, raft) = (self.network.join(id), raft(id.0, voters).build().unwrap());
-        let started = start_on(
-            transport,
-            raft,
-            MemStorage::new(),
-            Ledger::default(),
-            config,
-        );
+        let raft = raft(id.0, voters);
+        let started = in_virtual_time(&self.network, raft, Ledger::default(), Config::builder());
         self.nodes.insert(id, started.await.0);
     }
 
     async fn leader(&self) -> Handle {
-        let began = Instant::now();
-        loop {
-            for node in self.nodes.values() {
-                if node
-                    .status()
-                    .await
-                    .is_ok_and(|status| status.role == Role::Leader)
-                {
-                    return node.clone();
-                }
-            }
-            assert!(began.elapsed() < SOON, "no leader");
-            sleep(Duration::from_millis(1)).await;
-        }
+        any_leader(self.nodes.values().collect()).await.clone()
     }
 
     async fn assert_members(&self, voters: &[NodeId], learners: &[NodeId]) {
@@ -221,12 +201,8 @@ async fn a_leader_that_stops_answers_its_requests_and_hands_over() {
     let under_way = leader.propose("second".into());
     leader.shutdown().await;
     under_way.await.unwrap();
-    cluster
-        .leader()
-        .await
-        .propose("third".into())
-        .await
-        .unwrap();
+    let next = cluster.leader().await;
+    next.propose("third".into()).await.unwrap();
     assert!(began.elapsed() < AT_ONCE);
 }
 

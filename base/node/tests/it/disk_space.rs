@@ -8,17 +8,19 @@ use bytes::Bytes;
 use synod_core::io::{StorageError, StorageSpace};
 use synod_core::machine::Batch;
 use synod_core::mem::MemNetwork;
-use synod_core::replicated_log::{Entries, Entry, LogRecord, SnapshotSource, Stamp};
+use synod_core::replicated_log::{LogRecord, SnapshotSource};
 use synod_core::{LogIndex, NodeId, ReadLevel, Refusal, Storage};
 use synod_node::wal::sim_files::SimFiles;
 use synod_node::wal::{Directory, File, Wal, WalConfig};
 use synod_node::{Config, Handle, ProposeError};
 use synod_sim::test_shard;
 use synod_testkit::records::{snapshot_id, whole_snapshot};
+use synod_testkit::storage::put;
+use synod_testkit::trials;
 use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-use crate::cluster::{SOON, raft, start_on};
+use crate::cluster::{SOON, raft, reach, start_on};
 use crate::driver_support::Ledger;
 use crate::wal_hooks::{Hooked, Hooks};
 use crate::wal_support::sim_files;
@@ -67,10 +69,7 @@ impl Volume {
 
     /// Returns the volume for the next process, with only `free` bytes left.
     fn leave(&self, free: u64) -> Self {
-        let files = self.files.kill();
-        let capacity = self.used() + free;
-        files.set_capacity(capacity);
-        Self { files, capacity }
+        Self::of(self.files.kill(), self.used() + free)
     }
 
     fn open(&self) -> Wal {
@@ -83,44 +82,33 @@ impl Volume {
         let raft = raft(1, &[1]).build().unwrap();
         let ledger = Ledger::default();
         let started = start_on(transport, raft, self.open(), ledger, Config::default()).await;
-        let leads = started
-            .0
-            .wait_for_status(|status| status.leader.is_some(), SOON);
-        leads.await.unwrap();
+        reach(&started.0, &|status| status.leader.is_some()).await;
         started
     }
 }
 
-fn put(index: u64, len: u64) -> LogRecord {
-    let entry = Entry::command(Bytes::from(vec![7; len as usize]));
-    LogRecord::Put(Entries::new(LogIndex(index), Stamp::of(1), [entry]))
-}
-
 async fn until(condition: impl Fn() -> bool) {
-    let polling = async {
-        while !condition() {
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
-    timeout(SOON, polling).await.unwrap();
+    timeout(SOON, trials::until(async || condition()))
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
 async fn a_start_on_a_full_disk_releases_the_reserve() {
     let volume = Volume::new(64 * MIB);
     let wal = volume.open();
-    wal.write(put(1, MIB).into()).await.unwrap();
+    wal.write(put(1, 1 << 20).into()).await.unwrap();
     until(|| volume.has_reserve()).await;
     drop(wal);
     let wal = volume.leave(0).open();
-    wal.write(put(2, 3 * MIB).into()).await.unwrap();
+    wal.write(put(2, 3 << 20).into()).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_second_process_leaves_the_reserve_of_an_open_log() {
     let volume = Volume::new(64 * MIB);
     let wal = volume.open();
-    wal.write(put(1, MIB).into()).await.unwrap();
+    wal.write(put(1, 1 << 20).into()).await.unwrap();
     until(|| volume.has_reserve()).await;
     let mut full = volume.clone();
     full.capacity = 0;
@@ -154,7 +142,7 @@ async fn a_crash_loop_on_a_full_disk_without_a_reserve_takes_no_more_space() {
         let mut volume = Volume::of(sim_files(seed), 8 * MIB);
         let wal = volume.open();
         // The second write leaves zeros, which are all that a start can free.
-        wal.write(put(1, MIB).into()).await.unwrap();
+        wal.write(put(1, 1 << 20).into()).await.unwrap();
         wal.write(put(2, 1).into()).await.unwrap();
         drop(wal);
         volume = volume.leave(0);
@@ -207,6 +195,5 @@ async fn a_node_without_room_for_its_snapshot_gives_it_up_and_serves_reads() {
     running.await.unwrap().unwrap();
 
     let (node, _running) = volume.leave(2 * MIB).start().await;
-    let compacts = node.wait_for_status(|status| status.compacted >= LogIndex(3), SOON);
-    compacts.await.unwrap();
+    reach(&node, &|status| status.compacted >= LogIndex(3)).await;
 }

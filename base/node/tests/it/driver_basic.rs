@@ -4,27 +4,25 @@ use bytes::Bytes;
 use futures::executor::block_on;
 use futures::future::join_all;
 use synod_core::ReadLevel;
-use synod_core::mem::{MemNetwork, MemStorage};
-use synod_node::{ApplyOn, Config};
+use synod_node::Config;
 
 use crate::driver_support::{
-    Ledger, RUNTIMES, Rt, SOON, counted, one, raft_config, raft_node, spawn, text, three,
+    PLACES, RUNTIMES, Rt, Setup, applying_on, counted, one, spawn, text, three, until,
 };
 
 #[test]
 fn proposals_take_effect_in_the_order_of_the_calls() {
     for rt in RUNTIMES {
-        for place in [ApplyOn::Thread, ApplyOn::Driver] {
-            let node = one(rt, Config::builder().apply_on(place).build().unwrap());
+        for place in PLACES {
+            let node = one(rt, applying_on(place));
             let proposals: Vec<_> = (1..=100)
                 .map(|k| node.handle.propose(Bytes::from(format!("c{k}"))))
                 .collect();
             for (k, outcome) in (1..).zip(block_on(join_all(proposals))) {
                 assert_eq!(text(&outcome.unwrap().response), format!("{k}"), "{rt:?}");
             }
-            let read = node.handle.read(Bytes::new(), ReadLevel::Linearizable);
             let expected: Vec<_> = (1..=100).map(|k| format!("c{k}")).collect();
-            assert_eq!(text(&block_on(read).unwrap().response), expected.join(" "));
+            assert_eq!(node.read(), expected.join(" "));
             assert_eq!(node.ledger.lines(), expected);
         }
     }
@@ -59,19 +57,12 @@ fn many_proposals_have_their_results_in_order() {
 
 #[test]
 fn what_waits_in_the_queue_becomes_one_write() {
-    let storage = MemStorage::new();
-    let node = crate::driver_support::one_with(
-        Rt::Bare,
-        Config::default(),
-        storage.clone(),
-        Ledger::default(),
-    );
+    let node = one(Rt::Bare, Config::default());
+    let storage = &node.storage;
     let before = node.handle.metrics().writes;
     storage.hold();
     let first = node.handle.propose("first".into());
-    while storage.waiting() == 0 {
-        std::thread::yield_now();
-    }
+    until(|| storage.waiting() > 0);
     let rest: Vec<_> = (0..1000).map(|_| node.handle.propose("x".into())).collect();
     storage.release();
     block_on(first).unwrap();
@@ -95,39 +86,31 @@ fn dropping_the_future_takes_nothing_back() {
 
 #[test]
 fn proposals_before_the_node_runs_wait_for_it() {
-    let network = MemNetwork::new(16);
-    let (storage, ledger) = (MemStorage::new(), Ledger::default());
-    let raft = raft_config(1, &[1]);
-    let (node, handle) = raft_node(raft, &network, &storage, ledger, Config::default());
+    let (run, handle) = Setup::default().idle();
     let status = {
         let handle = handle.clone();
         spawn(Rt::Bare, async move { handle.status().await })
     };
-    let _running = spawn(Rt::Bare, node.run());
+    let _running = spawn(Rt::Bare, run);
     assert_eq!(status.join().unwrap().node, handle.node());
 }
 
 #[test]
 fn three_nodes_serve_proposals_and_reads_from_any_of_them() {
     for rt in RUNTIMES {
-        let cluster = three(rt, &Config::default());
-        cluster.leader();
-        for (k, node) in cluster.nodes.iter().enumerate() {
+        let nodes = three(rt, &Config::default());
+        for (k, node) in nodes.iter().enumerate() {
             let applied = block_on(node.handle.propose(format!("from{k}").into())).unwrap();
             assert_eq!(text(&applied.response), format!("{}", k + 1), "{rt:?}");
-            let other = &cluster.nodes[(k + 1) % 3].handle;
+            let other = &nodes[(k + 1) % 3].handle;
             let session = other.read(Bytes::new(), ReadLevel::Session(applied.token()));
             let lines = block_on(session).unwrap();
             assert!(text(&lines.response).ends_with(&format!("from{k}")));
         }
-        counted(&cluster.nodes[0].handle, |m| m.sent > 0 && m.received > 0);
-        for node in &cluster.nodes {
-            let read = node.handle.read(Bytes::new(), ReadLevel::Linearizable);
-            assert_eq!(text(&block_on(read).unwrap().response), "from0 from1 from2");
-            let caught_up = node
-                .handle
-                .wait_for_status(|s| s.applied == s.committed, SOON);
-            block_on(caught_up).unwrap();
+        counted(&nodes[0].handle, |m| m.sent > 0 && m.received > 0);
+        for node in &nodes {
+            assert_eq!(node.read(), "from0 from1 from2");
+            node.reach(|s| s.applied == s.committed);
         }
     }
 }

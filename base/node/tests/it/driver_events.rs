@@ -15,10 +15,10 @@ use synod_core::{
     Change, Instant, LogIndex, Machine, NodeId, ReadLevel, Refusal, Rejected, ReplicatedLog, Role,
     StateMachineError, Status,
 };
-use synod_node::{ApplyOn, Config, Environment, Handle, Node, NodeError, ProposeError, ReadError};
+use synod_node::{ApplyOn, Environment, Handle, Node, NodeError, ProposeError, ReadError};
 use synod_testkit::records::{snapshot_id, snapshot_meta, stage};
 
-use crate::driver_support::{Ledger, Rt, Running, counted, spawn, text};
+use crate::driver_support::{Ledger, PLACES, Rt, Running, applying_on, counted, spawn, text};
 
 type Script = Arc<Mutex<VecDeque<LogEvent<()>>>>;
 
@@ -139,7 +139,7 @@ impl Stage {
             transport: MemNetwork::new(1).join(NodeId(1)),
             clock: ManualClock::new(),
         };
-        let config = Config::builder().apply_on(place).build().unwrap();
+        let config = applying_on(place);
         let (node, handle) = Node::new(log, ledger.clone(), environment, config);
         let running = spawn(Rt::Tokio, node.run());
         Self {
@@ -158,6 +158,13 @@ impl Stage {
     }
 }
 
+fn ready(ticket: u64, index: u64) -> LogEvent<()> {
+    LogEvent::Read {
+        ticket: Ticket(ticket),
+        index: LogIndex(index),
+    }
+}
+
 fn committed(first: u64, commands: &[&'static str], ticket: Option<u64>) -> LogEvent<()> {
     let entries = commands.iter().map(|c| Entry::command(Bytes::from(*c)));
     LogEvent::Committed(Committed {
@@ -165,8 +172,6 @@ fn committed(first: u64, commands: &[&'static str], ticket: Option<u64>) -> LogE
         ticket: ticket.map(Ticket),
     })
 }
-
-const PLACES: [ApplyOn; 2] = [ApplyOn::Thread, ApplyOn::Driver];
 
 #[test]
 fn every_way_in_which_a_proposal_ends() {
@@ -188,10 +193,7 @@ fn every_way_in_which_a_proposal_ends() {
             committed(2, &["other"], None),
             committed(3, &["6"], Some(6)),
             LogEvent::Displaced(Ticket(5)),
-            LogEvent::Read {
-                ticket: Ticket(7),
-                index: LogIndex(3),
-            },
+            ready(7, 3),
             LogEvent::Refused(Ticket(8), Refusal::NoLeader),
             LogEvent::Unknown(Ticket(9)),
         ]);
@@ -245,10 +247,7 @@ fn what_is_applied_is_not_applied_again() {
             committed(1, &["a", "b", "c"], None),
         ]);
         let read = stage.handle.read(Bytes::new(), ReadLevel::Stale);
-        stage.say([LogEvent::Read {
-            ticket: Ticket(1),
-            index: LogIndex(3),
-        }]);
+        stage.say([ready(1, 3)]);
         assert_eq!(block_on(read).unwrap().response, "a b c");
     }
 }
@@ -283,10 +282,7 @@ fn a_snapshot_replaces_the_state_in_its_turn() {
             LogEvent::Unknown(Ticket(1)),
             LogEvent::Restore(meta),
             committed(11, &["after"], None),
-            LogEvent::Read {
-                ticket: Ticket(2),
-                index: LogIndex(11),
-            },
+            ready(2, 11),
         ]);
         let answered = block_on(read).unwrap();
         assert_eq!(answered.response, "from the snapshot after");
@@ -304,18 +300,14 @@ fn a_snapshot_that_is_replaced_while_it_is_read_gives_way_to_the_next() {
         let proposal = stage.handle.propose("between".into());
         let early = stage.handle.read(Bytes::new(), ReadLevel::Stale);
         let late = stage.handle.read(Bytes::new(), ReadLevel::Stale);
-        let read = |ticket, index| LogEvent::Read {
-            ticket: Ticket(ticket),
-            index: LogIndex(index),
-        };
         stage.say([
             committed(1, &["before"], None),
             LogEvent::Restore(meta(10, "older")),
             committed(11, &["between"], Some(1)),
-            read(2, 11),
+            ready(2, 11),
             LogEvent::Restore(newer),
             committed(21, &["after"], None),
-            read(3, 21),
+            ready(3, 21),
         ]);
         assert_eq!(block_on(late).unwrap().response, "newer after");
         assert_eq!(block_on(proposal), Err(ProposeError::Unknown));

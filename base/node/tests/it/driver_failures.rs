@@ -1,17 +1,17 @@
 //! Tests that a failure ends the node and answers all requests.
 
 use bytes::Bytes;
-use futures::executor::block_on;
+use futures::executor::{block_on, block_on_stream};
 use futures::{FutureExt, StreamExt};
 use synod_core::io::StorageError;
-use synod_core::mem::{MemNetwork, MemStorage};
 use synod_core::{LogIndex, ReadLevel};
 use synod_node::{
-    ApplyOn, CommittedError, Config, EventOrGap, NodeError, NodeEvent, ProposeError, ReadError,
+    CommittedError, Config, EventOrGap, NodeError, NodeEvent, ProposeError, ReadError,
     SnapshotError, Stopped, WaitError,
 };
 
-use crate::driver_support::{Ledger, One, RUNTIMES, Rt, SOON, one, raft_config, raft_node, spawn};
+use crate::cluster::SOON;
+use crate::driver_support::{One, PLACES, RUNTIMES, Rt, Setup, applying_on, one, three, until};
 
 /// Checks that all kinds of requests are answered after the end.
 fn all_is_over(node: &One) {
@@ -38,7 +38,7 @@ fn all_is_over(node: &One) {
 fn a_failed_write_ends_the_node_and_nobody_knows() {
     for rt in RUNTIMES {
         let node = one(rt, Config::default());
-        let mut events = node.handle.events();
+        let events = node.handle.events();
         let error = StorageError::Full {
             place: "memory".into(),
         };
@@ -46,13 +46,7 @@ fn a_failed_write_ends_the_node_and_nobody_knows() {
         let proposal = node.handle.propose("lost".into());
         assert_eq!(block_on(proposal), Err(ProposeError::Unknown));
         block_on(node.handle.shutdown());
-        let last = block_on(async {
-            let mut last = None;
-            while let Some(event) = events.next().await {
-                last = Some(event);
-            }
-            last
-        });
+        let last = block_on_stream(events).last();
         let Some(EventOrGap::Event(NodeEvent::Ended(Some(why)))) = last else {
             panic!("{last:?}");
         };
@@ -63,38 +57,22 @@ fn a_failed_write_ends_the_node_and_nobody_knows() {
 }
 
 #[test]
-fn a_panic_of_the_state_machine_ends_the_node() {
-    for place in [ApplyOn::Thread, ApplyOn::Driver] {
-        let node = one(
-            Rt::Tokio,
-            Config::builder().apply_on(place).build().unwrap(),
-        );
-        let outcome = block_on(node.handle.propose("panic".into()));
-        assert_eq!(outcome, Err(ProposeError::Unknown));
-        block_on(node.handle.shutdown());
-        all_is_over(&node);
-        let error = node.running.join().unwrap_err();
-        assert_eq!(error, NodeError::Panicked("told to".into()));
-    }
-}
-
-#[test]
-fn nothing_is_applied_after_a_panic() {
-    for place in [ApplyOn::Thread, ApplyOn::Driver] {
-        let node = one(
-            Rt::Tokio,
-            Config::builder().apply_on(place).build().unwrap(),
-        );
+fn a_panic_of_the_state_machine_ends_the_node_and_nothing_is_applied_after_it() {
+    for place in PLACES {
+        let node = one(Rt::Tokio, applying_on(place));
         // A durable state machine would record that it has applied the entry at which it failed,
         // and never apply it again. There are more entries than one batch.
         let after = std::iter::repeat_n("after", 1000);
         let commands = ["before", "panic"].into_iter().chain(after);
         let commands = commands.map(Bytes::from);
-        let _outcomes = block_on(node.handle.propose_many(commands));
-        assert!(node.running.join().is_err());
-        while !node.ledger.is_alone() {
-            std::thread::yield_now();
-        }
+        let outcomes = block_on(node.handle.propose_many(commands));
+        assert_eq!(outcomes[1], Err(ProposeError::Unknown));
+
+        block_on(node.handle.shutdown());
+        all_is_over(&node);
+        let error = node.running.join().unwrap_err();
+        assert_eq!(error, NodeError::Panicked("told to".into()));
+        until(|| node.ledger.is_alone());
         assert_eq!(node.ledger.lines(), ["before"], "{place:?}");
     }
 }
@@ -104,9 +82,7 @@ fn dropping_the_running_future_tells_everybody() {
     let node = one(Rt::Smol, Config::default());
     node.storage.hold();
     let proposal = node.handle.propose("lost".into());
-    while node.storage.waiting() == 0 {
-        std::thread::yield_now();
-    }
+    until(|| node.storage.waiting() > 0);
     let handle = node.handle.clone();
     drop(node.running);
     assert_eq!(block_on(proposal), Err(ProposeError::Unknown));
@@ -117,16 +93,7 @@ fn dropping_the_running_future_tells_everybody() {
 
 #[test]
 fn a_node_that_is_never_run_still_tells() {
-    let network = MemNetwork::new(16);
-    let raft = raft_config(1, &[1]);
-    let storage = MemStorage::new();
-    let (node, handle) = raft_node(
-        raft,
-        &network,
-        &storage,
-        Ledger::default(),
-        Config::default(),
-    );
+    let (node, handle) = Setup::default().idle();
     let proposal = handle.propose("x".into());
     drop(node);
     assert_eq!(block_on(proposal), Err(ProposeError::Stopped));
@@ -134,18 +101,38 @@ fn a_node_that_is_never_run_still_tells() {
 
 #[test]
 fn a_transport_that_ends_ends_the_node() {
-    let network = MemNetwork::new(16);
-    let raft = raft_config(1, &[1]);
-    let storage = MemStorage::new();
-    let (node, handle) = raft_node(
-        raft,
-        &network,
-        &storage,
-        Ledger::default(),
-        Config::default(),
-    );
-    let running = spawn(Rt::Bare, node.run());
-    block_on(handle.wait_for_status(|_| true, SOON)).unwrap();
-    network.leave(handle.node());
-    assert!(matches!(running.join(), Err(NodeError::Transport(_))));
+    let node = one(Rt::Bare, Config::default());
+    node.network.leave(node.handle.node());
+    assert!(matches!(node.running.join(), Err(NodeError::Transport(_))));
+}
+
+#[test]
+fn a_disk_that_fails_ends_its_node_and_loses_no_acknowledged_write() {
+    let [leader, others @ ..] = three(Rt::Tokio, &Config::default());
+    let full = StorageError::Full {
+        place: "memory".into(),
+    };
+    let mut acknowledged = Vec::new();
+    for line in 0..1000_u32 {
+        let proposal = leader.handle.propose(line.to_string().into());
+        if line == 50 {
+            leader.storage.fail_next_write(0, full.clone());
+        }
+        match block_on(proposal) {
+            Ok(_) => acknowledged.push(line.to_string()),
+            Err(ProposeError::Unknown | ProposeError::Stopped) => break,
+            Err(error) => panic!("{error}"),
+        }
+    }
+    let count = acknowledged.len();
+    assert!((50..1000).contains(&count));
+    assert_eq!(leader.running.join(), Err(NodeError::Storage(full)));
+
+    for node in &others {
+        node.reach(|s| s.leader.is_some_and(|id| id != leader.handle.node()));
+        let text = node.read();
+        let there: Vec<&str> = text.split(' ').collect();
+        assert_eq!(there[..count], acknowledged);
+        assert!(there.len() <= count + 1, "one more was under way");
+    }
 }

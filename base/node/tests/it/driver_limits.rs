@@ -3,24 +3,10 @@
 use bytes::Bytes;
 use futures::executor::block_on;
 use futures::{FutureExt, StreamExt};
-use synod_core::mem::{MemNetwork, MemStorage};
 use synod_core::{LogIndex, Refusal, Rejected};
-use synod_node::{CommittedError, Config, Handle, ProposeError, ReadError, SnapshotError};
+use synod_node::{CommittedError, Config, ProposeError, ReadError, SnapshotError};
 
-use crate::driver_support::{Ledger, RaftNode, Rt, counted, one, raft_config, raft_node};
-
-/// Returns a handle to a node that does not run, so that its requests stay in the queue.
-fn idle(config: Config) -> (RaftNode, Handle) {
-    let network = MemNetwork::new(16);
-    let raft = raft_config(1, &[1]);
-    raft_node(
-        raft,
-        &network,
-        &MemStorage::new(),
-        Ledger::default(),
-        config,
-    )
-}
+use crate::driver_support::{Rt, Setup, counted, one, until};
 
 fn busy(command: Option<&'static str>, what: &'static str, limit: usize) -> Rejected {
     Rejected {
@@ -33,7 +19,7 @@ fn busy(command: Option<&'static str>, what: &'static str, limit: usize) -> Reje
 #[test]
 fn too_many_requests_are_rejected_at_once_with_the_command() {
     let config = Config::builder().max_outstanding(2).build().unwrap();
-    let (_node, handle) = idle(config);
+    let (_node, handle) = Setup::of(config).idle();
     let _first = handle.propose("a".into());
     let second = handle.propose("b".into());
     assert!(second.now_or_never().is_none(), "it waits");
@@ -56,7 +42,7 @@ fn too_many_requests_are_rejected_at_once_with_the_command() {
 #[test]
 fn too_many_bytes_are_rejected_at_once() {
     let config = Config::builder().max_queued_bytes(1000).build().unwrap();
-    let (_node, handle) = idle(config);
+    let (_node, handle) = Setup::of(config).idle();
     let _first = handle.propose(Bytes::from(vec![0; 800]));
     let second = handle.propose(Bytes::from(vec![0; 200])).now_or_never();
     let Some(Err(ProposeError::Rejected(rejected))) = second else {
@@ -117,10 +103,7 @@ fn a_dropped_future_keeps_its_place_until_it_is_decided() {
     assert_eq!(second, Some(Err(rejected.into())));
     node.storage.release();
     counted(&node.handle, |m| m.commits == 2);
-    let third = || block_on(node.handle.propose("z".into()));
-    while third().is_err() {
-        std::thread::yield_now();
-    }
+    until(|| block_on(node.handle.propose("z".into())).is_ok());
     assert_eq!(
         node.ledger.lines(),
         ["x", "z"],
@@ -146,9 +129,7 @@ fn answers_that_nobody_fetches_hold_no_more_bytes_than_allowed() {
 
     // A query above the limit is accepted alone. Others are rejected until its answer is fetched.
     let large = read();
-    while node.handle.propose("x".into()).now_or_never().is_none() {
-        std::thread::yield_now();
-    }
+    until(|| node.handle.propose("x".into()).now_or_never().is_some());
     let rejected = busy(Some("x"), what, limit);
     let proposal = node.handle.propose("x".into()).now_or_never();
     assert_eq!(proposal, Some(Err(rejected.into())));
@@ -163,14 +144,14 @@ fn answers_that_nobody_fetches_hold_no_more_bytes_than_allowed() {
     };
     assert_eq!(stream.next().now_or_never(), Some(Some(Err(error))));
     assert!(block_on(large).unwrap().response.len() > 1000);
-    block_on(node.handle.propose("y".into())).unwrap();
+    node.propose("y");
 }
 
 #[test]
 fn who_comes_and_goes_leaves_no_request_behind() {
     let config = Config::builder().max_outstanding(3).build().unwrap();
     let node = one(Rt::Tokio, config);
-    let end = block_on(node.handle.propose("x".into())).unwrap().index;
+    let end = node.propose("x").index;
     for _ in 0..1000 {
         // These are a stream that waits for its next entry, and a status whose future is dropped.
         let mut stream = node.handle.committed_from(end.next());
@@ -181,7 +162,7 @@ fn who_comes_and_goes_leaves_no_request_behind() {
     block_on(node.handle.status()).unwrap();
     let mut stream = node.handle.committed_from(end.next());
     assert!(stream.next().now_or_never().is_none());
-    let next = block_on(node.handle.propose("y".into())).unwrap().index;
+    let next = node.propose("y").index;
     assert_eq!(block_on(stream.next()).unwrap().unwrap().index, next);
 }
 

@@ -8,10 +8,11 @@ use synod_core::io::StorageError;
 use synod_core::machine::{Batch, Envelope, Link, LinkId, LoadId, Outbox, Output, Wake, WriteId};
 use synod_core::mem::{ManualClock, MemNetwork, MemTransport};
 use synod_core::{Instant, Machine, NodeId, Storage};
-use synod_node::driver::CallError;
-use synod_node::{Driver, Environment, Limits, NodeError};
+use synod_node::driver::{CallError, MachineEvents};
+use synod_node::{Driver, Environment, Limits, MachineHandle, NodeError};
 
-use crate::driver_support::{RUNTIMES, Rt, spawn};
+use crate::cluster::Run;
+use crate::driver_support::{RUNTIMES, Rt, spawn, until};
 
 /// A machine that greets its peer on request, after a durable write, and reports greetings as
 /// events. It also reports an event at a given time.
@@ -120,22 +121,39 @@ impl Storage for Paper {
     }
 }
 
-fn greeter(id: u64) -> Greeter {
-    Greeter {
-        id: NodeId(id),
-        peer: None,
-        alarm: None,
-        outbox: Outbox::new(1),
-    }
+struct World {
+    network: MemNetwork<String>,
+    clock: ManualClock,
+    limits: Limits,
 }
 
-type Surroundings = Environment<Paper, MemTransport<String>, ManualClock>;
+impl World {
+    fn new() -> Self {
+        Self {
+            network: MemNetwork::new(16),
+            clock: ManualClock::new(),
+            limits: Limits::default(),
+        }
+    }
+
+    fn greeter(&self, id: u64) -> (Run, MachineHandle<Greeter>, MachineEvents<String>) {
+        let greeter = Greeter {
+            id: NodeId(id),
+            peer: None,
+            alarm: None,
+            outbox: Outbox::new(1),
+        };
+        let environment = environment(&self.network, id, &self.clock);
+        let (driver, handle, events) = Driver::new(greeter, environment, self.limits);
+        (Box::pin(driver.run()), handle, events)
+    }
+}
 
 pub(crate) fn environment(
     network: &MemNetwork<String>,
     id: u64,
     clock: &ManualClock,
-) -> Surroundings {
+) -> Environment<Paper, MemTransport<String>, ManualClock> {
     Environment {
         storage: Paper,
         transport: network.join(NodeId(id)),
@@ -146,14 +164,11 @@ pub(crate) fn environment(
 #[test]
 fn commands_go_in_and_replies_and_events_come_out() {
     for rt in RUNTIMES {
-        let (network, clock) = (MemNetwork::new(16), ManualClock::new());
-        let limits = Limits::default();
-        let (one, handle, events) =
-            Driver::new(greeter(1), environment(&network, 1, &clock), limits);
-        let (two, other, mut heard) =
-            Driver::new(greeter(2), environment(&network, 2, &clock), limits);
+        let world = World::new();
+        let (one, handle, events) = world.greeter(1);
+        let (two, other, mut heard) = world.greeter(2);
         drop(events);
-        let (one, two) = (spawn(rt, one.run()), spawn(rt, two.run()));
+        let (one, two) = (spawn(rt, one), spawn(rt, two));
         while !block_on(handle.call(Order::Greet("hello"))).unwrap() {}
         assert_eq!(block_on(heard.next()).as_deref(), Some("hello"));
         block_on(handle.shutdown());
@@ -168,14 +183,10 @@ fn commands_go_in_and_replies_and_events_come_out() {
 
 #[test]
 fn events_are_never_lost_the_machine_waits() {
-    let (network, clock) = (MemNetwork::new(16), ManualClock::new());
-    let limits = Limits {
-        max_events: 3,
-        ..Limits::default()
-    };
-    let (driver, handle, mut events) =
-        Driver::new(greeter(1), environment(&network, 1, &clock), limits);
-    let _running = spawn(Rt::Tokio, driver.run());
+    let mut world = World::new();
+    world.limits.max_events = 3;
+    let (driver, handle, mut events) = world.greeter(1);
+    let _running = spawn(Rt::Tokio, driver);
     assert!(block_on(handle.call(Order::Say(100))).unwrap());
     for k in 0..100 {
         assert_eq!(block_on(events.next()), Some(format!("{k}")));
@@ -184,14 +195,11 @@ fn events_are_never_lost_the_machine_waits() {
 
 #[test]
 fn while_events_are_not_taken_the_machine_gets_no_more_commands() {
-    let (network, clock) = (MemNetwork::new(16), ManualClock::new());
-    let limits = Limits {
-        max_events: 3,
-        max_outstanding: 5,
-    };
-    let (driver, handle, mut events) =
-        Driver::new(greeter(1), environment(&network, 1, &clock), limits);
-    let running = spawn(Rt::Tokio, driver.run());
+    let mut world = World::new();
+    world.limits.max_events = 3;
+    world.limits.max_outstanding = 5;
+    let (driver, handle, mut events) = world.greeter(1);
+    let running = spawn(Rt::Tokio, driver);
     // The events of the first command fill the queue, so the others wait in the inbox.
     assert!(block_on(handle.call(Order::Say(4))).unwrap());
     let mut calls: Vec<_> = (0..5).map(|_| handle.call(Order::Say(1))).collect();
@@ -218,35 +226,27 @@ fn while_events_are_not_taken_the_machine_gets_no_more_commands() {
 
 #[test]
 fn a_deadline_is_met_and_an_idle_machine_has_none() {
-    let (network, clock) = (MemNetwork::new(16), ManualClock::new());
-    let (driver, handle, mut events) = Driver::new(
-        greeter(1),
-        environment(&network, 1, &clock),
-        Limits::default(),
-    );
-    let _running = spawn(Rt::Tokio, driver.run());
+    let world = World::new();
+    let (driver, handle, mut events) = world.greeter(1);
+    let _running = spawn(Rt::Tokio, driver);
     let at = Instant::from_millis(70);
     block_on(handle.call(Order::RingAt(at))).unwrap();
     // The timer is set before the next reply.
     block_on(handle.call(Order::Say(0))).unwrap();
-    while clock.next_wake() != Some(at) {
-        std::thread::yield_now();
-    }
+    until(|| world.clock.next_wake() == Some(at));
     assert!(events.next().now_or_never().is_none());
-    clock.advance_to(at);
+    world.clock.advance_to(at);
     assert_eq!(block_on(events.next()).as_deref(), Some("ring"));
     block_on(handle.call(Order::Say(0))).unwrap();
-    assert_eq!(clock.next_wake(), None, "nothing is armed");
+    assert_eq!(world.clock.next_wake(), None, "nothing is armed");
 }
 
 #[test]
 fn a_failed_storage_ends_it_with_the_error() {
-    let (network, clock) = (MemNetwork::new(16), ManualClock::new());
-    let limits = Limits::default();
-    let (driver, handle, mut events) =
-        Driver::new(greeter(1), environment(&network, 1, &clock), limits);
-    let _two = network.join(NodeId(2));
-    let running = spawn(Rt::Smol, driver.run());
+    let world = World::new();
+    let (driver, handle, mut events) = world.greeter(1);
+    let _two = world.network.join(NodeId(2));
+    let running = spawn(Rt::Smol, driver);
     while !block_on(handle.call(Order::Greet("unspeakable"))).unwrap() {}
     let error = running.join().unwrap_err();
     assert_eq!(error, NodeError::Storage(StorageError::Failed("no".into())));
@@ -255,13 +255,9 @@ fn a_failed_storage_ends_it_with_the_error() {
 
 #[test]
 fn too_many_commands_are_refused_at_once() {
-    let (network, clock) = (MemNetwork::new(16), ManualClock::new());
-    let limits = Limits {
-        max_outstanding: 1,
-        ..Limits::default()
-    };
-    let (driver, handle, _events) =
-        Driver::new(greeter(1), environment(&network, 1, &clock), limits);
+    let mut world = World::new();
+    world.limits.max_outstanding = 1;
+    let (driver, handle, _events) = world.greeter(1);
     let first = handle.call(Order::Say(1));
     let second = handle.call(Order::Say(1)).now_or_never();
     assert_eq!(second, Some(Err(CallError::Busy(1))));

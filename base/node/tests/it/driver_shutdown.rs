@@ -4,18 +4,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use futures::StreamExt;
-use futures::executor::block_on;
+use futures::executor::{block_on, block_on_stream};
 use synod_core::ReadLevel;
 use synod_node::{Config, EventOrGap, NodeEvent, ProposeError};
 
-use crate::driver_support::{RUNTIMES, Rt, one, three};
+use crate::driver_support::{RUNTIMES, Rt, one, three, until};
 
 #[test]
 fn a_shutdown_finishes_what_is_under_way() {
     for rt in RUNTIMES {
         let node = one(rt, Config::default());
-        let mut events = node.handle.events();
+        let events = node.handle.events();
         let slow = node.handle.propose("sleep 100".into());
         let proposals = node.handle.propose_many((0..100).map(|_| "x".into()));
         let read = node.handle.read(Bytes::new(), ReadLevel::Linearizable);
@@ -23,20 +22,10 @@ fn a_shutdown_finishes_what_is_under_way() {
         block_on(node.handle.status()).unwrap();
         block_on(node.handle.shutdown());
         block_on(slow).unwrap();
-        assert!(
-            block_on(proposals)
-                .into_iter()
-                .all(|outcome| outcome.is_ok())
-        );
+        assert!(block_on(proposals).iter().all(Result::is_ok));
         block_on(read).unwrap();
         assert_eq!(node.running.join(), Ok(()));
-        let last = block_on(async {
-            let mut last = None;
-            while let Some(event) = events.next().await {
-                last = Some(event);
-            }
-            last
-        });
+        let last = block_on_stream(events).last();
         assert!(matches!(
             last,
             Some(EventOrGap::Event(NodeEvent::Ended(None)))
@@ -63,9 +52,7 @@ fn the_write_under_way_is_finished_before_the_end() {
     let node = one(Rt::Bare, Config::default());
     node.storage.hold();
     let proposal = node.handle.propose("x".into());
-    while node.storage.waiting() == 0 {
-        std::thread::yield_now();
-    }
+    until(|| node.storage.waiting() > 0);
     let handle = node.handle.clone();
     let shutdown = std::thread::spawn(move || block_on(handle.shutdown()));
     std::thread::sleep(Duration::from_millis(50));
@@ -82,16 +69,12 @@ fn what_cannot_finish_within_the_grace_is_unknown() {
         .shutdown_grace(Duration::from_millis(100))
         .build()
         .unwrap();
-    let cluster = three(Rt::Tokio, &config);
-    let leader = cluster.leader();
-    for node in &cluster.nodes {
-        if node.handle.node() != cluster.nodes[leader].handle.node() {
-            let ends = (node.handle.node(), cluster.nodes[leader].handle.node());
-            cluster.network.mute(ends.0, ends.1, true);
-            cluster.network.mute(ends.1, ends.0, true);
-        }
+    let [leader, followers @ ..] = three(Rt::Tokio, &config);
+    let handle = &leader.handle;
+    for peer in &followers {
+        leader.network.mute(peer.handle.node(), handle.node(), true);
+        leader.network.mute(handle.node(), peer.handle.node(), true);
     }
-    let handle = cluster.nodes[leader].handle.clone();
     let proposal = handle.propose("nobody hears it".into());
     block_on(handle.status()).unwrap();
     block_on(handle.shutdown());

@@ -11,14 +11,8 @@ use synod_node::handle::CommittedStream;
 use synod_node::{CommittedError, Config, EventOrGap, NodeEvent, WaitError};
 use synod_raft::RaftEvent;
 
-use crate::driver_support::{Ledger, One, Rt, SOON, one, one_with};
-
-fn fill(node: &One, count: usize) {
-    let commands = (0..count).map(|k| Bytes::from(format!("entry{k}")));
-    for outcome in block_on(node.handle.propose_many(commands)) {
-        outcome.unwrap();
-    }
-}
+use crate::cluster::SOON;
+use crate::driver_support::{Ledger, Rt, one, one_with};
 
 /// Returns the next commands of a stream.
 fn commands(stream: &mut CommittedStream, count: usize) -> Vec<(LogIndex, Bytes)> {
@@ -40,7 +34,7 @@ fn commands(stream: &mut CommittedStream, count: usize) -> Vec<(LogIndex, Bytes)
 fn committed_entries_come_in_order_and_can_be_resumed() {
     let config = Config::builder().fetch_bytes(200).build().unwrap();
     let node = one(Rt::Tokio, config);
-    fill(&node, 50);
+    node.fill(50);
     let mut stream = node.handle.committed_from(LogIndex(1));
     let first = commands(&mut stream, 20);
     let expected: Vec<_> = (0..20).map(|k| format!("entry{k}")).collect();
@@ -54,7 +48,7 @@ fn committed_entries_come_in_order_and_can_be_resumed() {
     assert_eq!(rest[29].1, "entry49");
     // The stream has returned all entries, so it waits for new ones.
     assert!(stream.next().now_or_never().is_none());
-    let applied = block_on(node.handle.propose("new".into())).unwrap();
+    let applied = node.propose("new");
     assert_eq!(commands(&mut stream, 1), [(applied.index, "new".into())]);
     block_on(node.handle.shutdown());
     let end = block_on(stream.next());
@@ -65,12 +59,9 @@ fn committed_entries_come_in_order_and_can_be_resumed() {
 #[test]
 fn entries_that_are_compacted_away_are_an_error_that_says_where_to_go_on() {
     let node = one(Rt::Tokio, Config::default());
-    fill(&node, 50);
+    node.fill(50);
     block_on(node.handle.snapshot()).unwrap();
-    let compacted = node
-        .handle
-        .wait_for_status(|s| s.compacted > LogIndex(10), SOON);
-    let compacted = block_on(compacted).unwrap().compacted;
+    let compacted = node.reach(|s| s.compacted > LogIndex(10)).compacted;
     let mut stream = node.handle.committed_from(LogIndex(2));
     let error = block_on(stream.next()).unwrap().unwrap_err();
     let expected = CommittedError::Compacted {
@@ -89,11 +80,11 @@ fn entries_that_are_compacted_away_are_an_error_that_says_where_to_go_on() {
 #[test]
 fn a_stream_from_beyond_the_end_waits_for_it() {
     let node = one(Rt::Smol, Config::default());
-    let committed = block_on(node.handle.propose("x".into())).unwrap().index;
+    let committed = node.propose("x").index;
     let mut stream = node.handle.committed_from(committed.plus(3));
-    fill(&node, 2);
+    node.fill(2);
     assert!(stream.next().now_or_never().is_none());
-    fill(&node, 1);
+    node.fill(1);
     let entry = block_on(stream.next()).unwrap().unwrap();
     assert_eq!(
         (entry.index, entry.payload),
@@ -104,10 +95,8 @@ fn a_stream_from_beyond_the_end_waits_for_it() {
 #[test]
 fn a_restart_hands_out_old_entries_again() {
     let node = one(Rt::Tokio, Config::default());
-    fill(&node, 10);
-    block_on(node.handle.shutdown());
-    node.running.join().unwrap();
-    let storage = node.storage.restart();
+    node.fill(10);
+    let storage = node.stop();
     let again = one_with(Rt::Tokio, Config::default(), storage, Ledger::default());
     let mut stream = again.handle.committed_from(LogIndex(1));
     assert_eq!(commands(&mut stream, 10)[9].1, "entry9");
@@ -117,7 +106,7 @@ fn a_restart_hands_out_old_entries_again() {
 fn events_tell_what_happens() {
     let node = one(Rt::Tokio, Config::default());
     let mut events = node.handle.events();
-    let index = block_on(node.handle.propose("x".into())).unwrap().index;
+    let index = node.propose("x").index;
     block_on(node.handle.snapshot()).unwrap();
     let (mut committed, mut taken) = (false, false);
     while let Some(event) = events.next().now_or_never() {
@@ -151,7 +140,7 @@ fn a_slow_subscriber_is_told_how_much_it_missed() {
     let node = one(Rt::Tokio, config);
     let mut events = node.handle.events();
     for _ in 0..10 {
-        block_on(node.handle.propose("x".into())).unwrap();
+        node.propose("x");
     }
     let first = block_on(events.next());
     let Some(EventOrGap::Missed(missed)) = first else {
@@ -170,18 +159,14 @@ fn a_slow_subscriber_is_told_how_much_it_missed() {
 #[test]
 fn a_wait_ends_with_what_it_waited_for_or_the_time() {
     let node = one(Rt::Tokio, Config::default());
-    let status = block_on(
-        node.handle
-            .wait_for_status(|s| s.role == Role::Leader, SOON),
-    )
-    .unwrap();
+    let status = node.reach(|s| s.role == Role::Leader);
     assert_eq!(status.leader, Some(node.handle.node()));
     let goal = status.committed.plus(10);
     let handle = node.handle.clone();
     let waiting = std::thread::spawn(move || {
         block_on(handle.wait_for_status(|status| status.applied >= goal, SOON))
     });
-    fill(&node, 10);
+    node.fill(10);
     assert!(waiting.join().unwrap().unwrap().applied >= goal);
 
     let within = Duration::from_millis(50);

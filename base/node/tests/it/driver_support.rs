@@ -1,4 +1,5 @@
-//! Helpers of the driver's tests: runtimes, a clock, state machines and nodes.
+//! Runtimes, a state machine, and Raft nodes in memory.
+#![allow(dead_code, reason = "each test program takes what it needs")]
 
 use std::future::Future;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -7,14 +8,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::channel::oneshot;
 use futures::executor::block_on;
-use synod_core::io::StorageError;
-use synod_core::mem::{MemNetwork, MemStorage, MemTransport};
+use futures::future::{BoxFuture, Either, select};
+use synod_core::mem::{MemNetwork, MemStorage};
 use synod_core::replicated_log::LogLimits;
-use synod_core::{Chunks, Clock, Instant, LogIndex, NodeId, Role, StateMachine, StateMachineError};
-use synod_node::{Config, Environment, Handle, Metrics, Node, NodeError};
-use synod_raft::{Config as RaftConfig, Message, Raft};
+use synod_core::{
+    Chunks, Clock, LogIndex, NodeId, ReadLevel, Role, Sessions, StateMachine, StateMachineError,
+    Status,
+};
+use synod_node::clock::{AsyncIoClock, TokioClock};
+use synod_node::stream::{AsyncIoTcp, Network, TokioTcp};
+use synod_node::{ApplyOn, Config, ConfigBuilder, Handle, Metrics, NodeError, ProposeResponse};
+use synod_raft::{ConfigBuilder as RaftBuilder, Message};
 
-pub(crate) const SOON: Duration = Duration::from_secs(10);
+use crate::cluster::{Run, SOON, open, raft, reach, start_on};
 
 /// The executor of a node.
 #[derive(Clone, Copy, Debug)]
@@ -25,19 +31,57 @@ pub(crate) enum Rt {
     Smol,
 }
 
+impl Rt {
+    /// Runs a job. On tokio, it uses the runtime of the test if there is one.
+    pub(crate) fn detach(self, job: BoxFuture<'static, ()>) {
+        static TOKIO: OnceLock<tokio::runtime::Runtime> = OnceLock::new();
+        let shared = || TOKIO.get_or_init(|| tokio::runtime::Runtime::new().unwrap());
+        match self {
+            Self::Bare => drop(std::thread::spawn(|| block_on(job))),
+            Self::Tokio if tokio::runtime::Handle::try_current().is_ok() => drop(tokio::spawn(job)),
+            Self::Tokio => drop(shared().spawn(job)),
+            Self::Smol => smol::spawn(job).detach(),
+        }
+    }
+
+    /// Listens on a free port of loopback, and returns its address.
+    pub(crate) async fn bind(self) -> (Box<dyn Network>, String) {
+        if let Self::Tokio = self {
+            let tcp = TokioTcp::bind("127.0.0.1:0").await.unwrap();
+            let address = tcp.local_addr().unwrap().to_string();
+            return (Box::new(tcp), address);
+        }
+
+        let tcp = AsyncIoTcp::bind("127.0.0.1:0").await.unwrap();
+        let address = tcp.local_addr().unwrap().to_string();
+        (Box::new(tcp), address)
+    }
+
+    pub(crate) fn clock(self) -> Arc<dyn Clock> {
+        match self {
+            Self::Tokio => Arc::new(TokioClock::new()),
+            Self::Bare | Self::Smol => Arc::new(AsyncIoClock::new()),
+        }
+    }
+}
+
 pub(crate) const RUNTIMES: [Rt; 3] = [Rt::Bare, Rt::Tokio, Rt::Smol];
+pub(crate) const PLACES: [ApplyOn; 2] = [ApplyOn::Thread, ApplyOn::Driver];
+
+pub(crate) fn applying_on(place: ApplyOn) -> Config {
+    Config::builder().apply_on(place).build().unwrap()
+}
 
 /// A future on an executor. Dropping this stops it.
 pub(crate) struct Running<T> {
-    result: Option<oneshot::Receiver<T>>,
+    result: oneshot::Receiver<T>,
     _stop: oneshot::Sender<()>,
 }
 
 impl<T> Running<T> {
     /// Waits until the future has ended.
-    pub(crate) fn join(mut self) -> T {
-        let result = self.result.take().unwrap();
-        block_on(result).expect("the future has not been dropped")
+    pub(crate) fn join(self) -> T {
+        block_on(self.result).expect("the future has not been dropped")
     }
 }
 
@@ -49,45 +93,14 @@ pub(crate) fn spawn<T: Send + 'static>(
     let (stop, stopped) = oneshot::channel::<()>();
     let job = async move {
         let future = Box::pin(future);
-        if let futures::future::Either::Left((value, _)) =
-            futures::future::select(future, stopped).await
-        {
+        if let Either::Left((value, _)) = select(future, stopped).await {
             let _nobody_listens = sender.send(value);
         }
     };
-    match rt {
-        Rt::Bare => drop(std::thread::spawn(|| block_on(job))),
-        Rt::Tokio => {
-            static TOKIO: OnceLock<tokio::runtime::Runtime> = OnceLock::new();
-            let tokio = TOKIO.get_or_init(|| tokio::runtime::Runtime::new().unwrap());
-            drop(tokio.spawn(job));
-        }
-        Rt::Smol => smol::spawn(job).detach(),
-    }
+    rt.detach(Box::pin(job));
     Running {
-        result: Some(result),
+        result,
         _stop: stop,
-    }
-}
-
-/// A clock with the real time, for any runtime.
-#[derive(Clone, Copy)]
-pub(crate) struct WallClock(std::time::Instant);
-
-impl WallClock {
-    pub(crate) fn new() -> Self {
-        Self(std::time::Instant::now())
-    }
-}
-
-#[async_trait::async_trait]
-impl Clock for WallClock {
-    fn now(&self) -> Instant {
-        Instant::START + self.0.elapsed()
-    }
-
-    async fn sleep_until(&self, at: Instant) {
-        futures_timer::Delay::new(at.since(self.now())).await;
     }
 }
 
@@ -183,48 +196,113 @@ impl StateMachine for Ledger {
     }
 }
 
-pub(crate) fn raft_config(id: u64, voters: &[u64]) -> RaftConfig {
-    RaftConfig::builder(NodeId(id))
-        .voters(voters.iter().copied().map(NodeId))
+pub(crate) fn raft_config(id: u64, voters: &[u64]) -> RaftBuilder {
+    raft(id, voters)
         .election_timeout(Duration::from_millis(150)..=Duration::from_millis(300))
         .heartbeat_interval(Duration::from_millis(20))
         .limits(LogLimits {
             retained_entries: 4,
             ..LogLimits::default()
         })
-        .build()
-        .unwrap()
 }
 
-pub(crate) type RaftNode = Node<Raft, MemStorage, MemTransport<Message>, WallClock>;
-
-/// Makes a Raft node in memory.
-pub(crate) fn raft_node(
-    raft: RaftConfig,
+/// Starts a node without a thread of its own, for tests in tokio's virtual time.
+pub(crate) async fn in_virtual_time(
     network: &MemNetwork<Message>,
-    storage: &MemStorage,
+    raft: RaftBuilder,
     ledger: Ledger,
-    config: Config,
-) -> (RaftNode, Handle) {
-    let clock = WallClock::new();
-    let environment = Environment {
-        storage: storage.clone(),
-        transport: network.join(raft.id()),
-        clock,
-    };
-    let opened = block_on(Node::open(environment, ledger, config, |restored| {
-        let raft = Raft::new(raft, restored, clock.now());
-        raft.map_err(|error| StorageError::Failed(error.to_string()))
-    }));
-    opened.unwrap()
+    config: ConfigBuilder,
+) -> (Handle, MemStorage) {
+    let raft = raft.build().unwrap();
+    let config = config.apply_on(ApplyOn::Driver).build().unwrap();
+    let disk = MemStorage::new();
+    let started = start_on(network.join(raft.id()), raft, disk.clone(), ledger, config);
+    (started.await.0, disk)
+}
+
+/// The parts of a node in memory. The default is a new single-node cluster.
+#[derive(Default)]
+pub(crate) struct Setup {
+    pub(crate) config: Config,
+    pub(crate) storage: MemStorage,
+    pub(crate) ledger: Ledger,
+    pub(crate) has_sessions: bool,
+}
+
+impl Setup {
+    pub(crate) fn of(config: Config) -> Self {
+        Self {
+            config,
+            ..Self::default()
+        }
+    }
+
+    /// Makes the node, and does not run it.
+    pub(crate) fn idle(&self) -> (Run, Handle) {
+        self.open(&MemNetwork::new(16), 1, &[1])
+    }
+
+    fn open(&self, network: &MemNetwork<Message>, id: u64, voters: &[u64]) -> (Run, Handle) {
+        let machine: Box<dyn StateMachine + Send> = match self.has_sessions {
+            true => Box::new(Sessions::new(self.ledger.clone(), Default::default())),
+            false => Box::new(self.ledger.clone()),
+        };
+        let raft = raft_config(id, voters).build().unwrap();
+        let transport = network.join(NodeId(id));
+        let parts = (self.storage.clone(), transport, AsyncIoClock::new());
+        block_on(open(raft, parts, machine, self.config.clone()))
+    }
+
+    fn run(self, rt: Rt, network: MemNetwork<Message>, id: u64, voters: &[u64]) -> One {
+        let (run, handle) = self.open(&network, id, voters);
+        One {
+            handle,
+            network,
+            storage: self.storage,
+            ledger: self.ledger,
+            running: spawn(rt, run),
+        }
+    }
 }
 
 /// A running node, with the parts that tests use.
 pub(crate) struct One {
     pub(crate) handle: Handle,
+    pub(crate) network: MemNetwork<Message>,
     pub(crate) storage: MemStorage,
     pub(crate) ledger: Ledger,
     pub(crate) running: Running<Result<(), NodeError>>,
+}
+
+impl One {
+    pub(crate) fn propose(&self, command: &'static str) -> ProposeResponse {
+        block_on(self.handle.propose(command.into())).unwrap()
+    }
+
+    /// Proposes the commands `entry0`, `entry1` and so on.
+    pub(crate) fn fill(&self, count: usize) {
+        let commands = (0..count).map(|k| Bytes::from(format!("entry{k}")));
+        for outcome in block_on(self.handle.propose_many(commands)) {
+            outcome.unwrap();
+        }
+    }
+
+    /// Returns all commands, by a linearizable read.
+    pub(crate) fn read(&self) -> String {
+        let read = self.handle.read(Bytes::new(), ReadLevel::Linearizable);
+        text(&block_on(read).unwrap().response).to_owned()
+    }
+
+    pub(crate) fn reach(&self, condition: impl Fn(&Status) -> bool) -> Status {
+        block_on(reach(&self.handle, &condition))
+    }
+
+    /// Shuts the node down, and returns its storage for the next start.
+    pub(crate) fn stop(self) -> MemStorage {
+        block_on(self.handle.shutdown());
+        self.running.join().unwrap();
+        self.storage.restart()
+    }
 }
 
 /// Starts a single-node cluster and waits until it has a leader.
@@ -233,72 +311,46 @@ pub(crate) fn one(rt: Rt, config: Config) -> One {
 }
 
 pub(crate) fn one_with(rt: Rt, config: Config, storage: MemStorage, ledger: Ledger) -> One {
-    let network = MemNetwork::new(1024);
-    let raft = raft_config(1, &[1]);
-    let (node, handle) = raft_node(raft, &network, &storage, ledger.clone(), config);
-    let running = spawn(rt, node.run());
-    let leads = handle.wait_for_status(|status| status.role == Role::Leader, SOON);
-    block_on(leads).unwrap();
-    One {
-        handle,
+    let setup = Setup {
         storage,
         ledger,
-        running,
-    }
+        ..Setup::of(config)
+    };
+    let node = setup.run(rt, MemNetwork::new(16), 1, &[1]);
+    node.reach(|status| status.role == Role::Leader);
+    node
 }
 
-/// Three nodes.
-pub(crate) struct Three {
-    pub(crate) network: MemNetwork<Message>,
-    pub(crate) nodes: Vec<One>,
-}
-
-pub(crate) fn three(rt: Rt, config: &Config) -> Three {
+/// Starts three voters, and does not wait for an election.
+pub(crate) fn voters(rt: Rt, setup: &dyn Fn() -> Setup) -> [One; 3] {
     let network = MemNetwork::new(1024);
-    let nodes = (1..=3).map(|id| {
-        let (storage, ledger) = (MemStorage::new(), Ledger::default());
-        let raft = raft_config(id, &[1, 2, 3]);
-        let (node, handle) = raft_node(raft, &network, &storage, ledger.clone(), config.clone());
-        One {
-            handle,
-            storage,
-            ledger,
-            running: spawn(rt, node.run()),
-        }
-    });
-    let nodes = nodes.collect();
-    Three { network, nodes }
+    [1, 2, 3].map(|id| setup().run(rt, network.clone(), id, &[1, 2, 3]))
 }
 
-impl Three {
-    /// Returns the position of the leader, once all nodes follow it.
-    pub(crate) fn leader(&self) -> usize {
-        let leaders = self.nodes.iter().map(|node| {
-            let led = node
-                .handle
-                .wait_for_status(|status| status.leader.is_some(), SOON);
-            block_on(led).unwrap().leader
-        });
-        let leaders: Vec<_> = leaders.collect();
-        self.nodes
-            .iter()
-            .position(|node| Some(node.handle.node()) == leaders[0])
-            .expect("the leader is one of them")
+/// Starts three voters. Returns them once all know a leader, which is the first.
+pub(crate) fn three(rt: Rt, config: &Config) -> [One; 3] {
+    let mut nodes = voters(rt, &|| Setup::of(config.clone()));
+    let [status, ..] = nodes.each_ref().map(|it| it.reach(|s| s.leader.is_some()));
+    nodes.sort_by_key(|node| Some(node.handle.node()) != status.leader);
+    nodes
+}
+
+/// Waits until another thread has made a condition true.
+#[track_caller]
+pub(crate) fn until(condition: impl Fn() -> bool) {
+    let started = std::time::Instant::now();
+    while !condition() {
+        assert!(started.elapsed() < SOON, "the condition is still false");
+        std::thread::yield_now();
     }
 }
 
 /// Waits until the counters of the node have these values. They are published at the end of a turn,
 /// which may be later than an answer.
+#[track_caller]
 pub(crate) fn counted(handle: &Handle, so: impl Fn(&Metrics) -> bool) -> Metrics {
-    let started = std::time::Instant::now();
-    loop {
-        let metrics = handle.metrics();
-        if so(&metrics) {
-            return metrics;
-        }
-        assert!(started.elapsed() < SOON, "not by now: {metrics:?}");
-        std::thread::yield_now();
-    }
+    until(|| so(&handle.metrics()));
+    handle.metrics()
 }
 
 pub(crate) fn text(bytes: &Bytes) -> &str {

@@ -5,8 +5,6 @@
     reason = "tests fail loudly"
 )]
 
-mod backup;
-mod backup_support;
 mod client;
 #[path = "../cluster/mod.rs"]
 mod cluster;
@@ -16,23 +14,15 @@ mod driver_basic;
 mod driver_calls;
 mod driver_events;
 mod driver_failures;
-mod driver_idle;
 mod driver_limits;
 mod driver_machine;
 mod driver_shutdown;
-mod driver_slow_apply;
 mod driver_snapshots;
 mod driver_streams;
 mod driver_support;
-mod driver_whole;
 mod monitoring;
 mod multiplex_links;
-mod multiplex_tcp;
-mod one_process;
-mod raft_cluster;
 mod raft_options;
-mod stream_clusters;
-mod stream_conform;
 mod stream_eager;
 mod stream_flood;
 mod stream_frames;
@@ -45,11 +35,8 @@ mod stream_renewal;
 mod stream_support;
 mod stream_tcp;
 mod stream_tls;
-mod stream_trace;
 mod tls_messages;
 mod tls_trust;
-mod trace;
-mod wal_conform;
 mod wal_crash;
 mod wal_direct;
 mod wal_disk;

@@ -1,17 +1,18 @@
-//! Tests of reports and of the `metrics` feature, in virtual time.
+//! Tests of reports, and of the features `metrics` and `tracing`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures::executor::block_on;
 use synod_core::mem::{MemNetwork, MemStorage};
-use synod_core::{NodeId, ReadLevel};
-use synod_node::{ApplyOn, Config, Handle};
+use synod_core::{NodeId, ReadLevel, Role};
+use synod_node::{Config, Handle};
 use synod_raft::Message;
 use synod_testkit::capture::Capture;
 use tokio::time::sleep;
 
-use crate::cluster::{SOON, raft, start_on};
-use crate::driver_support::Ledger;
+use crate::cluster::{SOON, raft, reach};
+use crate::driver_support::{Ledger, Setup, in_virtual_time};
 
 const STALL: Duration = Duration::from_millis(40);
 
@@ -21,21 +22,10 @@ async fn start(
     voters: &[u64],
     ledger: Ledger,
 ) -> (Handle, MemStorage) {
-    let config = Config::builder()
-        .apply_on(ApplyOn::Driver)
-        .max_outstanding(1);
-    let (raft, storage) = (raft(id, voters).build().unwrap(), MemStorage::new());
-    let transport = network.join(NodeId(id));
-    let started = start_on(
-        transport,
-        raft,
-        storage.clone(),
-        ledger,
-        config.build().unwrap(),
-    );
-    let handle = started.await.0;
+    let config = Config::builder().max_outstanding(1);
+    let started = in_virtual_time(network, raft(id, voters), ledger, config).await;
     sleep(Duration::from_secs(3)).await;
-    (handle, storage)
+    started
 }
 
 #[tokio::test(start_paused = true)]
@@ -111,4 +101,25 @@ async fn the_documented_series_are_exported_by_an_idle_node_and_survive_a_restar
     let is_of_node = |word: &&str| word.starts_with("synod_") && !word.starts_with("synod_task_");
     let documented = page.split('`').filter(is_of_node).map(String::from);
     assert_eq!(BTreeSet::from_iter(capture.names()), documented.collect());
+}
+
+#[test]
+fn what_happens_is_told_under_the_name_of_the_node() {
+    let capture = Capture::start();
+    let (run, handle) = Setup::default().idle();
+    let work = async {
+        reach(&handle, &|status| status.role == Role::Leader).await;
+        handle.propose("x".into()).await.unwrap();
+        handle.snapshot().await.unwrap();
+        handle.shutdown().await;
+    };
+    let (ended, ()) = block_on(async { futures::join!(run, work) });
+    ended.unwrap();
+    capture.assert_lines(&[
+        "span node id=n1",
+        "INFO synod::node message=role role=leader era=1 leader=1",
+        "TRACE synod::node message=committed index=i2",
+        "INFO synod::node message=snapshot taken id=i2@",
+        "INFO synod::node message=ended",
+    ]);
 }

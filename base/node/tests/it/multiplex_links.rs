@@ -7,13 +7,15 @@ use std::task::{Context, Wake, Waker};
 use bytes::Bytes;
 use futures::FutureExt;
 use synod_core::io::Delivery;
-use synod_core::machine::{Envelope, Link, LinkId, mix};
+use synod_core::machine::{Link, LinkId, mix};
 use synod_core::mem::MemNetwork;
 use synod_core::{Decode, Encode, GroupId, NodeId, Transport};
 use synod_node::multiplex::{
     FaultCause, GroupTransport, LinkFault, MultiplexConfig, Multiplexer, OpenGroupError, Packet,
     Routing,
 };
+
+use crate::stream_support::envelope;
 
 const NODES: [NodeId; 2] = [NodeId(1), NodeId(2)];
 const TOTAL: usize = 300_000;
@@ -115,12 +117,7 @@ impl<M: Encode + Decode + Send + 'static> End<M> {
     fn send(&mut self, message: M) {
         let Some(link) = self.link else { return };
         let (from, to) = (NODES[self.host], NODES[1 - self.host]);
-        let mut batch = vec![Envelope {
-            from,
-            to,
-            link,
-            message,
-        }];
+        let mut batch = vec![envelope(from.0, to.0, link, message)];
         self.transport.send(&mut batch).now_or_never().unwrap();
         self.sent += 1;
     }

@@ -6,31 +6,19 @@ use futures::StreamExt as _;
 use synod_core::NodeId;
 use synod_core::mem::{MemNetwork, MemStorage};
 use synod_core::replicated_log::PeerStatus;
-use synod_node::{ApplyOn, Config, Handle};
+use synod_node::{Config, Handle};
 use synod_raft::ConfigBuilder;
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::{SOON, raft, start_on};
-use crate::driver_support::Ledger;
+use crate::cluster::{SOON, raft};
+use crate::driver_support::{Ledger, in_virtual_time};
 
 /// Starts three voters, and returns them with their disks after an idle time. The first one leads.
 async fn three(option: fn(ConfigBuilder) -> ConfigBuilder) -> Vec<(Handle, MemStorage)> {
     let (network, mut nodes) = (MemNetwork::new(1024), Vec::new());
     for id in 1..=3 {
-        let config = Config::builder().apply_on(ApplyOn::Driver).build().unwrap();
-        let raft = option(raft(id, &[1, 2, 3]))
-            .priority((id == 1).into())
-            .build()
-            .unwrap();
-        let disk = MemStorage::new();
-        let node = start_on(
-            network.join(NodeId(id)),
-            raft,
-            disk.clone(),
-            Ledger::default(),
-            config,
-        );
-        nodes.push((node.await.0, disk));
+        let raft = option(raft(id, &[1, 2, 3])).priority((id == 1).into());
+        nodes.push(in_virtual_time(&network, raft, Ledger::default(), Config::builder()).await);
     }
     sleep(SOON).await;
     nodes
@@ -43,24 +31,18 @@ async fn responses_precede_the_write_and_snapshots_and_streams_follow_it() {
     disk.hold();
     let mut index = leader.status().await.unwrap().last;
     for command in ["being written", "not yet"] {
-        index = timeout(moment, leader.propose(command.into()))
-            .await
-            .unwrap()
-            .unwrap()
-            .index;
+        let applied = timeout(moment, leader.propose(command.into())).await;
+        index = applied.unwrap().unwrap().index;
     }
     let mut stream = std::pin::pin!(leader.committed_from(index));
     let mut snapshot = std::pin::pin!(leader.snapshot());
     assert!(timeout(moment, stream.next()).await.is_err());
     assert!(timeout(moment, &mut snapshot).await.is_err());
     disk.release();
-    assert!(
-        timeout(moment, stream.next())
-            .await
-            .unwrap()
-            .unwrap()
-            .is_ok()
-    );
+    assert!(matches!(
+        timeout(moment, stream.next()).await,
+        Ok(Some(Ok(_)))
+    ));
     assert_eq!(snapshot.await.unwrap().index(), index);
 }
 

@@ -5,26 +5,16 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use synod_core::machine::Rng;
 use synod_core::{DecodeError, GroupId, NodeId, frame};
-use synod_node::stream::{LinkEnd, StreamStats, TransportEvent};
+use synod_node::stream::{LinkEnd, StreamStats};
 use tokio::time::sleep;
 
 use crate::stream_pipe::Hub;
-use crate::stream_support::{ByHand, Node, config, framed};
-
-fn end_of_link(event: &TransportEvent) -> Option<LinkEnd> {
-    match event {
-        TransportEvent::Down { why, .. } => Some(why.clone()),
-        _ => None,
-    }
-}
+use crate::stream_support::{ByHand, Node, config, end_of_link, framed, pair, pair_of, with_peer};
 
 /// Starts node 1 with a link to a simulated node 2, which then writes these bytes. They end the
 /// link.
 async fn ended_by(bytes: &[u8]) -> (LinkEnd, StreamStats) {
-    let hub = Hub::default();
-    let mut one = Node::start(&hub, config(1, &[2]).max_frame(1024));
-    let mut two = ByHand::link(&hub, 2, 1).await;
-    one.up(2).await;
+    let (mut one, mut two, _) = with_peer(&Hub::default(), config(1, &[2]).max_frame(1024)).await;
     two.write(bytes).await;
     two.closed().await;
     one.down(2).await;
@@ -91,10 +81,7 @@ async fn random_bytes_end_the_link_and_nothing_else() {
 /// A flipped bit in a length makes all later bytes a part of one frame that never ends.
 #[tokio::test(start_paused = true)]
 async fn a_peer_that_goes_on_inside_of_one_frame_is_taken_for_gone() {
-    let hub = Hub::default();
-    let mut one = Node::start(&hub, config(1, &[2]));
-    let mut two = ByHand::link(&hub, 2, 1).await;
-    one.up(2).await;
+    let (one, mut two, _) = with_peer(&Hub::default(), config(1, &[2])).await;
     let mut longer = framed(GroupId(0), 0, b"hello");
     longer[2] ^= 1 << 4;
     two.write(&longer).await;
@@ -117,10 +104,7 @@ async fn a_peer_that_goes_on_inside_of_one_frame_is_taken_for_gone() {
 /// A large message on a slow link keeps the link up as long as its frames end in time.
 #[tokio::test(start_paused = true)]
 async fn a_slow_frame_is_waited_for() {
-    let hub = Hub::default();
-    let mut one = Node::start(&hub, config(1, &[2]));
-    let mut two = ByHand::link(&hub, 2, 1).await;
-    let link = one.up(2).await;
+    let (mut one, mut two, link) = with_peer(&Hub::default(), config(1, &[2])).await;
     for _ in 0..10 {
         for part in framed(GroupId(0), 0, &[7; 120_000]).chunks(10_000) {
             sleep(Duration::from_millis(700)).await;
@@ -132,10 +116,7 @@ async fn a_slow_frame_is_waited_for() {
 
 #[tokio::test(start_paused = true)]
 async fn good_messages_before_nonsense_arrive() {
-    let hub = Hub::default();
-    let mut one = Node::start(&hub, config(1, &[2]));
-    let mut two = ByHand::link(&hub, 2, 1).await;
-    let link = one.up(2).await;
+    let (mut one, mut two, link) = with_peer(&Hub::default(), config(1, &[2])).await;
     let mut bytes = framed(GroupId(0), 0, b"good");
     bytes.extend_from_slice(&[0xff; 40]);
     two.write(&bytes).await;
@@ -145,10 +126,7 @@ async fn good_messages_before_nonsense_arrive() {
 
 #[tokio::test(start_paused = true)]
 async fn frames_arrive_byte_by_byte() {
-    let hub = Hub::default();
-    let mut one = Node::start(&hub, config(1, &[2]));
-    let mut two = ByHand::link(&hub, 2, 1).await;
-    let link = one.up(2).await;
+    let (mut one, mut two, link) = with_peer(&Hub::default(), config(1, &[2])).await;
     let mut bytes = framed(GroupId(0), 0, b"one");
     bytes.extend_from_slice(&framed(GroupId(0), 0, b"two"));
     for byte in bytes {
@@ -163,10 +141,9 @@ async fn frames_arrive_byte_by_byte() {
 async fn messages_of_all_sizes_up_to_the_limit_arrive() {
     let hub = Hub::default();
     let limit = 3 << 20;
-    let mut one = Node::start(&hub, config(1, &[2]).max_frame(limit));
-    let mut two = Node::start(&hub, config(2, &[1]).max_frame(limit));
-    let link = one.up(2).await;
-    let at_two = two.up(1).await;
+    let second = config(2, &[1]).max_frame(limit);
+    let (one, mut two, link, at_two) =
+        pair_of(&hub, config(1, &[2]).max_frame(limit), second).await;
     // Each message has a length of four bytes.
     for len in [0, 1, 60_000, 65_505, 65_536, 1 << 20, limit - 4] {
         let message = Bytes::from(vec![7; len]);
@@ -179,10 +156,8 @@ async fn messages_of_all_sizes_up_to_the_limit_arrive() {
 #[tokio::test(start_paused = true)]
 async fn a_message_longer_than_the_peer_takes_is_not_sent() {
     let hub = Hub::default();
-    let mut one = Node::start(&hub, config(1, &[2]));
-    let mut two = Node::start(&hub, config(2, &[1]).max_frame(1024));
-    let link = one.up(2).await;
-    two.up(1).await;
+    let second = config(2, &[1]).max_frame(1024);
+    let (mut one, mut two, link, _) = pair_of(&hub, config(1, &[2]), second).await;
     one.send(2, link, &[&[0; 1021]]).await;
     one.down(2).await;
     let why = one.event(end_of_link).await;
@@ -195,11 +170,7 @@ async fn a_message_longer_than_the_peer_takes_is_not_sent() {
 
 #[tokio::test(start_paused = true)]
 async fn a_batch_takes_one_write() {
-    let hub = Hub::default();
-    let mut one = Node::start(&hub, config(1, &[2]));
-    let mut two = Node::start(&hub, config(2, &[1]));
-    let link = one.up(2).await;
-    let at_two = two.up(1).await;
+    let (one, mut two, link, at_two) = pair(&Hub::default()).await;
     let messages: Vec<[u8; 4]> = (0_u32..1000).map(u32::to_le_bytes).collect();
     let messages: Vec<&[u8]> = messages.iter().map(|m| &m[..]).collect();
     one.send(2, link, &messages).await;

@@ -1,13 +1,14 @@
 //! Tests of accepted and refused connections, and of the reasons that both nodes report.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
+use std::sync::atomic::AtomicU16;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures::io::AsyncReadExt as _;
 use synod_core::io::Delivery;
-use synod_core::machine::{Envelope, Link};
+use synod_core::machine::{ClusterKey, Link};
 use synod_core::replication::AppliedReports;
 use synod_core::{ClusterId, Decode, DecodeError, Encode, GroupId, NodeId, Transport as _};
 use synod_node::clock::TokioClock;
@@ -15,37 +16,19 @@ use synod_node::stream::{
     Greeting, Groups, HandshakeError, InsecurePlaintext, Refusal, StreamConfig, StreamTransport,
     TransportEvent,
 };
+use synod_testkit::capture::Capture;
 
 use crate::stream_pipe::Hub;
-use crate::stream_support::{ByHand, CLUSTER, LONG, Node, config, framed, hello, host};
-
-fn refused(event: &TransportEvent) -> Option<(NodeId, Refusal)> {
-    match event {
-        TransportEvent::Refused { peer, why, .. } => Some((*peer, why.clone())),
-        _ => None,
-    }
-}
-
-fn refused_by(event: &TransportEvent) -> Option<Refusal> {
-    match event {
-        TransportEvent::RefusedBy { why, .. } => Some(why.clone()),
-        _ => None,
-    }
-}
-
-fn failed(event: &TransportEvent) -> Option<HandshakeError> {
-    match event {
-        TransportEvent::Failed { why, .. } => Some(why.clone()),
-        _ => None,
-    }
-}
+use crate::stream_support::{
+    ByHand, CLUSTER, LONG, Node, config, envelope, failed, framed, hello, host, pair, refused,
+    refused_by, with_peer,
+};
+use crate::stream_tls::assert_says;
 
 #[tokio::test(start_paused = true)]
 async fn two_nodes_link_and_talk_in_both_directions() {
     let hub = Hub::default();
-    let mut one = Node::start(&hub, config(1, &[2]));
-    let mut two = Node::start(&hub, config(2, &[1]));
-    let (at_one, at_two) = (one.up(2).await, two.up(1).await);
+    let (mut one, mut two, at_one, at_two) = pair(&hub).await;
 
     one.send(2, at_one, &[b"to two"]).await;
     two.send(1, at_two, &[b"to one"]).await;
@@ -63,23 +46,13 @@ async fn another_cluster_is_refused_and_both_ends_say_why() {
     let other = StreamConfig::builder(NodeId(2), ClusterId(8));
     let two = Node::start(&hub, other.peer(NodeId(1), host(1)));
 
-    let seen_by_one = Refusal::Cluster {
-        ours: CLUSTER,
-        theirs: ClusterId(8),
-    };
-    assert_eq!(one.event(refused).await, (NodeId(2), seen_by_one.clone()));
-    assert_eq!(two.event(refused_by).await, seen_by_one);
-    let seen_by_two = Refusal::Cluster {
-        ours: ClusterId(8),
-        theirs: CLUSTER,
-    };
-    assert_eq!(two.event(refused).await, (NodeId(1), seen_by_two.clone()));
-    assert_eq!(one.event(refused_by).await, seen_by_two);
+    for (node, peer, clusters) in [(&one, &two, [7, 8]), (&two, &one, [8, 7])] {
+        let [ours, theirs] = clusters.map(ClusterId);
+        let why = Refusal::Cluster { ours, theirs };
+        assert_eq!(node.event(refused).await, (peer.id, why.clone()));
+        assert_eq!(peer.event(refused_by).await, why);
+    }
     assert!(one.transport.stats().refused > 0 && one.transport.stats().refused_by > 0);
-    assert_eq!(
-        seen_by_two.to_string(),
-        "wrong cluster: ours is c8, theirs is c7"
-    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -150,10 +123,8 @@ async fn an_unknown_peer_is_refused_unless_they_are_welcome() {
 async fn there_is_a_limit_to_unknown_peers() {
     let hub = Hub::default();
     let one = Node::start(&hub, config(1, &[2]).accept_unknown(true).max_peers(2));
-    let three = Node::start(&hub, config(3, &[1]));
-    three
-        .event(|e| matches!(e, TransportEvent::Up { .. }).then_some(()))
-        .await;
+    let mut three = Node::start(&hub, config(3, &[1]));
+    three.up(1).await;
     let four = Node::start(&hub, config(4, &[1]));
     assert_eq!(four.event(refused_by).await, Refusal::Full(2));
     assert_eq!(one.event(refused).await, (NodeId(4), Refusal::Full(2)));
@@ -163,50 +134,28 @@ async fn there_is_a_limit_to_unknown_peers() {
 async fn other_versions_and_groups_are_refused() {
     let hub = Hub::default();
     let one = Node::start(&hub, config(1, &[2]));
+    let check = async |hello, why: Refusal| {
+        ByHand::assert_refused(&hub, hello, why.clone()).await;
+        let is_reported = |event: &_| refused(event).filter(|(_, it)| *it == why);
+        one.event(is_reported).await;
+    };
 
+    let (ours, theirs) = ((1, 1), (2, 3));
     let mut newer = hello(2, 1);
-    (newer.oldest, newer.newest) = (2, 3);
-    let mut many = hello(2, 1);
-    many.groups = Groups::Many;
-    let mut elsewhere = hello(2, 1);
-    elsewhere.groups = Groups::One(GroupId(5));
+    (newer.oldest, newer.newest) = theirs;
+    check(newer, Refusal::Version { ours, theirs }).await;
+
     let ours = Groups::One(GroupId(0));
-    for (hello, why) in [
-        (
-            newer,
-            Refusal::Version {
-                ours: (1, 1),
-                theirs: (2, 3),
-            },
-        ),
-        (
-            many,
-            Refusal::Groups {
-                ours,
-                theirs: Groups::Many,
-            },
-        ),
-        (
-            elsewhere,
-            Refusal::Groups {
-                ours,
-                theirs: Groups::One(GroupId(5)),
-            },
-        ),
-    ] {
-        let mut peer = ByHand::dial(&hub, 1).await;
-        peer.say(Greeting::Hello(hello)).await;
-        assert_eq!(peer.hear().await, Greeting::Refuse(why.clone()));
-        peer.closed().await;
-        one.event(|event| refused(event).filter(|(_, it)| *it == why))
-            .await;
+    for theirs in [Groups::Many, Groups::One(GroupId(5))] {
+        let mut other = hello(2, 1);
+        other.groups = theirs;
+        check(other, Refusal::Groups { ours, theirs }).await;
     }
+
     // A peer with a range of versions that includes this one is accepted.
-    let mut peer = ByHand::dial(&hub, 1).await;
     let mut both = hello(2, 1);
     both.newest = 9;
-    peer.say(Greeting::Hello(both)).await;
-    assert!(matches!(peer.hear().await, Greeting::Hello(_)));
+    ByHand::welcomed(&hub, both).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -258,16 +207,15 @@ async fn what_is_no_greeting_ends_the_connection() {
         one.event(failed).await,
         HandshakeError::Malformed(_)
     ));
-    assert_eq!(one.transport.stats().failed, 4 + count_dials(&one));
+    // Node 1 also tries to reach its missing peer.
+    let dials = count_failures(&one, |why| matches!(why, HandshakeError::Connect(_)));
+    assert_eq!(one.transport.stats().failed, 4 + dials);
     one.silent_for(Duration::from_secs(1)).await;
 }
 
-/// These are the attempts of node 1 to reach a missing peer.
-fn count_dials(node: &Node) -> u64 {
-    let dials = node.events().into_iter().filter_map(|event| failed(&event));
-    dials
-        .filter(|why| matches!(why, HandshakeError::Connect(_)))
-        .count() as u64
+fn count_failures(node: &Node, counts: fn(&HandshakeError) -> bool) -> u64 {
+    let events = node.events();
+    events.iter().filter_map(failed).filter(counts).count() as u64
 }
 
 #[tokio::test(start_paused = true)]
@@ -277,17 +225,10 @@ async fn words_out_of_turn_end_the_connection() {
     let mut early = ByHand::dial(&hub, 1).await;
     early.say(Greeting::Confirm(1)).await;
     early.closed().await;
-    let mut twice = ByHand::dial(&hub, 1).await;
-    twice.say(Greeting::Hello(hello(2, 1))).await;
-    assert!(matches!(twice.hear().await, Greeting::Hello(_)));
+    let mut twice = ByHand::welcomed(&hub, hello(2, 1)).await;
     twice.say(Greeting::Hello(hello(2, 1))).await;
     twice.closed().await;
-    let turns = one
-        .events()
-        .iter()
-        .filter_map(failed)
-        .filter(|why| *why == HandshakeError::OutOfTurn)
-        .count();
+    let turns = count_failures(&one, |why| *why == HandshakeError::OutOfTurn);
     assert_eq!(turns, 2);
 }
 
@@ -319,12 +260,9 @@ async fn a_peer_gets_only_the_messages_of_its_version() {
         let (transport, connections) =
             StreamTransport::<Since>::new(config, clock, hub.host(&host(1)), InsecurePlaintext);
         let connections = tokio::spawn(connections);
-        let mut peer = ByHand::dial(&hub, 1).await;
         let mut said = hello(2, 1);
         said.newest = newest;
-        peer.say(Greeting::Hello(said)).await;
-        peer.hear().await;
-        peer.say(Greeting::Confirm(1)).await;
+        let mut peer = ByHand::link_as(&hub, said).await;
         let mut deliveries = Vec::new();
         let received = tokio::time::timeout(LONG, transport.recv(&mut deliveries));
         received.await.unwrap().unwrap();
@@ -332,13 +270,7 @@ async fn a_peer_gets_only_the_messages_of_its_version() {
             panic!("the link comes up");
         };
 
-        let from = NodeId(1);
-        let envelope = |version| Envelope {
-            from,
-            to,
-            link,
-            message: Since(version),
-        };
+        let envelope = |version| envelope(1, to.0, link, Since(version));
         let versions = (1..=AppliedReports::PROTOCOL).rev();
         transport.send(&mut versions.map(envelope).collect()).await;
         let expected = framed(GroupId(0), 0, &newest.to_bytes());
@@ -355,18 +287,75 @@ async fn a_peer_below_the_oldest_protocol_loses_its_link_and_gets_no_other() {
     let (hub, oldest) = (Hub::default(), Arc::new(AtomicU16::new(1)));
     let read = Arc::clone(&oldest);
     let config = config(1, &[2]).oldest_protocol(move || read.load(Relaxed));
-    let mut one = Node::start(&hub, config);
-    let _peer = ByHand::link(&hub, 2, 1).await;
-    let link = one.up(2).await;
+    let (mut one, _peer, link) = with_peer(&hub, config).await;
 
     oldest.store(3, Relaxed);
     one.send(2, link, &[b"vote"]).await;
     one.down(2).await;
-    let mut peer = ByHand::dial(&hub, 1).await;
-    peer.say(Greeting::Hello(hello(2, 1))).await;
     let (ours, theirs) = ((3, 3), (1, 1));
-    let why = Refusal::Version { ours, theirs };
-    assert_eq!(peer.hear().await, Greeting::Refuse(why));
+    ByHand::assert_refused(&hub, hello(2, 1), Refusal::Version { ours, theirs }).await;
     let _two = Node::start(&hub, self::config(2, &[1]));
     one.up(2).await;
+}
+
+/// A node of one cluster cannot replace a node of another, and both nodes report the keys of their
+/// clusters.
+#[tokio::test]
+async fn nodes_of_clusters_with_other_keys_refuse_each_other() {
+    let hub = Hub::default();
+    let (ours, theirs) = (ClusterKey(7), ClusterKey(8));
+    let first = Node::start(&hub, config(1, &[2]));
+    first.transport.enter_cluster(ours);
+    let stray = Node::start(&hub, config(2, &[1]));
+    stray.transport.enter_cluster(theirs);
+    let (_, why) = first.event(refused).await;
+    assert_eq!(why, Refusal::ClusterKey { ours, theirs });
+    let said = stray.event(refused_by).await;
+    assert_says(said, &["0000000000000007", "0000000000000008"]);
+}
+
+/// A node without a cluster may join any.
+#[tokio::test]
+async fn a_node_without_a_cluster_is_let_in() {
+    let hub = Hub::default();
+    let mut first = Node::start(&hub, config(1, &[2]));
+    first.transport.enter_cluster(ClusterKey(7));
+    let _new = Node::start(&hub, config(2, &[1]));
+    first.up(2).await;
+}
+
+/// The new node cannot reach the member that dials it. Either the member has a wrong address, or
+/// the network permits one direction only.
+#[tokio::test(start_paused = true)]
+async fn a_new_node_tries_its_own_addresses_first() {
+    let hub = Hub::default();
+    let began = tokio::time::Instant::now();
+    let member = Node::start(&hub, config(1, &[2]));
+    member.transport.enter_cluster(ClusterKey(7));
+    let mut new = Node::start(&hub, config(2, &[]).peer(NodeId(1), "elsewhere"));
+    assert_eq!(member.event(refused_by).await, Refusal::NewNode);
+    new.up(1).await;
+    assert!(began.elapsed().as_secs() >= 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_is_a_clear_line_at_both_ends() {
+    let capture = Capture::start();
+    let hub = Hub::default();
+    let one = Node::start(&hub, config(1, &[]).accept_unknown(true));
+    let other = StreamConfig::builder(NodeId(2), ClusterId(8)).peer(NodeId(1), host(1));
+    let two = Node::start(&hub, other);
+    two.event(refused_by).await;
+    let mut three = Node::start(&hub, config(3, &[1]));
+    three.up(1).await;
+    assert_eq!(CLUSTER, ClusterId(7));
+    drop(one);
+    for line in [
+        "WARN synod::stream message=refused n2 at host2: wrong cluster: ours is c7, theirs is c8",
+        "WARN synod::stream message=refused by n1 at host1: wrong cluster: ours is c7, theirs is c8",
+        "INFO synod::stream message=link1 to n1 at host1 is up (dialled it)",
+        "INFO synod::stream message=link1 to n3 at host3 is up (dialled by it)",
+    ] {
+        capture.assert_lines(&[line]);
+    }
 }

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use synod_core::NodeId;
-use synod_node::stream::{InvalidSetting, LinkEnd, StreamConfig, TransportEvent};
+use synod_node::stream::{InvalidSetting, LinkEnd, StreamConfig};
 
 use crate::stream_pipe::Hub;
-use crate::stream_support::{ByHand, CLUSTER, Node, config};
+use crate::stream_support::{ByHand, CLUSTER, Node, config, end_of_link, with_peer};
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_peer_costs_its_queue_and_then_its_link() {
@@ -16,9 +16,7 @@ async fn a_slow_peer_costs_its_queue_and_then_its_link() {
     let limits = config(1, &[2])
         .max_frame(100_000)
         .max_outbound_bytes(200_000);
-    let mut one = Node::start(&hub, limits);
-    let _two = ByHand::link(&hub, 2, 1).await;
-    let link = one.up(2).await;
+    let (mut one, _two, link) = with_peer(&hub, limits).await;
     let message = [0; 1000];
     let mut sent = 0;
     while one.transport.stats().overflowed == 0 {
@@ -31,23 +29,14 @@ async fn a_slow_peer_costs_its_queue_and_then_its_link() {
     }
     assert!((100..250).contains(&sent), "{sent}");
     one.down(2).await;
-    let why = one
-        .event(|event| match event {
-            TransportEvent::Down { why, .. } => Some(why.clone()),
-            _ => None,
-        })
-        .await;
-    assert!(
-        matches!(
-            why,
-            LinkEnd::Overflow {
-                queued: 200_001..,
-                max_bytes: 200_000,
-                ..
-            }
-        ),
-        "{why}"
-    );
+    let why = one.event(end_of_link).await;
+    let LinkEnd::Overflow {
+        queued, max_bytes, ..
+    } = why
+    else {
+        panic!("{why}");
+    };
+    assert!(queued > max_bytes && max_bytes == 200_000, "{why}");
     one.send(2, link, &[&message]).await;
     assert_eq!(one.transport.stats().stale, 1);
 
@@ -58,9 +47,7 @@ async fn a_slow_peer_costs_its_queue_and_then_its_link() {
 #[tokio::test(start_paused = true)]
 async fn there_is_a_limit_in_messages_too() {
     let hub = Hub::default();
-    let mut one = Node::start(&hub, config(1, &[2]).max_outbound_messages(10));
-    let _two = ByHand::link(&hub, 2, 1).await;
-    let link = one.up(2).await;
+    let (mut one, _two, link) = with_peer(&hub, config(1, &[2]).max_outbound_messages(10)).await;
     let batch: Vec<&[u8]> = vec![b"x"; 11];
     one.send(2, link, &batch).await;
     one.down(2).await;

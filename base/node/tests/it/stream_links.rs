@@ -8,28 +8,14 @@ use synod_core::io::Delivery;
 use synod_core::machine::{Link, LinkId, Rng};
 use synod_core::{NodeId, Transport};
 use synod_node::clock::TokioClock;
-use synod_node::stream::{
-    Greeting, InsecurePlaintext, LinkEnd, Refusal, StreamTransport, TransportEvent,
-};
+use synod_node::stream::{Greeting, InsecurePlaintext, LinkEnd, Refusal, StreamTransport};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::stream_pipe::Hub;
-use crate::stream_support::{ByHand, LONG, Node, config, hello, host};
+use crate::stream_support::{ByHand, LONG, Node, config, end_of_link, hello, host, pair};
 
 fn ends(node: &Node) -> Vec<LinkEnd> {
-    let events = node.events().into_iter();
-    let ends = events.filter_map(|event| match event {
-        TransportEvent::Down { why, .. } => Some(why),
-        _ => None,
-    });
-    ends.collect()
-}
-
-async fn pair(hub: &Hub) -> (Node, Node, LinkId, LinkId) {
-    let mut one = Node::start(hub, config(1, &[2]));
-    let mut two = Node::start(hub, config(2, &[1]));
-    let (at_one, at_two) = (one.up(2).await, two.up(1).await);
-    (one, two, at_one, at_two)
+    node.events().iter().filter_map(end_of_link).collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -91,11 +77,8 @@ async fn a_peer_that_comes_back_replaces_its_half_open_predecessor() {
         let link = second.up(1).await;
         let new = one.up(keeper).await;
         assert!(new > old);
-        assert!(
-            start.elapsed() < Duration::from_secs(1),
-            "{:?}",
-            start.elapsed()
-        );
+        let took = start.elapsed();
+        assert!(took < Duration::from_secs(1), "{took:?}");
         second.send(1, link, &[b"hello"]).await;
         assert_eq!(one.message(new).await, "hello");
         assert_eq!(ends(&one), [LinkEnd::Replaced]);
@@ -113,16 +96,9 @@ async fn nothing_of_a_replaced_connection_arrives_after_the_new_one_is_up() {
         old.send(b"early").await;
         assert_eq!(one.message(at_old).await, "early");
 
-        let mut new = ByHand::dial(&hub, 1).await;
         let mut again = hello(peer, 1);
         again.boot = 99;
-        new.say(Greeting::Hello(again)).await;
-        assert!(matches!(new.hear().await, Greeting::Hello(_)));
-        if peer == 2 {
-            new.say(Greeting::Confirm(1)).await;
-        } else {
-            assert!(matches!(new.hear().await, Greeting::Confirm(_)));
-        }
+        let mut new = ByHand::link_as(&hub, again).await;
         let at_new = one.up(peer).await;
         // The connection may already be closed, which is also correct.
         let late = crate::stream_support::framed(synod_core::GroupId(0), 0, b"late");
@@ -137,21 +113,13 @@ async fn nothing_of_a_replaced_connection_arrives_after_the_new_one_is_up() {
 async fn a_confirmation_that_comes_late_does_not_replace_a_later_one() {
     let hub = Hub::default();
     let mut one = Node::start(&hub, config(1, &[]).accept_unknown(true));
-    let mut connections = Vec::new();
-    for _ in 0..2 {
-        let mut connection = ByHand::dial(&hub, 1).await;
-        connection.say(Greeting::Hello(hello(2, 1))).await;
-        assert!(matches!(connection.hear().await, Greeting::Hello(_)));
-        connections.push(connection);
-    }
-    connections[1].say(Greeting::Confirm(6)).await;
+    let mut early = ByHand::welcomed(&hub, hello(2, 1)).await;
+    let mut later = ByHand::welcomed(&hub, hello(2, 1)).await;
+    later.say(Greeting::Confirm(6)).await;
     let link = one.up(2).await;
-    connections[0].say(Greeting::Confirm(5)).await;
-    assert_eq!(
-        connections[0].hear().await,
-        Greeting::Refuse(Refusal::Superseded)
-    );
-    connections[1].send(b"still here").await;
+    early.say(Greeting::Confirm(5)).await;
+    assert_eq!(early.hear().await, Greeting::Refuse(Refusal::Superseded));
+    later.send(b"still here").await;
     assert_eq!(one.message(link).await, "still here");
 }
 
@@ -207,7 +175,6 @@ async fn two_that_dial_each_other_at_once_agree_on_one_connection() {
             Some(Delivery::Link(_, Link::Up(link))) => link,
             other => panic!("seed {seed}: {} is left with {other:?}", node.id),
         };
-        use synod_core::Transport;
         one.transport.recv(&mut one.pending).await.unwrap();
         two.transport.recv(&mut two.pending).await.unwrap();
         let (at_one, at_two) = (last(&mut one), last(&mut two));
@@ -261,11 +228,8 @@ async fn dialling_backs_off_and_starts_over_after_a_link_that_lasted() {
     let start = Instant::now();
     let _one = Node::start(&hub, config(1, &[]).accept_unknown(true));
     two.up(1).await;
-    assert!(
-        start.elapsed() < Duration::from_millis(100),
-        "{:?}",
-        start.elapsed()
-    );
+    let took = start.elapsed();
+    assert!(took < Duration::from_millis(100), "{took:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -290,12 +254,7 @@ async fn the_address_book_changes_at_run_time() {
     one.down(2).await;
     two.down(1).await;
     assert_eq!(ends(&one), [LinkEnd::Reset]);
-    let mut back = ByHand::dial(&hub, 1).await;
-    back.say(Greeting::Hello(hello(2, 1))).await;
-    assert_eq!(
-        back.hear().await,
-        Greeting::Refuse(Refusal::UnknownPeer(NodeId(2)))
-    );
+    ByHand::assert_refused(&hub, hello(2, 1), Refusal::UnknownPeer(NodeId(2))).await;
 
     one.transport.set_peer(NodeId(2), "moved").unwrap();
     one.up(2).await;
@@ -369,9 +328,6 @@ async fn a_closed_transport_does_not_wait_for_a_peer_that_takes_nothing() {
     let start = Instant::now();
     one.transport.close();
     (&mut one.connections).await.unwrap();
-    assert!(
-        start.elapsed() <= Duration::from_secs(2),
-        "{:?}",
-        start.elapsed()
-    );
+    let took = start.elapsed();
+    assert!(took <= Duration::from_secs(2), "{took:?}");
 }

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use synod_core::NodeId;
-use synod_node::stream::{BoxStream, HandshakeError, Incoming, Network, TransportEvent};
+use synod_node::stream::{BoxStream, HandshakeError, Incoming, Network};
 use tokio::time::Instant;
 
 use crate::stream_pipe::{Host, Hub};
-use crate::stream_support::{Node, config, host};
+use crate::stream_support::{Node, config, failed, host};
 
 /// An address that drops every packet.
 const SILENT: &str = "silent";
@@ -57,7 +57,8 @@ impl Network for Named {
     }
 }
 
-fn start(hub: &Hub, names: &Names) -> (Node, Node) {
+fn start(names: &Names) -> (Node, Node) {
+    let hub = &Hub::default();
     let network = Named {
         host: hub.host(&host(1)),
         names: names.clone(),
@@ -70,9 +71,9 @@ fn start(hub: &Hub, names: &Names) -> (Node, Node) {
 
 #[tokio::test(start_paused = true)]
 async fn a_name_is_reached_at_the_first_address_that_answers() {
-    let (hub, names) = (Hub::default(), Names::default());
+    let names = Names::default();
     names.set(&host(2), &[SILENT, "refuses", SILENT, &host(2), SILENT]);
-    let (mut one, _two) = start(&hub, &names);
+    let (mut one, _two) = start(&names);
     let started = Instant::now();
     one.up(2).await;
     let took = started.elapsed();
@@ -82,26 +83,20 @@ async fn a_name_is_reached_at_the_first_address_that_answers() {
 
 #[tokio::test(start_paused = true)]
 async fn a_name_that_is_not_known_yet_is_looked_up_again() {
-    let (hub, names) = (Hub::default(), Names::default());
-    let (mut one, _two) = start(&hub, &names);
-    let failed = one.event(|event| match event {
-        TransportEvent::Failed {
-            why: HandshakeError::Connect(why),
-            ..
-        } => Some(why.clone()),
-        _ => None,
-    });
-    assert_eq!(failed.await, "cannot resolve host2: unknown name");
+    let names = Names::default();
+    let (mut one, _two) = start(&names);
+    let why = HandshakeError::Connect("cannot resolve host2: unknown name".into());
+    assert_eq!(one.event(failed).await, why);
     names.set(&host(2), &[&host(2)]);
     one.up(2).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_new_address_counts_at_once_although_the_old_one_is_silent() {
-    let (hub, names) = (Hub::default(), Names::default());
+    let names = Names::default();
     names.set(&host(2), &[SILENT]);
     names.set("moved", &[&host(2)]);
-    let (mut one, _two) = start(&hub, &names);
+    let (mut one, _two) = start(&names);
     tokio::time::sleep(Duration::from_secs(1)).await;
     let started = Instant::now();
     one.transport.set_peer(NodeId(2), "moved").unwrap();
@@ -112,10 +107,10 @@ async fn a_new_address_counts_at_once_although_the_old_one_is_silent() {
 
 #[tokio::test(start_paused = true)]
 async fn a_name_may_take_longer_than_a_handshake() {
-    let (hub, names) = (Hub::default(), Names::default());
+    let names = Names::default();
     names.set(&host(2), &[&host(2)]);
     names.set(DEAD_SERVER, &[]);
-    let (mut one, _two) = start(&hub, &names);
+    let (mut one, _two) = start(&names);
     one.up(2).await;
     assert!(one.events().len() == 1, "{:?}", one.events());
 }

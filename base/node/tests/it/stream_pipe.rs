@@ -276,3 +276,64 @@ impl Network for Host {
         incoming.ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 }
+
+/// The actions of a test at each read and write of a stream.
+pub(crate) trait Tap: Send + Sync {
+    fn before_read(&self, cx: &Context<'_>) -> io::Result<()>;
+
+    /// Returns whether the bytes are passed on. Otherwise the stream accepts and drops them.
+    fn before_write(&self, cx: &Context<'_>) -> io::Result<bool>;
+}
+
+/// A network whose function returns the tap for each connection that it dials.
+pub(crate) struct Tapped<N, F>(pub(crate) N, pub(crate) F);
+
+#[async_trait]
+impl<N: Network, F: Fn(NodeId) -> Arc<dyn Tap> + Send + Sync> Network for Tapped<N, F> {
+    async fn connect(&self, peer: NodeId, address: &str) -> io::Result<BoxStream> {
+        let stream = self.0.connect(peer, address).await?;
+        let tap = self.1(peer);
+        Ok(Box::new(TappedStream { stream, tap }))
+    }
+
+    async fn accept(&self) -> io::Result<Incoming> {
+        self.0.accept().await
+    }
+}
+
+struct TappedStream {
+    stream: BoxStream,
+    tap: Arc<dyn Tap>,
+}
+
+impl AsyncRead for TappedStream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        into: &mut [u8],
+    ) -> Poll<io::Result<usize>> {
+        self.tap.before_read(cx)?;
+        Pin::new(&mut self.stream).poll_read(cx, into)
+    }
+}
+
+impl AsyncWrite for TappedStream {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        if !self.tap.before_write(cx)? {
+            return Poll::Ready(Ok(bytes.len()));
+        }
+        Pin::new(&mut self.stream).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_close(cx)
+    }
+}

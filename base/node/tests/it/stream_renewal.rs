@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
 use synod_core::Encode;
-use synod_node::stream::{Greeting, LinkEnd, Refusal, TransportEvent};
+use synod_node::stream::{Greeting, LinkEnd, Refusal};
 use tokio::time::sleep;
 
 use crate::stream_pipe::Hub;
-use crate::stream_support::{ByHand, Node, config, hello};
+use crate::stream_support::{ByHand, Node, config, end_of_link, hello, with_peer};
 
 const AGE: Duration = Duration::from_secs(10);
 
@@ -63,33 +63,23 @@ async fn a_connection_that_cannot_be_renewed_ends_at_its_age() {
         lasted >= AGE && lasted < AGE + Duration::from_secs(1),
         "{lasted:?}"
     );
-    let expired = |event: &TransportEvent| match event {
-        TransportEvent::Down { why, .. } => Some(why.clone()),
-        _ => None,
-    };
-    let ends = [one.event(expired).await, two.event(expired).await];
+    let ends = [one.event(end_of_link).await, two.event(end_of_link).await];
     assert!(ends.contains(&LinkEnd::Expired(AGE)), "{ends:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_link_of_an_earlier_life_cannot_be_continued() {
     let hub = Hub::default();
-    let mut one = Node::start(&hub, config(1, &[2]).max_connection_age(AGE));
-    let _link = ByHand::link(&hub, 2, 1).await;
-    let link = one.up(2).await;
+    let (mut one, _link, link) = with_peer(&hub, config(1, &[2]).max_connection_age(AGE)).await;
 
-    let mut hello_bytes = BytesMut::new();
-    Greeting::Hello(hello(2, 1)).encode(&mut hello_bytes);
+    let hello_bytes = Greeting::Hello(hello(2, 1)).to_bytes();
     let mut body = BytesMut::new();
     body.put_u64_le(1); // the number of the link
     body.put_u64_le(99); // not how node 1 calls this life
     body.put_slice(&hello_bytes[12..]);
-    let mut hasher = crc32fast::Hasher::new();
-    hasher.update(&[4]);
-    hasher.update(&body);
     let mut renewal = BytesMut::from(&b"synod\x04"[..]);
     renewal.put_u16_le(u16::try_from(body.len()).unwrap());
-    renewal.put_u32_le(hasher.finalize());
+    renewal.put_u32_le(crc32fast::hash(&[&[4], &body[..]].concat()));
     renewal.put_slice(&body);
 
     let mut peer = ByHand::dial(&hub, 1).await;

@@ -10,12 +10,14 @@ use synod_core::machine::{Envelope, Link, LinkId};
 use synod_core::{ClusterId, Decode, Encode, GroupId, NodeId, Transport, frame};
 use synod_node::clock::TokioClock;
 use synod_node::stream::{
-    BoxStream, Greeting, Groups, Hello, InsecurePlaintext, Network, PROTOCOL, StreamConfig,
-    StreamConfigBuilder, StreamTransport, TransportEvent,
+    BoxStream, Greeting, Groups, HandshakeError, Hello, InsecurePlaintext, LinkEnd, Network,
+    PROTOCOL, Refusal, Security, StreamConfig, StreamConfigBuilder, StreamTransport,
+    TransportEvent,
 };
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use crate::driver_support::Rt;
 use crate::stream_pipe::{Host, Hub};
 
 pub(crate) const CLUSTER: ClusterId = ClusterId(7);
@@ -39,35 +41,39 @@ pub(crate) struct Node {
     pub(crate) transport: StreamTransport<Bytes>,
     pub(crate) connections: JoinHandle<()>,
     pub(crate) pending: Vec<Delivery<Bytes>>,
-    events: Events,
+    address: String,
+    events: Arc<Mutex<Vec<TransportEvent>>>,
 }
 
-#[derive(Clone, Default)]
-pub(crate) struct Events(Arc<Mutex<Vec<TransportEvent>>>);
+/// Starts nodes 1 and 2, and returns them with their names for the link.
+pub(crate) async fn pair(hub: &Hub) -> (Node, Node, LinkId, LinkId) {
+    pair_of(hub, config(1, &[2]), config(2, &[1])).await
+}
 
-impl Events {
-    pub(crate) fn push(&self, event: &TransportEvent) {
-        self.0.lock().unwrap().push(event.clone());
-    }
+pub(crate) async fn pair_of(
+    hub: &Hub,
+    one: StreamConfigBuilder,
+    two: StreamConfigBuilder,
+) -> (Node, Node, LinkId, LinkId) {
+    let [mut one, mut two] = [one, two].map(|config| Node::start(hub, config));
+    let (at_one, at_two) = (one.up(2).await, two.up(1).await);
+    (one, two, at_one, at_two)
+}
 
-    pub(crate) fn all(&self) -> Vec<TransportEvent> {
-        self.0.lock().unwrap().clone()
-    }
+/// Starts node 1 with a link to a simulated node 2.
+pub(crate) async fn with_peer(hub: &Hub, config: StreamConfigBuilder) -> (Node, ByHand, LinkId) {
+    let mut one = Node::start(hub, config);
+    let two = ByHand::link(hub, 2, 1).await;
+    let link = one.up(2).await;
+    (one, two, link)
+}
 
-    /// Waits for the first event that `wanted` accepts.
-    pub(crate) async fn find<T>(&self, mut wanted: impl FnMut(&TransportEvent) -> Option<T>) -> T {
-        let found = timeout(LONG, async {
-            loop {
-                if let Some(found) = self.all().iter().find_map(&mut wanted) {
-                    return found;
-                }
-                tokio::time::sleep(Duration::from_millis(1)).await;
-            }
-        });
-        match found.await {
-            Ok(found) => found,
-            Err(_) => panic!("no such event among {:#?}", self.all()),
-        }
+pub(crate) fn envelope<M>(from: u64, to: u64, link: LinkId, message: M) -> Envelope<M> {
+    Envelope {
+        from: NodeId(from),
+        to: NodeId(to),
+        link,
+        message,
     }
 }
 
@@ -77,47 +83,64 @@ impl Node {
         Self::with_network(config, hub.host(&host(id.0)))
     }
 
-    pub(crate) fn with_network(
+    pub(crate) fn with_network(config: StreamConfigBuilder, net: impl Network + 'static) -> Self {
+        Self::new(config, net, InsecurePlaintext)
+    }
+
+    /// Starts a node on loopback that accepts all peers.
+    pub(crate) async fn tcp(id: u64, security: impl Security + 'static) -> Self {
+        let (network, address) = Rt::Tokio.bind().await;
+        let mut node = Self::new(config(id, &[]).accept_unknown(true), network, security);
+        node.address = address;
+        node
+    }
+
+    fn new(
         config: StreamConfigBuilder,
         network: impl Network + 'static,
+        security: impl Security + 'static,
     ) -> Self {
-        let events = Events::default();
-        let recorder = events.clone();
-        let config = config
-            .on_event(move |event| recorder.push(event))
-            .build()
-            .unwrap();
+        let events = Arc::new(Mutex::new(Vec::new()));
+        let recorder = Arc::clone(&events);
+        let config = config.on_event(move |event| recorder.lock().unwrap().push(event.clone()));
+        let config = config.build().unwrap();
         let id = config.node();
+
         let clock = Arc::new(TokioClock::new());
-        let (transport, connections) =
-            StreamTransport::new(config, clock, network, InsecurePlaintext);
+        let (transport, connections) = StreamTransport::new(config, clock, network, security);
         Self {
             id,
             transport,
             connections: tokio::spawn(connections),
             pending: Vec::new(),
+            address: host(id.0),
             events,
         }
     }
 
-    pub(crate) fn events(&self) -> Vec<TransportEvent> {
-        self.events.all()
+    pub(crate) fn dials(&self, other: &Self) {
+        self.transport.set_peer(other.id, &other.address).unwrap();
     }
 
-    pub(crate) async fn event<T>(&self, wanted: impl FnMut(&TransportEvent) -> Option<T>) -> T {
-        self.events.find(wanted).await
+    pub(crate) fn events(&self) -> Vec<TransportEvent> {
+        self.events.lock().unwrap().clone()
+    }
+
+    /// Waits for the first event that `wanted` accepts.
+    pub(crate) async fn event<T>(&self, wanted: impl Fn(&TransportEvent) -> Option<T>) -> T {
+        let began = tokio::time::Instant::now();
+        loop {
+            if let Some(found) = self.events().iter().find_map(&wanted) {
+                return found;
+            }
+            assert!(began.elapsed() < LONG, "not among {:#?}", self.events());
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
     }
 
     pub(crate) async fn send(&self, to: u64, link: LinkId, messages: &[&[u8]]) {
-        let mut batch: Vec<_> = messages
-            .iter()
-            .map(|message| Envelope {
-                from: self.id,
-                to: NodeId(to),
-                link,
-                message: Bytes::copy_from_slice(message),
-            })
-            .collect();
+        let wrap = |bytes: &&[u8]| envelope(self.id.0, to, link, bytes.to_vec().into());
+        let mut batch = messages.iter().map(wrap).collect();
         self.transport.send(&mut batch).await;
         assert!(batch.is_empty());
     }
@@ -202,10 +225,13 @@ impl ByHand {
 
     /// Dials `to` as `from`, and completes the handshake.
     pub(crate) async fn link(hub: &Hub, from: u64, to: u64) -> Self {
-        let mut peer = Self::dial(hub, to).await;
-        peer.say(Greeting::Hello(hello(from, to))).await;
-        assert!(matches!(peer.hear().await, Greeting::Hello(_)));
-        if from > to {
+        Self::link_as(hub, hello(from, to)).await
+    }
+
+    pub(crate) async fn link_as(hub: &Hub, hello: Hello) -> Self {
+        let confirms = hello.from > hello.to;
+        let mut peer = Self::welcomed(hub, hello).await;
+        if confirms {
             peer.say(Greeting::Confirm(1)).await;
         } else {
             assert!(matches!(peer.hear().await, Greeting::Confirm(_)));
@@ -213,10 +239,24 @@ impl ByHand {
         peer
     }
 
+    /// Dials the recipient of `hello`, sends it, and checks that the answer is a hello.
+    pub(crate) async fn welcomed(hub: &Hub, hello: Hello) -> Self {
+        let mut peer = Self::dial(hub, hello.to.0).await;
+        peer.say(Greeting::Hello(hello)).await;
+        assert!(matches!(peer.hear().await, Greeting::Hello(_)));
+        peer
+    }
+
+    /// Checks that the recipient of `hello` refuses it and closes the connection.
+    pub(crate) async fn assert_refused(hub: &Hub, hello: Hello, why: Refusal) {
+        let mut peer = Self::dial(hub, hello.to.0).await;
+        peer.say(Greeting::Hello(hello)).await;
+        assert_eq!(peer.hear().await, Greeting::Refuse(why));
+        peer.closed().await;
+    }
+
     pub(crate) async fn say(&mut self, greeting: Greeting) {
-        let mut bytes = BytesMut::new();
-        greeting.encode(&mut bytes);
-        self.write(&bytes).await;
+        self.write(&greeting.to_bytes()).await;
     }
 
     pub(crate) async fn hear(&mut self) -> Greeting {
@@ -255,4 +295,32 @@ pub(crate) fn framed(group: GroupId, kind: u8, message: &[u8]) -> BytesMut {
         Bytes::copy_from_slice(message).encode(out);
     });
     out
+}
+
+pub(crate) fn refused(event: &TransportEvent) -> Option<(NodeId, Refusal)> {
+    match event {
+        TransportEvent::Refused { peer, why, .. } => Some((*peer, why.clone())),
+        _ => None,
+    }
+}
+
+pub(crate) fn refused_by(event: &TransportEvent) -> Option<Refusal> {
+    match event {
+        TransportEvent::RefusedBy { why, .. } => Some(why.clone()),
+        _ => None,
+    }
+}
+
+pub(crate) fn failed(event: &TransportEvent) -> Option<HandshakeError> {
+    match event {
+        TransportEvent::Failed { why, .. } => Some(why.clone()),
+        _ => None,
+    }
+}
+
+pub(crate) fn end_of_link(event: &TransportEvent) -> Option<LinkEnd> {
+    match event {
+        TransportEvent::Down { why, .. } => Some(why.clone()),
+        _ => None,
+    }
 }

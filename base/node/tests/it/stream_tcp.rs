@@ -4,24 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::{Either, join, select};
+use futures::future::join;
 use synod_core::io::Delivery;
-use synod_core::machine::{Envelope, Link, LinkId};
-use synod_core::{Clock, ClusterId, NodeId, Transport};
-use synod_node::clock::{AsyncIoClock, TokioClock};
-use synod_node::stream::{
-    AsyncIoTcp, Connections, InsecurePlaintext, Network, StreamConfig, StreamTransport, TokioTcp,
-};
+use synod_core::machine::{Link, LinkId};
+use synod_core::{NodeId, Transport};
+use synod_node::stream::{InsecurePlaintext, StreamConfigBuilder, StreamTransport};
 
-fn start(
-    node: u64,
-    clock: &Arc<dyn Clock>,
-    network: impl Network + 'static,
-) -> (StreamTransport<Bytes>, Connections) {
-    let config = StreamConfig::builder(NodeId(node), ClusterId(1)).accept_unknown(true);
-    let config = config.build().unwrap();
-    StreamTransport::new(config, Arc::clone(clock), network, InsecurePlaintext)
-}
+use crate::driver_support::Rt;
+use crate::stream_support::{Node, config, envelope};
 
 async fn up(transport: &StreamTransport<Bytes>) -> LinkId {
     let mut arrived = Vec::new();
@@ -49,23 +39,24 @@ async fn message(transport: &StreamTransport<Bytes>, pending: &mut Vec<Delivery<
 }
 
 /// Sends large and small messages, breaks the link and sends again, in one task.
-async fn story(clock: Arc<dyn Clock>, networks: [Box<dyn Network>; 2], address_of_two: String) {
-    let [first, second] = networks;
-    let (one, one_runs) = start(1, &clock, first);
-    let (two, two_runs) = start(2, &clock, second);
-    one.set_peer(NodeId(2), address_of_two).unwrap();
+async fn story(dialler: Rt, listener: Rt, host: &str) {
+    let clock = dialler.clock();
+    let start = |config: StreamConfigBuilder, network| {
+        let config = config.accept_unknown(true).build().unwrap();
+        StreamTransport::new(config, Arc::clone(&clock), network, InsecurePlaintext)
+    };
+    let (network, address) = listener.bind().await;
+    let (one, one_runs) = start(config(1, &[]), dialler.bind().await.0);
+    let (two, two_runs) = start(config(2, &[]), network);
+    let address = address.replace("127.0.0.1", host);
+    one.set_peer(NodeId(2), address).unwrap();
     let talk = async {
         let mut pending = Vec::new();
         for round in 0..3_u8 {
             let (link, _) = join(up(&one), up(&two)).await;
             for size in [0, 100, 5_000_000] {
                 let sent = Bytes::from(vec![round; size]);
-                let mut batch = vec![Envelope {
-                    from: NodeId(1),
-                    to: NodeId(2),
-                    link,
-                    message: sent.clone(),
-                }];
+                let mut batch = vec![envelope(1, 2, link, sent.clone())];
                 one.send(&mut batch).await;
                 assert_eq!(message(&two, &mut pending).await, sent);
             }
@@ -75,87 +66,44 @@ async fn story(clock: Arc<dyn Clock>, networks: [Box<dyn Network>; 2], address_o
         two.close();
     };
     let work = join(talk, join(one_runs, two_runs));
-    let late = clock.sleep_until(clock.now() + Duration::from_secs(60));
-    match select(std::pin::pin!(work), std::pin::pin!(late)).await {
-        Either::Left(_) => {}
-        Either::Right(_) => panic!("it takes too long: {:?} {:?}", one.stats(), two.stats()),
-    }
+    let ended = synod_time::timeout(&*clock, Duration::from_secs(60), work).await;
+    assert!(ended.is_ok(), "{:?} {:?}", one.stats(), two.stats());
 }
 
 #[tokio::test]
 async fn tcp_on_tokio() {
-    let (one, two) = (bind_tokio().await, bind_tokio().await);
-    let address = two.local_addr().unwrap().to_string();
-    let networks: [Box<dyn Network>; 2] = [Box::new(one), Box::new(two)];
-    story(Arc::new(TokioClock::new()), networks, address).await;
-}
-
-async fn bind_tokio() -> TokioTcp {
-    TokioTcp::bind("127.0.0.1:0").await.unwrap()
+    story(Rt::Tokio, Rt::Tokio, "127.0.0.1").await;
 }
 
 #[test]
 fn tcp_on_smol() {
-    smol::block_on(async {
-        let one = AsyncIoTcp::bind("127.0.0.1:0").await.unwrap();
-        let two = AsyncIoTcp::bind("127.0.0.1:0").await.unwrap();
-        // The name is resolved when it is dialled.
-        let address = format!("localhost:{}", two.local_addr().unwrap().port());
-        let networks: [Box<dyn Network>; 2] = [Box::new(one), Box::new(two)];
-        story(Arc::new(AsyncIoClock::new()), networks, address).await;
-    });
+    // The name is resolved when it is dialled.
+    smol::block_on(story(Rt::Smol, Rt::Smol, "localhost"));
 }
 
-#[test]
-fn runtimes_mix() {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .unwrap();
-    runtime.block_on(async {
-        let one = bind_tokio().await;
-        let two = AsyncIoTcp::bind("127.0.0.1:0").await.unwrap();
-        let address = two.local_addr().unwrap().to_string();
-        let networks: [Box<dyn Network>; 2] = [Box::new(one), Box::new(two)];
-        story(Arc::new(TokioClock::new()), networks, address).await;
-    });
+#[tokio::test]
+async fn runtimes_mix() {
+    story(Rt::Tokio, Rt::Smol, "127.0.0.1").await;
 }
 
 /// A socket that is closed with unread input resets the connection and drops what it has not sent.
 #[tokio::test]
 async fn closing_delivers_what_was_sent_although_nobody_reads_what_came() {
-    let clock: Arc<dyn Clock> = Arc::new(TokioClock::new());
-    let make = |node, network| {
-        let config = StreamConfig::builder(NodeId(node), ClusterId(1)).accept_unknown(true);
-        let config = config.max_inbound_messages(1).build().unwrap();
-        StreamTransport::<Bytes>::new(config, Arc::clone(&clock), network, InsecurePlaintext)
-    };
-    let (first, second) = (bind_tokio().await, bind_tokio().await);
-    let address = second.local_addr().unwrap().to_string();
-    let (one, one_runs) = make(1, first);
-    let (two, two_runs) = make(2, second);
-    tokio::spawn(one_runs);
-    tokio::spawn(two_runs);
-    one.set_peer(NodeId(2), address).unwrap();
-    let (at_one, at_two) = join(up(&one), up(&two)).await;
+    let slow = |id| config(id, &[]).accept_unknown(true).max_inbound_messages(1);
+    let (network, address) = Rt::Tokio.bind().await;
+    let mut one = Node::with_network(slow(1).peer(NodeId(2), address), Rt::Tokio.bind().await.0);
+    let mut two = Node::with_network(slow(2), network);
+    let (at_one, at_two) = join(one.up(2), two.up(1)).await;
 
-    let messages = |from: u64, to, link| {
-        let envelope = move |number: u8| Envelope {
-            from: NodeId(from),
-            to: NodeId(to),
-            link,
-            message: Bytes::from(vec![number; 10_000]),
-        };
-        (0..200).map(envelope).collect::<Vec<_>>()
-    };
-    two.send(&mut messages(2, 1, at_two)).await;
-    one.send(&mut messages(1, 2, at_one)).await;
-    tokio::time::sleep(Duration::from_millis(100)).await;
-    one.close();
-    tokio::time::sleep(Duration::from_millis(100)).await;
-    let mut pending = Vec::new();
     for number in 0..200 {
-        let next = tokio::time::timeout(Duration::from_secs(30), message(&two, &mut pending));
-        assert_eq!(next.await.expect("the rest is lost"), vec![number; 10_000]);
+        two.send(1, at_two, &[&[number; 10_000]]).await;
+        one.send(2, at_one, &[&[number; 10_000]]).await;
+    }
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    one.transport.close();
+    tokio::time::sleep(Duration::from_millis(100)).await;
+
+    for number in 0..200 {
+        assert_eq!(two.message(at_two).await, vec![number; 10_000]);
     }
 }

@@ -1,27 +1,23 @@
 //! Tests of the messages for operators about wrong certificates and files.
 
-use rcgen::{CertificateParams, DnType, KeyPair, SerialNumber};
+use rcgen::{CertificateParams, KeyPair, SerialNumber};
 use synod_core::NodeId;
 use synod_node::stream::InsecurePlaintext;
 use synod_node::tls::{Tls, TlsMaterial, node_name};
 
-use crate::stream_support::CLUSTER;
-use crate::stream_tls::{Node, authority, tls};
+use crate::stream_support::{CLUSTER, Node};
+use crate::stream_tls::{assert_says, authority, params, signed, tls};
 
 #[tokio::test]
 async fn both_ends_name_the_certificate_that_one_rejects() {
     let (ours, theirs) = (authority("ours"), authority("theirs"));
-    let mut params = CertificateParams::new(vec![node_name(NodeId(2), CLUSTER)]).unwrap();
-    params.distinguished_name.push(DnType::CommonName, "two");
+    let mut params = params(2, "two");
     params.serial_number = Some(SerialNumber::from(0xab_cdef));
-    let key = KeyPair::generate().unwrap();
-    let chain = params.signed_by(&key, &theirs).unwrap().pem();
-    let (key, trusted) = (key.serialize_pem(), ours.pem() + &theirs.pem());
-    let material = TlsMaterial::from_pem(chain.as_bytes(), key.as_bytes(), trusted.as_bytes());
-    let two = Tls::new(NodeId(2), CLUSTER, material.unwrap()).unwrap();
+    let material = signed(&params, &theirs, &(ours.pem() + &theirs.pem()));
+    let two = Tls::new(NodeId(2), CLUSTER, material).unwrap();
     for two_dials in [true, false] {
-        let one = Node::start(1, tls(1, &ours, &[&ours])).await;
-        let two = Node::start(2, two.clone()).await;
+        let one = Node::tcp(1, tls(1, &ours, &[&ours])).await;
+        let two = Node::tcp(2, two.clone()).await;
         if two_dials {
             two.dials(&one);
         } else {
@@ -31,10 +27,8 @@ async fn both_ends_name_the_certificate_that_one_rejects() {
             (&one, "rejected the peer's certificate"),
             (&two, "the peer rejected our certificate"),
         ] {
-            let why = node.insecure().await;
-            for part in [says, "CN=two", "ab:cd:ef", "signed it"] {
-                assert!(why.contains(part), "{part}: {why}");
-            }
+            let parts = [says, "CN=two", "ab:cd:ef", "signed it"];
+            node.fails_with(&parts).await;
         }
     }
 }
@@ -43,20 +37,15 @@ async fn both_ends_name_the_certificate_that_one_rejects() {
 async fn both_ends_say_that_only_one_uses_tls() {
     let ours = authority("ours");
     for plain_dials in [true, false] {
-        let one = Node::start(1, tls(1, &ours, &[&ours])).await;
-        let plain = Node::start(2, InsecurePlaintext).await;
+        let one = Node::tcp(1, tls(1, &ours, &[&ours])).await;
+        let plain = Node::tcp(2, InsecurePlaintext).await;
         if plain_dials {
             plain.dials(&one);
         } else {
             one.dials(&plain);
         }
-        let why = one.insecure().await;
-        assert!(why.contains("does not use TLS"), "{plain_dials}: {why}");
-        let why = plain.insecure().await;
-        assert!(
-            why.contains("the other end uses TLS"),
-            "{plain_dials}: {why}"
-        );
+        one.fails_with(&["does not use TLS"]).await;
+        plain.fails_with(&["the other end uses TLS"]).await;
     }
 }
 
@@ -77,49 +66,34 @@ fn a_file_of_the_wrong_kind_is_called_what_it_is() {
 
     let (c, k, t) = (chain.as_bytes(), plain.as_bytes(), trusted.as_bytes());
     TlsMaterial::from_pem(&[c, k].concat(), &[c, k].concat(), t).unwrap();
-    for (chain, key, trusted, says) in [
-        (
-            &marked(&chain)[..],
-            k,
-            t,
-            "certificate chain: there is a byte-order mark",
-        ),
-        (&[c, &marked(&chain)].concat(), k, t, "byte-order mark"),
-        (
-            c,
-            &marked(&plain),
-            t,
-            "private key: there is a byte-order mark",
-        ),
-        (&wide, k, t, "UTF-16"),
-        (signed.der(), k, t, "certificate chain: it is DER"),
-        (c, &key.serialize_der(), t, "private key: it is DER"),
-        (c, k, ours.der(), "authorities: it is DER"),
-        (&[0x30, 0x82, 9, 9, 2, 1, 3, 0], k, t, "PKCS#12"),
-        (c, encrypted.as_bytes(), t, "encrypted"),
-        (c, legacy.as_bytes(), t, "encrypted"),
-        (request.as_bytes(), k, t, "CERTIFICATE REQUEST"),
-        (c, c, t, "private key: it holds a section CERTIFICATE"),
-        (
-            c,
-            k,
-            &[t, k].concat(),
-            "authorities: it holds a section PRIVATE KEY",
-        ),
-        (
-            c,
-            k,
-            &[t, request.as_bytes()].concat(),
-            "CERTIFICATE REQUEST",
-        ),
-    ] {
+    let refuses = |chain: &[u8], key: &[u8], trusted: &[u8], says| {
         let error = TlsMaterial::from_pem(chain, key, trusted).unwrap_err();
-        assert!(error.to_string().contains(says), "{says}: {error}");
-    }
+        assert_says(error, &[says]);
+    };
+
+    let as_chain = |bytes: &[u8], says| refuses(bytes, k, t, says);
+    as_chain(
+        &marked(&chain),
+        "certificate chain: there is a byte-order mark",
+    );
+    as_chain(&[c, &marked(&chain)].concat(), "byte-order mark");
+    as_chain(&wide, "UTF-16");
+    as_chain(signed.der(), "certificate chain: it is DER");
+    as_chain(&[0x30, 0x82, 9, 9, 2, 1, 3, 0], "PKCS#12");
+    as_chain(request.as_bytes(), "CERTIFICATE REQUEST");
+
+    let as_key = |bytes: &[u8], says| refuses(c, bytes, t, says);
+    as_key(&marked(&plain), "private key: there is a byte-order mark");
+    as_key(&key.serialize_der(), "private key: it is DER");
+    as_key(encrypted.as_bytes(), "encrypted");
+    as_key(legacy.as_bytes(), "encrypted");
+    as_key(c, "private key: it holds a section CERTIFICATE");
+
+    refuses(c, k, ours.der(), "authorities: it is DER");
+    let among_authorities = |bytes, says| refuses(c, k, &[t, bytes].concat(), says);
+    among_authorities(k, "authorities: it holds a section PRIVATE KEY");
+    among_authorities(request.as_bytes(), "CERTIFICATE REQUEST");
     let material = TlsMaterial::from_pem(c, k, t).unwrap();
     let error = material.with_revocation_lists(t).unwrap_err().to_string();
-    assert!(
-        error.contains("revocation lists: it holds a section CERTIFICATE"),
-        "{error}"
-    );
+    assert_says(error, &["revocation lists: it holds a section CERTIFICATE"]);
 }

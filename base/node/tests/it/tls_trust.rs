@@ -2,40 +2,21 @@
 
 use std::time::{Duration, SystemTime};
 
+use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{
-    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer,
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose,
     RevokedCertParams, SanType, SerialNumber, date_time_ymd,
 };
 use synod_core::{ClusterId, NodeId};
-use synod_node::stream::{
-    ANY_NODE, LinkEnd, Network as _, Refusal, Security as _, TokioTcp, TransportEvent,
+use synod_node::stream::{ANY_NODE, LinkEnd, Network as _, Refusal, Security as _};
+use synod_node::tls::{CertificateFault, NodeNames, Tls, TlsError};
+
+use crate::driver_support::Rt;
+use crate::stream_support::{CLUSTER, LONG, Node, end_of_link, refused};
+use crate::stream_tls::{
+    Authority, NONE, assert_says, authority, from_pem, material, named, params, signed, tls,
 };
-use synod_node::tls::{CertificateFault, NodeNames, Tls, TlsError, TlsMaterial, node_name};
-
-use crate::stream_support::{CLUSTER, LONG};
-use crate::stream_tls::{Authority, NONE, Node, authority, material, tls};
-
-fn name(node: u64) -> String {
-    node_name(NodeId(node), CLUSTER)
-}
-
-/// Returns the parameters of a certificate for a node, which a test can change before it is signed.
-fn params(node: u64, common_name: &str) -> CertificateParams {
-    let mut params = CertificateParams::new(vec![name(node)]).unwrap();
-    params
-        .distinguished_name
-        .push(DnType::CommonName, common_name);
-    params.serial_number = Some(SerialNumber::from(node));
-    params
-}
-
-fn signed(params: &CertificateParams, signer: &Issuer<'_, KeyPair>, trusted: &str) -> TlsMaterial {
-    let key = KeyPair::generate().unwrap();
-    let certificate = params.signed_by(&key, signer).unwrap().pem();
-    let key = key.serialize_pem();
-    TlsMaterial::from_pem(certificate.as_bytes(), key.as_bytes(), trusted.as_bytes()).unwrap()
-}
 
 /// Makes a revocation list of `signer`.
 fn revoked(signer: &Authority, serials: &[u64]) -> String {
@@ -63,9 +44,7 @@ fn pinned() -> (Tls, Tls, Issuer<'static, KeyPair>, String) {
     let at_one = one.self_signed(&keys.0).unwrap().pem();
     let at_two = two.self_signed(&keys.1).unwrap().pem();
     let open = |node, own: &str, key: &KeyPair, other: &str| {
-        let key = key.serialize_pem();
-        let material = TlsMaterial::from_pem(own.as_bytes(), key.as_bytes(), other.as_bytes());
-        let tls = Tls::new(NodeId(node), CLUSTER, material.unwrap()).unwrap();
+        let tls = Tls::new(NodeId(node), CLUSTER, from_pem(own, key, other)).unwrap();
         tls.check().unwrap();
         tls
     };
@@ -77,35 +56,27 @@ fn pinned() -> (Tls, Tls, Issuer<'static, KeyPair>, String) {
 #[tokio::test]
 async fn a_pinned_certificate_accepts_its_holder_and_nothing_that_it_has_signed() {
     let (tls_one, tls_two, two, at_one) = pinned();
-    let one = Node::start(1, tls_one).await;
-    let friend = Node::start(2, tls_two).await;
+    let one = Node::tcp(1, tls_one).await;
+    let friend = Node::tcp(2, tls_two).await;
     one.dials(&friend);
-    one.up(2, NONE).await;
+    one.link_after(2, NONE).await;
 
     // Node 2 signs a certificate for node 3 and one for itself.
     for node in [3, 2] {
         let forged = signed(&params(node, "forged"), &two, &at_one);
         let forged = Tls::new(NodeId(node), CLUSTER, forged).unwrap();
         assert!(forged.check().is_err(), "it is rejected everywhere");
-        let forger = Node::start(node, forged).await;
+        let forger = Node::tcp(node, forged).await;
         forger.dials(&one);
-        let why = forger.insecure().await;
-        assert!(why.contains("no authority"), "{why}");
+        forger.fails_with(&["no authority"]).await;
         assert_eq!(forger.transport.links(), []);
     }
-    let why = one.insecure().await;
-    assert!(
-        why.contains("CN=forged") && why.contains("UnknownIssuer"),
-        "{why}"
-    );
+    one.fails_with(&["CN=forged", "UnknownIssuer"]).await;
 }
 
 #[test]
 fn a_certificate_that_can_neither_sign_nor_match_is_no_authority() {
-    let mut params = CertificateParams::new(vec!["ca.example".into()]).unwrap();
-    params
-        .distinguished_name
-        .push(DnType::CommonName, "not a CA");
+    let params = named(&["ca.example".into()], "not a CA");
     let useless = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
     let ours = authority("ours");
     let trusted = ours.pem() + &useless.pem();
@@ -120,28 +91,20 @@ async fn a_revoked_peer_loses_its_link_and_does_not_return() {
     let ours = authority("ours");
     let tls_one = tls(1, &ours, &[&ours]);
     let three = signed(&params(3, "three"), &ours, &ours.pem());
-    let one = Node::start(1, tls_one.clone()).await;
-    let three = Node::start(3, Tls::new(NodeId(3), CLUSTER, three).unwrap()).await;
+    let one = Node::tcp(1, tls_one.clone()).await;
+    let three = Node::tcp(3, Tls::new(NodeId(3), CLUSTER, three).unwrap()).await;
     three.dials(&one);
-    let link = three.up(1, NONE).await;
-    one.up(3, NONE).await;
+    let link = three.link_after(1, NONE).await;
+    one.link_after(3, NONE).await;
 
-    let own = signed(
-        &params(1, "one"),
-        &ours,
-        &(ours.pem() + &revoked(&ours, &[3, 4])),
-    );
+    let trusted = ours.pem() + &revoked(&ours, &[3, 4]);
+    let own = signed(&params(1, "one"), &ours, &trusted);
     tls_one.reload(own).unwrap();
-    three.says(1, link, "anything").await;
-    let end = one.events.find(|event| match event {
-        TransportEvent::Down { why, .. } => Some(why.clone()),
-        _ => None,
-    });
-    let end = end.await;
+    three.send(1, link, &[b"anything"]).await;
+    let end = one.event(end_of_link).await;
     assert!(matches!(end, LinkEnd::Broken(_)), "{end}");
     assert!(end.to_string().contains("revoked"), "{end}");
-    let why = three.insecure().await;
-    assert!(why.contains("CN=three") && why.contains("revoked"), "{why}");
+    three.fails_with(&["CN=three", "revoked"]).await;
 }
 
 /// Authorities are often renewed with a new key and the same name.
@@ -165,10 +128,7 @@ fn a_list_of_the_previous_authority_does_not_keep_nodes_out() {
 #[test]
 fn a_revocation_list_that_could_not_be_enforced_is_refused() {
     let (ours, same_name) = (authority("ours"), authority("ours"));
-    let mut params = CertificateParams::new(Vec::new()).unwrap();
-    params
-        .distinguished_name
-        .push(DnType::CommonName, "signs no lists");
+    let mut params = named(&[], "signs no lists");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let all = params.clone();
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
@@ -203,11 +163,8 @@ fn only_a_certificate_that_peers_accept_replaces_the_old_one() {
     let expired = with(&|params| params.not_after = date_time_ymd(2002, 3, 4));
     let early = with(&|params| params.not_before = date_time_ymd(3002, 3, 4));
     let foreign = signed(&params(1, "one"), &theirs, &ours.pem());
-    let revoked = signed(
-        &params(1, "one"),
-        &ours,
-        &(ours.pem() + &revoked(&ours, &[1])),
-    );
+    let trusted = ours.pem() + &revoked(&ours, &[1]);
+    let revoked = signed(&params(1, "one"), &ours, &trusted);
     for (material, says) in [
         (expired, "expired at 2002-03-04 00:00:00 UTC"),
         (early, "not valid before 3002-03-04 00:00:00 UTC"),
@@ -215,26 +172,16 @@ fn only_a_certificate_that_peers_accept_replaces_the_old_one() {
             foreign,
             "no CA certificate among the authorities has signed it",
         ),
-        (
-            only(&ExtendedKeyUsagePurpose::ServerAuth),
-            "client authentication",
-        ),
-        (
-            only(&ExtendedKeyUsagePurpose::ClientAuth),
-            "server authentication",
-        ),
+        (only(&ServerAuth), "client authentication"),
+        (only(&ClientAuth), "server authentication"),
         (revoked, "revoked"),
     ] {
         let error = tls.reload(material).unwrap_err();
         assert!(matches!(error, TlsError::Unfit { .. }), "{error}");
-        let error = error.to_string();
-        assert!(error.contains(says) && error.contains("CN=one"), "{error}");
+        assert_says(error, &[says, "CN=one"]);
         assert_eq!(tls.certificate(), before);
     }
-    let both = vec![
-        ExtendedKeyUsagePurpose::ServerAuth,
-        ExtendedKeyUsagePurpose::ClientAuth,
-    ];
+    let both = vec![ServerAuth, ClientAuth];
     tls.reload(with(&|params| params.extended_key_usages = both.clone()))
         .unwrap();
     assert_ne!(tls.certificate(), before);
@@ -243,10 +190,7 @@ fn only_a_certificate_that_peers_accept_replaces_the_old_one() {
 #[test]
 fn the_time_that_is_left_can_be_read() {
     let ours = authority("ours");
-    let mut intermediate = CertificateParams::new(Vec::new()).unwrap();
-    intermediate
-        .distinguished_name
-        .push(DnType::CommonName, "middle");
+    let mut intermediate = named(&[], "middle");
     intermediate.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     intermediate.not_after = date_time_ymd(2100, 1, 1);
     let key = KeyPair::generate().unwrap();
@@ -255,9 +199,8 @@ fn the_time_that_is_left_can_be_read() {
     params.not_after = date_time_ymd(2200, 1, 1);
     let key = KeyPair::generate().unwrap();
     let chain = params.signed_by(&key, &intermediate).unwrap().pem() + &intermediate.pem();
-    let (key, trusted) = (key.serialize_pem(), ours.pem() + &revoked(&ours, &[9]));
-    let material = TlsMaterial::from_pem(chain.as_bytes(), key.as_bytes(), trusted.as_bytes());
-    let tls = Tls::new(NodeId(1), CLUSTER, material.unwrap()).unwrap();
+    let material = from_pem(&chain, &key, &(ours.pem() + &revoked(&ours, &[9])));
+    let tls = Tls::new(NodeId(1), CLUSTER, material).unwrap();
     tls.check().unwrap();
     let seconds = |time: SystemTime| time.duration_since(SystemTime::UNIX_EPOCH).unwrap();
     // `date --date 2100-01-01 +%s`, and so on.
@@ -279,18 +222,18 @@ async fn nodes_with_spiffe_ids_talk() {
         let material = signed(&params, &ours, &ours.pem());
         Tls::with_names(NodeId(node), CLUSTER, names.clone(), material).unwrap()
     };
-    let one = Node::start(1, tls(1)).await;
-    let two = Node::start(2, tls(2)).await;
+    let one = Node::tcp(1, tls(1)).await;
+    let mut two = Node::tcp(2, tls(2)).await;
     one.dials(&two);
-    let link = one.up(2, NONE).await;
-    one.says(2, link, "hello").await;
-    two.hears("hello").await;
+    let link = one.link_after(2, NONE).await;
+    one.send(2, link, &[b"hello"]).await;
+    two.hears(b"hello").await;
 
     // The message for a certificate with the other kind of names lists the names that it has.
-    let four = Node::start(4, self::tls(4, &ours, &[&ours])).await;
+    let four = Node::tcp(4, self::tls(4, &ours, &[&ours])).await;
     four.dials(&one);
-    let why = four.insecure().await;
-    assert!(why.contains("it has spiffe://example.org/kv/7/1"), "{why}");
+    four.fails_with(&["it has spiffe://example.org/kv/7/1"])
+        .await;
     let elsewhere = signed(&params(1, "one"), &ours, &ours.pem());
     let error = Tls::with_names(NodeId(1), ClusterId(7), names, elsewhere).unwrap_err();
     assert!(matches!(error, TlsError::Name { .. }), "{error}");
@@ -299,12 +242,7 @@ async fn nodes_with_spiffe_ids_talk() {
 #[test]
 fn a_fault_is_data() {
     let ours = authority("ours");
-    let tls = Tls::new(
-        NodeId(1),
-        CLUSTER,
-        material(name(1), &authority("other"), &[&ours]),
-    );
-    match tls.unwrap().check() {
+    match tls(1, &authority("other"), &[&ours]).check() {
         Err(TlsError::Unfit { fault, .. }) => {
             assert_eq!(fault, CertificateFault::UnknownIssuer("CN=other".into()));
         }
@@ -324,19 +262,15 @@ async fn nodes_may_share_a_certificate_and_a_client_is_not_a_peer() {
     let ours = authority("ours");
     let shared = |node| labelled("nodes", NodeId(node), &ours);
     assert!(matches!(shared(0), Err(TlsError::Name { .. })));
-    let one = Node::start(1, shared(1).unwrap()).await;
-    let other = Node::start(123_456_789, shared(123_456_789).unwrap()).await;
+    let one = Node::tcp(1, shared(1).unwrap()).await;
+    let other = Node::tcp(123_456_789, shared(123_456_789).unwrap()).await;
     one.dials(&other);
-    one.up(123_456_789, NONE).await;
+    one.link_after(123_456_789, NONE).await;
 
     assert!(labelled("client-web", NodeId(2), &ours).is_err());
-    let client = Node::start(0, labelled("client-web", NodeId(0), &ours).unwrap()).await;
+    let client = Node::tcp(0, labelled("client-web", NodeId(0), &ours).unwrap()).await;
     client.dials(&one);
-    let refusal = one.events.find(|event| match event {
-        TransportEvent::Refused { why, .. } => Some(why.clone()),
-        _ => None,
-    });
-    assert_eq!(refusal.await, Refusal::Certificate(NodeId(0)));
+    assert_eq!(one.event(refused).await.1, Refusal::Certificate(NodeId(0)));
 }
 
 #[tokio::test]
@@ -345,8 +279,7 @@ async fn any_node_may_answer_but_no_client() {
     let client = labelled("client-web", NodeId(0), &ours).unwrap();
     for (label, node) in [("n2", 2), ("nodes", 2), ("n0", 0), ("client-ops", 0)] {
         let server = labelled(label, NodeId(node), &ours).unwrap();
-        let network = TokioTcp::bind("127.0.0.1:0").await.unwrap();
-        let address = network.local_addr().unwrap().to_string();
+        let (network, address) = Rt::Tokio.bind().await;
         let dialled = network.connect(ANY_NODE, &address).await.unwrap();
         let accepted = network.accept().await.unwrap().stream;
         let both =

@@ -1,34 +1,36 @@
 //! Tests with a crash or a failure at every operation. All acknowledged records must be there.
 //! Even seeds use direct writes.
 
-use synod_core::LogIndex;
 use synod_core::io::StorageError;
 use synod_core::machine::{Rng, mix};
-use synod_core::replicated_log::{Entries, Entry, LogRecord, MemoryLog, Stamp};
+use synod_core::replicated_log::MemoryLog;
 use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_node::wal::{Engine, PlantedBug};
 use synod_sim::test_shard;
 use synod_testkit::cases;
+use synod_testkit::storage::put;
 
-use crate::wal_support::{Dump, Progress, Workload, open, prefix, sim_files};
+use crate::wal_support::{
+    Checked, Dump, Progress, Workload, close, open, prefix, read_all, sim_files,
+};
 
 /// The number of random power losses for each story.
 const POWER_LOSSES: u64 = 2;
 
 /// A workload with a fault, and the possible events after it.
 #[derive(Debug)]
-pub(crate) struct Story {
-    pub(crate) seed: u64,
-    pub(crate) operation: u64,
-    pub(crate) fault: Fault,
-    pub(crate) plant: Option<PlantedBug>,
+struct Story {
+    seed: u64,
+    operation: u64,
+    fault: Fault,
+    plant: Option<PlantedBug>,
 }
 
 impl Story {
     /// Runs the workload and all possible ends. Returns the first error.
-    fn tell(&self, workload: &Workload) -> Result<(), String> {
+    fn tell(&self, workload: &Workload) -> Checked {
         let files = sim_files(self.seed);
-        let (mut engine, _) = open(&files, self.plant).map_err(|error| error.to_string())?;
+        let (mut engine, _) = open(&files, self.plant)?;
         files.fault_at(self.operation, self.fault);
         let progress = workload.run(&mut engine);
         if let Some(error) = &progress.error {
@@ -38,39 +40,30 @@ impl Story {
         self.ends(&files, workload, &progress)
     }
 
-    fn check_error(&self, error: &StorageError) -> Result<(), String> {
+    fn check_error(&self, error: &StorageError) -> Checked {
         let full = matches!(error, StorageError::Full { .. });
         if full != (self.fault == Fault::Full) {
-            return Err(format!("{:?} came out as {error}", self.fault));
+            return Err(format!("{:?} came out as {error}", self.fault).into());
         }
         Ok(())
     }
 
     /// All later calls must fail without any operation.
-    fn check_final(&self, engine: &mut Engine, workload: &Workload) -> Result<(), String> {
+    fn check_final(&self, engine: &mut Engine, workload: &Workload) -> Checked {
         let again = engine.write(workload.batches[0].clone());
         let restored = engine.restored();
         match (again, restored) {
             (Err(StorageError::Failed(_)), Err(StorageError::Failed(_))) => Ok(()),
-            other => Err(format!("used after its failure: {other:?}")),
+            other => Err(format!("used after its failure: {other:?}").into()),
         }
     }
 
-    fn ends(
-        &self,
-        files: &SimFiles,
-        workload: &Workload,
-        progress: &Progress,
-    ) -> Result<(), String> {
+    fn ends(&self, files: &SimFiles, workload: &Workload, progress: &Progress) -> Checked {
         let killed = files.fork().kill();
         let held = self.reopen(&killed, workload, progress);
         let held = held.map_err(|error| format!("after a kill: {error}"))?;
         // Records that a start has returned count as acknowledged.
-        let told = Progress {
-            acknowledged: held,
-            attempted: held,
-            error: None,
-        };
+        let told = Progress::between(held, held);
         for end in 0..POWER_LOSSES {
             let mut rng = Rng::new(mix(self.seed ^ self.operation, end));
             let later = killed.fork().power_loss(&mut rng);
@@ -90,7 +83,7 @@ impl Story {
         workload: &Workload,
         progress: &Progress,
         rng: &mut Rng,
-    ) -> Result<(), String> {
+    ) -> Checked {
         let again = files.fork();
         again.fault_at(again.operations() + rng.below(40), Fault::Crash);
         drop(open(&again, self.plant));
@@ -104,106 +97,72 @@ impl Story {
     }
 
     /// Opens the log, which must have a prefix of the records, and continues to use it.
-    fn reopen(
-        &self,
-        files: &SimFiles,
-        workload: &Workload,
-        progress: &Progress,
-    ) -> Result<usize, String> {
+    fn reopen(&self, files: &SimFiles, workload: &Workload, progress: &Progress) -> Checked<usize> {
         let before = files.fork();
-        let (engine, _) = open(files, self.plant).map_err(|error| error.to_string())?;
-        let dump = Dump::of_log(&engine.reader()).map_err(|error| error.to_string())?;
+        let (engine, _) = open(files, self.plant)?;
+        let dump = Dump::of_log(&engine.reader())?;
         let held = prefix(workload, progress, &dump)?;
         // Two starts on the same disk have the same result.
-        let (twin, _) = open(&before, self.plant).map_err(|error| error.to_string())?;
-        let twin = Dump::of_log(&twin.reader()).map_err(|error| error.to_string())?;
-        if twin != dump {
+        if read_all(&before, self.plant)?.0 != dump {
             return Err("two starts differ".into());
         }
-        drop(engine);
         Ok(held)
     }
 
     /// Checks that the log continues to work.
-    fn go_on(&self, files: &SimFiles, image: &MemoryLog) -> Result<(), String> {
+    fn go_on(&self, files: &SimFiles, image: &MemoryLog) -> Checked {
         let mut image = image.clone();
         image.restart();
         let more = Workload::after(image, self.operation, 4);
         let files = files.fork().kill();
-        let (mut engine, _) = open(&files, self.plant).map_err(|error| error.to_string())?;
+        let (mut engine, _) = open(&files, self.plant)?;
         let progress = more.run(&mut engine);
         if let Some(error) = progress.error {
-            return Err(format!("going on: {error}"));
+            return Err(format!("going on: {error}").into());
         }
         let files = files.power_loss(&mut Rng::new(self.operation));
-        let (engine, report) = open(&files, self.plant).map_err(|error| error.to_string())?;
-        let dump = Dump::of_log(&engine.reader()).map_err(|error| error.to_string())?;
+        let (dump, report) = read_all(&files, self.plant)?;
         if dump != *more.last() || report.repaired.is_some() {
-            return Err(format!("after going on: {report:?} {dump:?}"));
+            return Err(format!("after going on: {report:?} {dump:?}").into());
         }
         Ok(())
     }
 }
 
 /// Applies `fault` at every operation of a workload. Returns the first failure with its story.
-pub(crate) fn tell_all(
-    seed: u64,
-    fault: Fault,
-    plant: Option<PlantedBug>,
-) -> Result<(), (Story, String)> {
-    tell_all_of(&Workload::random(seed, 25), seed, fault, plant)
+pub(crate) fn tell_all(seed: u64, fault: Fault, plant: Option<PlantedBug>) -> Checked {
+    tell_all_of(&Workload::random(seed, cases!(8, 25)), seed, fault, plant)
 }
 
 /// As [`tell_all`], for a given workload.
-fn tell_all_of(
-    workload: &Workload,
-    seed: u64,
-    fault: Fault,
-    plant: Option<PlantedBug>,
-) -> Result<(), (Story, String)> {
+fn tell_all_of(workload: &Workload, seed: u64, fault: Fault, plant: Option<PlantedBug>) -> Checked {
     let files = sim_files(seed);
-    let story = |operation| Story {
-        seed,
-        operation,
-        fault,
-        plant,
-    };
-    let engine = open(&files, plant);
-    let (mut engine, _) = engine.map_err(|error| (story(0), error.to_string()))?;
+    let (mut engine, _) = open(&files, plant)?;
     let from = files.operations();
     let progress = workload.run(&mut engine);
     if let Some(error) = progress.error {
-        return Err((story(0), format!("without a fault: {error}")));
+        return Err(format!("without a fault: {error}").into());
     }
     for operation in from..=files.operations() {
-        let story = story(operation);
+        let story = Story {
+            seed,
+            operation,
+            fault,
+            plant,
+        };
         if let Err(error) = story.tell(workload) {
             let trace = files.trace();
             let what = usize::try_from(operation).ok().and_then(|at| trace.get(at));
-            return Err((story, format!("{what:?}: {error}")));
+            return Err(format!("{story:?}, {what:?}: {error}").into());
         }
     }
     Ok(())
 }
 
-/// Runs a long workload without a fault, with many segments.
-fn tell_long(seed: u64) -> Result<(), (Story, String)> {
-    let story = Story {
-        seed,
-        operation: u64::MAX,
-        fault: Fault::Crash,
-        plant: None,
-    };
-    let told = story.tell(&Workload::random(seed, 150));
-    told.map_err(|error| (story, error))
-}
-
 /// The quick tests take one of these logs, and the long ones all.
 fn all_well(seeds: core::ops::Range<u64>, fault: Fault) {
     for seed in test_shard(cases!(4, 1), seeds) {
-        if let Err((story, error)) = tell_all(seed, fault, None) {
-            panic!("{story:?}: {error}");
-        }
+        tell_all(seed, fault, None).unwrap();
     }
 }
 
@@ -214,20 +173,16 @@ fn a_crash_at_any_operation_loses_nothing_acknowledged() {
 
 /// Crashes at every operation of a workload, and then at every operation of the next start. Returns
 /// the number of interrupted starts.
-pub(crate) fn tell_starts(
-    seed: u64,
-    batches: usize,
-    plant: Option<PlantedBug>,
-) -> Result<u64, String> {
+pub(crate) fn tell_starts(seed: u64, batches: usize, plant: Option<PlantedBug>) -> Checked<u64> {
     let workload = Workload::random(seed, batches);
     let whole = sim_files(seed);
-    let (mut engine, _) = open(&whole, plant).map_err(|error| error.to_string())?;
+    let (mut engine, _) = open(&whole, plant)?;
     let from = whole.operations();
     workload.run(&mut engine);
     let mut cut = 0;
     for operation in from..=whole.operations() {
         let files = sim_files(seed);
-        let (mut engine, _) = open(&files, plant).map_err(|error| error.to_string())?;
+        let (mut engine, _) = open(&files, plant)?;
         files.fault_at(operation, Fault::Crash);
         let progress = workload.run(&mut engine);
         let mut rng = Rng::new(mix(seed, operation));
@@ -241,7 +196,7 @@ pub(crate) fn tell_starts(
         for (end, files) in ends.iter().enumerate() {
             let begin = files.operations();
             let start = files.fork();
-            let opened = open(&start, plant).map_err(|error| error.to_string())?;
+            let opened = open(&start, plant)?;
             for at in begin..start.operations() {
                 let start = files.fork();
                 start.fault_at(at, Fault::Crash);
@@ -275,10 +230,16 @@ fn a_crash_at_any_operation_of_the_start_after_a_crash_loses_nothing() {
 
 #[test]
 fn a_long_log_survives_any_end() {
-    for seed in 40..cases!(44, 60) {
-        if let Err((story, error)) = tell_long(seed) {
-            panic!("{story:?}: {error}");
-        }
+    for seed in 40..cases!(42, 60) {
+        // The workload fills many segments, and meets no fault.
+        let story = Story {
+            seed,
+            operation: u64::MAX,
+            fault: Fault::Crash,
+            plant: None,
+        };
+        let told = story.tell(&Workload::random(seed, 150));
+        assert!(told.is_ok(), "{story:?}: {told:?}");
     }
 }
 
@@ -310,27 +271,21 @@ fn fill_up(workload: &Workload, seed: u64, capacity: u64) -> bool {
         return false;
     };
     assert!(matches!(error, StorageError::Full { .. }), "{error}");
-    drop(engine);
-    let files = files.kill();
+    let files = close(engine, &files);
     if let Err(error) = open(&files, None) {
         assert!(matches!(error, StorageError::Full { .. }), "{error}");
     }
     let files = files.power_loss(&mut Rng::new(seed));
     files.set_capacity(u64::MAX);
-    let (engine, _) = open(&files, None).unwrap();
-    let dump = Dump::of_log(&engine.reader()).unwrap();
+    let (dump, _) = read_all(&files, None).unwrap();
     prefix(workload, &progress, &dump).unwrap();
     true
 }
 
 /// A workload whose long write has no zeros ahead, so that only a direct write pads its last block.
 fn with_a_long_write() -> Workload {
-    let put = |index, len| {
-        let entry = Entry::command(vec![7; len].into());
-        let entries = Entries::new(LogIndex(index), Stamp::of(1), [entry]);
-        vec![LogRecord::Put(entries)]
-    };
-    Workload::of(vec![put(1, 600), put(2, 66_000), put(3, 10)])
+    let records = [put(1, 600), put(2, 66_000), put(3, 10)];
+    Workload::of(records.map(|record| vec![record]).into())
 }
 
 #[test]

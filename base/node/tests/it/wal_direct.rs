@@ -3,17 +3,19 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use synod_core::LogIndex;
 use synod_core::io::StorageError;
-use synod_core::machine::{Batch, Rng};
-use synod_core::replicated_log::{Entries, Entry, LogLoad, LogRecord, Stamp};
+use synod_core::machine::Rng;
+use synod_core::replicated_log::Entry;
 use synod_node::wal::sim_files::SimFiles;
 use synod_node::wal::{Directory, Engine, File, OsDirectory, WalConfig};
+use synod_testkit::storage::{load_entries, put, put_entries};
 
 use crate::wal_hooks::{Hooked, Hooks};
-use crate::wal_support::{Workload, config, flat_answer};
+use crate::wal_support::{Workload, config, flat_answer, write};
 
 /// Hooks that offer direct writes, and fail those after the first `limit`.
 #[derive(Clone, Debug)]
@@ -88,21 +90,10 @@ fn direct_writes_and_their_refusal_leave_the_bytes_of_ordinary_writes() {
     }
 }
 
-fn put(index: u64, len: u64) -> Entries {
-    let payload = index
-        .to_le_bytes()
-        .repeat(usize::try_from(len / 8).unwrap());
-    Entries::new(
-        LogIndex(index),
-        Stamp::of(1),
-        [Entry::command(payload.into())],
-    )
-}
-
 #[test]
 fn a_failed_direct_write_is_final() {
     let (mut engine, _) = open(&SimFiles::new(1), 0, io::ErrorKind::Other);
-    let mut write = || engine.write(Batch::from(LogRecord::Put(put(1, 8))));
+    let mut write = || engine.write(put(1, 8).into());
     assert!(matches!(write(), Err(StorageError::Io { .. })));
     assert!(matches!(write(), Err(StorageError::Failed(_))));
 }
@@ -114,14 +105,9 @@ fn reads_through_the_cache_see_each_write_on_a_real_disk() {
     let disk = Arc::new(OsDirectory::new(directory.path()).unwrap());
     let (mut engine, _) = Engine::open(disk.clone(), WalConfig::default()).unwrap();
     for (index, len) in (1..=40).zip([8, 1000, 5000, 70_000].into_iter().cycle()) {
-        let entries = put(index, len);
-        let expected = entries.as_slice()[0].clone();
-        engine.write(Batch::from(LogRecord::Put(entries))).unwrap();
-        let load = LogLoad::Entries {
-            after: LogIndex(index - 1),
-            through: LogIndex(index),
-            max_bytes: usize::MAX,
-        };
+        let expected = Entry::command(u64::to_le_bytes(index).repeat(len / 8).into());
+        write(&mut engine, [put_entries(index, [expected.clone()])]);
+        let load = load_entries(index - 1, index, usize::MAX);
         let (_, loaded) = flat_answer(engine.reader().load(&load).unwrap()).unwrap();
         assert!(loaded[0].2 == expected, "entry {index}");
     }

@@ -1,5 +1,6 @@
 //! Tests of the log with its threads on a real disk.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -9,18 +10,24 @@ use futures::future::{join_all, poll_immediate};
 use synod_core::frame::{read_frame, write_frame};
 use synod_core::io::StorageError;
 use synod_core::machine::Batch;
-use synod_core::replicated_log::{Entries, Entry, LogLoad, LogLoaded, LogRecord, Stamp};
+use synod_core::replicated_log::{Entry, LogLoaded, LogRecord, Stamp};
 use synod_core::{GroupId, LogIndex, Storage};
 use synod_node::wal::{Directory, OsDirectory, Wal, WalConfig};
+use synod_testkit::storage::{load_entries, put_entries};
 
 fn put(index: u64) -> Batch<LogRecord> {
     let entry = Entry::command(Bytes::from(format!("command {index}")));
-    let entries = Entries::new(LogIndex(index), Stamp::of(1), [entry]);
-    Batch::from(LogRecord::Put(entries))
+    put_entries(index, [entry]).into()
 }
 
 fn open(path: &Path) -> Result<Wal, StorageError> {
     Wal::open(path, WalConfig::default()).map(|(wal, _)| wal)
+}
+
+fn on_disk() -> (tempfile::TempDir, Wal) {
+    let directory = tempfile::tempdir().unwrap();
+    let wal = open(directory.path()).unwrap();
+    (directory, wal)
 }
 
 #[test]
@@ -32,11 +39,7 @@ fn a_log_comes_back_as_it_was() {
         for index in 1..=100 {
             wal.write(put(index)).await.unwrap();
         }
-        let load = LogLoad::Entries {
-            after: LogIndex(40),
-            through: LogIndex(42),
-            max_bytes: usize::MAX,
-        };
+        let load = load_entries(40, 42, usize::MAX);
         let Some(LogLoaded::Entries { before, runs }) = wal.load(load).await.unwrap() else {
             panic!("the entries are there");
         };
@@ -55,8 +58,7 @@ fn a_log_comes_back_as_it_was() {
 
 #[test]
 fn a_second_start_on_the_same_directory_is_refused() {
-    let directory = tempfile::tempdir().unwrap();
-    let wal = open(directory.path()).unwrap();
+    let (directory, wal) = on_disk();
     let clone = wal.clone();
     drop(wal);
     let refused = open(directory.path()).map(|_| ());
@@ -68,8 +70,7 @@ fn a_second_start_on_the_same_directory_is_refused() {
 
 #[test]
 fn a_write_happens_although_nobody_waits() {
-    let directory = tempfile::tempdir().unwrap();
-    let wal = open(directory.path()).unwrap();
+    let (directory, wal) = on_disk();
     for index in 1..=50 {
         // The future is dropped at once.
         block_on(poll_immediate(wal.write(put(index))));
@@ -81,8 +82,7 @@ fn a_write_happens_although_nobody_waits() {
 
 #[test]
 fn writes_that_wait_together_share_a_sync() {
-    let directory = tempfile::tempdir().unwrap();
-    let wal = open(directory.path()).unwrap();
+    let (_directory, wal) = on_disk();
     let writes = (1..=500).map(|index| wal.write(put(index)));
     let done = block_on(join_all(writes));
     assert!(done.iter().all(Result::is_ok));
@@ -93,8 +93,7 @@ fn writes_that_wait_together_share_a_sync() {
 
 #[test]
 fn another_group_and_a_later_version_are_refused() {
-    let directory = tempfile::tempdir().unwrap();
-    let wal = open(directory.path()).unwrap();
+    let (directory, wal) = on_disk();
     block_on(wal.write(put(1))).unwrap();
     drop(wal);
 
@@ -133,8 +132,7 @@ fn another_group_and_a_later_version_are_refused() {
 #[test]
 fn files_are_for_their_owner_only() {
     use std::os::unix::fs::PermissionsExt;
-    let directory = tempfile::tempdir().unwrap();
-    let wal = open(directory.path()).unwrap();
+    let (directory, wal) = on_disk();
     block_on(wal.write(put(1))).unwrap();
     for entry in fs::read_dir(directory.path()).unwrap() {
         let mode = entry.unwrap().metadata().unwrap().permissions().mode();
@@ -167,8 +165,6 @@ fn a_file_holds_what_was_written_until_it_is_removed() {
 fn no_two_random_numbers_are_the_same() {
     let directory = tempfile::tempdir().unwrap();
     let disk = OsDirectory::new(directory.path()).unwrap();
-    let mut drawn: Vec<u64> = (0..100).map(|_| disk.random()).collect();
-    drawn.sort_unstable();
-    drawn.dedup();
+    let drawn: BTreeSet<u64> = (0..100).map(|_| disk.random()).collect();
     assert_eq!(drawn.len(), 100);
 }

@@ -5,37 +5,31 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use synod_core::frame::{read_frame, write_frame};
+use synod_core::frame::write_frame;
 use synod_core::io::StorageError;
 use synod_core::machine::Batch;
-use synod_core::replicated_log::{
-    Entries, Entry, LogDisposition, LogLoad, LogLoaded, LogRecord, SnapshotSource, Stamp,
-};
+use synod_core::replicated_log::SnapshotSource::Received;
+use synod_core::replicated_log::{Entries, Entry, LogLoaded, LogRecord};
 use synod_core::{Encode, GroupId, LogIndex};
 use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_node::wal::{Engine, OpenReport, WalConfig};
+use synod_sim::test_shard;
+use synod_testkit::cases;
 use synod_testkit::records::{snapshot_id, snapshot_meta, stage};
+use synod_testkit::storage::{activate, load_chunk, load_entries, put, put_entries};
 
-use crate::wal_support::open;
+use crate::wal_support::{append, close, frames, fresh, open, write};
 
 const FIRST: &str = "log-0000000000000001.wal";
 const SECOND: &str = "log-0000000000000002.wal";
 const SNAPSHOT: &str = "snapshot-0000000000000001.dat";
 
-fn put(first: u64, lengths: &[usize]) -> LogRecord {
-    let entries = lengths
-        .iter()
-        .map(|len| Entry::command(vec![7; *len].into()));
-    LogRecord::Put(Entries::new(LogIndex(first), Stamp::of(1), entries))
+fn put_three(first: u64, len: usize) -> LogRecord {
+    put_entries(first, vec![Entry::command(vec![7; len].into()); 3])
 }
 
 fn state(len: usize) -> LogRecord {
     LogRecord::State(vec![7; len].into())
-}
-
-fn write(engine: &mut Engine, records: impl IntoIterator<Item = LogRecord>) {
-    engine.write(records.into_iter().collect()).unwrap();
-    engine.collect().unwrap();
 }
 
 /// Opens a log with segments of the default length.
@@ -43,18 +37,10 @@ fn open_wide(files: &SimFiles) -> (Engine, OpenReport) {
     Engine::open(Arc::new(files.clone()), WalConfig::default()).unwrap()
 }
 
-/// Returns the ranges of the frames after the magic: the header, then the records.
-fn frames(bytes: &[u8]) -> Vec<Range<usize>> {
-    let mut rest = Bytes::copy_from_slice(&bytes[8..]);
-    let mut frames = Vec::new();
-    loop {
-        let start = bytes.len() - rest.len();
-        let limit = rest.len();
-        if read_frame(&mut rest, limit).is_err() {
-            return frames;
-        }
-        frames.push(start..bytes.len() - rest.len());
-    }
+fn fresh_wide() -> (SimFiles, Engine) {
+    let files = SimFiles::new(1);
+    let (engine, _) = open_wide(&files);
+    (files, engine)
 }
 
 /// Returns the present frames of a file.
@@ -62,14 +48,13 @@ fn frames_of(files: &SimFiles, name: &str) -> Vec<Range<usize>> {
     frames(&files.contents(name))
 }
 
-/// Returns the number of operations of a kind on a file while `act` runs.
-fn count(files: &SimFiles, kind: &str, name: &str, act: impl FnOnce()) -> usize {
+/// Returns the number of operations of a kind on a file while `act` runs, and its result.
+fn count<T>(files: &SimFiles, kind: &str, name: &str, act: impl FnOnce() -> T) -> (usize, T) {
     let before = usize::try_from(files.operations()).unwrap();
-    act();
-    let trace = files.trace();
-    let done = trace[before..].iter();
-    done.filter(|operation| operation.kind == kind && operation.name == name)
-        .count()
+    let result = act();
+    let mut done = files.trace().split_off(before);
+    done.retain(|operation| operation.kind == kind && operation.name == name);
+    (done.len(), result)
 }
 
 fn size(files: &SimFiles, name: &str) -> u64 {
@@ -87,12 +72,11 @@ fn damage<T>(outcome: Result<T, StorageError>) -> (String, u64) {
 
 #[test]
 fn a_batch_costs_one_write_and_one_sync() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
+    let (files, mut engine) = fresh();
     let records = engine.stats().records;
     for (kind, expected) in [("write", 1), ("sync", 1)] {
-        let batch = [state(10), put(1, &[10, 10, 10]), state(10)];
-        let done = count(&files, kind, FIRST, || write(&mut engine, batch));
+        let batch = [state(10), put_three(1, 10), state(10)];
+        let (done, ()) = count(&files, kind, FIRST, || write(&mut engine, batch));
         assert_eq!(done, expected, "{kind}");
     }
     // Three short entries are one record.
@@ -101,10 +85,9 @@ fn a_batch_costs_one_write_and_one_sync() {
 
 #[test]
 fn a_long_batch_is_encoded_a_mebibyte_at_a_time() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open_wide(&files);
+    let (files, mut engine) = fresh_wide();
     let batch = [state(400 << 10), state(400 << 10), state(400 << 10)];
-    let done = count(&files, "write", FIRST, || write(&mut engine, batch));
+    let (done, ()) = count(&files, "write", FIRST, || write(&mut engine, batch));
     assert_eq!(done, 2, "two of them fit in a mebibyte");
     let (engine, _) = open_wide(&files.kill());
     assert_eq!(engine.restored().unwrap().state.unwrap().len(), 400 << 10);
@@ -112,17 +95,16 @@ fn a_long_batch_is_encoded_a_mebibyte_at_a_time() {
 
 #[test]
 fn short_writes_are_filled_ahead_for_and_long_ones_are_not() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
-    write(&mut engine, [put(1, &[10])]);
+    let (files, mut engine) = fresh();
+    write(&mut engine, [put(1, 10)]);
     assert_eq!(size(&files, FIRST), 4096);
     // A write within the zeros does not extend the file.
-    write(&mut engine, [put(2, &[10])]);
+    write(&mut engine, [put(2, 10)]);
     assert_eq!(size(&files, FIRST), 4096);
-    write(&mut engine, [put(3, &[3800])]);
+    write(&mut engine, [put(3, 3800)]);
     assert_eq!(size(&files, FIRST), 8192);
     // The next segment begins with one long write, and the previous one is truncated.
-    write(&mut engine, [put(4, &[70_000])]);
+    write(&mut engine, [put(4, 70_000)]);
     let end = |name| frames_of(&files, name).last().unwrap().end as u64;
     assert_eq!(size(&files, FIRST), end(FIRST));
     assert_eq!(size(&files, SECOND), end(SECOND));
@@ -130,14 +112,13 @@ fn short_writes_are_filled_ahead_for_and_long_ones_are_not() {
 
 #[test]
 fn the_room_ahead_of_a_usual_segment_is_256_kib() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open_wide(&files);
-    write(&mut engine, [put(1, &[10])]);
+    let (files, mut engine) = fresh_wide();
+    write(&mut engine, [put(1, 10)]);
     assert_eq!(size(&files, FIRST), 256 << 10);
     // A record of just under 64 KiB is short. With the header of its frame the other one is long.
-    write(&mut engine, [put(2, &[(64 << 10) - 100])]);
+    write(&mut engine, [put(2, (64 << 10) - 100)]);
     assert_eq!(size(&files, FIRST), 256 << 10);
-    write(&mut engine, [put(3, &[1 << 20])]);
+    write(&mut engine, [put(3, 1 << 20)]);
     let end = frames_of(&files, FIRST).last().unwrap().end as u64;
     assert_eq!(size(&files, FIRST), end);
 }
@@ -146,14 +127,12 @@ fn the_room_ahead_of_a_usual_segment_is_256_kib() {
 /// that also has a long record from before the restart is full.
 #[test]
 fn only_a_segment_that_holds_records_is_left_for_the_next() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
+    let (files, mut engine) = fresh();
     write(&mut engine, [state(5000)]);
     drop(engine);
     let (mut engine, _) = open(&files.kill(), None).unwrap();
-    let files = SimFiles::clone(&files);
     let begun = engine.stats().segments;
-    write(&mut engine, [put(1, &[10])]);
+    write(&mut engine, [put(1, 10)]);
     assert_eq!(engine.stats().segments, begun);
     drop(engine);
 
@@ -161,15 +140,13 @@ fn only_a_segment_that_holds_records_is_left_for_the_next() {
     let (mut engine, _) = open(&other, None).unwrap();
     // The record is written without a proof that it is durable, so the next start writes it again.
     other.fault_at(other.operations() + 1, Fault::Fail);
-    let whole = other.fork();
     engine.write(Batch::from(state(5000))).unwrap_err();
-    drop((engine, whole));
+    drop(engine);
     let (mut engine, report) = open(&other.kill(), None).unwrap();
     assert_eq!(report.records, 1);
     let begun = engine.stats().segments;
-    write(&mut engine, [put(1, &[10])]);
+    write(&mut engine, [put(1, 10)]);
     assert_eq!(engine.stats().segments, begun + 1);
-    drop(files);
 }
 
 #[test]
@@ -178,9 +155,7 @@ fn a_start_counts_what_it_has_read() {
     let (mut engine, report) = open(&files, None).unwrap();
     assert!(report.created);
     assert_eq!((report.segments, report.records, report.bytes), (0, 0, 0));
-    for index in 1..=6 {
-        write(&mut engine, [put(index, &[1000])]);
-    }
+    append(&mut engine, 6, 1000);
     let (_, report) = open(&files.kill(), None).unwrap();
     let records: Vec<usize> = [FIRST, SECOND]
         .iter()
@@ -196,12 +171,10 @@ fn a_start_counts_what_it_has_read() {
 
 #[test]
 fn a_repair_says_exactly_what_was_cut() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
-    write(&mut engine, [put(1, &[10])]);
-    write(&mut engine, [put(2, &[10]), put(3, &[10]), state(20)]);
-    drop(engine);
-    let files = files.kill();
+    let (files, mut engine) = fresh();
+    write(&mut engine, [put(1, 10)]);
+    write(&mut engine, [put(2, 10), put(3, 10), state(20)]);
+    let files = close(engine, &files);
     files.lose("durable");
     let frames = frames_of(&files, FIRST);
     let (bad, last) = (frames[3].clone(), frames[4].clone());
@@ -224,14 +197,12 @@ fn a_repair_says_exactly_what_was_cut() {
 #[test]
 fn a_repair_of_a_put_in_parts_counts_all_of_them() {
     for torn in [false, true] {
-        let files = SimFiles::new(1);
-        let (mut engine, _) = open(&files, None).unwrap();
-        write(&mut engine, [put(1, &[10])]);
+        let (files, mut engine) = fresh();
+        write(&mut engine, [put(1, 10)]);
         files.fault_at(files.operations() + 1, Fault::Fail);
-        let long = put(2, &[3000, 3000, 3000]);
+        let long = put_three(2, 3000);
         engine.write(Batch::from(long)).unwrap_err();
-        drop(engine);
-        let files = files.kill();
+        let files = close(engine, &files);
         let frames = frames_of(&files, FIRST);
         assert_eq!(frames.len(), 5);
         // The last part is bad or missing.
@@ -259,9 +230,7 @@ fn a_start_says_whether_it_could_tell_damage_from_a_torn_end() {
     let log = |seed| {
         let files = SimFiles::new(seed);
         let (mut engine, _) = open(&files, None).unwrap();
-        for index in 1..=seed {
-            write(&mut engine, [put(index, &[10])]);
-        }
+        append(&mut engine, seed, 10);
         drop(engine);
         files.kill()
     };
@@ -288,12 +257,10 @@ fn a_start_says_whether_it_could_tell_damage_from_a_torn_end() {
 /// of one leaves the other, and the newest slot is never overwritten.
 #[test]
 fn the_note_of_what_is_durable_has_two_places() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
-    write(&mut engine, [put(1, &[10])]);
-    write(&mut engine, [put(2, &[10])]);
-    drop(engine);
-    let files = files.kill();
+    let (files, mut engine) = fresh();
+    write(&mut engine, [put(1, 10)]);
+    write(&mut engine, [put(2, 10)]);
+    let files = close(engine, &files);
     let before = files.contents("durable");
     let place = |bytes: &[u8], at: usize| bytes[at..(at + 41).min(bytes.len())].to_vec();
     for at in [0, 4096] {
@@ -314,18 +281,14 @@ fn the_note_of_what_is_durable_has_two_places() {
     only.flip("durable", 4096 - newest + 20, 0);
     let bad = frames_of(&only, FIRST)[2].start as u64;
     only.flip(FIRST, bad + 20, 0);
-    assert!(matches!(
-        open(&only, None),
-        Err(StorageError::Corrupt { .. })
-    ));
+    damage(open(&only, None));
 }
 
 /// After a log was closed, its watermark is exact even after a loss of power.
 #[test]
 fn a_closed_log_proves_its_last_record_after_a_loss_of_power() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
-    write(&mut engine, [put(1, &[10])]);
+    let (files, mut engine) = fresh();
+    write(&mut engine, [put(1, 10)]);
     let open_still = files.fork();
     drop(engine);
     let last = frames_of(&files, FIRST)[1].start as u64;
@@ -353,11 +316,9 @@ fn what_is_left_of_a_log_without_segments_is_refused() {
         "it never held anything"
     );
 
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
+    let (files, mut engine) = fresh();
     write(&mut engine, [staged(1, 0, "abc")]);
-    drop(engine);
-    let files = files.kill();
+    let files = close(engine, &files);
     files.lose(FIRST);
     assert_eq!(damage(open(&files, None)), ("sim/durable".into(), 0));
     files.lose("durable");
@@ -365,31 +326,17 @@ fn what_is_left_of_a_log_without_segments_is_refused() {
 }
 
 fn staged(index: u64, offset: u64, chunk: impl Into<Bytes>) -> LogRecord {
-    stage(
-        SnapshotSource::Received,
-        snapshot_id(1, index),
-        offset,
-        chunk,
-    )
+    stage(Received, snapshot_id(1, index), offset, chunk)
 }
 
 /// Damage that happens while the log is open is reported when the bytes are read, with the present
 /// name of the segment and the record.
 #[test]
 fn damage_that_comes_later_is_named_by_the_read() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
-    for index in 1..=3 {
-        write(&mut engine, [put(index, &[10])]);
-    }
+    let (files, mut engine) = fresh();
+    append(&mut engine, 3, 10);
     let frames = frames_of(&files, FIRST);
-    let load = |engine: &Engine| {
-        engine.reader().load(&LogLoad::Entries {
-            after: LogIndex::START,
-            through: LogIndex(3),
-            max_bytes: usize::MAX,
-        })
-    };
+    let load = |engine: &Engine| engine.reader().load(&load_entries(0, 3, usize::MAX));
     let Some(LogLoaded::Entries { runs, .. }) = load(&engine).unwrap() else {
         panic!("the entries are there");
     };
@@ -402,8 +349,7 @@ fn damage_that_comes_later_is_named_by_the_read() {
 
 #[test]
 fn a_refused_record_names_the_segment() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
+    let (_, mut engine) = fresh();
     let refused = engine.write(Batch::from(staged(1, 7, "x"))).unwrap_err();
     let StorageError::Io {
         operation,
@@ -422,11 +368,8 @@ fn a_refused_record_names_the_segment() {
 #[test]
 fn to_remove_what_is_gone_is_no_failure_and_any_other_is() {
     for fault in [false, true] {
-        let files = SimFiles::new(1);
-        let (mut engine, _) = open(&files, None).unwrap();
-        for index in 1..=6 {
-            write(&mut engine, [put(index, &[1000])]);
-        }
+        let (files, mut engine) = fresh();
+        append(&mut engine, 6, 1000);
         engine
             .write(Batch::from(LogRecord::Truncate { from: LogIndex(1) }))
             .unwrap();
@@ -444,11 +387,9 @@ fn to_remove_what_is_gone_is_no_failure_and_any_other_is() {
 /// cause that, so it is cut. If it is of this segment and out of order, it is damage.
 #[test]
 fn a_whole_record_that_does_not_belong_is_cut_or_named() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
+    let (files, mut engine) = fresh();
     write(&mut engine, [state(5)]);
-    drop(engine);
-    let files = files.kill();
+    let files = close(engine, &files);
     let bytes = files.contents(FIRST);
     let last = frames(&bytes)[1].clone();
     let salt = u32::from_le_bytes(bytes[last.start + 29..last.start + 33].try_into().unwrap());
@@ -484,11 +425,8 @@ fn a_whole_record_that_does_not_belong_is_cut_or_named() {
 /// A log longer than a single read of a start, with records across the boundaries.
 #[test]
 fn a_segment_of_several_mebibytes_reads_back() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open_wide(&files);
-    for index in 1..=12 {
-        write(&mut engine, [put(index, &[300_001])]);
-    }
+    let (files, mut engine) = fresh_wide();
+    append(&mut engine, 12, 300_001);
     let before = engine.restored().unwrap();
     drop(engine);
     let (engine, report) = open_wide(&files.kill());
@@ -499,15 +437,13 @@ fn a_segment_of_several_mebibytes_reads_back() {
 /// A torn end that is longer than a single search.
 #[test]
 fn a_long_torn_end_is_cut_to_its_last_byte() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open_wide(&files);
+    let (files, mut engine) = fresh_wide();
     write(&mut engine, [state(3)]);
     write(
         &mut engine,
         [state(5), state(1 << 20), state(900 << 10), state(600 << 10)],
     );
-    drop(engine);
-    let files = files.kill();
+    let files = close(engine, &files);
     files.lose("durable");
     let frames = frames_of(&files, FIRST);
     files.flip(FIRST, frames[2].start as u64 + 20, 0);
@@ -523,21 +459,18 @@ fn a_long_torn_end_is_cut_to_its_last_byte() {
 #[test]
 fn a_record_far_behind_proves_that_a_bad_one_was_durable() {
     // The header of the proof begins `before` bytes before the boundary.
-    for before in [0, 1, 10, 20, 32, 33, 34] {
-        let files = SimFiles::new(1);
-        let (mut engine, _) = open_wide(&files);
+    for before in test_shard(cases!(4, 1), [0, 1, 10, 20, 32, 33, 34]) {
+        let (files, mut engine) = fresh_wide();
         write(&mut engine, [state(5)]);
         let bad = frames_of(&files, FIRST)[1].clone();
         drop(engine);
         // A record of the same batch as the bad one is not a proof.
         let overhead = bad.len() - 5;
         let fill = (1 << 20) - before - bad.len() - overhead;
-        let files = SimFiles::new(1);
-        let (mut engine, _) = open_wide(&files);
+        let (files, mut engine) = fresh_wide();
         write(&mut engine, [state(5), state(fill)]);
         write(&mut engine, [state(6)]);
-        drop(engine);
-        let files = files.kill();
+        let files = close(engine, &files);
         files.lose("durable");
         let frames = frames_of(&files, FIRST);
         assert_eq!(frames[3].start, bad.start + (1 << 20) - before);
@@ -560,29 +493,17 @@ fn a_record_far_behind_proves_that_a_bad_one_was_durable() {
 /// the current snapshot, and all of a snapshot that is still being received.
 #[test]
 fn a_start_checks_the_contents_of_a_snapshot_only_while_it_is_received() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open_wide(&files);
+    let (files, mut engine) = fresh_wide();
     let contents: Vec<u8> = (0..600 << 10).map(|at: u32| (at / 7) as u8).collect();
     write(&mut engine, [staged(9, 0, contents.clone())]);
-    drop(engine);
-    let files = files.kill();
-    let mut opened = None;
-    let reads = count(&files, "read", SNAPSHOT, || {
-        opened = Some(open_wide(&files))
-    });
+    let files = close(engine, &files);
+    let (reads, (mut engine, _)) = count(&files, "read", SNAPSHOT, || open_wide(&files));
     assert_eq!(reads, 1 + 2 * 3);
-    let (mut engine, _) = opened.unwrap();
     let meta = snapshot_meta(snapshot_id(1, 9), Bytes::new(), contents.len() as u64);
-    let log = LogDisposition::Keep;
-    write(&mut engine, [LogRecord::Activate { meta, log }]);
-    drop(engine);
-    let files = files.kill();
-    let mut opened = None;
-    let reads = count(&files, "read", SNAPSHOT, || {
-        opened = Some(open_wide(&files))
-    });
+    write(&mut engine, [activate(meta)]);
+    let files = close(engine, &files);
+    let (reads, (engine, _)) = count(&files, "read", SNAPSHOT, || open_wide(&files));
     assert_eq!(reads, 1 + 3);
-    let (engine, _) = opened.unwrap();
     for (offset, max_bytes) in [
         (0, 10),
         (1000, 256 << 10),
@@ -592,11 +513,7 @@ fn a_start_checks_the_contents_of_a_snapshot_only_while_it_is_received() {
         ((600 << 10) - 3, 10),
         (600 << 10, 10),
     ] {
-        let load = LogLoad::Snapshot {
-            id: snapshot_id(1, 9),
-            offset: offset as u64,
-            max_bytes,
-        };
+        let load = load_chunk(snapshot_id(1, 9), offset as u64, max_bytes);
         let Some(LogLoaded::Snapshot { chunk, .. }) = engine.reader().load(&load).unwrap() else {
             panic!("the snapshot is current");
         };
@@ -605,8 +522,7 @@ fn a_start_checks_the_contents_of_a_snapshot_only_while_it_is_received() {
     }
     // A damaged length makes later positions wrong, and the error still names the damaged piece.
     let piece = frames_of(&files, SNAPSHOT)[2].start as u64;
-    drop(engine);
-    let files = files.kill();
+    let files = close(engine, &files);
     files.flip(SNAPSHOT, piece, 1);
     assert_eq!(
         damage(Engine::open(Arc::new(files), WalConfig::default())),
@@ -617,11 +533,9 @@ fn a_start_checks_the_contents_of_a_snapshot_only_while_it_is_received() {
 /// A whole piece with a correct checksum from another group is not valid in this snapshot.
 #[test]
 fn a_piece_of_another_group_is_refused_when_it_is_read() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
+    let (files, mut engine) = fresh();
     let meta = snapshot_meta(snapshot_id(1, 9), Bytes::new(), 3);
-    let log = LogDisposition::Keep;
-    let batch = [staged(9, 0, "abc"), LogRecord::Activate { meta, log }];
+    let batch = [staged(9, 0, "abc"), activate(meta)];
     write(&mut engine, batch);
     let bytes = files.contents(SNAPSHOT);
     let piece = frames(&bytes)[1].clone();
@@ -629,11 +543,7 @@ fn a_piece_of_another_group_is_refused_when_it_is_read() {
     write_frame(GroupId(5), &mut strange, |out| {
         out.extend_from_slice(&bytes[piece.start + 17..piece.end]);
     });
-    let load = LogLoad::Snapshot {
-        id: snapshot_id(1, 9),
-        offset: 0,
-        max_bytes: 3,
-    };
+    let load = load_chunk(snapshot_id(1, 9), 0, 3);
     assert!(engine.reader().load(&load).unwrap().is_some());
     files.put(SNAPSHOT, &strange);
     let here = (format!("sim/{SNAPSHOT}"), piece.start as u64);

@@ -5,14 +5,16 @@ use std::fmt;
 use std::sync::{Arc, Mutex};
 
 use synod_core::LogIndex;
-use synod_core::machine::Batch;
-use synod_core::replicated_log::{Entries, Entry, LogLoad, LogRecord, SnapshotSource, Stamp};
+use synod_core::replicated_log::SnapshotSource::Taken;
 use synod_node::wal::sim_files::SimFiles;
 use synod_node::wal::{Engine, WalConfig};
-use synod_testkit::records::{snapshot_id, stage, whole_snapshot};
+use synod_testkit::records::{snapshot_id, stage};
+use synod_testkit::storage::{load_entries, put};
 
 use crate::wal_hooks::{Hooked, Hooks};
-use crate::wal_support::{Dump, SEGMENT, config, open};
+use crate::wal_support::{
+    Dump, SEGMENT, append, close, config, fresh, last_index, open, snapshot, write,
+};
 
 type Act = Box<dyn FnOnce() + Send>;
 
@@ -46,27 +48,6 @@ impl Hooks for Watch {
     }
 }
 
-fn put(index: u64, len: usize) -> LogRecord {
-    let entry = Entry::command(vec![7; len].into());
-    LogRecord::Put(Entries::new(LogIndex(index), Stamp::of(1), [entry]))
-}
-
-/// Takes a snapshot of `size` bytes and compacts the log through `index`.
-fn snapshot(index: u64, size: usize) -> Batch<LogRecord> {
-    let id = snapshot_id(1, index);
-    let mut batch = Batch::from_iter(whole_snapshot(SnapshotSource::Taken, id, vec![8; size]));
-    batch.push(LogRecord::Compact {
-        through: LogIndex(index),
-        stamp: Stamp::of(1),
-    });
-    batch
-}
-
-fn write(engine: &mut Engine, batch: impl Into<Batch<LogRecord>>) {
-    engine.write(batch.into()).unwrap();
-    engine.collect().unwrap();
-}
-
 /// Fills the disk completely.
 fn fill(files: &SimFiles) {
     files.set_capacity(files.files().iter().map(|(_, size)| size).sum());
@@ -78,7 +59,7 @@ fn a_log_of_many_short_lives_has_few_files_open() {
     let mut files = SimFiles::new(1);
     for life in 1..=LIVES {
         let (mut engine, _) = open(&files, None).unwrap();
-        write(&mut engine, put(life, SEGMENT as usize / 2));
+        write(&mut engine, [put(life, SEGMENT as usize / 2)]);
         drop(engine);
         files = files.kill();
     }
@@ -86,13 +67,13 @@ fn a_log_of_many_short_lives_has_few_files_open() {
     let files = Hooked(files, watched.clone());
     let (mut engine, report) = Engine::open(Arc::new(files), config(None)).unwrap();
     assert_eq!(report.segments, LIVES);
-    write(&mut engine, put(LIVES + 1, 10));
+    write(&mut engine, [put(LIVES + 1, 10)]);
     // Reads all entries one by one.
     Dump::of_log(&engine.reader()).unwrap();
     let most = *watched.most.lock().unwrap();
     assert!(most <= 12, "{most} files were open");
     // An open segment would keep its space after it is deleted.
-    write(&mut engine, snapshot(LIVES, 10));
+    write(&mut engine, snapshot(Taken, LIVES, 10));
     let left = Arc::strong_count(&watched.open) - 2;
     assert!(left <= 4, "{left} files are open");
 }
@@ -104,22 +85,16 @@ fn an_answer_is_looked_up_again_if_its_segments_are_deleted_meanwhile() {
     // A start reads the whole log.
     let config = WalConfig::builder().segment_bytes(SEGMENT).build().unwrap();
     let (mut engine, _) = Engine::open(Arc::new(files), config).unwrap();
-    for index in 1..=20 {
-        write(&mut engine, put(index, 1000));
-    }
+    append(&mut engine, 20, 1000);
     let reader = engine.reader();
     let engine = Arc::new(Mutex::new(engine));
     let before_next_read = |through: u64| {
         let engine = Arc::clone(&engine);
-        let compact = move || write(&mut engine.lock().unwrap(), snapshot(through, 10));
+        let compact = move || write(&mut engine.lock().unwrap(), snapshot(Taken, through, 10));
         *watched.before_read.lock().unwrap() = Some(Box::new(compact));
     };
     let load = |after| {
-        let load = LogLoad::Entries {
-            after: LogIndex(after),
-            through: LogIndex(20),
-            max_bytes: usize::MAX,
-        };
+        let load = load_entries(after, 20, usize::MAX);
         reader.load(&load).unwrap()
     };
     before_next_read(10);
@@ -132,31 +107,24 @@ fn an_answer_is_looked_up_again_if_its_segments_are_deleted_meanwhile() {
 
 #[test]
 fn a_start_on_a_full_disk_first_deletes_a_snapshot_that_was_not_finished() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
-    write(&mut engine, put(1, 10));
-    let chunk = stage(SnapshotSource::Taken, snapshot_id(1, 1), 0, vec![8; 9000]);
-    write(&mut engine, chunk);
-    drop(engine);
-    let files = files.kill();
+    let (files, mut engine) = fresh();
+    write(&mut engine, [put(1, 10)]);
+    let chunk = stage(Taken, snapshot_id(1, 1), 0, vec![8; 9000]);
+    write(&mut engine, [chunk]);
+    let files = close(engine, &files);
     fill(&files);
-    let (engine, _) = open(&files, None).unwrap();
-    assert_eq!(engine.restored().unwrap().last(), LogIndex(1));
+    assert_eq!(last_index(&files), LogIndex(1));
 }
 
 #[test]
 fn a_start_on_a_full_disk_first_deletes_what_the_last_snapshot_replaces() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
-    for index in 1..=20 {
-        write(&mut engine, put(index, 1000));
-    }
-    write(&mut engine, snapshot(9, 3000));
+    let (files, mut engine) = fresh();
+    append(&mut engine, 20, 1000);
+    write(&mut engine, snapshot(Taken, 9, 3000));
     // The process ends before it deletes anything.
-    engine.write(snapshot(20, 10)).unwrap();
+    engine.write(snapshot(Taken, 20, 10)).unwrap();
     let expected = Dump::of_log(&engine.reader()).unwrap();
-    drop(engine);
-    let files = files.kill();
+    let files = close(engine, &files);
     fill(&files);
     let (engine, _) = open(&files, None).unwrap();
     assert_eq!(Dump::of_log(&engine.reader()).unwrap(), expected);

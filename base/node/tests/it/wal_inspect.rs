@@ -6,32 +6,28 @@ use std::sync::Arc;
 use synod_core::LogIndex;
 use synod_core::io::StorageError;
 use synod_core::machine::Rng;
-use synod_core::replicated_log::{
-    Entries, Entry, LogDisposition, LogRecord, SnapshotMeta, SnapshotSource, Stamp,
-};
+use synod_core::replicated_log::{Entry, SnapshotSource};
 use synod_node::wal::sim_files::Fault;
 use synod_node::wal::{self, Engine, Inspection, OsDirectory, WalConfig};
-use synod_testkit::records::{snapshot_id, stage};
+use synod_testkit::cases;
+use synod_testkit::records::{snapshot_id, whole_snapshot};
+use synod_testkit::storage::put_entries;
 
-use crate::wal_support::{Workload, config, flat, open, sim_files};
+use crate::wal_support::{Workload, config, flat, open, sim_files, write};
 
 #[test]
 fn an_inspection_after_a_crash_agrees_with_the_next_start_and_changes_no_byte() {
     let mut torn = 0;
-    for seed in 0..200 {
+    for seed in 0..cases!(40, 200) {
         let (files, mut rng) = (sim_files(seed), Rng::new(seed));
         let (mut engine, _) = open(&files, None).unwrap();
         files.fault_at(files.operations() + rng.below(80), Fault::Crash);
         Workload::random(seed, 20).run(&mut engine);
         let files = files.power_loss(&mut rng);
         let image = || {
-            Vec::from_iter(
-                files
-                    .files()
-                    .into_iter()
-                    .filter(|(name, _)| name != "lock")
-                    .map(|(name, _)| (files.contents(&name), name)),
-            )
+            let mut all = files.files();
+            all.retain(|(name, _)| name != "lock");
+            Vec::from_iter(all.into_iter().map(|file| (files.contents(&file.0), file)))
         };
         let (before, copy) = (image(), files.fork());
 
@@ -68,25 +64,9 @@ fn damage_in_a_record_or_a_snapshot_is_named_with_its_file_and_offset() {
     let verify = || wal::verify(&dir, config(None));
     let directory = Arc::new(OsDirectory::new(&dir).unwrap());
     let (mut engine, _) = Engine::open(directory, config(None)).unwrap();
-    let (stamp, entry) = (Stamp::of(1), Entry::command("needle".into()));
-    let put = |first| LogRecord::Put(Entries::new(LogIndex(first), stamp, vec![entry.clone(); 3]));
-    let id = snapshot_id(1, 1);
-    let meta = SnapshotMeta {
-        id,
-        stamp,
-        config: "".into(),
-        size: 6,
-    };
-    let records = [
-        put(1),
-        put(7),
-        stage(SnapshotSource::Taken, id, 0, "needle"),
-        LogRecord::Activate {
-            meta,
-            log: LogDisposition::Keep,
-        },
-    ];
-    engine.write(records.into_iter().collect()).unwrap();
+    let put = |first| put_entries(first, vec![Entry::command("needle".into()); 3]);
+    let [stage, activate] = whole_snapshot(SnapshotSource::Taken, snapshot_id(1, 1), "needle");
+    write(&mut engine, [put(1), put(7), stage, activate]);
     assert!(matches!(verify(), Err(StorageError::InUse { .. })));
     drop(engine);
 

@@ -1,36 +1,32 @@
 //! Tests of loads, compared with the reference for their results.
 
-use synod_core::LogIndex;
 use synod_core::machine::{Rng, mix};
-use synod_core::replicated_log::{LogLoad, LogLoaded, MemoryLog};
+use synod_core::replicated_log::{Entry, LogLoad, LogLoaded, MemoryLog};
 use synod_node::wal::Reader;
 use synod_node::wal::sim_files::SimFiles;
+use synod_testkit::cases;
 use synod_testkit::records::snapshot_id;
+use synod_testkit::storage::{load_chunk, load_entries, put_entries};
 
-use crate::wal_support::{Dump, Workload, flat_answer, open};
+use crate::wal_support::{Dump, Workload, flat_answer, fresh, open, write};
 
 fn entries(rng: &mut Rng, image: &MemoryLog) -> LogLoad {
     let last = image.last().0;
     let after = rng.below(last + 2);
-    LogLoad::Entries {
-        after: LogIndex(after),
-        through: LogIndex(rng.within(after.saturating_sub(1), last + 2)),
-        max_bytes: match rng.below(4) {
-            0 => 0,
-            1 => usize::MAX,
-            _ => usize::try_from(rng.below(3000)).unwrap(),
-        },
-    }
+    let through = rng.within(after.saturating_sub(1), last + 2);
+    let max_bytes = match rng.below(4) {
+        0 => 0,
+        1 => usize::MAX,
+        _ => usize::try_from(rng.below(3000)).unwrap(),
+    };
+    load_entries(after, through, max_bytes)
 }
 
 fn piece(rng: &mut Rng, image: &MemoryLog) -> LogLoad {
     let meta = image.snapshot();
     let id = meta.map_or(snapshot_id(0, 1), |meta| meta.id);
-    LogLoad::Snapshot {
-        id,
-        offset: rng.below(meta.map_or(1, |meta| meta.size) + 3),
-        max_bytes: usize::try_from(rng.below(2000)).unwrap(),
-    }
+    let offset = rng.below(meta.map_or(1, |meta| meta.size) + 3);
+    load_chunk(id, offset, usize::try_from(rng.below(2000)).unwrap())
 }
 
 /// Compares the results of random loads.
@@ -46,7 +42,7 @@ fn compare(reader: &Reader, image: &MemoryLog, rng: &mut Rng) {
 
 #[test]
 fn every_load_answers_as_the_image_does() {
-    for seed in 0..20 {
+    for seed in 0..cases!(3, 20) {
         let mut rng = Rng::new(mix(seed, 1));
         let workload = Workload::random(seed, 80);
         let files = SimFiles::new(seed);
@@ -67,18 +63,10 @@ fn every_load_answers_as_the_image_does() {
 /// A loaded payload is a slice of the buffer that was read, not a copy.
 #[test]
 fn payloads_share_the_memory_that_was_read() {
-    use synod_core::machine::Batch;
-    use synod_core::replicated_log::{Entries, Entry, LogRecord, Stamp};
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
+    let (_, mut engine) = fresh();
     let many = (0..10u8).map(|byte| Entry::command(vec![byte; 100].into()));
-    let run = Entries::new(LogIndex(1), Stamp::of(1), many);
-    engine.write(Batch::from(LogRecord::Put(run))).unwrap();
-    let load = LogLoad::Entries {
-        after: LogIndex::START,
-        through: LogIndex(10),
-        max_bytes: usize::MAX,
-    };
+    write(&mut engine, [put_entries(1, many)]);
+    let load = load_entries(0, 10, usize::MAX);
     let Some(LogLoaded::Entries { runs, .. }) = engine.reader().load(&load).unwrap() else {
         panic!("the entries are there");
     };

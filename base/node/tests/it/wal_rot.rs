@@ -4,16 +4,19 @@
 use bytes::{BufMut, BytesMut};
 use synod_core::frame::{read_frame, write_frame};
 use synod_core::io::StorageError;
-use synod_core::machine::{Batch, Rng, mix};
-use synod_core::replicated_log::{Entries, Entry, LogLoad, LogRecord, SnapshotSource, Stamp};
+use synod_core::machine::{Rng, mix};
+use synod_core::replicated_log::{Entries, Entry, LogRecord, SnapshotSource, Stamp};
 use synod_core::{Encode, GroupId, LogIndex};
-use synod_node::wal::sim_files::{Fault, SimFiles};
+use synod_node::wal::sim_files::SimFiles;
 use synod_node::wal::{PlantedBug, Reader};
 use synod_sim::test_shard;
 use synod_testkit::cases;
+use synod_testkit::storage::{load_chunk, load_entries};
 
-use crate::wal_crash::Story;
-use crate::wal_support::{Dump, Progress, Workload, open, open_new_segment, prefix, sim_files};
+use crate::wal_support::{
+    Progress, Workload, close, frames, fresh, open, open_new_segment, prefix, read_all, sim_files,
+    write,
+};
 
 /// The result of opening a log and reading all of it.
 pub(crate) enum Outcome {
@@ -26,25 +29,25 @@ pub(crate) enum Outcome {
     Refused(StorageError),
 }
 
+/// Returns the files of a log that was closed after a workload.
+fn closed_after(workload: &Workload, seed: u64, plant: Option<PlantedBug>) -> SimFiles {
+    let files = sim_files(seed);
+    let (mut engine, _) = open(&files, plant).unwrap();
+    assert_eq!(workload.run(&mut engine).error, None);
+    close(engine, &files)
+}
+
 pub(crate) fn look(
     files: &SimFiles,
     workload: &Workload,
     plant: Option<PlantedBug>,
 ) -> Result<Outcome, String> {
     let all = workload.images.len() - 1;
-    let (engine, report) = match open(files, plant) {
-        Ok(opened) => opened,
+    let (dump, report) = match read_all(files, plant) {
+        Ok(read) => read,
         Err(error) => return Ok(Outcome::Refused(error)),
     };
-    let dump = match Dump::of_log(&engine.reader()) {
-        Ok(dump) => dump,
-        Err(error) => return Ok(Outcome::Refused(error)),
-    };
-    let anything = Progress {
-        acknowledged: 0,
-        attempted: all,
-        error: None,
-    };
+    let anything = Progress::between(0, all);
     let records = prefix(workload, &anything, &dump)?;
     let repaired = report.repaired.is_some();
     Ok(match records == all {
@@ -68,21 +71,9 @@ pub(crate) fn names(error: &StorageError, name: &str, offset: u64) -> bool {
 
 /// Flips bits everywhere in a log that was closed. No record may be lost without an error or a
 /// report.
-pub(crate) fn flip_all(seed: u64, plant: Option<PlantedBug>) -> Result<(), (Story, String)> {
-    let story = |operation| Story {
-        seed,
-        operation,
-        fault: Fault::Crash,
-        plant,
-    };
+pub(crate) fn flip_all(seed: u64, plant: Option<PlantedBug>) -> Result<(), String> {
     let workload = Workload::random(seed, 25);
-    let files = sim_files(seed);
-    let (mut engine, _) = open(&files, plant).map_err(|error| (story(0), error.to_string()))?;
-    if let Some(error) = workload.run(&mut engine).error {
-        return Err((story(0), error.to_string()));
-    }
-    drop(engine);
-    let files = files.kill();
+    let files = closed_after(&workload, seed, plant);
     let mut rng = Rng::new(mix(seed, 7));
     for (name, len) in files.files() {
         let mut offset = rng.below(5);
@@ -101,9 +92,9 @@ pub(crate) fn flip_all(seed: u64, plant: Option<PlantedBug>) -> Result<(), (Stor
                 Err(error) => Some(error),
             };
             if let Some(wrong) = wrong {
-                return Err((story(offset), format!("bit {bit} of {name}: {wrong}")));
+                return Err(format!("seed {seed}, {name}:{offset}.{bit}: {wrong}"));
             }
-            offset += 1 + rng.below(9);
+            offset += 1 + rng.below(cases!(60, 9));
         }
     }
     Ok(())
@@ -112,9 +103,7 @@ pub(crate) fn flip_all(seed: u64, plant: Option<PlantedBug>) -> Result<(), (Stor
 #[test]
 fn a_flipped_bit_changes_nothing_or_is_named() {
     for seed in test_shard(cases!(6, 1), 0..6) {
-        if let Err((story, error)) = flip_all(seed, None) {
-            panic!("{story:?}: {error}");
-        }
+        flip_all(seed, None).unwrap();
     }
 }
 
@@ -123,17 +112,16 @@ fn a_flipped_bit_changes_nothing_or_is_named() {
 fn without_the_watermark_only_the_last_batch_can_pass_for_torn() {
     for seed in 0..cases!(1, 4) {
         let workload = Workload::random(seed, 25);
-        let files = sim_files(seed);
-        let (mut engine, _) = open(&files, None).unwrap();
-        workload.run(&mut engine);
-        drop(engine);
-        let files = files.kill();
+        let files = closed_after(&workload, seed, None);
         files.lose("durable");
         let before_last = workload.images.len() - 1 - workload.batches.last().unwrap().len();
         let mut rng = Rng::new(mix(seed, 8));
         let mut torn = 0;
         for (name, len) in files.files() {
-            for offset in (0..len).filter(|_| rng.chance(200_000)).collect::<Vec<_>>() {
+            for offset in (0..len)
+                .filter(|_| rng.chance(cases!(40_000, 200_000)))
+                .collect::<Vec<_>>()
+            {
                 let damaged = files.fork();
                 damaged.flip(&name, offset, 3);
                 match look(&damaged, &workload, None).unwrap() {
@@ -160,11 +148,7 @@ fn without_the_watermark_only_the_last_batch_can_pass_for_torn() {
 fn a_lost_file_is_named() {
     for seed in 0..6 {
         let workload = Workload::random(seed, 40);
-        let files = sim_files(seed);
-        let (mut engine, _) = open(&files, None).unwrap();
-        workload.run(&mut engine);
-        drop(engine);
-        let files = files.kill();
+        let files = closed_after(&workload, seed, None);
         let taken = workload
             .images
             .last()
@@ -197,11 +181,7 @@ fn a_lost_file_is_named() {
 fn a_cut_file_is_named() {
     for seed in 0..cases!(1, 4) {
         let workload = Workload::random(seed, 25);
-        let files = sim_files(seed);
-        let (mut engine, _) = open(&files, None).unwrap();
-        workload.run(&mut engine);
-        drop(engine);
-        let files = files.kill();
+        let files = closed_after(&workload, seed, None);
         let mut rng = Rng::new(mix(seed, 9));
         for (name, len) in files.files() {
             for cut in (0..len).filter(|_| rng.chance(30_000)).collect::<Vec<_>>() {
@@ -234,15 +214,11 @@ fn a_forged_record_inside_a_payload_is_no_evidence() {
             LogRecord::State("forged".into()).encode(out);
         });
     }
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
-    engine
-        .write(Batch::from(LogRecord::State("kept".into())))
-        .unwrap();
+    let (files, mut engine) = fresh();
+    write(&mut engine, [LogRecord::State("kept".into())]);
     let torn = LogRecord::State(forged.freeze());
-    engine.write(Batch::from(torn)).unwrap();
-    drop(engine);
-    let files = files.kill();
+    write(&mut engine, [torn]);
+    let files = close(engine, &files);
     files.lose("durable");
     let name = "log-0000000000000001.wal";
     let bytes = files.contents(name);
@@ -263,7 +239,7 @@ fn a_file_of_another_log_is_refused() {
     for files in [&one, &other] {
         let (mut engine, _) = open(files, None).unwrap();
         let entries = Entries::new(LogIndex(1), Stamp::of(1), [Entry::blank()]);
-        engine.write(Batch::from(LogRecord::Put(entries))).unwrap();
+        write(&mut engine, [LogRecord::Put(entries)]);
     }
     let (one, other) = (one.kill(), other.kill());
     drop(open_new_segment(&one, None).unwrap());
@@ -280,14 +256,10 @@ fn a_file_of_another_log_is_refused() {
 #[test]
 fn mangled_files_are_read_or_refused() {
     let mut refused = 0;
-    for seed in 0..500 {
+    for seed in 0..cases!(50, 500) {
         let mut rng = Rng::new(mix(seed, 10));
         let workload = Workload::random(seed % 10, 15);
-        let files = sim_files(seed);
-        let (mut engine, _) = open(&files, None).unwrap();
-        workload.run(&mut engine);
-        drop(engine);
-        let files = files.kill();
+        let files = closed_after(&workload, seed, None);
         for (name, _) in files.files() {
             if rng.chance(400_000) {
                 let mut bytes = files.contents(&name);
@@ -300,32 +272,22 @@ fn mangled_files_are_read_or_refused() {
             Err(_) => 1,
         };
     }
-    assert!(refused > 100, "{refused}");
+    assert!(refused > cases!(10, 100), "{refused}");
 }
 
 /// Reads both ends of each run, because damaged runs may claim any length.
 fn read_some(reader: &Reader) -> Result<(), StorageError> {
     let restored = reader.restored()?;
     for run in &restored.runs {
-        for after in [
-            run.first.previous(),
-            run.first,
-            run.last.previous(),
-            run.last,
-        ] {
-            reader.load(&LogLoad::Entries {
-                after,
-                through: run.last,
-                max_bytes: 1000,
-            })?;
+        for after in [run.first, run.last]
+            .into_iter()
+            .flat_map(|end| [end.previous(), end])
+        {
+            reader.load(&load_entries(after.0, run.last.0, 1000))?;
         }
     }
     for id in restored.snapshot.iter().map(|meta| meta.id) {
-        reader.load(&LogLoad::Snapshot {
-            id,
-            offset: 0,
-            max_bytes: 1000,
-        })?;
+        reader.load(&load_chunk(id, 0, 1000))?;
     }
     Ok(())
 }
@@ -352,18 +314,12 @@ fn mangle(bytes: &mut Vec<u8>, rng: &mut Rng) {
 
 /// Changes a frame and corrects its checksum, which no accident does.
 fn reseal(bytes: &mut Vec<u8>, rng: &mut Rng) {
-    let mut rest = bytes::Bytes::copy_from_slice(bytes.get(8..).unwrap_or_default());
-    let mut frames = Vec::new();
-    loop {
-        let (start, len) = (bytes.len() - rest.len(), rest.len());
-        let Ok((group, body)) = read_frame(&mut rest, len) else {
-            break;
-        };
-        frames.push((start..bytes.len() - rest.len(), group, body));
-    }
-    let Some((place, group, body)) = rng.pick(&frames) else {
+    let frames = frames(bytes);
+    let Some(place) = rng.pick(&frames) else {
         return;
     };
+    let mut frame = bytes[place.clone()].to_vec().into();
+    let (group, body) = read_frame(&mut frame, place.len()).unwrap();
     let mut body = body.to_vec();
     for _ in 0..=rng.below(3) {
         let at = usize::try_from(rng.below(body.len() as u64)).unwrap();
@@ -373,6 +329,6 @@ fn reseal(bytes: &mut Vec<u8>, rng: &mut Rng) {
         }
     }
     let mut frame = BytesMut::new();
-    write_frame(*group, &mut frame, |out| out.extend_from_slice(&body));
+    write_frame(group, &mut frame, |out| out.extend_from_slice(&body));
     bytes.splice(place.clone(), frame);
 }

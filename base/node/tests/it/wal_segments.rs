@@ -1,52 +1,27 @@
 //! Tests of segments: obsolete ones are deleted, and their live contents are kept.
 
 use synod_core::LogIndex;
-use synod_core::machine::Batch;
-use synod_core::replicated_log::{
-    Entries, Entry, LogDisposition, LogRecord, SnapshotSource, Stamp,
-};
+use synod_core::replicated_log::{Entries, Entry, LogLoaded, LogRecord, SnapshotSource, Stamp};
+use synod_node::wal::PlantedBug;
 use synod_node::wal::sim_files::{Fault, SimFiles};
-use synod_node::wal::{Engine, PlantedBug};
-use synod_testkit::records::{snapshot_id, snapshot_meta, stage, whole_snapshot};
+use synod_testkit::records::{snapshot_id, snapshot_meta, stage};
+use synod_testkit::storage::{activate, compact, load_chunk, put};
 
-use crate::wal_support::{Dump, open};
-
-fn put(index: u64, len: usize) -> LogRecord {
-    let entry = Entry::command(vec![7; len].into());
-    LogRecord::Put(Entries::new(LogIndex(index), Stamp::of(1), [entry]))
-}
-
-/// Stages and activates a snapshot, and compacts the log through `index`.
-fn snapshot(index: u64) -> Batch<LogRecord> {
-    let id = snapshot_id(1, index);
-    let mut batch = Batch::from_iter(whole_snapshot(SnapshotSource::Received, id, "contents"));
-    batch.push(LogRecord::Compact {
-        through: LogIndex(index),
-        stamp: Stamp::of(1),
-    });
-    batch
-}
+use crate::wal_support::{Dump, append, fresh, last_index, open, read_all, snapshot, write};
 
 fn segments(files: &SimFiles) -> usize {
     let names = files.files().into_iter().map(|(name, _)| name);
     names.filter(|name| name.starts_with("log-")).count()
 }
 
-fn write(engine: &mut Engine, batch: impl Into<Batch<LogRecord>>) {
-    engine.write(batch.into()).unwrap();
-    engine.collect().unwrap();
-}
-
 /// Writes the state once, then enough records that its segment is deleted.
 pub(crate) fn state_outlives_its_segment(plant: Option<PlantedBug>) -> Result<(), String> {
     let files = SimFiles::new(1);
     let (mut engine, _) = open(&files, plant).unwrap();
-    write(&mut engine, LogRecord::State("vote".into()));
-    for index in 1..=20 {
-        write(&mut engine, put(index, 1000));
-    }
+    write(&mut engine, [LogRecord::State("vote".into())]);
+    append(&mut engine, 20, 1000);
     assert!(segments(&files) > 3);
-    write(&mut engine, snapshot(20));
+    write(&mut engine, snapshot(SnapshotSource::Received, 20, 8));
     assert!(segments(&files) == 1, "{:?}", files.files());
     let (engine, _) = open(&files.kill(), plant).unwrap();
     let restored = engine.restored().unwrap();
@@ -65,27 +40,23 @@ fn the_state_and_the_marks_outlive_their_segment() {
 
 #[test]
 fn a_segment_stays_while_an_entry_in_it_is_live() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
-    for index in 1..=20 {
-        write(&mut engine, put(index, 1000));
-    }
+    let (files, mut engine) = fresh();
+    append(&mut engine, 20, 1000);
     let before = segments(&files);
-    write(&mut engine, snapshot(8));
+    write(&mut engine, snapshot(SnapshotSource::Received, 8, 8));
     let after = segments(&files);
     assert!(after < before && after > 1, "{before} then {after}");
     // All remaining entries are truncated, so all segments except for the newest can be deleted.
-    write(&mut engine, LogRecord::Truncate { from: LogIndex(9) });
+    write(&mut engine, [LogRecord::Truncate { from: LogIndex(9) }]);
     assert_eq!(segments(&files), 1);
-    let (engine, _) = open(&files.kill(), None).unwrap();
-    assert_eq!(engine.restored().unwrap().last(), LogIndex(8));
+    assert_eq!(last_index(&files.kill()), LogIndex(8));
 }
 
 #[test]
 fn starts_that_write_nothing_leave_nothing_behind() {
     let mut files = SimFiles::new(1);
     let (mut engine, _) = open(&files, None).unwrap();
-    write(&mut engine, put(1, 10));
+    write(&mut engine, [put(1, 10)]);
     drop(engine);
     let mut counts = Vec::new();
     for _ in 0..10 {
@@ -98,11 +69,10 @@ fn starts_that_write_nothing_leave_nothing_behind() {
 
 #[test]
 fn a_batch_longer_than_a_segment_is_written_whole() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
-    write(&mut engine, put(1, 10));
-    write(&mut engine, put(2, 50_000));
-    write(&mut engine, put(3, 10));
+    let (files, mut engine) = fresh();
+    write(&mut engine, [put(1, 10)]);
+    write(&mut engine, [put(2, 50_000)]);
+    write(&mut engine, [put(3, 10)]);
     assert_eq!(segments(&files), 2);
     let (engine, report) = open(&files.kill(), None).unwrap();
     assert_eq!(engine.restored().unwrap().last(), LogIndex(3));
@@ -111,35 +81,22 @@ fn a_batch_longer_than_a_segment_is_written_whole() {
 
 #[test]
 fn staging_resumes_where_it_was_durable() {
-    let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, None).unwrap();
+    let (files, mut engine) = fresh();
     let id = snapshot_id(3, 5);
     let stage = |offset, chunk| stage(SnapshotSource::Received, id, offset, chunk);
-    write(&mut engine, stage(0, "abc"));
-    write(&mut engine, stage(3, "de"));
+    write(&mut engine, [stage(0, "abc")]);
+    write(&mut engine, [stage(3, "de")]);
     let files = files.kill();
     let (mut engine, _) = open(&files, None).unwrap();
     assert_eq!(engine.restored().unwrap().staged, Some((id, 5)));
-    write(&mut engine, stage(5, "f"));
+    write(&mut engine, [stage(5, "f")]);
     let meta = snapshot_meta(id, "", 6);
-    write(
-        &mut engine,
-        LogRecord::Activate {
-            meta: meta.clone(),
-            log: LogDisposition::Keep,
-        },
-    );
+    write(&mut engine, [activate(meta.clone())]);
     let (engine, _) = open(&files.kill(), None).unwrap();
     let restored = engine.restored().unwrap();
     assert_eq!((restored.staged, restored.snapshot), (None, Some(meta)));
-    let load = synod_core::replicated_log::LogLoad::Snapshot {
-        id,
-        offset: 2,
-        max_bytes: 3,
-    };
-    let Some(synod_core::replicated_log::LogLoaded::Snapshot { chunk, .. }) =
-        engine.reader().load(&load).unwrap()
-    else {
+    let load = load_chunk(id, 2, 3);
+    let Some(LogLoaded::Snapshot { chunk, .. }) = engine.reader().load(&load).unwrap() else {
         panic!("the snapshot is current");
     };
     assert_eq!(chunk, "cde");
@@ -152,15 +109,11 @@ fn what_the_contract_forbids_is_refused_and_not_written() {
             from: LogIndex::START,
         },
         stage(SnapshotSource::Received, snapshot_id(1, 1), 7, "x"),
-        LogRecord::Compact {
-            through: LogIndex(1),
-            stamp: Stamp::of(1),
-        },
+        compact(1),
     ];
     for record in broken {
-        let files = SimFiles::new(1);
-        let (mut engine, _) = open(&files, None).unwrap();
-        write(&mut engine, put(1, 10));
+        let (files, mut engine) = fresh();
+        write(&mut engine, [put(1, 10)]);
         let batch = [LogRecord::State("s".into()), record];
         assert!(engine.write(batch.into_iter().collect()).is_err());
         let (engine, report) = open(&files.kill(), None).unwrap();
@@ -179,8 +132,8 @@ fn what_was_taken_in_an_earlier_life_is_forgotten_for_good() {
     for lost_sync in [false, true] {
         let mut files = SimFiles::new(1);
         let (mut engine, _) = open(&files, None).unwrap();
-        write(&mut engine, put(1, 10));
-        write(&mut engine, stage(SnapshotSource::Received, id, 0, "ab"));
+        write(&mut engine, [put(1, 10)]);
+        write(&mut engine, [stage(SnapshotSource::Received, id, 0, "ab")]);
         if lost_sync {
             // Fails the last operation of this write: create, write, write, sync, sync the name,
             // write, sync.
@@ -191,16 +144,14 @@ fn what_was_taken_in_an_earlier_life_is_forgotten_for_good() {
 
         files = files.kill();
         let (mut engine, _) = open(&files, None).unwrap();
-        write(&mut engine, stage(SnapshotSource::Received, id, 2, "cde"));
-        let log = LogDisposition::Keep;
+        write(&mut engine, [stage(SnapshotSource::Received, id, 2, "cde")]);
         let meta = meta.clone();
-        write(&mut engine, LogRecord::Activate { meta, log });
+        write(&mut engine, [activate(meta)]);
         let before = Dump::of_log(&engine.reader()).unwrap();
 
         for _ in 0..2 {
             files = files.kill();
-            let (engine, _) = open(&files, None).unwrap();
-            let after = Dump::of_log(&engine.reader()).unwrap();
+            let (after, _) = read_all(&files, None).unwrap();
             assert_eq!(after, before, "lost_sync: {lost_sync}");
         }
     }
@@ -211,7 +162,7 @@ fn what_was_taken_in_an_earlier_life_is_forgotten_for_good() {
 pub(crate) fn half_of_a_put_is_cut(plant: Option<PlantedBug>) -> Result<(), String> {
     let files = SimFiles::new(1);
     let (mut engine, _) = open(&files, plant).unwrap();
-    write(&mut engine, put(1, 10));
+    write(&mut engine, [put(1, 10)]);
     let entries = (0..10).map(|_| Entry::command(vec![7; 1000].into()));
     let long = LogRecord::Put(Entries::new(LogIndex(2), Stamp::of(1), entries));
     let before = engine.stats().records;
@@ -242,7 +193,7 @@ pub(crate) fn half_of_a_put_is_cut(plant: Option<PlantedBug>) -> Result<(), Stri
     assert_eq!(engine.restored().unwrap().last(), LogIndex(11));
     // The put was stored in parts.
     let (mut engine, _) = open(&whole.kill(), plant).unwrap();
-    write(&mut engine, long);
+    write(&mut engine, [long]);
     assert!(
         engine.stats().records >= 3,
         "{before} then {:?}",

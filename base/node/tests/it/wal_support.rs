@@ -1,18 +1,22 @@
 //! A workload for the log, with the expected contents after each record.
 
 use std::cell::OnceCell;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_core::LogIndex;
+use synod_core::frame::read_frame;
 use synod_core::io::StorageError;
-use synod_core::machine::{Batch, Rng, StorageId};
+use synod_core::machine::{Batch, Rng};
 use synod_core::replicated_log::{
     Entries, Entry, EntryKind, LogDisposition, LogLoad, LogLoaded, LogRecord, MemoryLog, Restored,
     SnapshotId, SnapshotMeta, SnapshotSource, Stamp,
 };
 use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_node::wal::{Engine, OpenReport, PlantedBug, Reader, WalConfig};
+use synod_testkit::records::{snapshot_id, snapshot_meta, stage, whole_snapshot};
+use synod_testkit::storage::{compact, load_chunk, load_entries, put};
 
 /// Small segments, so that a short workload fills several.
 pub(crate) const SEGMENT: u64 = 4096;
@@ -56,6 +60,52 @@ pub(crate) fn open_new_segment(
     open(files, plant)
 }
 
+/// The result of a check that a planted bug may fail.
+pub(crate) type Checked<T = ()> = Result<T, Box<dyn std::error::Error>>;
+
+/// Returns a new log without direct writes.
+pub(crate) fn fresh() -> (SimFiles, Engine) {
+    let files = SimFiles::new(1);
+    let (engine, _) = open(&files, None).unwrap();
+    (files, engine)
+}
+
+/// Closes a log, and returns its files for the next process.
+pub(crate) fn close(engine: Engine, files: &SimFiles) -> SimFiles {
+    drop(engine);
+    files.kill()
+}
+
+/// Writes one batch, and deletes the files that it makes obsolete.
+pub(crate) fn write(engine: &mut Engine, records: impl IntoIterator<Item = LogRecord>) {
+    engine.write(records.into_iter().collect()).unwrap();
+    engine.collect().unwrap();
+}
+
+/// Writes the first `count` entries, each in a batch of its own.
+pub(crate) fn append(engine: &mut Engine, count: u64, len: usize) {
+    (1..=count).for_each(|index| write(engine, [put(index, len)]));
+}
+
+/// Returns a batch that stores a snapshot of `size` bytes and compacts the log through `index`.
+pub(crate) fn snapshot(source: SnapshotSource, index: u64, size: usize) -> Batch<LogRecord> {
+    let [stage, activate] = whole_snapshot(source, snapshot_id(1, index), vec![8; size]);
+    Batch::from_iter([stage, activate, compact(index)])
+}
+
+/// Opens a log and reads all of it.
+pub(crate) fn read_all(
+    files: &SimFiles,
+    plant: Option<PlantedBug>,
+) -> Result<(Dump, OpenReport), StorageError> {
+    let (engine, report) = open(files, plant)?;
+    Ok((Dump::of_log(&engine.reader())?, report))
+}
+
+pub(crate) fn last_index(files: &SimFiles) -> LogIndex {
+    open(files, None).unwrap().0.restored().unwrap().last()
+}
+
 /// Batches that a machine might write, with the expected log after each record.
 #[derive(Debug)]
 pub(crate) struct Workload {
@@ -79,17 +129,12 @@ impl Workload {
             rng,
             origin: seed << 32,
         };
-        let mut workload = Self {
-            batches: Vec::new(),
-            images: vec![image],
-            dumps: Vec::new(),
-        };
-        for _ in 0..count {
-            let batch = source.batch(&mut workload.images);
-            workload.batches.push(batch);
+        let mut images = vec![image];
+        Self {
+            batches: (0..count).map(|_| source.batch(&mut images)).collect(),
+            dumps: vec![OnceCell::new(); images.len()],
+            images,
         }
-        workload.dumps = vec![OnceCell::new(); workload.images.len()];
-        workload
     }
 
     /// Makes a workload of these batches.
@@ -109,11 +154,7 @@ impl Workload {
 
     /// Writes all batches. Returns the numbers of acknowledged and attempted records.
     pub(crate) fn run(&self, engine: &mut Engine) -> Progress {
-        let mut progress = Progress {
-            acknowledged: 0,
-            attempted: 0,
-            error: None,
-        };
+        let mut progress = Progress::between(0, 0);
         for batch in &self.batches {
             progress.attempted += batch.len();
             if let Err(error) = engine.write(batch.clone()) {
@@ -145,6 +186,16 @@ pub(crate) struct Progress {
     pub(crate) acknowledged: usize,
     pub(crate) attempted: usize,
     pub(crate) error: Option<StorageError>,
+}
+
+impl Progress {
+    pub(crate) const fn between(acknowledged: usize, attempted: usize) -> Self {
+        Self {
+            acknowledged,
+            attempted,
+            error: None,
+        }
+    }
 }
 
 /// A generator of records that the contract allows.
@@ -237,18 +288,8 @@ impl Source {
         let chunk = self.bytes(900);
         let lane = self.lane();
         match image.staged_in(lane) {
-            Some((id, offset)) if self.rng.below(5) > 0 => LogRecord::Stage {
-                lane,
-                id,
-                offset,
-                chunk,
-            },
-            _ => LogRecord::Stage {
-                lane,
-                id: self.snapshot_id(image),
-                offset: 0,
-                chunk,
-            },
+            Some((id, offset)) if self.rng.below(5) > 0 => stage(lane, id, offset, chunk),
+            _ => stage(lane, self.snapshot_id(image), 0, chunk),
         }
     }
 
@@ -262,10 +303,7 @@ impl Source {
         }
         self.origin += 1;
         let behind = self.rng.below(image.len().max(1));
-        SnapshotId {
-            origin: StorageId(self.origin),
-            index: LogIndex(image.last().0 - behind.min(image.last().0)),
-        }
+        snapshot_id(self.origin, image.last().0 - behind.min(image.last().0))
     }
 
     fn activate(&mut self, image: &MemoryLog) -> LogRecord {
@@ -274,12 +312,7 @@ impl Source {
             return LogRecord::State(self.bytes(10));
         };
         LogRecord::Activate {
-            meta: SnapshotMeta {
-                id,
-                stamp: Stamp::of(1),
-                config: self.bytes(20),
-                size,
-            },
+            meta: snapshot_meta(id, self.bytes(20), size),
             log: match self.rng.below(6) {
                 0 => LogDisposition::Replace,
                 _ => LogDisposition::Keep,
@@ -328,11 +361,7 @@ pub(crate) fn flat_answer(answer: Option<LogLoaded>) -> Option<(Stamp, Vec<Place
 
 fn single_loads(restored: &Restored) -> impl Iterator<Item = LogLoad> {
     let places = restored.compacted.0.0.saturating_sub(2)..=restored.last().0;
-    places.map(|after| LogLoad::Entries {
-        after: LogIndex(after),
-        through: LogIndex(after + 1),
-        max_bytes: 0,
-    })
+    places.map(|after| load_entries(after, after + 1, 0))
 }
 
 impl Dump {
@@ -370,11 +399,7 @@ impl Dump {
 fn read_snapshot(reader: &Reader, meta: &SnapshotMeta) -> Result<Bytes, StorageError> {
     let mut contents = Vec::new();
     loop {
-        let load = LogLoad::Snapshot {
-            id: meta.id,
-            offset: contents.len() as u64,
-            max_bytes: 333,
-        };
+        let load = load_chunk(meta.id, contents.len() as u64, 333);
         let Some(LogLoaded::Snapshot { chunk, .. }) = reader.load(&load)? else {
             panic!("the current snapshot does not load");
         };
@@ -399,4 +424,18 @@ pub(crate) fn prefix(
         let fits = (0..workload.images.len()).rev().find(fits);
         format!("holds {fits:?} records, should hold {candidates:?}")
     })
+}
+
+/// Returns the ranges of the frames after the magic: the header, then the records.
+pub(crate) fn frames(bytes: &[u8]) -> Vec<Range<usize>> {
+    let mut rest = Bytes::copy_from_slice(bytes.get(8..).unwrap_or_default());
+    let mut frames = Vec::new();
+    loop {
+        let start = bytes.len() - rest.len();
+        let limit = rest.len();
+        if read_frame(&mut rest, limit).is_err() {
+            return frames;
+        }
+        frames.push(start..bytes.len() - rest.len());
+    }
 }

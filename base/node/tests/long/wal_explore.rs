@@ -6,8 +6,8 @@ use std::collections::HashSet;
 use std::ops::Range;
 
 use synod_core::LogIndex;
-use synod_core::io::StorageError;
-use synod_core::machine::Batch;
+use synod_core::replicated_log::LogDisposition::{Keep, Replace};
+use synod_core::replicated_log::SnapshotSource::{Received, Taken};
 use synod_core::replicated_log::{
     Entries, Entry, LogDisposition, LogRecord, MemoryLog, SnapshotSource, Stamp,
 };
@@ -15,10 +15,12 @@ use synod_node::wal::sim_files::{Moment, SimFiles};
 use synod_node::wal::{Engine, PlantedBug};
 use synod_sim::test_shard;
 use synod_testkit::records::{self, snapshot_id, snapshot_meta};
+use synod_testkit::storage::compact;
 
 use crate::wal_rot::{Outcome, look, names};
 use crate::wal_support::{
-    Dump, Progress, SEGMENT, Workload, open, open_new_segment, prefix, sim_files,
+    Checked, Dump, Progress, SEGMENT, Workload, close, open, open_new_segment, prefix, read_all,
+    sim_files, write,
 };
 
 /// The most groups into which the unsynced data of each file and the unsynced names are divided,
@@ -39,6 +41,18 @@ struct End {
     /// first start.
     fresh: bool,
     story: String,
+}
+
+impl End {
+    /// Returns the state after a further event, which allows the same numbers of records.
+    fn then(&self, files: SimFiles, event: &str) -> Self {
+        let story = format!("{}, {event}", self.story);
+        Self {
+            files,
+            story,
+            ..*self
+        }
+    }
 }
 
 /// The counters of the exploration.
@@ -78,19 +92,7 @@ impl Explorer<'_> {
     fn crash(&mut self, ends: &mut Vec<End>, files: &SimFiles, parts: usize, end: &End) {
         let left = core::iter::once(files.fork().kill()).chain(files.power_losses(parts));
         for (at, files) in left.enumerate() {
-            let story = format!("{}, crash ({at})", end.story);
-            let (low, high) = (end.low, end.high);
-            let fresh = end.fresh;
-            self.add(
-                ends,
-                End {
-                    files,
-                    low,
-                    high,
-                    fresh,
-                    story,
-                },
-            );
+            self.add(ends, end.then(files, &format!("crash ({at})")));
         }
     }
 
@@ -98,47 +100,26 @@ impl Explorer<'_> {
     /// sync.
     fn moment(&mut self, ends: &mut Vec<End>, moment: &Moment, parts: usize, end: &End) {
         let Moment { next, files } = moment;
-        let story = format!("{}, before {} {}", end.story, next.kind, next.name);
-        let (low, high) = (end.low, end.high);
-        let here = End {
-            files: files.clone(),
-            low,
-            high,
-            fresh: end.fresh,
-            story,
-        };
+        let event = format!("before {} {}", next.kind, next.name);
+        let here = end.then(files.clone(), &event);
         self.crash(ends, files, parts, &here);
         if next.kind == "sync" {
             for files in files.failed_syncs(&next.name, parts) {
-                let story = format!("{}, which fails", here.story);
-                self.add(
-                    ends,
-                    End {
-                        files,
-                        low,
-                        high,
-                        fresh: end.fresh,
-                        story,
-                    },
-                );
+                self.add(ends, here.then(files, "which fails"));
             }
         }
     }
 
     /// Starts from `end` and checks the contents of the log. With `parts`, returns all possible
     /// states after a crash during or after this start.
-    fn start(&mut self, end: &End, parts: Option<usize>) -> Result<Vec<End>, String> {
+    fn start(&mut self, end: &End, parts: Option<usize>) -> Checked<Vec<End>> {
         let failed = |error: String| format!("{}: {error}", end.story);
         end.files.keep_moments();
         let opened = open(&end.files, self.plant).map_err(|error| failed(error.to_string()));
         let (mut engine, report) = opened?;
         let moments = end.files.take_moments();
         let dump = Dump::of_log(&engine.reader()).map_err(|error| failed(error.to_string()))?;
-        let allowed = Progress {
-            acknowledged: end.low,
-            attempted: end.high,
-            error: None,
-        };
+        let allowed = Progress::between(end.low, end.high);
         let held = prefix(self.workload, &allowed, &dump).map_err(failed)?;
         self.repaired += usize::from(report.repaired.is_some());
         let after = end.files.fork();
@@ -150,36 +131,20 @@ impl Explorer<'_> {
         let Some(parts) = parts else {
             return Ok(ends);
         };
-        let again = End {
-            files: after.clone(),
-            low: end.low,
-            high: end.high,
-            fresh: false,
-            story: format!("{}, a start", end.story),
-        };
+        let mut again = end.then(after, "a start");
+        again.fresh = false;
         for moment in &moments {
             self.moment(&mut ends, moment, parts, &again);
         }
         // Records that a start has returned count as acknowledged.
-        let told = End {
-            files: after,
-            low: held,
-            high: held,
-            fresh: false,
-            story: format!("{}, a start", end.story),
-        };
-        self.crash(&mut ends, &told.files, parts, &told);
+        (again.low, again.high) = (held, held);
+        self.crash(&mut ends, &again.files, parts, &again);
         Ok(ends)
     }
 
     /// Writes further records, which must survive a loss of power. Of the states that keep nothing
     /// or everything of each file, the first and the last are checked.
-    fn go_on(
-        &self,
-        engine: &mut Engine,
-        files: &SimFiles,
-        image: &MemoryLog,
-    ) -> Result<(), String> {
+    fn go_on(&self, engine: &mut Engine, files: &SimFiles, image: &MemoryLog) -> Checked {
         let mut image = image.clone();
         image.restart();
         let more = [
@@ -187,17 +152,15 @@ impl Explorer<'_> {
             put(image.last().0 + 1, 9, &[7]),
         ];
         for record in more.clone() {
-            image.apply(record).map_err(|error| error.to_string())?;
+            image.apply(record)?;
         }
-        let written = engine.write(more.into_iter().collect());
-        written.map_err(|error| error.to_string())?;
+        engine.write(more.into_iter().collect())?;
         let expected = Dump::of_image(&image);
         let lost = files.power_losses(1);
         for files in lost.first().into_iter().chain(lost.last()) {
-            let (engine, report) = open(files, self.plant).map_err(|error| error.to_string())?;
-            let dump = Dump::of_log(&engine.reader()).map_err(|error| error.to_string())?;
+            let (dump, report) = read_all(files, self.plant)?;
             if dump != expected || report.repaired.is_some() {
-                return Err(format!("{report:?} {dump:?}"));
+                return Err(format!("{report:?} {dump:?}").into());
             }
         }
         Ok(())
@@ -206,7 +169,7 @@ impl Explorer<'_> {
     /// Returns each way in which the unsynced bytes of a file may be torn at one byte: new bytes
     /// before it and old ones after it, with the new length or truncated there, or only this byte
     /// old or different.
-    fn tears(&mut self, moment: &Moment, end: &End) -> Result<usize, String> {
+    fn tears(&mut self, moment: &Moment, end: &End) -> Checked<usize> {
         let Moment { next, files } = moment;
         if next.kind != "sync" || next.name == "log-new.tmp" {
             return Ok(0);
@@ -235,13 +198,8 @@ impl Explorer<'_> {
             ] {
                 let files = files.fork().kill();
                 files.put(&next.name, &torn);
-                let torn = End {
-                    files,
-                    low: end.low,
-                    high: end.high,
-                    fresh: false,
-                    story: format!("{}, {} {what} at byte {at}", end.story, next.name),
-                };
+                let mut torn = end.then(files, &format!("{} {what} at byte {at}", next.name));
+                torn.fresh = false;
                 self.start(&torn, None)?;
                 count += 1;
             }
@@ -256,7 +214,7 @@ fn explore(
     workload: &Workload,
     bounds: Bounds,
     plant: Option<PlantedBug>,
-) -> Result<Visited, String> {
+) -> Checked<Visited> {
     let mut explorer = Explorer {
         workload,
         plant,
@@ -280,24 +238,20 @@ fn explore(
             visited.torn += explorer.tears(&moment, &end)?;
         }
         files.keep_moments();
-        Ok::<(), String>(())
+        Checked::Ok(())
     };
     files.keep_moments();
-    let (mut engine, _) = open(&files, plant).map_err(|error| error.to_string())?;
+    let (mut engine, _) = open(&files, plant)?;
     note(&mut explorer, "first start", 0, 0)?;
     let mut acknowledged = 0;
     for (number, batch) in workload.batches.iter().enumerate() {
         let attempted = acknowledged + batch.len();
         let written = engine.write(batch.clone());
         written.map_err(|error| format!("batch {number}: {error}"))?;
-        note(
-            &mut explorer,
-            &format!("batch {number}"),
-            acknowledged,
-            attempted,
-        )?;
+        let step = format!("batch {number}");
+        note(&mut explorer, &step, acknowledged, attempted)?;
         acknowledged = attempted;
-        engine.collect().map_err(|error| error.to_string())?;
+        engine.collect()?;
         let step = format!("collecting after batch {number}");
         note(&mut explorer, &step, acknowledged, acknowledged)?;
     }
@@ -341,36 +295,23 @@ fn activate(index: u64, size: u64, log: LogDisposition) -> LogRecord {
     LogRecord::Activate { meta, log }
 }
 
-fn compact(through: u64) -> LogRecord {
-    LogRecord::Compact {
-        through: LogIndex(through),
-        stamp: Stamp::of(1),
-    }
-}
-
 /// A workload with several segments, a put in parts, both sources of snapshots, both ways to
 /// activate them, and entries that are truncated and written again.
 fn everything() -> Workload {
     Workload::of(vec![
         vec![state("vote 1"), put(1, 1, &[20, 20])],
-        vec![stage(SnapshotSource::Received, 2, 0, "abc")],
+        vec![stage(Received, 2, 0, "abc")],
         vec![put(3, 1, &[1500, 1500, 1500]), state("vote 2")],
-        vec![
-            stage(SnapshotSource::Received, 2, 3, "de"),
-            put(6, 1, &[30]),
-        ],
-        vec![activate(2, 5, LogDisposition::Keep), compact(2)],
+        vec![stage(Received, 2, 3, "de"), put(6, 1, &[30])],
+        vec![activate(2, 5, Keep), compact(2)],
         vec![
             LogRecord::Truncate { from: LogIndex(4) },
             put(4, 2, &[40, 10]),
         ],
-        vec![stage(SnapshotSource::Taken, 4, 0, "taken")],
-        vec![activate(4, 5, LogDisposition::Keep)],
+        vec![stage(Taken, 4, 0, "taken")],
+        vec![activate(4, 5, Keep)],
         vec![compact(4), put(6, 2, &[3000, 900])],
-        vec![
-            stage(SnapshotSource::Received, 9, 0, "far"),
-            activate(9, 3, LogDisposition::Replace),
-        ],
+        vec![stage(Received, 9, 0, "far"), activate(9, 3, Replace)],
         vec![put(10, 3, &[10])],
     ])
 }
@@ -379,10 +320,7 @@ fn everything() -> Workload {
 fn little(len: usize) -> Workload {
     Workload::of(vec![
         vec![state("vote 1"), put(1, 1, &[len])],
-        vec![
-            stage(SnapshotSource::Received, 1, 0, "abc"),
-            activate(1, 3, LogDisposition::Keep),
-        ],
+        vec![stage(Received, 1, 0, "abc"), activate(1, 3, Keep)],
         vec![compact(1), put(2, 1, &[10])],
     ])
 }
@@ -418,34 +356,26 @@ fn bits_at(contents: &[u8], offset: u64) -> Range<u8> {
 /// Flips every bit of a log, one at a time. Each start has the same result as before or names the
 /// damage. With `noted`, the watermark exists. Without it, at most the last batch may be cut as
 /// torn, which is reported. Returns the numbers of bits, of failed starts and of repairs.
-fn flip_every_bit(plant: Option<PlantedBug>, noted: bool) -> Result<[usize; 3], String> {
+fn flip_every_bit(plant: Option<PlantedBug>, noted: bool) -> Checked<[usize; 3]> {
     let workload = Workload::of(vec![
         vec![state("vote 1"), put(1, 1, &[9])],
-        vec![
-            stage(SnapshotSource::Received, 1, 0, "abc"),
-            put(2, 1, &[5, 5]),
-        ],
-        vec![activate(1, 3, LogDisposition::Keep), compact(1)],
-        vec![stage(SnapshotSource::Received, 9, 0, "de")],
+        vec![stage(Received, 1, 0, "abc"), put(2, 1, &[5, 5])],
+        vec![activate(1, 3, Keep), compact(1)],
+        vec![stage(Received, 9, 0, "de")],
         vec![put(4, 2, &[20])],
     ]);
     let files = SimFiles::new(1);
-    let (mut engine, _) = open(&files, plant).map_err(|error| error.to_string())?;
+    let (mut engine, _) = open(&files, plant)?;
     let (first, second) = workload.batches.split_at(2);
-    let run = |engine: &mut Engine, batches: &[Batch<LogRecord>]| {
-        for batch in batches {
-            engine.write(batch.clone())?;
-            engine.collect()?;
-        }
-        Ok::<(), StorageError>(())
-    };
-    run(&mut engine, first).map_err(|error| error.to_string())?;
-    drop(engine);
-    let files = files.kill();
-    let (mut engine, _) = open_new_segment(&files, plant).map_err(|error| error.to_string())?;
-    run(&mut engine, second).map_err(|error| error.to_string())?;
-    drop(engine);
-    let files = files.kill();
+    for batch in first {
+        write(&mut engine, batch.clone());
+    }
+    let files = close(engine, &files);
+    let (mut engine, _) = open_new_segment(&files, plant)?;
+    for batch in second {
+        write(&mut engine, batch.clone());
+    }
+    let files = close(engine, &files);
     if !noted {
         files.lose("durable");
     }
@@ -469,10 +399,10 @@ fn flip_every_bit(plant: Option<PlantedBug>, noted: bool) -> Result<[usize; 3], 
                         cut += 1;
                     }
                     Outcome::Prefix { records, .. } => {
-                        return Err(format!("{here}: only {records} records are left"));
+                        return Err(format!("{here}: only {records} records are left").into());
                     }
                     Outcome::Refused(error) if names(&error, &name, offset) => refused += 1,
-                    Outcome::Refused(error) => return Err(format!("{here}: {error}")),
+                    Outcome::Refused(error) => return Err(format!("{here}: {error}").into()),
                 }
             }
         }
@@ -504,19 +434,6 @@ fn no_crash_loses_anything_and_no_damage_goes_unnoticed() {
         .for_each(|search| search());
 }
 
-/// Detects the bug by crashes with direct writes within these bounds, or without bounds by flipped
-/// bits.
-fn caught(plant: PlantedBug, workload: &Workload, bounds: Bounds) {
-    let found = match bounds {
-        [] => flip_every_bit(Some(plant), true).err(),
-        _ => explore(2, workload, bounds, Some(plant)).err(),
-    };
-    let Some(error) = found else {
-        panic!("{plant:?} went unnoticed");
-    };
-    println!("{plant:?}: {error}");
-}
-
 /// The searches would have noticed. Each commit tests a third of the bugs, and `SYNOD_SHARD=all` tests every one.
 #[test]
 fn exploration_catches_the_planted_bugs() {
@@ -535,6 +452,12 @@ fn exploration_catches_the_planted_bugs() {
         (PlantedBug::IgnoreGaps, little, &[]),
     ];
     for (plant, workload, bounds) in test_shard(3, bugs) {
-        caught(plant, workload, bounds);
+        // With bounds, the search crashes direct writes. Without, it flips bits.
+        let found = match bounds {
+            [] => flip_every_bit(Some(plant), true).err(),
+            _ => explore(2, workload, bounds, Some(plant)).err(),
+        };
+        println!("{plant:?}: {found:?}");
+        assert!(found.is_some(), "{plant:?} went unnoticed");
     }
 }

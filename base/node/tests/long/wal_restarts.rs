@@ -1,19 +1,14 @@
 //! Tests of repeated starts: a start continues a small segment, so the files grow with the records
 //! and not with the starts.
 
-use synod_core::LogIndex;
 use synod_core::machine::Rng;
-use synod_core::replicated_log::{Entries, Entry, LogRecord, SnapshotSource, Stamp};
+use synod_core::replicated_log::{LogRecord, SnapshotSource};
 use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_sim::test_shard;
 use synod_testkit::records::{snapshot_id, stage};
+use synod_testkit::storage::put;
 
 use crate::wal_support::{Dump, Progress, SEGMENT, Workload, open, prefix, sim_files};
-
-fn put(index: u64, len: usize) -> LogRecord {
-    let entry = Entry::command(vec![7; len].into());
-    LogRecord::Put(Entries::new(LogIndex(index), Stamp::of(1), [entry]))
-}
 
 /// Returns the number of segments, including an incomplete one, and their bytes.
 fn segments(files: &SimFiles) -> (u64, u64) {
@@ -98,11 +93,7 @@ impl Stopped {
 
     /// Checks that `acknowledged` records survive every crash of the process or the machine.
     fn check_crashes(&self, files: &SimFiles, acknowledged: usize, story: &str) {
-        let allowed = Progress {
-            acknowledged,
-            attempted: 2,
-            error: None,
-        };
+        let allowed = Progress::between(acknowledged, 2);
         for files in core::iter::once(files.fork().kill()).chain(files.power_losses(5)) {
             // Without the watermark, a start needs room to write the first record again.
             files.set_capacity(u64::MAX);

@@ -1,48 +1,25 @@
 //! A test of the memory limits under a flood of clients, with a dead and a slow follower, measured
-//! at the allocator. It is a test binary of its own, because the allocator counts for the whole
-//! process.
-#![allow(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    reason = "a panic is how they fail"
-)]
+//! at the allocator.
 
-mod cluster;
-
-use std::alloc::System;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cluster::{Disks, Live, Wire, introduce, leader, start};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 use synod_core::io::StorageError;
 use synod_core::machine::Batch;
 use synod_core::replicated_log::{LogLimits, LogLoad, LogLoaded, LogRecord, Restored};
-use synod_core::{
-    Chunks, LogIndex, NodeId, ReadLevel, Refusal, Rejected, StateMachine, StateMachineError,
-    Storage,
-};
+use synod_core::{NodeId, ReadLevel, Refusal, Rejected, Storage};
 use synod_node::handle::{Proposal, Reading};
 use synod_node::wal::{Wal, WalConfig};
 use synod_node::{Config, Handle, ProposeError, ReadError};
 
-#[global_allocator]
-static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
-
-fn live() -> usize {
-    let stats = ALLOCATOR.stats();
-    stats
-        .bytes_allocated
-        .saturating_sub(stats.bytes_deallocated)
-}
-
-const KIB: usize = 1 << 10;
-const MIB: usize = 1 << 20;
+use crate::cluster::{Disks, Live, Stateless, Wire, introduce, leader, raft, start};
+use crate::{BUFFERS, KIB, MIB, live};
 
 /// The documented limits of the settings, in bytes except for `outstanding`.
 #[derive(Clone, Copy)]
@@ -96,11 +73,9 @@ const TIGHT: Limits = Limits {
     inbound: 256 * KIB,
 };
 
-/// The cost of a request besides its contents, the zeros that a log writes ahead, and the buffers
-/// of a connection at one node.
+/// The cost of a request besides its contents, and the zeros that a log writes ahead.
 const REQUEST: usize = KIB;
 const ZEROS: usize = MIB;
-const BUFFERS: usize = 128 * KIB;
 
 impl Limits {
     /// The sum for a leader and three followers. README.md, "Memory".
@@ -125,28 +100,6 @@ const DEAD: u64 = 5;
 const STREAMS: usize = 8;
 /// The answer to every query.
 const ANSWER: usize = 4 * KIB;
-
-/// A state machine that counts commands.
-struct Count(u64);
-
-impl StateMachine for Count {
-    fn apply(&mut self, _: LogIndex, _: &Bytes) -> Bytes {
-        self.0 += 1;
-        Bytes::new()
-    }
-
-    fn query(&self, _: &Bytes) -> Bytes {
-        Bytes::from(vec![7; ANSWER])
-    }
-
-    fn snapshot(&self) -> Result<Chunks, StateMachineError> {
-        Ok(Chunks::from(Bytes::copy_from_slice(&self.0.to_be_bytes())))
-    }
-
-    fn restore(&mut self, _: Chunks) -> Result<(), StateMachineError> {
-        Ok(())
-    }
-}
 
 /// A slow disk.
 struct Slow(Wal, Duration);
@@ -184,9 +137,11 @@ async fn one(disks: &Disks, id: u64, limits: Option<Limits>) -> Live {
     });
     // A debug build is slow under load, and this test is not about time.
     let patience = Duration::from_millis(1500)..=Duration::from_millis(3000);
-    let raft = cluster::raft(id, &VOTERS).election_timeout(patience);
-    let raft = match limits {
-        Some(limits) => raft.limits(LogLimits {
+    let mut raft = raft(id, &VOTERS).election_timeout(patience);
+    let mut config = Config::builder();
+    let mut wal = WalConfig::builder();
+    if let Some(limits) = limits {
+        raft = raft.limits(LogLimits {
             command_bytes: limits.command,
             message_bytes: limits.append,
             in_flight_messages: 64,
@@ -196,35 +151,20 @@ async fn one(disks: &Disks, id: u64, limits: Option<Limits>) -> Live {
             log_bytes: limits.log,
             retained_entries: 100,
             ..LogLimits::default()
-        }),
-        None => raft,
-    };
-    let config = match limits {
-        Some(limits) => Config::builder()
+        });
+        config = config
             .max_outstanding(limits.outstanding)
             .max_queued_bytes(limits.queued)
             .max_response_bytes(limits.answers)
             .max_streams(STREAMS)
             .fetch_bytes(limits.portions / STREAMS)
-            .snapshot_every_entries(2000),
-        None => Config::builder(),
-    };
-    let wal = match limits {
-        Some(limits) => WalConfig::builder()
-            .tail_bytes(limits.log)
-            .segment_bytes(1 << 20),
-        None => WalConfig::builder(),
-    };
+            .snapshot_every_entries(2000);
+        wal = wal.tail_bytes(limits.log).segment_bytes(1 << 20);
+    }
     let pause = Duration::from_millis(if id == SLOW { 50 } else { 0 });
     let storage = Slow(disks.open(id, wal.build().unwrap()), pause);
-    start(
-        wire.await,
-        raft.build().unwrap(),
-        storage,
-        Count(0),
-        config.build().unwrap(),
-    )
-    .await
+    let config = config.build().unwrap();
+    start(wire.await, raft, storage, Stateless(ANSWER), config).await
 }
 
 #[derive(Default)]
@@ -329,32 +269,20 @@ async fn fetched(proposal: Proposal, reading: Reading) {
     }
 }
 
-/// A sampler of the allocator.
-struct Watch {
-    over: Arc<AtomicBool>,
-    most: Arc<AtomicUsize>,
-}
-
-impl Watch {
-    fn start() -> Self {
-        let (over, most) = (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default());
-        let (its_over, its_most) = (Arc::clone(&over), Arc::clone(&most));
-        std::thread::spawn(move || {
-            while !its_over.load(Relaxed) {
-                its_most.fetch_max(live(), Relaxed);
-                std::thread::sleep(Duration::from_micros(100));
-            }
-        });
-        Self { over, most }
-    }
-
-    fn most(self) -> usize {
-        self.over.store(true, Relaxed);
-        self.most.load(Relaxed)
-    }
+/// Samples the allocator until the test is over, and returns the most live bytes.
+fn watch(over: Arc<AtomicBool>) -> std::thread::JoinHandle<usize> {
+    std::thread::spawn(move || {
+        let mut most = 0;
+        while !over.load(Relaxed) {
+            most = most.max(live());
+            std::thread::sleep(Duration::from_micros(100));
+        }
+        most
+    })
 }
 
 /// The results of a run.
+#[derive(Debug)]
 struct Seen {
     /// The most live bytes beyond those from before.
     most: usize,
@@ -376,17 +304,20 @@ async fn overloaded(limits: Option<Limits>, payload: usize, time: Duration) -> S
         nodes.push(one(&disks, id, limits).await);
     }
     introduce(&nodes);
+    // A port without a listener.
+    let dead = tokio::net::TcpSocket::new_v4().unwrap();
+    dead.bind(([127, 0, 0, 1], 0).into()).unwrap();
     for node in &nodes {
-        // A port without a listener.
-        let entered = node.wire.transport.set_peer(NodeId(DEAD), "127.0.0.1:1");
-        entered.unwrap();
+        let address = dead.local_addr().unwrap().to_string();
+        node.wire.transport.set_peer(NodeId(DEAD), address).unwrap();
     }
     let place = leader(&nodes).await;
     let handle = &nodes[place].handle;
     assert!(handle.propose(Bytes::new()).await.is_ok());
     let era = nodes[place].status().await.era;
 
-    let watch = Watch::start();
+    let is_finished = Arc::<AtomicBool>::default();
+    let watch = watch(Arc::clone(&is_finished));
     let score = Arc::new(Score::default());
     let load = Load {
         payload,
@@ -402,34 +333,23 @@ async fn overloaded(limits: Option<Limits>, payload: usize, time: Duration) -> S
     }
     over.store(true, Relaxed);
     hoarding.await.unwrap();
+    is_finished.store(true, Relaxed);
     let seen = Seen {
-        most: watch.most().saturating_sub(before),
+        most: watch.join().unwrap().saturating_sub(before),
         acknowledged: score.acknowledged.load(Relaxed),
         at_once: score.at_once.load(Relaxed),
         rejected: score.rejected.load(Relaxed),
         same_leader: nodes[place].status().await.era == era,
     };
-    println!(
-        "{} bytes at most, the limits add up to {}; {} of {payload} bytes acknowledged, {} \
-         rejected at once, {} by the machine",
-        seen.most,
-        known.sum(),
-        seen.acknowledged,
-        seen.at_once,
-        seen.rejected,
-    );
+    println!("{seen:?}; the limits add up to {}", known.sum());
     for node in nodes {
         node.kill().await;
     }
     seen
 }
 
-/// The tests run in sequence, because the allocator counts for all of them.
-static ALONE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn live_bytes_stay_within_the_sum_of_tight_limits() {
-    let _alone = ALONE.lock().await;
+#[tokio::main(worker_threads = 2)]
+pub(crate) async fn live_bytes_stay_within_the_sum_of_tight_limits() {
     let payload = 2 * KIB;
     let seen = overloaded(Some(TIGHT), payload, Duration::from_secs(30)).await;
     let limit = TIGHT.sum();
@@ -441,9 +361,8 @@ async fn live_bytes_stay_within_the_sum_of_tight_limits() {
     assert!(seen.same_leader, "the leader went on");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn live_bytes_stay_within_the_sum_of_the_default_limits() {
-    let _alone = ALONE.lock().await;
+#[tokio::main(worker_threads = 2)]
+pub(crate) async fn live_bytes_stay_within_the_sum_of_the_default_limits() {
     // Large commands: only these fill such queues faster than a disk empties them.
     let seen = overloaded(None, 256 * KIB, Duration::from_secs(10)).await;
     let limit = DEFAULTS.sum();
@@ -452,9 +371,8 @@ async fn live_bytes_stay_within_the_sum_of_the_default_limits() {
     assert!(seen.most <= limit + limit / 10, "{}", seen.most);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_fetches_nothing_costs_what_is_documented() {
-    let _alone = ALONE.lock().await;
+#[tokio::main(worker_threads = 2)]
+pub(crate) async fn who_fetches_nothing_costs_what_is_documented() {
     let disks = Disks::new();
     let requests = 8192;
     let config = Config::builder()
@@ -463,16 +381,8 @@ async fn who_fetches_nothing_costs_what_is_documented() {
         .build()
         .unwrap();
     let wire = Wire::start(1, |config| config).await;
-    let raft = cluster::raft(1, &[1]).build().unwrap();
-    let node = start(
-        wire,
-        raft,
-        disks.open(1, WalConfig::default()),
-        Count(0),
-        config,
-    )
-    .await;
-    let nodes = [node];
+    let wal = disks.open(1, WalConfig::default());
+    let nodes = [start(wire, raft(1, &[1]), wal, Stateless(ANSWER), config).await];
     leader(&nodes).await;
     let handle = &nodes[0].handle;
     let mut hoarded = Vec::with_capacity(2 * requests);

@@ -2,33 +2,26 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
 use synod_core::mem::MemNetwork;
-use synod_core::replicated_log::Restored;
+use synod_core::replicated_log::LogConfig;
 use synod_core::replication::Recoverable;
 use synod_core::session::{SessionCommand, SessionResponse};
-use synod_core::{
-    Decode as _, Encode as _, NodeId, ReadLevel, Role, SessionLimits, Sessions, Storage as _,
-};
+use synod_core::{Decode as _, Encode as _, NodeId, ReadLevel, SessionLimits, Sessions};
 use synod_node::backup::{self, BackupError, RestoreOptions, RestoreReport};
-use synod_node::clock::TokioClock;
 use synod_node::wal::{Wal, WalConfig};
-use synod_node::{Config, Environment, Handle, Node, NodeError};
+use synod_node::{Config, Handle, NodeError};
 use synod_paxos::log::MultiPaxos;
 use synod_raft::Raft;
 use synod_zab::Zab;
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 
-use crate::cluster::SOON;
+use crate::cluster::{Log, any_leader, retry, start_on};
 use crate::driver_support::{Ledger, text};
 
-pub(crate) trait Protocol:
-    Recoverable<Detail: Send + Sync, Message: Send> + Send + Sized + 'static
-{
+pub(crate) trait Protocol: Log + Recoverable<Config: LogConfig<Log = Self>> {
     fn config(id: u64, voters: &[u64]) -> Self::Config;
-    fn open(config: Self::Config, restored: Restored) -> Self;
 }
 
 macro_rules! protocols {
@@ -37,10 +30,6 @@ macro_rules! protocols {
             fn config(id: u64, voters: &[u64]) -> Self::Config {
                 let config = Self::Config::builder(NodeId(id)).seed(id);
                 config.voters(voters.iter().copied().map(NodeId)).build().unwrap()
-            }
-
-            fn open(config: Self::Config, restored: Restored) -> Self {
-                Self::new(config, restored, synod_core::Instant::START).unwrap()
             }
         }
     )*};
@@ -88,24 +77,17 @@ impl<P: Protocol> Site<P> {
         id: u64,
         voters: &[u64],
     ) -> Result<RestoreReport, BackupError> {
-        let (directory, options) = (
-            self.path(&format!("{word}{id}")),
-            RestoreOptions::new("test").wal(wal()),
-        );
+        let directory = self.path(&format!("{word}{id}"));
+        let options = RestoreOptions::new("test").wal(wal());
         backup::restore::<P>(self.path(file), directory, &P::config(id, voters), &options)
     }
 
     pub(crate) async fn start(&mut self, word: &str, id: u64, voters: &[u64]) -> Handle {
         let (storage, _) = Wal::open(self.path(&format!("{word}{id}")), wal()).unwrap();
-        let log = P::open(P::config(id, voters), storage.restore().await.unwrap());
-        let environment = Environment {
-            storage,
-            transport: self.network.join(NodeId(id)),
-            clock: TokioClock::new(),
-        };
-        let (node, handle) = Node::new(log, machine(), environment, Config::default());
-        self.nodes
-            .insert(id, (handle.clone(), tokio::spawn(node.run())));
+        let transport = self.network.join(NodeId(id));
+        let log = P::config(id, voters);
+        let (handle, task) = start_on(transport, log, storage, machine(), Config::default()).await;
+        self.nodes.insert(id, (handle.clone(), task));
         handle
     }
 
@@ -119,19 +101,7 @@ impl<P: Protocol> Site<P> {
     }
 
     pub(crate) async fn leader(&self) -> &Handle {
-        retry(async || {
-            for (node, _) in self.nodes.values() {
-                if node
-                    .status()
-                    .await
-                    .is_ok_and(|status| status.role == Role::Leader)
-                {
-                    return Ok(node);
-                }
-            }
-            Err("no leader")
-        })
-        .await
+        any_leader(self.nodes.values().map(|(node, _)| node).collect()).await
     }
 
     /// Proposes a command of a session until it is answered.
@@ -164,28 +134,12 @@ impl<P: Protocol> Site<P> {
     }
 
     pub(crate) async fn read(&self, id: u64) -> String {
-        let read = retry(async || {
-            self.nodes[&id]
-                .0
-                .read("".into(), ReadLevel::Linearizable)
-                .await
-        });
+        let (node, _) = &self.nodes[&id];
+        let read = retry(async || node.read("".into(), ReadLevel::Linearizable).await);
         text(&read.await.response).into()
     }
 
     pub(crate) async fn backup(&self, id: u64, file: &str) {
         retry(async || self.nodes[&id].0.backup_to(self.path(file)).await).await;
-    }
-}
-
-/// Repeats an attempt until it succeeds, because a loaded machine may cause an election at any time.
-pub(crate) async fn retry<T, E: std::fmt::Debug>(attempt: impl AsyncFn() -> Result<T, E>) -> T {
-    let began = Instant::now();
-    loop {
-        match attempt().await {
-            Ok(value) => return value,
-            Err(error) => assert!(began.elapsed() < SOON, "{error:?}"),
-        }
-        tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

@@ -1,12 +1,5 @@
-//! Tests of the memory limits of the write-ahead log with the default settings, measured at the
-//! allocator. They are a test binary of their own, because the allocator counts for the whole
-//! process.
-#![allow(clippy::unwrap_used, reason = "a panic is how they fail")]
+//! Tests of the memory limits of the write-ahead log with the default settings.
 
-#[path = "it/wal_hooks.rs"]
-mod wal_hooks;
-
-use std::alloc::System;
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
@@ -14,26 +7,15 @@ use std::sync::{Arc, Condvar, Mutex};
 use bytes::Bytes;
 use futures::executor::block_on;
 use futures::future::poll_immediate;
-use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 use synod_core::machine::Batch;
-use synod_core::replicated_log::{
-    Entries, Entry, LogLoad, LogLoaded, LogRecord, SnapshotSource, Stamp,
-};
+use synod_core::replicated_log::{Entries, Entry, LogLoaded, LogRecord, SnapshotSource, Stamp};
 use synod_core::{LogIndex, Storage};
 use synod_node::wal::{File, OsDirectory, Wal, WalConfig};
 use synod_testkit::records::{snapshot_id, stage};
+use synod_testkit::storage::load_entries;
 
 use crate::wal_hooks::{Hooked, Hooks};
-
-#[global_allocator]
-static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
-
-const MIB: usize = 1 << 20;
-
-fn live() -> usize {
-    let stats = ALLOCATOR.stats();
-    stats.bytes_allocated - stats.bytes_deallocated
-}
+use crate::{MIB, live};
 
 /// Hooks that sample the allocator at every read and write, and can delay syncs.
 #[derive(Clone, Debug, Default)]
@@ -83,9 +65,7 @@ impl Hooks for Watch {
     }
 }
 
-/// The tests run in sequence, because each needs the allocator for itself.
-#[test]
-fn live_bytes_stay_within_the_documented_limits() {
+pub(crate) fn live_bytes_stay_within_the_documented_limits() {
     let directory = tempfile::tempdir().unwrap();
     let watch = Watch::default();
     let open = || {
@@ -131,11 +111,7 @@ fn a_put_of_64_mib(wal: &Wal, watch: &Watch) -> LogIndex {
 fn reading_a_little_of_it(wal: &Wal, watch: &Watch, last: LogIndex) {
     for after in (0..last.0).step_by(100) {
         watch.begin();
-        let load = LogLoad::Entries {
-            after: LogIndex(after),
-            through: last,
-            max_bytes: MIB,
-        };
+        let load = load_entries(after, last.0, MIB);
         let answer = block_on(wal.load(load)).unwrap();
         let most = watch.most();
         assert!(matches!(answer, Some(LogLoaded::Entries { .. })));
@@ -147,12 +123,8 @@ fn a_long_snapshot(wal: &Wal, watch: &Watch) {
     let chunk = Bytes::from(vec![7; 32 * MIB]);
     watch.begin();
     for offset in [0, 32 * MIB as u64] {
-        let piece = stage(
-            SnapshotSource::Received,
-            snapshot_id(1, 1024),
-            offset,
-            chunk.clone(),
-        );
+        let id = snapshot_id(1, 1024);
+        let piece = stage(SnapshotSource::Received, id, offset, chunk.clone());
         block_on(wal.write(Batch::from(piece))).unwrap();
     }
     let most = watch.most();

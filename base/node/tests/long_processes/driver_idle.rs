@@ -6,12 +6,11 @@ use futures::executor::block_on;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use synod_core::NodeId;
-use synod_core::io::StorageError;
 use synod_core::mem::{ManualClock, MemNetwork, MemStorage};
-use synod_node::{ApplyOn, Config, Environment, Handle, Node};
-use synod_raft::{Config as RaftConfig, Raft};
+use synod_node::{ApplyOn, Handle};
 
-use crate::driver_support::Ledger;
+use crate::cluster::{open, raft};
+use crate::driver_support::{Ledger, applying_on};
 
 const NODES: u64 = 10_000;
 const SOONEST: Duration = Duration::from_millis(1000);
@@ -23,28 +22,17 @@ fn turns(handles: &[Handle]) -> Vec<u64> {
 #[test]
 fn ten_thousand_nodes_at_rest_are_not_polled_before_a_deadline() {
     let clock = ManualClock::new();
-    let config = Config::builder().apply_on(ApplyOn::Driver).build().unwrap();
+    let config = applying_on(ApplyOn::Driver);
     let (mut handles, mut running) = (Vec::new(), FuturesUnordered::new());
     for id in 1..=NODES {
         // These are followers without a leader, which wait for their election time-out.
-        let raft = RaftConfig::builder(NodeId(id))
-            .voters([NodeId(id), NodeId(id + NODES)])
-            .election_timeout(SOONEST..=2 * SOONEST)
-            .build()
-            .unwrap();
-        let environment = Environment {
-            storage: MemStorage::new(),
-            transport: MemNetwork::new(16).join(NodeId(id)),
-            clock: clock.clone(),
-        };
-        let its_clock = clock.clone();
-        let opened = Node::open(environment, Ledger::default(), config.clone(), |restored| {
-            let raft = Raft::new(raft, restored, synod_core::Clock::now(&its_clock));
-            raft.map_err(|error| StorageError::Failed(error.to_string()))
-        });
-        let (node, handle) = block_on(opened).unwrap();
+        let raft = raft(id, &[id, id + NODES]).election_timeout(SOONEST..=2 * SOONEST);
+        let raft = raft.build().unwrap();
+        let transport = MemNetwork::new(16).join(NodeId(id));
+        let parts = (MemStorage::new(), transport, clock.clone());
+        let (run, handle) = block_on(open(raft, parts, Ledger::default(), config.clone()));
         handles.push(handle);
-        running.push(node.run());
+        running.push(run);
     }
     // Polls all woken nodes until none is woken.
     let mut rest = || assert_eq!(running.next().now_or_never(), None);
@@ -69,10 +57,7 @@ fn ten_thousand_nodes_at_rest_are_not_polled_before_a_deadline() {
 
     clock.advance(2 * SOONEST);
     settle();
-    let after = turns(&handles);
-    let is_polled = after
-        .iter()
-        .zip(&before)
-        .all(|(after, before)| after > before);
-    assert!(is_polled, "a deadline is met");
+    for (after, before) in turns(&handles).iter().zip(&before) {
+        assert!(after > before, "a deadline is met");
+    }
 }

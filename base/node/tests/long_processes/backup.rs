@@ -6,22 +6,20 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use synod_core::machine::{LogProtocol, StorageId};
-use synod_core::replicated_log::{
-    Entries, Entry, EntryKind, LogRecord, SnapshotId, SnapshotSource, Stamp,
-};
+use synod_core::machine::LogProtocol;
+use synod_core::replicated_log::{Entries, Entry, EntryKind, LogRecord, SnapshotSource, Stamp};
 use synod_core::session::{SessionCommand, SessionResponse};
 use synod_core::{Change, Encode as _, LogIndex, NodeId, ReadLevel, Storage as _};
 use synod_node::backup::{self, BackupError, BackupKind, RestoreOptions, Survivor};
 use synod_node::wal::Wal;
 use synod_paxos::log::MultiPaxos;
 use synod_raft::Raft;
-use synod_testkit::records::stage;
+use synod_testkit::records::{snapshot_id, stage};
 use synod_zab::Zab;
 use tokio::time::timeout;
 
-use crate::backup_support::{Protocol, Site, machine, retry, wal};
-use crate::cluster::SOON;
+use crate::backup_support::{Protocol, Site, machine, wal};
+use crate::cluster::{SOON, retry};
 use crate::driver_support::Ledger;
 
 const THREE: &[u64] = &[1, 2, 3];
@@ -102,13 +100,8 @@ async fn a_restored_cluster_has_the_writes_and_sessions_of_the_backup_and_grows<
     assert_eq!(site.propose(&lost).await, SessionResponse::Expired);
 
     site.start("new", 9, &[]).await;
-    retry(async || {
-        site.leader()
-            .await
-            .replace_voter(NodeId(7), NodeId(9), SOON)
-            .await
-    })
-    .await;
+    let [old, new] = [7, 9].map(NodeId);
+    retry(async || site.leader().await.replace_voter(old, new, SOON).await).await;
     site.kill(&[7, 8]).await;
     site.start("new", 8, voters).await;
     site.write('c').await;
@@ -120,16 +113,8 @@ async fn old_empty_and_differently_restored_nodes_are_refused<P: Protocol>() {
     site.write('a').await;
     site.backup(3, "file").await;
     site.backup(3, "other").await;
-    retry(async || {
-        site.nodes[&3]
-            .0
-            .report()
-            .await
-            .unwrap()
-            .cluster
-            .ok_or("no key")
-    })
-    .await;
+    let (third, _) = &site.nodes[&3];
+    retry(async || third.report().await.unwrap().cluster.ok_or("no key")).await;
     site.kill(THREE).await;
     for id in [1, 2] {
         site.restore("file", "new", id, THREE).unwrap();
@@ -252,13 +237,8 @@ async fn a_recovery_keeps_the_whole_log_and_leaves_the_survivor_unchanged<P: Pro
 #[tokio::test]
 async fn a_recovery_skips_gaps_and_applies_a_proposal_of_fast_rounds_once() {
     let mut site = Site::<MultiPaxos>::found(&[1]).await;
-    retry(async || {
-        site.leader()
-            .await
-            .reconfigure(Change::AddLearner(NodeId(5)))
-            .await
-    })
-    .await;
+    let change = Change::AddLearner(NodeId(5));
+    retry(async || site.leader().await.reconfigure(change.clone()).await).await;
     site.kill(&[1]).await;
     let named = |command: u8, id: u8| Entry {
         kind: EntryKind::Named,
@@ -301,30 +281,17 @@ async fn a_survivor_names_outdated_votes_and_needs_no_partly_received_snapshot()
     let directory = site.path("old1");
     let (log, _) = Wal::open(&directory, wal()).unwrap();
     let index = log.restore().await.unwrap().last().next();
-    let id = SnapshotId {
-        origin: StorageId(5),
-        index,
-    };
+    let id = snapshot_id(5, index.0);
+    let outdated = Entries::new(index, Stamp::of(2), [Entry::command("old".into())]);
     let records = [
-        LogRecord::Put(Entries::new(
-            index,
-            Stamp::of(2),
-            [Entry::command("old".into())],
-        )),
+        LogRecord::Put(outdated),
         stage(SnapshotSource::Received, id, 0, "part"),
     ];
     log.write(records.into_iter().collect()).await.unwrap();
     drop(log);
-    let mut paths = directory
-        .read_dir()
-        .unwrap()
-        .map(|file| file.unwrap().path());
-    fs::remove_file(
-        paths
-            .find(|path| path.extension() == Some("dat".as_ref()))
-            .unwrap(),
-    )
-    .unwrap();
+    let mut paths = fs::read_dir(&directory).unwrap().map(|f| f.unwrap().path());
+    let snapshot = paths.find(|path| path.extension() == Some("dat".as_ref()));
+    fs::remove_file(snapshot.unwrap()).unwrap();
     synod_node::wal::verify(&directory, wal()).unwrap_err();
 
     let survivor = Survivor::open::<MultiPaxos>(&directory, wal()).unwrap();
@@ -346,21 +313,14 @@ async fn an_empty_and_a_large_state_are_restored_for_another_protocol() {
         site.read(1).await;
         site.kill(&[1]).await;
         let state = Vec::from_iter((0..251).cycle().take(size));
-        append(
-            &site.path("old1"),
-            [(1, Entry::command(state.clone().into()))],
-        )
-        .await;
+        let entry = Entry::command(state.clone().into());
+        append(&site.path("old1"), [(1, entry)]).await;
         let survivor = Survivor::open::<Raft>(site.path("old1"), wal()).unwrap();
         let (file, new) = (site.path("file"), site.path("new"));
         backup::save(survivor.into_backup(Ledger::default()).unwrap(), &file).unwrap();
-        backup::restore::<Zab>(
-            file,
-            &new,
-            &<Zab as Protocol>::config(1, &[1]),
-            &RestoreOptions::new("").wal(wal()),
-        )
-        .unwrap();
+        let config = <Zab as Protocol>::config(1, &[1]);
+        let options = RestoreOptions::new("").wal(wal());
+        backup::restore::<Zab>(file, &new, &config, &options).unwrap();
         let log = synod_node::wal::verify(new, wal()).unwrap();
         assert_eq!(log.protocol(), Some(LogProtocol::Zab));
         assert!(Vec::from_iter(log.snapshot().map(Result::unwrap)).concat() == state);
@@ -376,47 +336,31 @@ async fn mistakes_are_refused_and_change_nothing() {
         node.backup(ReadLevel::Stale).await,
         node.backup(ReadLevel::Stale).await,
     ];
-    assert!(matches!(
-        node.backup_to(&file).await,
-        Err(BackupError::Busy { limit: 2 })
-    ));
+    let error = node.backup_to(&file).await.unwrap_err();
+    assert!(matches!(error, BackupError::Busy { limit: 2 }));
     site.write('b').await;
     drop(held);
     assert!(node.backup_to(&file).await.unwrap().index > LogIndex(4));
-    assert!(matches!(
-        node.backup_to(&file).await,
-        Err(BackupError::Exists(_))
-    ));
+    let error = node.backup_to(&file).await.unwrap_err();
+    assert!(matches!(error, BackupError::Exists(_)));
     site.kill(&[1]).await;
     let isolated = site.start("isolated", 2, THREE).await;
-    assert!(matches!(
-        isolated.backup(ReadLevel::Stale).await,
-        Err(BackupError::Nothing)
-    ));
+    let error = isolated.backup(ReadLevel::Stale).await.unwrap_err();
+    assert!(matches!(error, BackupError::Nothing));
 
     let before = files(&site.path("old1"));
-    assert!(matches!(
-        site.restore("file", "old", 1, &[1]),
-        Err(BackupError::NotEmpty { .. })
-    ));
+    let error = site.restore("file", "old", 1, &[1]).unwrap_err();
+    assert!(matches!(error, BackupError::NotEmpty { .. }));
     assert!(files(&site.path("old1")) == before);
     fs::write(site.path("cut"), &fs::read(&file).unwrap()[..100]).unwrap();
-    assert!(matches!(
-        site.restore("cut", "new", 1, &[1]),
-        Err(BackupError::Damaged { offset: 67, .. })
-    ));
-    assert!(matches!(
-        site.restore("file", "new", 1, &[]),
-        Err(BackupError::NotAVoter(_))
-    ));
+    let error = site.restore("cut", "new", 1, &[1]).unwrap_err();
+    assert!(matches!(error, BackupError::Damaged { offset: 67, .. }));
+    let error = site.restore("file", "new", 1, &[]).unwrap_err();
+    assert!(matches!(error, BackupError::NotAVoter(_)));
     let restore = |name, gap| {
         let options = RestoreOptions::new(name).index_gap(gap).wal(wal());
-        backup::restore::<Raft>(
-            &file,
-            site.path(name),
-            &<Raft as Protocol>::config(1, &[1]),
-            &options,
-        )
+        let config = <Raft as Protocol>::config(1, &[1]);
+        backup::restore::<Raft>(&file, site.path(name), &config, &options)
     };
     assert!(matches!(
         restore("new1", u64::MAX),

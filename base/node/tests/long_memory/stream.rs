@@ -1,24 +1,16 @@
-//! Tests of the memory limits of the transport, measured at the allocator. They are a test binary
-//! of their own, because the allocator counts for the whole process.
-#![allow(clippy::unwrap_used, reason = "a panic is how they fail")]
+//! Tests of the memory limits of the transport.
 
-use std::alloc::System;
 use std::io::Write;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 use synod_core::io::Delivery;
 use synod_core::machine::{Envelope, Link};
 use synod_core::{ClusterId, Decode, Encode, GroupId, NodeId, Transport};
-use synod_node::clock::TokioClock;
-use synod_node::stream::{
-    Greeting, Groups, Hello, InsecurePlaintext, StreamConfig, StreamTransport, TokioTcp,
-};
+use synod_node::stream::{Greeting, Groups, Hello, StreamTransport};
 
-#[global_allocator]
-static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+use crate::cluster::Wire;
+use crate::{BUFFERS, live};
 
 /// The limits of a test, in bytes.
 #[derive(Clone, Copy)]
@@ -38,30 +30,18 @@ const SMALL: Limits = Limits {
     outbound: 2 << 20,
     inbound: 2 << 20,
 };
-const BUFFERS: usize = 128 << 10;
 const CLUSTER: ClusterId = ClusterId(1);
 
-fn live() -> usize {
-    let stats = ALLOCATOR.stats();
-    stats.bytes_allocated - stats.bytes_deallocated
-}
-
 async fn start(node: u64, limits: Option<Limits>) -> (StreamTransport<Bytes>, String) {
-    let mut config = StreamConfig::builder(NodeId(node), CLUSTER).accept_unknown(true);
-    // `None` keeps the defaults.
-    if let Some(limits) = limits {
-        config = config
+    let wire = Wire::start(node, |config| match limits {
+        Some(limits) => config
             .max_frame(limits.frame)
             .max_outbound_bytes(limits.outbound)
-            .max_inbound_bytes(limits.inbound);
-    }
-    let config = config.build().unwrap();
-    let network = TokioTcp::bind("127.0.0.1:0").await.unwrap();
-    let address = network.local_addr().unwrap().to_string();
-    let clock = Arc::new(TokioClock::new());
-    let (transport, connections) = StreamTransport::new(config, clock, network, InsecurePlaintext);
-    tokio::spawn(connections);
-    (transport, address)
+            .max_inbound_bytes(limits.inbound),
+        None => config,
+    });
+    let wire = wire.await;
+    (wire.transport, wire.address)
 }
 
 async fn up(transport: &StreamTransport<Bytes>) -> synod_core::machine::LinkId {
@@ -73,9 +53,8 @@ async fn up(transport: &StreamTransport<Bytes>) -> synod_core::machine::LinkId {
     }
 }
 
-/// The tests run in sequence, because each needs the allocator for itself.
-#[tokio::test]
-async fn live_bytes_stay_within_the_documented_limits() {
+#[tokio::main(flavor = "current_thread")]
+pub(crate) async fn live_bytes_stay_within_the_documented_limits() {
     a_driver_that_receives_nothing(Some(SMALL), 5000).await;
     a_driver_that_receives_nothing(None, 20_000).await;
     // A message of nearly the greatest length, so that the last one but one is just below the
