@@ -2,7 +2,7 @@
 //! connection for each pair of hosts.
 //!
 //! [`Multiplexer::open`] returns the transport for the node of one group. `docs/using/groups.md` has the
-//! limits and the costs of a group.
+//! costs of a group, and [`MultiplexConfigBuilder`] the limits.
 //!
 //! ```
 //! use synod_core::{GroupId, NodeId, mem::MemNetwork};

@@ -33,7 +33,9 @@ metricsProvider.className=org.apache.zookeeper.metrics.impl.NullMetricsProvider
 clientPortAddress=127.0.0.1
 ";
 
-/// The options that favour ZooKeeper. README.md has the reason for each.
+/// The options that favour ZooKeeper. The fixed heap and the parallel collector take the least CPU
+/// time. Logs and digests cost time in each request, and the default limit would throttle 1,000
+/// requests in flight.
 const JVM_OPTIONS: &[&str] = &[
     "-Xms1g",
     "-Xmx1g",

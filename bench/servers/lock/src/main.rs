@@ -1,4 +1,4 @@
-//! The speed of locks on each store. README.md has the method.
+//! The speed of locks on each store. `docs/results/locks.md` has the method.
 
 mod contention;
 mod counted;
