@@ -37,6 +37,6 @@ pub use driver::{Driver, Event, Host, LINK, Load, Loaded, Message, Node, NodeOf,
 pub use network::{Network, Ordered, Unordered};
 pub use nodes::{Action, Input, MAX_NODES, Nodes, Packet, Step};
 pub use search::{Fingerprints, Limits, Report, Space, Transition, Visited, search, search_each};
-pub use setup::{Setup, assert_bugs_found, assert_safe};
+pub use setup::{Script, Setup, assert_bugs_found, assert_safe};
 pub use table::Table;
 pub use world::{Change, Model, Scene, State, World};

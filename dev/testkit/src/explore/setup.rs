@@ -22,6 +22,66 @@ pub trait Setup {
     fn start(&self, bug: Option<Self::Bug>) -> (Self::Space, <Self::Space as Space>::State);
 }
 
+/// Defines a struct, a constant with the default of each field, and a `const` setter for each field.
+/// A setup then names only its differences from another one: `BIRTH.commands(2).crashes(1)`.
+#[macro_export]
+macro_rules! parameters {
+    (
+        $(#[$attribute:meta])*
+        $vis:vis struct $name:ident {
+            $($(#[$doc:meta])* $field:ident: $type:ty = $default:expr,)+
+        }
+        $(#[$defaults_doc:meta])*
+        const $defaults:ident;
+    ) => {
+        $(#[$attribute])*
+        $vis struct $name {
+            $($(#[$doc])* $vis $field: $type,)+
+        }
+
+        $(#[$defaults_doc])*
+        $vis const $defaults: $name = $name { $($field: $default,)+ };
+
+        #[allow(dead_code, reason = "struct expressions set some fields")]
+        impl $name {
+            $($vis const fn $field(self, $field: $type) -> Self {
+                Self { $field, ..self }
+            })+
+        }
+    };
+}
+
+/// The steps that lead to the start of a search, in the words of its model.
+#[derive(Clone, Copy, Debug)]
+pub struct Script {
+    earlier: Option<&'static Self>,
+    steps: &'static [&'static str],
+}
+
+impl Script {
+    /// The script without steps.
+    pub const EMPTY: Self = Self::of(&[]);
+
+    /// Creates a script for nodes that have just started for the first time.
+    pub const fn of(steps: &'static [&'static str]) -> Self {
+        let earlier = None;
+        Self { earlier, steps }
+    }
+
+    /// Returns this script, followed by `steps`.
+    pub const fn then(&'static self, steps: &'static [&'static str]) -> Self {
+        let earlier = Some(self);
+        Self { earlier, steps }
+    }
+
+    /// Returns all steps in order.
+    pub fn steps(&self) -> Vec<&'static str> {
+        let mut steps = self.earlier.map_or_else(Vec::new, Self::steps);
+        steps.extend(self.steps);
+        steps
+    }
+}
+
 /// Asserts that the machine violates no invariant, from one in three of the setups
 /// ([`test_shard`]). Each search sees `states` states, unless the environment sets other
 /// [limits](Limits::from_env).

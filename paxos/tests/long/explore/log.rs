@@ -9,11 +9,9 @@
 //!
 //! In fast rounds (`fast`), every node may get commands and offers them itself.
 
-mod clean;
 mod fast;
 mod judge;
 mod member;
-mod planted;
 mod setups;
 mod voters;
 

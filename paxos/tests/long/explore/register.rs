@@ -3,11 +3,9 @@
 //! Each operation of a short list is requested once, on its node, at any time. The acceptors do not
 //! change.
 
-mod clean;
 mod judge;
 mod linear;
 mod member;
-mod planted;
 mod setups;
 
 use std::collections::BTreeMap;

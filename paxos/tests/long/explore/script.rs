@@ -1,7 +1,7 @@
 //! Scripts, which lead to states that are too deep for a search from the beginning.
 
 use synod_core::NodeId;
-use synod_testkit::explore::{Action, Message, Model, Packet, Unordered, World};
+use synod_testkit::explore::{Action, Message, Model, Packet, Script, Unordered, World};
 
 pub(super) type State = synod_testkit::explore::State<Unordered>;
 
@@ -14,9 +14,9 @@ pub(super) trait Words: Model<Network = Unordered> {
     fn parse(&self, word: &str, history: &Self::History) -> Self::Trigger;
 }
 
-/// Plays a script with one step on each line. Each step must change the state.
-pub(super) fn play<M: Words>(world: &mut World<M>, state: &mut State, script: &str) {
-    for line in script.lines().filter(|line| !line.trim().is_empty()) {
+/// Plays a script. Each step must change the state.
+pub(super) fn play<M: Words>(world: &mut World<M>, state: &mut State, script: Script) {
+    for line in script.steps() {
         let action = parse(world, state, line);
         assert!(world.play(state, action), "nothing changes: {line}");
     }

@@ -1,8 +1,6 @@
 //! A single decree.
 
-mod clean;
 mod judge;
-mod planted;
 mod setups;
 
 use std::collections::BTreeMap;

@@ -6,8 +6,8 @@ use std::collections::HashSet;
 use synod_raft::Body;
 use synod_testkit::explore::{Limits, Setup, assert_safe, search_each};
 
-use super::starts::{BARE, Start};
-use super::world::{Budget, State, World};
+use super::starts::Start;
+use super::world::{BARE, State, World};
 
 fn nothing_breaks(starts: &[Start]) {
     let searches = Vec::from_iter(starts.iter().flat_map(|start| start.searches()));
@@ -85,18 +85,8 @@ fn nameless(world: &World, state: &State) -> Vec<String> {
 /// without it, except for the ids.
 #[test]
 fn symmetry_loses_nothing() {
-    let small = Budget {
-        terms: 2,
-        beats: 1,
-        proposals: 1,
-        messages: 3,
-        ..BARE
-    };
-    let crash = Budget {
-        crashes: 1,
-        proposals: 0,
-        ..small
-    };
+    let small = BARE.terms(2).beats(1).proposals(1).messages(3);
+    let crash = small.crashes(1).proposals(0);
     for (start, budget, alike) in [
         (Start::BirthOfTwo, small, 0b11),
         (Start::BirthOfTwo, crash, 0b11),

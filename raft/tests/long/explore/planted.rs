@@ -4,90 +4,33 @@
 use synod_raft::planted::Bug;
 use synod_testkit::explore::assert_bugs_found;
 
-use super::starts::{BARE, Start};
-use super::world::Budget;
+use super::starts::Start::{
+    self, Behind, BirthOfThree, Divergent, Figure8, HalfSnapshot, LateSnapshot, Led, OtherTail,
+    TwoLeaders,
+};
+use super::world::{BARE, Budget};
 
 /// The start and the budget that show each bug.
 const TABLE: [(Bug, Start, Budget); 15] = [
     (
         Bug::VoteNotPersisted,
-        Start::BirthOfThree,
-        Budget {
-            crashes: 1,
-            terms: 1,
-            ..BARE
-        },
+        BirthOfThree,
+        BARE.crashes(1).terms(1),
     ),
-    (
-        Bug::TermNotPersisted,
-        Start::Divergent,
-        Budget { crashes: 1, ..BARE },
-    ),
-    (
-        Bug::CommitOldTermByCounting,
-        Start::Figure8,
-        Budget { terms: 4, ..BARE },
-    ),
-    (
-        Bug::MajorityMinusOne,
-        Start::BirthOfThree,
-        Budget { terms: 1, ..BARE },
-    ),
-    (Bug::VoteForStaleLog, Start::Behind, BARE),
-    (Bug::VoteByLengthOnly, Start::Divergent, BARE),
-    (
-        Bug::AppendUnchecked,
-        Start::TwoLeaders,
-        Budget { beats: 1, ..BARE },
-    ),
-    (
-        Bug::TruncateMatching,
-        Start::Led,
-        Budget {
-            proposals: 1,
-            copies: 1,
-            ..BARE
-        },
-    ),
-    (
-        Bug::CommitBeyondMatch,
-        Start::OtherTail,
-        Budget { beats: 1, ..BARE },
-    ),
-    (
-        Bug::ReadUnconfirmed,
-        Start::TwoLeaders,
-        Budget { reads: 1, ..BARE },
-    ),
-    (
-        Bug::ReadBeforeFirstCommit,
-        Start::Behind,
-        Budget { reads: 1, ..BARE },
-    ),
-    (Bug::SnapshotOverMatchingLog, Start::LateSnapshot, BARE),
-    (
-        Bug::AckBeforeSync,
-        Start::Led,
-        Budget {
-            proposals: 1,
-            delays: 1,
-            ..BARE
-        },
-    ),
-    (
-        Bug::CountUnwritten,
-        Start::Led,
-        Budget {
-            proposals: 1,
-            delays: 1,
-            ..BARE
-        },
-    ),
-    (
-        Bug::HandOutTwice,
-        Start::HalfSnapshot,
-        Budget { crashes: 1, ..BARE },
-    ),
+    (Bug::TermNotPersisted, Divergent, BARE.crashes(1)),
+    (Bug::CommitOldTermByCounting, Figure8, BARE.terms(4)),
+    (Bug::MajorityMinusOne, BirthOfThree, BARE.terms(1)),
+    (Bug::VoteForStaleLog, Behind, BARE),
+    (Bug::VoteByLengthOnly, Divergent, BARE),
+    (Bug::AppendUnchecked, TwoLeaders, BARE.beats(1)),
+    (Bug::TruncateMatching, Led, BARE.proposals(1).copies(1)),
+    (Bug::CommitBeyondMatch, OtherTail, BARE.beats(1)),
+    (Bug::ReadUnconfirmed, TwoLeaders, BARE.reads(1)),
+    (Bug::ReadBeforeFirstCommit, Behind, BARE.reads(1)),
+    (Bug::SnapshotOverMatchingLog, LateSnapshot, BARE),
+    (Bug::AckBeforeSync, Led, BARE.proposals(1).delays(1)),
+    (Bug::CountUnwritten, Led, BARE.proposals(1).delays(1)),
+    (Bug::HandOutTwice, HalfSnapshot, BARE.crashes(1)),
 ];
 
 #[test]

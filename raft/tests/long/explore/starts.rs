@@ -6,7 +6,7 @@ use synod_raft::planted::Bug;
 use synod_testkit::explore::{Action, Input, Packet, Setup};
 
 use super::member::{Settings, Trigger};
-use super::world::{Budget, Move, State, World};
+use super::world::{BARE, Budget, Move, State, World};
 
 /// A budget that is enough for all scripts.
 const AMPLE: Budget = Budget {
@@ -19,19 +19,6 @@ const AMPLE: Budget = Budget {
     delays: 99,
     relinks: 99,
     messages: 99,
-};
-
-/// A budget for elections only, to which other events are added.
-pub(super) const BARE: Budget = Budget {
-    terms: 3,
-    beats: 0,
-    proposals: 0,
-    reads: 0,
-    crashes: 0,
-    copies: 0,
-    delays: 0,
-    relinks: 0,
-    messages: 6,
 };
 
 /// A small budget for all kinds of events: a wide search of little depth.
@@ -121,20 +108,10 @@ impl Start {
     /// Returns a small budget for all kinds of events.
     fn wide(self) -> Budget {
         match self {
-            Self::Alone => Budget {
-                proposals: 2,
-                crashes: 2,
-                delays: 4,
-                reads: 2,
-                ..USUAL
-            },
-            Self::BirthOfTwo => Budget { terms: 2, ..USUAL },
-            Self::BirthOfThree => Budget { terms: 2, ..USUAL },
-            Self::TwoLeaders | Self::Divergent | Self::TornTail => Budget {
-                relinks: 1,
-                ..USUAL
-            },
-            Self::Figure8 => Budget { terms: 4, ..USUAL },
+            Self::Alone => USUAL.proposals(2).crashes(2).delays(4).reads(2),
+            Self::BirthOfTwo | Self::BirthOfThree => USUAL.terms(2),
+            Self::TwoLeaders | Self::Divergent | Self::TornTail => USUAL.relinks(1),
+            Self::Figure8 => USUAL.terms(4),
             _ => USUAL,
         }
     }
@@ -143,25 +120,10 @@ impl Start {
     /// ones for one kind of fault each.
     pub(super) fn searches(self) -> Vec<Search> {
         let wide = self.wide();
-        let bare = Budget {
-            terms: wide.terms,
-            beats: 1,
-            ..BARE
-        };
-        let entries = Budget {
-            proposals: 1,
-            ..bare
-        };
-        let crashes = Budget {
-            crashes: 1,
-            delays: 1,
-            ..bare
-        };
-        let reads = Budget {
-            reads: 1,
-            copies: 1,
-            ..bare
-        };
+        let bare = BARE.terms(wide.terms).beats(1);
+        let entries = bare.proposals(1);
+        let crashes = bare.crashes(1).delays(1);
+        let reads = bare.reads(1).copies(1);
         let mut budgets = vec![("wide", wide)];
         if self != Self::Alone {
             budgets.extend([("entries", entries), ("crashes", crashes), ("reads", reads)]);
@@ -268,12 +230,10 @@ impl Script {
             }
             Start::HalfSnapshot => {
                 self.lead();
-                self.propose(1, 10);
-                self.pump(&[1, 2]);
-                self.propose(1, 11);
-                self.pump(&[1, 2]);
-                self.propose(1, 12);
-                self.pump(&[1, 2]);
+                for command in 10..=12 {
+                    self.propose(1, command);
+                    self.pump(&[1, 2]);
+                }
                 self.lose_all();
                 self.trigger(1, Trigger::Snapshot);
                 self.tick(1);

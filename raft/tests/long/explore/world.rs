@@ -13,24 +13,29 @@ use synod_testkit::explore::{
 use super::judge::{History, View};
 use super::member::{Settings, Trigger};
 
-/// The numbers of events that may still occur.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(super) struct Budget {
-    /// The last term in which a node may start an election.
-    pub(super) terms: u8,
-    /// Heartbeats of leaders.
-    pub(super) beats: u8,
-    pub(super) proposals: u8,
-    pub(super) reads: u8,
-    pub(super) crashes: u8,
-    /// Messages that are delivered and kept, to arrive again.
-    pub(super) copies: u8,
-    /// Writes that are not durable at once. They complete later, or a crash leaves all or a part of
-    /// them.
-    pub(super) delays: u8,
-    pub(super) relinks: u8,
-    /// The most messages in flight. Beyond it one is lost; the search tries each.
-    pub(super) messages: u8,
+synod_testkit::parameters! {
+    /// The numbers of events that may still occur.
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+    pub(super) struct Budget {
+        /// The last term in which a node may start an election.
+        terms: u8 = 3,
+        /// Heartbeats of leaders.
+        beats: u8 = 0,
+        proposals: u8 = 0,
+        reads: u8 = 0,
+        crashes: u8 = 0,
+        /// Messages that are delivered and kept, to arrive again.
+        copies: u8 = 0,
+        /// Writes that are not durable at once. They complete later, or a crash leaves all or a
+        /// part of them.
+        delays: u8 = 0,
+        relinks: u8 = 0,
+        /// The most messages in flight. Beyond it one is lost; the search tries each.
+        messages: u8 = 6,
+    }
+
+    /// A budget for elections only, to which other events are added.
+    const BARE;
 }
 
 /// A state of the whole cluster.

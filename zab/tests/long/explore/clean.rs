@@ -7,7 +7,7 @@ use synod_testkit::explore::{NodeOf, Setup as _, assert_safe};
 
 use super::member::Ensemble;
 use super::model::{all_states, picture};
-use super::setups::{BIRTH, Budget, DIVERGENT, LED, Setup, TWO_LEADERS};
+use super::setups::{BIRTH, DIVERGENT, LED, NONE, Setup, TWO_LEADERS};
 
 #[test]
 fn no_rule_is_broken() {
@@ -65,21 +65,9 @@ fn looks(mut setup: Setup, drops_idle_messages: bool) -> (HashSet<NodeOf<Ensembl
 /// states with and without it.
 #[test]
 fn what_is_taken_off_the_links_does_nothing() {
-    let crash = Budget {
-        crashes: 1,
-        stands: 1,
-        ..Budget::NONE
-    };
-    let ask = Budget {
-        commands: 1,
-        ..crash
-    };
-    let part = Budget {
-        breaks: 1,
-        stands: 1,
-        beats: 1,
-        ..Budget::NONE
-    };
+    let crash = NONE.crashes(1).stands(1);
+    let ask = crash.commands(1);
+    let part = NONE.breaks(1).stands(1).beats(1);
     for (setup, budget) in [
         (BIRTH, BIRTH.budget),
         (LED, crash),

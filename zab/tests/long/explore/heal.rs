@@ -10,8 +10,8 @@ use synod_zab::planted::Bug;
 use super::member::{Ensemble, Trigger};
 use super::model::{State, all_states, picture};
 use super::setups::{
-    AHEAD, ALONE, BEHIND, BIRTH, Budget, COMPACTED, DIVERGENT, FORWARDING, JOINING, LED, OBSERVED,
-    PROPOSED, REPLACED, SENT_AWAY, SHORT, Setup, TAKEN_BACK, TWO_LEADERS,
+    AHEAD, ALONE, BEHIND, BIRTH, Budget, COMPACTED, DIVERGENT, FORWARDING, JOINING, LED, NONE,
+    OBSERVED, PROPOSED, REPLACED, SENT_AWAY, SHORT, Setup, TAKEN_BACK, TWO_LEADERS,
 };
 use super::view::View;
 
@@ -131,32 +131,11 @@ fn lasting_trouble(setup: Setup) -> Option<String> {
     })
 }
 
-const CRASH: Budget = Budget {
-    crashes: 1,
-    stands: 1,
-    ..Budget::NONE
-};
-const PART: Budget = Budget {
-    breaks: 1,
-    commands: 1,
-    ..Budget::NONE
-};
-const CHANGE: Budget = Budget {
-    changes: 1,
-    crashes: 1,
-    ..Budget::NONE
-};
-const READ: Budget = Budget {
-    crashes: 1,
-    reads: 1,
-    ..Budget::NONE
-};
-const QUIT: Budget = Budget {
-    quits: 1,
-    stands: 1,
-    slows: 1,
-    ..Budget::NONE
-};
+const CRASH: Budget = NONE.crashes(1).stands(1);
+const PART: Budget = NONE.breaks(1).commands(1);
+const CHANGE: Budget = NONE.changes(1).crashes(1);
+const READ: Budget = NONE.crashes(1).reads(1);
+const QUIT: Budget = NONE.quits(1).stands(1).slows(1);
 
 /// Each commit runs one setup in three.
 #[test]
@@ -194,7 +173,7 @@ fn from_every_state_all_come_together() {
 fn who_stays_behind_is_noticed() {
     let trouble = lasting_trouble(Setup {
         bug: Some(Bug::CommitsWhileSyncingLost),
-        budget: Budget::NONE,
+        budget: NONE,
         ..JOINING
     });
     println!("{trouble:?}");

@@ -26,7 +26,7 @@ impl explore::Setup for Setup {
         let ensemble = Ensemble::new(Self { bug, ..*self });
         let (mut world, mut state) = World::new(ensemble, History::default());
         world.drops_idle_messages = self.drops_idle_messages;
-        for line in self.script.lines() {
+        for line in self.script.steps() {
             play(&mut world, &mut state, line);
         }
         let mut history = world.histories[state.history].clone();
@@ -72,7 +72,6 @@ fn play(world: &mut World<Ensemble>, state: &mut State, line: &str) {
             let trigger = parse(word, &world.histories[state.history]);
             must(world, state, Action::trigger(place(node), trigger));
         }
-        [] => {}
         _ => panic!("{line} is not known"),
     }
 }

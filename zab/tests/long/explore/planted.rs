@@ -5,28 +5,14 @@ use synod_testkit::explore::assert_bugs_found;
 use synod_zab::planted::Bug;
 
 use super::setups::{
-    AHEAD, BEHIND, BIRTH, Budget, DIVERGENT, JOINING, LED, OBSERVED, SHORT, Setup, TWO_LEADERS,
+    AHEAD, BEHIND, BIRTH, DIVERGENT, JOINING, LED, NONE, OBSERVED, SHORT, Setup, TWO_LEADERS,
 };
 
 /// A setup with pending writes.
-const SLOW: Setup = Setup {
-    budget: Budget {
-        commands: 1,
-        slows: 1,
-        ..Budget::NONE
-    },
-    ..LED
-};
+const SLOW: Setup = LED.budget(NONE.commands(1).slows(1));
 
 /// A setup in which an established leader sends messages.
-const SPOKEN: Setup = Setup {
-    budget: Budget {
-        stands: 1,
-        beats: 1,
-        ..Budget::NONE
-    },
-    ..AHEAD
-};
+const SPOKEN: Setup = AHEAD.budget(NONE.stands(1).beats(1));
 
 /// The setup that shows each bug.
 const TABLE: [(Bug, Setup); 15] = [

@@ -2,36 +2,22 @@
 //! only a nomination leads to a second epoch.
 
 use synod_core::{NodeId, Role};
-use synod_testkit::explore::Setup as _;
+use synod_testkit::explore::{Script, Setup as _};
 
 use super::model::{State, all_states};
-use super::setups::{Budget, LED, Setup};
+use super::setups::{NONE, PROPOSED, Setup};
 
 /// The leader has proposed an entry, and is asked to transfer the leadership to node 2.
-const SCRIPT: &str = "
-    1 stands
-    2 follows:1
-    3 follows:1
-    flow 1 2 3
-    1 proposes
-    1 transfers:2";
+const SCRIPT: Script = PROPOSED.script.then(&["1 transfers:2"]);
 
 #[test]
 fn a_nominated_successor_leads_and_no_rule_is_broken() {
-    const NONE: Budget = Budget::NONE;
     for (name, budget) in [
-        ("transfer, crash", Budget { crashes: 1, ..NONE }),
-        ("transfer, broken link", Budget { breaks: 1, ..NONE }),
-        ("transfer, slow write", Budget { slows: 1, ..NONE }),
+        ("transfer, crash", NONE.crashes(1)),
+        ("transfer, broken link", NONE.breaks(1)),
+        ("transfer, slow write", NONE.slows(1)),
         // The transfer times out at a heartbeat, and the leader accepts proposals again.
-        (
-            "transfer, time-out",
-            Budget {
-                beats: 1,
-                commands: 1,
-                ..NONE
-            },
-        ),
+        ("transfer, time-out", NONE.beats(1).commands(1)),
     ] {
         let setup = Setup {
             name,
@@ -39,7 +25,7 @@ fn a_nominated_successor_leads_and_no_rule_is_broken() {
             budget,
             // A vote has no session: one that changes nothing now may have an effect later.
             drops_idle_messages: false,
-            ..LED
+            ..PROPOSED
         };
         let (mut world, start) = setup.start(None);
         let states = all_states(&mut world, &start);

@@ -2,137 +2,94 @@
 //! three. Node n1 leads and has opened all slots.
 
 use synod_paxos::log::planted::Bug;
-use synod_testkit::explore::{assert_bugs_found, assert_safe};
+use synod_testkit::explore::{Script, assert_bugs_found, assert_safe};
 
-use super::setups::{BIRTH, Setup};
+use super::setups::{ALL_PROMISED, BIRTH, Setup};
 
-/// The steps with which n1 becomes the leader and opens slots.
-macro_rules! opened {
-    (3, $rest:literal) => {
-        concat!(
-            "
-            1 stands
-            2 prepare 2.1
-            3 prepare 2.1
-            1 promise 2.1 2
-            2 accept 2.1
-            3 accept 2.1
-            1 accepted 2.1 2 newest
-            1 accepted 2.1 3 newest
-            2 accept 2.1 newest
-            3 accept 2.1 newest
-            ",
-            $rest
-        )
-    };
-    (4, $rest:literal) => {
-        concat!(
-            "
-            1 stands
-            2 prepare 2.1
-            3 prepare 2.1
-            1 promise 2.1 2
-            1 promise 2.1 3
-            2 accept 2.1
-            3 accept 2.1
-            1 accepted 2.1 2 newest
-            1 accepted 2.1 3 newest
-            2 accept 2.1 newest
-            3 accept 2.1 newest
-            ",
-            $rest
-        )
-    };
-}
+/// The steps with which n1 opens slots after a quorum has promised.
+const OPENS: &[&str] = &[
+    "2 accept 2.1",
+    "3 accept 2.1",
+    "1 accepted 2.1 2 newest",
+    "1 accepted 2.1 3 newest",
+    "2 accept 2.1 newest",
+    "3 accept 2.1 newest",
+];
+const OPEN_OF_3: Script = ALL_PROMISED.then(OPENS);
+const PROMISED_OF_4: Script = ALL_PROMISED.then(&["1 promise 2.1 3"]);
+const OPEN_OF_4: Script = PROMISED_OF_4.then(OPENS);
 
 /// Slots are open, and any node may get two commands.
 const OPEN: Setup = Setup {
     name: "open slots, 2 commands",
-    script: opened!(3, ""),
-    fast: true,
-    standing: &[],
-    commands: 2,
-    ..BIRTH
+    script: OPEN_OF_3,
+    ..BIRTH.fast(true).standing(&[]).commands(2)
 };
 
 /// n1 and n2 have voted for their own commands in the first slot.
 const COLLISION: Setup = Setup {
     name: "a collision, 1 heartbeat, n2 may stand",
-    script: opened!(3, "1 proposes\n 2 proposes"),
-    standing: &[2],
-    beats: 1,
-    ..OPEN
+    script: OPEN_OF_3.then(&["1 proposes", "2 proposes"]),
+    ..OPEN.standing(&[2]).beats(1)
 };
 
 const CRASHING: Setup = Setup {
     name: "open slots, 2 commands, 1 heartbeat, 1 crash",
-    beats: 1,
-    crashes: 1,
-    ..OPEN
+    ..OPEN.beats(1).crashes(1)
 };
 
 /// All have voted for a command, none has received the others' votes, and n2 may take over.
 const UNHEARD: Setup = Setup {
     name: "chosen unheard, 1 more command, n2 may stand",
-    script: opened!(3, "1 proposes\n 2 offer:1 2.1 1\n 3 offer:1 2.1 1"),
-    standing: &[2],
-    ..OPEN
+    script: OPEN_OF_3.then(&["1 proposes", "2 offer:1 2.1 1", "3 offer:1 2.1 1"]),
+    ..OPEN.standing(&[2])
 };
 
 /// Of four voters, n1 and n2 have voted for one command, and n3 for another.
 const FOUR: Setup = Setup {
     name: "4 voters, a collision, 1 heartbeat",
-    script: opened!(
-        4,
-        "4 accept 2.1 newest
-        1 proposes
-        2 offer:1 2.1 1
-        3 proposes"
-    ),
-    nodes: 4,
-    voters: 4,
-    beats: 1,
-    ..OPEN
+    script: OPEN_OF_4.then(&[
+        "4 accept 2.1 newest",
+        "1 proposes",
+        "2 offer:1 2.1 1",
+        "3 proposes",
+    ]),
+    ..OPEN.nodes(4).voters(4).beats(1)
 };
 
 /// Only n1 has voted for its command. n4 did not know of it, leads in the same round, and has
 /// chosen another command with n2 and n3.
 const SAME_ROUND: Setup = Setup {
     name: "4 voters, two ballots of one round",
-    script: opened!(
-        4,
-        "1 proposes
-        4 stands
-        2 prepare 2.4
-        3 prepare 2.4
-        4 promise 2.4 2
-        4 promise 2.4 3
-        4 proposes
-        2 accept:1 2.4
-        3 accept:1 2.4"
-    ),
-    nodes: 4,
-    voters: 4,
-    standing: &[1],
-    ..OPEN
+    script: OPEN_OF_4.then(&[
+        "1 proposes",
+        "4 stands",
+        "2 prepare 2.4",
+        "3 prepare 2.4",
+        "4 promise 2.4 2",
+        "4 promise 2.4 3",
+        "4 proposes",
+        "2 accept:1 2.4",
+        "3 accept:1 2.4",
+    ]),
+    ..OPEN.nodes(4).voters(4).standing(&[1])
 };
 
 /// n2 has taken over, proposed the value of n1's vote and opened slots. The other nodes have not
 /// received this yet.
 const TAKEN_OVER: Setup = Setup {
     name: "another leader opens slots",
-    script: opened!(
-        3,
-        "1 proposes
-        2 stands
-        1 prepare 4.2
-        3 prepare 4.2
-        2 promise 4.2 1
-        1 accept:1 4.2
-        3 accept:1 4.2
-        2 accepted 4.2 1 newest
-        2 accepted 4.2 3 newest"
-    ),
+    script: OPEN_OF_3.then(&[
+        "1 proposes",
+        "2 stands",
+        "1 prepare 4.2",
+        "3 prepare 4.2",
+        "2 promise 4.2 1",
+        "1 accept:1 4.2",
+        "3 accept:1 4.2",
+        "2 accepted 4.2 1 newest",
+        "2 accepted 4.2 3 newest",
+    ]),
     ..OPEN
 };
 
