@@ -5,6 +5,7 @@ pub mod adapters;
 pub mod backup;
 pub mod commit;
 pub mod decode;
+#[path = "../../testkit/src/draw.rs"]
 mod draw;
 pub mod gossip;
 pub mod lock;

@@ -10,8 +10,10 @@ use synod_core::{Change, Encode, Instant, NodeId, ReplicatedLog};
 use synod_paxos::Ballot;
 use synod_paxos::log::{Config, Epoch, Membership, Message, MultiPaxos};
 
+#[path = "../../../paxos/tests/it/log/bodies.rs"]
 mod bodies;
 
+use crate::draw;
 use crate::stepper::{self, ME, Node, Protocol, limits};
 use bodies::{ballot, body, config_bytes};
 

@@ -6,21 +6,17 @@
 use std::time::Duration;
 
 use arbitrary::{Result, Unstructured};
-use bytes::Bytes;
-use synod_core::machine::{Envelope, LinkId, StorageId, Ticket};
-use synod_core::replicated_log::{Entries, Restored, Stamp};
+use synod_core::machine::{Envelope, LinkId};
+use synod_core::replicated_log::Restored;
 use synod_core::{Change, Encode, Instant, NodeId, ReadLevel, ReplicatedLog};
-use synod_quorum::RaftQuorums;
-use synod_raft::{
-    Append, Body, Config, Extension, Membership, Message, Position, Profile, Raft, SnapshotChunk,
-    Term,
-};
+use synod_raft::{Config, Membership, Message, Raft};
 
-use crate::draw::{
-    decodable, entry, few, index, meta, number, outcome, payload, read_index, round, snapshot_id,
-    staged,
-};
+#[path = "../../../raft/tests/it/bodies.rs"]
+mod bodies;
+
+use crate::draw;
 use crate::stepper::{self, ME, Node, Protocol, limits};
+use bodies::{config_bytes, message};
 
 /// The bytes are a script.
 ///
@@ -82,154 +78,6 @@ impl Protocol for Config {
         _ = node.log.reconfigure(node.now, change);
         Ok(())
     }
-}
-
-/// Anything that a peer might say, mostly about small terms and places.
-fn message(script: &mut Unstructured<'_>) -> Result<Message> {
-    Ok(Message {
-        generation: StorageId(script.int_in_range(1..=2)?),
-        term: term(script)?,
-        body: body(script)?,
-    })
-}
-
-fn body(script: &mut Unstructured<'_>) -> Result<Body> {
-    Ok(match script.int_in_range(0..=11)? {
-        0 => Body::Vote {
-            pre: script.arbitrary()?,
-            last: position(script)?,
-        },
-        1 => Body::Voted {
-            pre: script.arbitrary()?,
-            candidacy: term(script)?,
-            granted: script.arbitrary()?,
-        },
-        2 => Body::Append(append(script)?),
-        3 => Body::Appended {
-            matched: index(script)?,
-            round: round(script)?,
-        },
-        4 => Body::Conflict {
-            asked: index(script)?,
-            hint: position(script)?,
-            round: round(script)?,
-        },
-        5 => Body::Snapshot(Box::new(SnapshotChunk {
-            meta: meta(script, stamp, config_bytes)?,
-            offset: number(script)?,
-            chunk: payload(script)?,
-            round: round(script)?,
-        })),
-        6 => Body::SnapshotGot {
-            id: snapshot_id(script)?,
-            offset: number(script)?,
-            round: round(script)?,
-        },
-        7 => {
-            let commands = few(script, payload)?;
-            Body::Propose {
-                life: number(script)?,
-                first: Ticket(number(script)?),
-                commands,
-            }
-        }
-        8 => Body::Proposed {
-            life: number(script)?,
-            first: Ticket(number(script)?),
-            count: u32::from(script.arbitrary::<u8>()?),
-            outcome: outcome(script)?,
-        },
-        9 => Body::Read {
-            life: number(script)?,
-            ticket: Ticket(number(script)?),
-        },
-        10 => Body::ReadAt {
-            life: number(script)?,
-            ticket: Ticket(number(script)?),
-            index: read_index(script)?,
-        },
-        _ if script.arbitrary()? => extension(script)?.into(),
-        _ => Body::Stranger {
-            known: StorageId(number(script)?),
-        },
-    })
-}
-
-fn append(script: &mut Unstructured<'_>) -> Result<Append> {
-    let entries = few(script, |script| entry(script, config_bytes))?;
-    let first = decodable(index(script)?, &entries);
-    Ok(Append {
-        before: term(script)?,
-        entries: Entries::new(first, stamp(script)?, entries),
-        commit: index(script)?,
-        round: round(script)?,
-    })
-}
-
-fn config_bytes(script: &mut Unstructured<'_>) -> Result<Bytes> {
-    let voters = (1..=script.int_in_range(1..=4)?).map(NodeId);
-    let quorums = RaftQuorums::majority(voters).expect("the voters are distinct");
-    let membership = Membership::new(quorums, Vec::new()).expect("there are no learners");
-    match script.int_in_range(0..=3)? {
-        0 => payload(script),
-        _ => Ok(membership.to_bytes()),
-    }
-}
-
-fn extension(script: &mut Unstructured<'_>) -> Result<Extension> {
-    let requested = Instant::from_nanos(number(script)?);
-    let duration = Duration::from_millis(number(script)?);
-    Ok(match script.int_in_range(0..=5)? {
-        0 => Extension::Lease {
-            requested,
-            duration,
-        },
-        1 => Extension::Granted {
-            requested,
-            duration,
-        },
-        2 => Extension::Release {
-            term: term(script)?,
-            through: requested,
-        },
-        3 => {
-            let mut profile = Profile::default();
-            (
-                profile.priority,
-                profile.is_witness,
-                profile.serves_snapshots,
-            ) = script.arbitrary()?;
-            profile.snapshot = Some(snapshot_id(script)?);
-            profile.staged = Some(staged(script)?);
-            Extension::Profile(profile)
-        }
-        4 => Extension::SendChunk {
-            to: NodeId(number(script)?),
-            id: snapshot_id(script)?,
-            offset: number(script)?,
-            max_bytes: script.arbitrary()?,
-        },
-        _ => Extension::Chunk {
-            meta: meta(script, stamp, config_bytes)?,
-            offset: number(script)?,
-            chunk: payload(script)?,
-        },
-    })
-}
-
-fn position(script: &mut Unstructured<'_>) -> Result<Position> {
-    Ok(Position {
-        term: term(script)?,
-        index: index(script)?,
-    })
-}
-
-fn stamp(script: &mut Unstructured<'_>) -> Result<Stamp> {
-    Ok(term(script)?.stamp())
-}
-
-fn term(script: &mut Unstructured<'_>) -> Result<Term> {
-    number(script).map(Term)
 }
 
 /// A message as bytes, for seeds of the decoder.

@@ -7,15 +7,17 @@ use arbitrary::{Result, Unstructured};
 use bytes::Bytes;
 use synod_core::machine::{Envelope, StorageId};
 use synod_core::replicated_log::{
-    LogDisposition, LogRecord, Restored, SnapshotMeta, SnapshotSource,
+    LogDisposition, LogPosition, LogRecord, Restored, SnapshotMeta, SnapshotSource,
 };
 use synod_core::{Change, Encode, Instant, LogIndex, NodeId, ReplicatedLog};
-use synod_zab::{Body, Config, ElectionKind, Message, Zab};
+use synod_zab::{Body, Config, ElectionKind, Epoch, History, Message, PeerState, Zab};
 
+#[path = "../../../zab/tests/it/bodies.rs"]
 mod bodies;
 
+use crate::draw;
 use crate::stepper::{self, ME, Node, Protocol, limits};
-use bodies::{Context, answer, body};
+use bodies::{Context, body};
 
 /// The bytes are a script.
 ///
@@ -136,6 +138,63 @@ impl Protocol for Ensemble {
         node.log.compact(node.now, meta);
         Ok(())
     }
+}
+
+/// What a peer says to this, if it means well.
+fn answer(said: &Body, context: &mut Context) -> Option<Body> {
+    Some(match said {
+        Body::Vote(heard) if heard.standing == PeerState::Looking => Body::Vote(*heard),
+        Body::Join { session, accepted } => {
+            context.session = *session;
+            Body::NewEpoch {
+                session: *session,
+                epoch: accepted.next(),
+                before: None,
+                committed: LogPosition::START,
+            }
+        }
+        Body::NewEpoch { session, epoch, .. } => Body::AckEpoch(Box::new(History {
+            session: *session,
+            epoch: *epoch,
+            current: Some(Epoch::START),
+            last: LogPosition::START,
+            commit: LogIndex::START,
+            ends: vec![LogPosition::START],
+            more: false,
+            staged: None,
+        })),
+        Body::AckEpoch(told) => {
+            context.stamp = told.epoch.stamp(told.last.index);
+            Body::Diff {
+                session: told.session,
+                to: told.last,
+            }
+        }
+        Body::NewLeader { session, .. } => Body::AckLeader { session: *session },
+        Body::AckLeader { session } => Body::UpToDate { session: *session },
+        Body::Propose(proposal) => Body::Ack {
+            session: proposal.session,
+            last: proposal.entries.last(),
+            round: proposal.round,
+        },
+        Body::Snapshot(piece) => Body::SnapshotGot {
+            session: piece.session,
+            id: piece.meta.id,
+            offset: piece.offset + piece.chunk.len() as u64,
+        },
+        Body::Vote(_)
+        | Body::Ask { .. }
+        | Body::Diff { .. }
+        | Body::SnapshotGot { .. }
+        | Body::UpToDate { .. }
+        | Body::Ack { .. }
+        | Body::Leave { .. }
+        | Body::Request { .. }
+        | Body::Requested { .. }
+        | Body::Read { .. }
+        | Body::ReadAt { .. }
+        | Body::Stranger { .. } => return None,
+    })
 }
 
 /// A message as bytes, for seeds of the decoder.

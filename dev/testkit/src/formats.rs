@@ -1,15 +1,18 @@
 //! Golden bytes and properties that the formats of several crates have in common.
 
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 
 use bytes::Bytes;
-use synod_core::machine::{ClusterKey, Output, StorageId};
+use synod_core::machine::{ClusterKey, Output, Rng, StorageId};
 use synod_core::replicated_log::{LogRecord, MemoryLog, Restored, Stamp};
 use synod_core::replication::{
-    ClusterRecord, ForwardOutcome, ForwardRefusal, Introduction, KnownStorage, StorageStart,
-    StorageStarts,
+    ClusterRecord, Introduction, KnownStorage, StorageStart, StorageStarts,
 };
-use synod_core::{Decode, Encode, LogIndex, ReplicatedLog};
+use synod_core::{Decode, Encode, NodeId, ReplicatedLog};
+
+use crate::draw::{Draw, Unstructured};
+use crate::seeds;
 
 /// Returns bytes in hex.
 pub fn hex(bytes: &[u8]) -> String {
@@ -25,6 +28,61 @@ pub fn unhex(text: &str) -> Bytes {
 /// Returns a number of eight bytes in hex, in little-endian order.
 pub fn u(value: u8) -> String {
     format!("{value:02x}00000000000000")
+}
+
+/// A value with an encoding.
+pub trait Value: Encode + Decode + PartialEq + Debug {}
+
+impl<T: Encode + Decode + PartialEq + Debug> Value for T {}
+
+/// Returns the bytes of words in hex. A word such as `#10` is a decimal number of eight bytes.
+pub fn bytes_of(words: &str) -> Bytes {
+    let bytes = |word: &str| match word.strip_prefix('#') {
+        Some(number) => number.parse::<u64>().unwrap().to_le_bytes().to_vec(),
+        None => unhex(word).into(),
+    };
+    words.split_whitespace().flat_map(bytes).collect()
+}
+
+/// Checks that `value` has [these bytes](bytes_of) and reads back, and that no prefix of them does.
+#[track_caller]
+pub fn assert_golden<T: Value>(value: &T, words: &str) {
+    let bytes = bytes_of(words);
+    assert_eq!(hex(&value.to_bytes()), hex(&bytes), "{value:?}");
+    assert_reads_back(value);
+}
+
+/// Checks that the encoding of `value` reads back, and that no prefix of it does.
+pub fn assert_reads_back<T: Value>(value: &T) {
+    let bytes = value.to_bytes();
+    for len in 0..bytes.len() {
+        let cut_off = T::decode_all(bytes.slice(..len));
+        assert!(cut_off.is_err(), "{len} bytes of {value:?}");
+    }
+    assert_eq!(T::decode_all(bytes).as_ref(), Ok(value));
+}
+
+/// Checks a table of golden bytes, which must have each tag from 1 to `last_tag`. Returns each value
+/// with its bytes in hex.
+///
+/// A row has [bytes](bytes_of), `=>`, and the `Debug` text of their value. An indented line
+/// continues a row.
+pub fn assert_table<T: Value>(table: &str, last_tag: u8) -> Vec<(T, String)> {
+    let mut rows = Vec::new();
+    let mut tags = BTreeSet::new();
+    for row in table.trim().replace("\n   ", "").lines() {
+        let (words, text) = row.split_once(" => ").expect(row);
+        let bytes = bytes_of(words);
+        let value = T::decode_all(bytes.clone()).expect(row);
+        assert_eq!(format!("{value:?}"), text, "{words}");
+        assert_golden(&value, words);
+
+        tags.insert(bytes[0]);
+        rows.push((value, hex(&bytes)));
+    }
+
+    assert_eq!(tags, (1..=last_tag).collect(), "each kind is listed");
+    rows
 }
 
 /// Returns the introduction of a node, and the bytes that follow the tag of its message in any log.
@@ -57,26 +115,32 @@ pub fn introduction() -> (Introduction, String) {
     (said, bytes)
 }
 
-/// Returns the message that `answer` makes of each outcome of a forwarded proposal, with its bytes.
-/// They begin with `head`.
-pub fn outcomes<B>(head: &str, answer: impl Fn(ForwardOutcome) -> B) -> Vec<(B, String)> {
-    use ForwardOutcome::{Accepted, Refused, Unknown};
-    use ForwardRefusal::{Busy, ChangeUnderWay, NotLeader, TooLarge};
-    let too_large = TooLarge { len: 10, limit: 9 };
-    let outcomes = [
-        (Accepted(LogIndex(4)), "010400000000000000"),
-        (Refused(NotLeader), "0201"),
-        (Refused(Busy { limit: 9 }), "020209000000"),
-        (Refused(too_large), "02030a00000009000000"),
-        (Refused(ChangeUnderWay(LogIndex(9))), "02040900000000000000"),
-        (Unknown, "03"),
-    ];
-    let golden = |(outcome, bytes)| (answer(outcome), format!("{head}{bytes}"));
-    outcomes.map(golden).into()
+/// One start and its token, no key of a cluster, and no starts of peers.
+const IDENTITY: &str = "0100000000000000010000007a1074ae06d0672f0000000000";
+
+/// Checks the first state of a log with the voters 1 to 3: version 2, the number of its `protocol`,
+/// `fields`, and its identity. Checks that `restart` reads version 1, which has only the fields.
+pub fn assert_state<L: ReplicatedLog, E: Debug>(
+    founder: L,
+    protocol: u8,
+    fields: &str,
+    restart: fn(Restored) -> Result<L, E>,
+) {
+    let golden = state(2, protocol, fields).state.unwrap();
+    assert_eq!(hex(&first_state(founder)), hex(&golden));
+
+    let log = restart(only_state(bytes_of(&format!("01 {fields}")))).unwrap();
+    assert_eq!(log.status().voters, [1, 2, 3].map(NodeId));
+}
+
+/// Returns a disk with the state that [`assert_state`] describes, but any version and protocol.
+pub fn state(version: u8, protocol: u8, fields: &str) -> Restored {
+    let words = format!("{version:02x} {protocol:02x} {fields} {IDENTITY}");
+    only_state(bytes_of(&words))
 }
 
 /// Returns the state that a log writes first on an empty disk.
-pub fn first_state(mut log: impl ReplicatedLog) -> Bytes {
+fn first_state(mut log: impl ReplicatedLog) -> Bytes {
     while let Some(output) = log.poll() {
         if let Output::Persist(_, records) = output
             && let Some(LogRecord::State(state)) = records.into_iter().next()
@@ -88,10 +152,34 @@ pub fn first_state(mut log: impl ReplicatedLog) -> Bytes {
 }
 
 /// Returns the contents of a disk that has only this state.
-pub fn only_state(state: impl Into<Bytes>) -> Restored {
+fn only_state(state: impl Into<Bytes>) -> Restored {
     let mut restored = MemoryLog::new().restored(0);
     restored.state = Some(state.into());
     restored
+}
+
+/// Draws a value from a random script.
+pub fn drawn<T>(seed: u64, draw: Draw<T>) -> T {
+    let script = noise(&mut Rng::new(seed), 512);
+    draw(&mut Unstructured::new(&script)).expect("the script is long enough")
+}
+
+/// Checks that drawn values read back and that their damage is noticed, and that random bytes are
+/// refused or canonical.
+pub fn assert_codec<T: Value>(draw: Draw<T>) {
+    for seed in seeds::fresh(256) {
+        let value = drawn(seed, draw);
+        assert_eq!(T::decode_all(value.to_bytes()).as_ref(), Ok(&value));
+
+        let mut rng = Rng::new(!seed);
+        let byte = rng.next_u64() as u8;
+        assert_damage_is_noticed(&value, |len| rng.below(len as u64) as usize, byte);
+        assert_refused_or_canonical::<T>(&noise(&mut rng, seed % 200));
+    }
+}
+
+fn noise(rng: &mut Rng, len: u64) -> Vec<u8> {
+    (0..len).map(|_| rng.next_u64() as u8).collect()
 }
 
 /// Checks that `input` is refused, or is the only encoding of its value.

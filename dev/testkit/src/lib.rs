@@ -7,6 +7,7 @@
 pub mod capture;
 pub mod cluster;
 pub mod coverage;
+pub mod draw;
 pub mod explore;
 pub mod formats;
 pub mod hunt;

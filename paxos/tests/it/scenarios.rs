@@ -5,6 +5,9 @@ mod log;
 mod register;
 mod votes;
 
+use synod_paxos::log::planted::Bug as LogBug;
+use synod_paxos::register::planted::Bug as RegisterBug;
+use synod_paxos::single::planted::Bug as DecreeBug;
 use synod_testkit::transcript::Teeth;
 
 use self::decree::DecreePlay;
@@ -40,44 +43,28 @@ synod_testkit::transcripts! {
 
 #[test]
 fn stories_notice_planted_bugs() {
-    use synod_paxos::{log, register, single};
     DIRECTORY.assert_notices::<DecreePlay>(&[
-        (
-            single::planted::Bug::MajorityMinusOne,
-            "single_two_proposers",
-        ),
-        (single::planted::Bug::OwnValueFirst, "single_two_proposers"),
-        (
-            single::planted::Bug::VoteWithoutItsBallot,
-            "single_highest_vote",
-        ),
-        (single::planted::Bug::PromiseNotPersisted, "single_restart"),
-        (single::planted::Bug::VoteNotPersisted, "single_restart"),
-        (single::planted::Bug::BallotUsedAgain, "single_restart"),
-        (
-            single::planted::Bug::FastVotesAsClassic,
-            "single_fast_recovery",
-        ),
+        (DecreeBug::MajorityMinusOne, "single_two_proposers"),
+        (DecreeBug::OwnValueFirst, "single_two_proposers"),
+        (DecreeBug::VoteWithoutItsBallot, "single_highest_vote"),
+        (DecreeBug::PromiseNotPersisted, "single_restart"),
+        (DecreeBug::VoteNotPersisted, "single_restart"),
+        (DecreeBug::BallotUsedAgain, "single_restart"),
+        (DecreeBug::FastVotesAsClassic, "single_fast_recovery"),
     ]);
     DIRECTORY.assert_notices::<LogPlay>(&[
-        (log::planted::Bug::GapNotFilled, "log_gap"),
-        (log::planted::Bug::SuffixNotProposed, "log_gap"),
-        (log::planted::Bug::MajorityMinusOne, "log_leader"),
-        (log::planted::Bug::CountUnwritten, "log_leader"),
-        (log::planted::Bug::FirstVoteWins, "log_duel"),
-        (log::planted::Bug::ChosenWithoutBallot, "log_duel"),
+        (LogBug::GapNotFilled, "log_gap"),
+        (LogBug::SuffixNotProposed, "log_gap"),
+        (LogBug::MajorityMinusOne, "log_leader"),
+        (LogBug::CountUnwritten, "log_leader"),
+        (LogBug::FirstVoteWins, "log_duel"),
+        (LogBug::ChosenWithoutBallot, "log_duel"),
     ]);
     DIRECTORY.assert_notices::<RegisterPlay>(&[
-        (
-            register::planted::Bug::AcceptKeepsPromise,
-            "register_one_round_trip",
-        ),
-        (
-            register::planted::Bug::MajorityMinusOne,
-            "register_conflict",
-        ),
-        (register::planted::Bug::ReadUnfenced, "register_read"),
-        (register::planted::Bug::PurgeEarly, "register_delete"),
+        (RegisterBug::AcceptKeepsPromise, "register_one_round_trip"),
+        (RegisterBug::MajorityMinusOne, "register_conflict"),
+        (RegisterBug::ReadUnfenced, "register_read"),
+        (RegisterBug::PurgeEarly, "register_delete"),
     ]);
 }
 

@@ -8,8 +8,8 @@ use synod_core::replication::IdentitySource;
 use synod_core::{Instant, Machine, NodeId};
 use synod_paxos::Ballot;
 use synod_paxos::register::{
-    Body, CasPaxos, Change, Command, Condition, Config, ConfigBuilder, Event, Message, Record,
-    Rejected, Restored, Versioned,
+    Body, CasPaxos, Change, Command, Condition, Config, ConfigBuilder, Event, Key, Message, Record,
+    Refusal, Rejected, Restored, Step, Versioned, Vote,
 };
 use synod_sim::Journal;
 use synod_testkit::cluster::{Cluster, Effect, Polling, Protocol, ms, n};
@@ -38,8 +38,12 @@ impl Protocol for Registers {
 
 /// Returns the state that the records of a disk add up to.
 pub(crate) fn restored(disk: &Journal<Record>) -> Restored {
+    sum(disk.records())
+}
+
+pub(crate) fn sum(records: &[Record]) -> Restored {
     let mut restored = Restored::default();
-    for record in disk.records() {
+    for record in records {
         restored.apply(record.clone());
     }
     restored
@@ -78,6 +82,31 @@ pub(crate) trait Actions: Sized {
     fn outcome(&self, id: u64, ticket: Ticket) -> Option<&Event>;
     /// Returns the number of messages that were sent, and of records that were written.
     fn costs(&self) -> (usize, usize);
+    fn storage(&self, id: u64) -> &Restored;
+    fn epoch(&self, id: u64) -> Option<u64>;
+    /// Writes a value, and delivers all messages.
+    fn put(&mut self, id: u64, key: &'static str, value: &'static str);
+    /// Reads a register, which must succeed within `millis`.
+    fn read_within(&mut self, id: u64, key: &'static str, millis: u64) -> Option<String>;
+    /// Returns whether any node has reported such an event.
+    fn has_told(&self, fits: fn(&Event) -> bool) -> bool;
+
+    /// Runs for so many periods of 20 ms, in which only the messages between these nodes arrive.
+    fn run_among(&mut self, ids: &[u64], periods: usize) {
+        for _ in 0..periods {
+            self.settle_among(ids);
+            self.later(20);
+        }
+    }
+
+    fn configure(&mut self, id: u64, step: Step) -> Ticket {
+        self.call(id, Command::Configure(step)).unwrap().unwrap()
+    }
+
+    fn delete(&mut self, id: u64, key: &'static str) -> Ticket {
+        let when = Condition::Always;
+        self.change(id, key, Change::Delete { when })
+    }
 
     fn change(&mut self, id: u64, key: &'static str, change: Change) -> Ticket {
         let key = Bytes::from_static(key.as_bytes());
@@ -93,10 +122,31 @@ pub(crate) trait Actions: Sized {
         self.change(id, key, Change::Read)
     }
 
+    /// Returns a node's vote in the register of [`key`].
+    fn vote(&self, id: u64) -> Vote {
+        self.storage(id).registers[&key()].vote.clone().unwrap()
+    }
+
+    #[track_caller]
+    fn assert_refused(&self, id: u64, ticket: Ticket, why: Refusal) {
+        let refused = Event::Refused { ticket, why };
+        assert_eq!(self.outcome(id, ticket), Some(&refused));
+    }
+
+    #[track_caller]
+    fn assert_stepped(&self, id: u64, ticket: Ticket) {
+        let found = self.outcome(id, ticket);
+        assert!(matches!(found, Some(Event::Stepped { .. })), "{found:?}");
+    }
+
     /// Returns the content in the result of a change or read.
     fn value(&self, id: u64, ticket: Ticket) -> Option<String> {
+        self.current(id, ticket).as_ref().map(text)
+    }
+
+    fn current(&self, id: u64, ticket: Ticket) -> Option<Versioned> {
         match self.outcome(id, ticket) {
-            Some(Event::Done { current, .. }) => current.as_ref().map(text),
+            Some(Event::Done { current, .. }) => current.clone(),
             other => panic!("{ticket} is not done: {other:?}"),
         }
     }
@@ -143,7 +193,7 @@ impl Actions for Hand {
         let sender = self.nodes.get(&n(from)).map(|node| node.machine.storage());
         let message = Message {
             generation: sender.map_or(StorageId(from), |it| it.identity.unwrap().1),
-            epoch: self.machine(to).configuration().map(|it| it.epoch()),
+            epoch: self.epoch(to),
             body,
         };
         let before = self.network.len();
@@ -173,6 +223,29 @@ impl Actions for Hand {
         });
         (self.sent.len(), written.sum())
     }
+
+    fn storage(&self, id: u64) -> &Restored {
+        self.node(id).machine.storage()
+    }
+
+    fn epoch(&self, id: u64) -> Option<u64> {
+        Some(self.node(id).machine.configuration()?.epoch())
+    }
+
+    fn put(&mut self, id: u64, key: &'static str, value: &'static str) {
+        self.write(id, key, value);
+        self.settle();
+    }
+
+    fn read_within(&mut self, id: u64, key: &'static str, millis: u64) -> Option<String> {
+        let read = self.read(id, key);
+        self.run(ms(millis));
+        self.value(id, read)
+    }
+
+    fn has_told(&self, fits: fn(&Event) -> bool) -> bool {
+        self.events().any(|(_, event)| fits(event))
+    }
 }
 
 pub(crate) fn write(value: &'static str, when: Condition) -> Change {
@@ -182,6 +255,11 @@ pub(crate) fn write(value: &'static str, when: Condition) -> Change {
 
 pub(crate) fn text(versioned: &Versioned) -> String {
     String::from_utf8(versioned.value.to_vec()).unwrap()
+}
+
+/// Returns the key of the register that most tests use.
+pub(crate) fn key() -> Key {
+    Key::Data("k".into())
 }
 
 pub(crate) const fn ballot(round: u64, proposer: u64) -> Ballot {

@@ -1,16 +1,15 @@
 //! Limits of everything that peers and clients can fill.
 
 use bytes::Bytes;
-use std::time::Duration;
 use synod_core::{Decode, Encode, NodeId};
 use synod_paxos::Ballot;
 use synod_paxos::register::{
-    Body, CasPaxos, Change, Command, Condition, ConfigError, Event, Key, Nack, Phase, Record,
-    Refusal, Rejection, RestoreError, Restored,
+    Body, CasPaxos, Change, Command, Condition, ConfigError, Key, Nack, Phase, Record, Refusal,
+    Rejection, RestoreError, Restored,
 };
 use synod_testkit::cluster::ms;
 
-use super::hand::{Actions, Hand, config, restored, write};
+use super::hand::{Actions, Hand, ballot, config, key, restored, write};
 
 const ABC: &[u64] = &[1, 2, 3];
 
@@ -36,36 +35,18 @@ fn too_many_changes_are_given_back() {
     let mut hand = Hand::with(ABC, |id| config(id, ABC).max_changes(3, 2));
     hand.read(1, "k");
     hand.read(1, "k");
-    let change = Change::Read;
     let read = |key: &'static str| Command::Change {
         key: key.into(),
-        change: change.clone(),
+        change: Change::Read,
     };
-    let why = hand.call(1, read("k")).unwrap_err().why;
-    assert!(
-        matches!(
-            why,
-            Rejection::Busy {
-                count: 2,
-                limit: 2,
-                ..
-            }
-        ),
-        "{why}"
-    );
+    let count_and_limit = |hand: &mut Hand, key| match hand.call(1, read(key)).unwrap_err().why {
+        Rejection::Busy { count, limit, .. } => (count, limit),
+        other => panic!("{other}"),
+    };
+
+    assert_eq!(count_and_limit(&mut hand, "k"), (2, 2));
     hand.read(1, "l");
-    let why = hand.call(1, read("m")).unwrap_err().why;
-    assert!(
-        matches!(
-            why,
-            Rejection::Busy {
-                count: 3,
-                limit: 3,
-                ..
-            }
-        ),
-        "{why}"
-    );
+    assert_eq!(count_and_limit(&mut hand, "m"), (3, 3));
     hand.settle();
     assert!(hand.call(1, read("m")).is_ok(), "they end");
 }
@@ -73,15 +54,10 @@ fn too_many_changes_are_given_back() {
 #[test]
 fn full_acceptors_refuse_what_is_new_and_take_what_is_not() {
     let mut hand = Hand::with(ABC, |id| config(id, ABC).max_registers(1));
-    hand.write(1, "k", "a");
-    hand.settle();
+    hand.put(1, "k", "a");
     let ticket = hand.write(1, "l", "b");
     hand.run(ms(100));
-    let why = Refusal::Full;
-    assert_eq!(
-        hand.outcome(1, ticket),
-        Some(&Event::Refused { ticket, why })
-    );
+    hand.assert_refused(1, ticket, Refusal::Full);
     let ticket = hand.write(1, "k", "c");
     hand.run(ms(100));
     assert_eq!(hand.value(1, ticket).as_deref(), Some("c"));
@@ -91,18 +67,11 @@ fn full_acceptors_refuse_what_is_new_and_take_what_is_not() {
 fn a_longer_value_that_does_not_fit_is_refused_and_the_old_one_stays() {
     let limits = |id| config(id, ABC).max_value_bytes(8).max_bytes(8);
     let mut hand = Hand::with(ABC, limits);
-    hand.write(1, "k", "short");
-    hand.settle();
+    hand.put(1, "k", "short");
     let ticket = hand.write(1, "k", "toolong!");
     hand.run(ms(1000));
-    let why = Refusal::Full;
-    assert_eq!(
-        hand.outcome(1, ticket),
-        Some(&Event::Refused { ticket, why })
-    );
-    let ticket = hand.read(2, "k");
-    hand.run(ms(100));
-    assert_eq!(hand.value(2, ticket).as_deref(), Some("short"));
+    hand.assert_refused(1, ticket, Refusal::Full);
+    assert_eq!(hand.read_within(2, "k", 100).as_deref(), Some("short"));
 }
 
 #[test]
@@ -111,16 +80,16 @@ fn promises_for_nothing_are_folded() {
     for (place, name) in ["a", "b", "c", "d", "e", "f"].into_iter().enumerate() {
         let body = Body::Prepare {
             key: Key::Data(name.into()),
-            ballot: super::hand::ballot(2 + 2 * place as u64, 2),
+            ballot: ballot(2 + 2 * place as u64, 2),
             asked: 0,
         };
         hand.say(2, 1, body);
     }
-    let storage = hand.node(1).machine.storage();
+    let storage = hand.storage(1);
     assert!(storage.registers.len() <= 4);
     assert_eq!(
         storage.floor,
-        super::hand::ballot(10, 2),
+        ballot(10, 2),
         "and what was promised still is"
     );
 }
@@ -128,10 +97,8 @@ fn promises_for_nothing_are_folded() {
 #[test]
 fn caches_are_few_and_the_oldest_goes() {
     let mut hand = Hand::with(ABC, |id| config(id, ABC).max_caches(1));
-    hand.write(1, "k", "a");
-    hand.settle();
-    hand.write(1, "l", "a");
-    hand.settle();
+    hand.put(1, "k", "a");
+    hand.put(1, "l", "a");
     hand.write(1, "l", "b");
     assert_eq!(hand.delays(), 2, "cached");
     hand.write(1, "k", "b");
@@ -141,8 +108,7 @@ fn caches_are_few_and_the_oldest_goes() {
 #[test]
 fn strangers_beyond_the_limit_are_not_listened_to() {
     let mut hand = Hand::with(ABC, |id| config(id, ABC).max_peers(2));
-    hand.write(1, "k", "a");
-    hand.settle();
+    hand.put(1, "k", "a");
     hand.connect(1, 9);
     let body = Body::List { after: None };
     assert!(hand.say(9, 1, body).is_empty());
@@ -152,7 +118,6 @@ fn strangers_beyond_the_limit_are_not_listened_to() {
 fn settings_are_checked() {
     let zero = config(1, ABC).max_registers(0).build().unwrap_err();
     assert_eq!(zero.to_string(), "max_registers (0) must be at least 1");
-    let ms = Duration::from_millis;
     let order = config(1, ABC).backoff(ms(5)..=ms(5)).build().unwrap_err();
     assert_eq!(
         order.to_string(),
@@ -167,8 +132,7 @@ fn settings_are_checked() {
 #[test]
 fn a_storage_that_cannot_be_this_nodes_is_refused() {
     let mut hand = Hand::new(ABC);
-    hand.write(1, "k", "a");
-    hand.settle();
+    hand.put(1, "k", "a");
     let disk = restored(&hand.node(1).disk);
     let start = |id: u64, disk: Restored| {
         let config = super::hand::builder(NodeId(id)).build().unwrap();
@@ -194,10 +158,8 @@ fn what_was_refused_for_want_of_room_does_not_happen_later() {
     let limits = |id| config(id, ABC).max_value_bytes(12).max_bytes(12);
     // The fourth node only proposes.
     let mut hand = Hand::with(&[1, 2, 3, 4], limits);
-    hand.write(4, "k", "s");
-    hand.settle();
-    hand.write(2, "x", "1234567");
-    hand.settle();
+    hand.put(4, "k", "s");
+    hand.put(2, "x", "1234567");
     // The answers are late, so the proposer sends its proposal twice. The acceptors have no room
     // for the first copies.
     let ticket = hand.write(4, "k", "longer");
@@ -212,22 +174,10 @@ fn what_was_refused_for_want_of_room_does_not_happen_later() {
     }
     hand.deliver(copy);
     hand.network.clear();
-    for _ in 0..100 {
-        hand.settle_among(&[1, 2, 4]);
-        hand.later(20);
-    }
-    assert_eq!(
-        hand.outcome(4, ticket),
-        Some(&Event::Refused {
-            ticket,
-            why: Refusal::Full
-        })
-    );
+    hand.run_among(&[1, 2, 4], 100);
+    hand.assert_refused(4, ticket, Refusal::Full);
     let read = hand.read(2, "k");
-    for _ in 0..20 {
-        hand.settle_among(&[2, 3]);
-        hand.later(20);
-    }
+    hand.run_among(&[2, 3], 20);
     assert_eq!(hand.value(2, read).as_deref(), Some("s"));
 }
 
@@ -236,18 +186,13 @@ fn what_was_refused_for_want_of_room_does_not_happen_later() {
 #[test]
 fn a_ballot_out_of_this_world_is_not_gone_past() {
     let mut hand = Hand::new(ABC);
-    hand.write(1, "k", "a");
-    hand.settle();
-    for round in [
-        Ballot::LAST_ROUND,
-        Ballot::LAST_ROUND - 2,
-        Ballot::LAST_ROUND - 2000,
-    ] {
-        let promised = super::hand::ballot(round, 2);
+    hand.put(1, "k", "a");
+    for below in [0, 2, 2000] {
+        let promised = ballot(Ballot::LAST_ROUND - below, 2);
         let body = Body::Refused {
-            key: Key::Data("k".into()),
+            key: key(),
             phase: Phase::One,
-            ballot: super::hand::ballot(2, 1),
+            ballot: ballot(2, 1),
             why: Nack::Promised(promised),
         };
         hand.say(2, 1, body);
@@ -267,8 +212,7 @@ fn one_full_acceptor_and_a_slow_one_are_not_too_many() {
     let mut hand = Hand::with(ABC, |id| {
         config(id, ABC).max_registers(if id == 3 { 1 } else { 100 })
     });
-    hand.write(1, "other", "x");
-    hand.settle();
+    hand.put(1, "other", "x");
     let ticket = hand.write(1, "k", "a");
     // The third acceptor refuses at once because it is full. The second does not answer yet.
     hand.deliver_all(|it| it.to.0 == 3);
@@ -287,13 +231,12 @@ fn one_full_acceptor_and_one_that_has_promised_more_are_not_too_many() {
         let bytes = if id == 3 { 4 } else { 100 };
         config(id, ABC).max_value_bytes(4).max_bytes(bytes)
     });
-    hand.write(4, "k", "a");
-    hand.settle();
+    hand.put(4, "k", "a");
     // The second acceptor has promised a higher ballot to a node that has failed. The first
     // receives nothing yet.
     let prepare = Body::Prepare {
-        key: Key::Data("k".into()),
-        ballot: super::hand::ballot(100, 3),
+        key: key(),
+        ballot: ballot(100, 3),
         asked: 0,
     };
     hand.say(3, 2, prepare);
@@ -310,15 +253,10 @@ fn full_acceptors_take_a_step() {
         let founders = if id <= 3 { ABC } else { &[] };
         config(id, founders).max_value_bytes(8).max_bytes(8)
     });
-    hand.write(1, "k", "1234567");
-    hand.settle();
+    hand.put(1, "k", "1234567");
     let phases = synod_quorum::PaxosQuorums::majority([1, 2, 3, 4].map(NodeId)).unwrap();
     let step = synod_paxos::register::Step::Phases(phases);
-    let ticket = hand.call(1, Command::Configure(step)).unwrap().unwrap();
+    let ticket = hand.configure(1, step);
     hand.run(ms(3000));
-    let outcome = hand.outcome(1, ticket);
-    assert!(
-        matches!(outcome, Some(Event::Stepped { .. })),
-        "{outcome:?}"
-    );
+    hand.assert_stepped(1, ticket);
 }

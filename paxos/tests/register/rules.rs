@@ -1,19 +1,38 @@
 //! One test for each rule of acceptors and proposers.
 
+use synod_core::machine::Envelope;
 use synod_core::{Machine, NodeId};
 use synod_paxos::register::{
-    Accept, Before, Body, Change, Command, Condition, Decision, Event, Held, Key, Nack, Phase,
-    Refusal, Rejection, State, Version,
+    Accept, Before, Body, Change, Command, Condition, Decision, Event, Held, Message, Refusal,
+    Rejection, State, Version,
 };
 use synod_quorum::{PaxosQuorums, Quorum};
 use synod_testkit::cluster::{ms, n};
 
-use super::hand::{Actions, Hand, ballot, config, write};
+use super::hand::{Actions, Hand, ballot, config, key, write};
 
 const ABC: &[u64] = &[1, 2, 3];
 
-fn key() -> Key {
-    Key::Data("k".into())
+/// Starts three acceptors, of which the first has written "a".
+fn after_a_write() -> Hand {
+    let mut hand = Hand::new(ABC);
+    hand.put(1, "k", "a");
+    hand
+}
+
+fn is_purged(hand: &Hand) -> bool {
+    ABC.iter().all(|id| hand.storage(*id).registers.is_empty())
+}
+
+/// Sends a request to the first acceptor, and describes its answer.
+fn answer(hand: &mut Hand, from: u64, request: Body) -> String {
+    match &hand.say(from, 1, request)[..] {
+        [] => "nothing".into(),
+        [Body::Promised { .. }] => "promised".into(),
+        [Body::Accepted { .. }] => "accepted".into(),
+        [Body::Refused { phase, why, .. }] => format!("{phase:?}: {why:?}"),
+        other => panic!("{other:?}"),
+    }
 }
 
 fn prepare(round: u64, proposer: u64) -> Body {
@@ -37,12 +56,12 @@ fn accept(round: u64, proposer: u64, next: u64, value: &'static str) -> Body {
     }))
 }
 
-fn is_accept(body: &Body) -> bool {
-    matches!(body, Body::Accept(_))
+fn is_accept(sent: &Envelope<Message>) -> bool {
+    matches!(sent.message.body, Body::Accept(_))
 }
 
-fn is_prepare(body: &Body) -> bool {
-    matches!(body, Body::Prepare { .. })
+fn is_prepare(sent: &Envelope<Message>) -> bool {
+    matches!(sent.message.body, Body::Prepare { .. })
 }
 
 // Acceptors.
@@ -50,72 +69,38 @@ fn is_prepare(body: &Body) -> bool {
 #[test]
 fn an_acceptor_promises_what_is_above_all_it_knows() {
     let mut hand = Hand::new(ABC);
-    let promised = |answers: &[Body]| matches!(answers, [Body::Promised { .. }]);
-    assert!(promised(&hand.say(2, 1, prepare(4, 2))));
-    assert!(
-        promised(&hand.say(2, 1, prepare(4, 2))),
-        "an answer can get lost"
-    );
-    let nack = |above| {
-        move |answers: &[Body]| {
-            matches!(answers, [Body::Refused { phase: Phase::One, why: Nack::Promised(it), .. }]
-                if *it == above)
-        }
-    };
-    assert!(nack(ballot(4, 2))(&hand.say(3, 1, prepare(2, 3))));
-    assert!(matches!(
-        &hand.say(2, 1, accept(4, 2, 8, "a"))[..],
-        [Body::Accepted { .. }]
-    ));
-    assert!(
-        nack(ballot(8, 2))(&hand.say(3, 1, prepare(6, 3))),
-        "next is promised"
-    );
-    assert!(
-        nack(ballot(8, 2))(&hand.say(2, 1, prepare(4, 2))),
-        "not at what it has accepted"
-    );
-    assert!(
-        promised(&hand.say(2, 1, prepare(8, 2))),
-        "its owner may prepare it"
-    );
-    assert!(promised(&hand.say(3, 1, prepare(8, 3))));
+    for (from, request, expected) in [
+        (2, prepare(4, 2), "promised"),
+        // An answer can get lost.
+        (2, prepare(4, 2), "promised"),
+        (3, prepare(2, 3), "One: Promised(B4.2)"),
+        (2, accept(4, 2, 8, "a"), "accepted"),
+        // The next ballot is promised, and its owner may prepare it.
+        (3, prepare(6, 3), "One: Promised(B8.2)"),
+        (2, prepare(4, 2), "One: Promised(B8.2)"),
+        (2, prepare(8, 2), "promised"),
+        (3, prepare(8, 3), "promised"),
+    ] {
+        assert_eq!(answer(&mut hand, from, request), expected);
+    }
 }
 
 #[test]
 fn an_acceptor_accepts_what_it_has_not_promised_away() {
     let mut hand = Hand::new(ABC);
-    let accepted = |answers: &[Body]| matches!(answers, [Body::Accepted { .. }]);
-    hand.say(3, 1, prepare(6, 3));
-    let answers = hand.say(2, 1, accept(4, 2, 8, "a"));
-    let [
-        Body::Refused {
-            phase: Phase::Two,
-            why: Nack::Promised(above),
-            ..
-        },
-    ] = &answers[..]
-    else {
-        panic!("{answers:?}");
-    };
-    assert_eq!(*above, ballot(6, 3));
-    assert!(accepted(&hand.say(3, 1, accept(6, 3, 10, "b"))));
-    assert!(
-        accepted(&hand.say(3, 1, accept(6, 3, 10, "b"))),
-        "an answer can get lost"
-    );
-    assert!(
-        hand.say(3, 1, accept(6, 3, 10, "c")).is_empty(),
-        "one ballot, one proposal"
-    );
-    assert!(
-        !accepted(&hand.say(2, 1, accept(8, 2, 12, "d"))),
-        "10 is promised"
-    );
-    assert!(
-        accepted(&hand.say(2, 1, accept(12, 2, 14, "e"))),
-        "without phase 1, if it is above"
-    );
+    for (from, request, expected) in [
+        (3, prepare(6, 3), "promised"),
+        (2, accept(4, 2, 8, "a"), "Two: Promised(B6.3)"),
+        (3, accept(6, 3, 10, "b"), "accepted"),
+        // An answer can get lost, but a ballot has one proposal.
+        (3, accept(6, 3, 10, "b"), "accepted"),
+        (3, accept(6, 3, 10, "c"), "nothing"),
+        (2, accept(8, 2, 12, "d"), "Two: Promised(B10.3)"),
+        // A higher ballot needs no phase 1.
+        (2, accept(12, 2, 14, "e"), "accepted"),
+    ] {
+        assert_eq!(answer(&mut hand, from, request), expected);
+    }
 }
 
 #[test]
@@ -138,8 +123,7 @@ fn nothing_is_answered_before_it_is_durable() {
 fn the_first_change_takes_two_round_trips_and_the_next_one() {
     let mut hand = Hand::new(ABC);
     // The nodes learn each other's storage ids, and reserve rounds.
-    hand.write(1, "other", "x");
-    hand.settle();
+    hand.put(1, "other", "x");
     hand.sent.clear();
     hand.history.clear();
     let ticket = hand.write(1, "k", "a");
@@ -158,9 +142,7 @@ fn the_first_change_takes_two_round_trips_and_the_next_one() {
 
 #[test]
 fn a_read_of_a_stable_proposer_takes_one_round_trip_and_no_write() {
-    let mut hand = Hand::new(ABC);
-    hand.write(1, "k", "a");
-    hand.settle();
+    let mut hand = after_a_write();
     for _ in 0..3 {
         let (sent, written) = hand.costs();
         let ticket = hand.read(1, "k");
@@ -178,26 +160,16 @@ fn a_read_of_a_stable_proposer_takes_one_round_trip_and_no_write() {
 
 #[test]
 fn a_read_of_another_takes_one_round_trip_if_a_quorum_agrees() {
-    let mut hand = Hand::new(ABC);
-    hand.write(1, "k", "a");
-    hand.settle();
+    let mut hand = after_a_write();
     let ticket = hand.read(2, "k");
     // The round of this node is lower than that of the first one, and a conflict reports the higher
     // one.
     hand.run(ms(50));
     assert_eq!(hand.value(2, ticket).as_deref(), Some("a"));
-    let ticket = hand.read(3, "k");
-    hand.run(ms(50));
-    assert_eq!(hand.value(3, ticket).as_deref(), Some("a"));
-    let ballots = hand.nodes.values().map(|node| {
-        let register = &node.machine.storage().registers[&key()];
-        register.vote.as_ref().unwrap().ballot
-    });
-    let ballots: Vec<_> = ballots.collect();
-    assert!(
-        ballots.iter().all(|it| it.proposer == NodeId(1)),
-        "no read has proposed anything"
-    );
+    assert_eq!(hand.read_within(3, "k", 50).as_deref(), Some("a"));
+    for id in 1..=3 {
+        assert_eq!(hand.vote(id).ballot.proposer, n(1), "no read has proposed");
+    }
 }
 
 /// With flexible quorums, the acceptors of a change need not be a phase-1 quorum.
@@ -212,24 +184,18 @@ fn a_next_ballot_counts_only_once_a_phase_1_quorum_has_promised_it() {
     let ids = &[1, 2, 3, 4];
     let mut hand = Hand::with(ids, |id| config(id, &[]).quorums(phases.clone()));
     hand.write(1, "k", "a");
-    hand.deliver_all(|it| is_prepare(&it.message.body));
+    hand.deliver_all(is_prepare);
     hand.deliver_all(|_| true);
     // Only one other acceptor accepts.
     hand.deliver_all(|it| it.to == NodeId(2));
     hand.network.retain(|it| it.from == NodeId(2));
     hand.settle();
     hand.write(1, "k", "b");
-    assert!(
-        hand.network.iter().all(|it| is_prepare(&it.message.body)),
-        "phase 1 is not done"
-    );
+    assert!(hand.network.iter().all(is_prepare), "phase 1 is not done");
     hand.settle();
     // All have accepted by now, including the late ones.
     hand.write(1, "k", "c");
-    assert!(
-        hand.network.iter().all(|it| is_accept(&it.message.body)),
-        "phase 1 is done"
-    );
+    assert!(hand.network.iter().all(is_accept), "phase 1 is done");
 }
 
 // Outcomes.
@@ -238,9 +204,7 @@ fn a_next_ballot_counts_only_once_a_phase_1_quorum_has_promised_it() {
 /// phase 1.
 #[test]
 fn an_unknown_outcome_burns_the_ballot_and_drops_the_cache() {
-    let mut hand = Hand::new(ABC);
-    hand.write(1, "k", "a");
-    hand.settle();
+    let mut hand = after_a_write();
     let lost = hand.write(1, "k", "b");
     let burnt = hand.network[0].message.body.clone();
     hand.network.clear();
@@ -264,19 +228,14 @@ fn an_unknown_outcome_burns_the_ballot_and_drops_the_cache() {
 #[test]
 fn a_change_is_made_once_whatever_becomes_of_its_proposals() {
     for taken_up in [false, true] {
-        let mut hand = Hand::new(ABC);
-        hand.write(1, "k", "a");
-        hand.settle();
+        let mut hand = after_a_write();
         // Only the proposer's own acceptor accepts this.
         let ticket = hand.change(1, "k", write("b", Condition::Value("a".into())));
         hand.network.clear();
         // Another node reads, with or without that acceptor.
         let read = hand.read(2, "k");
         let friends: &[u64] = if taken_up { &[1, 2] } else { &[2, 3] };
-        for _ in 0..6 {
-            hand.settle_among(friends);
-            hand.later(20);
-        }
+        hand.run_among(friends, 6);
         hand.settle_among(friends);
         let seen = if taken_up { "b" } else { "a" };
         assert_eq!(hand.value(2, read).as_deref(), Some(seen));
@@ -295,31 +254,22 @@ fn a_change_is_made_once_whatever_becomes_of_its_proposals() {
 fn a_read_that_finds_nothing_fences_the_minority() {
     let mut hand = Hand::new(ABC);
     let ticket = hand.write(1, "k", "a");
-    hand.deliver_all(|it| is_prepare(&it.message.body));
+    hand.deliver_all(is_prepare);
     hand.deliver_all(|_| true);
     // The proposal reaches no other node, and the proposer is cut off.
     hand.network.clear();
     let read = hand.read(2, "k");
-    for _ in 0..5 {
-        hand.settle_among(&[2, 3]);
-        hand.later(20);
-    }
+    hand.run_among(&[2, 3], 5);
     hand.settle_among(&[2, 3]);
     assert_eq!(hand.value(2, read), None);
     // The minority answers this read.
     let read = hand.read(3, "k");
-    for _ in 0..5 {
-        hand.settle_among(&[1, 3]);
-        hand.later(20);
-    }
+    hand.run_among(&[1, 3], 5);
     hand.settle_among(&[1, 3]);
     let late = hand.value(3, read);
     // The write is still in progress. It may take effect after the first read, as a separate
     // change.
-    let version = hand.node(3).machine.storage().registers[&key()]
-        .vote
-        .clone()
-        .unwrap();
+    let version = hand.vote(3);
     assert!(
         late.is_none() || version.state.version > ballot(4, 2),
         "{late:?} {version:?}"
@@ -333,19 +283,15 @@ fn a_read_that_finds_nothing_fences_the_minority() {
 #[test]
 fn a_late_promise_confirms_no_later_read() {
     let mut hand = Hand::new(ABC);
-    hand.write(3, "k", "a");
-    hand.settle();
+    hand.put(3, "k", "a");
     hand.read(3, "k");
-    hand.deliver_all(|it| is_prepare(&it.message.body));
+    hand.deliver_all(is_prepare);
     // Two answers arrive, and one is delayed.
     let late = hand.network.pop().unwrap();
     hand.settle();
     // The other nodes continue without this one.
     hand.write(1, "k", "b");
-    for _ in 0..5 {
-        hand.settle_among(&[1, 2]);
-        hand.later(20);
-    }
+    hand.run_among(&[1, 2], 5);
     hand.settle_among(&[1, 2]);
     let read = hand.read(3, "k");
     hand.deliver(late);
@@ -360,29 +306,17 @@ fn conditions_are_checked_and_told() {
     let ticket = hand.change(1, "k", write("a", Condition::Present));
     hand.run(ms(20));
     let none = Refusal::Condition { current: None };
-    assert_eq!(
-        hand.outcome(1, ticket),
-        Some(&Event::Refused { ticket, why: none })
-    );
+    hand.assert_refused(1, ticket, none);
     let ticket = hand.change(1, "k", write("a", Condition::Absent));
     hand.run(ms(20));
-    let Some(Event::Done {
-        current: Some(current),
-        ..
-    }) = hand.outcome(1, ticket).cloned()
-    else {
-        panic!("it was absent");
-    };
+    let current = hand.current(1, ticket).expect("it was absent");
     let stale = Condition::Version(Version(ballot(1, 1)));
     let ticket = hand.change(1, "k", write("b", stale));
     hand.run(ms(20));
     let why = Refusal::Condition {
         current: Some(current.clone()),
     };
-    assert_eq!(
-        hand.outcome(1, ticket),
-        Some(&Event::Refused { ticket, why })
-    );
+    hand.assert_refused(1, ticket, why);
     let ticket = hand.change(1, "k", write("b", Condition::Version(current.version)));
     hand.run(ms(20));
     assert_eq!(hand.value(1, ticket).as_deref(), Some("b"));
@@ -407,15 +341,9 @@ fn the_application_computes_and_a_late_answer_is_refused() {
         ballot,
         decision: Decision::Write("x".into()),
     };
-    let refused = hand.call(1, decide(ballot(400, 1))).unwrap_err();
-    let other = ballot(400, 1);
-    assert_eq!(
-        refused.why,
-        Rejection::Late {
-            ticket,
-            ballot: other
-        }
-    );
+    let ballot = ballot(400, 1);
+    let refused = hand.call(1, decide(ballot)).unwrap_err();
+    assert_eq!(refused.why, Rejection::Late { ticket, ballot });
     hand.call(1, decide(asked)).unwrap();
     hand.settle();
     assert_eq!(hand.value(1, ticket).as_deref(), Some("x"));
@@ -423,49 +351,27 @@ fn the_application_computes_and_a_late_answer_is_refused() {
     // No acceptor answers the next one.
     let ticket = hand.change(1, "k", Change::Custom);
     hand.run(ms(3000));
-    let why = Refusal::TimedOut;
-    assert_eq!(
-        hand.outcome(1, ticket),
-        Some(&Event::Refused { ticket, why })
-    );
+    hand.assert_refused(1, ticket, Refusal::TimedOut);
 }
 
 // Deletion.
 
 #[test]
 fn a_deleted_register_leaves_every_disk_and_its_versions_go_on() {
-    let mut hand = Hand::new(ABC);
-    hand.write(1, "k", "a");
-    hand.settle();
-    let before = hand.node(1).machine.storage().registers[&key()].promised;
-    let when = Condition::Always;
-    let ticket = hand.change(1, "k", Change::Delete { when });
+    let mut hand = after_a_write();
+    let before = hand.storage(1).registers[&key()].promised;
+    let ticket = hand.delete(1, "k");
     hand.settle();
     assert_eq!(hand.value(1, ticket), None);
     hand.run(ms(1500));
-    assert!(
-        hand.events()
-            .any(|(_, event)| matches!(event, Event::Purged { .. }))
-    );
-    for node in hand.nodes.values() {
-        assert!(
-            node.machine.storage().registers.is_empty(),
-            "nothing is left"
-        );
-        assert!(
-            node.machine.storage().floor >= before,
-            "but what was promised is"
-        );
+    assert!(hand.has_told(|event| matches!(event, Event::Purged { .. })));
+    assert!(is_purged(&hand));
+    for id in 1..=3 {
+        assert!(hand.storage(id).floor >= before, "the promise stays");
     }
     let ticket = hand.change(2, "k", write("b", Condition::Absent));
     hand.run(ms(100));
-    let Some(Event::Done {
-        current: Some(current),
-        ..
-    }) = hand.outcome(2, ticket)
-    else {
-        panic!("it is absent");
-    };
+    let current = hand.current(2, ticket).expect("it is absent");
     assert!(current.version.0 > before, "no version comes twice");
 }
 
@@ -473,88 +379,54 @@ fn a_deleted_register_leaves_every_disk_and_its_versions_go_on() {
 #[test]
 fn a_late_proposal_revives_nothing() {
     let mut hand = Hand::new(ABC);
-    hand.write(2, "k", "a");
-    hand.settle();
+    hand.put(2, "k", "a");
     hand.write(2, "k", "late");
     let late = std::mem::take(&mut hand.network);
-    let when = Condition::Always;
-    hand.change(1, "k", Change::Delete { when });
+    hand.delete(1, "k");
     hand.run(ms(5000));
-    assert!(
-        hand.nodes
-            .values()
-            .all(|node| node.machine.storage().registers.is_empty())
-    );
+    assert!(is_purged(&hand));
     for envelope in late {
         hand.deliver(envelope);
     }
     hand.network.clear();
-    let read = hand.read(3, "k");
-    hand.run(ms(500));
-    assert_eq!(hand.value(3, read), None);
+    assert_eq!(hand.read_within(3, "k", 500), None);
 }
 
 /// The paper's example of §3.1: the tombstone stays on all acceptors until the last one has
 /// accepted it.
 #[test]
 fn a_tombstone_stays_until_every_acceptor_has_it() {
-    let mut hand = Hand::new(ABC);
-    hand.write(1, "k", "a");
-    hand.settle();
-    let when = Condition::Always;
-    hand.change(1, "k", Change::Delete { when });
+    let mut hand = after_a_write();
+    hand.delete(1, "k");
     for _ in 0..100 {
         hand.settle_among(&[1, 2]);
         hand.later(50);
     }
     for id in [1, 2] {
-        let register = &hand.node(id).machine.storage().registers[&key()];
-        assert!(
-            register.vote.as_ref().unwrap().state.value.is_none(),
-            "n{id}"
-        );
+        assert!(hand.vote(id).state.value.is_none(), "n{id}");
     }
     hand.run(ms(8000));
-    assert!(
-        hand.nodes
-            .values()
-            .all(|node| node.machine.storage().registers.is_empty())
-    );
+    assert!(is_purged(&hand));
 }
 
 #[test]
 fn a_purge_goes_on_after_a_crash() {
     let mut hand = Hand::new(ABC);
     hand.write(1, "k", "a");
-    let when = Condition::Always;
-    hand.change(1, "k", Change::Delete { when });
+    hand.delete(1, "k");
     hand.settle();
     hand.start_with(1, config(1, ABC).seed(100));
     hand.run(ms(3000));
-    assert!(
-        hand.nodes
-            .values()
-            .all(|node| node.machine.storage().registers.is_empty())
-    );
+    assert!(is_purged(&hand));
     // If the node that deleted the register is gone, another one can purge it.
     hand.write(1, "k", "a");
-    hand.change(
-        1,
-        "k",
-        Change::Delete {
-            when: Condition::Always,
-        },
-    );
+    hand.delete(1, "k");
     hand.settle();
     let one = hand.nodes.remove(&n(1)).unwrap();
     hand.call(2, Command::Collect).unwrap();
     hand.nodes.insert(n(1), one);
     hand.run(ms(3000));
-    assert!(
-        hand.nodes
-            .values()
-            .all(|node| node.machine.storage().registers.is_empty())
-    );
+    assert!(is_purged(&hand));
 }
 
 // Restarts.
@@ -579,21 +451,14 @@ fn a_later_life_uses_no_ballot_of_an_earlier_one() {
 
 #[test]
 fn a_node_that_has_lost_its_disk_is_turned_away_and_stops() {
-    let mut hand = Hand::new(ABC);
-    hand.write(1, "k", "a");
-    hand.settle();
+    let mut hand = after_a_write();
     hand.nodes.remove(&n(3));
     hand.start_with(3, config(3, ABC).seed(77));
     let ticket = hand.write(3, "k", "b");
     hand.run(ms(3000));
-    assert!(
-        hand.events()
-            .any(|(id, it)| id == n(1) && matches!(it, Event::Amnesia { .. }))
-    );
-    assert!(
-        hand.events()
-            .any(|(id, it)| id == n(3) && matches!(it, Event::Stopped(_)))
-    );
+    let events = |id: u64| hand.node(id).events.iter();
+    assert!(events(1).any(|it| matches!(it, Event::Amnesia { .. })));
+    assert!(events(3).any(|it| matches!(it, Event::Stopped(_))));
     assert!(!matches!(hand.outcome(3, ticket), Some(Event::Done { .. })));
     hand.later(5);
     assert_eq!(hand.node(3).machine.deadline(), None);
@@ -605,9 +470,7 @@ fn a_node_that_has_lost_its_disk_is_turned_away_and_stops() {
 
 #[test]
 fn what_was_held_before_is_told_by_its_vote() {
-    let mut hand = Hand::new(ABC);
-    hand.write(1, "k", "a");
-    hand.settle();
+    let mut hand = after_a_write();
     let answers = hand.say(2, 1, prepare(2000, 2));
     let [
         Body::Promised {
@@ -645,14 +508,13 @@ fn proposers_that_take_turns_know_what_they_have_done() {
 fn a_proposal_that_all_refuse_leaves_no_doubt() {
     let ids = &[1, 2, 3, 4];
     let mut hand = Hand::with(ids, |id| config(id, ABC));
-    hand.write(4, "k", "a");
-    hand.settle();
+    hand.put(4, "k", "a");
     for value in ["b", "c"] {
         hand.write(1, "k", value);
         hand.run(ms(50));
     }
     let ticket = hand.write(4, "k", "d");
-    assert!(hand.network.iter().all(|it| is_accept(&it.message.body)));
+    assert!(hand.network.iter().all(is_accept));
     hand.run(ms(500));
     assert_eq!(hand.value(4, ticket).as_deref(), Some("d"));
 }
@@ -660,28 +522,21 @@ fn a_proposal_that_all_refuse_leaves_no_doubt() {
 /// It is not possible to find out whether the later versions were made from this proposal.
 #[test]
 fn a_stale_proposal_that_one_has_accepted_stays_in_doubt() {
-    let mut hand = Hand::new(ABC);
-    hand.write(1, "k", "a");
-    hand.settle();
+    let mut hand = after_a_write();
     // Two more versions, of which the first node receives nothing.
     for (id, value) in [(2, "b"), (3, "c")] {
         hand.write(id, "k", value);
-        for _ in 0..5 {
-            hand.settle_among(&[2, 3]);
-            hand.later(20);
-        }
+        hand.run_among(&[2, 3], 5);
         hand.settle_among(&[2, 3]);
     }
     let ticket = hand.write(1, "k", "d");
     assert!(
-        hand.network.iter().any(|it| is_accept(&it.message.body)),
+        hand.network.iter().any(is_accept),
         "it does not know better"
     );
     hand.run(ms(500));
     let outcome = hand.outcome(1, ticket);
     // Its own acceptor has accepted the proposal, so other nodes may have found it.
     assert_eq!(outcome, Some(&Event::Unknown { ticket }));
-    let ticket = hand.read(2, "k");
-    hand.run(ms(500));
-    assert_eq!(hand.value(2, ticket).as_deref(), Some("c"));
+    assert_eq!(hand.read_within(2, "k", 500).as_deref(), Some("c"));
 }

@@ -1,20 +1,23 @@
 //! Changes of the configuration.
 
 use synod_core::NodeId;
-use synod_paxos::register::Change;
 use synod_paxos::register::planted::Bug;
 use synod_paxos::register::{
-    Accept, Before, Body, Command, Condition, Configuration, Event, Key, Refusal, Rejection, State,
-    Step, StepError,
+    Accept, Before, Body, Command, Condition, ConfigBuilder, Configuration, Event, Refusal,
+    Rejection, State, Step, StepError,
 };
 use synod_quorum::{PaxosQuorums, Quorum};
 use synod_testkit::cases;
 use synod_testkit::cluster::{ms, n};
 
-use super::hand::{Actions, Hand, ballot, config};
+use super::hand::{Actions, Hand, ballot, config, key};
 
 fn majority(ids: &[u64]) -> PaxosQuorums {
     PaxosQuorums::majority(ids.iter().map(|id| NodeId(*id))).unwrap()
+}
+
+fn to_majority(ids: &[u64]) -> Step {
+    Step::Phases(majority(ids))
 }
 
 fn founded(ids: &[u64]) -> Configuration {
@@ -22,7 +25,9 @@ fn founded(ids: &[u64]) -> Configuration {
 }
 
 /// Returns the steps from one configuration to another.
-fn way(mut from: Configuration, to: &PaxosQuorums) -> Vec<&'static str> {
+fn way(from: &[u64], to: &[u64]) -> Vec<&'static str> {
+    let mut from = founded(from);
+    let to = &majority(to);
     let mut steps = Vec::new();
     while let Some(step) = from.toward(to).unwrap() {
         steps.push(match &step {
@@ -40,27 +45,19 @@ fn way(mut from: Configuration, to: &PaxosQuorums) -> Vec<&'static str> {
 
 #[test]
 fn odd_to_even_goes_by_a_rescan_and_even_to_odd_does_not() {
+    let short = ["there", "settle"];
     let long = ["between", "settle", "there", "settle"];
     // A majority of four intersects a majority of three, so no intermediate step is necessary.
     // (§2.3.1 has one, because old and new proposers are active at the same time.)
-    assert_eq!(
-        way(founded(&[1, 2, 3]), &majority(&[1, 2, 3, 4])),
-        ["there", "settle"]
-    );
-    assert_eq!(
-        way(founded(&[1, 2, 3, 4]), &majority(&[1, 2, 3, 4, 5])),
-        ["there", "settle"]
-    );
-    assert_eq!(
-        way(founded(&[1, 2, 3, 4]), &majority(&[1, 2, 3])),
-        ["there", "settle"]
-    );
+    assert_eq!(way(&[1, 2, 3], &[1, 2, 3, 4]), short);
+    assert_eq!(way(&[1, 2, 3, 4], &[1, 2, 3, 4, 5]), short);
+    assert_eq!(way(&[1, 2, 3, 4], &[1, 2, 3]), short);
     // A replacement, and a change of two nodes at once.
-    assert_eq!(way(founded(&[1, 2, 3]), &majority(&[1, 2, 4])), long);
-    assert_eq!(way(founded(&[1, 2, 3]), &majority(&[4, 5, 6])), long);
-    assert_eq!(way(founded(&[1]), &majority(&[1, 2, 3])), long);
-    assert_eq!(way(founded(&[1]), &majority(&[1, 2])), ["there", "settle"]);
-    assert_eq!(way(founded(&[1, 2, 3]), &majority(&[1])), long);
+    assert_eq!(way(&[1, 2, 3], &[1, 2, 4]), long);
+    assert_eq!(way(&[1, 2, 3], &[4, 5, 6]), long);
+    assert_eq!(way(&[1], &[1, 2, 3]), long);
+    assert_eq!(way(&[1], &[1, 2]), short);
+    assert_eq!(way(&[1, 2, 3], &[1]), long);
 }
 
 /// §2.3.2: "it's possible to sequentially replace every acceptor with an empty acceptor, lose all
@@ -68,31 +65,27 @@ fn odd_to_even_goes_by_a_rescan_and_even_to_odd_does_not() {
 #[test]
 fn steps_that_lose_what_was_chosen_are_refused() {
     let three = founded(&[1, 2, 3]);
-    let refused = three.step(&Step::Phases(majority(&[1, 2, 4]))).unwrap_err();
+    let refused = three.step(&to_majority(&[1, 2, 4])).unwrap_err();
     let text = "what was chosen would be lost: phase-1 quorum {n1, n4} and phase-2 quorum {n2, n3} \
                 have no node in common";
     assert_eq!(refused.to_string(), text);
     // Single steps without a rescan are not safe either: a chosen value may still depend on two of
     // the first three nodes.
-    let four = three.step(&Step::Phases(majority(&[1, 2, 3, 4]))).unwrap();
-    let refused = four.step(&Step::Phases(majority(&[2, 3, 4]))).unwrap_err();
+    let four = three.step(&to_majority(&[1, 2, 3, 4])).unwrap();
+    let refused = four.step(&to_majority(&[2, 3, 4])).unwrap_err();
     assert!(matches!(refused, StepError::Loses(_)), "{refused}");
     let settled = four.step(&Step::Settle).unwrap();
-    assert!(settled.step(&Step::Phases(majority(&[2, 3, 4]))).is_ok());
+    assert!(settled.step(&to_majority(&[2, 3, 4])).is_ok());
 }
 
 #[test]
 fn a_node_comes_back_only_when_nothing_rests_on_what_it_held() {
     let four = founded(&[1, 2, 3, 4]);
-    let three = four.step(&Step::Phases(majority(&[1, 2, 3]))).unwrap();
-    let refused = three
-        .step(&Step::Phases(majority(&[1, 2, 3, 4])))
-        .unwrap_err();
+    let three = four.step(&to_majority(&[1, 2, 3])).unwrap();
+    let refused = three.step(&to_majority(&[1, 2, 3, 4])).unwrap_err();
     assert_eq!(refused, StepError::TooEarly { node: NodeId(4) });
     let settled = three.step(&Step::Settle).unwrap();
-    let back = settled
-        .step(&Step::Phases(majority(&[1, 2, 3, 4])))
-        .unwrap();
+    let back = settled.step(&to_majority(&[1, 2, 3, 4])).unwrap();
     assert_eq!(
         (back.member_since(NodeId(4)), back.member_since(NodeId(1))),
         (Some(3), Some(0))
@@ -105,12 +98,13 @@ fn a_node_comes_back_only_when_nothing_rests_on_what_it_held() {
 
 const FIVE: &[u64] = &[1, 2, 3, 4, 5];
 
+fn three_founders(id: u64) -> ConfigBuilder {
+    config(id, if id <= 3 { &[1, 2, 3] } else { &[] })
+}
+
 /// Three acceptors, and two nodes without a configuration.
 fn cluster() -> Hand {
-    Hand::with(FIVE, |id| {
-        let founders: &[u64] = if id <= 3 { &[1, 2, 3] } else { &[] };
-        config(id, founders)
-    })
+    Hand::with(FIVE, three_founders)
 }
 
 /// Takes all steps to these acceptors.
@@ -121,13 +115,9 @@ fn walk(hand: &mut Hand, at: u64, to: &[u64]) {
         let Some(step) = configuration.toward(&target).unwrap() else {
             return;
         };
-        let ticket = hand.call(at, Command::Configure(step)).unwrap().unwrap();
+        let ticket = hand.configure(at, step);
         hand.run(ms(300));
-        let outcome = hand.outcome(at, ticket);
-        assert!(
-            matches!(outcome, Some(Event::Stepped { .. })),
-            "{outcome:?}"
-        );
+        hand.assert_stepped(at, ticket);
     }
     panic!("the way to {to:?} has no end");
 }
@@ -136,8 +126,7 @@ fn walk(hand: &mut Hand, at: u64, to: &[u64]) {
 fn every_acceptor_is_replaced_and_nothing_is_lost() {
     let mut hand = cluster();
     for key in ["a", "b", "c"] {
-        hand.write(1, key, "kept");
-        hand.settle();
+        hand.put(1, key, "kept");
     }
     assert_eq!(
         hand.call(4, Command::Collect).unwrap_err().why,
@@ -148,18 +137,13 @@ fn every_acceptor_is_replaced_and_nothing_is_lost() {
     walk(&mut hand, 4, &[4, 5]);
     for id in [1, 2, 3] {
         assert!(
-            hand.node(id).machine.storage().registers.is_empty(),
+            hand.storage(id).registers.is_empty(),
             "n{id} is no acceptor any more"
         );
     }
-    assert!(
-        hand.events()
-            .any(|(_, it)| matches!(it, Event::Settling { registers: 4, .. }))
-    );
+    assert!(hand.has_told(|it| matches!(it, Event::Settling { registers: 4, .. })));
     for (id, key) in [(4, "a"), (5, "b"), (1, "c")] {
-        let read = hand.read(id, key);
-        hand.run(ms(200));
-        assert_eq!(hand.value(id, read).as_deref(), Some("kept"));
+        assert_eq!(hand.read_within(id, key, 200).as_deref(), Some("kept"));
     }
 }
 
@@ -191,49 +175,26 @@ fn a_rescan_reaches_every_page() {
 #[test]
 fn a_node_that_comes_back_is_empty() {
     let mut hand = cluster();
-    hand.write(1, "k", "old");
-    hand.settle();
+    hand.put(1, "k", "old");
     // The third node receives nothing.
     let lost = hand.nodes.remove(&n(3)).unwrap();
-    let all = |hand: &mut Hand, to: &[u64]| walk(hand, 1, to);
-    all(&mut hand, &[1, 2, 4]);
-    let when = Condition::Always;
-    hand.change(1, "k", Change::Delete { when });
+    walk(&mut hand, 1, &[1, 2, 4]);
+    hand.delete(1, "k");
     hand.run(ms(3000));
-    assert!(
-        !hand
-            .node(1)
-            .machine
-            .storage()
-            .registers
-            .contains_key(&Key::Data("k".into()))
-    );
-    all(&mut hand, &[1, 2, 3, 4]);
+    assert!(!hand.storage(1).registers.contains_key(&key()));
+    walk(&mut hand, 1, &[1, 2, 3, 4]);
     hand.nodes.insert(n(3), lost);
-    assert!(
-        hand.node(3)
-            .machine
-            .storage()
-            .registers
-            .contains_key(&Key::Data("k".into()))
-    );
-    let read = hand.read(3, "k");
-    hand.run(ms(3000));
-    assert!(matches!(
-        hand.outcome(3, read),
-        Some(Event::Done { current: None, .. })
-    ));
+    assert!(hand.storage(3).registers.contains_key(&key()));
+    assert_eq!(hand.read_within(3, "k", 3000), None);
     // Another quorum reads the same.
-    let read = hand.read(2, "k");
-    hand.run(ms(500));
-    assert_eq!(hand.value(2, read), None);
+    assert_eq!(hand.read_within(2, "k", 500), None);
 }
 
 /// Of two concurrent steps, one is taken and the other is refused.
 #[test]
 fn one_of_two_steps_is_taken() {
     let mut hand = cluster();
-    let step = |to: &[u64]| Command::Configure(Step::Phases(majority(to)));
+    let step = |to: &[u64]| Command::Configure(to_majority(to));
     let one = hand.call(1, step(&[1, 2, 3, 4])).unwrap().unwrap();
     let two = hand.call(2, step(&[1, 2, 3, 5])).unwrap().unwrap();
     let busy = hand.call(1, step(&[1, 2, 3, 5])).unwrap_err().why;
@@ -244,10 +205,7 @@ fn one_of_two_steps_is_taken() {
         .iter()
         .filter(|it| matches!(it, Some(Event::Stepped { .. })));
     assert_eq!(taken.count(), 1, "{outcomes:?}");
-    let epochs = hand
-        .nodes
-        .values()
-        .filter_map(|node| Some(node.machine.configuration()?.epoch()));
+    let epochs = FIVE.iter().filter_map(|id| hand.epoch(*id));
     assert!(epochs.filter(|epoch| *epoch == 1).count() >= 4);
 }
 
@@ -265,59 +223,36 @@ fn a_vote_of_an_earlier_epoch_does_not_undo_one_of_a_later() {
 }
 
 fn read_after_a_high_vote(bug: Option<Bug>) -> Option<String> {
-    let mut hand = Hand::with(FIVE, |id| {
-        let founders: &[u64] = if id <= 3 { &[1, 2, 3] } else { &[] };
-        match bug {
-            Some(bug) => config(id, founders).danger_plant(bug),
-            None => config(id, founders),
-        }
+    let mut hand = Hand::with(FIVE, |id| match bug {
+        Some(bug) => three_founders(id).danger_plant(bug),
+        None => three_founders(id),
     });
-    hand.write(1, "k", "old");
-    hand.settle();
-    let vote = hand.node(1).machine.storage().registers[&Key::Data("k".into())]
-        .vote
-        .clone()
-        .unwrap();
+    hand.put(1, "k", "old");
+    let vote = hand.vote(1);
     // In epoch 0, only the second acceptor receives the proposal of the old content in a high
     // ballot.
     let high = Body::Accept(Box::new(Accept {
-        key: Key::Data("k".into()),
+        key: key(),
         ballot: ballot(2000, 3),
         state: vote.state,
         next: ballot(2002, 3),
     }));
     assert!(matches!(&hand.say(3, 2, high)[..], [Body::Accepted { .. }]));
     // A step, and a change that the others choose in a lower ballot.
-    let step = Step::Phases(majority(&[1, 2, 3, 4]));
-    hand.call(1, Command::Configure(step)).unwrap();
+    hand.configure(1, to_majority(&[1, 2, 3, 4]));
     hand.run(ms(100));
-    assert_eq!(
-        hand.node(4)
-            .machine
-            .configuration()
-            .map(Configuration::epoch),
-        Some(1)
-    );
+    assert_eq!(hand.epoch(4), Some(1));
     let written = hand.write(1, "k", "new");
-    for _ in 0..3 {
-        hand.settle_among(&[1, 3, 4]);
-        hand.later(20);
-    }
+    hand.run_among(&[1, 3, 4], 3);
     assert_eq!(hand.value(1, written).as_deref(), Some("new"));
-    let chosen = hand.node(1).machine.storage().registers[&Key::Data("k".into())]
-        .vote
-        .clone()
-        .unwrap();
+    let chosen = hand.vote(1);
     assert!(
         chosen.ballot < ballot(2000, 3),
         "below that of the minority"
     );
     // This quorum contains the minority.
     let read = hand.read(4, "k");
-    for _ in 0..20 {
-        hand.settle_among(&[2, 3, 4]);
-        hand.later(20);
-    }
+    hand.run_among(&[2, 3, 4], 20);
     hand.settle_among(&[2, 3, 4]);
     hand.value(4, read)
 }
@@ -333,7 +268,7 @@ fn a_state_that_cannot_be_is_dropped() {
     };
     let accept = |ballot, next| {
         Body::Accept(Box::new(Accept {
-            key: Key::Data("k".into()),
+            key: key(),
             ballot,
             state: state.clone(),
             next,
@@ -358,16 +293,11 @@ fn a_state_that_cannot_be_is_dropped() {
 fn versions_grow_although_nobody_is_left_who_held_the_last() {
     let mut hand = cluster();
     for _ in 0..50 {
-        hand.write(1, "k", "old");
-        hand.settle();
+        hand.put(1, "k", "old");
     }
-    let when = Condition::Always;
-    let deleted = hand.change(1, "k", Change::Delete { when });
+    let deleted = hand.delete(1, "k");
     hand.run(ms(3000));
-    assert!(
-        hand.events()
-            .any(|(_, event)| matches!(event, Event::Purged { .. }))
-    );
+    assert!(hand.has_told(|event| matches!(event, Event::Purged { .. })));
     let version = |hand: &Hand, id, ticket| match hand.outcome(id, ticket) {
         Some(Event::Done { made, .. }) => made.unwrap(),
         other => panic!("{other:?}"),
@@ -394,7 +324,7 @@ fn a_list_of_an_earlier_epoch_settles_nothing() {
         4 => config(id, &[]),
         _ => config(id, &[]).quorums(founders.clone()),
     });
-    let step = |to: &[u64]| Command::Configure(Step::Phases(majority(to)));
+    let step = |to: &[u64]| Command::Configure(to_majority(to));
     hand.call(1, step(&[1, 2, 3])).unwrap();
     hand.run(ms(300));
     // The disk of n1 is slow. The rescan in epoch 1 has only the list of n1, which is empty and
@@ -402,16 +332,13 @@ fn a_list_of_an_earlier_epoch_settles_nothing() {
     hand.stuck.push(n(1));
     hand.write(3, "other", "x");
     hand.settle_among(&[1, 3]);
-    let aborted = hand.call(1, Command::Configure(Step::Settle)).unwrap();
+    let aborted = hand.configure(1, Step::Settle);
     hand.network.clear();
     // n2 gets a quorum of promises without n1, and then proposes only to n1 and itself.
     let written = hand.write(2, "k", "kept");
     while hand.deliver_all(|it| [2, 3].contains(&it.to.0) && [2, 3].contains(&it.from.0)) > 0 {
         let accepts = |it: &synod_core::machine::Envelope<_>| it.from.0 == 2 && it.to.0 == 1;
-        if hand.node(2).machine.storage().registers[&Key::Data("k".into())]
-            .vote
-            .is_some()
-        {
+        if hand.storage(2).registers[&key()].vote.is_some() {
             hand.network.retain(accepts);
         }
     }
@@ -420,27 +347,12 @@ fn a_list_of_an_earlier_epoch_settles_nothing() {
     hand.call(3, step(&[1, 2, 3, 4])).unwrap();
     while hand.deliver_all(|it| it.to.0 != 1 && it.from.0 != 1 && !is_news(it)) > 0 {}
     hand.deliver_all(|it| is_news(it) && it.to.0 != 2);
-    assert_eq!(
-        hand.node(1)
-            .machine
-            .configuration()
-            .map(Configuration::epoch),
-        Some(2)
-    );
-    assert_eq!(
-        hand.node(2)
-            .machine
-            .configuration()
-            .map(Configuration::epoch),
-        Some(1)
-    );
+    assert_eq!(hand.epoch(1), Some(2));
+    assert_eq!(hand.epoch(2), Some(1));
     hand.network.clear();
-    let settled = hand
-        .call(1, Command::Configure(Step::Settle))
-        .unwrap()
-        .unwrap();
+    let settled = hand.configure(1, Step::Settle);
     assert!(matches!(
-        hand.outcome(1, aborted.unwrap()),
+        hand.outcome(1, aborted),
         Some(Event::Refused { .. })
     ));
     hand.settle_among(&[1, 3, 4]);
@@ -449,20 +361,12 @@ fn a_list_of_an_earlier_epoch_settles_nothing() {
     hand.free(1);
     hand.deliver_all(|it| it.from.0 == 1 && it.to.0 == 2);
     assert_eq!(hand.value(2, written).as_deref(), Some("kept"));
-    for _ in 0..50 {
-        hand.settle_among(&[1, 3, 4]);
-        hand.later(20);
-    }
-    assert!(matches!(
-        hand.outcome(1, settled),
-        Some(Event::Stepped { .. })
-    ));
+    hand.run_among(&[1, 3, 4], 50);
+    hand.assert_stepped(1, settled);
     // From here on, no chosen value depends on n1 and n2.
     hand.run(ms(500));
     walk(&mut hand, 3, &[3, 4]);
-    let read = hand.read(3, "k");
-    hand.run(ms(500));
-    assert_eq!(hand.value(3, read).as_deref(), Some("kept"));
+    assert_eq!(hand.read_within(3, "k", 500).as_deref(), Some("kept"));
 }
 
 fn is_news(envelope: &synod_core::machine::Envelope<synod_paxos::register::Message>) -> bool {
@@ -474,26 +378,18 @@ fn is_news(envelope: &synod_core::machine::Envelope<synod_paxos::register::Messa
 #[test]
 fn a_rescan_that_finds_no_room_is_refused() {
     let mut hand = Hand::with(&[1, 2, 3, 4], |id| {
-        let founders: &[u64] = if id <= 3 { &[1, 2, 3] } else { &[] };
         let registers = if id <= 2 { 100 } else { 2 };
-        config(id, founders).max_registers(registers)
+        three_founders(id).max_registers(registers)
     });
     for key in ["a", "b", "c", "d"] {
         hand.write(1, key, "kept");
         hand.run(ms(100));
     }
-    let step = Step::Phases(majority(&[1, 2, 3, 4]));
-    hand.call(1, Command::Configure(step)).unwrap();
+    hand.configure(1, to_majority(&[1, 2, 3, 4]));
     hand.run(ms(300));
     let settle = || Command::Configure(Step::Settle);
     let ticket = hand.call(1, settle()).unwrap().unwrap();
     hand.run(ms(5000));
-    assert_eq!(
-        hand.outcome(1, ticket),
-        Some(&Event::Refused {
-            ticket,
-            why: Refusal::Full
-        })
-    );
+    hand.assert_refused(1, ticket, Refusal::Full);
     assert!(hand.call(1, settle()).is_ok(), "it can be tried again");
 }

@@ -1,7 +1,7 @@
 //! A simulated cluster: network, disks, clock, clients and an operator, all controlled by one seed.
+//! A run panics at its first violation.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use bytes::Bytes;
 use synod_core::machine::{Batch, Envelope, Link, LinkId, Output, Rng, Ticket, WriteId};
@@ -13,9 +13,12 @@ use synod_paxos::register::{
     Refusal, Restored, State, Step, Version, Versioned,
 };
 use synod_quorum::PaxosQuorums;
+use synod_sim::CoverageCounters;
 use synod_sim::history::{self, ClientId, History, OpId};
 use synod_sim::linear::{Checker, Verdict};
+use synod_testkit::cluster::ms;
 
+use super::hand;
 use super::model::{Kind, Op, Registers, Ret};
 
 /// The parameters of a run.
@@ -24,32 +27,13 @@ pub(crate) struct Plan {
     pub(crate) seed: u64,
     /// Whether the configuration changes. The cluster then has five nodes instead of three.
     pub(crate) steps: bool,
-    /// Whether clients delete registers.
-    pub(crate) deletes: bool,
     pub(crate) bug: Option<Bug>,
-}
-
-/// The counters of a run.
-#[derive(Clone, Copy, Default, Debug)]
-pub(crate) struct Seen {
-    pub(crate) done: u64,
-    pub(crate) refused: u64,
-    pub(crate) unknown: u64,
-    pub(crate) mismatched: u64,
-    pub(crate) asked: u64,
-    pub(crate) purged: u64,
-    pub(crate) stepped: u64,
-    pub(crate) overtaken: u64,
-    pub(crate) settled: u64,
-    pub(crate) crashed: u64,
-    pub(crate) torn: u64,
-    pub(crate) messages: u64,
 }
 
 #[derive(Clone, Debug)]
 enum Due {
     Deliver(Envelope<Message>),
-    Persisted(NodeId, u64, WriteId),
+    Persisted(NodeId, u64),
     Tick(NodeId, u64),
     Ask(u64),
     Answer(NodeId, u64, Command),
@@ -60,6 +44,7 @@ enum Due {
     Operate,
 }
 
+#[derive(Default)]
 struct Node {
     machine: Option<CasPaxos>,
     disk: Restored,
@@ -105,8 +90,7 @@ pub(crate) struct World {
     /// The start of the node in which a ballot was used.
     used: BTreeMap<Ballot, u64>,
     target: Option<PaxosQuorums>,
-    pub(crate) seen: Seen,
-    trouble: Option<String>,
+    seen: CoverageCounters,
     trace: bool,
 }
 
@@ -129,12 +113,15 @@ impl World {
     pub(crate) fn new(plan: Plan) -> Self {
         let mut rng = Rng::new(plan.seed);
         let some = |rng: &mut Rng, most: u64| u32::try_from(rng.below(most)).unwrap();
+        let count = if plan.steps { 5 } else { 3 };
         let mut world = Self {
             plan,
             now: 0,
             count: 0,
             agenda: BTreeMap::new(),
-            nodes: BTreeMap::new(),
+            nodes: (1..=count)
+                .map(|id| (NodeId(id), Node::default()))
+                .collect(),
             cuts: BTreeSet::new(),
             loss: some(&mut rng, 3) * 80_000,
             repeats: some(&mut rng, 2) * 100_000,
@@ -155,26 +142,13 @@ impl World {
             proposed: BTreeMap::new(),
             used: BTreeMap::new(),
             target: None,
-            seen: Seen::default(),
-            trouble: None,
+            seen: CoverageCounters::default(),
             trace: std::env::var_os("SYNOD_TRACE").is_some(),
             rng,
         };
-        let count = if plan.steps { 5 } else { 3 };
-        for id in 1..=count {
-            let node = Node {
-                machine: None,
-                disk: Restored::new(),
-                writing: None,
-                life: 0,
-                tickets: BTreeMap::new(),
-                steps: BTreeMap::new(),
-                asked: BTreeMap::new(),
-            };
-            world.nodes.insert(NodeId(id), node);
-        }
-        for id in 1..=count {
-            world.restart(NodeId(id));
+
+        for id in world.ids() {
+            world.restart(id);
         }
         for client in 0..CLIENTS {
             world.at(10, Due::Ask(client));
@@ -188,9 +162,8 @@ impl World {
     }
 
     fn config(&self, id: NodeId, life: u64) -> Config {
-        let ms = Duration::from_millis;
         // Use low limits, so that the runs reach them.
-        let mut builder = super::hand::builder(id)
+        let mut builder = hand::builder(id)
             .seed(synod_core::machine::mix(self.plan.seed, id.0 * 1000 + life))
             .retry_interval(ms(30))
             .backoff(ms(2)..=ms(60))
@@ -224,10 +197,8 @@ impl World {
         history::Instant::from_nanos(self.now)
     }
 
-    fn fail(&mut self, what: String) {
-        if self.trouble.is_none() {
-            self.trouble = Some(what);
-        }
+    fn ids(&self) -> Vec<NodeId> {
+        self.nodes.keys().copied().collect()
     }
 
     fn log(&self, what: impl FnOnce() -> String) {
@@ -238,26 +209,28 @@ impl World {
 
     // Nodes.
 
+    fn machine(&self, id: NodeId) -> &CasPaxos {
+        self.nodes[&id].machine.as_ref().expect("the node runs")
+    }
+
+    /// Starts a node, unless it runs.
     fn restart(&mut self, id: NodeId) {
-        let life = self.nodes[&id].life + 1;
-        let config = self.config(id, life);
-        let now = self.instant();
+        let node = &self.nodes[&id];
+        if node.machine.is_some() {
+            return;
+        }
+
+        let life = node.life + 1;
         self.log(|| format!("{id} starts, life {life}"));
-        let disk = self.nodes[&id].disk.clone();
-        let machine = match CasPaxos::new(config, disk, now) {
-            Ok(machine) => machine,
-            Err(error) => return self.fail(format!("{id} does not start: {error}")),
-        };
+        let machine = CasPaxos::new(self.config(id, life), node.disk.clone(), self.instant());
         let node = self.nodes.get_mut(&id).unwrap();
-        node.machine = Some(machine);
+        node.machine = Some(machine.unwrap());
         node.life = life;
-        let others: Vec<NodeId> = self.nodes.keys().copied().filter(|it| *it != id).collect();
-        for other in others {
-            // A link has the same id forever, so a message from before a restart can arrive after
-            // it.
-            self.with(id, |machine, now| {
-                machine.link(now, other, Link::Up(LinkId(1)))
-            });
+
+        // A link has the same id forever, so a message from before a restart can arrive after it.
+        let link = Link::Up(LinkId(1));
+        for other in self.ids().into_iter().filter(|it| *it != id) {
+            self.with(id, |machine, now| machine.link(now, other, link));
         }
     }
 
@@ -268,12 +241,14 @@ impl World {
         }
         if let Some((_, mut batch)) = node.writing.take() {
             let keep = usize::try_from(self.rng.below(batch.len() as u64 + 1)).unwrap();
-            self.seen.torn += u64::from(keep > 0 && keep < batch.len());
+            if keep > 0 && keep < batch.len() {
+                self.seen.add("torn");
+            }
             batch.truncate(keep);
             batch.into_iter().for_each(|record| node.disk.apply(record));
         }
         node.life += 1;
-        self.seen.crashed += 1;
+        self.seen.add("crashed");
         let lost = std::mem::take(&mut node.tickets);
         node.steps.clear();
         node.asked.clear();
@@ -286,15 +261,10 @@ impl World {
     /// Gives an input to a node and carries out its outputs.
     fn with(&mut self, id: NodeId, input: impl FnOnce(&mut CasPaxos, Instant)) {
         let now = self.instant();
-        let Some(machine) = self
-            .nodes
-            .get_mut(&id)
-            .and_then(|node| node.machine.as_mut())
-        else {
-            return;
-        };
-        input(machine, now);
-        self.drain(id);
+        if let Some(machine) = &mut self.nodes.get_mut(&id).unwrap().machine {
+            input(machine, now);
+            self.drain(id);
+        }
     }
 
     fn drain(&mut self, id: NodeId) {
@@ -310,7 +280,7 @@ impl World {
                     node.writing = Some((write, batch));
                     let life = node.life;
                     let delay = self.rng.below(self.disk_ms * MS + 1);
-                    self.at_nanos(delay, Due::Persisted(id, life, write));
+                    self.at_nanos(delay, Due::Persisted(id, life));
                 }
                 Output::Load(_, never) => match never {},
                 Output::Event(event) => self.on_event(id, event),
@@ -327,45 +297,25 @@ impl World {
         }
     }
 
-    fn persisted(&mut self, id: NodeId, life: u64, write: WriteId) {
+    fn persisted(&mut self, id: NodeId) {
         let node = self.nodes.get_mut(&id).unwrap();
-        if node.life != life {
-            return;
-        }
-        let (_, batch) = node.writing.take().unwrap();
+        let (write, batch) = node.writing.take().unwrap();
         batch.into_iter().for_each(|record| node.disk.apply(record));
         self.with(id, |machine, now| machine.persisted(now, write));
         let node = &self.nodes[&id];
-        let machine = node.machine.as_ref().unwrap();
+        let storage = node.machine.as_ref().unwrap().storage();
         if node.writing.is_none() && self.plan.bug.is_none() {
-            let twin = Restored::new();
-            let twin = machine
-                .storage()
-                .records()
-                .into_iter()
-                .fold(twin, |mut twin, record| {
-                    twin.apply(record);
-                    twin
-                });
-            assert_eq!(&twin, machine.storage(), "few records say the same");
-            assert_eq!(
-                &node.disk,
-                machine.storage(),
-                "what is written is what is there"
-            );
+            let twin = hand::sum(&storage.records());
+            assert_eq!(&twin, storage, "few records say the same");
+            assert_eq!(&node.disk, storage, "what is written is what is there");
         }
     }
 
     // The network.
 
     fn send(&mut self, envelope: Envelope<Message>) {
-        self.seen.messages += 1;
-        self.log(|| {
-            format!(
-                "{} -> {}: {:?}",
-                envelope.from, envelope.to, envelope.message
-            )
-        });
+        self.seen.add("messages");
+        self.log(|| format!("{envelope:?}"));
         let ballot = match &envelope.message.body {
             Body::Prepare { ballot, .. } => Some(*ballot),
             Body::Accept(accept) => Some(accept.ballot),
@@ -374,16 +324,13 @@ impl World {
         if let Some(ballot) = ballot {
             let life = self.nodes[&envelope.from].life;
             let first = *self.used.entry(ballot).or_insert(life);
-            if first != life {
-                self.fail(format!("{ballot} is used in lives {first} and {life}"));
-            }
+            assert_eq!(first, life, "{ballot} is used in two lives");
         }
         if let Body::Accept(accept) = &envelope.message.body {
             let place = (accept.key.clone(), accept.ballot);
             let before = self.proposed.insert(place, accept.state.clone());
-            if before.is_some_and(|before| before != accept.state) {
-                self.fail(format!("two proposals in {}", accept.ballot));
-            }
+            let is_same = before.is_none_or(|before| before == accept.state);
+            assert!(is_same, "two proposals in {}", accept.ballot);
         }
         let matters = matches!(
             envelope.message.body,
@@ -455,7 +402,8 @@ impl World {
             when,
         };
         let when = Condition::Always;
-        match self.rng.below(if self.plan.deletes { 12 } else { 10 }) {
+        let deletes = !self.plan.seed.is_multiple_of(3);
+        match self.rng.below(if deletes { 12 } else { 10 }) {
             0..=2 => (Kind::Read, Change::Read),
             3 | 4 => (Kind::Write(value), write(value, when)),
             5 => (Kind::Create(value), write(value, Condition::Absent)),
@@ -513,13 +461,9 @@ impl World {
     /// the operation began, and the current one is not lower.
     fn fence(&mut self, op: OpId, made: Option<Version>, current: Option<Version>) {
         let before = self.fenced.get(&op).copied();
-        if made.is_some_and(|made| Some(made) <= before)
-            || current.is_some_and(|current| Some(current) < before)
-        {
-            self.fail(format!(
-                "{op:?} made {made:?} and found {current:?} after {before:?}"
-            ));
-        }
+        assert!(made.is_none() || made > before, "{op:?} made {made:?}");
+        assert!(current.is_none() || current >= before, "{op:?} went back");
+
         let key = self.history.get(op).op().key;
         if let Some(last) = made.max(current) {
             let fence = self.fences.entry(key).or_insert(last);
@@ -530,14 +474,8 @@ impl World {
     fn remember(&mut self, current: Option<&Versioned>) -> Option<u64> {
         let current = current?;
         let value = number(current);
-        if let Some(known) = self.versions.insert(value, current.version)
-            && known != current.version
-        {
-            self.fail(format!(
-                "{value} has versions {known} and {}",
-                current.version
-            ));
-        }
+        let known = *self.versions.entry(value).or_insert(current.version);
+        assert_eq!(known, current.version, "{value} has two versions");
         Some(value)
     }
 
@@ -547,9 +485,7 @@ impl World {
             return None;
         }
         let op = node.tickets.remove(&ticket);
-        if op.is_none() {
-            self.fail(format!("{id}: {ticket} is settled twice"));
-        }
+        assert!(op.is_some(), "{id}: {ticket} is settled twice");
         op
     }
 
@@ -564,7 +500,7 @@ impl World {
                 let Some(op) = self.take(id, ticket) else {
                     return;
                 };
-                self.seen.done += 1;
+                self.seen.add("done");
                 self.fence(op, made, current.as_ref().map(|it| it.version));
                 let current = self.remember(current.as_ref());
                 let asked = &self.nodes[&id].asked;
@@ -581,15 +517,17 @@ impl World {
                     let Some(op) = self.take(id, ticket) else {
                         return;
                     };
-                    self.seen.mismatched += 1;
+                    self.seen.add("mismatched");
                     self.fence(op, None, current.as_ref().map(|it| it.version));
                     let current = self.remember(current.as_ref());
                     self.end(op, Some(Ret::Mismatch(current)));
                 }
                 why => {
-                    self.seen.overtaken += u64::from(matches!(why, Refusal::Overtaken { .. }));
+                    if matches!(why, Refusal::Overtaken { .. }) {
+                        self.seen.add("overtaken");
+                    }
                     if let Some(op) = self.take(id, ticket) {
-                        self.seen.refused += 1;
+                        self.seen.add("refused");
                         self.history.fail(op);
                         self.open.retain(|_, open| *open != op);
                     }
@@ -597,7 +535,7 @@ impl World {
             },
             Event::Unknown { ticket } => {
                 if let Some(op) = self.take(id, ticket) {
-                    self.seen.unknown += 1;
+                    self.seen.add("unknown");
                     self.end(op, None);
                 }
             }
@@ -606,7 +544,7 @@ impl World {
                 ballot,
                 current,
             } => {
-                self.seen.asked += 1;
+                self.seen.add("asked");
                 // Do not record this content: it need not be chosen until the change is done.
                 let current = current.as_ref().map(number);
                 let node = self.nodes.get_mut(&id).unwrap();
@@ -626,15 +564,15 @@ impl World {
             Event::Stepped { ticket, .. } => {
                 let step = self.nodes.get_mut(&id).unwrap().steps.remove(&ticket);
                 match step {
-                    Some(Step::Settle) => self.seen.settled += 1,
-                    Some(Step::Phases(_)) => self.seen.stepped += 1,
-                    None => self.fail(format!("{id}: {ticket} is settled twice")),
+                    Some(Step::Settle) => self.seen.add("settled"),
+                    Some(Step::Phases(_)) => self.seen.add("stepped"),
+                    None => panic!("{id}: {ticket} is settled twice"),
                 }
             }
-            Event::Purged { .. } => self.seen.purged += 1,
+            Event::Purged { .. } => self.seen.add("purged"),
             Event::Configured(_) | Event::Settling { .. } => {}
-            Event::Amnesia { .. } => self.fail(format!("{id} takes a node for another")),
-            Event::Stopped(stop) => self.fail(format!("{id} stopped: {stop:?}")),
+            Event::Amnesia { .. } => panic!("{id} takes a node for another"),
+            Event::Stopped(stop) => panic!("{id} stopped: {stop:?}"),
         }
     }
 
@@ -645,8 +583,7 @@ impl World {
             return;
         }
         if self.crashes > 0 {
-            let ids: Vec<NodeId> = self.nodes.keys().copied().collect();
-            let id = *self.rng.pick(&ids).unwrap();
+            let id = *self.rng.pick(&self.ids()).unwrap();
             self.crash(id);
             let down = self.rng.within(5, 400);
             self.at(down, Due::Restart(id));
@@ -661,9 +598,8 @@ impl World {
             return;
         }
         if self.rng.chance(500_000) {
-            let ids: Vec<NodeId> = self.nodes.keys().copied().collect();
-            for &from in &ids {
-                for &to in &ids {
+            for from in self.ids() {
+                for to in self.ids() {
                     if self.rng.chance(250_000) {
                         self.cuts.insert((from, to));
                     }
@@ -683,7 +619,7 @@ impl World {
             return;
         };
         if self.target.is_none() && self.now < STORM {
-            let mut ids: Vec<NodeId> = self.nodes.keys().copied().collect();
+            let mut ids = self.ids();
             self.rng.shuffle(&mut ids);
             ids.truncate(usize::try_from(self.rng.within(2, 5)).unwrap());
             self.target = PaxosQuorums::majority(ids).ok();
@@ -707,156 +643,112 @@ impl World {
 
     // The run.
 
-    fn step(&mut self) -> bool {
-        let Some(((at, _), due)) = self.agenda.pop_first() else {
-            return false;
-        };
-        self.now = at;
+    fn step(&mut self, due: Due) {
         match due {
-            Due::Deliver(envelope) => {
-                let to = envelope.to;
-                self.with(to, |machine, now| machine.step(now, envelope));
-            }
-            Due::Persisted(id, life, write) => self.persisted(id, life, write),
-            Due::Tick(id, life) => {
-                let now = self.instant();
-                let node = &self.nodes[&id];
-                let due = node.machine.as_ref().and_then(CasPaxos::deadline);
-                if node.life == life && due.is_some_and(|wake| wake.at <= now) {
-                    self.with(id, |machine, now| machine.tick(now));
+            // The node has crashed since.
+            Due::Persisted(id, life)
+            | Due::Tick(id, life)
+            | Due::Answer(id, life, _)
+            | Due::Fall(id, life)
+                if self.nodes[&id].life != life => {}
+            Due::Deliver(sent) => self.with(sent.to, |machine, now| machine.step(now, sent)),
+            Due::Persisted(id, _) => self.persisted(id),
+            Due::Tick(id, _) => {
+                let wake = self.machine(id).deadline();
+                if wake.is_some_and(|wake| wake.at <= self.instant()) {
+                    self.with(id, CasPaxos::tick);
                 }
             }
             Due::Ask(client) => self.ask(client),
-            Due::Answer(id, life, command) => {
-                if self.nodes[&id].life == life {
-                    self.with(id, |machine, now| drop(machine.call(now, command)));
-                }
-            }
+            Due::Answer(id, _, command) => self.with(id, |it, now| drop(it.call(now, command))),
             Due::Crash => self.storm(),
-            Due::Fall(id, life) => {
-                if self.nodes[&id].life == life {
-                    self.crash(id);
-                    let down = self.rng.within(1, 40);
-                    self.at(down, Due::Restart(id));
-                }
+            Due::Fall(id, _) => {
+                self.crash(id);
+                let down = self.rng.within(1, 40);
+                self.at(down, Due::Restart(id));
             }
-            Due::Restart(id) => {
-                if self.nodes[&id].machine.is_none() {
-                    self.restart(id);
-                }
-            }
+            Due::Restart(id) => self.restart(id),
             Due::Cut => self.cut(),
             Due::Operate => self.operate(),
         }
-        true
     }
 
     fn until(&mut self, end: u64) {
-        while self.trouble.is_none()
-            && self
-                .agenda
-                .first_key_value()
-                .is_some_and(|((at, _), _)| *at <= end)
-        {
-            self.step();
+        while let Some(next) = self.agenda.first_entry().filter(|it| it.key().0 <= end) {
+            let ((at, _), due) = next.remove_entry();
+            self.now = at;
+            self.step(due);
         }
         self.now = self.now.max(end);
     }
 
-    /// Runs to the end. Returns the first violation as an error.
-    pub(crate) fn run(mut self) -> Result<Seen, String> {
+    /// Runs to the end, and returns the counters.
+    pub(crate) fn run(mut self) -> CoverageCounters {
         self.until(STORM);
+
         self.calm = true;
         self.cuts.clear();
-        let down: Vec<NodeId> = self.nodes.keys().copied().collect();
-        for id in down {
-            if self.trouble.is_none() && self.nodes[&id].machine.is_none() {
-                self.restart(id);
-            }
+        for id in self.ids() {
+            self.restart(id);
         }
         self.until(STORM + 2_000 * MS);
-        if self.trouble.is_none() && !self.open.is_empty() {
-            self.fail(format!("never settled: {:?}", self.open));
-        }
+        assert!(self.open.is_empty(), "never settled: {:?}", self.open);
+
         self.final_reads();
-        if self.trouble.is_none() {
+        self.until(self.now.max(END));
+        if self.plan.bug.is_none() {
             self.rest();
         }
-        match self.trouble {
-            Some(trouble) => Err(trouble),
-            None => self.judge(),
+
+        let checker = Checker::new(Registers).step_limit(2_000_000);
+        match checker.check(&self.history) {
+            Verdict::Linearizable(_) => self.seen,
+            Verdict::NotLinearizable(violation) => {
+                let ops = violation.ops.iter().map(|id| (id, self.history.get(*id)));
+                panic!("not linearizable: {:#?}", Vec::from_iter(ops))
+            }
+            Verdict::Unknown { .. } => panic!("too hard to judge"),
         }
     }
 
     /// Reads every register on every proposer after the faults have ended.
     fn final_reads(&mut self) {
         for id in self.up() {
-            for key in 0..self.keys {
-                if self.trouble.is_some() {
-                    return;
-                }
-                let key = u8::try_from(key).unwrap();
+            for key in 0..self.keys as u8 {
                 let kind = Kind::Read;
                 self.request(100 + id.0, id, Op { key, kind }, Change::Read);
-                let end = self.now + 2_000 * MS;
-                self.until(end);
+                self.until(self.now + 2_000 * MS);
                 let last = self.history.iter().last().unwrap().1;
-                if self.trouble.is_none() && last.ret().is_none() {
-                    self.fail(format!("{id} cannot read {key} in calm weather"));
-                }
+                assert!(last.ret().is_some(), "{id} cannot read {key}");
             }
         }
     }
 
     /// Checks that all operations end and that no tombstones are left.
     fn rest(&mut self) {
-        let end = self.now.max(END);
-        self.until(end);
-        if self.plan.bug.is_some() || self.trouble.is_some() {
-            return;
-        }
         let mut stale = Vec::new();
-        for (id, node) in &self.nodes {
-            let machine = node.machine.as_ref().unwrap();
-            assert_eq!(machine.changes(), 0, "{id} still changes something");
-            for (key, register) in &machine.storage().registers {
+        for id in self.ids() {
+            assert_eq!(self.machine(id).changes(), 0, "the changes of {id}");
+            for (key, register) in &self.machine(id).storage().registers {
                 let vote = register.vote.as_ref();
                 if vote.is_some_and(|vote| vote.state.value.is_none()) {
-                    stale.push((*id, key.clone(), register.clone()));
+                    stale.push((id, key.clone(), register.clone()));
                 }
             }
         }
-        if !stale.is_empty() {
-            // If a purge is interrupted between two acceptors, the nodes that still have the
-            // tombstone must complete it.
-            for id in self.up() {
-                self.with(id, |machine, now| drop(machine.call(now, Command::Collect)));
-                let end = self.now + 1_000 * MS;
-                self.until(end);
-            }
-            for (id, key, register) in stale {
-                let held = self.nodes[&id].machine.as_ref().unwrap();
-                if held.storage().registers.get(&key) == Some(&register) {
-                    self.fail(format!("{id} keeps a tombstone of {key:?}: {register:?}"));
-                }
-            }
+        if stale.is_empty() {
+            return;
         }
-    }
 
-    fn judge(self) -> Result<Seen, String> {
-        match Checker::new(Registers)
-            .step_limit(2_000_000)
-            .check(&self.history)
-        {
-            Verdict::Linearizable(_) => Ok(self.seen),
-            Verdict::NotLinearizable(violation) => {
-                let ops = violation.ops.iter();
-                let ops: Vec<String> = ops
-                    .map(|id| format!("{id:?} {:?}", self.history.get(*id)))
-                    .collect();
-                Err(format!("not linearizable:\n{}", ops.join("\n")))
-            }
-            Verdict::Unknown { .. } => Err("too hard to judge".into()),
+        // If a purge is interrupted between two acceptors, the nodes that still have the tombstone
+        // must complete it.
+        for id in self.up() {
+            self.with(id, |machine, now| drop(machine.call(now, Command::Collect)));
+            self.until(self.now + 1_000 * MS);
+        }
+        for (id, key, register) in stale {
+            let held = self.machine(id).storage().registers.get(&key);
+            assert_ne!(held, Some(&register), "{id} keeps a tombstone of {key:?}");
         }
     }
 }

@@ -9,32 +9,22 @@ use super::cluster::{ballot, n, value};
 use super::solo::{Solo, accept, accepted, prepare, promise, refused, vote};
 
 fn acceptor() -> Solo {
-    let mut solo = Solo::acceptor(|builder| builder);
-    // Exchange storage ids first, which another test covers.
-    solo.hear(11, Body::Ask);
-    solo.hear(12, Body::Ask);
-    solo
+    Solo::acceptor(|builder| builder).knowing(&[11, 12])
 }
 
 /// P1a: an acceptor promises a higher ballot and refuses a lower one with its promise.
 #[test]
 fn a_promise_rules_out_earlier_ballots() {
     let mut solo = acceptor();
-    assert_eq!(
-        solo.hear(11, prepare(4, 11)),
-        [(n(11), promise(4, 11, None))]
-    );
+    solo.answers(11, prepare(4, 11), promise(4, 11, None));
     assert_eq!(solo.node.machine.promised(), Some(ballot(4, 11)));
     for request in [prepare(2, 12), accept(2, 12, 8)] {
         let nack = refused((2, 12), (4, 11));
-        assert_eq!(solo.hear(12, request), [(n(12), nack)]);
+        solo.answers(12, request, nack);
     }
     assert_eq!(solo.node.machine.vote(), None);
     // In the same round, the order of the proposers decides.
-    assert_eq!(
-        solo.hear(12, prepare(4, 12)),
-        [(n(12), promise(4, 12, None))]
-    );
+    solo.answers(12, prepare(4, 12), promise(4, 12, None));
 }
 
 /// A repeated request gets the same answer, without another write.
@@ -57,10 +47,7 @@ fn a_vote_raises_the_promise() {
     let body = accepted(vote(4, 12, 5), (4, 12));
     assert_eq!(said, [(n(11), body.clone()), (n(12), body)]);
     assert_eq!(solo.node.machine.promised(), Some(ballot(4, 12)));
-    assert_eq!(
-        solo.hear(11, prepare(2, 11)),
-        [(n(11), refused((2, 11), (4, 12)))]
-    );
+    solo.answers(11, prepare(2, 11), refused((2, 11), (4, 12)));
 }
 
 /// A promise reports the ballot in which the vote was cast, not a later promise.
@@ -69,8 +56,7 @@ fn a_promise_reports_the_ballot_of_the_vote() {
     let mut solo = acceptor();
     solo.hear(11, accept(2, 11, 8));
     solo.hear(12, prepare(4, 12));
-    let said = solo.hear(11, prepare(6, 11));
-    assert_eq!(said, [(n(11), promise(6, 11, Some(vote(2, 11, 8))))]);
+    solo.answers(11, prepare(6, 11), promise(6, 11, Some(vote(2, 11, 8))));
 }
 
 /// An acceptor votes once in each ballot. In a classic one, it drops a second value and repeats its
@@ -92,25 +78,11 @@ fn values_are_compared_by_identity() {
     let mut twin = value(9);
     twin.payload = value(8).payload;
     let ballot = ballot(2, 11);
-    assert_eq!(
-        solo.hear(
-            11,
-            Body::Accept {
-                ballot,
-                value: twin
-            }
-        ),
-        []
-    );
+    let accept = |value| Body::Accept { ballot, value };
+    assert_eq!(solo.hear(11, accept(twin)), []);
     let mut same = value(8);
     same.payload = "otherwise".into();
-    let said = solo.hear(
-        11,
-        Body::Accept {
-            ballot,
-            value: same,
-        },
-    );
+    let said = solo.hear(11, accept(same));
     assert_eq!(
         said[0].1,
         accepted(vote(2, 11, 8), (2, 11)),
@@ -156,12 +128,8 @@ fn promise_and_vote_outlive_a_crash() {
     solo.hear(12, prepare(4, 12));
     solo.restart();
     assert_eq!(solo.node.machine.promised(), Some(ballot(4, 12)));
-    assert_eq!(
-        solo.hear(11, prepare(4, 11)),
-        [(n(11), refused((4, 11), (4, 12)))]
-    );
-    let said = solo.hear(12, prepare(4, 12));
-    assert_eq!(said, [(n(12), promise(4, 12, Some(vote(2, 11, 8))))]);
+    solo.answers(11, prepare(4, 11), refused((4, 11), (4, 12)));
+    solo.answers(12, prepare(4, 12), promise(4, 12, Some(vote(2, 11, 8))));
 }
 
 /// When a node knows the chosen value, it answers every request with it.
@@ -171,7 +139,7 @@ fn late_proposers_are_told_what_was_chosen() {
     solo.hear(11, Body::Chosen { value: value(8) });
     for request in [prepare(6, 12), accept(6, 12, 5), Body::Ask] {
         let told = Body::Chosen { value: value(8) };
-        assert_eq!(solo.hear(12, request), [(n(12), told)]);
+        solo.answers(12, request, told);
     }
     solo.restart();
     assert_eq!(solo.node.machine.chosen(), Some(&value(8)));

@@ -5,13 +5,13 @@ use synod_core::Machine;
 use synod_core::machine::StorageId;
 use synod_paxos::single::{Body, Decree, Event, Record, Rejected};
 
-use super::cluster::{Actions, Cluster, n, nodes, value};
+use super::cluster::{Actions, Cluster, n, of_three, three, value};
 use super::solo::{Solo, accept, prepare};
 
 /// Nodes 1 and 2 choose a value, and then 2 returns with an empty disk. If 2 voted, a majority
 /// would not know the value.
 fn forgetful() -> Cluster {
-    let mut cluster = Cluster::new(&[1, 2, 3], |builder| builder.acceptors(nodes(1..=3)));
+    let mut cluster = three();
     // All nodes exchange storage ids.
     for (a, b) in [(1, 2), (2, 3), (3, 1), (2, 1), (3, 2), (1, 3)] {
         let body = Body::Ask;
@@ -27,8 +27,7 @@ fn forgetful() -> Cluster {
     cluster.hop();
     cluster.pass(|e| e.to == n(2) && matches!(e.message.body, Body::Accept { .. }));
     cluster.take(|_| true);
-    let phases = cluster.phases();
-    assert_eq!(cluster.truth(&phases), [value(8).id]);
+    assert_eq!(cluster.truth(), [value(8).id]);
     cluster.crash(1);
     cluster.crash(2);
     cluster
@@ -37,7 +36,7 @@ fn forgetful() -> Cluster {
 fn wipe(cluster: &mut Cluster, id: u64) {
     cluster.node_mut(id).disk = synod_sim::Journal::default();
     // Each start has another seed, and so another storage id.
-    let config = super::cluster::builder(n(id)).acceptors(nodes(1..=3));
+    let config = of_three(id);
     let config = config.seed(999).build().unwrap();
     cluster.protocol.0.insert(n(id), config);
 }
@@ -52,18 +51,14 @@ fn an_acceptor_that_lost_its_votes_does_not_vote() {
         cluster.settle();
         cluster.wait();
     }
-    assert_eq!(
-        cluster.decree(3).chosen(),
-        None,
-        "2 does not count, 1 is down"
-    );
+    assert_eq!(cluster.chosen(3), None, "2 does not count, 1 is down");
     let amnesia = |e: &Event| matches!(e, Event::Amnesia { peer, .. } if *peer == n(2));
     assert!(cluster.node(3).events.iter().any(amnesia));
     let fenced = |e: &Event| matches!(e, Event::Fenced { .. });
     assert!(cluster.node(2).events.iter().any(fenced));
     cluster.restart(1);
     cluster.run_until_learned(&[3], core::time::Duration::from_secs(10));
-    assert_eq!(cluster.decree(3).chosen(), Some(&value(8)));
+    assert_eq!(cluster.chosen(3), Some(&value(8)));
 }
 
 /// A node with its own disk continues to vote.
@@ -73,24 +68,20 @@ fn an_acceptor_with_its_disk_goes_on() {
     cluster.restart(2);
     cluster.propose(3, value(9)).unwrap();
     cluster.run_until_learned(&[2, 3], core::time::Duration::from_secs(10));
-    assert_eq!(cluster.decree(3).chosen(), Some(&value(8)));
+    assert_eq!(cluster.chosen(3), Some(&value(8)));
 }
 
 /// The fence is durable. After a restart the node still does not vote or propose, but it learns.
 #[test]
 fn the_fence_outlives_a_restart() {
-    let config = super::cluster::builder(n(1))
-        .acceptors(nodes(1..=3))
-        .build()
-        .unwrap();
-    let mut solo = Solo::new(config);
+    let mut solo = Solo::new(of_three(1));
     let known = StorageId(77);
     solo.hear(2, Body::Stranger { known });
     assert_eq!(solo.node.events, [Event::Fenced { known }]);
     for _ in 0..2 {
         assert_eq!(solo.hear(3, prepare(2, 3)), []);
         assert_eq!(solo.hear(3, accept(2, 3, 8)), []);
-        let refused = solo.node.machine.propose(solo.node.now, value(8));
+        let refused = solo.propose(value(8));
         assert_eq!(refused, Err(Rejected::Fenced(value(8))));
         assert_eq!(solo.node.machine.vote(), None);
         solo.restart();
@@ -102,11 +93,7 @@ fn the_fence_outlives_a_restart() {
 /// A `Stranger` message with the node's present storage id has no effect.
 #[test]
 fn its_own_life_is_no_fence() {
-    let config = super::cluster::builder(n(1))
-        .acceptors(nodes(1..=3))
-        .build()
-        .unwrap();
-    let mut solo = Solo::new(config);
+    let mut solo = Solo::new(of_three(1));
     let Record::Storage { generation, .. } = solo.node.disk.records()[0] else {
         panic!("a storage begins with its name");
     };
@@ -149,9 +136,7 @@ fn a_peers_life_is_written_before_it_is_answered() {
 #[test]
 fn lives_are_drawn_from_the_seed() {
     let life = |id: u64, seed: u64| {
-        let config = super::cluster::builder(n(id))
-            .acceptors(nodes(1..=3))
-            .seed(seed);
+        let config = of_three(id).seed(seed);
         let mut decree =
             Decree::new(config.build().unwrap(), [], synod_core::Instant::START).unwrap();
         match decree.poll() {

@@ -1,30 +1,24 @@
 //! Random runs from a seed: lost, repeated and reordered messages, slow and torn writes, and
 //! crashes. At the end all faults are removed, and the decree must choose a value.
-//! `SYNOD_PAXOS_SEEDS` sets the number of seeds.
+//! `SYNOD_SEEDS` sets the number of seeds.
 
 use std::time::Duration;
 
 use synod_core::machine::Rng;
 use synod_core::{Machine, NodeId};
 use synod_paxos::single::planted::Bug;
-use synod_paxos::single::{Event, Learning, Recovery, Value};
+use synod_paxos::single::{Body, Event, Learning, Recovery, Value};
 use synod_quorum::{PaxosQuorums, Quorum};
-use synod_testkit::cases;
+use synod_testkit::{cases, seeds};
 
 use super::cluster::{Actions, Cluster, n, nodes};
 
 const MILLION: u32 = 1_000_000;
 
-fn seeds(default: u64) -> u64 {
-    let given = std::env::var("SYNOD_PAXOS_SEEDS").ok();
-    given.and_then(|text| text.parse().ok()).unwrap_or(default)
-}
-
 /// The run of one seed, which determines all random choices.
 struct Run {
     cluster: Cluster,
     rng: Rng,
-    phases: PaxosQuorums,
     proposers: Vec<u64>,
     proposed: u64,
     /// The probability of a crash, in a million steps.
@@ -96,19 +90,17 @@ impl Run {
         let uncoordinated = rng.chance(MILLION / 3);
         let distinguished = fast || rng.chance(MILLION / 4);
         let noise = rng.next_u64();
-        let config_phases = phases.clone();
-        let names = proposers.clone();
         let cluster = Cluster::new(&ids, |builder| {
             let mut builder = builder
-                .quorums(config_phases.clone())
-                .proposers(nodes(names.clone()))
-                .learners(nodes(names.clone()))
+                .quorums(phases.clone())
+                .proposers(nodes(proposers.clone()))
+                .learners(nodes(proposers.clone()))
                 .learning(learning);
             if uncoordinated {
                 builder = builder.recovery(Recovery::Uncoordinated);
             }
             if distinguished {
-                builder = builder.distinguished(n(names[0]));
+                builder = builder.distinguished(n(proposers[0]));
             }
             match bug {
                 Some(bug) => builder.danger_plant(bug),
@@ -118,7 +110,6 @@ impl Run {
         });
         Self {
             cluster,
-            phases,
             proposers,
             proposed: 0,
             crashes: match bug {
@@ -144,8 +135,7 @@ impl Run {
     }
 
     fn propose(&mut self) {
-        let proposers = self.proposers.clone();
-        let id = *self.rng.pick(&proposers).unwrap();
+        let id = *self.rng.pick(&self.proposers).unwrap();
         if self.cluster.node(id).up {
             self.proposed += 1;
             let value = Value::new(self.proposed, 1, "".into());
@@ -219,7 +209,7 @@ impl Run {
             }
         }
         let proposers = self.proposers.clone();
-        if self.proposed == 0 || self.cluster.truth(&self.phases).is_empty() {
+        if self.proposed == 0 || self.cluster.truth().is_empty() {
             self.propose();
         }
         for id in &proposers {
@@ -231,7 +221,7 @@ impl Run {
 
     /// Checks the safety of the run from all votes.
     fn verdict(&self) -> Result<(), String> {
-        let chosen = self.cluster.truth(&self.phases);
+        let chosen = self.cluster.truth();
         if chosen.len() > 1 {
             return Err(format!("two values are chosen: {chosen:?}"));
         }
@@ -260,11 +250,9 @@ impl Run {
                 _ => {}
             }
         }
-        let fast = |e: &synod_core::machine::Envelope<synod_paxos::single::Message>| {
-            matches!(&e.message.body, synod_paxos::single::Body::Accepted { vote, .. }
-                if vote.ballot.is_fast())
-        };
-        seen.fast_choices += usize::from(self.cluster.sent.iter().any(fast));
+        let is_fast =
+            |it: &Body| matches!(it, Body::Accepted { vote, .. } if vote.ballot.is_fast());
+        seen.fast_choices += usize::from(self.cluster.count_sent(is_fast) > 0);
     }
 }
 
@@ -284,7 +272,7 @@ fn check(seed: u64, seen: &mut Seen) {
 #[test]
 fn whatever_happens_one_value_is_chosen() {
     let mut seen = Seen::default();
-    for seed in 0..seeds(cases!(30, 3_000)) {
+    for seed in 0..seeds::count(cases!(30, 3_000)) {
         check(seed, &mut seen);
     }
     println!("{seen:?}");

@@ -8,9 +8,8 @@ use synod_core::replication::IdentitySource;
 use synod_core::{Instant, Machine, NodeId};
 use synod_paxos::Ballot;
 use synod_paxos::single::{
-    Body, Config, ConfigBuilder, Decree, Message, Record, Rejected, Value, ValueId,
+    Body, Config, ConfigBuilder, Decree, Message, Record, Recovery, Rejected, Value, ValueId,
 };
-use synod_quorum::PaxosQuorums;
 use synod_sim::{Disk, Journal};
 pub(crate) use synod_testkit::cluster::n;
 use synod_testkit::cluster::{Polling, Protocol};
@@ -61,10 +60,14 @@ pub(crate) trait Actions: Sized {
     /// most `limit`.
     fn run_until_learned(&mut self, ids: &[u64], limit: Duration) -> Value;
     fn decree(&self, id: u64) -> &Decree;
-    fn phases(&self) -> PaxosQuorums;
     fn count_sent(&self, fits: impl Fn(&Body) -> bool) -> usize;
     /// Returns the values that are chosen by all votes that were ever sent or are on a disk.
-    fn truth(&self, phases: &PaxosQuorums) -> Vec<ValueId>;
+    fn truth(&self) -> Vec<ValueId>;
+
+    /// Returns the value that a node has learned.
+    fn chosen(&self, id: u64) -> Option<&Value> {
+        self.decree(id).chosen()
+    }
 
     /// Delivers all messages in flight from one node to another.
     fn pass_between(&mut self, from: u64, to: u64) {
@@ -143,15 +146,11 @@ impl Actions for Cluster {
         &self.node(id).machine
     }
 
-    fn phases(&self) -> PaxosQuorums {
-        self.protocol.0[&n(1)].quorums().clone()
-    }
-
     fn count_sent(&self, fits: impl Fn(&Body) -> bool) -> usize {
         self.sent.iter().filter(|e| fits(&e.message.body)).count()
     }
 
-    fn truth(&self, phases: &PaxosQuorums) -> Vec<ValueId> {
+    fn truth(&self) -> Vec<ValueId> {
         let mut votes: BTreeMap<(Ballot, ValueId), Vec<NodeId>> = BTreeMap::new();
         let said = self.sent.iter().filter_map(|e| match &e.message.body {
             Body::Accepted { vote, .. } => Some((e.from, vote)),
@@ -170,6 +169,8 @@ impl Actions for Cluster {
             let voters = votes.entry((vote.ballot, vote.value.id)).or_default();
             voters.push(from);
         }
+
+        let phases = self.protocol.0[&n(1)].quorums();
         let mut chosen = Vec::new();
         for ((ballot, id), voters) in votes {
             let quorum = if ballot.is_fast() {
@@ -195,6 +196,36 @@ impl Decrees {
 /// Settings with identities from the seed, and without the first message on every link.
 pub(crate) fn builder(id: NodeId) -> ConfigBuilder {
     Config::builder(id).identities(IdentitySource::Silent)
+}
+
+/// Returns the settings of a node for the acceptors 1 to 3, which have all roles by default.
+pub(crate) fn of_three(id: u64) -> ConfigBuilder {
+    builder(n(id)).acceptors(nodes(1..=3))
+}
+
+/// Starts three nodes that have all roles.
+pub(crate) fn three() -> Cluster {
+    Cluster::new(&[1, 2, 3], |builder| builder.acceptors(nodes(1..=3)))
+}
+
+/// Returns the settings of so many nodes with all roles, of which the first opens fast ballots.
+pub(crate) fn fast_among(count: u64) -> impl Fn(ConfigBuilder) -> ConfigBuilder {
+    move |builder| builder.fast_acceptors(nodes(1..=count)).distinguished(n(1))
+}
+
+/// Starts four acceptors, for which 11 and 12 propose and learn. Node 11 has opened a fast ballot.
+pub(crate) fn four(recovery: impl Fn(NodeId) -> Recovery) -> Cluster {
+    let mut cluster = Cluster::new(&[1, 2, 3, 4, 11, 12], |builder| {
+        let builder = builder
+            .fast_acceptors(nodes(1..=4))
+            .proposers(nodes([11, 12]))
+            .learners(nodes([11, 12]))
+            .distinguished(n(11));
+        let id = builder.clone().build().unwrap().id();
+        builder.recovery(recovery(id))
+    });
+    cluster.settle();
+    cluster
 }
 
 pub(crate) fn nodes(ids: impl IntoIterator<Item = u64>) -> Vec<NodeId> {

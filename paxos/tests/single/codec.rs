@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use synod_core::machine::StorageId;
-use synod_core::{Decode, Encode, NodeId};
+use synod_core::{Decode, NodeId};
 use synod_paxos::Ballot;
 use synod_paxos::single::{Body, Message, Record, Value, Vote};
+use synod_testkit::formats::assert_reads_back;
 
 use super::solo::Solo;
 
@@ -66,21 +67,12 @@ proptest! {
 
     #[test]
     fn messages_there_and_back(body in bodies(), generation in any::<u64>()) {
-        let message = Message { generation: StorageId(generation), body };
-        let bytes = message.to_bytes();
-        prop_assert_eq!(Message::decode_all(bytes.clone()).unwrap(), message);
-        for cut in 0..bytes.len() {
-            prop_assert!(Message::decode_all(bytes.slice(..cut)).is_err());
-        }
+        assert_reads_back(&Message { generation: StorageId(generation), body });
     }
 
     #[test]
     fn records_there_and_back(record in records()) {
-        let bytes = record.to_bytes();
-        prop_assert_eq!(Record::decode_all(bytes.clone()).unwrap(), record);
-        for cut in 0..bytes.len() {
-            prop_assert!(Record::decode_all(bytes.slice(..cut)).is_err());
-        }
+        assert_reads_back(&record);
     }
 
     #[test]
@@ -96,23 +88,15 @@ proptest! {
         fast in any::<bool>(),
         story in prop::collection::vec((1_u64..13, bodies(), 0_u8..8), 0..60),
     ) {
-        use synod_core::Machine;
         let acceptors = [1, 2, 3, 11].map(NodeId);
         let builder = super::cluster::builder(NodeId(11)).distinguished(NodeId(11));
         let builder = if fast { builder.fast_acceptors(acceptors) } else { builder.acceptors(acceptors) };
-        let mut solo = Solo::new(builder.build().unwrap());
+        let mut solo = Solo::new(builder);
         for (from, body, other) in story {
             solo.hear(from, body.clone());
             match other {
-                0 => {
-                    let _ = solo.node.machine.propose(solo.node.now, Value::new(from, 9, Bytes::new()));
-                }
-                1 => {
-                    if let Some(wake) = solo.node.machine.deadline() {
-                        solo.node.now = solo.node.now.max(wake.at);
-                        solo.node.machine.tick(solo.node.now);
-                    }
-                }
+                0 => drop(solo.propose(Value::new(from, 9, Bytes::new()))),
+                1 => solo.node.wake_if_any(),
                 _ => {}
             }
             solo.drain();

@@ -1,8 +1,8 @@
 //! The costs of a decree: messages and message delays, measured.
 
-use synod_paxos::single::{Body, Event, Learning};
+use synod_paxos::single::{Body, Event, Learning, Recovery};
 
-use super::cluster::{Actions, Cluster, n, nodes, value};
+use super::cluster::{Actions, Cluster, fast_among, four, n, nodes, three, value};
 
 /// Starts `m` acceptors and `l` learners on separate nodes. The first learner proposes.
 fn apart(m: u64, l: u64, learning: Learning) -> Cluster {
@@ -23,7 +23,7 @@ fn delays(cluster: &mut Cluster, at: u64, learners: &[u64]) -> (usize, usize) {
     cluster.propose(at, value(at)).unwrap();
     let (mut first, mut delays) = (None, 0);
     loop {
-        let known = |id: &&u64| cluster.decree(**id).chosen().is_some();
+        let known = |id: &&u64| cluster.chosen(**id).is_some();
         let count = learners.iter().filter(known).count();
         if count > 0 && first.is_none() {
             first = Some(delays);
@@ -72,7 +72,7 @@ fn messages_of_the_learning_schemes() {
 /// A cluster of three nodes that have all roles.
 #[test]
 fn a_classic_decree_takes_four_delays() {
-    let mut cluster = Cluster::new(&[1, 2, 3], |builder| builder.acceptors(nodes(1..=3)));
+    let mut cluster = three();
     let (first, last) = delays(&mut cluster, 1, &[1, 2, 3]);
     println!("classic, 3 nodes of all roles: {first} delays, {last} for all");
     // A node that votes late has received another vote by then.
@@ -82,22 +82,15 @@ fn a_classic_decree_takes_four_delays() {
     // Two of each of prepare, promise and accept. Each of the three nodes sends its vote to two
     // others.
     assert_eq!(cluster.sent.len(), 2 + 2 + 2 + 6);
-    assert!(
-        cluster
-            .node(1)
-            .events
-            .iter()
-            .any(|e| matches!(e, Event::Won(_)))
-    );
+    let events = &cluster.node(1).events;
+    assert!(events.iter().any(|e| matches!(e, Event::Won(_))));
 }
 
 /// Fast Paxos §1: two message delays from the client, if the values do not collide.
 #[test]
 fn a_fast_decree_takes_two_delays() {
     for at in 1..=4 {
-        let mut cluster = Cluster::new(&[1, 2, 3, 4], |builder| {
-            builder.fast_acceptors(nodes(1..=4)).distinguished(n(1))
-        });
+        let mut cluster = Cluster::new(&[1, 2, 3, 4], fast_among(4));
         cluster.settle();
         let before = cluster.sent.len();
         let (_, last) = delays(&mut cluster, at, &[1, 2, 3, 4]);
@@ -114,29 +107,16 @@ fn a_fast_decree_takes_two_delays() {
 /// A collision takes the coordinator two more delays, because the votes are promises already.
 #[test]
 fn a_collision_is_recovered_in_two_more_delays() {
-    for (recovery, expected) in [
-        (synod_paxos::single::Recovery::Coordinated, 4),
-        (synod_paxos::single::Recovery::Uncoordinated, 3),
-    ] {
-        let mut cluster = Cluster::new(&[1, 2, 3, 4, 11, 12], |builder| {
-            builder
-                .fast_acceptors(nodes(1..=4))
-                .proposers(nodes([11, 12]))
-                .learners(nodes([11, 12]))
-                .distinguished(n(11))
-                .recovery(recovery)
-        });
-        cluster.settle();
+    for (recovery, expected) in [(Recovery::Coordinated, 4), (Recovery::Uncoordinated, 3)] {
+        let mut cluster = four(|_| recovery);
         let now = cluster.now;
         cluster.propose(11, value(11)).unwrap();
         cluster.propose(12, value(12)).unwrap();
         // Two acceptors receive one value first, and two the other.
-        let late = |e: &synod_core::machine::Envelope<synod_paxos::single::Message>| {
-            (e.from == n(11)) == (e.to.0 > 2)
-        };
-        cluster.network.sort_by_key(late);
+        let network = &mut cluster.network;
+        network.sort_by_key(|e| (e.from == n(11)) == (e.to.0 > 2));
         let mut delays = 0;
-        while cluster.decree(11).chosen().is_none() || cluster.decree(12).chosen().is_none() {
+        while cluster.chosen(11).is_none() || cluster.chosen(12).is_none() {
             cluster.hop();
             delays += 1;
             assert!(delays < 20, "{recovery:?}");

@@ -5,18 +5,16 @@ use std::time::Duration;
 
 use synod_core::{Decode, Encode};
 use synod_paxos::Ballot;
-use synod_paxos::single::{Body, Config, Event, Record, Recovery, ValueId};
+use synod_paxos::single::{Body, Event, Record, Recovery};
+use synod_testkit::cluster::ms;
 
-use super::cluster::{Actions, Cluster, ballot, n, nodes, value};
+use super::cluster::{Actions, Cluster, ballot, fast_among, four, n, nodes, value};
 use super::solo::{Solo, accepted, prepare, promise, refused, vote};
 
 const FAST: Ballot = ballot(1, 11);
 
 fn acceptor() -> Solo {
-    let mut solo = Solo::acceptor(|b| b.fast_acceptors(nodes(1..=3)).distinguished(n(11)));
-    solo.hear(11, Body::Ask);
-    solo.hear(12, Body::Ask);
-    solo
+    Solo::acceptor(|b| b.fast_acceptors(nodes(1..=3)).distinguished(n(11))).knowing(&[11, 12])
 }
 
 fn propose(of: u64) -> Body {
@@ -82,7 +80,7 @@ fn a_fast_ballot_below_the_promise_is_refused() {
     let mut solo = acceptor();
     solo.hear(12, prepare(2, 12));
     let any = Body::Any { ballot: FAST };
-    assert_eq!(solo.hear(11, any), [(n(11), refused((1, 11), (2, 12)))]);
+    solo.answers(11, any, refused((1, 11), (2, 12)));
     assert_eq!(solo.hear(12, propose(5)), []);
     // The same holds if the acceptor promises a higher ballot after the fast one was opened.
     let mut solo = acceptor();
@@ -115,21 +113,7 @@ fn a_fast_vote_promises_the_recovery() {
     // Other proposers have ballots between 1.11 and 2.11, for example 1.12. This one is in round 2.
     let between = ballot(2, 5);
     assert!(FAST < between && between < ballot(2, 11));
-    let said = solo.hear(11, prepare(2, 11));
-    assert_eq!(said, [(n(11), promise(2, 11, Some(vote(1, 11, 5))))]);
-}
-
-fn four(recovery: Recovery) -> Cluster {
-    let mut cluster = Cluster::new(&[1, 2, 3, 4, 11, 12], |builder| {
-        builder
-            .fast_acceptors(nodes(1..=4))
-            .proposers(nodes([11, 12]))
-            .learners(nodes([11, 12]))
-            .distinguished(n(11))
-            .recovery(recovery)
-    });
-    cluster.settle();
-    cluster
+    solo.answers(11, prepare(2, 11), promise(2, 11, Some(vote(1, 11, 5))));
 }
 
 /// Both nodes propose. These acceptors receive 11's value first, the others 12's.
@@ -159,17 +143,14 @@ fn told(cluster: &Cluster, id: u64) -> Vec<Event> {
 #[test]
 fn a_collision_is_seen_at_once_and_settled_once() {
     for recovery in [Recovery::Coordinated, Recovery::Uncoordinated] {
-        let mut cluster = four(recovery);
+        let mut cluster = four(|_| recovery);
         let now = cluster.now;
         collide(&mut cluster, &[1, 2]);
         cluster.settle();
         assert_eq!(cluster.now, now);
-        let id = ValueId {
-            client: 11,
-            sequence: 1,
-        };
+        let id = value(11).id;
         assert_eq!(
-            cluster.decree(12).chosen().unwrap().id,
+            cluster.chosen(12).unwrap().id,
             id,
             "of equals the first by name"
         );
@@ -190,10 +171,10 @@ fn a_collision_is_seen_at_once_and_settled_once() {
 /// recovery.
 #[test]
 fn one_apart_is_no_collision() {
-    let mut cluster = four(Recovery::Coordinated);
+    let mut cluster = four(|_| Recovery::Coordinated);
     collide(&mut cluster, &[1, 3, 4]);
     cluster.settle();
-    assert_eq!(cluster.decree(12).chosen(), Some(&value(11)));
+    assert_eq!(cluster.chosen(12), Some(&value(11)));
     assert_eq!(told(&cluster, 11).len(), 1);
     assert_eq!(
         cluster.count_sent(|body| matches!(body, Body::Accept { .. })),
@@ -205,7 +186,7 @@ fn one_apart_is_no_collision() {
 /// waits until the time-out.
 #[test]
 fn what_may_still_be_chosen_is_waited_for() {
-    let mut cluster = four(Recovery::Coordinated);
+    let mut cluster = four(|_| Recovery::Coordinated);
     cluster.propose(11, value(11)).unwrap();
     cluster.propose(12, value(12)).unwrap();
     cluster.pass_between(11, 1);
@@ -216,34 +197,31 @@ fn what_may_still_be_chosen_is_waited_for() {
     cluster.wake(11);
     assert!(matches!(told(&cluster, 11)[..], [Event::Collided { .. }]));
     cluster.settle();
-    assert!(cluster.decree(12).chosen().is_some());
+    assert!(cluster.chosen(12).is_some());
 }
 
 /// Three acceptors voted for one value. The coordinator receives two of these votes and the fourth
 /// acceptor's vote for another value. The rule requires it to propose the first value.
 #[test]
 fn recovery_keeps_what_may_have_been_chosen() {
-    let mut cluster = four(Recovery::Coordinated);
+    let mut cluster = four(|_| Recovery::Coordinated);
     collide(&mut cluster, &[1, 2, 3]);
     // Acceptor 3's vote reaches no other node, and acceptor 3 fails.
     cluster.take(|e| e.from == n(3));
     cluster.crash(3);
     cluster.settle();
     cluster.run_until_learned(&[11, 12], Duration::from_secs(5));
-    assert_eq!(cluster.decree(12).chosen(), Some(&value(11)));
+    assert_eq!(cluster.chosen(12), Some(&value(11)));
     cluster.restart(3);
     cluster.settle();
-    let phases = cluster.phases();
-    assert_eq!(cluster.truth(&phases), [value(11).id]);
+    assert_eq!(cluster.truth(), [value(11).id]);
 }
 
 /// Fewer acceptors than a fast quorum run. The coordinator opens no fast round, or gives it up as
 /// soon as it detects this, and a majority decides.
 #[test]
 fn classic_rounds_take_over_when_too_few_are_alive() {
-    let mut cluster = Cluster::unlinked(&[1, 2, 3, 4, 5], |builder| {
-        builder.fast_acceptors(nodes(1..=5)).distinguished(n(1))
-    });
+    let mut cluster = Cluster::unlinked(&[1, 2, 3, 4, 5], fast_among(5));
     cluster.crash(4);
     cluster.crash(5);
     cluster.link_all();
@@ -252,19 +230,17 @@ fn classic_rounds_take_over_when_too_few_are_alive() {
     let now = cluster.now;
     cluster.propose(1, value(7)).unwrap();
     cluster.settle();
-    assert_eq!(cluster.decree(3).chosen(), Some(&value(7)));
+    assert_eq!(cluster.chosen(3), Some(&value(7)));
     assert_eq!(cluster.now, now, "no timer was needed");
 
     // The links fail during an open round.
-    let mut cluster = Cluster::new(&[1, 2, 3, 4, 5], |builder| {
-        builder.fast_acceptors(nodes(1..=5)).distinguished(n(1))
-    });
+    let mut cluster = Cluster::new(&[1, 2, 3, 4, 5], fast_among(5));
     cluster.settle();
     cluster.propose(2, value(7)).unwrap();
     cluster.take(|e| e.to.0 > 3);
     cluster.settle();
     assert_eq!(
-        cluster.decree(1).chosen(),
+        cluster.chosen(1),
         None,
         "three votes of the four that it takes"
     );
@@ -272,7 +248,7 @@ fn classic_rounds_take_over_when_too_few_are_alive() {
     cluster.crash(4);
     cluster.crash(5);
     cluster.settle();
-    assert_eq!(cluster.decree(3).chosen(), Some(&value(7)));
+    assert_eq!(cluster.chosen(3), Some(&value(7)));
     assert_eq!(cluster.now, now);
 }
 
@@ -280,39 +256,33 @@ fn classic_rounds_take_over_when_too_few_are_alive() {
 /// proposes the value in a classic ballot.
 #[test]
 fn a_dead_coordinator_is_not_waited_for_for_ever() {
-    let mut cluster = Cluster::unlinked(&[1, 2, 3, 4], |builder| {
-        builder.fast_acceptors(nodes(1..=4)).distinguished(n(1))
-    });
+    let mut cluster = Cluster::unlinked(&[1, 2, 3, 4], fast_among(4));
     cluster.crash(1);
     cluster.link_all();
     cluster.propose(2, value(7)).unwrap();
     cluster.settle();
-    assert_eq!(cluster.decree(2).chosen(), None);
+    assert_eq!(cluster.chosen(2), None);
     let took = cluster.now;
     cluster.run_until_learned(&[2, 3, 4], Duration::from_secs(1));
-    assert_eq!(
-        cluster.now.since(took),
-        Duration::from_millis(600),
-        "its patience"
-    );
+    assert_eq!(cluster.now.since(took), ms(600), "its patience");
 }
 
 /// A classic round that finds no votes proposes the coordinator's own value at once.
 #[test]
 fn a_round_without_votes_proposes_its_own_value() {
-    let mut cluster = four(Recovery::Coordinated);
+    let mut cluster = four(|_| Recovery::Coordinated);
     cluster.propose(11, value(11)).unwrap();
     cluster.take(|e| matches!(e.message.body, Body::Propose { .. }));
     cluster.wake(11);
     cluster.settle();
-    assert_eq!(cluster.decree(12).chosen(), Some(&value(11)));
+    assert_eq!(cluster.chosen(12), Some(&value(11)));
 }
 
 /// An open round without values has no timer.
 #[test]
 fn an_idle_round_has_no_deadline() {
     use synod_core::Machine;
-    let cluster = four(Recovery::Coordinated);
+    let cluster = four(|_| Recovery::Coordinated);
     for id in cluster.ids() {
         assert_eq!(cluster.node(id).machine.deadline(), None, "{id}");
     }
@@ -321,22 +291,11 @@ fn an_idle_round_has_no_deadline() {
 /// The nodes can have different settings for recovery: each vote names its promise.
 #[test]
 fn recovery_needs_no_agreement_about_itself() {
-    let mut cluster = Cluster::new(&[1, 2, 3, 4, 11, 12], |builder| {
-        let mixed = builder
-            .fast_acceptors(nodes(1..=4))
-            .proposers(nodes([11, 12]))
-            .learners(nodes([11, 12]))
-            .distinguished(n(11));
-        let config: Config = mixed.clone().build().unwrap();
-        if config.id().0.is_multiple_of(2) {
-            mixed.recovery(Recovery::Uncoordinated)
-        } else {
-            mixed
-        }
+    let mut cluster = four(|id| match id.0 % 2 {
+        0 => Recovery::Uncoordinated,
+        _ => Recovery::Coordinated,
     });
-    cluster.settle();
     collide(&mut cluster, &[1, 2]);
     cluster.run_until_learned(&[11, 12], Duration::from_secs(5));
-    let phases = cluster.phases();
-    assert_eq!(cluster.truth(&phases).len(), 1);
+    assert_eq!(cluster.truth().len(), 1);
 }

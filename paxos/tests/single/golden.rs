@@ -1,130 +1,55 @@
-//! The bytes of format version 1. A change here is a change of the format.
+//! The bytes of format version 1. If a test here fails, the format has changed.
 
-use bytes::Bytes;
+use synod_core::Decode;
 use synod_core::machine::StorageId;
-use synod_core::{Decode, Encode};
-use synod_paxos::single::{Body, Message, Record, Value, Vote};
-use synod_testkit::formats::{hex, u};
+use synod_paxos::single::{Body, Message, Record};
+use synod_testkit::formats::{assert_golden, assert_table, bytes_of};
 
-use super::cluster::{ballot, n};
+const BODIES: &str = r#"
+01 #4 #5 => Prepare { ballot: B4.5 }
+02 #4 #5 00 => Promise { ballot: B4.5, vote: None }
+02 #4 #5 01 #2 #3 #7 #8 010000007a
+    => Promise { ballot: B4.5, vote: Some(Vote { ballot: B2.3, value: Value { id: v7.8, payload:
+    b"z" } }) }
+03 #4 #5 #7 #8 010000007a => Accept { ballot: B4.5, value: Value { id: v7.8, payload: b"z" } }
+04 #4 #5 => Any { ballot: B4.5 }
+05 #2 #3 #7 #8 010000007a #6 #5
+    => Accepted { vote: Vote { ballot: B2.3, value: Value { id: v7.8, payload: b"z" } }, promised:
+    B6.5 }
+06 #4 #5 #6 #5 => Refused { ballot: B4.5, promised: B6.5 }
+07 #7 #8 010000007a => Propose { value: Value { id: v7.8, payload: b"z" } }
+08 #7 #8 010000007a => Chosen { value: Value { id: v7.8, payload: b"z" } }
+09 => Ask
+0a => Complete
+0b #9 => Stranger { known: gen9 }
+"#;
 
-fn value() -> (Value, String) {
-    let bytes = format!("{}{}010000007a", u(7), u(8));
-    (Value::new(7, 8, Bytes::from_static(b"z")), bytes)
-}
-
-fn vote() -> (Vote, String) {
-    let (value, bytes) = value();
-    let ballot = ballot(2, 3);
-    (Vote { ballot, value }, format!("{}{}{bytes}", u(2), u(3)))
-}
-
-fn bodies() -> Vec<(Body, String)> {
-    let at = format!("{}{}", u(4), u(5));
-    let ballot = ballot(4, 5);
-    let promised = super::cluster::ballot(6, 5);
-    let ((value, v), (vote, w)) = (value(), vote());
-    let known = StorageId(9);
-    vec![
-        (Body::Prepare { ballot }, format!("01{at}")),
-        (Body::Promise { ballot, vote: None }, format!("02{at}00")),
-        (
-            Body::Promise {
-                ballot,
-                vote: Some(vote.clone()),
-            },
-            format!("02{at}01{w}"),
-        ),
-        (
-            Body::Accept {
-                ballot,
-                value: value.clone(),
-            },
-            format!("03{at}{v}"),
-        ),
-        (Body::Any { ballot }, format!("04{at}")),
-        (
-            Body::Accepted { vote, promised },
-            format!("05{w}{}{}", u(6), u(5)),
-        ),
-        (
-            Body::Refused { ballot, promised },
-            format!("06{at}{}{}", u(6), u(5)),
-        ),
-        (
-            Body::Propose {
-                value: value.clone(),
-            },
-            format!("07{v}"),
-        ),
-        (Body::Chosen { value }, format!("08{v}")),
-        (Body::Ask, "09".into()),
-        (Body::Complete, "0a".into()),
-        (Body::Stranger { known }, format!("0b{}", u(9))),
-        (Body::hello(), format!("04{}{}", u(0), u(0))),
-    ]
-}
-
-fn records() -> Vec<(Record, String)> {
-    let ((value, v), (vote, w)) = (value(), vote());
-    let (ballot, at) = (ballot(4, 5), format!("{}{}", u(4), u(5)));
-    let (node, generation) = (n(1), StorageId(9));
-    vec![
-        (
-            Record::Storage { node, generation },
-            format!("01{}{}", u(1), u(9)),
-        ),
-        (Record::Ballot(ballot), format!("02{at}")),
-        (Record::Promised(ballot), format!("03{at}")),
-        (
-            Record::Voted {
-                vote,
-                promised: ballot,
-            },
-            format!("04{w}{at}"),
-        ),
-        (Record::Chosen(value), format!("05{v}")),
-        (
-            Record::Known { node, generation },
-            format!("06{}{}", u(1), u(9)),
-        ),
-        (Record::Fenced { known: generation }, format!("07{}", u(9))),
-    ]
-}
+const RECORDS: &str = r#"
+01 #1 #9 => Storage { node: n1, generation: gen9 }
+02 #4 #5 => Ballot(B4.5)
+03 #4 #5 => Promised(B4.5)
+04 #2 #3 #7 #8 010000007a #4 #5
+    => Voted { vote: Vote { ballot: B2.3, value: Value { id: v7.8, payload: b"z" } }, promised: B4.5
+    }
+05 #7 #8 010000007a => Chosen(Value { id: v7.8, payload: b"z" })
+06 #1 #9 => Known { node: n1, generation: gen9 }
+07 #9 => Fenced { known: gen9 }
+"#;
 
 #[test]
-fn messages_of_version_1() {
-    for (body, expected) in bodies() {
-        let generation = StorageId(1);
-        let message = Message { generation, body };
-        let expected = format!("{}{expected}", u(1));
-        assert_eq!(hex(&message.to_bytes()), expected, "{message:?}");
-        assert_eq!(Message::decode_all(message.to_bytes()).unwrap(), message);
+fn messages_and_records_have_their_golden_bytes() {
+    let generation = StorageId(1);
+    for (body, bytes) in assert_table(BODIES, 11) {
+        assert_golden(&Message { generation, body }, &format!("#1 {bytes}"));
     }
-}
-
-#[test]
-fn records_of_version_1() {
-    for (record, expected) in records() {
-        assert_eq!(hex(&record.to_bytes()), expected, "{record:?}");
-        assert_eq!(Record::decode_all(record.to_bytes()).unwrap(), record);
-    }
+    assert_golden(&Body::hello(), "04 #0 #0");
+    assert_table::<Record>(RECORDS, 7);
 }
 
 #[test]
 fn unknown_tags_are_errors() {
-    let message = Bytes::from([u(1), "0c".into()].concat());
-    let bytes: Vec<u8> = (0..message.len() / 2)
-        .map(|at| {
-            u8::from_str_radix(
-                core::str::from_utf8(&message[2 * at..2 * at + 2]).unwrap(),
-                16,
-            )
-        })
-        .map(Result::unwrap)
-        .collect();
-    let error = Message::decode_all(bytes.into()).unwrap_err();
+    let error = Message::decode_all(bytes_of("#1 0c")).unwrap_err();
     assert_eq!(error.to_string(), "paxos message has the unknown tag 12");
-    let error = Record::decode_all(Bytes::from_static(&[8])).unwrap_err();
+    let error = Record::decode_all(bytes_of("08")).unwrap_err();
     assert_eq!(error.to_string(), "paxos record has the unknown tag 8");
 }

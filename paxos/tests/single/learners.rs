@@ -4,23 +4,13 @@ use std::time::Duration;
 
 use synod_core::{Machine, NodeId};
 use synod_paxos::single::{Body, Event, Learning, Vote};
+use synod_testkit::cluster::ms;
 
-use super::cluster::{Actions, Cluster, n, nodes, value};
-use super::solo::{Solo, accepted, vote};
+use super::cluster::{Actions, Cluster, n, nodes, three, value};
+use super::solo::{Solo, accepted, apart, vote};
 
 fn learner() -> Solo {
-    let mut solo = Solo::new(
-        super::cluster::builder(n(21 - 4))
-            .acceptors(nodes(1..=3))
-            .proposers(nodes([11, 12]))
-            .learners(nodes([11, 17]))
-            .build()
-            .unwrap(),
-    );
-    for acceptor in 1..=3 {
-        solo.hear(acceptor, Body::Ask);
-    }
-    solo
+    Solo::new(apart(17).learners(nodes([11, 17]))).knowing(&[1, 2, 3])
 }
 
 fn hears(solo: &mut Solo, from: u64, vote: Vote) {
@@ -54,7 +44,7 @@ fn values_are_counted_apart() {
         .proposers(nodes([11]))
         .learners(nodes([17]))
         .distinguished(n(11));
-    let mut solo = Solo::new(config.build().unwrap());
+    let mut solo = Solo::new(config);
     for (from, of) in [(1, 8), (2, 9), (3, 8)] {
         hears(&mut solo, from, vote(1, 11, of));
     }
@@ -106,15 +96,11 @@ fn a_silent_learner_asks_and_then_asks_for_a_ballot() {
     hears(&mut solo, 1, vote(2, 11, 8));
     let mut asked: Vec<(Vec<NodeId>, Body, Duration)> = Vec::new();
     for _ in 0..5 {
-        let wake = solo.node.machine.deadline().unwrap();
-        let waited = wake.at.since(solo.node.now);
-        solo.node.now = wake.at;
-        solo.node.machine.tick(solo.node.now);
-        let said = solo.drain();
+        let waited = solo.time_left();
+        let said = solo.time_out();
         let to = said.iter().map(|(to, _)| *to).collect();
         asked.push((to, said[0].1.clone(), waited));
     }
-    let ms = Duration::from_millis;
     let all = nodes([1, 2, 3, 11]);
     assert_eq!(
         asked,
@@ -140,14 +126,14 @@ fn a_learner_pulls_what_it_has_missed() {
     cluster.link_all();
     cluster.propose(1, value(8)).unwrap();
     cluster.settle();
-    assert_eq!(cluster.decree(4).chosen(), None);
+    assert_eq!(cluster.chosen(4), None);
     cluster.cut = vec![(n(1), n(4))];
     cluster.link_all();
     cluster.learn(4);
     cluster.wake(4);
     cluster.settle();
     assert_eq!(
-        cluster.decree(4).chosen(),
+        cluster.chosen(4),
         Some(&value(8)),
         "by the votes of 2 and 3"
     );
@@ -168,7 +154,7 @@ fn what_votes_do_not_decide_a_new_ballot_does() {
     cluster.crash(1);
     cluster.learn(4);
     cluster.run_until_learned(&[4], Duration::from_secs(5));
-    assert_eq!(cluster.decree(4).chosen(), Some(&value(8)), "and no other");
+    assert_eq!(cluster.chosen(4), Some(&value(8)), "and no other");
     assert!(cluster.count_sent(|body| matches!(body, Body::Complete)) > 0);
 }
 
@@ -189,7 +175,7 @@ fn the_next_learner_takes_over() {
         cluster.link_all();
         cluster.propose(1, value(8)).unwrap();
         cluster.settle();
-        assert_eq!(cluster.decree(12).chosen(), Some(&value(8)), "{learning:?}");
+        assert_eq!(cluster.chosen(12), Some(&value(8)), "{learning:?}");
         for id in [13, 14] {
             cluster.learn(id);
         }
@@ -210,7 +196,7 @@ fn a_learner_that_dies_with_the_news_is_replaced() {
                 .learning(learning)
         });
         cluster.propose(1, value(8)).unwrap();
-        while cluster.decree(11).chosen().is_none() {
+        while cluster.chosen(11).is_none() {
             cluster.hop();
         }
         cluster.take(|e| e.from == n(11) || e.to == n(12));
@@ -218,11 +204,7 @@ fn a_learner_that_dies_with_the_news_is_replaced() {
         cluster.crash(11);
         cluster.settle();
         for id in [12, 13, 14] {
-            assert_eq!(
-                cluster.decree(id).chosen(),
-                Some(&value(8)),
-                "{learning:?}, {id}"
-            );
+            assert_eq!(cluster.chosen(id), Some(&value(8)), "{learning:?}, {id}");
         }
         assert_eq!(cluster.now, now, "no timer was needed");
     }
@@ -244,14 +226,14 @@ fn a_learner_that_comes_back_is_told_of_votes() {
     cluster.cut.clear();
     cluster.link_all();
     cluster.settle();
-    assert_eq!(cluster.decree(11).chosen(), Some(&value(8)));
+    assert_eq!(cluster.chosen(11), Some(&value(8)));
 }
 
 /// Repeated requests replace any lost message.
 #[test]
 fn lost_messages_cost_time_and_nothing_else() {
     for lost in 0..12 {
-        let mut cluster = Cluster::new(&[1, 2, 3], |builder| builder.acceptors(nodes(1..=3)));
+        let mut cluster = three();
         cluster.propose(1, value(8)).unwrap();
         let mut count = 0;
         while !cluster.network.is_empty() {

@@ -9,33 +9,18 @@ use synod_core::machine::Ticket;
 use synod_paxos::Ballot;
 use synod_paxos::single::{Body, Event, Learning, Record, Rejected, Value};
 use synod_quorum::{Expr, Grid, PaxosQuorums, Quorum};
+use synod_testkit::cluster::ms;
 
-use super::cluster::{Actions, Cluster, ballot, n, nodes, value};
-use super::solo::{Solo, accept, prepare, promise, refused, vote};
-
-fn three() -> Cluster {
-    Cluster::new(&[1, 2, 3], |builder| builder.acceptors(nodes(1..=3)))
-}
+use super::cluster::{Actions, Cluster, ballot, n, nodes, three, value};
+use super::solo::{Solo, accept, apart, prepare, promise, refused, vote};
 
 /// Starts proposer 11 of the acceptors 1, 2 and 3.
 fn proposer(seed: u64) -> Solo {
-    let mut solo = Solo::new(
-        super::cluster::builder(n(11))
-            .acceptors(nodes(1..=3))
-            .proposers(nodes([11, 12]))
-            .learners(nodes([11, 12]))
-            .seed(seed)
-            .build()
-            .unwrap(),
-    );
-    for acceptor in 1..=3 {
-        solo.hear(acceptor, Body::Ask);
-    }
-    solo
+    Solo::new(apart(11).seed(seed)).knowing(&[1, 2, 3])
 }
 
 fn propose(solo: &mut Solo, of: u64) -> Vec<Body> {
-    solo.node.machine.propose(solo.node.now, value(of)).unwrap();
+    solo.propose(value(of)).unwrap();
     solo.drain().into_iter().map(|(_, body)| body).collect()
 }
 
@@ -95,7 +80,7 @@ fn an_unknown_outcome_burns_the_ballot() {
     cluster.restart(1);
     cluster.propose(1, value(9)).unwrap();
     cluster.settle();
-    assert_eq!(cluster.decree(3).chosen(), Some(&value(8)));
+    assert_eq!(cluster.chosen(3), Some(&value(8)));
     let mut seen = BTreeSet::new();
     for envelope in &cluster.sent {
         if let Body::Accept { ballot, value } = &envelope.message.body {
@@ -113,21 +98,19 @@ fn silence_is_asked_again_in_the_same_ballot() {
     let mut solo = proposer(1);
     assert_eq!(propose(&mut solo, 8), vec![prepare(2, 11); 3]);
     solo.hear(1, promise(2, 11, None));
-    let wake = solo.node.machine.deadline().unwrap();
-    assert_eq!(wake.at.since(solo.node.now), Duration::from_millis(200));
+    assert_eq!(solo.time_left(), ms(200));
     solo.node.machine.tick(solo.node.now);
     assert_eq!(solo.drain(), [], "not yet");
-    solo.node.now = wake.at;
-    solo.node.machine.tick(solo.node.now);
     assert_eq!(
-        solo.drain(),
+        solo.time_out(),
         [(n(2), prepare(2, 11)), (n(3), prepare(2, 11))]
     );
     let asked = solo.hear(2, promise(2, 11, None));
     assert_eq!(asked, [1, 2, 3].map(|id| (n(id), accept(2, 11, 8))));
-    solo.node.now = solo.node.machine.deadline().unwrap().at;
-    solo.node.machine.tick(solo.node.now);
-    assert_eq!(solo.drain(), [1, 2, 3].map(|id| (n(id), accept(2, 11, 8))));
+    assert_eq!(
+        solo.time_out(),
+        [1, 2, 3].map(|id| (n(id), accept(2, 11, 8)))
+    );
 }
 
 /// P2c: the proposer proposes the value of the highest ballot among the promises, not its own.
@@ -137,9 +120,7 @@ fn the_last_vote_of_a_quorum_is_proposed() {
     propose(&mut solo, 8);
     solo.hear(1, refused((2, 11), (4, 12)));
     solo.hear(2, refused((2, 11), (4, 12)));
-    solo.node.now = solo.node.machine.deadline().unwrap().at;
-    solo.node.machine.tick(solo.node.now);
-    solo.drain();
+    solo.time_out();
     assert_eq!(
         solo.node.machine.ballot(),
         Some(ballot(6, 11)),
@@ -196,11 +177,8 @@ fn refusals_are_waited_out_longer_each_time() {
             let higher = (at.round + 2, 12);
             solo.hear(1, refused((at.round, 11), higher));
             solo.hear(2, refused((at.round, 11), higher));
-            let wake = solo.node.machine.deadline().unwrap();
-            waits.push(wake.at.since(solo.node.now).as_nanos() as u64);
-            solo.node.now = wake.at;
-            solo.node.machine.tick(solo.node.now);
-            solo.drain();
+            waits.push(solo.time_left().as_nanos() as u64);
+            solo.time_out();
         }
         waits
     };
@@ -258,11 +236,7 @@ fn the_distinguished_proposer_proposes_for_all() {
             .iter()
             .all(|ballot| ballot.proposer == n(1))
     );
-    assert_eq!(
-        cluster.decree(3).chosen(),
-        Some(&value(2)),
-        "the first that came"
-    );
+    assert_eq!(cluster.chosen(3), Some(&value(2)), "the first that came");
     assert!(cluster.node(2).events.contains(&Event::Won(Ticket(1))));
     assert!(matches!(
         cluster.node(3).events[..],
@@ -274,39 +248,23 @@ fn the_distinguished_proposer_proposes_for_all() {
     cluster.propose(2, value(2)).unwrap();
     let start = cluster.now;
     cluster.run_until_learned(&[2, 3], Duration::from_secs(1));
-    assert_eq!(
-        cluster.now.since(start),
-        Duration::from_millis(600),
-        "its patience"
-    );
+    assert_eq!(cluster.now.since(start), ms(600), "its patience");
     assert_eq!(ballots(&cluster).last().unwrap().proposer, n(2));
 }
 
 /// The distinguished proposer accepts a repeated value only once.
 #[test]
 fn a_value_is_taken_on_once() {
-    let config = super::cluster::builder(n(11))
-        .acceptors(nodes(1..=3))
-        .proposers(nodes([11, 12]))
-        .learners(nodes([11, 12]))
-        .distinguished(n(11))
-        .max_proposals(2)
-        .build()
-        .unwrap();
-    let mut solo = Solo::new(config);
+    let mut solo = Solo::new(apart(11).distinguished(n(11)).max_proposals(2));
     let body = |of| Body::Propose { value: value(of) };
     assert_eq!(solo.hear(12, body(5)).len(), 3);
     for of in [5, 6, 7, 8] {
         assert_eq!(solo.hear(12, body(of)), []);
     }
-    let busy = solo.node.machine.propose(solo.node.now, value(9));
-    assert_eq!(
-        busy,
-        Err(Rejected::Busy {
-            value: value(9),
-            limit: 2
-        })
-    );
+    let limit = 2;
+    let value = value(9);
+    let busy = solo.propose(value.clone());
+    assert_eq!(busy, Err(Rejected::Busy { value, limit }));
 }
 
 #[test]
@@ -317,17 +275,10 @@ fn what_cannot_be_proposed_is_handed_back() {
     assert_eq!(refused, Err(Rejected::NotProposer(value(8))));
     assert_eq!(acceptor.machine.learn(now), Err(Rejected::NotLearner));
     let mut solo = proposer(1);
-    let long = Value::new(1, 1, vec![0; (1 << 20) + 1].into());
+    let value = Value::new(1, 1, vec![0; (1 << 20) + 1].into());
     let (len, limit) = ((1 << 20) + 1, 1 << 20);
-    let refused = solo.node.machine.propose(now, long.clone());
-    assert_eq!(
-        refused,
-        Err(Rejected::TooLong {
-            value: long,
-            len,
-            limit
-        })
-    );
+    let refused = solo.propose(value.clone());
+    assert_eq!(refused, Err(Rejected::TooLong { value, len, limit }));
     assert_eq!(solo.drain(), []);
 }
 
@@ -369,9 +320,7 @@ fn there_is_no_ballot_behind_the_last() {
     propose(&mut solo, 8);
     solo.hear(1, refused((2, 11), (Ballot::LAST_ROUND, 12)));
     solo.hear(2, refused((2, 11), (Ballot::LAST_ROUND, 12)));
-    solo.node.now = solo.node.machine.deadline().unwrap().at;
-    solo.node.machine.tick(solo.node.now);
-    assert_eq!(solo.drain(), []);
+    assert_eq!(solo.time_out(), []);
     assert_eq!(solo.node.machine.deadline(), None);
 }
 
@@ -379,13 +328,8 @@ fn there_is_no_ballot_behind_the_last() {
 #[test]
 fn one_node_is_a_decree() {
     for id in [1, 7_000_000, u64::MAX] {
-        let mut solo = Solo::new(
-            super::cluster::builder(n(id))
-                .acceptors(nodes([id]))
-                .build()
-                .unwrap(),
-        );
-        let ticket = solo.node.machine.propose(solo.node.now, value(8)).unwrap();
+        let mut solo = Solo::new(super::cluster::builder(n(id)).acceptors(nodes([id])));
+        let ticket = solo.propose(value(8)).unwrap();
         assert_eq!(solo.drain(), []);
         assert_eq!(solo.node.machine.chosen(), Some(&value(8)));
         let told = &solo.node.events[solo.node.events.len() - 2..];
@@ -431,6 +375,6 @@ fn quorums_of_any_shape_decide() {
         cluster.link_all();
         cluster.propose(1, value(8)).unwrap();
         cluster.settle();
-        assert_eq!(cluster.decree(1).chosen(), Some(&value(8)), "{name}");
+        assert_eq!(cluster.chosen(1), Some(&value(8)), "{name}");
     }
 }

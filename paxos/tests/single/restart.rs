@@ -6,14 +6,11 @@ use synod_paxos::Ballot;
 use synod_paxos::single::{Body, Decree, Event, Record, RestoreError};
 use synod_testkit::cluster::Effect;
 
-use super::cluster::{Actions, Cluster, ballot, n, nodes, value};
+use super::cluster::{Actions, Cluster, ballot, fast_among, n, of_three, three, value};
 use super::solo::vote;
 
 fn start(records: impl IntoIterator<Item = Record>) -> Result<Decree, RestoreError> {
-    let config = super::cluster::builder(n(1))
-        .acceptors(nodes(1..=3))
-        .build()
-        .unwrap();
+    let config = of_three(1).build().unwrap();
     Decree::new(config, records, Instant::START)
 }
 
@@ -82,8 +79,7 @@ fn every_prefix_of_a_write_is_a_start() {
     for victim in 1..=3 {
         for after in 0..12 {
             for kept in 0..3 {
-                let mut cluster =
-                    Cluster::new(&[1, 2, 3], |builder| builder.acceptors(nodes(1..=3)));
+                let mut cluster = three();
                 cluster.propose(1, value(8)).unwrap();
                 for step in 0..after {
                     if step + 1 == after {
@@ -102,12 +98,7 @@ fn every_prefix_of_a_write_is_a_start() {
                     cluster.learn(id);
                 }
                 let chosen = cluster.run_until_learned(&[1, 2, 3], limit);
-                let phases = cluster.phases();
-                assert_eq!(
-                    cluster.truth(&phases),
-                    [chosen.id],
-                    "{victim} {after} {kept}"
-                );
+                assert_eq!(cluster.truth(), [chosen.id], "{victim} {after} {kept}");
             }
         }
     }
@@ -117,9 +108,7 @@ fn every_prefix_of_a_write_is_a_start() {
 /// vote. A learned value depends on votes that a quorum has stored.
 #[test]
 fn everything_said_was_stored_before() {
-    let mut cluster = Cluster::new(&[1, 2, 3, 4], |builder| {
-        builder.fast_acceptors(nodes(1..=4)).distinguished(n(1))
-    });
+    let mut cluster = Cluster::new(&[1, 2, 3, 4], fast_among(4));
     cluster.settle();
     cluster.propose(1, value(8)).unwrap();
     cluster.propose(2, value(9)).unwrap();

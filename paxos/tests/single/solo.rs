@@ -1,12 +1,16 @@
 //! One node, whose peers are simulated by the test.
 
-use synod_core::machine::{Envelope, StorageId};
-use synod_core::{Instant, NodeId};
-use synod_paxos::single::{Body, Config, ConfigBuilder, Decree, Message, Record, Vote};
+use std::time::Duration;
+
+use synod_core::machine::{Envelope, StorageId, Ticket};
+use synod_core::{Instant, Machine, NodeId};
+use synod_paxos::single::{
+    Body, Config, ConfigBuilder, Decree, Message, Record, Rejected, Value, Vote,
+};
 use synod_sim::{Disk, Journal};
 use synod_testkit::cluster::Node;
 
-use super::cluster::{Decrees, ballot, builder, n, nodes, value};
+use super::cluster::{Decrees, ballot, n, nodes, of_three, value};
 
 pub(crate) struct Solo {
     pub(crate) node: Node<Decrees>,
@@ -16,14 +20,11 @@ pub(crate) struct Solo {
 impl Solo {
     /// Starts node 1 of three acceptors. The nodes 11 and 12 propose and learn.
     pub(crate) fn acceptor(configure: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
-        let builder = builder(n(1))
-            .acceptors(nodes(1..=3))
-            .proposers(nodes([11, 12]))
-            .learners(nodes([11, 12]));
-        Self::new(configure(builder).build().unwrap())
+        Self::new(configure(apart(1)))
     }
 
-    pub(crate) fn new(config: Config) -> Self {
+    pub(crate) fn new(builder: ConfigBuilder) -> Self {
+        let config = builder.build().unwrap();
         Self::on(config, Journal::default(), Instant::from_millis(1))
     }
 
@@ -34,6 +35,14 @@ impl Solo {
         node.settle();
         node.sent.clear();
         Self { node, config }
+    }
+
+    /// Exchanges storage ids with these peers, which `amnesia.rs` covers.
+    pub(crate) fn knowing(mut self, peers: &[u64]) -> Self {
+        for peer in peers {
+            self.hear(*peer, Body::Ask);
+        }
+        self
     }
 
     /// Restarts the machine. The events of its earlier starts remain.
@@ -50,6 +59,22 @@ impl Solo {
         sent.map(|it| (it.to, it.message.body)).collect()
     }
 
+    pub(crate) fn propose(&mut self, value: Value) -> Result<Ticket, Rejected> {
+        self.node.machine.propose(self.node.now, value)
+    }
+
+    /// Returns the time until the deadline.
+    pub(crate) fn time_left(&self) -> Duration {
+        let wake = self.node.machine.deadline().unwrap();
+        wake.at.since(self.node.now)
+    }
+
+    /// Fires the next timer, and returns the node's messages.
+    pub(crate) fn time_out(&mut self) -> Vec<(NodeId, Body)> {
+        self.node.wake();
+        self.drain()
+    }
+
     pub(crate) fn envelope(&self, from: u64, body: Body) -> Envelope<Message> {
         let generation = StorageId(from);
         self.node.addressed(from, Message { generation, body })
@@ -59,6 +84,12 @@ impl Solo {
     pub(crate) fn hear(&mut self, from: u64, body: Body) -> Vec<(NodeId, Body)> {
         self.node.deliver(self.envelope(from, body));
         self.drain()
+    }
+
+    /// Delivers a message from a peer, and checks that the node sends only this answer to the peer.
+    #[track_caller]
+    pub(crate) fn answers(&mut self, from: u64, body: Body, answer: Body) {
+        assert_eq!(self.hear(from, body), [(n(from), answer)]);
     }
 
     /// Delivers a message from a peer, and checks that the node drops and counts it.
@@ -72,6 +103,12 @@ impl Solo {
         );
         assert_eq!(self.node.machine, before, "{body:?}");
     }
+}
+
+/// Returns the settings of a node among three acceptors, for which 11 and 12 propose and learn.
+pub(crate) fn apart(id: u64) -> ConfigBuilder {
+    let others = nodes([11, 12]);
+    of_three(id).proposers(others.clone()).learners(others)
 }
 
 pub(crate) const fn prepare(round: u64, proposer: u64) -> Body {

@@ -1,278 +1,106 @@
-//! The encoding of format version 1. If a test here fails, the format has changed.
+//! The bytes of format version 1. If a test here fails, the format has changed.
 
-use bytes::Bytes;
-use synod_core::machine::{StorageId, Ticket};
-use synod_core::replicated_log::{
-    Entries, Entry, LogPosition, MemoryLog, SnapshotId, SnapshotMeta,
-};
-use synod_core::{Decode, Encode, ReplicatedLog as _};
-use synod_testkit::formats::{self, hex, u};
-use synod_zab::{
-    Body, Config, Epoch, ForwardRefusal, History, Membership, Message, Notification, PeerState,
-    Proposal, Round, Session, SnapshotChunk, Vote, Zab,
-};
+use synod_core::machine::StorageId;
+use synod_core::replicated_log::MemoryLog;
+use synod_core::replication::IdentitySource;
+use synod_core::{Decode, Encode, Instant};
+use synod_testkit::cluster::{i, n};
+use synod_testkit::formats::{self, assert_golden, assert_table, bytes_of};
+use synod_zab::{Body, Config, Membership, Message, Zab};
 
-use crate::cluster::{i, n};
+const BODIES: &str = r#"
+01 #9 0001 => Vote(Notification { round: 9, vote: None, standing: Looking })
+01 #9 01 #1 #2 #3 #4 #6 02
+    => Vote(Notification { round: 9, vote: Some(Vote { epoch: E1, last: i4@2.3, leader: n6 }),
+    standing: Following })
+01 #9 0003 => Vote(Notification { round: 9, vote: None, standing: Leading })
+02 #9 => Ask { round: 9 }
+03 #5 #1 => Join { session: Session(5), accepted: E1 }
+04 #5 #2 00 #2 #3 #4 => NewEpoch { session: Session(5), epoch: E2, before: None, committed: i4@2.3 }
+04 #5 #2 01 #3 #2 #3 #4
+    => NewEpoch { session: Session(5), epoch: E2, before: Some(i3), committed: i4@2.3 }
+05 #5 #2 00 #2 #3 #4 #3 01000000 #2 #3 #4 0100
+    => AckEpoch(History { session: Session(5), epoch: E2, current: None, last: i4@2.3, commit: i3,
+    ends: [i4@2.3], more: true, staged: None })
+05 #5 #2 01 #1 #2 #3 #4 #3 01000000 #2 #3 #4 0101 #7 #8 #3
+    => AckEpoch(History { session: Session(5), epoch: E2, current: Some(E1), last: i4@2.3, commit:
+    i3, ends: [i4@2.3], more: true, staged: Some((SnapshotId { origin: gen7, index: i8 }, 3)) })
+06 #5 #2 #3 #4 => Diff { session: Session(5), to: i4@2.3 }
+07 #5 #7 #8 #2 #3 0100000063 #3 #1 02000000797a
+    => Snapshot(SnapshotChunk { session: Session(5), meta: SnapshotMeta { id: SnapshotId { origin:
+    gen7, index: i8 }, stamp: @2.3, config: b"c", size: 3 }, offset: 1, chunk: b"yz" })
+08 #5 #7 #8 #3
+    => SnapshotGot { session: Session(5), id: SnapshotId { origin: gen7, index: i8 }, offset: 3 }
+09 #5 #3 => NewLeader { session: Session(5), base: i3 }
+0a #5 => AckLeader { session: Session(5) }
+0b #5 => UpToDate { session: Session(5) }
+0c #5 #4 #2 #3 020000000100000000000100000078 #3 #9
+    => Propose(Proposal { session: Session(5), entries: [i4..=i5 @2.3], commit: i3, round: Round(9)
+    })
+0d #5 #4 #9 => Ack { session: Session(5), last: i4, round: Round(9) }
+0e #5 => Leave { session: Session(5) }
+0f #5 #6 02000000010000007800000000
+    => Request { session: Session(5), first: t6, commands: [b"x", b""] }
+10 #5 #6 0200000001 #4
+    => Requested { session: Session(5), first: t6, count: 2, outcome: Accepted(i4) }
+10 #5 #6 020000000201
+    => Requested { session: Session(5), first: t6, count: 2, outcome: Refused(NotLeader) }
+10 #5 #6 02000000020209000000
+    => Requested { session: Session(5), first: t6, count: 2, outcome: Refused(Busy { limit: 9 }) }
+10 #5 #6 0200000002030a00000009000000
+    => Requested { session: Session(5), first: t6, count: 2, outcome: Refused(TooLarge { len: 10,
+    limit: 9 }) }
+10 #5 #6 020000000204 #9
+    => Requested { session: Session(5), first: t6, count: 2, outcome: Refused(ChangeUnderWay(i9)) }
+10 #5 #6 0200000003 => Requested { session: Session(5), first: t6, count: 2, outcome: Unknown }
+11 #5 #6 => Read { session: Session(5), ticket: t6 }
+12 #5 #6 01 #4 00 => ReadAt { session: Session(5), ticket: t6, index: Ok(i4) }
+12 #5 #6 000101 => ReadAt { session: Session(5), ticket: t6, index: Err(NotLeader) }
+13 #7 => Stranger { known: gen7 }
+"#;
 
-/// Returns several numbers.
-fn us<const N: usize>(values: [u8; N]) -> String {
-    values.map(u).concat()
-}
+/// The node, its storage (from the seed), the accepted and the current epoch, the last
+/// configuration known to be committed, and no known peers.
+const STATE: &str = "#1 e1c00cfd9b40d7c1 #0 #0 #0 00000000";
 
-const SESSION: Session = Session(5);
+/// The founding configuration, which follows: version, quorums and learners.
+const MEMBERSHIP: &str = "01010b000000010901030101010100020701000000 #4";
 
-/// Entry 4 of epoch 2, whose first entry follows index 3: `2, 3, 4`.
-fn place() -> LogPosition {
-    LogPosition {
-        stamp: Epoch(2).stamp(i(3)),
-        index: i(4),
+#[test]
+fn messages_have_their_golden_bytes() {
+    for (body, bytes) in assert_table(BODIES, 19) {
+        let generation = StorageId(1);
+        let message = Message { generation, body };
+        assert_golden(&message, &format!("#1 {bytes}"));
     }
-}
-
-const fn snapshot() -> SnapshotId {
-    SnapshotId {
-        origin: StorageId(7),
-        index: i(8),
-    }
-}
-
-/// The introduction of a node.
-fn introduction() -> (Body, String) {
-    let (said, bytes) = formats::introduction();
-    (Body::introduction(&said), format!("0f{bytes}"))
-}
-
-fn elections() -> Vec<(Body, String)> {
-    let vote = |vote, standing| {
-        Body::Vote(Notification {
-            round: 9,
-            vote,
-            standing,
-        })
-    };
-    let some = Vote {
-        epoch: Epoch(1),
-        last: place(),
-        leader: n(6),
-    };
-    vec![
-        (vote(None, PeerState::Looking), format!("01{}0001", u(9))),
-        (
-            vote(Some(some), PeerState::Following),
-            format!("01{}01{}02", u(9), us([1, 2, 3, 4, 6])),
-        ),
-        (vote(None, PeerState::Leading), format!("01{}0003", u(9))),
-        (Body::Ask { round: 9 }, format!("02{}", u(9))),
-    ]
-}
-
-fn sessions() -> Vec<(Body, String)> {
-    let session = SESSION;
-    let new_epoch = |before| Body::NewEpoch {
-        session,
-        epoch: Epoch(2),
-        before,
-        committed: place(),
-    };
-    let accepted = Epoch(1);
-    let history = |current, staged| {
-        Body::AckEpoch(Box::new(History {
-            session,
-            epoch: Epoch(2),
-            current,
-            last: place(),
-            commit: i(3),
-            ends: vec![place()],
-            more: true,
-            staged,
-        }))
-    };
-    let told = format!("{}01000000{}01", us([2, 3, 4, 3]), us([2, 3, 4]));
-    let meta = SnapshotMeta {
-        id: snapshot(),
-        stamp: place().stamp,
-        config: Bytes::from_static(b"c"),
-        size: 3,
-    };
-    let piece = SnapshotChunk {
-        session,
-        meta,
-        offset: 1,
-        chunk: Bytes::from_static(b"yz"),
-    };
-    let got = Body::SnapshotGot {
-        session,
-        id: snapshot(),
-        offset: 3,
-    };
-    let (to, base) = (place(), i(3));
-    vec![
-        (
-            Body::Join { session, accepted },
-            format!("03{}", us([5, 1])),
-        ),
-        (
-            new_epoch(None),
-            format!("04{}00{}", us([5, 2]), us([2, 3, 4])),
-        ),
-        (
-            new_epoch(Some(i(3))),
-            format!("04{}01{}{}", us([5, 2]), u(3), us([2, 3, 4])),
-        ),
-        (history(None, None), format!("05{}00{told}00", us([5, 2]))),
-        (
-            history(Some(Epoch(1)), Some((snapshot(), 3))),
-            format!("05{}01{}{told}01{}", us([5, 2]), u(1), us([7, 8, 3])),
-        ),
-        (
-            Body::Diff { session, to },
-            format!("06{}", us([5, 2, 3, 4])),
-        ),
-        (
-            Body::Snapshot(Box::new(piece)),
-            format!(
-                "07{}0100000063{}02000000797a",
-                us([5, 7, 8, 2, 3]),
-                us([3, 1])
-            ),
-        ),
-        (got, format!("08{}", us([5, 7, 8, 3]))),
-        (
-            Body::NewLeader { session, base },
-            format!("09{}", us([5, 3])),
-        ),
-        (Body::AckLeader { session }, format!("0a{}", u(5))),
-        (Body::UpToDate { session }, format!("0b{}", u(5))),
-        (Body::Leave { session }, format!("0e{}", u(5))),
-    ]
-}
-
-fn service() -> Vec<(Body, String)> {
-    let session = SESSION;
-    let (first, ticket, round) = (Ticket(6), Ticket(6), Round(9));
-    let entries = [Entry::blank(), Entry::command("x".into())];
-    let proposal = Proposal {
-        session,
-        entries: Entries::new(i(4), place().stamp, entries),
-        commit: i(3),
-        round,
-    };
-    let last = i(4);
-    let ack = Body::Ack {
-        session,
-        last,
-        round,
-    };
-    let request = Body::Request {
-        session,
-        first,
-        commands: vec!["x".into(), "".into()],
-    };
-    let requested = |outcome| Body::Requested {
-        session,
-        first,
-        count: 2,
-        outcome,
-    };
-    let read_at = |index| Body::ReadAt {
-        session,
-        ticket,
-        index,
-    };
-    let head = format!("10{}02000000", us([5, 6]));
-    let answer = format!("12{}", us([5, 6]));
-    let known = StorageId(7);
-    let mut bodies = vec![
-        (
-            Body::Propose(proposal),
-            format!(
-                "0c{}0200000001000000000001000000{}",
-                us([5, 4, 2, 3]),
-                format_args!("78{}", us([3, 9]))
-            ),
-        ),
-        (ack, format!("0d{}", us([5, 4, 9]))),
-        (
-            request,
-            format!("0f{}02000000010000007800000000", us([5, 6])),
-        ),
-        (Body::Read { session, ticket }, format!("11{}", us([5, 6]))),
-        (read_at(Ok(i(4))), format!("{answer}01{}00", u(4))),
-        (
-            read_at(Err(ForwardRefusal::NotLeader)),
-            format!("{answer}000101"),
-        ),
-        (Body::Stranger { known }, format!("13{}", u(7))),
-        introduction(),
-    ];
-    bodies.extend(formats::outcomes(&head, requested));
-    bodies
 }
 
 #[test]
-fn the_encoding_of_each_message_is_pinned() {
-    let bodies = [elections(), sessions(), service()].concat();
-    let tags: std::collections::BTreeSet<_> = bodies.iter().map(|(_, hex)| &hex[..2]).collect();
-    assert_eq!(tags.len(), 19, "each kind of message is listed");
-    for (body, expected) in bodies {
-        let generation = StorageId(1);
-        let message = Message { generation, body };
-        let bytes = message.to_bytes();
-        assert_eq!(hex(&bytes), format!("{}{expected}", u(1)), "{message:?}");
-        assert_eq!(Message::decode_all(bytes), Ok(message));
-    }
+fn later_messages_have_the_form_of_forwarded_proposals() {
+    let (said, bytes) = formats::introduction();
+    assert_golden(&Body::introduction(&said), &format!("0f {bytes}"));
+
+    let report = Body::applied_report(i(9));
+    assert_golden(&report, "0f #9 fdffffffffffffff 00000000");
+    assert_eq!(report.to_applied_report(), Some(i(9)));
+    assert_eq!(report.since_protocol(), 3);
 }
 
-/// Returns the first record of a node that founds a cluster of three voters and an observer.
-fn state() -> Bytes {
+#[test]
+fn state_and_membership_have_their_golden_bytes() {
+    let membership = Membership::decode_all(bytes_of(MEMBERSHIP)).unwrap();
+    assert_eq!(membership.voters(), [n(1), n(2), n(3)]);
+    assert_eq!(membership.learners(), [n(4)]);
+    assert_golden(&membership, MEMBERSHIP);
+
     let config = Config::builder(n(1))
         .voters([n(1), n(2), n(3)])
         .learners([n(4)])
         .seed(42)
-        .identities(synod_core::replication::IdentitySource::Seed);
-    let config = config.build().unwrap();
+        .identities(IdentitySource::Seed);
     let empty = MemoryLog::new().restored(0);
-    formats::first_state(Zab::new(config, empty, synod_core::Instant::START).unwrap())
-}
-
-#[test]
-fn the_encoding_of_the_state_and_the_membership_is_pinned() {
-    let state = state();
-    assert_eq!(hex(&state), format!("0203{STATE}{IDENTITY}"));
-    let mut found = state.slice(2 + 8 * 5 + 4..);
-    let membership = Membership::decode(&mut found).unwrap();
-    assert_eq!(hex(&found), IDENTITY);
-    assert_eq!(
-        (membership.voters(), membership.learners()),
-        (&[n(1), n(2), n(3)][..], &[n(4)][..])
-    );
-}
-
-/// The node, its storage (from the seed), the accepted and the current epoch, the last configuration known to be
-/// committed, no known peers, and the founding configuration: version, quorums and observers.
-const STATE: &str = "\
-    0100000000000000\
-    e1c00cfd9b40d7c1\
-    000000000000000000000000000000000000000000000000\
-    00000000\
-    01010b0000000109010301010101000207010000000400000000000000";
-
-/// One start and its token, no cluster key, and no starts of peers.
-const IDENTITY: &str = "0100000000000000010000007a1074ae06d0672f0000000000";
-
-#[test]
-fn a_state_of_version_1_is_read() {
-    let restored = formats::only_state(formats::unhex(&format!("01{STATE}")));
-    let config = Config::builder(n(1)).build().unwrap();
-    let log = Zab::new(config, restored, synod_core::Instant::START).unwrap();
-    assert_eq!(log.status().voters, [n(1), n(2), n(3)]);
-}
-
-#[test]
-fn the_report_of_an_applied_index() {
-    let report = Body::applied_report(i(9));
-    let golden = format!("0f{}fdffffffffffffff00000000", u(9));
-    assert_eq!(hex(&report.to_bytes()), golden);
-    assert_eq!(report.to_applied_report(), Some(i(9)));
-    assert_eq!(report.since_protocol(), 3);
+    let founder = Zab::new(config.build().unwrap(), empty, Instant::START).unwrap();
+    formats::assert_state(founder, 3, &format!("{STATE} {MEMBERSHIP}"), |disk| {
+        Zab::new(Config::builder(n(1)).build().unwrap(), disk, Instant::START)
+    });
 }

@@ -1,399 +1,135 @@
-//! The bytes of format version 1. A change here is a change of the format.
+//! The bytes of format version 1. If a test here fails, the format has changed.
 
-use bytes::Bytes;
-use synod_core::machine::{StorageId, Ticket};
-use synod_core::replicated_log::{
-    Entries, Entry, EntryKind, MemoryLog, SnapshotId, SnapshotMeta, Stamp,
-};
-use synod_core::replication::{ForwardRefusal, Round};
-use synod_core::{Decode, Encode, LogIndex, ReplicatedLog as _};
-use synod_paxos::log::{
-    Accept, Body, Config, Epoch, Message, MultiPaxos, ProposalId, SlotRange, SlotSet,
-    SnapshotChunk, Votes,
-};
-use synod_testkit::formats::{self, hex, u};
+use synod_core::machine::StorageId;
+use synod_core::replicated_log::MemoryLog;
+use synod_core::replication::IdentitySource;
+use synod_core::{Decode, Encode, Instant};
+use synod_paxos::log::{Body, Config, Epoch, Membership, Message, MultiPaxos};
+use synod_testkit::cluster::{i, n};
+use synod_testkit::formats::{self, assert_golden, assert_table, bytes_of};
 
-use super::cluster::{i, n};
 use super::solo::b;
 
-/// A slot with a blank, and one with a command.
-const TWO: &str = "0200000001000000000001000000";
+const BODIES: &str = r#"
+01 #9 => Ask { round: Round(9) }
+02 #9 #2 #3 #4 #1 0107000000
+    => Beat { round: Round(9), stands: B2.3, follows: B4.1, content: true, priority: 7 }
+03 => TakeOver
+04 #3 => Prepare { after: i3 }
+05 #3 #6 01000000 #4 #2 #3 020000000100000000000100000078 #2 #7
+    => Promise(SlotRange { after: i3, through: i6, runs: [[i4..=i5 @2.3]], chosen: i2, last: i7 })
+06 => Nack
+07 #4 #2 #3 020000000100000000000100000078 #3 #2 #9 00
+    => Accept(Accept { entries: [i4..=i5 @2.3], chosen: i3, pushed: i2, round: Round(9), fast: None
+    })
+07 #4 #2 #3 00000000 #3 #2 #9 00
+    => Accept(Accept { entries: [i4..=i3 @2.3], chosen: i3, pushed: i2, round: Round(9), fast: None
+    })
+07 #4 #2 #3 00000000 #3 #2 #9 01 #5
+    => Accept(Accept { entries: [i4..=i3 @2.3], chosen: i3, pushed: i2, round: Round(9), fast:
+    Some(i5) })
+08 #4 02000000 #6 #7 #9 #9 #5
+    => Accepted { held: SlotSet { through: i4, beyond: [(i6, i7), (i9, i9)] }, round: Round(5) }
+09 #3 01 #9 0100 => Fetch { after: i3, through: Some(i9), votes: true, staged: None }
+09 #3 000001 #7 #8 #5
+    => Fetch { after: i3, through: None, votes: false, staged: Some((SnapshotId { origin: gen7,
+    index: i8 }, 5)) }
+0a #3 #6 01000000 #4 #2 #3 020000000100000000000100000078 #2 #7
+    => Page(SlotRange { after: i3, through: i6, runs: [[i4..=i5 @2.3]], chosen: i2, last: i7 })
+0b #7 #8 #2 #3 0100000063 #3 #1 02000000797a
+    => Piece(SnapshotChunk { meta: SnapshotMeta { id: SnapshotId { origin: gen7, index: i8 }, stamp:
+    @2.3, config: b"c", size: 3 }, offset: 1, chunk: b"yz" })
+0c #5 #6 02000000010000007800000000 => Propose { life: 5, first: t6, commands: [b"x", b""] }
+0d #5 #6 0200000001 #4 => Proposed { life: 5, first: t6, count: 2, outcome: Accepted(i4) }
+0d #5 #6 020000000201 => Proposed { life: 5, first: t6, count: 2, outcome: Refused(NotLeader) }
+0d #5 #6 02000000020209000000
+    => Proposed { life: 5, first: t6, count: 2, outcome: Refused(Busy { limit: 9 }) }
+0d #5 #6 0200000002030a00000009000000
+    => Proposed { life: 5, first: t6, count: 2, outcome: Refused(TooLarge { len: 10, limit: 9 }) }
+0d #5 #6 020000000204 #9
+    => Proposed { life: 5, first: t6, count: 2, outcome: Refused(ChangeUnderWay(i9)) }
+0d #5 #6 0200000003 => Proposed { life: 5, first: t6, count: 2, outcome: Unknown }
+0e #5 #6 => Read { life: 5, ticket: t6 }
+0f #5 #6 01 #4 => ReadAt { life: 5, ticket: t6, index: Ok(i4) }
+0f #5 #6 0001 => ReadAt { life: 5, ticket: t6, index: Err(NotLeader) }
+10 #7 => Stranger { known: gen7 }
+11 #5 #6 => QuorumRead { life: 5, round: Round(6) }
+12 #5 #6 #9 #4 => QuorumReadAt { life: 5, round: Round(6), last: i9, chosen: i4 }
+13 #9 => Fill { through: i9 }
+14 #6 #9 => Lease { round: Round(6), nanos: 9 }
+15 #6 #8 => Granted { round: Round(6), nanos: 8 }
+16 #4 #3 #3 02000000031100000078 #7 #8 0100000000 => Offer([i4..=i5 @3.3])
+17 02000000 #4 02000000 #7 #8 #7 01000000 #0 #0
+    => Voted([Votes { first: i4, count: 2, name: ProposalId { life: 7, number: 8 } }, Votes { first:
+    i7, count: 1, name: ProposalId { life: 0, number: 0 } }])
+"#;
 
-fn entries() -> Entries {
-    let entries = [Entry::blank(), Entry::command("x".into())];
-    Entries::new(i(4), Stamp { number: 2, node: 3 }, entries)
-}
+/// The node, its storage (from the seed), the promise, the chosen index, and no known peers.
+const STATE: &str = "#1 e1c00cfd9b40d7c1 #0 #0 #0 00000000";
 
-fn page() -> SlotRange {
-    SlotRange {
-        after: i(3),
-        through: i(6),
-        runs: vec![entries()],
-        chosen: i(2),
-        last: i(7),
-    }
-}
-
-/// Returns the bytes of [`page`].
-fn page_bytes() -> String {
-    let run = format!("{}{}{}{TWO}78", u(4), u(2), u(3));
-    format!("{}{}01000000{run}{}{}", u(3), u(6), u(2), u(7))
-}
-
-/// Returns a node's introduction and its bytes.
-fn introduction() -> (Body, String) {
-    let (said, bytes) = formats::introduction();
-    (Body::introduction(&said), format!("0c{bytes}"))
-}
-
-fn answers() -> Vec<(Body, String)> {
-    let (life, first, ticket) = (5, Ticket(6), Ticket(6));
-    let proposed = |outcome| Body::Proposed {
-        life,
-        first,
-        count: 2,
-        outcome,
-    };
-    let read_at = |index| Body::ReadAt {
-        life,
-        ticket,
-        index,
-    };
-    let head = format!("0d{}{}02000000", u(5), u(6));
-    let answer = format!("0f{}{}", u(5), u(6));
-    let mut bodies = vec![
-        (
-            Body::Propose {
-                life,
-                first,
-                commands: vec!["x".into(), "".into()],
-            },
-            format!("0c{}{}02000000010000007800000000", u(5), u(6)),
-        ),
-        (Body::Read { life, ticket }, format!("0e{}{}", u(5), u(6))),
-        (read_at(Ok(i(4))), format!("{answer}01{}", u(4))),
-        (
-            read_at(Err(ForwardRefusal::NotLeader)),
-            format!("{answer}0001"),
-        ),
-        (
-            Body::Stranger {
-                known: StorageId(7),
-            },
-            format!("10{}", u(7)),
-        ),
-        (
-            Body::QuorumRead {
-                life,
-                round: Round(6),
-            },
-            format!("11{}{}", u(5), u(6)),
-        ),
-        (
-            Body::QuorumReadAt {
-                life,
-                round: Round(6),
-                last: i(9),
-                chosen: i(4),
-            },
-            format!("12{}{}{}{}", u(5), u(6), u(9), u(4)),
-        ),
-        (Body::Fill { through: i(9) }, format!("13{}", u(9))),
-        (
-            Body::Lease {
-                round: Round(6),
-                nanos: 9,
-            },
-            format!("14{}{}", u(6), u(9)),
-        ),
-        (
-            Body::Granted {
-                round: Round(6),
-                nanos: 8,
-            },
-            format!("15{}{}", u(6), u(8)),
-        ),
-        introduction(),
-    ];
-    bodies.extend(formats::outcomes(&head, proposed));
-    bodies
-}
-
-fn bodies() -> Vec<(Body, String)> {
-    let id = SnapshotId {
-        origin: StorageId(7),
-        index: LogIndex(8),
-    };
-    let meta = SnapshotMeta {
-        id,
-        stamp: Stamp { number: 2, node: 3 },
-        config: Bytes::from_static(b"c"),
-        size: 3,
-    };
-    let mut held = SlotSet::up_to(i(4));
-    held.add(i(6), i(7));
-    held.add(i(9), i(9));
-    let fetch = |votes: bool, staged| Body::Fetch {
-        after: i(3),
-        through: votes.then_some(i(9)),
-        votes,
-        staged,
-    };
-    let beat = Body::Beat {
-        round: Round(9),
-        stands: b(2, 3),
-        follows: b(4, 1),
-        content: true,
-        priority: 7,
-    };
-    let accept = |entries| {
-        Body::Accept(Accept {
-            entries,
-            chosen: i(3),
-            pushed: i(2),
-            round: Round(9),
-            fast: None,
-        })
-    };
-    let piece = Body::Piece(Box::new(SnapshotChunk {
-        meta,
-        offset: 1,
-        chunk: Bytes::from_static(b"yz"),
-    }));
-    let mut all = vec![
-        (Body::Ask { round: Round(9) }, format!("01{}", u(9))),
-        (
-            beat,
-            format!("02{}{}{}{}{}0107000000", u(9), u(2), u(3), u(4), u(1)),
-        ),
-        (Body::TakeOver, "03".into()),
-        (Body::Prepare { after: i(3) }, format!("04{}", u(3))),
-        (Body::Promise(page()), format!("05{}", page_bytes())),
-        (Body::Nack, "06".into()),
-        (
-            accept(entries()),
-            format!(
-                "07{}{}{}{TWO}78{}{}{}00",
-                u(4),
-                u(2),
-                u(3),
-                u(3),
-                u(2),
-                u(9)
-            ),
-        ),
-        (
-            accept(Entries::empty(i(4), Stamp { number: 2, node: 3 })),
-            format!(
-                "07{}{}{}00000000{}{}{}00",
-                u(4),
-                u(2),
-                u(3),
-                u(3),
-                u(2),
-                u(9)
-            ),
-        ),
-        (
-            Body::Accepted {
-                held,
-                round: Round(5),
-            },
-            format!("08{}02000000{}{}{}{}{}", u(4), u(6), u(7), u(9), u(9), u(5)),
-        ),
-        (fetch(true, None), format!("09{}01{}0100", u(3), u(9))),
-        (
-            fetch(false, Some((id, 5))),
-            format!("09{}000001{}{}{}", u(3), u(7), u(8), u(5)),
-        ),
-        (Body::Page(page()), format!("0a{}", page_bytes())),
-        (
-            piece,
-            format!(
-                "0b{}{}{}{}0100000063{}{}02000000797a",
-                u(7),
-                u(8),
-                u(2),
-                u(3),
-                u(3),
-                u(1)
-            ),
-        ),
-    ];
-    all.extend(answers());
-    all.extend(fast());
-    all
-}
-
-/// Offers of "x" and of an empty command, votes for them, and the messages that follow.
-fn fast() -> Vec<(Body, String)> {
-    let name = ProposalId { life: 7, number: 8 };
-    let named = Entry {
-        kind: EntryKind::Named,
-        payload: [&b"x"[..], &name.to_bytes()].concat().into(),
-    };
-    let offer = Entries::new(i(4), Stamp { number: 3, node: 3 }, [named, Entry::blank()]);
-    let votes = vec![
-        Votes {
-            first: i(4),
-            count: 2,
-            name,
-        },
-        Votes {
-            first: i(7),
-            count: 1,
-            name: ProposalId::BLANK,
-        },
-    ];
-    vec![
-        (
-            Body::Offer(offer),
-            format!(
-                "16{}{}{}02000000031100000078{}{}0100000000",
-                u(4),
-                u(3),
-                u(3),
-                u(7),
-                u(8)
-            ),
-        ),
-        (
-            Body::Voted(votes),
-            format!(
-                "1702000000{}02000000{}{}{}01000000{}{}",
-                u(4),
-                u(7),
-                u(8),
-                u(7),
-                u(0),
-                u(0)
-            ),
-        ),
-    ]
-}
+/// The founding configuration, which follows: version, quorums and learners.
+const MEMBERSHIP: &str = "010109000000010301010101000207090000000103010101010002070001000000 #4";
 
 #[test]
-fn an_open_region_is_told_in_every_accept() {
-    let accept = Body::Accept(Accept {
-        entries: Entries::empty(i(4), Stamp { number: 2, node: 3 }),
-        chosen: i(3),
-        pushed: i(2),
-        round: Round(9),
-        fast: Some(i(5)),
-    });
-    let message = Message {
-        epoch: Epoch(0),
-        generation: StorageId(1),
-        ballot: b(2, 3),
-        body: accept,
-    };
-    let bytes = message.to_bytes();
-    assert!(hex(&bytes).ends_with(&format!("{}01{}", u(9), u(5))));
-    assert_eq!(Message::decode_all(bytes), Ok(message));
-}
-
-#[test]
-fn every_message_has_these_bytes() {
-    for (body, expected) in bodies() {
+fn messages_have_their_golden_bytes() {
+    for (body, bytes) in assert_table(BODIES, 23) {
+        let generation = StorageId(1);
         let message = Message {
-            generation: StorageId(1),
+            generation,
             ballot: b(2, 3),
             epoch: Epoch(4),
             body,
         };
-        let bytes = message.to_bytes();
-        let head = format!("{}{}{}{}", u(1), u(2), u(3), u(4));
-        assert_eq!(hex(&bytes), format!("{head}{expected}"), "{message:?}");
-        assert_eq!(Message::decode_all(bytes), Ok(message));
+        assert_golden(&message, &format!("#1 #2 #3 #4 {bytes}"));
     }
 }
 
-/// Checks that all kinds are covered: tags 1 to 23, and no other.
 #[test]
-fn there_are_twenty_three_kinds() {
-    let mut tags: Vec<_> = bodies()
-        .iter()
-        .map(|(_, hex)| hex[..2].to_owned())
-        .collect();
-    tags.sort();
-    tags.dedup();
-    let expected: Vec<_> = (1..=23).map(|tag| format!("{tag:02x}")).collect();
-    assert_eq!(tags, expected);
-    for tag in [0, 24, 255] {
-        let bytes = [&[0; 32][..], &[tag], &[0; 40][..]].concat();
-        let error = Message::decode_all(bytes.into()).unwrap_err();
-        assert_eq!(
-            error.to_string(),
-            format!("multi-paxos message has the unknown tag {tag}")
-        );
-    }
+fn later_messages_have_the_form_of_forwarded_proposals() {
+    let (said, bytes) = formats::introduction();
+    assert_golden(&Body::introduction(&said), &format!("0c {bytes}"));
+
+    let report = Body::applied_report(i(9));
+    assert_golden(&report, "0c #9 fdffffffffffffff 00000000");
+    assert_eq!(report.to_applied_report(), Some(i(9)));
+    assert_eq!(report.since_protocol(), 3);
 }
 
-/// Returns the first record of a node that founds a cluster of three voters and a learner.
-fn state() -> Bytes {
+#[test]
+fn state_and_membership_have_their_golden_bytes() {
+    let membership = Membership::decode_all(bytes_of(MEMBERSHIP)).unwrap();
+    assert_eq!(membership.voters(), [n(1), n(2), n(3)]);
+    assert_eq!(membership.learners(), [n(4)]);
+    assert_golden(&membership, MEMBERSHIP);
+
     let config = Config::builder(n(1))
         .voters([n(1), n(2), n(3)])
         .learners([n(4)])
         .seed(42)
-        .identities(synod_core::replication::IdentitySource::Seed);
-    let config = config.build().unwrap();
+        .identities(IdentitySource::Seed);
     let empty = MemoryLog::new().restored(0);
-    formats::first_state(MultiPaxos::new(config, empty, synod_core::Instant::START).unwrap())
+    let founder = MultiPaxos::new(config.build().unwrap(), empty, Instant::START).unwrap();
+    formats::assert_state(founder, 2, &format!("{STATE} {MEMBERSHIP}"), |disk| {
+        MultiPaxos::new(Config::builder(n(1)).build().unwrap(), disk, Instant::START)
+    });
 }
-
-#[test]
-fn the_state_and_the_membership_have_these_bytes() {
-    let state = state();
-    assert_eq!(hex(&state), format!("0202{STATE}{IDENTITY}"));
-    let mut found = state.slice(2 + 8 + 8 + 16 + 8 + 4..);
-    let membership = synod_paxos::log::Membership::decode(&mut found).unwrap();
-    assert_eq!(hex(&found), IDENTITY);
-    assert_eq!(
-        (membership.voters(), membership.learners()),
-        (&[n(1), n(2), n(3)][..], &[n(4)][..])
-    );
-    assert_eq!(
-        Encode::to_bytes(&membership),
-        state.slice(46..state.len() - found.len())
-    );
-}
-
-/// Node, storage id (from the seed), round and proposer of the promise, chosen index, no known
-/// peers. Then the founding configuration: version, quorums of phases 1 and 2, no fast ones,
-/// learners.
-const STATE: &str = "\
-    0100000000000000e1c00cfd9b40d7c10000000000000000000000000000000000000000000000000000\
-    00000101090000000103010101010002070900000001030101010100020700010000000400000000000000";
 
 #[test]
 fn another_version_of_the_state_is_refused_by_name() {
-    let mut bytes = state().to_vec();
-    bytes[0] = 3;
-    let restored = formats::only_state(bytes);
+    let disk = formats::state(3, 2, &format!("{STATE} {MEMBERSHIP}"));
     let config = Config::builder(n(1)).voters([n(1)]).build().unwrap();
-    let error = MultiPaxos::new(config, restored, synod_core::Instant::START).unwrap_err();
-    assert_eq!(
-        error.to_string(),
-        "the stored state of the multi-paxos node cannot be read: multi-paxos state has format version 3, this build reads 2"
-    );
-}
-
-/// One start with its token, no cluster key, and no starts of peers.
-const IDENTITY: &str = "0100000000000000010000007a1074ae06d0672f0000000000";
-
-#[test]
-fn a_state_of_version_1_is_read() {
-    let restored = formats::only_state(formats::unhex(&format!("01{STATE}")));
-    let config = Config::builder(n(1)).build().unwrap();
-    let log = MultiPaxos::new(config, restored, synod_core::Instant::START).unwrap();
-    assert_eq!(log.status().voters, [n(1), n(2), n(3)]);
+    let error = MultiPaxos::new(config, disk, Instant::START).unwrap_err();
+    let why = "multi-paxos state has format version 3, this build reads 2";
+    let expected = format!("the stored state of the multi-paxos node cannot be read: {why}");
+    assert_eq!(error.to_string(), expected);
 }
 
 #[test]
-fn the_report_of_an_applied_index() {
-    let report = Body::applied_report(i(9));
-    let golden = format!("0c{}fdffffffffffffff00000000", u(9));
-    assert_eq!(hex(&report.to_bytes()), golden);
-    assert_eq!(report.to_applied_report(), Some(i(9)));
-    assert_eq!(report.since_protocol(), 3);
+fn unknown_tags_are_errors() {
+    for tag in [0, 24, 255] {
+        let bytes = [&[0; 32][..], &[tag], &[0; 40][..]].concat();
+        let error = Message::decode_all(bytes.into()).unwrap_err();
+        let expected = format!("multi-paxos message has the unknown tag {tag}");
+        assert_eq!(error.to_string(), expected);
+    }
 }

@@ -192,7 +192,7 @@ impl Play for DecreePlay {
     }
 
     fn law(stage: &Stage) -> Done {
-        let chosen = stage.cluster.truth(&stage.cluster.phases());
+        let chosen = stage.cluster.truth();
         if chosen.len() > 1 {
             return Err(format!("two values are chosen: {chosen:?}"));
         }

@@ -9,9 +9,10 @@ use synod_sim::check::Observer;
 use synod_sim::{
     Bounds, Budget, Fault, Framed, Kv, LogUnderTest, Plan, Simulation, Start, SystemUnderTest, Wire,
 };
+use synod_testkit::cluster::ms;
 use synod_testkit::settings::{self, Draw};
 use synod_zab::ElectionKind::{AskAll, Fast};
-use synod_zab::{Body, Config, ConfigBuilder, ElectionKind, Message, Zab, ZabEvent};
+use synod_zab::{Body, Config, ConfigBuilder, Message, Zab, ZabEvent};
 
 use super::observer::Primaries;
 
@@ -53,17 +54,16 @@ impl SystemUnderTest for Cluster {
     type Disk = MemoryLog;
 
     fn start(&self, start: Start<'_>) -> Zab {
-        let mut builder = Config::builder(start.id)
+        let (builder, _) = draw_settings(start.plan, start.id);
+        let mut builder = builder
             .seed(start.seed)
             .identities(synod_core::replication::IdentitySource::Seed);
         if start.voters.contains(&start.id) {
             builder = builder.voters(start.voters.iter().copied());
         }
-        let builder = Settings::draw(start.plan).give(builder);
-        let builder = match self.bug {
-            Some(bug) => builder.danger_plant(bug),
-            None => builder,
-        };
+        if let Some(bug) = self.bug {
+            builder = builder.danger_plant(bug);
+        }
         let config = builder.build().expect("all drawn settings are valid");
         Zab::new(config, start.restored, start.now).expect("what was durable can be restored")
     }
@@ -91,7 +91,8 @@ impl SystemUnderTest for Cluster {
     }
 
     fn bounds(&self, plan: &Plan) -> Bounds {
-        settings::bounds(&Settings::draw(plan).limits)
+        let (_, limits) = draw_settings(plan, plan.nodes[0]);
+        settings::bounds(&limits)
     }
 
     fn wire(&self) -> Option<&dyn Wire<Message>> {
@@ -134,48 +135,21 @@ impl LogUnderTest for Cluster {
     }
 }
 
-/// The settings of all nodes and starts of a run.
-struct Settings {
-    sync_limit: u64,
-    ping: u64,
-    finalise_wait: u64,
-    commit_delay: u64,
-    request_timeout: u64,
-    forwards: bool,
-    epoch_entries: u64,
-    limits: LogLimits,
-    election: ElectionKind,
-}
+/// Draws the settings that all nodes and starts of a run share, and returns their limits, too.
+fn draw_settings(plan: &Plan, id: NodeId) -> (ConfigBuilder, LogLimits) {
+    let mut draw = Draw::new(plan, 0x007a_6162);
+    let (sync_limit, ping) = draw.one_of(&[(300, 20), (600, 50), (1_000, 100)]);
+    let builder = Config::builder(id)
+        .sync_limit(ms(sync_limit))
+        .heartbeat_interval(ms(ping))
+        .notification_interval(ms(100)..=ms(1_000))
+        .finalise_wait(ms(draw.one_of(&[0, 50, 200])))
+        .commit_delay(Duration::from_micros(draw.one_of(&[0, 500, 20_000])))
+        .request_timeout(ms(draw.one_of(&[100, 500, 2_000])))
+        .forward_proposals(draw.one_of(&[false, true, true, true]))
+        .epoch_entries(draw.one_of(&[30, 300, u32::MAX, u32::MAX]).into());
 
-impl Settings {
-    fn draw(plan: &Plan) -> Self {
-        let mut draw = Draw::new(plan, 0x007a_6162);
-        let (sync_limit, ping) = draw.one_of(&[(300, 20), (600, 50), (1_000, 100)]);
-        Self {
-            sync_limit,
-            ping,
-            finalise_wait: draw.one_of(&[0, 50, 200]),
-            commit_delay: draw.one_of(&[0, 500, 20_000]),
-            request_timeout: draw.one_of(&[100, 500, 2_000]),
-            forwards: draw.one_of(&[false, true, true, true]),
-            epoch_entries: draw.one_of(&[30, 300, u64::from(u32::MAX), u64::from(u32::MAX)]),
-            limits: draw.limits(0),
-            election: draw.one_of(&[Fast, Fast, Fast, AskAll]),
-        }
-    }
-
-    fn give(self, builder: ConfigBuilder) -> ConfigBuilder {
-        let ms = Duration::from_millis;
-        builder
-            .election(self.election)
-            .sync_limit(ms(self.sync_limit))
-            .heartbeat_interval(ms(self.ping))
-            .finalise_wait(ms(self.finalise_wait))
-            .notification_interval(ms(100)..=ms(1_000))
-            .commit_delay(Duration::from_micros(self.commit_delay))
-            .request_timeout(ms(self.request_timeout))
-            .forward_proposals(self.forwards)
-            .epoch_entries(self.epoch_entries)
-            .limits(self.limits)
-    }
+    let limits = draw.limits(0);
+    let election = draw.one_of(&[Fast, Fast, Fast, AskAll]);
+    (builder.limits(limits.clone()).election(election), limits)
 }

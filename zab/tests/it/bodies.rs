@@ -1,6 +1,5 @@
-//! What a correct peer would answer, and what none would say.
+//! Draws messages that no correct peer would send, for property tests and for `dev/fuzz`.
 
-use arbitrary::{Result, Unstructured};
 use bytes::Bytes;
 use synod_core::machine::{StorageId, Ticket};
 use synod_core::replicated_log::{Entries, LogPosition, Stamp};
@@ -10,9 +9,9 @@ use synod_zab::{
     Body, Epoch, History, Notification, PeerState, Proposal, Session, SnapshotChunk, Vote,
 };
 
-use crate::draw::{
-    decodable, entry, few, index, maybe, meta, number, outcome, payload, read_index, round,
-    snapshot_id, staged,
+use super::draw::{
+    Result, Unstructured, decodable, entry, few, index, maybe, meta, number, outcome, payload,
+    read_index, round, snapshot_id, staged,
 };
 
 /// Where the node is: things meet only around there.
@@ -23,66 +22,9 @@ pub(super) struct Context {
     /// The end of its log.
     pub(super) last: LogIndex,
     /// What it calls its time with the leader that it follows.
-    session: Session,
+    pub(super) session: Session,
     /// The mark of that leader's entries.
-    stamp: Stamp,
-}
-
-/// What a peer says to this, if it means well.
-pub(super) fn answer(said: &Body, context: &mut Context) -> Option<Body> {
-    Some(match said {
-        Body::Vote(heard) if heard.standing == PeerState::Looking => Body::Vote(*heard),
-        Body::Join { session, accepted } => {
-            context.session = *session;
-            Body::NewEpoch {
-                session: *session,
-                epoch: accepted.next(),
-                before: None,
-                committed: LogPosition::START,
-            }
-        }
-        Body::NewEpoch { session, epoch, .. } => Body::AckEpoch(Box::new(History {
-            session: *session,
-            epoch: *epoch,
-            current: Some(Epoch::START),
-            last: LogPosition::START,
-            commit: LogIndex::START,
-            ends: vec![LogPosition::START],
-            more: false,
-            staged: None,
-        })),
-        Body::AckEpoch(told) => {
-            context.stamp = told.epoch.stamp(told.last.index);
-            Body::Diff {
-                session: told.session,
-                to: told.last,
-            }
-        }
-        Body::NewLeader { session, .. } => Body::AckLeader { session: *session },
-        Body::AckLeader { session } => Body::UpToDate { session: *session },
-        Body::Propose(proposal) => Body::Ack {
-            session: proposal.session,
-            last: proposal.entries.last(),
-            round: proposal.round,
-        },
-        Body::Snapshot(piece) => Body::SnapshotGot {
-            session: piece.session,
-            id: piece.meta.id,
-            offset: piece.offset + piece.chunk.len() as u64,
-        },
-        Body::Vote(_)
-        | Body::Ask { .. }
-        | Body::Diff { .. }
-        | Body::SnapshotGot { .. }
-        | Body::UpToDate { .. }
-        | Body::Ack { .. }
-        | Body::Leave { .. }
-        | Body::Request { .. }
-        | Body::Requested { .. }
-        | Body::Read { .. }
-        | Body::ReadAt { .. }
-        | Body::Stranger { .. } => return None,
-    })
+    pub(super) stamp: Stamp,
 }
 
 pub(super) fn body(script: &mut Unstructured<'_>, from: NodeId, context: &Context) -> Result<Body> {

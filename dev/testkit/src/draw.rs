@@ -1,16 +1,19 @@
 //! Draws the values that the messages of all replicated logs contain.
+//!
+//! The fuzz targets include this file. The order of the draws gives their seeds a meaning.
 
-use arbitrary::{Result, Unstructured};
+pub use arbitrary::{Result, Unstructured};
 use bytes::Bytes;
 use synod_core::LogIndex;
 use synod_core::machine::StorageId;
 use synod_core::replicated_log::{Entry, EntryKind, SnapshotId, SnapshotMeta, Stamp};
 use synod_core::replication::{ForwardOutcome, ForwardRefusal, Round};
 
-type Draw<T> = fn(&mut Unstructured<'_>) -> Result<T>;
+/// A function that draws a value from the bytes of a script.
+pub type Draw<T> = fn(&mut Unstructured<'_>) -> Result<T>;
 
 /// Draws a number that is mostly small, so that messages refer to the same things.
-pub(crate) fn number(script: &mut Unstructured<'_>) -> Result<u64> {
+pub fn number(script: &mut Unstructured<'_>) -> Result<u64> {
     Ok(match script.arbitrary::<u8>()? {
         255 => u64::MAX,
         254 => u64::MAX - 1,
@@ -19,20 +22,24 @@ pub(crate) fn number(script: &mut Unstructured<'_>) -> Result<u64> {
     })
 }
 
-pub(crate) fn index(script: &mut Unstructured<'_>) -> Result<LogIndex> {
+/// Draws an index.
+pub fn index(script: &mut Unstructured<'_>) -> Result<LogIndex> {
     number(script).map(LogIndex)
 }
 
-pub(crate) fn round(script: &mut Unstructured<'_>) -> Result<Round> {
+/// Draws a round.
+pub fn round(script: &mut Unstructured<'_>) -> Result<Round> {
     number(script).map(Round)
 }
 
-pub(crate) fn payload(script: &mut Unstructured<'_>) -> Result<Bytes> {
+/// Draws up to six bytes.
+pub fn payload(script: &mut Unstructured<'_>) -> Result<Bytes> {
     let len = script.int_in_range(0..=6)?;
     Ok(Bytes::copy_from_slice(script.bytes(len)?))
 }
 
-pub(crate) fn maybe<T>(
+/// Draws a value or none.
+pub fn maybe<T>(
     script: &mut Unstructured<'_>,
     some: impl FnOnce(&mut Unstructured<'_>) -> Result<T>,
 ) -> Result<Option<T>> {
@@ -43,7 +50,7 @@ pub(crate) fn maybe<T>(
 }
 
 /// Draws up to three values.
-pub(crate) fn few<T>(
+pub fn few<T>(
     script: &mut Unstructured<'_>,
     one: impl Fn(&mut Unstructured<'_>) -> Result<T>,
 ) -> Result<Vec<T>> {
@@ -51,7 +58,8 @@ pub(crate) fn few<T>(
     (0..count).map(|_| one(script)).collect()
 }
 
-pub(crate) fn entry(script: &mut Unstructured<'_>, config: Draw<Bytes>) -> Result<Entry> {
+/// Draws an entry, which may have a configuration.
+pub fn entry(script: &mut Unstructured<'_>, config: Draw<Bytes>) -> Result<Entry> {
     Ok(match script.int_in_range(0..=4)? {
         0 => Entry::blank(),
         1 => Entry {
@@ -63,11 +71,12 @@ pub(crate) fn entry(script: &mut Unstructured<'_>, config: Draw<Bytes>) -> Resul
 }
 
 /// Returns the nearest index at which the decoder lets `entries` begin.
-pub(crate) fn decodable(first: LogIndex, entries: &[Entry]) -> LogIndex {
+pub fn decodable(first: LogIndex, entries: &[Entry]) -> LogIndex {
     LogIndex(first.0.clamp(1, u64::MAX - entries.len() as u64))
 }
 
-pub(crate) fn meta(
+/// Draws the description of a snapshot.
+pub fn meta(
     script: &mut Unstructured<'_>,
     stamp: Draw<Stamp>,
     config: Draw<Bytes>,
@@ -80,7 +89,8 @@ pub(crate) fn meta(
     })
 }
 
-pub(crate) fn snapshot_id(script: &mut Unstructured<'_>) -> Result<SnapshotId> {
+/// Draws the id of a snapshot.
+pub fn snapshot_id(script: &mut Unstructured<'_>) -> Result<SnapshotId> {
     Ok(SnapshotId {
         origin: StorageId(script.int_in_range(1..=2)?),
         index: index(script)?,
@@ -88,11 +98,12 @@ pub(crate) fn snapshot_id(script: &mut Unstructured<'_>) -> Result<SnapshotId> {
 }
 
 /// Draws a snapshot with the number of its bytes that have arrived.
-pub(crate) fn staged(script: &mut Unstructured<'_>) -> Result<(SnapshotId, u64)> {
+pub fn staged(script: &mut Unstructured<'_>) -> Result<(SnapshotId, u64)> {
     Ok((snapshot_id(script)?, number(script)?))
 }
 
-pub(crate) fn outcome(script: &mut Unstructured<'_>) -> Result<ForwardOutcome> {
+/// Draws the answer to a forwarded proposal.
+pub fn outcome(script: &mut Unstructured<'_>) -> Result<ForwardOutcome> {
     Ok(match script.int_in_range(0..=2)? {
         0 => ForwardOutcome::Accepted(index(script)?),
         1 => ForwardOutcome::Refused(refusal(script)?),
@@ -101,9 +112,7 @@ pub(crate) fn outcome(script: &mut Unstructured<'_>) -> Result<ForwardOutcome> {
 }
 
 /// Draws the answer to a forwarded read.
-pub(crate) fn read_index(
-    script: &mut Unstructured<'_>,
-) -> Result<Result<LogIndex, ForwardRefusal>> {
+pub fn read_index(script: &mut Unstructured<'_>) -> Result<Result<LogIndex, ForwardRefusal>> {
     Ok(match script.arbitrary()? {
         true => Ok(index(script)?),
         false => Err(refusal(script)?),

@@ -1,18 +1,16 @@
-//! Messages that no correct peer would send.
+//! Draws messages that no correct peer would send, for property tests and for `dev/fuzz`.
 
-use arbitrary::{Result, Unstructured};
 use bytes::Bytes;
-use synod_core::machine::{Output, StorageId, Ticket};
-use synod_core::replicated_log::{Entries, Entry, EntryKind, MemoryLog};
-use synod_core::{Encode, Instant, LogIndex, Machine, NodeId};
+use synod_core::machine::{StorageId, Ticket};
+use synod_core::replicated_log::{Entries, Entry, EntryKind};
+use synod_core::{Encode, LogIndex, NodeId};
 use synod_paxos::Ballot;
-use synod_paxos::log::{
-    Accept, Body, MultiPaxos, ProposalId, SlotRange, SlotSet, SnapshotChunk, Votes,
-};
+use synod_paxos::log::{Accept, Body, ProposalId, SlotRange, SlotSet, SnapshotChunk, Votes};
+use synod_quorum::Quorum;
 
-use super::config;
-use crate::draw::{
-    decodable, few, index, maybe, meta, number, outcome, payload, read_index, round, staged,
+use super::draw::{
+    Result, Unstructured, decodable, few, index, maybe, meta, number, outcome, payload, read_index,
+    round, staged,
 };
 
 pub(super) fn body(script: &mut Unstructured<'_>, of: Ballot) -> Result<Body> {
@@ -206,32 +204,25 @@ fn cover(script: &mut Unstructured<'_>) -> Result<SlotSet> {
 }
 
 pub(super) fn config_bytes(script: &mut Unstructured<'_>) -> Result<Bytes> {
-    // A founder's first state ends with its configuration.
-    let voters = script.int_in_range(1..=4)?;
-    let mut log = MultiPaxos::new(
-        config(voters, 1),
-        MemoryLog::new().restored(0),
-        Instant::START,
-    )
-    .expect("an empty disk is a start");
-    let mut found = None;
-    while let Some(output) = log.poll() {
-        if let Output::Persist(_, records) = output {
-            let state = records.into_iter().next();
-            if let Some(synod_core::replicated_log::LogRecord::State(state)) = state {
-                found = Some(state.slice(45..));
-            }
-        }
+    let founding = founding(script.int_in_range(1..=4)?);
+    match script.int_in_range(0..=3)? {
+        0 => payload(script),
+        1 => Ok(in_epoch(1, &founding)),
+        _ => Ok(founding),
     }
-    match (script.int_in_range(0..=3)?, found) {
-        (0, _) | (_, None) => payload(script),
-        (1, Some(config)) => {
-            // The first change of the voters.
-            let head = [2, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
-            Ok([&head, &config[1..]].concat().into())
-        }
-        (_, Some(config)) => Ok(config),
-    }
+}
+
+/// Returns the first configuration of so many voters, without fast quorums and learners.
+pub(super) fn founding(voters: u64) -> Bytes {
+    let majority = Quorum::majority((1..=voters).map(NodeId)).expect("there are voters");
+    let phase = Bytes::from(majority.encode()).to_bytes();
+    [&[1, 1], &phase[..], &phase, &[0; 5]].concat().into()
+}
+
+/// Returns the same configuration after `epoch` changes of the voters.
+pub(super) fn in_epoch(epoch: u64, founding: &[u8]) -> Bytes {
+    let parts = [&[2], &epoch.to_le_bytes()[..], &[0; 4], &founding[1..]];
+    parts.concat().into()
 }
 
 /// As the decoder lets it through.
