@@ -11,6 +11,7 @@ pub mod draw;
 pub mod explore;
 pub mod formats;
 pub mod hunt;
+pub mod interrupt;
 pub mod invariant;
 pub mod process;
 pub mod recording;
@@ -18,6 +19,7 @@ pub mod records;
 pub mod seeds;
 pub mod settings;
 pub mod storage;
+pub mod texts;
 pub mod transcript;
 #[cfg(feature = "trials")]
 pub mod trials;
