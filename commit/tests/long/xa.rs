@@ -1,5 +1,9 @@
 //! The campaign of the transaction manager, and its planted bugs.
 
+#[path = "../it/xa/log.rs"]
+mod log;
+#[path = "../it/xa/recovery.rs"]
+mod recovery;
 mod register;
 #[path = "../it/xa/simulation.rs"]
 mod simulation;

@@ -18,29 +18,19 @@ fn assert_refused<T>(result: Result<T, impl ToString>, part: &str) {
 fn a_message_beyond_a_limit_is_refused_with_the_rule() {
     let (key, value, payload) = ("k".repeat(512), "v".repeat(8191), vec![0; 1 << 20]);
     assert_eq!(check_message(&key, &payload, &[("n", &value)]), Ok(()));
-    assert_refused(
-        check_message(&(key + "k"), b"", &[]),
-        "1 to 512 bytes, not 513",
-    );
-    assert_refused(check_message("", b"", &[]), "not 0");
-    assert_refused(
-        check_message("a\0", b"", &[]),
-        r#""a\0" must not contain a NUL"#,
-    );
-    assert_refused(
-        check_message("a", &[0; (1 << 20) + 1], &[]),
-        "payload, not 1048577",
-    );
-    assert_refused(
-        check_message("a", b"", &[("nn", &value)]),
-        "headers, not 8193",
-    );
-    assert_refused(
-        check_message("a", b"", &[("n", "v\r\nx: y")]),
-        "control character",
-    );
+    let with_key = |key: &str| check_message(key, b"", &[]);
+    assert_refused(with_key(&(key + "k")), "1 to 512 bytes, not 513");
+    assert_refused(with_key(""), "not 0");
+    assert_refused(with_key("a\0"), r#""a\0" must not contain a NUL"#);
+
+    let too_large = check_message("a", &[0; (1 << 20) + 1], &[]);
+    assert_refused(too_large, "payload, not 1048577");
+
+    let with_header = |name, value: &str| check_message("a", b"", &[(name, value)]);
+    assert_refused(with_header("nn", &value), "headers, not 8193");
+    assert_refused(with_header("n", "v\r\nx: y"), "control character");
     for name in ["", "a:", "a b", "é"] {
-        assert_refused(check_message("a", b"", &[(name, "")]), "visible ASCII");
+        assert_refused(with_header(name, ""), "visible ASCII");
     }
     assert_eq!(check_name("topic", "neue Aufträge"), Ok(()));
     for name in ["a ", "\u{a0}a", "\u{feff}a", "a\nb"] {
@@ -56,10 +46,7 @@ fn a_wrong_setting_is_refused_with_its_value() {
         (config().subscription(""), "subscription"),
         (config().concurrency(0), "concurrency (0)"),
         (config().max_attempts(0), "max_attempts (0)"),
-        (
-            config().poll_interval(Duration::ZERO),
-            "poll_interval (0ns)",
-        ),
+        (config().poll_interval(seconds(0)), "poll_interval (0ns)"),
         (config().send_timeout(Duration::MAX), "and a day"),
         (
             config().claim_ttl(seconds(19)),

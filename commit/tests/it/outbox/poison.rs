@@ -65,13 +65,10 @@ async fn outcomes() -> Vec<(Option<usize>, Vec<String>)> {
 #[tokio::test(start_paused = true)]
 async fn only_a_message_that_ends_its_process_becomes_a_dead_letter() {
     let expected = [(4, &["b!"][..]), (5, &["a!"]), (6, &["b!", "d!"])];
-    let expected = Vec::from_iter(expected.map(|(deaths, dead)| {
-        (
-            Some(deaths),
-            Vec::from_iter(dead.iter().map(ToString::to_string)),
-        )
-    }));
-    assert_eq!(outcomes().await, expected);
+    for ((deaths, dead), expected) in outcomes().await.into_iter().zip(expected) {
+        assert_eq!(deaths, Some(expected.0));
+        assert_eq!(dead, expected.1);
+    }
     for bug in [
         Bug::ExpiriesAreNotCounted,
         Bug::BlamesWholeClaim,

@@ -1,10 +1,9 @@
 //! Relays as tasks of tokio, in virtual time.
 
 use std::collections::BTreeSet;
-use std::future::{pending, poll_fn};
+use std::future::pending;
 use std::panic::resume_unwind;
 use std::sync::{Arc, Mutex};
-use std::task::Poll;
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -15,6 +14,8 @@ use synod_commit::outbox::{
     RelayConfigBuilder, Request, Resolution, Response, SendError, Status, StoreError,
 };
 use synod_testkit::capture::Capture;
+pub(super) use synod_testkit::cluster::ms;
+use synod_testkit::interrupt::ends_within;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
@@ -49,10 +50,6 @@ pub(super) struct Remote {
     pub(super) error: Arc<Mutex<Option<StoreError>>>,
 }
 
-pub(super) const fn ms(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
-
 /// Returns an outbox with messages whose key is their first letter.
 pub(super) fn outbox(payloads: &[&str]) -> MemoryOutbox {
     let outbox = MemoryOutbox::new(TokioClock::new(), 10_000);
@@ -73,12 +70,8 @@ pub(super) fn relay<S: OutboxStore + Clone, F: AsyncFn(Message) -> Sent>(
 fn spawn_receiver(store: &(impl OutboxStore + Clone + 'static), config: RelayConfigBuilder) -> Log {
     let log = Log::default();
     let received = log.clone();
-    tokio::spawn(
-        relay(store, config, async move |message| {
-            received.accept(&message)
-        })
-        .run(),
-    );
+    let accept = async move |message| received.accept(&message);
+    tokio::spawn(relay(store, config, accept).run());
     log
 }
 
@@ -158,32 +151,13 @@ async fn a_failing_message_backs_off_and_delays_only_its_key() {
 
 #[tokio::test(start_paused = true)]
 async fn a_dead_letter_stops_its_key_or_not_and_has_a_way_back() {
+    use AfterDeadLetter::{Continue, StopKey};
     let capture = Capture::start();
     for (policy, resolution, before, after) in [
-        (
-            AfterDeadLetter::StopKey,
-            Resolution::Retry,
-            &["b1"][..],
-            &["a1", "a2"][..],
-        ),
-        (
-            AfterDeadLetter::StopKey,
-            Resolution::Discard,
-            &["b1"],
-            &["a2"],
-        ),
-        (
-            AfterDeadLetter::Continue,
-            Resolution::Retry,
-            &["b1", "a2"],
-            &["a1"],
-        ),
-        (
-            AfterDeadLetter::Continue,
-            Resolution::Discard,
-            &["b1", "a2"],
-            &[],
-        ),
+        (StopKey, Resolution::Retry, &["b1"][..], &["a1", "a2"][..]),
+        (StopKey, Resolution::Discard, &["b1"], &["a2"]),
+        (Continue, Resolution::Retry, &["b1", "a2"], &["a1"]),
+        (Continue, Resolution::Discard, &["b1", "a2"], &[]),
     ] {
         let (outbox, log) = (outbox(&["a1", "a2", "b1"]), Log::default());
         let is_fixed = Mutex::new(false);
@@ -196,11 +170,7 @@ async fn a_dead_letter_stops_its_key_or_not_and_has_a_way_back() {
         });
         let test = async {
             assert_eq!(log.after(100_000).await, before);
-            let dead = outbox
-                .dead_letters("default", None)
-                .await
-                .unwrap()
-                .remove(0);
+            let dead = &outbox.dead_letters("default", None).await.unwrap()[0];
             assert_eq!((&*dead.reason, dead.message.attempt), ("too large", 1));
             *is_fixed.lock().unwrap() = true;
             for existed in [true, false] {
@@ -269,31 +239,17 @@ async fn a_relay_that_is_dropped_at_any_await_loses_nothing() {
             yield_now().await;
             Ok(())
         });
-        let (mut running, mut left) = (Box::pin(first.run()), polls);
-        poll_fn(|cx| {
-            assert!(running.poll_unpin(cx).is_pending());
-            left -= 1;
-            if left == 0 {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
-        })
-        .await;
-        drop(running);
+        assert!(!ends_within(polls, first.run()).await);
         let rest = spawn_receiver(&store, RelayConfig::builder())
             .after(32_000)
             .await;
         let mut all = log.after(0).await;
-        all.extend(
-            rest.iter()
-                .filter(|line| !all.contains(line))
-                .cloned()
-                .collect::<Vec<_>>(),
-        );
+        let new = Vec::from_iter(rest.iter().filter(|line| !all.contains(line)).cloned());
+        all.extend(new);
         assert_eq!(all, ["a1", "a2", "a3"], "{polls}");
         if rest.is_empty() {
-            return assert!(polls > 8);
+            assert!(polls > 8);
+            break;
         }
     }
     capture.assert_lines(&[r#"dropped while needed task="outbox_relay""#]);
@@ -384,10 +340,8 @@ impl Remote {
 impl OutboxStore for Remote {
     async fn exchange(&self, request: &Request) -> Result<Response, StoreError> {
         yield_now().await;
-        let (delay, error) = (
-            *self.delay.lock().unwrap(),
-            self.error.lock().unwrap().clone(),
-        );
+        let delay = *self.delay.lock().unwrap();
+        let error = self.error.lock().unwrap().clone();
         let response = match error {
             Some(error) => Err(error),
             None => self.outbox.exchange(request).await,

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use synod_commit::protocol::{self, Node, Outcome, Reply, Vote};
+use synod_commit::protocol::{self, Node, Outcome, Vote};
 use synod_commit::three_phase::{self, BoundedDelaysNoPartitions, Site};
 use synod_core::NodeId;
 
@@ -76,17 +76,7 @@ impl Case {
                 .for_each(|host| host.vote = Some(Vote::ReadOnly));
         }
         Box::new(move || {
-            let Ok(Reply::Begun(id)) = cluster.call(0, protocol::Command::Begin) else {
-                panic!("earlier transactions have not ended");
-            };
-            for node in &participants {
-                cluster
-                    .call(node.0 as usize, protocol::Command::Join(id))
-                    .unwrap();
-            }
-            cluster
-                .call(0, protocol::Command::Commit(id, participants.clone()))
-                .unwrap();
+            let id = cluster.commit(&participants);
             cluster.wait(Duration::from_millis(1), |_| true);
             take_cost(
                 &mut cluster,

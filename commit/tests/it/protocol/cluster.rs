@@ -4,7 +4,9 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use synod_commit::protocol::{Command, Config, ConfigBuilder, Event, Node, OnePhase, Vote};
+use synod_commit::protocol::{
+    Command, Config, ConfigBuilder, Event, Node, OnePhase, Reply, TransactionId, Vote,
+};
 use synod_core::machine::{Batch, Envelope, Link, LinkId, Output, WriteId};
 use synod_core::{Instant, Machine, NodeId};
 
@@ -151,6 +153,25 @@ impl Cluster<Node> {
     pub(crate) fn found(size: u64, settings: impl Fn(ConfigBuilder) -> ConfigBuilder) -> Self {
         let config = |id| settings(Config::builder(NodeId(id))).build().unwrap();
         Self::new((0..size).map(|id| Node::found(config(id), id, Instant::START)))
+    }
+
+    /// Begins a transaction with work on these nodes.
+    pub(crate) fn work(&mut self, participants: &[NodeId]) -> TransactionId {
+        let Ok(Reply::Begun(id)) = self.call(0, Command::Begin) else {
+            panic!("the coordinator refuses a transaction");
+        };
+        for node in participants {
+            self.call(node.0 as usize, Command::Join(id)).unwrap();
+        }
+        id
+    }
+
+    /// Begins a transaction and its commit. No message has arrived yet.
+    pub(crate) fn commit(&mut self, participants: &[NodeId]) -> TransactionId {
+        let id = self.work(participants);
+        self.call(0, Command::Commit(id, participants.into()))
+            .unwrap();
+        id
     }
 }
 

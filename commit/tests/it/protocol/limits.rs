@@ -9,28 +9,21 @@ use synod_commit::protocol::{
 };
 use synod_core::machine::Rng;
 use synod_core::{Decode, Encode, NodeId};
+use synod_testkit::texts::assert_fails;
 
 use super::support::{BOTH, LONG, Nodes, SECOND, all, none, paxos, two_phase};
 
 #[test]
 fn a_bad_setting_is_refused_with_its_value_and_its_rule() {
     let config = || Config::builder(NodeId(1));
-    let refused = |config: ConfigBuilder, text: &str| {
-        let error = config.build().unwrap_err().to_string();
-        assert!(error.contains(text), "{error}");
-    };
     let (day, acceptors) = (Duration::from_hours(24), |count| (0..count).map(NodeId));
+    let refused = |config: ConfigBuilder, text| assert_fails(config.build(), text);
+    let (zero, max) = (Duration::ZERO, Duration::MAX);
     refused(config().acceptors(acceptors(16)), "at most 15 different");
     refused(config().acceptors([2, 1, 2].map(NodeId)), "[n1, n2, n2]");
-    refused(
-        config().retry_interval(Duration::ZERO),
-        "retry_interval (0ns) must",
-    );
+    refused(config().retry_interval(zero), "retry_interval (0ns) must");
     refused(config().vote_timeout(day + SECOND), "vote_timeout (86401s)");
-    refused(
-        config().transaction_timeout(Duration::MAX),
-        "1 ms and a day",
-    );
+    refused(config().transaction_timeout(max), "1 ms and a day");
     refused(config().max_open(0), "max_open (0) must be between 1 and");
     refused(config().max_open(100_001), "max_open (100001)");
     let widest = config().acceptors(acceptors(15)).max_open(100_000);
@@ -127,10 +120,8 @@ fn a_request_counts_only_from_the_coordinator_and_for_a_participant() {
     for message in [prepare, Message::CommitAlone(id), Message::Abort(id)] {
         nodes.tell(2, 1, message);
     }
-    assert_eq!(
-        [nodes.waiting(1), nodes.waiting(3)],
-        [[Waiting::Work], [Waiting::Work]]
-    );
+    assert_eq!(nodes.waiting(1), [Waiting::Work]);
+    assert_eq!(nodes.waiting(3), [Waiting::Work]);
 }
 
 #[test]

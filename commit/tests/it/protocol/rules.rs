@@ -101,10 +101,8 @@ fn c2_only_earlier_transactions_of_the_own_log_are_presumed_aborted() {
     let mut nodes = two_phase();
     let id = nodes.work(&[]);
     nodes.restart(0, &[]);
-    let (other_log, later) = (
-        TransactionId { log: 9, ..id },
-        TransactionId { start: 3, ..id },
-    );
+    let other_log = TransactionId { log: 9, ..id };
+    let later = TransactionId { start: 3, ..id };
     for asked in [other_log, later, nodes.work(&[]), id] {
         nodes.tell(1, 0, Message::Vote(asked, Vote::Yes));
     }
@@ -134,12 +132,8 @@ fn c4_a_time_out_after_a_yes_only_asks_and_the_status_says_so() {
     nodes.hosts[0].machine = None;
     nodes.wait(LONG, all);
     let questions = nodes.sent_by(1);
-    assert!(
-        questions.len() > 10
-            && questions
-                .iter()
-                .all(|it| *it == Message::Vote(id, Vote::Yes))
-    );
+    let yes = Message::Vote(id, Vote::Yes);
+    assert!(questions.len() > 10 && questions.iter().all(|it| *it == yes));
     let status = nodes.hosts[1].machine.as_ref().unwrap().status(nodes.now);
     let open = Vec::from_iter(
         status

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use synod_commit::protocol::{
-    Command, Config, ConfigBuilder, Decision, Event, Message, Node, Outcome, Record, Reply, Saved,
-    TransactionId, Waiting,
+    Config, ConfigBuilder, Decision, Event, Message, Node, Outcome, Record, Saved, TransactionId,
+    Waiting,
 };
 use synod_core::machine::{Envelope, LinkId};
 use synod_core::{Machine, NodeId};
@@ -41,25 +41,6 @@ pub(super) fn paxos() -> Nodes {
 }
 
 impl Nodes {
-    /// Begins a transaction with work on these nodes.
-    pub(super) fn work(&mut self, participants: &[NodeId]) -> TransactionId {
-        let Ok(Reply::Begun(id)) = self.call(0, Command::Begin) else {
-            panic!("the coordinator refuses a transaction");
-        };
-        for node in participants {
-            self.call(node.0 as usize, Command::Join(id)).unwrap();
-        }
-        id
-    }
-
-    /// Begins a transaction and its commit. No message has arrived yet.
-    pub(super) fn commit(&mut self, participants: &[NodeId]) -> TransactionId {
-        let id = self.work(participants);
-        self.call(0, Command::Commit(id, participants.into()))
-            .unwrap();
-        id
-    }
-
     pub(super) fn restart(&mut self, node: usize, prepared: &[TransactionId]) {
         self.restart_with(node, prepared, |config| config);
     }

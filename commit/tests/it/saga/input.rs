@@ -7,6 +7,7 @@ use synod_commit::TokioClock;
 use synod_commit::saga::Role::{Compensable, Pivot, Retriable, Tcc};
 use synod_commit::saga::*;
 use synod_core::{Decode as _, Encode as _};
+use synod_testkit::texts::{assert_fails, assert_says};
 
 use super::support::*;
 
@@ -45,11 +46,11 @@ fn a_bad_definition_names_the_rule() {
         (one().policy(|p| p.backoff_max = Duration::MAX), "1 day"),
         (one().policy(|p| p.backoff_min = DAY), "must not exceed"),
     ] {
-        assert_says(saga.build().unwrap_err(), rule);
+        assert_fails(saga.build(), rule);
     }
     let long = |steps| Plan::new("s", (0..steps).map(|n| [(format!("{n}"), Tcc)]));
     long(64).unwrap();
-    assert_says(long(65).unwrap_err(), "at most 64 steps");
+    assert_fails(long(65), "at most 64 steps");
 }
 
 #[tokio::test(start_paused = true)]
@@ -57,18 +58,18 @@ async fn bad_settings_and_arguments_name_the_rule() {
     let Harness { store, sagas, .. } = Harness::new();
     let saga = shaped(&[&[Tcc]]).build().unwrap();
     let twice = open(store.clone(), TokioClock::new(), [&saga, &saga]);
-    assert_says(twice.unwrap_err(), "s(a) must be defined only once");
+    assert_fails(twice, "s(a) must be defined only once");
     let mut config = Config::default();
     config.concurrency = 0;
     let idle = open_with(store, TokioClock::new(), [], config);
-    assert_says(idle.unwrap_err(), "concurrency (0)");
+    assert_fails(idle, "concurrency (0)");
 
     for id in ["", " id", "id ", "a\nb", &"é".repeat(101)] {
         let error = sagas.start(&saga, id, "").await.unwrap_err().to_string();
         assert!(error.contains("1 to 200 bytes") && !error.contains('\n'));
     }
     let large = sagas.start(&saga, "id", vec![0; MAX_INPUT_BYTES + 1]).await;
-    assert_says(large.unwrap_err(), "65537 bytes, the limit is 65536");
+    assert_fails(large, "65537 bytes, the limit is 65536");
     assert_eq!(sagas.list(None).await, Ok(Vec::new()));
 }
 
@@ -117,12 +118,11 @@ fn sample() -> Instance {
 #[test]
 fn the_stored_form_is_pinned() {
     let bytes = sample().to_bytes();
-    let hex = String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
     let golden = "010100000073040000000100000001000000610004000000010000006201010000006301010000006401010000006501\
         010000000100000066020100000001000000670302000000696402000000696e02010100000072000000000000030000\
         0000000000010001000000020101000000750100010000000301010000006e0100010000000100000000000000000000\
         0000000000000001030000007768790100000005000000000000000700000061626f7274656403000000776879";
-    assert_eq!(hex, golden);
+    assert_eq!(synod_testkit::formats::hex(&bytes), golden);
     assert_eq!(Instance::decode_all(bytes), Ok(sample()));
     assert_eq!(sample().plan().fingerprint(), 11_718_537_567_276_632_654);
 }

@@ -7,17 +7,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, join_all};
+use futures::future::join_all;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use synod_commit::TokioClock;
 use synod_commit::saga::Role::{Compensable, Retriable};
 use synod_commit::saga::*;
+use synod_testkit::texts::{assert_fails, assert_says};
 use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::support::*;
 
-const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// Notes the end of a call.
@@ -49,8 +49,7 @@ impl Harness {
     async fn slow_runner(&self, hook: impl Hook) -> Runner {
         let saga = slow(&[&[Retriable]], &self.calls);
         self.sagas.start(&saga, "id", "").await.unwrap();
-        let store = Hooked(self.store.clone(), hook);
-        open(store, TokioClock::new(), [&saga]).unwrap().1
+        self.open(hook, &[&saga]).1
     }
 
     async fn is_running(&self) -> bool {
@@ -96,15 +95,11 @@ struct Cut(Arc<AtomicBool>);
 
 #[async_trait::async_trait]
 impl Hook for Cut {
-    async fn around<T: Send>(
-        &self,
-        _: &'static str,
-        request: BoxFuture<'_, Result<T, Error>>,
-    ) -> Result<T, Error> {
+    async fn before(&self, _: &'static str) -> Result<(), Error> {
         if self.0.load(Ordering::Relaxed) {
             return pending().await;
         }
-        request.await
+        Ok(())
     }
 }
 
@@ -142,16 +137,14 @@ async fn a_renewal_that_is_answered_after_a_pause_revives_no_call() {
 #[tokio::test(start_paused = true)]
 async fn an_operator_cannot_repeat_a_running_call() {
     let harness = Harness::new();
-    let (sagas, saga) = (
-        &harness.sagas,
-        slow(&[&[Retriable, Retriable]], &harness.calls),
-    );
+    let sagas = &harness.sagas;
+    let saga = slow(&[&[Retriable, Retriable]], &harness.calls);
     sagas.start(&saga, "id", "").await.unwrap();
     let runner = tokio::spawn(harness.runner(&saga).run());
     sleep(60 * SECOND).await;
-    assert_says(sagas.retry("id", "").await.unwrap_err(), "twice at once");
+    assert_fails(sagas.retry("id", "").await, "twice at once");
     let resolved = sagas.resolve("id", "a", Resolution::Done(Bytes::new()), "");
-    assert_says(resolved.await.unwrap_err(), "twice at once");
+    assert_fails(resolved.await, "twice at once");
     runner.abort();
     sleep(11 * SECOND).await;
     sagas.retry("id", "").await.unwrap();
@@ -162,13 +155,9 @@ struct WithoutRenewals;
 
 #[async_trait::async_trait]
 impl Hook for WithoutRenewals {
-    async fn around<T: Send>(
-        &self,
-        method: &'static str,
-        request: BoxFuture<'_, Result<T, Error>>,
-    ) -> Result<T, Error> {
+    async fn before(&self, method: &'static str) -> Result<(), Error> {
         assert_ne!(method, "renew");
-        request.await
+        Ok(())
     }
 
     fn can_renew(&self) -> bool {
@@ -203,13 +192,9 @@ async fn a_notification_finds_its_saga_and_one_that_commits_just_after_it() {
     let saga = harness.script(&[&[Retriable]], "").build().unwrap();
     let mut config = Config::default();
     config.poll_interval = 32 * SECOND;
-    let store = Hooked(harness.store.clone(), Notifying);
-    tokio::spawn(
-        open_with(store, TokioClock::new(), [&saga], config)
-            .unwrap()
-            .1
-            .run(),
-    );
+    let store = Hooked(harness.store.clone(), Box::new(Notifying));
+    let (_, runner) = open_with(store, TokioClock::new(), [&saga], config).unwrap();
+    tokio::spawn(runner.run());
     sleep(SECOND / 2).await;
     for (id, wait) in [("notifying", SECOND), ("overlapping", 2 * SECOND)] {
         harness.sagas.start(&saga, id, "").await.unwrap();
@@ -224,16 +209,12 @@ struct Serial(Mutex<()>);
 
 #[async_trait::async_trait]
 impl Hook for Serial {
-    async fn around<T: Send>(
-        &self,
-        method: &'static str,
-        request: BoxFuture<'_, Result<T, Error>>,
-    ) -> Result<T, Error> {
+    async fn before(&self, method: &'static str) -> Result<(), Error> {
         if !["claim", "renew"].contains(&method) {
             let _connection = self.0.lock().await;
             sleep(SECOND / 10).await;
         }
-        request.await
+        Ok(())
     }
 }
 
@@ -241,10 +222,8 @@ impl Hook for Serial {
 async fn a_backlog_on_slow_commits_fails_no_start_and_fences_no_runner() {
     let harness = Harness::new();
     let saga = harness.script(&[&[Compensable]], "").build().unwrap();
-    let store = Hooked(harness.store.clone(), Serial::default());
-    let (sagas, runner) = open(store, TokioClock::new(), [&saga]).unwrap();
-    let events = harness.events.clone();
-    tokio::spawn(runner.on_event(move |event| events.push(event)).run());
+    let (sagas, runner) = harness.open(Serial::default(), &[&saga]);
+    tokio::spawn(runner.run());
     let start = async |id: u32| sagas.start(&saga, &id.to_string(), "").await.unwrap();
     join_all((0..300).map(start)).await;
     sleep(60 * SECOND).await;
@@ -258,22 +237,17 @@ struct FullPool;
 
 #[async_trait::async_trait]
 impl Hook for FullPool {
-    async fn around<T: Send>(
-        &self,
-        method: &'static str,
-        request: BoxFuture<'_, Result<T, Error>>,
-    ) -> Result<T, Error> {
+    async fn before(&self, method: &'static str) -> Result<(), Error> {
         if method != "claim" {
             return pending().await;
         }
-        request.await
+        Ok(())
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_queue_before_a_silent_pool_ends() {
-    let store = Hooked(Harness::new().store, FullPool);
-    let (sagas, runner) = open(store, TokioClock::new(), []).unwrap();
+    let (sagas, runner) = Harness::new().open(FullPool, &[]);
     tokio::spawn(runner.run());
     let (began, plan) = (Instant::now(), plan(&[&[Retriable]]));
     let answers = join_all((0..200).map(|_| sagas.start(&plan, "id", ""))).await;
@@ -284,12 +258,11 @@ async fn a_queue_before_a_silent_pool_ends() {
 
 #[tokio::test(start_paused = true)]
 async fn a_wait_keeps_its_limit_behind_a_backlog() {
-    let store = Hooked(Harness::new().store, Serial::default());
-    let (sagas, _) = open(store, TokioClock::new(), []).unwrap();
+    let (sagas, _) = Harness::new().open(Serial::default(), &[]);
     let backlog = join_all((0..200).map(|_| sagas.list(None)));
     let wait = timeout(12 * SECOND, sagas.wait("id", SECOND));
     let (_, waited) = futures::future::join(backlog, wait).await;
-    assert_says(waited.unwrap().unwrap_err(), "backlog");
+    assert_fails(waited.unwrap(), "backlog");
 }
 
 #[tokio::test(start_paused = true)]

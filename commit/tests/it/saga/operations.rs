@@ -4,19 +4,18 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, FutureExt as _};
+use futures::future::FutureExt as _;
 use synod_commit::TokioClock;
 use synod_commit::saga::Role::{Compensable, Pivot, Retriable};
 use synod_commit::saga::store::{Change, SagaStore as _, State};
 use synod_commit::saga::*;
 use synod_testkit::capture::Capture;
+use synod_testkit::texts::{assert_fails, assert_says};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::support::*;
 
-const SECOND: Duration = Duration::from_secs(1);
 const ONE: &[&[Role]] = &[&[Compensable]];
-const TWO: &[&[Role]] = &[&[Compensable], &[Compensable]];
 const PIVOT: &[&[Role]] = &[&[Compensable], &[Pivot], &[Retriable]];
 
 #[tokio::test(start_paused = true)]
@@ -84,7 +83,7 @@ async fn c6_a_failing_compensation_is_parked_until_an_operator_acts() {
         ("b", Resolution::Confirmed),
         ("c", Resolution::Compensated),
     ] {
-        assert_says(resolve(step, wrong).await.unwrap_err(), why);
+        assert_fails(resolve(step, wrong).await, why);
     }
     resolve("b", Resolution::Compensated).await.unwrap();
     resolve("b", Resolution::Compensated).await.unwrap_err();
@@ -97,7 +96,7 @@ async fn c6_a_failing_compensation_is_parked_until_an_operator_acts() {
     };
     assert!(retry.age >= DAY && retry.note == "the service is back");
     assert_eq!(resolution.change, "resolved the compensation of b as done");
-    assert_says(sagas.retry("id", "").await.unwrap_err(), "compensated");
+    assert_fails(sagas.retry("id", "").await, "compensated");
     capture.assert_lines(&[r#"kind="parked""#]);
 }
 
@@ -114,16 +113,14 @@ async fn parked_sagas_are_retried_and_resolved_in_bulk() {
 
     let retried = sagas.retry_parked(|saga| saga.id.starts_with("24"), "back");
     let retried = retried.await.unwrap();
-    assert_eq!(
-        (retried.len(), &retried[0]),
-        (10, &("240\"".into(), Ok(())))
-    );
+    assert_eq!(retried.len(), 10);
+    assert_eq!(&retried[0], &("240\"".into(), Ok(())));
     let resolve = |step, result: Vec<u8>| {
         sagas.resolve_parked(|_| true, step, Resolution::Done(result.into()), "by hand")
     };
     assert_eq!(resolve("a", Vec::new()).await, Ok(Vec::new()));
     let refused = resolve("c", vec![0; MAX_RESULT_BYTES + 1]).await.unwrap();
-    assert_says(refused[0].1.clone().unwrap_err(), "the limit is");
+    assert_fails(refused[0].1.clone(), "the limit is");
     let resolved = resolve("c", Vec::new()).await.unwrap();
     assert_eq!(resolved.iter().filter(|saga| saga.1.is_ok()).count(), 140);
     assert_eq!(sagas.list(None).await.unwrap().len(), 11);
@@ -140,10 +137,7 @@ async fn a_bulk_edit_spares_a_saga_that_has_continued_since_its_listing() {
     let resolved = harness
         .sagas
         .resolve_parked(select, "c", Resolution::Done(Bytes::new()), "");
-    assert_says(
-        resolved.await.unwrap().remove(0).1.unwrap_err(),
-        "since its selection",
-    );
+    assert_fails(resolved.await.unwrap().remove(0).1, "since its selection");
 }
 
 #[tokio::test(start_paused = true)]
@@ -153,7 +147,7 @@ async fn a_bulk_edit_spares_a_parked_saga_that_is_no_longer_selected() {
     let calls = AtomicI32::new(0);
     let select = |_: &Status| calls.fetch_add(1, Ordering::Relaxed) == 0;
     let mut retried = harness.sagas.retry_parked(select, "").await.unwrap();
-    assert_says(retried.remove(0).1.unwrap_err(), "since its selection");
+    assert_fails(retried.remove(0).1, "since its selection");
 }
 
 #[tokio::test(start_paused = true)]
@@ -165,16 +159,17 @@ async fn an_operator_corrects_a_manual_result_while_the_saga_is_parked() {
             ("c", Some(result)) if result == "7" => Ok(Bytes::new()),
             _ => Err("broken".into()),
         })
+        .policy(|policy| policy.attempts_before_parking = 3)
     };
     let done = |result: &'static str| Resolution::Done(result.into());
     let resolve = |step, result| harness.sagas.resolve("id", step, done(result), "");
     harness.run(saga()).await.unwrap_err();
     resolve("b", "{oops").await.unwrap();
-    assert_says(resolve("b", "7").await.unwrap_err(), "cannot resolve");
+    assert_fails(resolve("b", "7").await, "cannot resolve");
     harness.run(saga()).await.unwrap_err();
     // Neither a participant's result nor a repeated command changes the saga.
     for (step, result) in [("a", "7"), ("b", "{oops")] {
-        assert_says(resolve(step, result).await.unwrap_err(), "cannot resolve");
+        assert_fails(resolve(step, result).await, "cannot resolve");
     }
     resolve("b", "7").await.unwrap();
     assert_eq!(harness.run(saga()).await, Ok(Outcome::Completed));
@@ -206,7 +201,7 @@ async fn an_operator_decides_an_unknown_pivot() {
         let (sagas, saga) = (&harness.sagas, || harness.script(PIVOT, "b?"));
         harness.run(saga()).await.unwrap_err();
         harness.calls.take();
-        assert_says(sagas.abort("id", "").await.unwrap_err(), "no return");
+        assert_fails(sagas.abort("id", "").await, "no return");
         let resolved = sagas.resolve("id", "b", resolution, "asked the bank");
         resolved.await.unwrap();
         assert_eq!(harness.run(saga()).await, outcome);
@@ -219,7 +214,7 @@ async fn a_step_after_the_pivot_cannot_be_resolved_as_refused() {
     let harness = Harness::new();
     harness.run(harness.script(PIVOT, "c!")).await.unwrap_err();
     let resolved = harness.sagas.resolve("id", "c", Resolution::Refused, "");
-    assert_says(resolved.await.unwrap_err(), "not a pivot");
+    assert_fails(resolved.await, "not a pivot");
 }
 
 #[tokio::test(start_paused = true)]
@@ -286,7 +281,7 @@ async fn lists_have_pages_and_a_purge_has_no_limit() {
     assert_eq!(sagas.purge(SECOND).await, Ok(0));
     sleep(SECOND).await;
     for earlier_batches in [0, 1] {
-        let store = Hooked(store.clone(), FailsAfter(earlier_batches.into()));
+        let store = Hooked(store.clone(), Box::new(FailsAfter(earlier_batches.into())));
         let (failing, _) = open(store, TokioClock::new(), []).unwrap();
         let error = failing.purge(SECOND).await.unwrap_err();
         assert_eq!(error.may_have_effect(), earlier_batches > 0, "{error}");
@@ -313,14 +308,10 @@ struct FailsAfter(AtomicI32);
 
 #[async_trait::async_trait]
 impl Hook for FailsAfter {
-    async fn around<T: Send>(
-        &self,
-        _: &'static str,
-        request: BoxFuture<'_, Result<T, Error>>,
-    ) -> Result<T, Error> {
+    async fn before(&self, _: &'static str) -> Result<(), Error> {
         match self.0.fetch_sub(1, Ordering::Relaxed) {
             0 => Err(Error::Unavailable("down".into())),
-            _ => request.await,
+            _ => Ok(()),
         }
     }
 }
@@ -328,8 +319,7 @@ impl Hook for FailsAfter {
 #[tokio::test(start_paused = true)]
 async fn a_runner_reports_an_outage_and_its_drop() {
     let capture = Capture::start();
-    let store = Hooked(Harness::new().store, FailsAfter(0.into()));
-    let (_, runner) = open(store, TokioClock::new(), []).unwrap();
+    let (_, runner) = Harness::new().open(FailsAfter(0.into()), &[]);
     timeout(SECOND, runner.run()).await.unwrap_err();
     capture.assert_outage("saga_runner");
     capture.assert_lines(&[r#"dropped while needed task="saga_runner""#]);
@@ -339,14 +329,12 @@ async fn a_runner_reports_an_outage_and_its_drop() {
 async fn every_wait_on_a_silent_store_ends() {
     let harness = Harness::new();
     let saga = harness.script(ONE, "").build().unwrap();
-    let store = Hooked(harness.store.clone(), Slow(DAY));
-    let (sagas, runner) = open(store, TokioClock::new(), [&saga]).unwrap();
-    let (began, events) = (Instant::now(), harness.events.clone());
+    let (sagas, runner) = harness.open(Slow(DAY), &[&saga]);
+    let began = Instant::now();
     let started = sagas.start(&saga, "id", "").await;
     assert!(matches!(started, Err(Error::Unknown(_))));
     let waited = sagas.wait("id", 7 * SECOND).await;
     assert!(matches!(waited, Err(Error::Unavailable(_))));
-    let runner = runner.on_event(move |event| events.push(event));
     runner.run_until(sleep(SECOND)).await;
     assert_says(harness.events.take(), "no answer within 5s");
     assert!(began.elapsed() < 30 * SECOND);
@@ -357,8 +345,7 @@ async fn every_wait_on_a_silent_store_ends() {
 async fn a_handle_can_be_dropped_at_each_await() {
     for awaits in 0.. {
         let harness = Harness::new();
-        let store = Hooked(harness.store.clone(), Slow(SECOND));
-        let (slow, _) = open(store, TokioClock::new(), []).unwrap();
+        let (slow, _) = harness.open(Slow(SECOND), &[]);
         let work = |sagas: Sagas| async move {
             sagas.start(&plan(TWO), "id", "input").await.unwrap();
             let done = Resolution::Done(Bytes::new());

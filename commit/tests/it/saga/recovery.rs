@@ -10,13 +10,12 @@ use synod_commit::saga::Role::{Compensable, Pivot, Retriable, Tcc};
 use synod_commit::saga::barrier::{State, Verdict};
 use synod_commit::saga::*;
 use synod_testkit::capture::Capture;
+use synod_testkit::texts::assert_says;
 use tokio::sync::Barrier;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::support::*;
 
-const SECOND: Duration = Duration::from_secs(1);
-const TWO: &[&[Role]] = &[&[Compensable], &[Compensable]];
 const ALL: &[&[Role]] = &[&[Compensable], &[Tcc, Compensable], &[Pivot], &[Retriable]];
 
 #[tokio::test(start_paused = true)]
@@ -194,8 +193,7 @@ async fn forced_writes_and_calls_for_each_saga() {
         ] {
             let (harness, requests) = (Harness::new(), Log::default());
             let saga = harness.script(groups, script).build().unwrap();
-            let store = Hooked(harness.store.clone(), requests.clone());
-            let (sagas, runner) = open(store, TokioClock::new(), [&saga]).unwrap();
+            let (sagas, runner) = harness.open(requests.clone(), &[&saga]);
             sagas.start(&saga, "id", "").await.unwrap();
             runner.run_until(sleep(SECOND / 4)).await;
             harness.sagas.wait("id", Duration::ZERO).await.unwrap();

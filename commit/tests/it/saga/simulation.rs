@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, Either, select};
+use futures::future::{Either, select};
 use synod_commit::TokioClock;
 use synod_commit::saga::Role::{Compensable, Pivot, Retriable, Tcc};
 use synod_commit::saga::planted::Bug;
@@ -21,7 +21,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use super::participants::{FLAWS, Flaw, Participants, assert_found};
-use super::support::{Answer, Hook, Hooked, define_with, label};
+use super::support::{Answer, Hook, Hooked, SECOND, define_with, label};
 
 const SHAPES: [&[&[Role]]; 4] = [
     &[&[Compensable], &[Compensable, Tcc], &[Pivot], &[Retriable]],
@@ -29,7 +29,6 @@ const SHAPES: [&[&[Role]]; 4] = [
     &[&[Compensable], &[Tcc], &[Retriable, Retriable]],
     &[&[Pivot], &[Retriable]],
 ];
-const SECOND: Duration = Duration::from_secs(1);
 const MAX_DELAY_MILLIS: u64 = 8_000;
 
 struct World {
@@ -155,7 +154,7 @@ impl Process {
         (config.poll_interval, config.store_timeout) = (SECOND, SECOND / 2);
         config.concurrency = 2;
         loop {
-            let store = Hooked(store.clone(), self.clone());
+            let store = Hooked(store.clone(), Box::new(self.clone()));
             let (_, runner) = open_with(store, TokioClock::new(), [&saga], config.clone()).unwrap();
             let observer = self.clone();
             let runner = runner.on_event(move |event| {
@@ -207,25 +206,23 @@ impl Process {
 
 #[async_trait::async_trait]
 impl Hook for Process {
-    async fn around<T: Send>(
-        &self,
-        method: &'static str,
-        request: BoxFuture<'_, Result<T, Error>>,
-    ) -> Result<T, Error> {
+    async fn before(&self, method: &'static str) -> Result<(), Error> {
         if method == "renew" {
             self.world().coverage.insert("renewal");
         }
         if Instant::now() < *self.cut_until.lock().unwrap() || self.has("lost request") {
             return Err(Error::Unavailable("refused".into()));
         }
-        let answer = request.await;
+        Ok(())
+    }
+
+    async fn after(&self) {
         if self.has("slow store") {
             sleep(self.delay() / 8).await;
             if self.has("partition") {
                 *self.cut_until.lock().unwrap() = Instant::now() + self.delay() / 2;
             }
         }
-        answer
     }
 
     fn can_renew(&self) -> bool {

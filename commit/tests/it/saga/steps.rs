@@ -1,14 +1,11 @@
 //! The policies and the typed values of steps.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use synod_commit::saga::*;
+use synod_testkit::texts::{assert_fails, assert_says};
 use tokio::time::Instant;
 
 use super::support::*;
-
-const SECOND: Duration = Duration::from_secs(1);
 
 async fn undo<C>(_: C, _: Call) -> Result<(), StepError> {
     Ok(())
@@ -74,10 +71,7 @@ async fn inputs_and_results_are_typed() {
     }
     async fn ship((): (), call: Call) -> Result<u32, StepError> {
         let order: Order = call.result_as("reserve")?.ok_or("no reservation")?;
-        assert_says(
-            call.result_as::<u32>("reserve").unwrap_err(),
-            "result of \"reserve\"",
-        );
+        assert_fails(call.result_as::<u32>("reserve"), "result of \"reserve\"");
         Ok(order.books)
     }
     let saga = Saga::builder("s", ())

@@ -14,6 +14,9 @@ use tokio::time::sleep;
 
 pub(super) type Answer = Result<Bytes, StepError>;
 
+pub(super) const SECOND: Duration = Duration::from_secs(1);
+pub(super) const TWO: &[&[Role]] = &[&[Role::Compensable], &[Role::Compensable]];
+
 /// Longer than any saga of a test takes.
 pub(super) const DAY: Duration = Duration::from_secs(86_400);
 
@@ -58,22 +61,16 @@ pub(super) fn label(call: &Call) -> String {
     ["", "-", "+"][call.phase() as usize].to_owned() + call.step()
 }
 
-#[track_caller]
-pub(super) fn assert_says(text: impl ToString, part: &str) {
-    let text = text.to_string();
-    assert!(text.contains(part), "{text}");
-}
-
 /// Code around each request to a store.
 #[async_trait::async_trait]
 pub(super) trait Hook: Send + Sync + 'static {
-    async fn around<T: Send>(
-        &self,
-        _method: &'static str,
-        request: BoxFuture<'_, Result<T, Error>>,
-    ) -> Result<T, Error> {
-        request.await
+    /// Delays a request, or refuses it.
+    async fn before(&self, _method: &'static str) -> Result<(), Error> {
+        Ok(())
     }
+
+    /// Delays an answer.
+    async fn after(&self) {}
 
     fn can_renew(&self) -> bool {
         true
@@ -94,39 +91,51 @@ pub(super) trait Hook: Send + Sync + 'static {
     }
 }
 
-#[derive(Clone)]
-pub(super) struct Hooked<H>(pub(super) MemoryStore, pub(super) H);
+pub(super) struct Hooked(pub(super) MemoryStore, pub(super) Box<dyn Hook>);
+
+impl Hooked {
+    async fn around<T>(
+        &self,
+        method: &'static str,
+        request: BoxFuture<'_, Result<T, Error>>,
+    ) -> Result<T, Error> {
+        self.1.before(method).await?;
+        let answer = request.await;
+        self.1.after().await;
+        answer
+    }
+}
 
 #[async_trait::async_trait]
-impl<H: Hook> SagaStore for Hooked<H> {
+impl SagaStore for Hooked {
     async fn insert(&self, saga: &NewSaga) -> Result<bool, Error> {
-        self.1.around("insert", self.0.insert(saga)).await
+        self.around("insert", self.0.insert(saga)).await
     }
 
     async fn read(&self, id: &str) -> Result<Option<Row>, Error> {
-        self.1.around("read", self.0.read(id)).await
+        self.around("read", self.0.read(id)).await
     }
 
     async fn claim(&self, plans: &[u64], limit: usize, lease: Duration) -> Result<Vec<Row>, Error> {
         let request = self.0.claim(plans, limit, lease);
-        self.1.around("claim", request).await
+        self.around("claim", request).await
     }
 
     async fn update(&self, id: &str, version: u64, change: &Change) -> Result<Option<u64>, Error> {
         let request = self.1.update(&self.0, id, version, change);
-        self.1.around("update", request).await
+        self.around("update", request).await
     }
 
     async fn list(&self, idle: Duration, after: &str, limit: usize) -> Result<Vec<Row>, Error> {
-        self.1.around("list", self.0.list(idle, after, limit)).await
+        self.around("list", self.0.list(idle, after, limit)).await
     }
 
     async fn purge(&self, idle: Duration, limit: usize) -> Result<usize, Error> {
-        self.1.around("purge", self.0.purge(idle, limit)).await
+        self.around("purge", self.0.purge(idle, limit)).await
     }
 
     async fn oldest(&self, idle: Duration) -> Result<Duration, Error> {
-        self.1.around("oldest", self.0.oldest(idle)).await
+        self.around("oldest", self.0.oldest(idle)).await
     }
 
     fn can_renew(&self) -> bool {
@@ -134,7 +143,7 @@ impl<H: Hook> SagaStore for Hooked<H> {
     }
 
     async fn renew(&self, rows: &[(&str, u64)], lease: Duration) -> Result<Vec<bool>, Error> {
-        self.1.around("renew", self.0.renew(rows, lease)).await
+        self.around("renew", self.0.renew(rows, lease)).await
     }
 
     fn notifications(&self) -> BoxStream<'static, ()> {
@@ -147,13 +156,12 @@ pub(super) struct Slow(pub(super) Duration);
 
 #[async_trait::async_trait]
 impl Hook for Slow {
-    async fn around<T: Send>(
-        &self,
-        _: &'static str,
-        request: BoxFuture<'_, Result<T, Error>>,
-    ) -> Result<T, Error> {
+    async fn before(&self, _: &'static str) -> Result<(), Error> {
+        sleep(self.0).map(Ok).await
+    }
+
+    async fn after(&self) {
         sleep(self.0).await;
-        request.then(|answer| sleep(self.0).map(|()| answer)).await
     }
 }
 
@@ -173,13 +181,9 @@ impl Log {
 
 #[async_trait::async_trait]
 impl Hook for Log {
-    async fn around<T: Send>(
-        &self,
-        method: &'static str,
-        request: BoxFuture<'_, Result<T, Error>>,
-    ) -> Result<T, Error> {
+    async fn before(&self, method: &'static str) -> Result<(), Error> {
         self.push(method);
-        request.await
+        Ok(())
     }
 }
 
@@ -223,10 +227,16 @@ impl Harness {
         saga.policy(|p| (p.attempts_before_abort, p.attempts_before_parking) = (2, 3))
     }
 
-    pub(super) fn runner(&self, saga: &Saga) -> Runner {
-        let (_, runner) = open(self.store.clone(), TokioClock::new(), [saga]).unwrap();
+    /// Opens the store through a hook.
+    pub(super) fn open(&self, hook: impl Hook, sagas: &[&Saga]) -> (Sagas, Runner) {
+        let store = Hooked(self.store.clone(), Box::new(hook));
+        let (sagas, runner) = open(store, TokioClock::new(), sagas.iter().copied()).unwrap();
         let events = self.events.clone();
-        runner.on_event(move |event| events.push(event))
+        (sagas, runner.on_event(move |event| events.push(event)))
+    }
+
+    pub(super) fn runner(&self, saga: &Saga) -> Runner {
+        self.open(Log::default(), &[saga]).1
     }
 
     /// Starts the saga `id` unless it exists, and a runner.

@@ -4,15 +4,14 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use synod_commit::TokioClock;
-use synod_commit::xa::{Answer, BranchState, Decision, Manager, Outcome, Party};
+use synod_commit::xa::{Answer, BranchState, Decision, Manager, Party};
 use synod_lock::LockStore as _;
 use synod_testkit::capture::Capture;
+use synod_testkit::texts::{assert_fails, assert_says};
 use tokio::time::sleep;
 
 use super::recovery::half_committed;
-use super::site::{
-    Fault, Process, RECOVERY, SECOND, Server, Site, assert_rolled_back, assert_says,
-};
+use super::site::{Fault, Process, RECOVERY, SECOND, Server, Site, assert_rolled_back};
 
 /// Returns a deployment with a copy of the log, a ledger of its own, and the stock of the original.
 async fn staging(site: &Site, manager: &Manager) -> Site {
@@ -26,20 +25,10 @@ async fn staging(site: &Site, manager: &Manager) -> Site {
     copy
 }
 
-/// Commits "a" in the ledger, and returns when the stock would finish its branch again.
-async fn commit_half(site: &Site, manager: &Manager) {
-    site.servers[1].fail("finish", Fault::Down);
-    assert_eq!(site.write(manager, "a").await, Outcome::Committed(()));
-    site.servers[1].heal();
-}
-
 async fn incidents(manager: &Manager) -> Vec<String> {
     let seats = manager.status().await.seats.into_iter();
-    Vec::from_iter(
-        seats
-            .flat_map(|seat| seat.incidents)
-            .map(|incident| incident.text),
-    )
+    let incidents = seats.flat_map(|seat| seat.incidents);
+    incidents.map(|incident| incident.text).collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -50,15 +39,17 @@ async fn a_copy_of_the_log_touches_no_branch_of_the_original() {
         let copy = staging(&site, &production.manager).await;
         // The copy passes the original in its number of starts.
         for _ in 0..3 {
-            Process::start(copy.builder().seat(0)).await.unwrap();
+            Process::start(copy.builder().seat(0)).await;
         }
-        let staging = Process::start(copy.builder().seat(0)).await.unwrap();
+        let staging = Process::start(copy.builder().seat(0)).await;
         sleep(10 * SECOND).await;
         if is_restarted {
             production.stop().await;
             production = site.start().await;
         }
-        commit_half(&site, &production.manager).await;
+        site.servers[1].fail("finish", Fault::Down);
+        site.commit(&production, "a").await;
+        site.servers[1].heal();
         drop(production);
         sleep(RECOVERY).await;
         assert_eq!(
@@ -78,16 +69,12 @@ async fn a_copy_of_the_log_touches_no_branch_of_the_original() {
 #[tokio::test(start_paused = true)]
 async fn the_passing_branches_of_another_deployment_are_no_incidents() {
     let capture = Capture::start();
-    let site = Site::new(1).await;
-    let production = site.start().await;
+    let (site, production) = Site::with_process().await;
     let copy = staging(&site, &production.manager).await;
     sleep(10 * SECOND).await;
     let _staging = copy.start().await;
     site.servers[1].fail("finish", Fault::Late(6));
-    assert_eq!(
-        site.write(&production.manager, "a").await,
-        Outcome::Committed(())
-    );
+    site.commit(&production, "a").await;
     sleep(RECOVERY).await;
     assert_eq!(capture.count("orphan"), 0);
 }
@@ -95,31 +82,27 @@ async fn the_passing_branches_of_another_deployment_are_no_incidents() {
 #[tokio::test(start_paused = true)]
 async fn an_abort_is_presumed_after_any_number_of_starts() {
     for (away, knows_stock) in [("all", true), ("finish", true), ("finish", false)] {
-        let site = Site::new(1).await;
-        let process = site.start().await;
+        let (site, process) = Site::with_process().await;
         site.servers[1].set_rule(|request| match request {
             "prepare" => Some(Fault::ReplyLost),
             _ => (request == "finish").then_some(Fault::Down),
         });
-        assert!(matches!(
-            site.write(&process.manager, "a").await,
-            Outcome::RolledBack(_)
-        ));
+        assert_rolled_back(site.write(&process.manager, "a").await, "ReplyLost");
         drop(process);
         site.servers[1].fail(away, Fault::Down);
         for _ in 0..20 {
-            let without_stock = site.log("orders").party(&site.parties[0]);
+            let without_stock = site.only(0);
             let builder = if knows_stock {
                 site.builder()
             } else {
                 without_stock
             };
-            let _crashing = Process::start(builder.seat(0)).await.unwrap();
+            let _crashing = Process::start(builder.seat(0)).await;
             sleep(SECOND / 10).await;
         }
         assert_eq!(site.prepared().await.len(), 1);
         site.servers[1].heal();
-        let _process = Process::start(site.builder().seat(0)).await.unwrap();
+        let _process = Process::start(site.builder().seat(0)).await;
         sleep(SECOND).await;
         assert_eq!(site.prepared().await, [], "{away}");
     }
@@ -131,11 +114,8 @@ async fn a_seat_does_not_grow_with_its_starts_and_commits() {
     let mut sizes = Vec::new();
     for key in 0..20 {
         let process = site.start().await;
-        let log = process.manager.begin().unwrap().id().log;
-        assert_eq!(
-            site.write(&process.manager, &key.to_string()).await,
-            Outcome::Committed(())
-        );
+        let log = process.next_id().log;
+        site.commit(&process, &key.to_string()).await;
         process.stop().await;
         let seat = site.stores[0]
             .read(&format!("xa/orders/{log:016x}/0"))
@@ -147,20 +127,13 @@ async fn a_seat_does_not_grow_with_its_starts_and_commits() {
 
 #[tokio::test(start_paused = true)]
 async fn a_branch_that_has_vanished_after_a_crash_is_proved_or_reported() {
+    let split =
+        "the decision was commit, but the branch of stock was rolled back without the manager";
+    let unproven = "stock has ended its branch, and cannot prove the commit";
     for (by_hand, can_prove, expected) in [
         (Decision::Commit, true, &[][..]),
-        (
-            Decision::Abort,
-            true,
-            &[
-                "the decision was commit, but the branch of stock was rolled back without the manager",
-            ],
-        ),
-        (
-            Decision::Abort,
-            false,
-            &["stock has ended its branch, and cannot prove the commit"],
-        ),
+        (Decision::Abort, true, &[split]),
+        (Decision::Abort, false, &[unproven]),
     ] {
         let site = Site::new(1).await;
         drop(half_committed(&site).await);
@@ -208,8 +181,8 @@ async fn a_commit_that_was_closed_at_a_wrong_address_is_not_rolled_back() {
     let wrong = Party::new("stock", Server::new(9).await);
     // The seat forgets the reservation of the first start.
     for _ in 0..20 {
-        let mistaken = site.log("orders").party(&site.parties[0]).party(&wrong);
-        let mistaken = Process::start(mistaken.seat(0)).await.unwrap();
+        let mistaken = site.only(0).party(&wrong);
+        let mistaken = Process::start(mistaken.seat(0)).await;
         sleep(SECOND / 10).await;
         mistaken.stop().await;
     }
@@ -223,13 +196,9 @@ async fn a_commit_that_was_closed_at_a_wrong_address_is_not_rolled_back() {
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_that_a_promoted_standby_has_missed_is_repeated() {
-    let site = Site::new(1).await;
-    let process = site.start().await;
+    let (site, process) = Site::with_process().await;
     site.servers[1].fail("finish", Fault::Lies);
-    assert_eq!(
-        site.write(&process.manager, "a").await,
-        Outcome::Committed(())
-    );
+    site.commit(&process, "a").await;
     site.servers[1].heal();
     sleep(RECOVERY).await;
     assert_eq!(site.has("a").await, [true; 2]);
@@ -238,14 +207,9 @@ async fn a_commit_that_a_promoted_standby_has_missed_is_repeated() {
 #[tokio::test(start_paused = true)]
 async fn a_scan_that_a_commit_has_overtaken_causes_no_incident() {
     let site = Site::new(1).await;
-    let process = Process::start(site.builder().lease(SECOND / 10))
-        .await
-        .unwrap();
+    let process = Process::start(site.builder().lease(SECOND / 10)).await;
     for key in 0..50 {
-        assert_eq!(
-            site.write(&process.manager, &key.to_string()).await,
-            Outcome::Committed(())
-        );
+        site.commit(&process, &key.to_string()).await;
     }
     sleep(SECOND).await;
     assert_eq!(incidents(&process.manager).await, [""; 0]);
@@ -254,9 +218,7 @@ async fn a_scan_that_a_commit_has_overtaken_causes_no_incident() {
 #[tokio::test(start_paused = true)]
 async fn a_scan_that_a_rollback_has_overtaken_causes_no_incident() {
     let site = Site::new(1).await;
-    let process = Process::start(site.builder().lease(SECOND / 10))
-        .await
-        .unwrap();
+    let process = Process::start(site.builder().lease(SECOND / 10)).await;
     site.servers[0].fail("prepare", Fault::Down);
     site.servers[1].state().passes_receipts = true;
     for key in 0..50 {
@@ -287,7 +249,7 @@ async fn a_recovered_commit_stays_open_while_its_receipt_cannot_be_read() {
 async fn a_status_needs_no_manager_and_writes_nothing() {
     let site = Site::new(1).await;
     let status = || site.builder().status(TokioClock::new());
-    assert_says(status().await.unwrap_err(), "no log named \"orders\"");
+    assert_fails(status().await, "no log named \"orders\"");
     assert_eq!(site.stores[0].count("write"), 0);
     drop(half_committed(&site).await);
     sleep(Duration::from_secs(60)).await;

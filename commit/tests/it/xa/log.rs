@@ -9,10 +9,11 @@ use synod_commit::xa::{Answer, Branch as _, Decision, Outcome, ResourceManager a
 use synod_core::Decode as _;
 use synod_lock::LockStore as _;
 use synod_testkit::capture::Capture;
+use synod_testkit::texts::{assert_fails, assert_says};
 use tokio::time::{sleep, timeout};
 
 use super::recovery::half_committed;
-use super::site::{Fault, Process, RECOVERY, SECOND, Site, assert_rolled_back, assert_says};
+use super::site::{Fault, Process, RECOVERY, SECOND, Site, assert_rolled_back};
 
 #[tokio::test(start_paused = true)]
 async fn the_coordinator_and_any_one_of_three_acceptors_may_die() {
@@ -27,21 +28,15 @@ async fn the_coordinator_and_any_one_of_three_acceptors_may_die() {
         let successor = site.start().await;
         sleep(2 * RECOVERY).await;
         assert_eq!(site.has("a").await, [true; 2]);
-        assert_eq!(
-            timeout(SECOND, site.write(&successor.manager, "b")).await,
-            Ok(Outcome::Committed(()))
-        );
+        timeout(SECOND, site.commit(&successor, "b")).await.unwrap();
         let expected = if is_wiped {
             &format!("store {}", acceptor + 1)
         } else {
             "no answer in time"
         };
         assert_says(&successor.manager.metrics().errors[0], expected);
-        assert!(
-            timeout(10 * SECOND, successor.manager.status())
-                .await
-                .is_ok()
-        );
+        let status = timeout(10 * SECOND, successor.manager.status());
+        status.await.unwrap();
     }
 }
 
@@ -61,8 +56,8 @@ async fn a_wiped_acceptor_does_not_count_as_one_without_a_commit() {
         site.write(&successor.manager, "b").await,
         "is not available",
     );
-    assert_says(
-        site.builder().open(TokioClock::new()).await.unwrap_err(),
+    assert_fails(
+        site.builder().open(TokioClock::new()).await,
         "store 2: the store is not reachable",
     );
     site.stores[1].heal();
@@ -77,31 +72,17 @@ async fn a_commit_on_a_minority_is_not_reported_and_may_be_rolled_back() {
     site.stores[1..]
         .iter()
         .for_each(|store| store.fail("write", Fault::Down));
-    let Outcome::InDoubt(id) = site.write(&process.manager, "a").await else {
-        panic!("no majority has it")
-    };
+    let id = site.leave_in_doubt(&process, "a").await;
     assert_eq!(successor.manager.ask(id).await, Ok(Answer::Pending));
     drop(process);
-    assert_says(
-        successor
-            .manager
-            .resolve(id.transaction(), Decision::Commit, "")
-            .await
-            .unwrap_err(),
-        "is deciding",
-    );
+    let commit = |id| successor.manager.resolve(id, Decision::Commit, "");
+    assert_fails(commit(id.transaction()).await, "is deciding");
     site.stores[0].fail("all", Fault::Down);
     site.stores[1..].iter().for_each(|store| store.heal());
     sleep(RECOVERY).await;
     site.stores[0].heal();
-    assert_eq!(
-        (
-            successor.manager.ask(id).await,
-            site.has("a").await,
-            site.prepared().await
-        ),
-        (Ok(Answer::RolledBack), [false; 2], vec![])
-    );
+    assert_eq!(successor.manager.ask(id).await, Ok(Answer::RolledBack));
+    site.assert_settled("a", false).await;
     // The free seat is written again, so that the two remaining stores agree.
     site.stores[1].wipe().await;
     sleep(RECOVERY).await;
@@ -111,20 +92,13 @@ async fn a_commit_on_a_minority_is_not_reported_and_may_be_rolled_back() {
 #[tokio::test(start_paused = true)]
 async fn processes_that_start_together_after_an_interrupted_founding_get_one_log_and_different_seats()
  {
-    for millis in (0..120).step_by(6) {
+    for millis in (0..120).step_by(synod_testkit::cases!(24, 6)) {
         let site = Site::new(3).await;
         let _interrupted = timeout(SECOND / 1000 * millis, site.start()).await;
         let processes = join_all((0..5).map(|_| site.start())).await;
-        let ids = Vec::from_iter(
-            processes
-                .iter()
-                .map(|process| process.manager.begin().unwrap().id()),
-        );
-        assert_eq!(BTreeSet::from_iter(ids.iter().map(|id| id.log)).len(), 1);
-        assert_eq!(
-            BTreeSet::from_iter(ids.iter().map(|id| id.coordinator)).len(),
-            5
-        );
+        let ids = || processes.iter().map(Process::next_id);
+        assert_eq!(BTreeSet::from_iter(ids().map(|id| id.log)).len(), 1);
+        assert_eq!(BTreeSet::from_iter(ids().map(|id| id.coordinator)).len(), 5);
     }
 }
 
@@ -137,36 +111,23 @@ async fn another_list_of_stores_is_refused() {
         (&[0, 2, 1], "store 2 of 3 was store 3 of 3"),
         (&[0, 0, 0], "each once"),
     ] {
-        let other = Site {
-            stores: order
-                .iter()
-                .map(|store| site.stores[*store].clone())
-                .collect(),
-            ..site.clone()
-        };
-        assert_says(
-            other.builder().open(TokioClock::new()).await.unwrap_err(),
-            rule,
-        );
+        let mut other = site.clone();
+        other.stores = Vec::from_iter(order.iter().map(|store| site.stores[*store].clone()));
+        assert_fails(other.builder().open(TokioClock::new()).await, rule);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_log_in_format_1_is_finished() {
-    let site = Site::new(1).await;
-    let store = site.stores[0].data();
-    store.write("xa/orders", 0, IDENTITY.into()).await.unwrap();
-    store.write(SEAT_KEY, 0, SEAT.into()).await.unwrap();
+    let site = with_seat_in_format_1().await;
     // The log has only the commit of the first.
     for sequence in ["1", "2"] {
         prepare_in_stock(&site, &format!("0000000000000007-0-1-{sequence}"), sequence).await;
     }
-    let _process = Process::start(site.builder().seat(0)).await.unwrap();
+    let _process = Process::start(site.builder().seat(0)).await;
     sleep(SECOND).await;
-    assert_eq!(
-        (site.has("1").await[1], site.has("2").await[1]),
-        (true, false)
-    );
+    assert!(site.servers[1].has("1").await);
+    assert!(!site.servers[1].has("2").await);
     assert_eq!(site.prepared().await, []);
 }
 
@@ -178,29 +139,28 @@ const SEAT: &[u8] = b"\x01\x01\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0
     \0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0";
 const SEAT_KEY: &str = "xa/orders/0000000000000007/0";
 
-async fn prepare_in_stock(site: &Site, id: &str, key: &'static str) {
-    let xid = format!("synod-{id}:orders/stock").parse().unwrap();
-    let mut branch = site.servers[1].data().start(&xid).await.unwrap();
-    branch.put(key, "").unwrap();
-    branch.prepare().await;
+async fn with_seat_in_format_1() -> Site {
+    let site = Site::new(1).await;
+    site.stores[0].insert("xa/orders", IDENTITY).await;
+    site.stores[0].insert(SEAT_KEY, SEAT).await;
+    site
+}
+
+async fn prepare_in_stock(site: &Site, id: &str, key: &str) {
+    let xid = format!("synod-{id}:orders/stock");
+    site.servers[1].prepare(&xid, key).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_seat_whose_reservations_version_0_1_0_has_dropped_is_still_finished() {
-    let site = Site::new(1).await;
-    let store = site.stores[0].data();
-    store.write("xa/orders", 0, IDENTITY.into()).await.unwrap();
-    store.write(SEAT_KEY, 0, SEAT.into()).await.unwrap();
-    Process::start(site.builder().seat(0)).await.unwrap();
+    let site = with_seat_in_format_1().await;
+    Process::start(site.builder().seat(0)).await;
     prepare_in_stock(&site, "0000000000000007-0-1-5c14f46831563311", "early").await;
     prepare_in_stock(&site, "0000000000000007-0-2-5c14f46831563311", "foreign").await;
-    let _process = Process::start(site.builder().seat(0)).await.unwrap();
+    let _process = Process::start(site.builder().seat(0)).await;
     sleep(SECOND).await;
-    let starts = site
-        .prepared()
-        .await
-        .into_iter()
-        .map(|xid| xid.transaction().start);
+    let prepared = site.prepared().await;
+    let starts = prepared.iter().map(|xid| xid.transaction().start);
     assert_eq!(Vec::from_iter(starts), [2]);
 }
 
@@ -241,12 +201,8 @@ async fn an_outage_of_the_log_costs_no_live_process_its_seat() {
     let site = Site::new(1).await;
     let processes = join_all((0..5).map(|_| site.start())).await;
     let starts = || {
-        Vec::from_iter(
-            processes
-                .iter()
-                .map(|process| process.manager.begin().unwrap().id())
-                .map(|id| (id.coordinator, id.start)),
-        )
+        let ids = processes.iter().map(Process::next_id);
+        Vec::from_iter(ids.map(|id| (id.coordinator, id.start)))
     };
     let before = starts();
     sleep(RECOVERY).await;
@@ -262,18 +218,9 @@ async fn an_outage_of_the_log_costs_no_live_process_its_seat() {
 #[tokio::test(start_paused = true)]
 async fn a_damaged_seat_prevents_no_start_and_a_gap_hides_no_seat() {
     let site = Site::new(1).await;
-    let fixed = Process::start(site.builder().seat(5).label("fixed"))
-        .await
-        .unwrap();
-    let key = format!(
-        "xa/orders/{:016x}/0",
-        fixed.manager.begin().unwrap().id().log
-    );
-    site.stores[0]
-        .data()
-        .write(&key, 0, "\x02".into())
-        .await
-        .unwrap();
+    let fixed = Process::start(site.builder().seat(5).label("fixed")).await;
+    let key = format!("xa/orders/{:016x}/0", fixed.next_id().log);
+    site.stores[0].insert(&key, b"\x02").await;
     let status = site.start().await.manager.status().await;
     assert_says(&status, "seat 5: fixed");
     assert_says(&status, "seat 0: a record is unreadable");
@@ -284,7 +231,7 @@ async fn a_damaged_seat_prevents_no_start_and_a_gap_hides_no_seat() {
 async fn an_idle_manager_costs_the_same_beside_many_others_and_after_them() {
     let site = Site::new(1).await;
     let mut processes = Vec::new();
-    for size in [1, 24, 1] {
+    for size in [1, synod_testkit::cases!(6, 24), 1] {
         while processes.len() < size {
             processes.push(site.start().await);
         }
@@ -303,10 +250,10 @@ async fn an_idle_manager_costs_the_same_beside_many_others_and_after_them() {
 async fn a_seat_with_a_prepared_branch_does_not_wait_for_its_turn() {
     let site = Site::new(1).await;
     let mut processes = join_all((0..16).map(|_| site.start())).await;
-    processes.sort_by_key(|process| process.manager.begin().unwrap().id().coordinator);
+    processes.sort_by_key(|process| process.next_id().coordinator);
     let last = processes.pop().unwrap();
     site.servers[1].fail("finish", Fault::Down);
-    assert_eq!(site.write(&last.manager, "a").await, Outcome::Committed(()));
+    site.commit(&last, "a").await;
     drop(last);
     site.servers[1].heal();
     sleep(15 * SECOND + SECOND / 2).await;
@@ -318,8 +265,8 @@ async fn a_seat_that_a_caller_asks_about_does_not_wait_for_its_turn() {
     for asks_status in [false, true] {
         let site = Site::new(1).await;
         // No round of reads reaches a seat after this gap.
-        let failed = Process::start(site.builder().seat(9)).await.unwrap();
-        let id = failed.manager.begin().unwrap().id();
+        let failed = Process::start(site.builder().seat(9)).await;
+        let id = failed.next_id();
         drop(failed);
         let process = site.start().await;
         let id = format!("doubt2-{id}").parse().unwrap();
@@ -334,8 +281,7 @@ async fn a_seat_that_a_caller_asks_about_does_not_wait_for_its_turn() {
 
 #[tokio::test(start_paused = true)]
 async fn concurrent_commits_share_a_write_and_need_no_read() {
-    let site = Site::new(1).await;
-    let process = site.start().await;
+    let (site, process) = Site::with_process().await;
     sleep(SECOND).await;
     site.stores[0].state().requests.clear();
     let commits = (0..16).map(|key| site.write(&process.manager, &key.to_string()));

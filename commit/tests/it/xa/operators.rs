@@ -1,12 +1,13 @@
 //! Alerts, the status, and manual decisions.
 
 use synod_commit::TokioClock;
-use synod_commit::xa::{BranchState, Decision, Heuristic, Outcome, ResourceManager as _};
+use synod_commit::xa::{BranchState, Decision, Heuristic, ResourceManager as _};
 use synod_testkit::capture::Capture;
+use synod_testkit::texts::{assert_fails, assert_says};
 use tokio::time::sleep;
 
 use super::recovery::half_committed;
-use super::site::{Fault, Process, RECOVERY, SECOND, Site, assert_rolled_back, assert_says};
+use super::site::{Fault, Process, RECOVERY, SECOND, Site, assert_rolled_back};
 
 #[tokio::test(start_paused = true)]
 async fn a_stuck_branch_has_an_age_a_holder_and_a_reason() {
@@ -28,14 +29,8 @@ async fn a_stuck_branch_has_an_age_a_holder_and_a_reason() {
         assert_says(&status, part);
     }
     let id = status.branches[0].xid.transaction();
-    assert_says(
-        other
-            .manager
-            .resolve(id, Decision::Abort, "")
-            .await
-            .unwrap_err(),
-        "could break atomicity: the log has its commit",
-    );
+    let abort = other.manager.resolve(id, Decision::Abort, "").await;
+    assert_fails(abort, "could break atomicity: the log has its commit");
 
     site.servers[1].fail("all", Fault::Down);
     sleep(100 * SECOND).await;
@@ -65,30 +60,16 @@ async fn after_the_loss_of_the_log_nothing_is_presumed_and_an_operator_decides()
     );
     drop(earlier);
     site.servers[1].heal();
-    let process = Process::start(site.builder().label("console"))
-        .await
-        .unwrap();
+    let process = Process::start(site.builder().label("console")).await;
     sleep(RECOVERY).await;
     let branch = process.manager.status().await.branches.remove(0);
     assert_eq!(branch.state, BranchState::Orphaned);
 
     let id = branch.xid.transaction();
-    assert_eq!(
-        process
-            .manager
-            .resolve(id, Decision::Commit, "the ledger\nhas it")
-            .await,
-        Ok(vec![branch.xid])
-    );
+    let commit = |note| process.manager.resolve(id, Decision::Commit, note);
+    assert_eq!(commit("the ledger\nhas it").await, Ok(vec![branch.xid]));
     assert_eq!(site.has("a").await, [true; 2]);
-    assert_says(
-        process
-            .manager
-            .resolve(id, Decision::Commit, "")
-            .await
-            .unwrap_err(),
-        "must have a prepared branch",
-    );
+    assert_fails(commit("").await, "must have a prepared branch");
     process.stop().await;
     assert_says(
         site.start().await.manager.status().await,
@@ -100,8 +81,7 @@ async fn after_the_loss_of_the_log_nothing_is_presumed_and_an_operator_decides()
 #[tokio::test(start_paused = true)]
 async fn a_heuristic_outcome_is_durable_before_its_party_forgets_it() {
     let capture = Capture::start();
-    let site = Site::new(1).await;
-    let process = site.start().await;
+    let (site, process) = Site::with_process().await;
     site.servers[1].state().heuristic = Some(Heuristic::RolledBack);
     let (store, server) = (site.stores[0].clone(), site.servers[0].clone());
     server.set_rule(move |request| {
@@ -109,27 +89,14 @@ async fn a_heuristic_outcome_is_durable_before_its_party_forgets_it() {
             .then(|| store.fail("write", Fault::Down))
             .and(None)
     });
-    assert_eq!(
-        site.write(&process.manager, "a").await,
-        Outcome::Committed(())
-    );
+    site.commit(&process, "a").await;
     sleep(5 * SECOND).await;
-    assert_eq!(
-        (
-            site.servers[1].count("forget"),
-            process.manager.metrics().incidents
-        ),
-        (0, 0)
-    );
+    assert_eq!(site.servers[1].count("forget"), 0);
+    assert_eq!(process.manager.metrics().incidents, 0);
     site.stores[0].heal();
     sleep(5 * SECOND).await;
-    assert_eq!(
-        (
-            site.servers[1].count("forget"),
-            process.manager.metrics().incidents
-        ),
-        (1, 1)
-    );
+    assert_eq!(site.servers[1].count("forget"), 1);
+    assert_eq!(process.manager.metrics().incidents, 1);
     assert_says(
         process.manager.status().await,
         "the decision was commit, but the branch of stock was rolled back without the manager",
@@ -141,10 +108,8 @@ async fn a_heuristic_outcome_is_durable_before_its_party_forgets_it() {
 async fn a_branch_that_has_vanished_before_its_commit_is_an_incident() {
     let site = Site::new(1).await;
     let process = half_committed(&site).await;
-    site.servers[1]
-        .data()
-        .finish(&site.prepared().await[0], Decision::Abort)
-        .await;
+    let xid = &site.prepared().await[0];
+    site.servers[1].data().finish(xid, Decision::Abort).await;
     sleep(RECOVERY).await;
     assert_says(
         process.manager.status().await,
@@ -157,16 +122,14 @@ async fn a_commit_waits_for_a_missing_party_until_that_is_retired() {
     let capture = Capture::start();
     let site = Site::new(1).await;
     drop(half_committed(&site).await);
-    let without_stock = || site.log("orders").party(&site.parties[0]).seat(0);
-    let process = Process::start(without_stock()).await.unwrap();
+    let without_stock = || site.only(0).seat(0);
+    let process = Process::start(without_stock()).await;
     sleep(RECOVERY).await;
     let status = process.manager.status().await;
     assert_says(&status, "commits on ledger, stock");
     assert_says(&status.errors[0], "the log names the party \"stock\"");
     drop(process);
-    let process = Process::start(without_stock().retired_party("stock"))
-        .await
-        .unwrap();
+    let process = Process::start(without_stock().retired_party("stock")).await;
     site.stores[0].fail("write", Fault::Down);
     sleep(SECOND).await;
     assert_eq!(capture.count("retired_party"), 0, "the log lacks it");
@@ -184,9 +147,9 @@ async fn the_log_forgets_a_retired_party_in_all_seats() {
     let (first, second) = (site.start().await, site.start().await);
     first.stop().await;
     second.stop().await;
-    let without_stock = || site.log("orders").party(&site.parties[0]);
+    let without_stock = || site.only(0);
     let retiring = without_stock().retired_party("stock");
-    let _process = Process::start(retiring).await.unwrap();
+    let _process = Process::start(retiring).await;
     sleep(RECOVERY).await;
     let status = without_stock().status(TokioClock::new()).await.unwrap();
     assert_eq!(status.errors, []);
@@ -199,11 +162,11 @@ async fn no_manual_decision_is_made_without_a_party_of_the_log() {
     site.servers[1].heal();
     site.stores[0].wipe().await;
     site.start().await.stop().await;
-    let without_ledger = site.log("orders").party(&site.parties[1]);
-    let process = Process::start(without_ledger).await.unwrap();
+    let without_ledger = site.only(1);
+    let process = Process::start(without_ledger).await;
     let id = site.prepared().await[0].transaction();
     let result = process.manager.resolve(id, Decision::Abort, "").await;
-    assert_says(result.unwrap_err(), "the log names the party \"ledger\"");
+    assert_fails(result, "the log names the party \"ledger\"");
     assert_eq!(site.prepared().await.len(), 1);
 }
 
@@ -214,12 +177,9 @@ async fn a_branch_of_a_start_that_the_log_lacks_is_an_incident() {
     let process = half_committed(&site).await;
     sleep(RECOVERY).await;
     assert_eq!(capture.count("orphan"), 0);
-    let log = process.manager.begin().unwrap().id().log;
+    let log = process.next_id().log;
     let xid = format!("synod-{log:016x}-0-9-1:orders/ledger");
-    let branch = site.servers[0].data().start(&xid.parse().unwrap()).await;
-    let mut branch = branch.unwrap();
-    branch.put("b", "").unwrap();
-    synod_commit::xa::Branch::prepare(&mut branch).await;
+    site.servers[0].prepare(&xid, "b").await;
     sleep(RECOVERY).await;
     capture.assert_lines(&[&format!(r#"kind="orphan" count=1 cause="{xid}"#)]);
 }
@@ -229,9 +189,7 @@ async fn a_process_that_lacks_a_party_does_not_keep_a_seat_from_one_that_has_it(
     let site = Site::new(1).await;
     drop(half_committed(&site).await);
     site.servers[1].heal();
-    let _earlier_version = Process::start(site.log("orders").party(&site.parties[0]))
-        .await
-        .unwrap();
+    let _earlier_version = Process::start(site.only(0)).await;
     sleep(RECOVERY).await;
     let _later_version = site.start().await;
     sleep(RECOVERY).await;
@@ -240,20 +198,11 @@ async fn a_process_that_lacks_a_party_does_not_keep_a_seat_from_one_that_has_it(
 
 #[tokio::test(start_paused = true)]
 async fn no_manual_decision_races_with_a_log_that_is_away() {
-    let site = Site::new(1).await;
-    let process = site.start().await;
+    let (site, process) = Site::with_process().await;
     site.stores[0].fail("all", Fault::Down);
-    let Outcome::InDoubt(id) = site.write(&process.manager, "a").await else {
-        panic!("the log is away")
-    };
-    assert_says(
-        process
-            .manager
-            .resolve(id.transaction(), Decision::Abort, "")
-            .await
-            .unwrap_err(),
-        "the log cannot be read",
-    );
+    let id = site.leave_in_doubt(&process, "a").await.transaction();
+    let abort = process.manager.resolve(id, Decision::Abort, "").await;
+    assert_fails(abort, "the log cannot be read");
 }
 
 #[tokio::test(start_paused = true)]
@@ -261,9 +210,7 @@ async fn a_process_that_lacks_one_party_commits_in_the_other() {
     let site = Site::new(1).await;
     drop(half_committed(&site).await);
     site.servers[1].heal();
-    let _process = Process::start(site.log("orders").party(&site.parties[1]))
-        .await
-        .unwrap();
+    let _process = Process::start(site.only(1)).await;
     sleep(RECOVERY).await;
     assert_eq!(site.has("a").await, [true; 2]);
 }
@@ -276,9 +223,7 @@ async fn a_process_takes_no_seat_that_may_have_branches_in_a_party_that_it_lacks
         (site.log("orders"), 1),
         (site.log("orders").retired_party("stock"), 0),
     ] {
-        let process = Process::start(builder.party(&site.parties[0]))
-            .await
-            .unwrap();
-        assert_eq!(process.manager.begin().unwrap().id().coordinator.0, seat);
+        let process = Process::start(builder.party(&site.parties[0])).await;
+        assert_eq!(process.next_id().coordinator.0, seat);
     }
 }

@@ -2,15 +2,16 @@
 
 use synod_commit::xa::{Answer, Branch as _, Outcome, ResourceManager as _, Xid};
 use synod_testkit::capture::Capture;
+use synod_testkit::texts::{assert_fails, assert_says};
 use tokio::time::{sleep, timeout};
 
-use super::site::{Fault, Process, RECOVERY, SECOND, Site, assert_rolled_back, assert_says};
+use super::site::{Fault, Process, RECOVERY, SECOND, Site, assert_rolled_back};
 
 #[tokio::test(start_paused = true)]
 async fn a_crash_at_any_step_is_finished_by_a_successor() {
     for stores in [1, 3] {
         let mut ends = Vec::new();
-        for millis in 0..50 {
+        for millis in (0..50).step_by(synod_testkit::cases!(4, 1)) {
             let site = Site::new(stores).await;
             let process = site.start().await;
             let caller = tokio::spawn(site.write(&process.manager, "a"));
@@ -25,11 +26,8 @@ async fn a_crash_at_any_step_is_finished_by_a_successor() {
                     successor.manager.ask(id).await.unwrap() == Answer::Committed
                 }
             };
-            assert_eq!(
-                (site.has("a").await, site.prepared().await),
-                ([is_committed; 2], vec![]),
-                "{millis} ms"
-            );
+            assert_eq!(site.has("a").await, [is_committed; 2], "{millis} ms");
+            assert_eq!(site.prepared().await, [], "{millis} ms");
             assert_eq!(
                 successor.manager.status().await.seats.len(),
                 1,
@@ -43,14 +41,9 @@ async fn a_crash_at_any_step_is_finished_by_a_successor() {
 
 /// Returns a process whose transaction "a" is committed in the ledger, and prepared in the stock.
 pub(super) async fn half_committed(site: &Site) -> Process {
-    let process = Process::start(site.builder().label("the first"))
-        .await
-        .unwrap();
+    let process = Process::start(site.builder().label("the first")).await;
     site.servers[1].fail("finish", Fault::Down);
-    assert_eq!(
-        site.write(&process.manager, "a").await,
-        Outcome::Committed(())
-    );
+    site.commit(&process, "a").await;
     assert_eq!(site.has("a").await, [true, false]);
     process
 }
@@ -60,7 +53,7 @@ async fn a_process_with_a_fixed_seat_recovers_without_waiting() {
     let site = Site::new(1).await;
     drop(half_committed(&site).await);
     site.servers[1].heal();
-    let _process = Process::start(site.builder().seat(0)).await.unwrap();
+    let _process = Process::start(site.builder().seat(0)).await;
     sleep(SECOND).await;
     assert_eq!(site.has("a").await, [true; 2]);
 }
@@ -70,16 +63,8 @@ async fn a_stuck_transaction_prevents_neither_a_start_nor_other_commits() {
     let site = Site::new(1).await;
     drop(half_committed(&site).await);
     site.servers[1].fail("all", Fault::Late(3600));
-    let process = Process::start(site.builder().seat(0).one_phase(false))
-        .await
-        .unwrap();
-    let mut transaction = process.manager.begin().unwrap();
-    transaction
-        .on(&site.parties[0])
-        .await
-        .unwrap()
-        .put("b")
-        .unwrap();
+    let process = Process::start(site.builder().seat(0).one_phase(false)).await;
+    let transaction = site.begin_in_ledger(&process, "b").await;
     assert_eq!(transaction.commit().await, Outcome::Committed(()));
 }
 
@@ -91,29 +76,24 @@ async fn a_paused_process_cannot_commit_what_its_successor_has_rolled_back() {
     site.servers[1].fail("prepare", Fault::Late(1));
     let caller = tokio::spawn(site.write(&paused.manager, "a"));
     sleep(SECOND / 2).await;
-    paused.set_paused(true);
+    paused.pause.set(true);
     // The successor rolls back while the votes are still on time.
-    let thief = Process::start(site.builder().seat(0)).await.unwrap();
+    let thief = Process::start(site.builder().seat(0)).await;
     sleep(4 * SECOND).await;
     assert_eq!(site.prepared().await, []);
     // It gets the late vote before it learns that its seat is lost.
     site.stores[0].fail("all", Fault::Late(1));
-    paused.set_paused(false);
+    paused.pause.set(false);
     let Outcome::InDoubt(id) = caller.await.unwrap() else {
         panic!("it has tried to write its commit")
     };
     site.stores[0].heal();
     sleep(5 * SECOND).await;
-    assert_eq!(
-        (thief.manager.ask(id).await, site.has("a").await),
-        (Ok(Answer::RolledBack), [false; 2])
-    );
+    assert_eq!(thief.manager.ask(id).await, Ok(Answer::RolledBack));
+    assert_eq!(site.has("a").await, [false; 2]);
     sleep(SECOND).await;
-    assert_eq!(
-        site.write(&paused.manager, "a").await,
-        Outcome::Committed(()),
-        "it has another seat"
-    );
+    // It has another seat.
+    site.commit(&paused, "a").await;
     capture.assert_lines(&[r#"kind="lost_seat""#]);
 }
 
@@ -121,7 +101,7 @@ async fn a_paused_process_cannot_commit_what_its_successor_has_rolled_back() {
 async fn c3_recovery_touches_no_foreign_branch_and_none_of_a_live_process() {
     let site = Site::new(1).await;
     let (process, _other) = (site.start().await, site.start().await);
-    let own = process.manager.begin().unwrap().id();
+    let own = process.next_id();
     let foreign = [
         format!("synod-{own}:billing/ledger"),
         format!("synod-{own}:orders/another-party"),
@@ -129,24 +109,13 @@ async fn c3_recovery_touches_no_foreign_branch_and_none_of_a_live_process() {
         format!("synod-{:016x}-0-9-1:orders/ledger", own.log),
     ];
     for text in &foreign {
-        let mut branch = site.servers[0]
-            .data()
-            .start(&text.parse().unwrap())
-            .await
-            .unwrap();
-        branch.put(text.clone(), "").unwrap();
-        branch.prepare().await;
+        site.servers[0].prepare(text, text).await;
     }
     site.servers[1].fail("prepare", Fault::Late(9));
-    assert_eq!(
-        site.write(&process.manager, "a").await,
-        Outcome::Committed(())
-    );
+    site.commit(&process, "a").await;
     sleep(RECOVERY).await;
-    assert_eq!(
-        (site.has("a").await, site.prepared().await.len()),
-        ([true; 2], foreign.len())
-    );
+    assert_eq!(site.has("a").await, [true; 2]);
+    assert_eq!(site.prepared().await.len(), foreign.len());
 
     for text in [
         "",
@@ -154,10 +123,7 @@ async fn c3_recovery_touches_no_foreign_branch_and_none_of_a_live_process() {
         "synod-7-0-1-1:orders/ledger",
         "synod-0000000000000007-0-1-1:orders/'",
     ] {
-        assert_says(
-            text.parse::<Xid>().unwrap_err(),
-            "must be a branch of synod",
-        );
+        assert_fails(text.parse::<Xid>(), "must be a branch of synod");
     }
 }
 
@@ -182,31 +148,23 @@ async fn a_clean_stop_finishes_its_commits_and_frees_its_seat() {
     site.servers[1].heal();
     process.stop().await;
     assert_eq!(site.has("a").await, [true; 2]);
-    let id = site.start().await.manager.begin().unwrap().id();
+    let id = site.start().await.next_id();
     assert_eq!((id.coordinator.0, id.start), (0, 2));
     assert_eq!(capture.count("lost_seat"), 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_transaction_that_has_outlived_its_seat_is_rolled_back() {
-    let site = Site::new(1).await;
-    let process = site.start().await;
-    let mut transaction = process.manager.begin().unwrap();
-    transaction
-        .on(&site.parties[0])
-        .await
-        .unwrap()
-        .put("a")
-        .unwrap();
-    let _thief = Process::start(site.builder().seat(0)).await.unwrap();
+    let (site, process) = Site::with_process().await;
+    let transaction = site.begin_in_ledger(&process, "a").await;
+    let _thief = Process::start(site.builder().seat(0)).await;
     sleep(5 * SECOND).await;
     assert_rolled_back(transaction.commit().await, "lost its seat");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_broken_party_gets_no_growing_number_of_requests() {
-    let site = Site::new(1).await;
-    let process = site.start().await;
+    let (site, process) = Site::with_process().await;
     site.servers[1].fail("prepare, finish, recover", Fault::Down);
     for key in 0..20 {
         assert_rolled_back(site.write(&process.manager, &key.to_string()).await, "Down");
@@ -220,12 +178,9 @@ async fn a_broken_party_gets_no_growing_number_of_requests() {
 #[tokio::test(start_paused = true)]
 async fn a_party_that_returns_gets_its_commit_within_a_lease() {
     let site = Site::new(1).await;
-    let process = Process::start(site.builder().lease(SECOND)).await.unwrap();
+    let process = Process::start(site.builder().lease(SECOND)).await;
     site.servers[1].fail("finish", Fault::Down);
-    assert_eq!(
-        site.write(&process.manager, "a").await,
-        Outcome::Committed(())
-    );
+    site.commit(&process, "a").await;
     sleep(5 * SECOND).await;
     site.servers[1].heal();
     sleep(SECOND / 2).await;
@@ -234,13 +189,9 @@ async fn a_party_that_returns_gets_its_commit_within_a_lease() {
 
 #[tokio::test(start_paused = true)]
 async fn a_panic_of_a_resource_is_an_unknown_answer() {
-    let site = Site::new(1).await;
-    let process = site.start().await;
+    let (site, process) = Site::with_process().await;
     site.servers[1].fail("finish", Fault::Panics);
-    assert_eq!(
-        site.write(&process.manager, "a").await,
-        Outcome::Committed(())
-    );
+    site.commit(&process, "a").await;
     assert_says(process.manager.status().await, "has panicked");
     site.servers[1].heal();
     sleep(RECOVERY).await;

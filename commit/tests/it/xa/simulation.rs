@@ -6,7 +6,7 @@ use synod_commit::xa::{Answer, Outcome};
 use synod_core::machine::Rng;
 use tokio::time::sleep;
 
-use super::site::{Fault, Process, SECOND, Site};
+use super::site::{Fault, Process, SECOND, Server, Site};
 
 /// A broken promise of a server, which the checks must notice.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -18,7 +18,7 @@ pub(super) enum Bug {
 }
 
 fn add_faults(site: &Site, rng: &mut Rng, bug: Option<Bug>) {
-    for server in site.servers.iter().chain(&site.stores) {
+    for server in site.all_servers() {
         let (mut rng, rate) = (rng.fork(), [0, 20_000, 150_000][rng.below(3) as usize]);
         server.state().ignores_versions = bug == Some(Bug::EarlierHolderIsNotFenced);
         server.set_rule(move |request| match (bug, request) {
@@ -44,31 +44,28 @@ fn add_faults(site: &Site, rng: &mut Rng, bug: Option<Bug>) {
 }
 
 /// Returns the number of commits, rollbacks and transactions in doubt, or the first broken rule.
-async fn run(seed: u64, bug: Option<Bug>) -> Result<[usize; 3], String> {
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+pub(super) async fn simulate(seed: u64, bug: Option<Bug>) -> Result<[usize; 3], String> {
     let mut rng = Rng::new(seed);
     let site = Site::new([1, 3][seed as usize % 2]).await;
     let builder = || site.builder().lease(SECOND).vote_timeout(3 * SECOND);
-    let (mut processes, outcomes) = (
-        vec![Process::start(builder()).await.unwrap()],
-        Arc::new(Mutex::new(Vec::new())),
-    );
+    let mut processes = vec![Process::start(builder()).await];
+    let outcomes = Arc::new(Mutex::new(Vec::new()));
     add_faults(&site, &mut rng, bug);
     let mut keys = 0;
     for _ in 0..60 {
         let chosen = rng.below(processes.len() as u64) as usize;
         match (rng.below(20), processes.get(chosen)) {
             (0, Some(_)) => drop(processes.swap_remove(chosen)),
-            (1 | 2, Some(process)) => process.set_paused(true),
-            (3..=5, Some(process)) => process.set_paused(false),
-            (6, _) | (_, None) => processes.extend(Process::start(builder()).await),
-            (7, _) => processes.extend(Process::start(builder().seat(rng.below(2))).await),
+            (1 | 2, Some(process)) => process.pause.set(true),
+            (3..=5, Some(process)) => process.pause.set(false),
+            (6, _) | (_, None) => processes.extend(Process::try_start(builder()).await),
+            (7, _) => processes.extend(Process::try_start(builder().seat(rng.below(2))).await),
             (8, _) if site.stores.len() == 3 && rng.chance(200_000) => site.stores[1].wipe().await,
             (_, Some(process)) => {
                 for key in keys..keys + 3 {
-                    let (write, outcomes) = (
-                        site.write(&process.manager, &key.to_string()),
-                        Arc::clone(&outcomes),
-                    );
+                    let write = site.write(&process.manager, &key.to_string());
+                    let outcomes = Arc::clone(&outcomes);
                     tokio::spawn(async move {
                         let outcome = write.await;
                         outcomes.lock().unwrap().push((key.to_string(), outcome));
@@ -79,17 +76,13 @@ async fn run(seed: u64, bug: Option<Bug>) -> Result<[usize; 3], String> {
         }
         sleep(SECOND / 1000 * (1 << rng.below(10))).await;
     }
-    site.servers
-        .iter()
-        .chain(&site.stores)
-        .for_each(|server| server.heal());
+    site.all_servers().for_each(Server::heal);
     processes
         .iter()
-        .for_each(|process| process.set_paused(false));
+        .for_each(|process| process.pause.set(false));
     sleep(8 * SECOND).await;
-    let judge = Process::start(builder())
-        .await
-        .map_err(|error| error.to_string())?;
+    let judge = Process::try_start(builder()).await;
+    let judge = judge.map_err(|error| error.to_string())?;
     sleep(15 * SECOND).await;
 
     let (outcomes, mut counts) = (outcomes.lock().unwrap().clone(), [0; 3]);
@@ -124,14 +117,6 @@ async fn run(seed: u64, bug: Option<Bug>) -> Result<[usize; 3], String> {
         ));
     }
     Ok(counts)
-}
-
-pub(super) fn simulate(seed: u64, bug: Option<Bug>) -> Result<[usize; 3], String> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build();
-    runtime.unwrap().block_on(run(seed, bug))
 }
 
 /// Asserts that so many seeds pass, and that each kind of outcome occurs in them.

@@ -1,22 +1,23 @@
 //! Parties and stores whose requests take time and fail, and processes that crash and pause.
 
 use std::collections::BTreeMap;
-use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, FutureExt as _, poll_fn};
+use futures::future::{BoxFuture, FutureExt as _};
+use synod_commit::protocol::TransactionId;
 use synod_commit::xa::{
-    Branch, Builder, Completion, Decision, Error, Heuristic, Manager, OnePhase, Outcome, Party,
-    PreparedBranch, ResourceError, ResourceManager, Vote, Xid,
+    Branch, Builder, Completion, Decision, DoubtId, Error, Heuristic, Manager, OnePhase, Outcome,
+    Party, PreparedBranch, ResourceError, ResourceManager, Transaction, Vote, Xid,
 };
 use synod_commit::{KeyValue, KeyValueBranch, TokioClock};
 use synod_core::machine::Rng;
 use synod_core::mem::MemStorage;
 use synod_lock::backend::Record;
 use synod_lock::{Linearizable, LockStore, ServerError};
+use synod_testkit::interrupt::Pause;
+use synod_testkit::texts::assert_says;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
@@ -107,13 +108,20 @@ impl Server {
     }
 
     pub(crate) async fn prepared(&self) -> Vec<Xid> {
-        self.data()
-            .recover()
-            .await
-            .unwrap()
-            .into_iter()
-            .map(|branch| branch.xid)
-            .collect()
+        let branches = self.data().recover().await.unwrap();
+        branches.into_iter().map(|branch| branch.xid).collect()
+    }
+
+    /// Prepares a branch that writes a key, without a manager.
+    pub(crate) async fn prepare(&self, xid: &str, key: &str) {
+        let mut branch = self.data().start(&xid.parse().unwrap()).await.unwrap();
+        branch.put(key.to_owned(), "").unwrap();
+        branch.prepare().await;
+    }
+
+    /// Creates a record of the log, without a manager.
+    pub(crate) async fn insert(&self, key: &str, value: &'static [u8]) {
+        self.data().write(key, 0, value.into()).await.unwrap();
     }
 
     pub(crate) fn count(&self, request: &str) -> usize {
@@ -363,21 +371,42 @@ impl Site {
         }
     }
 
+    /// Creates a site with one store, and starts a process on it.
+    pub(crate) async fn with_process() -> (Self, Process) {
+        let site = Self::new(1).await;
+        let process = site.start().await;
+        (site, process)
+    }
+
+    pub(crate) fn all_servers(&self) -> impl Iterator<Item = &Server> {
+        self.servers.iter().chain(&self.stores)
+    }
+
     pub(crate) fn log(&self, name: &str) -> Builder {
-        self.stores[1..].iter().fold(
-            Builder::new(name, self.stores[0].clone()),
-            |builder, store| builder.acceptor(store.clone()),
-        )
+        let mut stores = self.stores.iter().cloned();
+        let first = Builder::new(name, stores.next().unwrap());
+        stores.fold(first, Builder::acceptor)
+    }
+
+    /// Returns the settings of a process that lacks the other party.
+    pub(crate) fn only(&self, party: usize) -> Builder {
+        self.log("orders").party(&self.parties[party])
     }
 
     pub(crate) fn builder(&self) -> Builder {
-        self.log("orders")
-            .party(&self.parties[0])
-            .party(&self.parties[1])
+        self.only(0).party(&self.parties[1])
     }
 
     pub(crate) async fn start(&self) -> Process {
-        Process::start(self.builder()).await.unwrap()
+        Process::start(self.builder()).await
+    }
+
+    /// Begins a transaction that has written a key in the first party.
+    pub(crate) async fn begin_in_ledger(&self, process: &Process, key: &str) -> Transaction {
+        let mut transaction = process.manager.begin().unwrap();
+        let branch = transaction.on(&self.parties[0]).await.unwrap();
+        branch.put(key).unwrap();
+        transaction
     }
 
     /// Writes a key in both parties.
@@ -402,19 +431,34 @@ impl Site {
         })
     }
 
+    /// Writes a key, and asserts the commit.
+    pub(crate) async fn commit(&self, process: &Process, key: &str) {
+        let outcome = self.write(&process.manager, key).await;
+        assert_eq!(outcome, Outcome::Committed(()), "{key}");
+    }
+
+    /// Writes a key, and asserts that the outcome is in doubt.
+    pub(crate) async fn leave_in_doubt(&self, process: &Process, key: &str) -> DoubtId {
+        match self.write(&process.manager, key).await {
+            Outcome::InDoubt(id) => id,
+            outcome => panic!("{outcome:?} should be in doubt"),
+        }
+    }
+
+    /// Asserts that both parties have a key or lack it, and that no branch is prepared.
+    pub(crate) async fn assert_settled(&self, key: &str, is_committed: bool) {
+        assert_eq!(self.has(key).await, [is_committed; 2], "{key}");
+        assert_eq!(self.prepared().await, [], "{key}");
+    }
+
     pub(crate) async fn has(&self, key: &str) -> [bool; 2] {
-        [
-            self.servers[0].has(key).await,
-            self.servers[1].has(key).await,
-        ]
+        let [ledger, stock] = &self.servers;
+        [ledger.has(key).await, stock.has(key).await]
     }
 
     pub(crate) async fn prepared(&self) -> Vec<Xid> {
-        [
-            self.servers[0].prepared().await,
-            self.servers[1].prepared().await,
-        ]
-        .concat()
+        let [ledger, stock] = &self.servers;
+        [ledger.prepared().await, stock.prepared().await].concat()
     }
 }
 
@@ -422,25 +466,20 @@ impl Site {
 pub(crate) struct Process {
     pub(crate) manager: Manager,
     driver: Driver,
-    pause: Arc<Mutex<(bool, Option<Waker>)>>,
+    pub(crate) pause: Pause,
 }
 
 struct Driver(JoinHandle<()>);
 
 impl Process {
-    pub(crate) async fn start(builder: Builder) -> Result<Self, Error> {
+    pub(crate) async fn start(builder: Builder) -> Self {
+        Self::try_start(builder).await.unwrap()
+    }
+
+    pub(crate) async fn try_start(builder: Builder) -> Result<Self, Error> {
         let (manager, driver) = builder.open(TokioClock::new()).await?;
-        let pause = Arc::<Mutex<(bool, Option<Waker>)>>::default();
-        let (mut run, gate) = (driver.run().boxed(), Arc::clone(&pause));
-        let driver = tokio::spawn(poll_fn(move |context| {
-            let (is_paused, waker) = &mut *gate.lock().unwrap();
-            *waker = Some(context.waker().clone());
-            if *is_paused {
-                Poll::Pending
-            } else {
-                Pin::new(&mut run).poll(context)
-            }
-        }));
+        let pause = Pause::default();
+        let driver = tokio::spawn(pause.clone().control(driver.run().boxed()));
         Ok(Self {
             manager,
             driver: Driver(driver),
@@ -448,20 +487,14 @@ impl Process {
         })
     }
 
-    pub(crate) fn set_paused(&self, is_paused: bool) {
-        let pause = &mut *self.pause.lock().unwrap();
-        pause.0 = is_paused;
-        pause.1.take().into_iter().for_each(Waker::wake);
+    /// Returns the id of a new, empty transaction.
+    pub(crate) fn next_id(&self) -> TransactionId {
+        self.manager.begin().unwrap().id()
     }
 
-    pub(crate) async fn stop(self) {
-        let Self {
-            manager,
-            mut driver,
-            ..
-        } = self;
-        drop(manager);
-        (&mut driver.0).await.unwrap();
+    pub(crate) async fn stop(mut self) {
+        drop(self.manager);
+        (&mut self.driver.0).await.unwrap();
     }
 }
 
@@ -469,15 +502,6 @@ impl Drop for Driver {
     fn drop(&mut self) {
         self.0.abort();
     }
-}
-
-#[track_caller]
-pub(crate) fn assert_says(text: impl std::fmt::Display, expected: &str) {
-    assert!(
-        text.to_string().contains(expected),
-        "{:?} should say {expected:?}",
-        text.to_string()
-    );
 }
 
 #[track_caller]
