@@ -9,9 +9,9 @@ use synod_hashring::balance::{
 };
 use synod_hashring::partition::{Limits, Ranges, Usage, rebalance};
 use synod_hashring::{
-    Anchor, Bounded, Jump, Ketama, KetamaFlavor, KeyHash, MAX_NODES, MAX_REPLICAS, MAX_WEIGHT,
-    Maglev, Memento, Modulo, MultiProbe, Node, NodeId, Nodes, Placement, PlacementError,
-    Rendezvous, Replicas, Ring, Slots,
+    Anchor, Bounded, Jump, Ketama, KetamaFlavor, KeyHash, MAX_REPLICAS, MAX_WEIGHT, Maglev,
+    Memento, Modulo, MultiProbe, Node, NodeId, Nodes, Placement, PlacementError, Rendezvous,
+    Replicas, Ring, Slots,
 };
 
 type New = fn(&mut dyn Iterator<Item = Node>) -> Result<Box<dyn Placement>, PlacementError>;
@@ -34,16 +34,6 @@ pub(crate) const RULES: [(&str, New); 9] = [
 
 fn nodes(count: u64) -> Nodes {
     Nodes::new((0..count).map(NodeId)).unwrap()
-}
-
-#[test]
-fn an_endless_list_of_nodes_is_refused() {
-    for (name, new) in RULES {
-        let error = new(&mut (0..).map(|id| Node::new(NodeId(id)))).err();
-        let nodes = MAX_NODES + 1;
-        let expected = PlacementError::TooManyNodes { nodes };
-        assert_eq!(error, Some(expected), "{name}");
-    }
 }
 
 #[test]
@@ -90,7 +80,7 @@ fn any_node() -> impl Strategy<Value = Node> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(ProptestConfig::with_cases(synod_testkit::cases!(8, 64)))]
 
     #[test]
     fn every_rule_accepts_valid_nodes(

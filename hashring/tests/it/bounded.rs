@@ -29,6 +29,8 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(synod_testkit::cases!(32, 256)))]
+
     #[test]
     fn a_key_goes_to_the_first_node_below_its_limit(
         weights in proptest::collection::vec(1..9_u32, 1..9),
@@ -84,43 +86,6 @@ proptest! {
             }
         }
     }
-}
-
-/// The table in the documentation of [`Bounded`].
-#[test]
-fn the_table_of_moved_keys_is_correct() {
-    let assign = |without: u64, excess_percent| -> Vec<NodeId> {
-        let nodes = (1..=100).filter(|id| *id != without).map(NodeId);
-        let mut bounded = Bounded::new(Ring::new(nodes).unwrap(), excess_percent);
-        let keys = (0..10_000_u64).map(|key| KeyHash::of(&key.to_le_bytes()));
-        keys.map(|key| bounded.assign(key)).collect()
-    };
-    let free = assign(0, u16::MAX);
-    let differ =
-        |one: &[NodeId], other: &[NodeId]| one.iter().zip(other).filter(|(a, b)| a != b).count();
-    let row = |excess_percent| {
-        let all = assign(0, excess_percent);
-        let (mut had, mut changed) = (0, 0);
-        for leaves in 1..=10 {
-            had += all.iter().filter(|node| **node == NodeId(leaves)).count();
-            changed += differ(&all, &assign(leaves, excess_percent));
-        }
-        let at_home = all.len() - differ(&all, &free);
-        format!(
-            "{excess_percent} % | {:.0} % | {:.1}",
-            at_home as f64 / 100.0,
-            changed as f64 / had as f64
-        )
-    };
-    assert_eq!(
-        [10, 25, 50, 100].map(row),
-        [
-            "10 % | 92 % | 6.8",
-            "25 % | 98 % | 2.1",
-            "50 % | 99 % | 1.1",
-            "100 % | 100 % | 1.0"
-        ]
-    );
 }
 
 #[test]

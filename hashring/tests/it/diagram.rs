@@ -3,9 +3,10 @@
 use std::fs;
 
 use synod_hashring::{
-    Diagram, Epoch, HashRange, KeyHash, Modulo, Node, NodeId, Nodes, Placement, Plan, Rendezvous,
-    Replicas, Ring, Route, Routes, Slots,
+    Diagram, Epoch, HashRange, KeyHash, Node, NodeId, Nodes, Placement, Plan, Rendezvous, Replicas,
+    Ring, Route, Routes, Slots,
 };
+use synod_testkit::texts::assert_says;
 
 /// Creates a ring with few points, so that their ranges are visible.
 fn ring(nodes: u64) -> Ring {
@@ -87,25 +88,6 @@ fn the_circle_starts_at_the_top_and_is_clockwise() {
     assert!(arcs(512).contains("<title>n2<"));
 }
 
-/// A thousand nodes with 160 points each, and a change that moves nearly all keys.
-#[test]
-fn diagrams_of_large_clusters_are_small() {
-    let ring = Ring::new((1..=1000).map(NodeId)).unwrap();
-    let diagram = Diagram::of_layout(ring.nodes(), (&ring, 3));
-    let text = diagram.to_string();
-    assert_eq!(text.lines().count(), 2 + 16 + 1 + 16);
-    assert!(text.contains("968 others"));
-    assert!(diagram.to_svg().len() < 30_000);
-
-    let slots = |nodes| {
-        let placement = Modulo::new((1..=nodes).map(NodeId)).unwrap();
-        Slots::over(&placement, 1).unwrap()
-    };
-    let diagram = Diagram::of_plan(&Plan::between(&slots(999), &slots(1000)));
-    assert!(diagram.to_string().lines().count() <= 1 + 13 * 13);
-    assert!(diagram.to_svg().len() < 40_000);
-}
-
 #[test]
 fn names_are_escaped() {
     let placement = Rendezvous::new([NodeId(1), NodeId(2)]).unwrap();
@@ -134,6 +116,6 @@ fn unexpected_nodes_and_empty_nodes_are_shown() {
     let diagram = Diagram::of_layout(&others, (&ring, 1));
     assert_eq!(diagram.to_string(), text.join("\n"));
     let empty = Diagram::of_layout(&others, Routes::default());
-    assert!(empty.to_string().contains("n9    0.00 %   50.00 %"));
+    assert_says(&empty, "n9    0.00 %   50.00 %");
     assert!(!empty.to_svg().contains("NaN"));
 }

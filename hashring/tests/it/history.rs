@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use synod_hashring::{
     Anchor, Jump, Maglev, Memento, MultiProbe, Node, NodeId, Nodes, PlacementError, Ring,
 };
+use synod_testkit::texts::error_of;
 
 const fn node(id: u64) -> Node {
     Node::new(NodeId(id))
@@ -95,7 +96,7 @@ fn a_refused_change_has_no_effect() {
     };
     let small = Anchor::with_capacity([node(1), node(2)], 1);
     let text = "the capacity (1) must be between 2 and 67108864";
-    assert_eq!(small.unwrap_err().to_string(), text);
+    assert_eq!(error_of(small), text);
     let mut anchor = Anchor::new([node(1), node(2)]).unwrap();
     assert_eq!(anchor.capacity(), 4);
     let before = anchor.clone();

@@ -6,7 +6,6 @@
 mod bad_inputs;
 mod balance;
 mod bounded;
-mod cache;
 mod capped;
 mod diagram;
 mod golden;
@@ -26,3 +25,4 @@ mod routing;
 mod rules;
 mod sim;
 mod slots;
+mod support;

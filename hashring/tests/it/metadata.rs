@@ -6,17 +6,24 @@ use synod_core::{Decode, Encode, LogIndex, StateMachine};
 use synod_hashring::metadata::{
     Change, Command, MAX_ADDRESS, Member, Rejected, Response, ShardMap, State,
 };
-use synod_hashring::{HashRange, KeyHash, Node, NodeId, Replicas, Route, Routes};
+use synod_hashring::{HashRange, Node, NodeId, Replicas, Route, Routes};
+
+use crate::support::{on, parts};
 
 const PARTS: usize = 8;
 
-fn parts(first: usize, last: usize) -> HashRange {
-    let (first, last) = (first.min(last) as u64, first.max(last) as u64);
-    HashRange::new(KeyHash(first << 61), KeyHash(last << 61 | u64::MAX >> 3)).unwrap()
+/// Returns the assignment of ranges of parts, each to one node.
+fn assign_all(spans: &[(usize, usize, u64)]) -> Change {
+    let shard = |&(first, last, node)| (parts(first, last), on(&[node]));
+    Change::Assign(spans.iter().map(shard).collect())
 }
 
-fn on(node: u64) -> Replicas {
-    Replicas::new([NodeId(node)]).unwrap()
+fn assign(first: usize, last: usize, node: u64) -> Change {
+    assign_all(&[(first, last, node)])
+}
+
+const fn based_on(since: u64, change: Change) -> Command {
+    Command { since, change }
 }
 
 fn map(members: u64) -> ShardMap {
@@ -30,16 +37,10 @@ fn map(members: u64) -> ShardMap {
 
 fn change() -> impl Strategy<Value = Change> {
     let span = || (0..PARTS, 0..PARTS).prop_map(|(one, two)| parts(one, two));
-    let assign = proptest::collection::vec((span(), 0..4_u64), 1..3);
+    let spans = proptest::collection::vec((0..PARTS, 0..PARTS, 0..4_u64), 1..3);
     prop_oneof![
         Just(Change::Begin),
-        assign.prop_map(|list| {
-            Change::Assign(
-                list.into_iter()
-                    .map(|(span, node)| (span, on(node)))
-                    .collect(),
-            )
-        }),
+        spans.prop_map(|spans| assign_all(&spans)),
         span().prop_map(Change::Split),
         span().prop_map(Change::Merge),
         (0..5_u64).prop_map(|id| Change::Remove(NodeId(id))),
@@ -135,82 +136,46 @@ proptest! {
     }
 }
 
-fn rejected(map: &mut ShardMap, change: Change) -> Rejected {
-    map.change(Command::new(change)).unwrap_err()
-}
-
 #[test]
 fn invalid_changes_are_refused() {
     let mut map = map(2);
-    let assign = |spans: &[(usize, usize, u64)]| {
-        let shards = spans
-            .iter()
-            .map(|(first, last, node)| (parts(*first, *last), on(*node)));
-        Change::Assign(shards.collect())
-    };
+    let merge = Change::Merge(parts(0, 7));
     assert_eq!(
-        rejected(&mut map, assign(&[(0, 7, 2)])),
-        Rejected::Unknown(NodeId(2))
+        map.change(Command::new(merge.clone())),
+        Err(Rejected::Apart)
     );
-    assert_eq!(
-        rejected(&mut map, assign(&[(0, 3, 1), (3, 7, 0)])),
-        Rejected::Unordered
-    );
-    let empty = Change::Assign(vec![(parts(0, 7), Replicas::default())]);
-    assert_eq!(rejected(&mut map, empty), Rejected::Nowhere);
-    assert_eq!(
-        rejected(&mut map, Change::Merge(parts(0, 7))),
-        Rejected::Apart
-    );
-
-    map.change(Command::new(assign(&[(0, 3, 0), (4, 7, 1)])))
+    map.change(Command::new(assign_all(&[(0, 3, 0), (4, 7, 1)])))
         .unwrap();
-    assert_eq!(
-        rejected(&mut map, Change::Merge(parts(0, 7))),
-        Rejected::Apart
-    );
-    assert_eq!(
-        rejected(&mut map, Change::Remove(NodeId(1))),
-        Rejected::InUse(NodeId(1))
-    );
-    let address = Bytes::from(vec![0; MAX_ADDRESS + 1]);
-    let far = Member {
-        address,
-        ..Member::new(NodeId(0))
-    };
-    assert_eq!(rejected(&mut map, Change::Member(far)), Rejected::Full);
+
+    let empty = Change::Assign(vec![(parts(0, 7), on(&[]))]);
+    let mut far = Member::new(NodeId(0));
+    far.address = Bytes::from(vec![0; MAX_ADDRESS + 1]);
     let light = Member::new(Node::new(NodeId(0)).with_weight(0));
-    let refused = rejected(&mut map, Change::Member(light));
-    assert_eq!(refused, Rejected::Weight(NodeId(0)));
+    for (change, rejected) in [
+        (assign(0, 7, 2), Rejected::Unknown(NodeId(2))),
+        (assign_all(&[(0, 3, 1), (3, 7, 0)]), Rejected::Unordered),
+        (empty, Rejected::Nowhere),
+        (merge, Rejected::Apart),
+        (Change::Remove(NodeId(1)), Rejected::InUse(NodeId(1))),
+        (Change::Member(far), Rejected::Full),
+        (Change::Member(light), Rejected::Weight(NodeId(0))),
+    ] {
+        assert_eq!(map.change(Command::new(change)), Err(rejected));
+    }
 }
 
 /// Of two migrations that were planned at the same time, the second must not undo the first.
 #[test]
 fn a_concurrent_assignment_is_refused() {
     let mut map = map(3);
-    let assign = |first, last, node| Change::Assign(vec![(parts(first, last), on(node))]);
     map.change(Command::new(assign(0, 7, 0))).unwrap();
     let since = map.change(Command::new(Change::Begin)).unwrap();
 
-    let changed = map
-        .change(Command {
-            since,
-            change: assign(2, 5, 1),
-        })
-        .unwrap();
-    let second = map.change(Command {
-        since,
-        change: assign(4, 7, 2),
-    });
+    let changed = map.change(based_on(since, assign(2, 5, 1))).unwrap();
+    let second = map.change(based_on(since, assign(4, 7, 2)));
     assert_eq!(second, Err(Rejected::Changed { changed, since }));
     // The first assignment has split the shard, which does not change the nodes of the rest.
-    assert!(
-        map.change(Command {
-            since,
-            change: assign(6, 7, 2)
-        })
-        .is_ok()
-    );
+    map.change(based_on(since, assign(6, 7, 2))).unwrap();
 }
 
 /// A migration was abandoned while its last flip was delayed in the network. The map must refuse
@@ -218,22 +183,20 @@ fn a_concurrent_assignment_is_refused() {
 #[test]
 fn only_the_latest_migration_assigns() {
     let mut map = map(3);
-    let assign = |first, last, node| Change::Assign(vec![(parts(first, last), on(node))]);
     map.change(Command::new(assign(0, 7, 0))).unwrap();
     let old = map.change(Command::new(Change::Begin)).unwrap();
-    let flip = |since, change| Command { since, change };
-    map.change(flip(old, assign(0, 1, 1))).unwrap();
+    map.change(based_on(old, assign(0, 1, 1))).unwrap();
     let new = map.change(Command::new(Change::Begin)).unwrap();
     assert_eq!(map.updates(new).migration, new);
 
-    let late = map.change(flip(old, assign(2, 3, 1)));
+    let late = map.change(based_on(old, assign(2, 3, 1)));
     let (changed, since) = (new, old);
     assert_eq!(late, Err(Rejected::Changed { changed, since }));
     assert!(
-        map.change(flip(old, assign(0, 1, 1))).is_ok(),
+        map.change(based_on(old, assign(0, 1, 1))).is_ok(),
         "that was done in time"
     );
-    assert!(map.change(flip(new, assign(2, 3, 2))).is_ok());
+    assert!(map.change(based_on(new, assign(2, 3, 2))).is_ok());
 }
 
 /// A plan that was made from an outdated map could copy data to nodes that already own it. These
@@ -241,11 +204,7 @@ fn only_the_latest_migration_assigns() {
 #[test]
 fn a_migration_from_an_outdated_map_is_refused() {
     let mut map = map(3);
-    let assign = |first, last, node| Change::Assign(vec![(parts(first, last), on(node))]);
-    let begin = |since| Command {
-        since,
-        change: Change::Begin,
-    };
+    let begin = |since| based_on(since, Change::Begin);
     let since = map.change(Command::new(assign(0, 7, 0))).unwrap();
     let first = map.change(begin(since)).unwrap();
     let (changed, refused) = (first, map.change(begin(since)));
@@ -265,10 +224,7 @@ fn a_migration_from_an_outdated_map_is_refused() {
 fn an_old_command_does_not_restore_a_removed_node() {
     let mut map = map(2);
     let since = map.version();
-    let join = |since, id| Command {
-        since,
-        change: Change::Member(Member::new(NodeId(id))),
-    };
+    let join = |since, id| based_on(since, Change::Member(Member::new(NodeId(id))));
     let changed = map.change(Command::new(Change::Remove(NodeId(1)))).unwrap();
     let late = map.change(join(since, 1));
     assert_eq!(late, Err(Rejected::Changed { changed, since }));

@@ -10,27 +10,32 @@ use synod_hashring::migration::{
     Answer, CatchUp, Command, Config, ConfigError, End, Event, FencedTasks, MAX_CURSOR, Migration,
     MigrationError, Note, Record, Step, Task, TaskToken,
 };
-use synod_hashring::{
-    Epoch, HashRange, KeyHash, MAX_REPLICAS, NodeId, Plan, Replicas, Route, Routes,
-};
+use synod_hashring::{Epoch, HashRange, MAX_REPLICAS, NodeId, Plan, Route, Routes};
+
+use crate::support::{on, parts};
 
 const NOW: Instant = Instant::from_millis(1_000);
 
+fn quarter(number: usize) -> HashRange {
+    parts(2 * number, 2 * number + 1)
+}
+
 /// Returns a layout with a quarter of all hashes on each of these lists of nodes.
 fn layout(quarters: [&[u64]; 4]) -> Routes {
-    let route = |(quarter, nodes): (u64, &[u64])| {
-        let first = KeyHash(quarter << 62);
-        Route {
-            span: HashRange::new(first, KeyHash(first.0 | u64::MAX >> 2)).unwrap(),
-            epoch: Epoch::default(),
-            nodes: Replicas::new(nodes.iter().map(|id| NodeId(*id))).unwrap(),
-        }
+    let route = |(number, nodes)| Route {
+        span: quarter(number),
+        epoch: Epoch::default(),
+        nodes: on(nodes),
     };
     Routes::from((0..).zip(quarters).map(route).collect::<Vec<_>>())
 }
 
 fn plan(before: [&[u64]; 4], after: [&[u64]; 4]) -> Plan {
     Plan::between(layout(before), layout(after))
+}
+
+fn one_move(before: &[u64], after: &[u64]) -> Plan {
+    plan([before, &[9], &[9], &[9]], [after, &[9], &[9], &[9]])
 }
 
 /// A migration whose records are durable immediately, with all of its output.
@@ -59,9 +64,8 @@ impl Run {
         run
     }
 
-    fn restart(self) -> Self {
-        let migration = Migration::resume(Config::default(), self.records.clone()).unwrap();
-        Self::of(migration, self.records)
+    fn resume(config: Config, records: Vec<Record>) -> Self {
+        Self::of(Migration::resume(config, records.clone()).unwrap(), records)
     }
 
     fn drain(&mut self) {
@@ -104,10 +108,7 @@ impl Run {
 /// Returns the steps of a migration with one range.
 fn steps(catch_up: CatchUp, before: &[u64], after: &[u64]) -> Vec<Step> {
     let config = Config::builder().catch_up(catch_up).build().unwrap();
-    let mut run = Run::start(
-        config,
-        plan([before, &[9], &[9], &[9]], [after, &[9], &[9], &[9]]),
-    );
+    let mut run = Run::start(config, one_move(before, after));
     let steps = run.finish();
     assert_eq!(run.ends, [End::Moved]);
     steps
@@ -148,12 +149,7 @@ fn the_number_of_simultaneous_moves_is_limited() {
 
 /// Starts a migration of one range from node 1 to node 2.
 fn one() -> Run {
-    let others: &[u64] = &[9];
-    let plan = plan(
-        [&[1], others, others, others],
-        [&[2], others, others, others],
-    );
-    Run::start(Config::default(), plan)
+    Run::start(Config::default(), one_move(&[1], &[2]))
 }
 
 #[test]
@@ -173,13 +169,8 @@ fn a_failed_task_is_issued_again_with_the_same_cursor() {
     run.drain();
     let again = run.tasks[0].clone();
     assert!(again.turn > first.turn);
-    assert_eq!(
-        Task {
-            turn: first.turn,
-            ..again
-        },
-        first
-    );
+    let turn = first.turn;
+    assert_eq!(Task { turn, ..again }, first);
     assert_eq!(run.migration.deadline(), None);
 
     // The first answer was only delayed.
@@ -193,15 +184,11 @@ fn a_copy_with_a_lost_cursor_starts_again() {
         let mut run = one();
         (0..done).for_each(|_| _ = run.answer(Answer::Done("x".into())));
         run.answer(Answer::Lost);
-        assert_eq!(
-            (run.tasks[0].step, run.tasks[0].cursor.as_ref()),
-            (Step::Undo, None)
-        );
+        assert_eq!(run.tasks[0].step, Step::Undo);
+        assert_eq!(run.tasks[0].cursor.as_ref(), None);
         run.answer(Answer::Done("".into()));
-        assert_eq!(
-            (run.tasks[0].step, run.tasks[0].cursor.as_ref()),
-            (Step::Copy, None)
-        );
+        assert_eq!(run.tasks[0].step, Step::Copy);
+        assert_eq!(run.tasks[0].cursor.as_ref(), None);
         run.finish();
         assert_eq!(run.ends, [End::Moved]);
     }
@@ -227,23 +214,15 @@ fn a_late_answer_to_a_failed_task_counts() {
 /// An abort before each step, with or without a restart after it.
 #[test]
 fn an_abort_undoes_only_moves_before_the_flip() {
-    for (done, end) in [
-        End::Undone,
-        End::Undone,
-        End::Undone,
-        End::Moved,
-        End::Moved,
-    ]
-    .into_iter()
-    .enumerate()
-    {
+    for done in 0..5 {
+        let end = if done < 3 { End::Undone } else { End::Moved };
         for restarts in [false, true] {
             let mut run = one();
             (0..done).for_each(|_| _ = run.answer(Answer::Done("".into())));
             run.call(Command::Abort);
             run.call(Command::Abort);
             if restarts {
-                run = run.restart();
+                run = Run::resume(Config::default(), run.records);
             } else {
                 // The answer to the task before the abort is ignored if another task has replaced
                 // it.
@@ -264,9 +243,7 @@ fn an_abort_continues_after_a_crash() {
     run.call(Command::Abort);
     assert_eq!(run.records.len(), before + 4);
     for kept in before + 1..=run.records.len() {
-        let records = run.records[..kept].to_vec();
-        let next = Migration::resume(config(), records).unwrap();
-        let mut next = Run::of(next, Vec::new());
+        let mut next = Run::resume(config(), run.records[..kept].to_vec());
         assert_eq!(next.finish(), [Step::Undo; 3]);
         assert_eq!(next.ends, [End::Undone; 3]);
     }
@@ -304,10 +281,7 @@ fn a_restart_continues_from_the_records() {
             Note::Step(_, step, cursor) => Some((*step, cursor.clone())),
             _ => None,
         });
-        let mut next = Run::of(
-            Migration::resume(Config::default(), records).unwrap(),
-            Vec::new(),
-        );
+        let mut next = Run::resume(Config::default(), records);
         if kept < run.records.len() {
             let task = &next.tasks[0];
             let expected = latest.unwrap_or((Step::Copy, None));
@@ -327,15 +301,9 @@ fn a_restart_does_not_change_the_method_to_catch_up() {
         (CatchUp::Mirror, CatchUp::Log),
     ] {
         let config = |catch_up| Config::builder().catch_up(catch_up).build().unwrap();
-        let others: &[u64] = &[9];
-        let plan = plan(
-            [&[1], others, others, others],
-            [&[2], others, others, others],
-        );
-        let expected = Run::start(config(began), plan.clone()).finish();
-        let run = Run::start(config(began), plan);
-        let next = Migration::resume(config(then), run.records).unwrap();
-        assert_eq!(Run::of(next, Vec::new()).finish(), expected);
+        let start = || Run::start(config(began), one_move(&[1], &[2]));
+        let mut resumed = Run::resume(config(then), start().records);
+        assert_eq!(resumed.finish(), start().finish());
     }
 }
 
@@ -401,16 +369,10 @@ fn invalid_input_is_refused() {
     assert_eq!(Migration::resume(config(), records).unwrap_err(), gap);
 
     let mut run = one();
-    let long = Answer::Done(vec![0; MAX_CURSOR + 1].into());
-    let error = run
-        .migration
-        .call(NOW, Command::Answer(run.tasks[0].turn, long));
-    assert_eq!(
-        error,
-        Err(MigrationError::LongCursor {
-            len: MAX_CURSOR + 1
-        })
-    );
+    let len = MAX_CURSOR + 1;
+    let long = Command::Answer(run.tasks[0].turn, Answer::Done(vec![0; len].into()));
+    let error = run.migration.call(NOW, long);
+    assert_eq!(error, Err(MigrationError::LongCursor { len }));
     run.finish();
 }
 
@@ -421,19 +383,13 @@ fn several_copies_move_at_the_same_time() {
     let plan = plan([&all; 4], [&others; 4]);
     let mut run = Run::start(Config::default(), plan);
     let work = &run.tasks[0].work;
-    assert_eq!(
-        (work.gains().count(), work.drops().count()),
-        (MAX_REPLICAS, MAX_REPLICAS)
-    );
+    assert_eq!(work.gains().count(), MAX_REPLICAS);
+    assert_eq!(work.drops().count(), MAX_REPLICAS);
     assert_eq!(run.finish().len(), 5);
 }
 
 #[test]
 fn fenced_tasks_refuse_delayed_tasks() {
-    let quarter = |quarter: u64| {
-        let first = KeyHash(quarter << 62);
-        HashRange::new(first, KeyHash(first.0 | u64::MAX >> 2)).unwrap()
-    };
     let token = |version, life, task| TaskToken {
         version,
         life,

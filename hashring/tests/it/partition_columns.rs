@@ -334,16 +334,10 @@ fn large_predicates_are_limited_and_miss_no_row() {
 
     // There are too many pairs, so the second column is ignored.
     let even = |column: Column, count| column.one_of((0..count).map(|number: u64| 2 * number));
-    let keys = columns.keys(&even(a, 1000).and(even(b, 1000)));
-    assert_eq!(keys.len(), 1000);
-    assert_eq!(columns.hashes(&even(a, 1000).and(even(b, 1000))), None);
-    assert_eq!(
-        columns
-            .hashes(&even(a, 100).and(even(b, 100)))
-            .unwrap()
-            .len(),
-        10_000
-    );
+    let grid = |size| even(a, size).and(even(b, size));
+    assert_eq!(columns.keys(&grid(1000)).len(), 1000);
+    assert_eq!(columns.hashes(&grid(1000)), None);
+    assert_eq!(columns.hashes(&grid(100)).unwrap().len(), 10_000);
     assert_eq!(
         columns.keys(&even(a, MAX_RANGES as u64 + 1)),
         [KeyRange::all()]

@@ -6,10 +6,9 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use synod_hashring::partition::{KeyRange, MAX_BOUNDARY, PartitionError, PartitionId, Ranges};
 use synod_hashring::{Epoch, NodeId, Replicas};
+use synod_testkit::texts::error_of;
 
-fn on(nodes: &[u64]) -> Replicas {
-    Replicas::new(nodes.iter().copied().map(NodeId)).unwrap()
-}
+use crate::support::on;
 
 /// Returns all keys of up to two of these bytes.
 fn keys() -> Vec<Bytes> {
@@ -195,18 +194,12 @@ fn a_prefix_range_ends_at_the_next_greater_key() {
 fn invalid_changes_are_refused() {
     let mut ranges = Ranges::new(on(&[1])).unwrap();
     let all = PartitionId(0);
-    let long = ranges.split(all, vec![b'a'; MAX_BOUNDARY + 1]);
-    assert_eq!(
-        long,
-        Err(PartitionError::LongBoundary {
-            bytes: MAX_BOUNDARY + 1
-        })
-    );
-    assert_eq!(Ranges::new(on(&[])), Err(PartitionError::Nowhere(all)));
-    assert_eq!(
-        ranges.place(all, on(&[])),
-        Err(PartitionError::Nowhere(all))
-    );
+    let bytes = MAX_BOUNDARY + 1;
+    let long = ranges.split(all, vec![b'a'; bytes]);
+    assert_eq!(long, Err(PartitionError::LongBoundary { bytes }));
+    for error in [Ranges::new(on(&[])).err(), ranges.place(all, on(&[])).err()] {
+        assert_eq!(error, Some(PartitionError::Nowhere(all)));
+    }
     let right = ranges.split(all, "m").unwrap();
     ranges.relocate(right, NodeId(1), NodeId(2)).unwrap();
     let apart = PartitionError::Apart { left: all, right };
@@ -222,7 +215,7 @@ fn invalid_changes_are_refused() {
     };
     assert_eq!(ranges.relocate(right, NodeId(1), NodeId(3)), Err(absent));
     assert_eq!(
-        ranges.split(right, "a").unwrap_err().to_string(),
+        error_of(ranges.split(right, "a")),
         r#"p1 ("m"..) cannot be split at "a""#
     );
 }

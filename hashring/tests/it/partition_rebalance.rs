@@ -8,6 +8,8 @@ use proptest::prelude::*;
 use synod_hashring::partition::{Change, Limits, Partition, PartitionId, Ranges, Usage, rebalance};
 use synod_hashring::{Node, NodeId, Nodes, Replicas};
 
+use crate::support::on;
+
 /// The bytes and the requests of each key.
 type Keys = BTreeMap<Bytes, [u64; 2]>;
 
@@ -144,6 +146,8 @@ fn settle(start: &Start) -> (Ranges, usize) {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(synod_testkit::cases!(32, 256)))]
+
     #[test]
     fn rebalancing_ends_in_a_valid_state(start in start()) {
         let (ranges, _) = settle(&start);
@@ -208,25 +212,31 @@ proptest! {
     }
 }
 
+/// Applies one round of changes with a limit of 100 bytes, and returns their texts.
+fn round(
+    ranges: &mut Ranges,
+    nodes: u64,
+    load: u64,
+    usage: impl Fn(PartitionId) -> Usage,
+) -> Vec<String> {
+    let nodes = Nodes::new((1..=nodes).map(NodeId)).unwrap();
+    let changes = rebalance(ranges, &nodes, Limits { bytes: 100, load }, usage);
+    for change in &changes {
+        change.apply(ranges).unwrap();
+    }
+    changes.iter().map(Change::to_string).collect()
+}
+
 #[test]
 fn split_partitions_are_not_merged_immediately() {
-    let nodes = Nodes::new([NodeId(1)]).unwrap();
-    let limits = Limits {
-        bytes: 100,
-        load: 100,
-    };
-    let mut ranges = Ranges::new(Replicas::new([NodeId(1)]).unwrap()).unwrap();
+    let mut ranges = Ranges::new(on(&[1])).unwrap();
     let mut next = |bytes, load| {
         let usage = |_| Usage {
             bytes,
             load,
             middle: Some("m".into()),
         };
-        let changes = rebalance(&ranges, &nodes, limits, usage);
-        changes
-            .iter()
-            .for_each(|change| change.apply(&mut ranges).unwrap());
-        changes.iter().map(Change::to_string).collect::<Vec<_>>()
+        round(&mut ranges, 1, 100, usage)
     };
     assert!(next(100, 100).is_empty());
     assert_eq!(next(0, 101), [r#"split p0 at "m""#]);
@@ -240,9 +250,8 @@ fn split_partitions_are_not_merged_immediately() {
 /// The node has more partitions than are compared for each move.
 #[test]
 fn a_node_with_many_partitions_can_move_most_of_them() {
-    let nodes = Nodes::new((1..=5).map(NodeId)).unwrap();
-    let mut ranges = Ranges::new(Replicas::new([NodeId(1)]).unwrap()).unwrap();
-    for at in 1..5_000_u64 {
+    let mut ranges = Ranges::new(on(&[1])).unwrap();
+    for at in 1..synod_testkit::cases!(1_000, 5_000_u64) {
         let key = at.to_be_bytes().to_vec();
         ranges.split(ranges.locate(&key).id, key).unwrap();
     }
@@ -250,57 +259,29 @@ fn a_node_with_many_partitions_can_move_most_of_them() {
         bytes: 10 + id.0 % 90,
         ..Usage::default()
     };
-    let limits = Limits {
-        bytes: 100,
-        load: 1,
-    };
-    let changes = rebalance(&ranges, &nodes, limits, usage);
-    changes
-        .iter()
-        .for_each(|change| change.apply(&mut ranges).unwrap());
+    round(&mut ranges, 5, 1, usage);
     let mut has = [0; 5];
     for partition in ranges.iter() {
         has[partition.nodes[0].0 as usize - 1] += usage(partition.id).bytes;
     }
     let fair = has.iter().sum::<u64>() / 5;
     assert!(has.iter().all(|size| size * 10 <= fair * 11), "{has:?}");
-    assert!(
-        rebalance(&ranges, &nodes, limits, usage)
-            .iter()
-            .all(|c| !matches!(c, Change::Move { .. }))
-    );
+    let later = round(&mut ranges, 5, 1, usage);
+    assert!(later.iter().all(|change| !change.starts_with("move")));
 }
 
 #[test]
 fn small_neighbours_move_to_the_same_nodes_first() {
-    let nodes = Nodes::new((1..=4).map(NodeId)).unwrap();
-    let on = |ids: [u64; 2]| Replicas::new(ids.map(NodeId)).unwrap();
-    let mut ranges = Ranges::new(on([1, 2])).unwrap();
+    let mut ranges = Ranges::new(on(&[1, 2])).unwrap();
     let right = ranges.split(PartitionId(0), "m").unwrap();
-    ranges.place(right, on([3, 4])).unwrap();
-    let mut done = Vec::new();
-    loop {
-        let usage = |_| Usage {
-            bytes: 1,
-            ..Usage::default()
-        };
-        let changes = rebalance(
-            &ranges,
-            &nodes,
-            Limits {
-                bytes: 100,
-                load: 1,
-            },
-            usage,
-        );
-        if changes.is_empty() {
-            break;
-        }
-        for change in changes {
-            change.apply(&mut ranges).unwrap();
-            done.push(change.to_string());
-        }
-    }
+    ranges.place(right, on(&[3, 4])).unwrap();
+
+    let usage = |_| Usage {
+        bytes: 1,
+        ..Usage::default()
+    };
+    let rounds = std::iter::repeat_with(|| round(&mut ranges, 4, 1, usage));
+    let done = Vec::from_iter(rounds.take_while(|changes| !changes.is_empty()).flatten());
     let expected = [
         "move p1 from n3 to n1",
         "move p1 from n4 to n2",

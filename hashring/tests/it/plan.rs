@@ -63,6 +63,8 @@ fn check(
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(synod_testkit::cases!(32, 256)))]
+
     #[test]
     fn a_plan_changes_the_old_to_the_new_layout((old, copies) in ring(), (new, others) in ring()) {
         let plan = Plan::between((&old, copies), (&new, others));
@@ -156,11 +158,9 @@ fn share_of(node: NodeId, layout: impl Layout<Span = HashRange>) -> f64 {
     let (mut share, mut next) = (0.0, Some(0));
     while let Some(first) = next {
         let (range, replicas) = layout.around(&KeyHash(first));
-        share += if replicas.contains(&node) {
-            range.share()
-        } else {
-            0.0
-        };
+        if replicas.contains(&node) {
+            share += range.share();
+        }
         next = range.last().0.checked_add(1);
     }
     share

@@ -9,11 +9,10 @@ use synod_hashring::metadata::{
 };
 use synod_hashring::migration::{CatchUp, End, MAX_CURSOR, Note, Record, Step};
 use synod_hashring::partition::KeyRange;
-use synod_hashring::{Epoch, HashRange, KeyHash, Node, NodeId, Plan, Replicas, Routes, Span};
+use synod_hashring::{Epoch, HashRange, KeyHash, Node, NodeId, Plan, Routes, Span};
+use synod_testkit::formats::{self, assert_damage_is_noticed, u as number};
 
-fn on(nodes: &[u64]) -> Replicas {
-    Replicas::new(nodes.iter().copied().map(NodeId)).unwrap()
-}
+use crate::support::on;
 
 /// Creates a map with all keys on node 1 except `moves`, which are on the nodes 2 and 3.
 fn shard_map<S: Span>(moves: S) -> ShardMap<S> {
@@ -39,16 +38,9 @@ fn shard_map<S: Span>(moves: S) -> ShardMap<S> {
 fn canonical<T: Encode + Decode + PartialEq + Debug>(value: &T) {
     let bytes = value.to_bytes();
     assert_eq!(T::decode_all(bytes.clone()).as_ref(), Ok(value));
-    for len in 0..bytes.len() {
-        T::decode_all(bytes.slice(..len)).unwrap_err();
-    }
-    for place in 0..bytes.len() {
+    for (position, byte) in bytes.iter().enumerate() {
         for flip in [1, 2, 0x80, 0xff] {
-            let mut other = bytes.to_vec();
-            other[place] ^= flip;
-            if let Ok(decoded) = T::decode_all(other.clone().into()) {
-                assert_eq!(decoded.to_bytes(), other, "{decoded:?}");
-            }
+            assert_damage_is_noticed(value, |_| position, byte ^ flip);
         }
     }
 }
@@ -115,12 +107,7 @@ fn a_value_has_one_encoding() {
 }
 
 fn hex<T: Encode>(value: &T) -> String {
-    let bytes = value.to_bytes();
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn number(number: u8) -> String {
-    format!("{number:02x}{}", "00".repeat(7))
+    formats::hex(&value.to_bytes())
 }
 
 #[test]

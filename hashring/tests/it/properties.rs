@@ -7,6 +7,8 @@ use synod_hashring::{KeyHash, Node, NodeId, PlacementError};
 
 use crate::rules::{self, Fault, Moves, Rule, Subject};
 
+type Law = fn(&Rule, &Case) -> Result<(), TestCaseError>;
+
 /// A cluster with a history of changes, and the next change.
 #[derive(Clone, Debug)]
 struct Case {
@@ -75,13 +77,19 @@ fn remove_one(subject: &mut dyn Subject, pick: u8) -> Option<Node> {
     }
 }
 
+/// Checks a property for all rules, on nodes in three zones.
+fn check_all(fault: Fault, law: Law) {
+    check(3, &[fault], |_| true, law);
+}
+
+/// Checks a property for the rules that do not move keys between the nodes that stay.
+fn check_consistent(law: Law) {
+    let is_for = |rule: &Rule| rule.moves != Moves::Keys;
+    check(1, &[Fault::Counts, Fault::CountsForCopies], is_for, law);
+}
+
 /// Checks a property for all selected rules, and checks that the test detects each of the `faults`.
-fn check(
-    zones: u32,
-    faults: &[Fault],
-    is_for: fn(&Rule) -> bool,
-    law: impl Fn(&Rule, &Case) -> Result<(), TestCaseError>,
-) {
+fn check(zones: u32, faults: &[Fault], is_for: fn(&Rule) -> bool, law: Law) {
     let run = |rule: &Rule, cases_to_run, max_shrink_iters| {
         let mut runner = TestRunner::new(ProptestConfig {
             cases: cases_to_run,
@@ -93,7 +101,8 @@ fn check(
         result.map_err(|error| error.to_string())
     };
     for rule in rules::all().iter().filter(|rule| is_for(rule)) {
-        let count = synod_testkit::cases!(rule.cases.div_ceil(16), rule.cases);
+        // The rules with slow tables have so few cases that only the long tests run them.
+        let count = synod_testkit::cases!(rule.cases / 16, rule.cases);
         if let Err(error) = run(rule, count, 1000) {
             panic!("{}: {error}", rule.name);
         }
@@ -107,122 +116,90 @@ fn check(
 
 #[test]
 fn a_node_that_joins_only_takes_keys() {
-    let is_for = |rule: &Rule| rule.moves != Moves::Keys;
-    check(
-        1,
-        &[Fault::Counts, Fault::CountsForCopies],
-        is_for,
-        |rule, case| {
-            let mut subject = case.place(rule);
-            let old = case.layout(subject.as_ref());
-            subject.insert(case.joins).unwrap();
-            for (before, after) in old.iter().zip(case.layout(subject.as_ref())) {
-                let may_have = |id: &NodeId| before.contains(id) || *id == case.joins.id;
-                prop_assert!(after[0] == before[0] || after[0] == case.joins.id);
-                prop_assert!(rule.moves != Moves::Nothing || after.iter().all(may_have));
-            }
-            Ok(())
-        },
-    );
+    check_consistent(|rule, case| {
+        let mut subject = case.place(rule);
+        let old = case.layout(subject.as_ref());
+        subject.insert(case.joins).unwrap();
+        for (before, after) in old.iter().zip(case.layout(subject.as_ref())) {
+            let may_have = |id: &NodeId| before.contains(id) || *id == case.joins.id;
+            prop_assert!(after[0] == before[0] || after[0] == case.joins.id);
+            prop_assert!(rule.moves != Moves::Nothing || after.iter().all(may_have));
+        }
+        Ok(())
+    });
 }
 
 #[test]
 fn a_node_that_leaves_only_gives_keys() {
-    let is_for = |rule: &Rule| rule.moves != Moves::Keys;
-    check(
-        1,
-        &[Fault::Counts, Fault::CountsForCopies],
-        is_for,
-        |rule, case| {
-            let mut subject = case.place(rule);
-            let old = case.layout(subject.as_ref());
-            let Some(left) = remove_one(subject.as_mut(), case.leaves) else {
-                return Ok(());
-            };
-            for (before, after) in old.iter().zip(case.layout(subject.as_ref())) {
-                let has_stayed = |id: &NodeId| after.contains(id) || *id == left.id;
-                prop_assert!(after[0] == before[0] || before[0] == left.id);
-                prop_assert!(rule.moves != Moves::Nothing || before.iter().all(has_stayed));
-            }
-            Ok(())
-        },
-    );
+    check_consistent(|rule, case| {
+        let mut subject = case.place(rule);
+        let old = case.layout(subject.as_ref());
+        let Some(left) = remove_one(subject.as_mut(), case.leaves) else {
+            return Ok(());
+        };
+        for (before, after) in old.iter().zip(case.layout(subject.as_ref())) {
+            let has_stayed = |id: &NodeId| after.contains(id) || *id == left.id;
+            prop_assert!(after[0] == before[0] || before[0] == left.id);
+            prop_assert!(rule.moves != Moves::Nothing || before.iter().all(has_stayed));
+        }
+        Ok(())
+    });
 }
 
 #[test]
 fn a_reverted_change_has_no_effect() {
-    check(
-        3,
-        &[Fault::Remembers],
-        |_| true,
-        |rule, case| {
-            let mut subject = case.place(rule);
-            let before = case.layout(subject.as_ref());
-            subject.insert(case.joins).unwrap();
-            subject.remove(case.joins.id).unwrap();
-            prop_assert_eq!(&before, &case.layout(subject.as_ref()));
-            if let Some(node) = remove_one(subject.as_mut(), case.leaves) {
-                subject.insert(node).unwrap();
-                prop_assert_eq!(before, case.layout(subject.as_ref()));
-            }
-            Ok(())
-        },
-    );
+    check_all(Fault::Remembers, |rule, case| {
+        let mut subject = case.place(rule);
+        let before = case.layout(subject.as_ref());
+        subject.insert(case.joins).unwrap();
+        subject.remove(case.joins.id).unwrap();
+        prop_assert_eq!(&before, &case.layout(subject.as_ref()));
+        if let Some(node) = remove_one(subject.as_mut(), case.leaves) {
+            subject.insert(node).unwrap();
+            prop_assert_eq!(before, case.layout(subject.as_ref()));
+        }
+        Ok(())
+    });
 }
 
 #[test]
 fn all_copies_are_on_different_nodes() {
-    check(
-        3,
-        &[Fault::Repeats],
-        |_| true,
-        |rule, case| {
-            let subject = case.place(rule);
-            for key in case.keys() {
-                for copies in 1..=rule.copies {
-                    let mut replicas = subject.replicas(key, copies, &[]);
-                    replicas.sort_unstable();
-                    replicas.dedup();
-                    prop_assert_eq!(replicas.len(), copies.min(subject.nodes().len()));
-                }
+    check_all(Fault::Repeats, |rule, case| {
+        let subject = case.place(rule);
+        for key in case.keys() {
+            for copies in 1..=rule.copies {
+                let mut replicas = subject.replicas(key, copies, &[]);
+                replicas.sort_unstable();
+                replicas.dedup();
+                prop_assert_eq!(replicas.len(), copies.min(subject.nodes().len()));
             }
-            Ok(())
-        },
-    );
+        }
+        Ok(())
+    });
 }
 
 #[test]
 fn the_home_node_is_the_first_replica() {
-    check(
-        3,
-        &[Fault::Contradicts],
-        |_| true,
-        |rule, case| {
-            let subject = case.place(rule);
-            for key in case.keys() {
-                prop_assert_eq!(subject.locate(key), subject.replicas(key, 3, &[])[0]);
-            }
-            Ok(())
-        },
-    );
+    check_all(Fault::Contradicts, |rule, case| {
+        let subject = case.place(rule);
+        for key in case.keys() {
+            prop_assert_eq!(subject.locate(key), subject.replicas(key, 3, &[])[0]);
+        }
+        Ok(())
+    });
 }
 
 #[test]
 fn the_order_of_the_input_has_no_effect() {
-    check(
-        3,
-        &[Fault::TakesAsGiven],
-        |_| true,
-        |rule, case| {
-            let sorted = (rule.new)(&case.nodes);
-            let mut nodes = case.nodes.clone();
-            nodes.reverse();
-            nodes.rotate_left(usize::from(case.leaves) % case.nodes.len());
-            let shuffled = (rule.new)(&nodes);
-            prop_assert_eq!(case.layout(sorted.as_ref()), case.layout(shuffled.as_ref()));
-            Ok(())
-        },
-    );
+    check_all(Fault::TakesAsGiven, |rule, case| {
+        let sorted = (rule.new)(&case.nodes);
+        let mut nodes = case.nodes.clone();
+        nodes.reverse();
+        nodes.rotate_left(usize::from(case.leaves) % case.nodes.len());
+        let shuffled = (rule.new)(&nodes);
+        prop_assert_eq!(case.layout(sorted.as_ref()), case.layout(shuffled.as_ref()));
+        Ok(())
+    });
 }
 
 /// The nodes are in one zone, so that only the order of the key matters.

@@ -7,10 +7,15 @@
 mod bad_inputs;
 #[path = "../it/balance/mod.rs"]
 mod balance;
+#[path = "../it/bounded.rs"]
+mod bounded;
+mod cache;
 mod campaigns;
 #[path = "../it/ketama.rs"]
 mod ketama;
 mod large_inputs;
+#[path = "../it/partition_rebalance.rs"]
+mod partition_rebalance;
 #[path = "../it/plan.rs"]
 mod plan;
 #[path = "../it/properties.rs"]
@@ -29,3 +34,6 @@ mod sim {
     mod tasks;
 }
 mod statistics;
+#[allow(dead_code, reason = "the quick tests use the rest")]
+#[path = "../it/support.rs"]
+mod support;

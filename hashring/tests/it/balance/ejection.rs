@@ -8,8 +8,8 @@ fn fail(pool: &mut Pool, now: Duration, node: u64, times: u32) {
 
 /// Returns the times at which node 1 of a pool of four returns after an ejection at each of these
 /// seconds.
-fn back_after(config: Config, ejected_at: &[u64]) -> Vec<u64> {
-    let mut pool = Pool::new(secs(0), config, nodes(&[1; 4]));
+fn back_after(config: ConfigBuilder, ejected_at: &[u64]) -> Vec<u64> {
+    let mut pool = pool_with(config, &[1; 4]);
     let back = |at: &u64| {
         fail(&mut pool, secs(*at), 1, 5);
         let mut later = *at..;
@@ -60,14 +60,9 @@ fn only_time_ends_an_ejection() {
 fn ejections_become_longer_and_recover() {
     // 30, 60 and 90 s. Then the node is healthy for 25 s, or two intervals, which gives 4 - 2 times
     // 30 s.
-    assert_eq!(
-        back_after(Config::default(), &[0, 30, 90, 205]),
-        [30, 90, 180, 265]
-    );
-    let config = Config::builder()
-        .longest_ejection(secs(45))
-        .build()
-        .unwrap();
+    let back = back_after(Config::builder(), &[0, 30, 90, 205]);
+    assert_eq!(back, [30, 90, 180, 265]);
+    let config = Config::builder().longest_ejection(secs(45));
     assert_eq!(back_after(config, &[0, 30, 75]), [30, 75, 120]);
 }
 
@@ -89,8 +84,7 @@ fn the_number_of_ejected_nodes_is_limited() {
             "the only one is used in panic"
         );
     }
-    let config = Config::builder().most_ejected(0).build().unwrap();
-    let mut pool = Pool::new(secs(0), config, nodes(&[1; 4]));
+    let mut pool = pool_with(Config::builder().most_ejected(0), &[1; 4]);
     fail(&mut pool, secs(0), 1, 100);
     assert_eq!(candidates(&mut pool, secs(0)).len(), 4);
 }
@@ -103,12 +97,7 @@ fn is_ejected(successes: &[u32], requests: u32) -> bool {
         // The failures are distributed, so that there are never five consecutive ones.
         for number in 0..requests {
             let is_success = (number + 1) * successes / 100 > number * successes / 100;
-            let outcome = if is_success {
-                Outcome::Success
-            } else {
-                Outcome::Failure
-            };
-            send(&mut pool, secs(1), node, outcome);
+            send(&mut pool, secs(1), node, outcome(is_success));
         }
     }
     let all = successes.len();
@@ -170,12 +159,7 @@ fn an_ejected_node_does_not_affect_the_comparison() {
     for node in 2..=11 {
         for number in 0..100 {
             let is_failure = node == 2 && number % 5 == 0;
-            let outcome = if is_failure {
-                Outcome::Failure
-            } else {
-                Outcome::Success
-            };
-            send(&mut pool, secs(1), node, outcome);
+            send(&mut pool, secs(1), node, outcome(!is_failure));
         }
     }
     assert_eq!(

@@ -10,17 +10,6 @@ use super::*;
 
 const KEYS: u64 = 20_000;
 
-/// Returns the node of each key.
-fn homes(pool: &mut Pool, now: Duration, policy: &mut dyn Policy) -> Vec<u64> {
-    let home = |number| {
-        let request = start(pool, now, policy, number);
-        let node = request.node().0;
-        pool.finish(now, request, Outcome::Dropped);
-        node
-    };
-    (0..KEYS).map(home).collect()
-}
-
 fn policies(nodes: &Nodes) -> [Box<dyn Policy>; 2] {
     let ring = Arc::new(Ring::with_points(nodes.clone(), 160).unwrap());
     [Box::new(PlainHash), Box::new(ConsistentHash::new(ring))]
@@ -38,14 +27,14 @@ fn only_keys_of_an_unavailable_node_move() {
     let weights = [2, 1, 1, 3];
     for mut policy in policies(&nodes(&weights)) {
         let mut pool = pool(&weights);
-        let before = homes(&mut pool, secs(0), &mut *policy);
+        let before = homes(&mut pool, secs(0), &mut *policy, KEYS);
         pool.down(NodeId(4));
-        let meanwhile = homes(&mut pool, secs(0), &mut *policy);
+        let meanwhile = homes(&mut pool, secs(0), &mut *policy, KEYS);
         for (before, meanwhile) in before.iter().zip(&meanwhile) {
             assert!(*meanwhile != 4 && (*before == 4 || before == meanwhile));
         }
         pool.up(secs(0), NodeId(4));
-        assert_eq!(homes(&mut pool, secs(0), &mut *policy), before);
+        assert_eq!(homes(&mut pool, secs(0), &mut *policy, KEYS), before);
     }
 }
 
@@ -55,13 +44,13 @@ fn keys_return_gradually_during_the_slow_start() {
     let nodes = nodes(&[1; 4]);
     for mut policy in policies(&nodes) {
         let mut pool = Pool::new(secs(0), config.clone(), nodes.clone());
-        let home = homes(&mut pool, secs(0), &mut *policy);
+        let home = homes(&mut pool, secs(0), &mut *policy, KEYS);
         let all = home.iter().filter(|node| **node == 4).count() as u64;
         pool.down(NodeId(4));
         pool.up(secs(0), NodeId(4));
         let mut before = vec![0; KEYS as usize];
         for now in [1, 20, 50, 75, 100] {
-            let homes = homes(&mut pool, secs(now), &mut *policy);
+            let homes = homes(&mut pool, secs(now), &mut *policy, KEYS);
             let back = homes.iter().filter(|node| **node == 4).count() as u64;
             assert_likely(back, all, now.max(10) as f64 / 100.0);
             let stays = |(before, now): (&u64, &u64)| *before != 4 || *now == 4;

@@ -11,7 +11,9 @@ mod shares;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use synod_hashring::balance::{Candidate, Config, Outcome, Policy, Pool, Request, View};
+use synod_hashring::balance::{
+    Candidate, Config, ConfigBuilder, Outcome, Policy, Pool, Request, View,
+};
 use synod_hashring::{KeyHash, Node, NodeId, Nodes};
 
 /// A policy that always chooses one node.
@@ -31,6 +33,17 @@ fn nodes(weights: &[u32]) -> Nodes {
 
 fn pool(weights: &[u32]) -> Pool {
     Pool::new(Duration::ZERO, Config::default(), nodes(weights))
+}
+
+fn pool_with(config: ConfigBuilder, weights: &[u32]) -> Pool {
+    Pool::new(Duration::ZERO, config.build().unwrap(), nodes(weights))
+}
+
+const fn outcome(is_success: bool) -> Outcome {
+    match is_success {
+        true => Outcome::Success,
+        false => Outcome::Failure,
+    }
 }
 
 fn secs(secs: u64) -> Duration {
@@ -58,6 +71,17 @@ fn send(pool: &mut Pool, now: Duration, node: u64, outcome: Outcome) {
     pool.finish(now, request, outcome);
 }
 
+/// Returns the node of each of the first keys, without other changes.
+fn homes(pool: &mut Pool, now: Duration, policy: &mut dyn Policy, keys: u64) -> Vec<u64> {
+    let home = |number| {
+        let request = start(pool, now, policy, number);
+        let node = request.node().0;
+        pool.finish(now, request, Outcome::Dropped);
+        node
+    };
+    (0..keys).map(home).collect()
+}
+
 /// Counts how often each node is chosen for consecutive keys without other changes.
 fn counts(
     pool: &mut Pool,
@@ -66,10 +90,8 @@ fn counts(
     picks: u64,
 ) -> BTreeMap<u64, u64> {
     let mut counts = BTreeMap::new();
-    for number in 0..picks {
-        let request = start(pool, now, policy, number);
-        *counts.entry(request.node().0).or_default() += 1;
-        pool.finish(now, request, Outcome::Dropped);
+    for node in homes(pool, now, policy, picks) {
+        *counts.entry(node).or_default() += 1;
     }
     counts
 }

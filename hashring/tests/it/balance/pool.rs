@@ -14,13 +14,15 @@ fn warmth(pool: &mut Pool, now: Duration) -> f64 {
     weight as f64 / 65_536.0 / 3.0
 }
 
+fn outstanding(view: View<'_>) -> Vec<u32> {
+    view.iter().map(|node| node.outstanding()).collect()
+}
+
 #[test]
 fn the_slow_start_follows_the_formula() {
     for aggression in [50, 100, 150, 300] {
-        let builder = Config::builder()
-            .slow_start(secs(1000))
-            .aggression(aggression);
-        let mut pool = Pool::new(secs(0), builder.build().unwrap(), nodes(&[3, 1]));
+        let config = Config::builder().slow_start(secs(1000));
+        let mut pool = pool_with(config.aggression(aggression), &[3, 1]);
         assert_eq!(
             warmth(&mut pool, secs(0)),
             1.0,
@@ -90,12 +92,7 @@ fn a_node_in_its_slow_start_has_fewer_outstanding_requests() {
         for number in 0..90 {
             drop(start(&mut pool, secs(25), &mut *policy, number));
         }
-        let view = pool.view(secs(25)).unwrap();
-        let busy: Vec<u32> = view
-            .iter()
-            .map(|candidate| candidate.outstanding())
-            .collect();
-        assert_eq!(busy, [40, 40, 10]);
+        assert_eq!(outstanding(pool.view(secs(25)).unwrap()), [40, 40, 10]);
     }
 }
 
@@ -115,8 +112,7 @@ fn all_nodes_are_used_below_the_panic_threshold() {
     pool.up(secs(0), NodeId(1));
     assert_eq!(candidates(&mut pool, secs(0)), [1, 4]);
 
-    let config = Config::builder().panic_below(0).build().unwrap();
-    let mut pool = Pool::new(secs(0), config, nodes(&[1; 2]));
+    let mut pool = pool_with(Config::builder().panic_below(0), &[1; 2]);
     pool.down(NodeId(1));
     assert_eq!(candidates(&mut pool, secs(0)), [2]);
     pool.down(NodeId(2));
@@ -133,16 +129,9 @@ fn requests_of_a_removed_node_do_not_count_for_a_new_one() {
     pool.update(secs(2), nodes(&[1, 1]));
     let new = start(&mut pool, secs(2), &mut To(2), 0);
     pool.finish(secs(2), older, Outcome::Success);
-    let mut busy = || {
-        let view = pool.view(secs(2)).unwrap();
-        let busy: Vec<u32> = view
-            .iter()
-            .map(|candidate| candidate.outstanding())
-            .collect();
-        assert_eq!(view.outstanding(), u64::from(busy.iter().sum::<u32>()));
-        busy
-    };
-    assert_eq!(busy(), [1, 1]);
+    let view = pool.view(secs(2)).unwrap();
+    assert_eq!(view.outstanding(), 2);
+    assert_eq!(outstanding(view), [1, 1]);
     pool.finish(secs(2), new, Outcome::Success);
     pool.finish(secs(2), stays, Outcome::Success);
     assert_eq!(pool.view(secs(2)).unwrap().outstanding(), 0);

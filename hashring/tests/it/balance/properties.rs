@@ -89,6 +89,12 @@ impl World {
             .collect()
     }
 
+    fn mark(&mut self, id: u64, is_up: bool) {
+        if let Some(up) = self.up.get_mut(id as usize - 1) {
+            *up = is_up;
+        }
+    }
+
     /// Executes a step, and returns the chosen node.
     fn step(&mut self, step: &Step, policy: &mut dyn Policy) -> Option<NodeId> {
         match step {
@@ -105,19 +111,11 @@ impl World {
             Step::Finish(..) => {}
             Step::Down(id) => {
                 self.pool.down(NodeId(*id));
-                self.up
-                    .iter_mut()
-                    .skip(*id as usize - 1)
-                    .take(1)
-                    .for_each(|up| *up = false);
+                self.mark(*id, false);
             }
             Step::Up(id) => {
                 self.pool.up(self.now, NodeId(*id));
-                self.up
-                    .iter_mut()
-                    .skip(*id as usize - 1)
-                    .take(1)
-                    .for_each(|up| *up = true);
+                self.mark(*id, true);
             }
             Step::Update(weights) => {
                 self.pool.update(self.now, nodes(weights));

@@ -30,8 +30,7 @@ fn answer(pool: &mut Pool, now: Duration, node: u64, took: Duration, outcome: Ou
 
 #[test]
 fn peaks_count_immediately_and_decay_by_half_lives() {
-    let config = Config::builder().half_life(secs(1)).build().unwrap();
-    let mut pool = Pool::new(secs(0), config, nodes(&[1]));
+    let mut pool = pool_with(Config::builder().half_life(secs(1)), &[1]);
     assert_eq!(latency(&mut pool, secs(9), 1), None);
     answer(&mut pool, secs(10), 1, millis(800), Outcome::Success);
     assert_eq!(latency(&mut pool, secs(10), 1), Some(millis(800)));
@@ -97,18 +96,14 @@ fn a_node_without_answers_gets_one_request_first() {
 /// requests immediately, and the others need 10 ms. Returns how many of a thousand requests each of
 /// the two gets.
 fn refused(policy: &mut dyn Policy, outstanding: u64) -> [u64; 2] {
-    let config = Config::builder().most_ejected(0).build().unwrap();
-    let mut pool = Pool::new(secs(0), config, nodes(&[1; 10]));
+    let mut pool = pool_with(Config::builder().most_ejected(0), &[1; 10]);
     let (mut ends, mut counts) = (BTreeMap::new(), [0; 11]);
     let mut now = secs(0);
     for number in 0..20_000 {
         if number >= outstanding {
             let (end, request): ((Duration, u64), Request) = ends.pop_first().unwrap();
             now = end.0;
-            let outcome = match request.node().0 {
-                1 | 2 => Outcome::Failure,
-                _ => Outcome::Success,
-            };
+            let outcome = outcome(request.node().0 > 2);
             pool.finish(now, request, outcome);
         }
         let request = start(&mut pool, now, policy, number);
@@ -122,7 +117,7 @@ fn refused(policy: &mut dyn Policy, outstanding: u64) -> [u64; 2] {
 
 #[test]
 fn nodes_that_fail_fast_get_no_more_than_their_share() {
-    for outstanding in [1, 10, 100] {
+    for outstanding in synod_testkit::cases!(vec![10], vec![1, 10, 100]) {
         let policies: [Box<dyn Policy>; 4] = [
             Box::new(FastestResponse::new(1)),
             Box::new(PowerOfTwo::new(1)),
