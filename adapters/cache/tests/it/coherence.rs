@@ -7,12 +7,17 @@ use futures::future::{FutureExt as _, join, join_all};
 use synod_cache::{Cache, Changes, Leased, Polling, TokioClock, Version, Versioned, WriteError};
 use synod_lock::MemoryLocks;
 use synod_testkit::capture::Capture;
+use synod_testkit::texts::error_of;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::sim::cluster::{Form, LEASE, Link, Node};
 use crate::support::ms;
 
 const FORMS: [Form; 3] = [Form::Versions, Form::Lease, Form::LeaseAndLog];
+
+const fn polling(interval: Duration, lease: Duration) -> Polling {
+    Polling { interval, lease }
+}
 
 fn cache() -> Cache<u64, u64, TokioClock> {
     Cache::builder(9).build(TokioClock::new()).unwrap()
@@ -49,23 +54,13 @@ async fn bad_settings_name_the_value_and_the_rule() {
             "interval (101ms) must be at most a third of lease (300ms)",
         ),
     ] {
-        let polling = Polling {
-            interval: ms(interval),
-            lease: LEASE,
-        };
-        let result = Versioned::new(cache(), polling, |_| {
-            pending::<Result<Changes<u64>, String>>()
-        });
-        assert_eq!(result.err().unwrap().to_string(), message);
+        let silent = |_| pending::<Result<Changes<u64>, String>>();
+        let result = Versioned::new(cache(), polling(ms(interval), LEASE), silent);
+        assert_eq!(error_of(result), message);
     }
     let (locks, renewals) =
         synod_lock::open(MemoryLocks::new(TokioClock::new()), TokioClock::new());
-    let refusal = |name, lease| {
-        Leased::new(cache(), &locks, name, lease)
-            .err()
-            .unwrap()
-            .to_string()
-    };
+    let refusal = |name, lease| error_of(Leased::new(cache(), &locks, name, lease));
     assert!(refusal("users\n", LEASE).contains("must not contain a control character"));
     assert!(refusal("users", Duration::MAX).contains("must be between 10 ms and 366 days"));
     drop(renewals);
@@ -114,15 +109,11 @@ async fn a_writer_recalls_leases_instead_of_waiting_for_their_end() {
 async fn a_client_reads_its_own_write_on_a_node_that_has_not_seen_it() {
     let (_, b, link) = pair(Form::Versions).await;
     let (value, version) = link.source().commit(0);
-    assert_eq!(
-        (read(&b, 0).await, b.clone().read(0, Some(version)).await),
-        (0, value)
-    );
+    assert_eq!(read(&b, 0).await, 0);
+    assert_eq!(b.clone().read(0, Some(version)).await, value);
     sleep(LEASE / 6).await;
-    assert_eq!(
-        (b.status().version, b.status().age),
-        (Some(version), Some(ms(1)))
-    );
+    assert_eq!(b.status().version, Some(version));
+    assert_eq!(b.status().age, Some(ms(1)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -264,10 +255,8 @@ async fn closures_that_borrow_work_in_a_spawned_task() {
 fn a_version_travels_as_text() {
     for (log, number, text) in [(0, 0, "0-0"), (u64::MAX, 42, "ffffffffffffffff-42")] {
         let version = Version { log, number };
-        assert_eq!(
-            (version.to_string().as_str(), text.parse()),
-            (text, Ok(version))
-        );
+        assert_eq!(version.to_string().as_str(), text);
+        assert_eq!(text.parse(), Ok(version));
         let json = serde_json::to_value(version).unwrap();
         assert_eq!(json, text);
         assert_eq!(serde_json::from_value::<Version>(json).unwrap(), version);
@@ -292,10 +281,7 @@ fn a_version_travels_as_text() {
 async fn a_failed_load_without_a_lease_makes_no_entry_stale() {
     let cache = Cache::builder(9).refresh_after(ms(10)).time_to_live(ms(20));
     let cache = cache.build(TokioClock::new()).unwrap();
-    let polling = Polling {
-        interval: ms(1),
-        lease: ms(3),
-    };
+    let polling = polling(ms(1), ms(3));
     let (users, _follower) = Versioned::new(cache, polling, async |_| Err("down")).unwrap();
     users.cache().insert(7, 1).unwrap();
     users

@@ -7,8 +7,10 @@ use std::thread;
 use std::time::Duration;
 
 use synod_cache::{Builder, Cache, Cause, Concurrent, Instant, SystemClock, TooHeavy};
+use synod_core::machine::Rng;
+use synod_testkit::texts::error_of;
 
-use crate::support::{CENTURY, ManualClock, Random, Removals, at, crash, ms};
+use crate::support::{CENTURY, ManualClock, Removals, at, crash, ms};
 
 type Numbers = Cache<u64, u64, ManualClock>;
 
@@ -29,13 +31,24 @@ fn load(cache: &Numbers, key: u64, loader: &dyn Fn() -> u64) -> u64 {
 
 #[test]
 fn bad_settings_name_the_value_and_the_rule() {
+    let refusal =
+        |builder: Builder<_, _, Concurrent>| error_of(builder.build(ManualClock::default()));
+    for (builder, setting) in [
+        (builder(1).refresh_after(ms(0)), "refresh_after (0s)"),
+        (builder(1).load_timeout(ms(0)), "load_timeout (0s)"),
+        (builder(1).max_loads(0), "max_loads (0)"),
+    ] {
+        let message = format!("{setting} must be greater than zero");
+        assert_eq!(refusal(builder), message);
+    }
+    for shards in [0, 2048] {
+        let message = format!("shards ({shards}) must be a power of two, at most 1024");
+        assert_eq!(refusal(builder(1 << 20).shards(shards)), message);
+    }
+
     let refreshing = || builder(1).refresh_after(ms(5));
     for (builder, message) in [
         (builder(0), "capacity (0) must be between 1 and 2^63 - 1"),
-        (
-            builder(1).refresh_after(ms(0)),
-            "refresh_after (0s) must be greater than zero",
-        ),
         (
             refreshing(),
             "refresh_after (5ms) needs a time_to_live, which bounds the age of stale values",
@@ -45,33 +58,11 @@ fn bad_settings_name_the_value_and_the_rule() {
             "refresh_after (5ms) must be less than time_to_live (5ms)",
         ),
         (
-            builder(1).load_timeout(ms(0)),
-            "load_timeout (0s) must be greater than zero",
-        ),
-        (
-            builder(1).max_loads(0),
-            "max_loads (0) must be greater than zero",
-        ),
-        (
-            builder(999).shards(0),
-            "shards (0) must be a power of two, at most 1024",
-        ),
-        (
-            builder(1 << 20).shards(2048),
-            "shards (2048) must be a power of two, at most 1024",
-        ),
-        (
             builder(100).shards(4),
             "capacity (100) must be at least 32 times shards (4)",
         ),
     ] {
-        assert_eq!(
-            builder
-                .build(ManualClock::default())
-                .unwrap_err()
-                .to_string(),
-            message
-        );
+        assert_eq!(refusal(builder), message);
     }
 }
 
@@ -80,10 +71,8 @@ fn a_flood_of_keys_stays_within_a_capacity_that_the_shards_do_not_divide() {
     for (capacity, shards, full) in [(1, 1, 1), (131, 4, 128)] {
         let (cache, _) = build(builder(capacity).shards(shards));
         (0..2000).for_each(|key| cache.insert(key, key).unwrap());
-        assert_eq!(
-            (cache.weight(), cache.stats().evictions),
-            (full, 2000 - full)
-        );
+        assert_eq!(cache.weight(), full);
+        assert_eq!(cache.stats().evictions, 2000 - full);
     }
 }
 
@@ -150,15 +139,10 @@ fn f3_entries_end_by_time_to_live_and_time_to_idle() {
         [4, 2, 1, 3].map(|key| (key, key, Cause::Expired))
     );
     let stats = cache.stats();
-    assert_eq!(
-        (
-            cache.is_empty(),
-            stats.hits,
-            stats.misses,
-            stats.expirations
-        ),
-        (true, 4, 4, 4)
-    );
+    assert!(cache.is_empty());
+    assert_eq!(stats.hits, 4);
+    assert_eq!(stats.misses, 4);
+    assert_eq!(stats.expirations, 4);
 }
 
 #[test]
@@ -298,7 +282,7 @@ fn f5_no_thread_reads_a_value_from_before_an_invalidation() {
     let [source, invalidated]: [[AtomicU64; 4]; 2] = Default::default();
     let is_done = AtomicBool::new(false);
     let read = |seed| {
-        let mut random = Random(seed);
+        let mut random = Rng::new(seed);
         for _ in 0..4000 {
             let key = random.below(4) as usize;
             let least = invalidated[key].load(SeqCst);
@@ -315,7 +299,7 @@ fn f5_no_thread_reads_a_value_from_before_an_invalidation() {
     thread::scope(|scope| {
         let readers = [1, 2, 3].map(|seed| scope.spawn(move || read(seed)));
         scope.spawn(|| {
-            let mut random = Random(0);
+            let mut random = Rng::new(0);
             while !is_done.load(SeqCst) {
                 let key = random.below(4);
                 let value = source[key as usize].fetch_add(1, SeqCst) + 1;

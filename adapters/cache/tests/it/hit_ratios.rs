@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use synod_cache::planted::{BUG, Bug};
 use synod_cache::{Cache, Instant, LocalCache, Policy};
+use synod_core::machine::Rng;
 
-use crate::support::{ManualClock, POLICIES, Random};
+use crate::support::{ManualClock, POLICIES};
 
 const CAPACITY: usize = 200;
 const REQUESTS: usize = 20_000;
@@ -18,7 +19,7 @@ fn zipf() -> Vec<usize> {
         *sum += f64::from(rank).powf(-0.9);
         Some(*sum)
     });
-    let (sums, mut random) = (Vec::from_iter(sums), Random(1));
+    let (sums, mut random) = (Vec::from_iter(sums), Rng::new(1));
     let draw = |_| {
         let point = random.below(1 << 40) as f64 / (1_u64 << 40) as f64 * sums[sums.len() - 1];
         sums.partition_point(|sum| *sum < point)
@@ -88,12 +89,8 @@ fn s3_fifo(trace: &[usize]) -> f64 {
         let mut uses_small = main.len() <= main_size;
         while small.len() + main.len() == CAPACITY {
             uses_small &= !small.is_empty();
-            let tail = if uses_small {
-                small.pop_front()
-            } else {
-                main.pop_front()
-            }
-            .unwrap();
+            let queue = if uses_small { &mut small } else { &mut main };
+            let tail = queue.pop_front().unwrap();
             match (uses_small, frequency[tail].take().unwrap()) {
                 (true, 0 | 1) => ghost.push_back(tail),
                 (false, 0) => {}
@@ -104,12 +101,10 @@ fn s3_fifo(trace: &[usize]) -> f64 {
             }
         }
         ghost.drain(..ghost.len().saturating_sub(main_size));
-        if was_ghost.is_some() {
-            &mut main
-        } else {
-            &mut small
+        match was_ghost {
+            Some(_) => main.push_back(key),
+            None => small.push_back(key),
         }
-        .push_back(key);
         frequency[key] = Some(0);
         false
     })

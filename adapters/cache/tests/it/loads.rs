@@ -16,6 +16,7 @@ use crate::support::{crash, ms};
 type Settings = Builder<u64, u64, Concurrent>;
 type Numbers = Cache<u64, u64, TokioClock>;
 type Answer = Result<(u64, bool), LoadError<&'static str>>;
+type Loaded = Result<u64, &'static str>;
 
 const FOREVER: u64 = 1 << 30;
 const CRASH: Result<u64, &str> = Err("crash");
@@ -32,31 +33,20 @@ fn refreshing() -> Numbers {
     cache
 }
 
-/// Reads the key 7 with a loader that ends after `millis`. Returns the value and whether it is stale.
-fn read(
-    cache: &Numbers,
-    millis: u64,
-    result: Result<u64, &'static str>,
-) -> impl Future<Output = Answer> + use<> {
-    let cache = cache.clone();
-    let loader = async move |_| {
-        sleep(ms(millis)).await;
-        if result == CRASH { crash() } else { result }
-    };
-    async move {
-        cache
-            .lookup_or_load(7, loader)
-            .await
-            .map(|found| (found.value, found.is_stale))
-    }
+async fn load(millis: u64, result: Loaded) -> Loaded {
+    sleep(ms(millis)).await;
+    if result == CRASH { crash() } else { result }
 }
 
-async fn start(
-    cache: &Numbers,
-    millis: u64,
-    result: Result<u64, &'static str>,
-) -> JoinHandle<Answer> {
-    let task = tokio::spawn(read(cache, millis, result));
+/// Reads the key 7 with a loader that ends after `millis`. Returns the value and whether it is stale.
+async fn read(cache: &Numbers, millis: u64, result: Loaded) -> Answer {
+    let found = cache.lookup_or_load(7, |_| load(millis, result)).await?;
+    Ok((found.value, found.is_stale))
+}
+
+async fn start(cache: &Numbers, millis: u64, result: Loaded) -> JoinHandle<Answer> {
+    let cache = cache.clone();
+    let task = tokio::spawn(async move { read(&cache, millis, result).await });
     yield_now().await;
     task
 }
@@ -72,10 +62,8 @@ async fn f4_all_who_wait_share_one_load() {
 #[tokio::test(start_paused = true)]
 async fn f5_a_load_that_read_the_old_value_serves_its_waiters_and_stores_nothing() {
     let cache = cache(|builder| builder);
-    let (first, waiter) = (
-        start(&cache, 10, Ok(1)).await,
-        start(&cache, 0, Ok(9)).await,
-    );
+    let first = start(&cache, 10, Ok(1)).await;
+    let waiter = start(&cache, 0, Ok(9)).await;
     cache.invalidate(&7);
     assert_eq!(first.await.unwrap(), Ok((1, false)));
     assert_eq!(waiter.await.unwrap(), Ok((1, false)));
@@ -112,14 +100,9 @@ async fn f4_one_waiter_takes_over_from_a_caller_that_is_aborted_panics_or_hangs(
             Ok(answer) => assert_eq!((fault, answer), ("hang", Err(LoadError::TimedOut(ms(100))))),
             Err(error) => assert_eq!(error.is_panic(), fault == "panic"),
         }
-        assert_eq!(
-            (
-                began.elapsed(),
-                cache.stats().loads,
-                cache.stats().failed_loads
-            ),
-            (ms(end), 2, 1)
-        );
+        assert_eq!(began.elapsed(), ms(end));
+        assert_eq!(cache.stats().loads, 2);
+        assert_eq!(cache.stats().failed_loads, 1);
     }
 }
 
@@ -137,11 +120,9 @@ async fn f4_a_waiter_takes_over_from_a_future_that_is_no_longer_polled() {
 async fn f4_each_call_ends_after_two_time_outs_if_all_loaders_hang() {
     let (cache, began) = (cache(|builder| builder), Instant::now());
     let answers = futures::future::join_all((0..20).map(|_| read(&cache, FOREVER, Ok(1)))).await;
-    assert!(
-        answers
-            .iter()
-            .all(|answer| *answer == Err(LoadError::TimedOut(ms(100))))
-    );
+    for answer in answers {
+        assert_eq!(answer, Err(LoadError::TimedOut(ms(100))));
+    }
     assert_eq!((began.elapsed(), cache.stats().loads), (ms(200), 2));
 }
 
@@ -166,10 +147,8 @@ async fn f4_a_loader_that_uses_up_the_budget_of_its_task_times_out() {
 #[tokio::test(start_paused = true)]
 async fn f4_an_error_reaches_the_waiters_of_its_type_and_is_not_kept() {
     let cache = cache(|builder| builder);
-    let (first, waiter) = (
-        start(&cache, 5, Err("down")).await,
-        start(&cache, 0, Ok(9)).await,
-    );
+    let first = start(&cache, 5, Err("down")).await;
+    let waiter = start(&cache, 0, Ok(9)).await;
     let other = cache.get_or_load(7, async |_| {
         Err::<_, Box<dyn Error + Send + Sync>>("own".into())
     });
@@ -191,19 +170,15 @@ async fn a_read_that_is_dropped_at_any_await_leaves_nothing() {
     // The second caller waits until 10, and then loads until 20.
     for (drop_at, loads) in [(0, 1), (5, 1), (15, 2)] {
         let cache = cache(|builder| builder.max_loads(1));
-        let (first, second) = (
-            start(&cache, 10, CRASH).await,
-            start(&cache, 10, Ok(1)).await,
-        );
+        let first = start(&cache, 10, CRASH).await;
+        let second = start(&cache, 10, Ok(1)).await;
         sleep(ms(drop_at)).await;
         second.abort();
         assert!(second.await.is_err() && first.await.is_err());
         let began = Instant::now();
         assert_eq!(read(&cache, 1, Ok(2)).await, Ok((2, false)));
-        assert_eq!(
-            (began.elapsed(), cache.stats().failed_loads),
-            (ms(1), loads)
-        );
+        assert_eq!(began.elapsed(), ms(1));
+        assert_eq!(cache.stats().failed_loads, loads);
     }
 }
 
@@ -230,10 +205,9 @@ async fn f7_one_caller_refreshes_while_the_others_get_the_stale_value() {
     let refresh = start(&cache, 5, Ok(2)).await;
     assert_eq!(read(&cache, 0, Ok(9)).now_or_never(), Some(Ok((1, true))));
     assert_eq!(refresh.await.unwrap(), Ok((2, false)));
-    assert_eq!(
-        (cache.get(&7), cache.stats().stale_hits, cache.stats().hits),
-        (Some(2), 2, 4)
-    );
+    assert_eq!(cache.get(&7), Some(2));
+    assert_eq!(cache.stats().stale_hits, 2);
+    assert_eq!(cache.stats().hits, 4);
 }
 
 #[tokio::test(start_paused = true)]
@@ -288,12 +262,9 @@ async fn f7_a_negative_entry_spares_the_source_in_an_axum_handler() {
 async fn read_spawning(
     cache: Numbers,
     millis: u64,
-    result: Result<u64, &'static str>,
+    result: Loaded,
 ) -> Result<u64, LoadError<&'static str>> {
-    let loader = async move |_| {
-        sleep(ms(millis)).await;
-        if result == CRASH { crash() } else { result }
-    };
+    let loader = move |_| load(millis, result);
     cache.get_or_spawn(&7, loader, tokio::spawn).await
 }
 

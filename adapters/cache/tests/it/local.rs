@@ -5,6 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use synod_cache::{Builder, Cause, Instant, Local, LocalCache, Policy, TooHeavy};
+use synod_testkit::texts::error_of;
 
 use crate::support::{CENTURY, POLICIES, Removals, at, crash, ms};
 
@@ -33,7 +34,7 @@ fn bad_settings_name_the_value_and_the_rule() {
             "jitter_percent (100) must be less than 100",
         ),
     ] {
-        assert_eq!(builder.build().unwrap_err().to_string(), message);
+        assert_eq!(error_of(builder.build()), message);
     }
 }
 
@@ -61,17 +62,13 @@ fn f3_no_read_returns_an_expired_entry_that_no_sweep_has_removed() {
         .unwrap();
     cache.insert(at(0), 1, 1).unwrap();
     cache.insert(at(5), 2, 2).unwrap();
-    assert_eq!(
-        (cache.peek(at(9), &1), cache.next_expiry()),
-        (Some(&1), Some(at(10)))
-    );
+    assert_eq!(cache.peek(at(9), &1), Some(&1));
+    assert_eq!(cache.next_expiry(), Some(at(10)));
     assert_eq!(cache.get(at(10), &1), None);
     assert_eq!(cache.peek(at(10), &1), None);
     assert_eq!(Vec::from_iter(cache.iter(at(10))), [(&2, &2)]);
-    assert_eq!(
-        (cache.take(at(10), &1), cache.take(at(10), &2)),
-        (None, Some(2))
-    );
+    assert_eq!(cache.take(at(10), &1), None);
+    assert_eq!(cache.take(at(10), &2), Some(2));
     assert_eq!(removals.take(), [(1, 1, Cause::Expired)]);
     assert!(cache.is_empty() && cache.next_expiry().is_none());
 }
@@ -88,10 +85,9 @@ fn f5_a_load_that_began_before_an_invalidation_stores_nothing() {
     assert_eq!(cache.finish_load(at(0), other, 3), Ok(true));
     assert_eq!(cache.get(at(0), &7), Some(&2));
     let stats = cache.stats();
-    assert_eq!(
-        (stats.loads, stats.discarded_loads, stats.hit_ratio()),
-        (3, 1, Some(0.5))
-    );
+    assert_eq!(stats.loads, 3);
+    assert_eq!(stats.discarded_loads, 1);
+    assert_eq!(stats.hit_ratio(), Some(0.5));
 }
 
 #[test]
@@ -118,19 +114,11 @@ fn f6_weights_may_change_be_zero_or_exceed_the_capacity() {
     cache.insert(at(0), 10, 9).unwrap();
     assert_eq!((cache.len(), cache.peek(at(0), &10)), (2, Some(&9)));
 
-    let error = cache.insert(at(0), 10, u64::MAX).unwrap_err();
-    assert_eq!(
-        error,
-        TooHeavy {
-            weight: u64::MAX,
-            limit: 10
-        }
-    );
-    assert!(
-        error
-            .to_string()
-            .ends_with("must not exceed the limit for one entry (10)")
-    );
+    let (weight, limit) = (u64::MAX, 10);
+    let error = cache.insert(at(0), 10, weight).unwrap_err();
+    assert_eq!(error, TooHeavy { weight, limit });
+    let text = error.to_string();
+    assert!(text.ends_with("must not exceed the limit for one entry (10)"));
     assert_eq!(Vec::from_iter(cache.iter(at(0))), [(&19, &0)]);
     assert_eq!(cache.stats().rejections, 1);
 }
@@ -181,10 +169,8 @@ fn a_clock_that_steps_back_shortens_no_entry() {
     cache.insert(at(100), 1, 1).unwrap();
     assert_eq!(cache.get(at(0), &1), Some(&1));
     cache.remove_expired(at(109));
-    assert_eq!(
-        (cache.peek(at(109), &1), cache.peek(at(110), &1)),
-        (Some(&1), None)
-    );
+    assert_eq!(cache.peek(at(109), &1), Some(&1));
+    assert_eq!(cache.peek(at(110), &1), None);
 }
 
 #[test]

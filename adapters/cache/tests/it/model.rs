@@ -2,8 +2,9 @@
 
 use synod_cache::planted::Bug;
 use synod_cache::{Cause, LocalCache, Policy};
+use synod_core::machine::Rng;
 
-use crate::support::{POLICIES, Random, Removals, assert_found, at, ms, seeds};
+use crate::support::{POLICIES, Removals, assert_found, at, ms};
 
 #[derive(Clone, Copy, Debug)]
 struct Entry {
@@ -162,12 +163,12 @@ impl Model {
 }
 
 fn run(policy: Policy, seed: u64) -> Result<(), String> {
-    let mut random = Random(seed);
+    let mut random = Rng::new(seed);
     let capacity = 1 + random.below(40);
     // Without weigher, listener and expiry, FIFO and LRU have a shorter way to insert.
-    let is_plain = random.one_in(3);
+    let is_plain = random.below(3) == 0;
     let heaviest = [1, 5, capacity + 3][random.below(if is_plain { 1 } else { 3 }) as usize];
-    let mut time = || Some(1 + random.below(150)).filter(|_| !is_plain && random.one_in(2));
+    let mut time = || Some(1 + random.below(150)).filter(|_| !is_plain && random.below(2) == 0);
     let (live, idle) = (time(), time());
     let removals = Removals::default();
     let mut builder = LocalCache::builder(capacity).policy(policy).seed(seed);
@@ -210,7 +211,7 @@ fn run(policy: Policy, seed: u64) -> Result<(), String> {
         match random.below(100) {
             0..42 => {
                 // Some runs of hits are longer than a batch of LRU.
-                for _ in 0..if random.one_in(50) { 150 } else { 1 } {
+                for _ in 0..if random.below(50) == 0 { 150 } else { 1 } {
                     let key = random.below(keys);
                     check("read", cache.get(now, &key).copied() == model.get(key))?;
                 }
@@ -282,7 +283,7 @@ fn run(policy: Policy, seed: u64) -> Result<(), String> {
 
 #[test]
 fn f2_each_policy_reads_and_removes_as_its_model() {
-    for seed in seeds(30) {
+    for seed in synod_testkit::seeds::fresh(30) {
         for policy in POLICIES {
             assert_eq!(run(policy, seed), Ok(()), "{policy:?}, seed {seed}");
         }

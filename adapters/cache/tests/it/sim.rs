@@ -29,20 +29,10 @@ impl Report {
     }
 }
 
-fn simulate(run: impl Future<Output = Report>) -> Report {
-    let mut builder = tokio::runtime::Builder::new_current_thread();
-    builder
-        .enable_time()
-        .start_paused(true)
-        .build()
-        .unwrap()
-        .block_on(run)
-}
-
 /// Asserts that no seed breaks an invariant, and that the seeds together reach all `cases`.
 fn campaign(seeds: u64, cases: &[&str], run: impl Fn(u64) -> Report) {
     let mut total = Report::default();
-    for seed in crate::support::seeds(seeds) {
+    for seed in synod_testkit::seeds::fresh(seeds) {
         let report = run(seed);
         assert_eq!(report.violation, None, "seed {seed}");
         report

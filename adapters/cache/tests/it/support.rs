@@ -1,6 +1,5 @@
 //! Seeds, planted bugs, clocks and loaders.
 
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::panic::resume_unwind;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
@@ -8,13 +7,10 @@ use std::time::Duration;
 
 use synod_cache::planted::{BUG, Bug};
 use synod_cache::{Cause, Instant, Policy, TimeSource};
+pub(crate) use synod_testkit::cluster::ms;
 
 pub(crate) const POLICIES: [Policy; 4] = [Policy::Fifo, Policy::Lru, Policy::Lfu, Policy::S3Fifo];
 pub(crate) const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
-
-pub(crate) const fn ms(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
 
 pub(crate) const fn at(millis: u64) -> Instant {
     Instant::from_millis(millis)
@@ -25,14 +21,6 @@ pub(crate) fn crash() -> ! {
     resume_unwind(Box::new("planned"))
 }
 
-/// Returns `count` seeds, or `SYNOD_SEEDS` of them, which follow from `SYNOD_SEED_BASE`.
-pub(crate) fn seeds(count: u64) -> impl Iterator<Item = u64> {
-    let base = std::env::var("SYNOD_SEED_BASE").unwrap_or_default();
-    let count = std::env::var("SYNOD_SEEDS").map_or(count, |count| count.parse().unwrap());
-    let hasher = BuildHasherDefault::<DefaultHasher>::new();
-    (0..count).map(move |number| hasher.hash_one((&base, number)))
-}
-
 /// Asserts that one of the first seeds fails under a bug, with a message that begins with `invariant`.
 pub(crate) fn assert_found(bug: Bug, invariant: &str, run: impl Fn(u64) -> Result<(), String>) {
     BUG.set(Some(bug));
@@ -41,26 +29,6 @@ pub(crate) fn assert_found(bug: Bug, invariant: &str, run: impl Fn(u64) -> Resul
     let (seed, message) = failure.unwrap_or_else(|| panic!("{bug:?} was not found"));
     println!("{bug:?}, seed {seed}: {message}");
     assert!(message.starts_with(invariant), "{bug:?}: {message}");
-}
-
-/// SplitMix64.
-pub(crate) struct Random(pub(crate) u64);
-
-impl Random {
-    pub(crate) fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ mixed >> 31) % limit
-    }
-
-    pub(crate) fn one_in(&mut self, count: u64) -> bool {
-        self.below(count) == 0
-    }
-
-    pub(crate) fn fork(&mut self) -> Self {
-        Self(self.below(u64::MAX))
-    }
 }
 
 /// A clock that a test sets.

@@ -1,34 +1,18 @@
 //! Futures that are dropped at each of their awaits.
 
-use std::future::poll_fn;
-use std::pin::pin;
-use std::task::Poll;
-
 use synod_id::{Segments, TokioClock, Worker};
+use synod_testkit::interrupt::ends_within;
 use tokio::time::sleep;
 
-use crate::support::{Issued, SECOND, TestStore, Wall, running, small, spawn, virtual_time};
+use crate::support::{
+    Issued, SECOND, TestStore, Wall, orders, running, small, spawn, virtual_time,
+};
 
 crate::tests! { virtual_time:
     a_dropped_take_keeps_a_number_for_at_most_one_reservation,
     dropped_refills_repeat_nothing,
     dropped_futures_of_a_counter_repeat_nothing,
     all_futures_can_be_spawned,
-}
-
-/// Drops `future` when it has returned `Pending` `awaits` times. Returns whether it has ended before.
-async fn ends_within(awaits: usize, future: impl Future<Output = ()>) -> bool {
-    let (mut future, mut seen) = (pin!(future), 0);
-    poll_fn(|cx| {
-        let has_ended = future.as_mut().poll(cx).is_ready();
-        seen += 1;
-        if has_ended || seen == awaits {
-            Poll::Ready(has_ended)
-        } else {
-            Poll::Pending
-        }
-    })
-    .await
 }
 
 async fn a_dropped_take_keeps_a_number_for_at_most_one_reservation() {
@@ -39,9 +23,7 @@ async fn a_dropped_take_keeps_a_number_for_at_most_one_reservation() {
             return assert!(awaits > 8);
         }
         sleep(30 * SECOND).await;
-        running(seats.take("orders", small(0)).await)
-            .next()
-            .unwrap();
+        orders(&seats, small(0)).await.next().unwrap();
     }
 }
 
@@ -92,7 +74,7 @@ async fn all_futures_can_be_spawned() {
     let seats = Wall::new().seats(&store);
     let segments = Segments::new(store, TokioClock::new());
     let task = spawn(async move {
-        let ids = running(seats.take("orders", small(0)).await);
+        let ids = orders(&seats, small(0)).await;
         ids.next_within(SECOND).await.unwrap();
         seats.status("orders").await.unwrap();
         segments.start_at("tickets", 1).await.unwrap();

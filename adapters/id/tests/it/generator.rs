@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use synod_id::planted::{self, Bug};
-use synod_id::{ClockError, Error, Fields, Generator, Layout, Reservation, UnixTime, Worker};
+use synod_id::{ClockError, Error, Fields, Generator, Id, Layout, Reservation, UnixTime, Worker};
 
 use crate::support::{Random, SECOND, START, assert_fails, plain, small};
 
@@ -21,14 +21,22 @@ crate::tests! { plain:
 
 const MILLI: Duration = Duration::from_millis(1);
 
-fn reserved(layout: Layout, from: UnixTime, until: UnixTime) -> Generator {
-    let (mut ids, worker) = (Generator::new(layout), Worker(1));
-    ids.reserve(Reservation {
-        worker,
+const fn reservation(worker: u16, from: UnixTime, until: UnixTime) -> Reservation {
+    Reservation {
+        worker: Worker(worker),
         from,
         until,
-    })
-    .unwrap();
+    }
+}
+
+/// Returns all ids that the generator has at one time.
+fn burst(ids: &mut Generator, now: UnixTime) -> impl Iterator<Item = Id> {
+    std::iter::from_fn(move || ids.next(now).ok())
+}
+
+fn reserved(layout: Layout, from: UnixTime, until: UnixTime) -> Generator {
+    let mut ids = Generator::new(layout);
+    ids.reserve(reservation(1, from, until)).unwrap();
     ids
 }
 
@@ -60,7 +68,7 @@ fn nothing_is_issued_outside_of_the_reservation() {
     assert_eq!(Generator::new(layout).next(START), Err(Error::Unreserved));
     // Both ends are inside of a tick, which belongs to the reservation that has its start.
     let mut ids = reserved(layout, START + 5 * MILLI, START + 25 * MILLI);
-    let ids = std::iter::from_fn(|| ids.next(START - 60 * SECOND).ok());
+    let ids = burst(&mut ids, START - 60 * SECOND);
     let millis = ids.map(|id| layout.decode(id).unwrap().time.since(START).as_millis());
     assert_eq!(Vec::from_iter(millis), [10, 10, 10, 10, 20, 20, 20, 20]);
 }
@@ -79,17 +87,11 @@ fn a_step_back_counts_on_at_the_full_rate() {
 fn a_burst_borrows_one_second_and_then_says_how_long_to_wait() {
     let mut ids = reserved(Layout::JAVASCRIPT, START, START + 60 * SECOND);
     let (now, wait) = (START + 3 * MILLI, 7 * MILLI);
-    assert_eq!(
-        std::iter::from_fn(|| ids.next(now).ok()).count(),
-        256 + 25_600
-    );
+    assert_eq!(burst(&mut ids, now).count(), 256 + 25_600);
     let per_second = 25_600;
     assert_eq!(ids.next(now), Err(Error::TooFast { per_second, wait }));
     assert!(ids.next(now + wait - MILLI).is_err());
-    assert_eq!(
-        std::iter::from_fn(|| ids.next(now + wait).ok()).count(),
-        256
-    );
+    assert_eq!(burst(&mut ids, now + wait).count(), 256);
 }
 
 fn a_rest_of_centuries_ends_at_the_overflow() {
@@ -97,32 +99,19 @@ fn a_rest_of_centuries_ends_at_the_overflow() {
     let mut ids = reserved(layout, START, UnixTime::MAX);
     ids.next(START).unwrap();
     assert!(end.since(START) > Duration::from_hours(300 * 366 * 24));
-    let last = std::iter::from_fn(|| ids.next(end - 20 * MILLI).ok()).last();
+    let last = burst(&mut ids, end - 20 * MILLI).last();
     assert_eq!(last.map(u64::from), Some((1 << 43) - 1));
     let overflow = Err(ClockError::Overflow { time: end, end }.into());
-    assert_eq!(
-        [ids.next(end - MILLI), ids.next(end)],
-        [overflow.clone(), overflow]
-    );
+    assert_eq!(ids.next(end - MILLI), overflow.clone());
+    assert_eq!(ids.next(end), overflow);
 }
 
 fn a_bad_reservation_is_refused() {
     let mut ids = Generator::new(Layout::JAVASCRIPT);
-    let mut reserve = |worker, from, until| {
-        ids.reserve(Reservation {
-            worker,
-            from,
-            until,
-        })
-    };
-    assert_fails(
-        reserve(Worker(128), START, START),
-        "(128) must be less than the layout's number of workers (128)",
-    );
-    assert_fails(
-        reserve(Worker(0), START + MILLI, START),
-        "must not be before its start",
-    );
+    let mut reserve = |worker, from| ids.reserve(reservation(worker, from, START));
+    let too_great = "(128) must be less than the layout's number of workers (128)";
+    assert_fails(reserve(128, START), too_great);
+    assert_fails(reserve(0, START + MILLI), "must not be before its start");
 }
 
 /// A generator that keeps all its ids as (tick, worker, sequence), and searches for the least one that it may add.
@@ -182,14 +171,9 @@ fn compare(seed: u64) -> Result<usize, String> {
             1 => now = now + span,
             2..6 => now = now + span / 16,
             6 => {
-                let worker = Worker(random.below(1 << fields.worker_bits) as u16);
+                let worker = random.below(1 << fields.worker_bits) as u16;
                 let from = random.pick(&[now - span / 4, now + span / 4]);
-                let until = from + 2 * span;
-                reference.reservation = Reservation {
-                    worker,
-                    from,
-                    until,
-                };
+                reference.reservation = reservation(worker, from, from + 2 * span);
                 ids.reserve(reference.reservation).unwrap();
             }
             _ => {}

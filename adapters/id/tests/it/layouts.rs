@@ -50,49 +50,28 @@ fn time_and_worker_are_read_back() {
 }
 
 fn fields_that_do_not_fit_are_refused() {
-    let changed = |change: fn(&mut Fields)| {
+    let refuses = |change: fn(&mut Fields), rule| {
         let mut fields = Layout::TWITTER.fields();
         change(&mut fields);
-        Layout::new(fields)
+        assert_fails(Layout::new(fields), rule);
     };
-    assert_fails(changed(|f| f.time_bits = 42), "at most 63 bits");
-    assert_fails(changed(|f| f.time_bits = 42), "time_bits: 42");
-    assert_fails(changed(|f| f.sequence_bits = u32::MAX), "at most 63 bits");
-    assert_fails(changed(|f| f.time_bits = 0), "1 bit of time");
-    assert_fails(
-        changed(|f| (f.worker_bits, f.sequence_bits) = (17, 1)),
-        "16 bits",
-    );
-    assert_fails(changed(|f| f.tick_millis = 0), "between 1 and 1,000 ms");
-    assert_fails(
-        changed(|f| f.tick_millis = u64::MAX),
-        "between 1 and 1,000 ms",
-    );
-    assert_fails(
-        changed(|f| f.epoch_millis *= 1000),
-        "epoch is in milliseconds",
-    );
-    assert_fails(changed(|f| f.epoch_millis = u64::MAX), "year 10000");
+    refuses(|f| f.time_bits = 42, "at most 63 bits");
+    refuses(|f| f.time_bits = 42, "time_bits: 42");
+    refuses(|f| f.sequence_bits = u32::MAX, "at most 63 bits");
+    refuses(|f| f.time_bits = 0, "1 bit of time");
+    refuses(|f| (f.worker_bits, f.sequence_bits) = (17, 1), "16 bits");
+    refuses(|f| f.tick_millis = 0, "between 1 and 1,000 ms");
+    refuses(|f| f.tick_millis = u64::MAX, "between 1 and 1,000 ms");
+    refuses(|f| f.epoch_millis *= 1000, "epoch is in milliseconds");
+    refuses(|f| f.epoch_millis = u64::MAX, "year 10000");
 }
 
 fn dates_agree_with_counting_days() {
     let mut time = UnixTime::from_millis(0);
     for year in 1970..=2500 {
         let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-        let lengths = [
-            31,
-            28 + u64::from(is_leap),
-            31,
-            30,
-            31,
-            30,
-            31,
-            31,
-            30,
-            31,
-            30,
-            31,
-        ];
+        let february = 28 + u64::from(is_leap);
+        let lengths = [31, february, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
         for (month, length) in (1..).zip(lengths) {
             assert_eq!(
                 time.to_string(),

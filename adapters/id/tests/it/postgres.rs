@@ -49,13 +49,8 @@ async fn ids_stay_unique_through_a_failover_and_a_data_loss(mut server: TestServ
     let segments = Segments::new(stores[0].clone(), TokioClock::new());
     segments.start_at("tickets", 1).await.unwrap();
     let first_ticket = async || {
-        segments
-            .take("tickets")
-            .await
-            .unwrap()
-            .0
-            .next()
-            .map(u64::from)
+        let (tickets, _) = segments.take("tickets").await.unwrap();
+        tickets.next().map(u64::from)
     };
     assert_eq!(first_ticket().await, Ok(1));
 

@@ -8,8 +8,8 @@ use synod_testkit::capture::Capture;
 use tokio::time::{Instant, sleep};
 
 use crate::support::{
-    Fault, Issued, SECOND, START, TestStore, Wall, YEAR_MILLIS, assert_fails, running, small,
-    spawn, virtual_time,
+    Fault, Issued, SECOND, START, TestStore, Wall, YEAR_MILLIS, assert_fails, orders, running,
+    small, spawn, virtual_time,
 };
 
 crate::tests! { virtual_time:
@@ -91,7 +91,7 @@ async fn a_worker_number_is_reused_only_after_its_reservation() {
         "1 of 1 worker numbers",
     );
     sleep(SECOND).await;
-    let successor = running(seats.take("orders", small(0)).await);
+    let successor = orders(&seats, small(0)).await;
     assert!(successor.reservation().from >= crashed.reservation().until);
     assert!(seats.status("orders").await.unwrap()[0].token > token);
 }
@@ -107,17 +107,12 @@ async fn a_clean_stop_frees_the_worker_number_after_the_last_id() {
     task.await.unwrap();
     assert_fails(seats.take("orders", small(0)).await, "are reserved");
     sleep(SECOND + SECOND / 50).await;
-    assert!(
-        running(seats.take("orders", small(0)).await)
-            .next()
-            .unwrap()
-            > last
-    );
+    assert!(orders(&seats, small(0)).await.next().unwrap() > last);
 }
 
 async fn a_holder_stops_when_its_reservation_ends() {
     let (store, wall) = (TestStore::default(), Wall::new());
-    let ids = running(wall.seats(&store).take("orders", small(2)).await);
+    let ids = orders(&wall.seats(&store), small(2)).await;
     store.state().fault = Fault::Down;
     sleep(ids.reservation().until.since(wall.now()) - SECOND / 1000).await;
     ids.next().unwrap();
@@ -142,12 +137,7 @@ async fn a_paused_holder_continues_under_another_number() {
     let (paused, refills) = frozen.seats(&store).take("orders", small(1)).await.unwrap();
     let worker = paused.reservation().worker;
     sleep(40 * SECOND).await;
-    let successor = running(
-        wall.seats(&store)
-            .worker(worker)
-            .take("orders", small(1))
-            .await,
-    );
+    let successor = orders(&wall.seats(&store).worker(worker), small(1)).await;
 
     // The clock of a virtual machine stands still during its pause, so the holder still trusts its reservation.
     frozen.step(-40_000);
@@ -213,11 +203,7 @@ async fn quick_restarts_do_not_move_the_ids_into_the_future() {
 
 async fn a_step_back_of_a_day_stops_no_id() {
     let wall = Wall::new();
-    let ids = running(
-        wall.seats(&TestStore::default())
-            .take("orders", small(0))
-            .await,
-    );
+    let ids = orders(&wall.seats(&TestStore::default()), small(0)).await;
     let (mut last, until) = (ids.next().unwrap(), ids.reservation().until);
     wall.step(-86_400_000);
     for _ in 0..1000 {
@@ -232,11 +218,7 @@ async fn a_step_back_of_a_day_stops_no_id() {
 
 async fn a_step_forward_costs_one_refill() {
     let wall = Wall::new();
-    let ids = running(
-        wall.seats(&TestStore::default())
-            .take("orders", small(4))
-            .await,
-    );
+    let ids = orders(&wall.seats(&TestStore::default()), small(4)).await;
     let worker = ids.reservation().worker;
     sleep(SECOND / 2).await;
     wall.step(300 * YEAR_MILLIS);
@@ -263,7 +245,7 @@ async fn a_clock_that_is_years_ahead_blocks_no_worker_number() {
         issued.run(&[&ids], 30).await;
         task.abort();
     }
-    let ids = running(wall.seats(&store).take("orders", small(0)).await);
+    let ids = orders(&wall.seats(&store), small(0)).await;
     assert!(time(small(0), issued.add(ids.next().unwrap())) <= wall.now());
 }
 
@@ -279,7 +261,7 @@ async fn a_holder_leaves_a_number_before_it_reaches_spent_time() {
         .await
         .unwrap();
     let spent = early.reservation();
-    let ids = running(seats(&wall).take("orders", small(0)).await);
+    let ids = orders(&seats(&wall), small(0)).await;
     assert!(ids.reservation().from <= wall.now());
     for _ in 0..10 {
         wall.step(700_000);
@@ -303,12 +285,7 @@ async fn many_wrong_clocks_keep_the_record_small() {
 
 async fn ids_need_no_requests() {
     let store = TestStore::default();
-    let ids = running(
-        Wall::new()
-            .seats(&store)
-            .take("orders", Layout::BIGINT)
-            .await,
-    );
+    let ids = orders(&Wall::new().seats(&store), Layout::BIGINT).await;
     store.state().requests = 0;
     Issued::default().run(&[&ids; 20], 65).await;
     // A read and a write about every ten seconds.
@@ -324,7 +301,7 @@ async fn an_outage_shorter_than_the_reservation_stops_no_id() {
         Fault::Standby,
     ] {
         let (store, mut issued) = (TestStore::default(), Issued::default());
-        let ids = running(Wall::new().seats(&store).take("orders", small(0)).await);
+        let ids = orders(&Wall::new().seats(&store), small(0)).await;
         issued.run(&[&ids], 10).await;
         store.state().fault = fault;
         issued.run(&[&ids], 13).await;
@@ -337,7 +314,7 @@ async fn an_outage_shorter_than_the_reservation_stops_no_id() {
 
 async fn an_unconfirmed_refill_is_not_used_and_keeps_the_worker_number() {
     let store = TestStore::default();
-    let ids = running(Wall::new().seats(&store).take("orders", small(0)).await);
+    let ids = orders(&Wall::new().seats(&store), small(0)).await;
     let first = ids.reservation();
     store.state().fault = Fault::LostAnswers;
     sleep(60 * SECOND).await;
@@ -374,7 +351,7 @@ async fn a_holder_repairs_a_lost_or_restored_store() {
     drop(seats.take("orders", small(0)).await.unwrap());
     let before_the_grant = store.state().records.clone();
     sleep(40 * SECOND).await;
-    let ids = running(seats.take("orders", small(0)).await);
+    let ids = orders(&seats, small(0)).await;
     let after_the_grant = store.state().records.clone();
     for backup in [Default::default(), before_the_grant, after_the_grant] {
         issued.run(&[&ids], 40).await;
@@ -394,7 +371,7 @@ async fn a_holder_does_not_take_a_restored_predecessor_for_a_successor() {
     drop(predecessor);
     refills.run().await;
     sleep(SECOND).await;
-    let ids = running(seats.take("orders", small(0)).await);
+    let ids = orders(&seats, small(0)).await;
     store.state().records = before_the_release;
     sleep(11 * SECOND).await;
     assert_eq!(
@@ -405,15 +382,10 @@ async fn a_holder_does_not_take_a_restored_predecessor_for_a_successor() {
 
 async fn a_holder_leaves_a_number_that_a_lost_store_has_given_away() {
     let (store, wall) = (TestStore::default(), Wall::new());
-    let first = running(wall.seats(&store).take("orders", small(1)).await);
+    let first = orders(&wall.seats(&store), small(1)).await;
     let worker = first.reservation().worker;
     store.state().records.clear();
-    let second = running(
-        wall.seats(&store)
-            .worker(worker)
-            .take("orders", small(1))
-            .await,
-    );
+    let second = orders(&wall.seats(&store).worker(worker), small(1)).await;
     // The operator has not waited, so the two share ids until the next refill.
     assert_eq!(first.next().unwrap(), second.next().unwrap());
     sleep(11 * SECOND).await;
@@ -444,7 +416,7 @@ async fn a_name_keeps_its_layout() {
 async fn a_batch_waits_for_the_rate_of_the_layout() {
     let wall = Wall::new();
     let seats = wall.seats(&TestStore::default()).reservation(3 * SECOND);
-    let ids = running(seats.take("orders", small(0)).await);
+    let ids = orders(&seats, small(0)).await;
     for _ in 0..400 * 11 {
         let id = ids.next_within(SECOND / 20).await.unwrap();
         assert!(time(small(0), id) <= wall.now() + SECOND);
@@ -468,31 +440,26 @@ async fn missing_refills_are_named() {
 async fn bad_settings_are_refused_before_any_request() {
     let (store, wall) = (TestStore::default(), Wall::new());
     let (seats, long) = (|| wall.seats(&store), "x".repeat(201));
-    for (seats, name, rule) in [
-        (seats(), "", "0 bytes, and must have 1 to 200"),
-        (seats(), &long, "201 bytes"),
-        (seats(), "orders\n", "\"orders\\n\" may contain only"),
-        (seats(), "Orders", "may contain only a to z"),
-        (
-            seats().reservation(SECOND),
-            "a",
-            "(1s) must be between 3 s and 30 min",
-        ),
-        (
-            seats().reservation(std::time::Duration::MAX),
-            "a",
-            "must be between",
-        ),
-        (seats().worker(Worker(128)), "a", "(128) must be less than"),
-        (seats().label("a\nb"), "a", "control character"),
-        (seats().label(&long), "a", "the label has 201 bytes"),
-        (
-            wall.ahead(-50 * YEAR_MILLIS).seats(&store),
-            "a",
-            "before the epoch",
-        ),
+    for (name, rule) in [
+        ("", "0 bytes, and must have 1 to 200"),
+        (&long, "201 bytes"),
+        ("orders\n", "\"orders\\n\" may contain only"),
+        ("Orders", "may contain only a to z"),
     ] {
-        assert_fails(seats.take(name, Layout::JAVASCRIPT).await, rule);
+        assert_fails(seats().take(name, Layout::JAVASCRIPT).await, rule);
+    }
+
+    let reserving = |time| seats().reservation(time);
+    let slow = wall.ahead(-50 * YEAR_MILLIS);
+    for (seats, rule) in [
+        (reserving(SECOND), "(1s) must be between 3 s and 30 min"),
+        (reserving(std::time::Duration::MAX), "must be between"),
+        (seats().worker(Worker(128)), "(128) must be less than"),
+        (seats().label("a\nb"), "control character"),
+        (seats().label(&long), "the label has 201 bytes"),
+        (slow.seats(&store), "before the epoch"),
+    ] {
+        assert_fails(seats.take("a", Layout::JAVASCRIPT).await, rule);
     }
     assert_eq!(store.state().requests, 0);
 }

@@ -3,10 +3,7 @@
 //! All processes draw the same random numbers, so only the conditional writes separate them.
 
 use std::collections::{BTreeMap, HashSet};
-use std::future::poll_fn;
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, Mutex};
-use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use synod_id::planted::{self, Bug};
@@ -15,6 +12,7 @@ use synod_id::{
     Counter, Error, Id, MemoryStore, Refills, ReserveError, Seats, Segments, Snowflake, Store,
     StoreError, TokioClock, UnixTime, Worker,
 };
+use synod_testkit::interrupt::Pause;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
@@ -27,12 +25,10 @@ crate::tests! { plain:
 }
 
 fn no_seed_repeats_an_id() {
-    let base = std::env::var("SYNOD_SEED_BASE").unwrap_or_default();
-    let base = BuildHasherDefault::<DefaultHasher>::new().hash_one(base) >> 1;
-    let seeds = std::env::var("SYNOD_SEEDS").map_or(100, |seeds| seeds.parse().unwrap());
     let run = |seed| run(seed, None).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
-    let ids: usize = (base..base + seeds).map(|seed| run(seed).len()).sum();
-    assert!(ids as u64 > 100 * seeds, "only {ids} ids");
+    let counts = Vec::from_iter(synod_testkit::seeds::fresh(100).map(|seed| run(seed).len()));
+    let ids: usize = counts.iter().sum();
+    assert!(ids > 100 * counts.len(), "only {ids} ids");
 }
 
 fn a_seed_repeats_its_run() {
@@ -106,11 +102,9 @@ impl Store for Network {
             return Err(error);
         }
         let (reply, answer) = futures::channel::oneshot::channel();
-        let (store, key, is_lost) = (
-            self.store.clone(),
-            key.to_owned(),
-            late.as_millis() % 2 == 0,
-        );
+        let store = self.store.clone();
+        let key = key.to_owned();
+        let is_lost = late.as_millis() % 2 == 0;
         if failure.is_none() || !is_lost {
             spawn(async move {
                 sleep(late).await;
@@ -152,60 +146,42 @@ impl Recipe {
     }
 }
 
-#[derive(Default)]
-struct Memory {
-    source: Option<Source>,
-    is_paused: bool,
-    waker: Option<Waker>,
-}
-
 struct Process {
     number: usize,
-    memory: Arc<Mutex<Memory>>,
+    source: Arc<Mutex<Option<Source>>>,
+    pause: Pause,
     task: JoinHandle<()>,
     last: Option<Id>,
 }
 
 impl Process {
     fn start(number: usize, recipe: Recipe) -> Self {
-        let memory = Arc::<Mutex<Memory>>::default();
-        let (own, gate) = (Arc::clone(&memory), Arc::clone(&memory));
-        let mut main = Box::pin(async move {
+        let source = Arc::new(Mutex::new(None));
+        let own = Arc::clone(&source);
+        let main = async move {
             loop {
                 if let Ok((source, refills)) = recipe.take().await {
-                    own.lock().unwrap().source = Some(source);
+                    *own.lock().unwrap() = Some(source);
                     return refills.run().await;
                 }
                 sleep(SECOND / 2).await;
             }
-        });
-        let task = spawn(poll_fn(move |cx| {
-            let mut memory = gate.lock().unwrap();
-            if memory.is_paused {
-                memory.waker = Some(cx.waker().clone());
-                return Poll::Pending;
-            }
-            drop(memory);
-            main.as_mut().poll(cx)
-        }));
+        };
+
+        let pause = Pause::default();
         Self {
             number,
-            memory,
-            task,
+            source,
+            task: spawn(pause.clone().control(main)),
+            pause,
             last: None,
         }
     }
 
-    fn set_paused(&self, is_paused: bool) {
-        let mut memory = self.memory.lock().unwrap();
-        memory.is_paused = is_paused;
-        memory.waker.take().into_iter().for_each(Waker::wake);
-    }
-
     /// Drops the generator, so that the task frees its number. A process without a generator just ends.
     fn stop(&self) {
-        self.set_paused(false);
-        if self.memory.lock().unwrap().source.take().is_none() {
+        self.pause.set(false);
+        if self.source.lock().unwrap().take().is_none() {
             self.task.abort();
         }
     }
@@ -227,8 +203,8 @@ struct Checker {
 impl Checker {
     /// Takes one id if there is one, and checks it.
     fn issue(&mut self, node: &mut Node) -> Result<bool, String> {
-        let memory = node.process.memory.lock().unwrap();
-        let result = match memory.source.as_ref().filter(|_| !memory.is_paused) {
+        let source = node.process.source.lock().unwrap();
+        let result = match source.as_ref().filter(|_| !node.process.pause.is_on()) {
             None => Err(Error::Unreserved),
             Some(Source::Snowflake(ids)) => ids.next(),
             Some(Source::Counter(ids)) => ids.next(),
@@ -242,7 +218,7 @@ impl Checker {
         if node.process.last.replace(id) > Some(id) {
             return Err(format!("{id} is less than an earlier id of its generator"));
         }
-        if let Some(Source::Snowflake(ids)) = &memory.source {
+        if let Some(Source::Snowflake(ids)) = &*source {
             let (parts, lease) = (ids.layout().decode(id).unwrap(), ids.reservation());
             if parts.time + SECOND / 100 <= node.wall.now() {
                 return Err(format!("{parts:?} is older than the clock"));
@@ -283,7 +259,8 @@ impl World {
             store: MemoryStore::default(),
             faults: Arc::new(Mutex::new((Random(!seed), 0))),
         };
-        let (reservation, mode) = (random.pick(&[3, 3, 1800]) * SECOND, random.below(5));
+        let reservation = random.pick(&[3, 3, 1800]) * SECOND;
+        let mode = random.below(5);
         let node = |number| {
             let wall = Wall::new();
             let seats = wall.seats(&network).reservation(reservation);
@@ -327,7 +304,7 @@ impl World {
         self.network.faults.lock().unwrap().1 = 0;
         self.nodes
             .iter()
-            .for_each(|node| node.process.set_paused(false));
+            .for_each(|node| node.process.pause.set(false));
         sleep(15 * SECOND).await;
         self.nodes
             .iter()
@@ -345,20 +322,13 @@ impl World {
         let random = &mut self.random;
         let node = &mut self.nodes[random.below(3) as usize];
         let within_lease = random.below(self.reservation.as_millis() as u64) as i64;
+        let errors = [0, 0, 0, 5_000_000, 9_000_000, YEAR_MILLIS, -YEAR_MILLIS];
         match random.below(24) {
             0 => node.wall.step(-within_lease),
             1..=4 => node.wall.step(within_lease),
-            5 => node.wall.set_error(random.pick(&[
-                0,
-                0,
-                0,
-                5_000_000,
-                9_000_000,
-                YEAR_MILLIS,
-                -YEAR_MILLIS,
-            ])),
-            6 => node.process.set_paused(true),
-            7..=9 => node.process.set_paused(false),
+            5 => node.wall.set_error(random.pick(&errors)),
+            6 => node.process.pause.set(true),
+            7..=9 => node.process.pause.set(false),
             10 => self.network.faults.lock().unwrap().1 = random.pick(&[0, 0, 10, 30, 100]),
             how @ (11 | 12) => {
                 if how == 11 {

@@ -17,21 +17,14 @@ crate::tests! { real_time:
 /// uuid#773, and then a step back.
 async fn a_thousand_ids_within_a_millisecond_are_sorted() {
     let times = || [START; 1000].into_iter().chain([START - SECOND; 1000]);
+    let increases = |next: &dyn Fn(_) -> String| times().map(next).is_sorted_by(|a, b| a < b);
     let (uuids, ulids) = (UuidV7::new(), Ulids::new());
-    assert!(
-        Vec::from_iter(times().map(|now| uuids.next_at(now).to_string()))
-            .is_sorted_by(|a, b| a < b)
-    );
-    assert!(
-        Vec::from_iter(times().map(|now| ulids.next_at(now).to_string()))
-            .is_sorted_by(|a, b| a < b)
-    );
+    assert!(increases(&|now| uuids.next_at(now).to_string()));
+    assert!(increases(&|now| ulids.next_at(now).to_string()));
     assert_eq!(uuids.next_at(START).get_version_num(), 7);
     let seats = Seats::new(MemoryStore::default(), TokioClock::new()).wall_clock(|| START);
     let (ids, _) = seats.take("orders", Layout::JAVASCRIPT).await.unwrap();
-    assert!(
-        Vec::from_iter(times().map(|_| ids.next().unwrap().to_string())).is_sorted_by(|a, b| a < b)
-    );
+    assert!(increases(&|_| ids.next().unwrap().to_string()));
 }
 
 /// Checks that an id is greater than all that were returned before its call, and that it is new.
@@ -70,13 +63,8 @@ async fn threads_share_one_increasing_sequence() {
         ..small(0).fields()
     };
     let seats = Seats::new(store.clone(), clock).reservation(1800 * SECOND);
-    check_threads(
-        &seats
-            .take("orders", Layout::new(fields).unwrap())
-            .await
-            .unwrap()
-            .0,
-    );
+    let layout = Layout::new(fields).unwrap();
+    check_threads(&seats.take("orders", layout).await.unwrap().0);
     let segments = Segments::new(store, clock).min_size(16_000);
     segments.start_at("tickets", 1).await.unwrap();
     check_threads(&segments.take("tickets").await.unwrap().0);

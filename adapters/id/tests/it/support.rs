@@ -10,6 +10,7 @@ use synod_id::store::Record;
 use synod_id::{
     Id, Layout, Refills, ReserveError, Seats, Snowflake, Store, StoreError, TokioClock, UnixTime,
 };
+pub(crate) use synod_testkit::texts::assert_fails;
 use synod_testkit::trials::Trial;
 pub(crate) use synod_testkit::trials::plain;
 use tokio::runtime::Builder;
@@ -62,6 +63,11 @@ pub(crate) fn running<G>(taken: Result<(G, Refills), ReserveError>) -> G {
     let (ids, refills) = taken.unwrap();
     spawn(refills.run());
     ids
+}
+
+/// Takes a worker number of the name "orders", and spawns its refills.
+pub(crate) async fn orders(seats: &Seats, layout: Layout) -> Snowflake {
+    running(seats.take("orders", layout).await)
 }
 
 /// A wall clock that follows tokio's, from [`START`] and with an error that the test sets.
@@ -223,7 +229,7 @@ pub(crate) async fn check_store(stores: [&dyn Store; 2]) {
     assert_eq!(other.read("b").await.unwrap(), Record::default());
 }
 
-/// SplitMix64.
+/// SplitMix64. The seeds that find rare planted bugs depend on its exact draws.
 pub(crate) struct Random(pub(crate) u64);
 
 impl Random {
@@ -237,10 +243,4 @@ impl Random {
     pub(crate) const fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
         choices[self.below(choices.len() as u64) as usize]
     }
-}
-
-#[track_caller]
-pub(crate) fn assert_fails<T, E: ToString>(result: Result<T, E>, part: &str) {
-    let text = result.err().expect("an error").to_string();
-    assert!(text.contains(part), "{text}");
 }

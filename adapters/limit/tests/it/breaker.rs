@@ -19,6 +19,7 @@ use synod_limit::breaker::{
     Outcome, Refused, State, Window,
 };
 use synod_limit::deadline::Scope;
+use synod_testkit::texts::error_of;
 use tower_layer::Layer;
 use tower_service::Service;
 
@@ -263,10 +264,8 @@ fn forced_states_last_until_the_reset() {
     breaker.force_closed();
     breaker.acquire().unwrap().finish(Outcome::Failure);
     let status = breaker.status();
-    assert_eq!(
-        (status.state, status.counts.failed),
-        (State::ForcedClosed, 1)
-    );
+    assert_eq!(status.state, State::ForcedClosed);
+    assert_eq!(status.counts.failed, 1);
     breaker.reset();
     assert_eq!(breaker.status().cause, Cause::Operator);
     breaker.acquire().unwrap().finish(Outcome::Failure);
@@ -371,7 +370,7 @@ fn invalid_settings_name_the_value_and_the_rule() {
         (new().slow_calls(ms(30_000), 1), "the threshold of slow_calls (30s) must be less than permit_timeout (30s)"),
     ];
     for (config, text) in cases {
-        assert_eq!(config.build().unwrap_err().to_string(), text);
+        assert_eq!(error_of(config.build()), text);
     }
     assert_eq!(new().build(), Ok(Config::default()));
 }

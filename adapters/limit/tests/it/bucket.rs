@@ -10,7 +10,7 @@ use synod_core::machine::Rng;
 use synod_core::mem::ManualClock;
 use synod_limit::{Basis, Bucket, Clock, Instant, Limiter, Operation, Quota, Refused};
 
-use crate::harness::{CENTURY, Task, assert_says, at, at_once, ms};
+use crate::harness::{CENTURY, Task, assert_fails, at, at_once, ms};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -34,6 +34,12 @@ pub(crate) fn peak(mut times: Vec<Instant>, length: Duration) -> usize {
 
 fn drain(bucket: &mut Bucket, now: Instant) -> usize {
     (0..1000).take_while(|_| bucket.check(now).is_ok()).count()
+}
+
+/// Returns the number of granted attempts to reserve units for any time.
+fn reservations(bucket: &mut Bucket, now: Instant, units: u32, attempts: u32) -> usize {
+    let answers = (0..attempts).map(|_| bucket.reserve(now, units, Duration::MAX));
+    answers.flatten().count()
 }
 
 #[test]
@@ -113,22 +119,12 @@ fn the_largest_values_overflow_nothing() {
             Quota::sliding_log(100_000, period),
         ] {
             let (mut bucket, burst) = (Bucket::new(quota), quota.bandwidths()[0].burst());
-            assert_eq!(
-                bucket
-                    .take(Instant::START + CENTURY, burst)
-                    .unwrap()
-                    .remaining,
-                0
-            );
-            assert!(bucket.take(Instant::START + CENTURY, burst).is_err());
+            let late = Instant::START + CENTURY;
+            assert_eq!(bucket.take(late, burst).unwrap().remaining, 0);
+            assert!(bucket.take(late, burst).is_err());
             for now in [Instant::NEVER - year, Instant::NEVER] {
-                let granted = (0..30)
-                    .filter(|_| bucket.reserve(now, burst, Duration::MAX).is_ok())
-                    .count();
-                assert!(
-                    granted > 0 && bucket.give_back(now, burst).is_ok(),
-                    "{quota}"
-                );
+                assert!(reservations(&mut bucket, now, burst, 30) > 0, "{quota}");
+                assert!(bucket.give_back(now, burst).is_ok(), "{quota}");
             }
         }
     }
@@ -137,19 +133,14 @@ fn the_largest_values_overflow_nothing() {
 #[test]
 fn reservations_cannot_grow_a_log_without_end() {
     let mut bucket = Bucket::new(Quota::sliding_log(100_000, SECOND));
-    assert_eq!(
-        (0..100)
-            .filter(|_| bucket.reserve(at(0), 100_000, Duration::MAX).is_ok())
-            .count(),
-        10
-    );
+    assert_eq!(reservations(&mut bucket, at(0), 100_000, 100), 10);
 }
 
 #[test]
 fn a_request_above_the_burst_is_not_told_to_wait() {
     let refused = Bucket::new(Quota::per_minute(100).and(Quota::per_second(5))).take(at(0), 6);
     assert_eq!(refused.unwrap_err().retry_after(), None);
-    assert_says(refused, "(6) must not exceed the burst of its quota (5)");
+    assert_fails(refused, "(6) must not exceed the burst of its quota (5)");
 }
 
 #[test]
@@ -161,7 +152,7 @@ fn a_changed_quota_keeps_the_usage_and_locks_no_client_out() {
         .unwrap();
     // 991 units must drain, at the earlier rate.
     assert_eq!(bucket.check(at(0)), Err(Refused::Wait(991 * ms(3_600))));
-    assert_says(bucket.set_quota(Quota::per_hour(0)), "count");
+    assert_fails(bucket.set_quota(Quota::per_hour(0)), "count");
     assert_eq!(drain(&mut bucket, at(3_600_000)), 5);
 
     for window in [
@@ -230,22 +221,12 @@ fn waiters_are_served_in_order_and_a_dropped_one_keeps_its_time() {
 #[test]
 fn threads_share_one_burst() {
     let limiter = Limiter::new(Quota::per_hour(1000), ManualClock::new()).unwrap();
-    let granted: usize = std::thread::scope(|scope| {
-        let threads = [(); 4].map(|()| {
-            scope.spawn(|| {
-                (0..1000)
-                    .filter(|n| {
-                        limiter.apply(Operation::Peek(n % 2)).is_ok() && limiter.check().is_ok()
-                    })
-                    .count()
-            })
-        });
-        threads
-            .into_iter()
-            .map(|thread| thread.join().unwrap())
-            .sum()
+    let take = |n: &u32| limiter.apply(Operation::Peek(n % 2)).is_ok() && limiter.check().is_ok();
+    let granted = std::thread::scope(|scope| {
+        let threads = [(); 4].map(|()| scope.spawn(|| (0..1000).filter(take).count()));
+        threads.map(|thread| thread.join().unwrap())
     });
-    assert_eq!(granted, 1000);
+    assert_eq!(granted.iter().sum::<usize>(), 1000);
 }
 
 #[test]
@@ -257,10 +238,8 @@ fn a_limiter_answers_as_a_bucket_does_with_and_without_its_lock() {
         Quota::sliding_log(5, SECOND),
     ];
     let (clock, mut rng) = (ManualClock::new(), Rng::new(3));
-    let (limiter, mut bucket) = (
-        Limiter::new(quotas[0], clock.clone()).unwrap(),
-        Bucket::new(quotas[0]),
-    );
+    let limiter = Limiter::new(quotas[0], clock.clone()).unwrap();
+    let mut bucket = Bucket::new(quotas[0]);
     for _ in 0..10_000 {
         clock.advance(ms(1 << rng.below(10)) / 8);
         if rng.chance(10_000) {

@@ -13,9 +13,10 @@ use synod_limit::distributed::{
 };
 use synod_limit::{Basis, Bucket, Clock, Decision, Operation, Policy, Quota, Rule};
 use synod_testkit::capture::Capture;
+use synod_testkit::texts::assert_says;
 
 use crate::bucket::{WORST_CASES, peak};
-use crate::harness::{Task, assert_says, at, at_once, ms};
+use crate::harness::{Task, assert_fails, at, at_once, ms};
 
 /// A store that answers after a latency, or fails.
 struct Remote {
@@ -33,10 +34,8 @@ impl Store for Remote {
         self.requests.fetch_add(1, Ordering::Relaxed);
         self.units
             .fetch_add(request.units().into(), Ordering::Relaxed);
-        let (latency, failure) = (
-            *self.latency.lock().unwrap(),
-            self.failure.lock().unwrap().clone(),
-        );
+        let latency = *self.latency.lock().unwrap();
+        let failure = self.failure.lock().unwrap().clone();
         self.clock.sleep_until(self.clock.now() + latency).await;
         match failure {
             Some(failure) => Err(failure),
@@ -68,6 +67,11 @@ impl Remote {
         )
     }
 
+    /// Returns a share with batches of 10 units, which last for 100 ms.
+    fn share(self: &Arc<Self>, quota: Quota) -> Share {
+        Share::new(self.limiter(quota, Outage::Refuse), "all", 10, ms(100)).unwrap()
+    }
+
     fn requests(&self) -> u64 {
         self.requests.load(Ordering::Relaxed)
     }
@@ -79,18 +83,16 @@ fn basis(limiter: &Distributed, key: &str) -> Option<Basis> {
         .map(|allowance| allowance.basis)
 }
 
+fn take_one(key: &str, quota: &str) -> Request {
+    Request::new(key, quota.parse().unwrap(), Operation::Take(1)).unwrap()
+}
+
 #[test]
 fn a_table_answers_as_a_bucket_does_in_whole_microseconds() {
     let in_micros = |decision: Decision| {
         let micros = |time: Duration| time.as_nanos().div_ceil(1_000);
         decision
-            .map(|allowance| {
-                (
-                    micros(allowance.delay),
-                    allowance.remaining,
-                    micros(allowance.reset),
-                )
-            })
+            .map(|it| (micros(it.delay), it.remaining, micros(it.reset)))
             .map_err(|refused| refused.retry_after())
     };
     for (quota, _) in WORST_CASES {
@@ -120,14 +122,9 @@ fn a_table_answers_as_a_bucket_does_in_whole_microseconds() {
 #[test]
 fn a_full_table_serves_its_keys_and_frees_expired_ones() {
     let mut table = Table::new(2);
-    let mut take = |millis, key: &str| {
-        table.apply(
-            at(millis),
-            &Request::new(key, Quota::per_second(2), Operation::Take(1)).unwrap(),
-        )
-    };
+    let mut take = |millis, key| table.apply(at(millis), &take_one(key, "2/s"));
     assert!(take(0, "a").is_ok() && take(0, "b").is_ok() && take(0, "b").is_ok());
-    assert_says(take(0, "c"), "2 records, and the limit is 2");
+    assert_fails(take(0, "c"), "2 records, and the limit is 2");
     assert!(take(501, "c").is_ok());
     table.advance(at(1_002));
     assert_eq!(table.records(), 0);
@@ -151,9 +148,9 @@ fn the_application_chooses_the_answer_during_an_outage() {
         let limiter = remote.limiter(quota, outage);
         assert_eq!([(); 2].map(|()| basis(&limiter, "ada")), expected);
         assert_eq!(limiter.stats().outages, 2);
-        assert_says(Err::<(), _>(limiter.stats().last_error.unwrap()), "full");
+        assert_says(limiter.stats().last_error.unwrap(), "full");
     }
-    assert_says(
+    assert_fails(
         at_once(remote.limiter(quota, Outage::Refuse).check("ada")),
         "cannot be used: full",
     );
@@ -183,7 +180,7 @@ fn a_hung_store_delays_three_requests_and_then_one_a_second() {
             Some(Err(Error::Store(StoreError::Unknown(_))))
         ));
     }
-    assert_says(at_once(limiter.check("ada")), "not asked, after 3 failures");
+    assert_fails(at_once(limiter.check("ada")), "not asked, after 3 failures");
     remote.clock.advance(ms(1000));
     let probe = Task::waiting(limiter.check("ada"));
     assert_eq!((basis(&limiter, "ada"), remote.requests()), (None, 4));
@@ -235,7 +232,7 @@ fn a_dead_shard_is_no_outage_while_others_answer() {
     }
     remote.clock.advance(ms(1));
     fail();
-    assert_says(at_once(limiter.check("ada")), "not asked");
+    assert_fails(at_once(limiter.check("ada")), "not asked");
 }
 
 #[test]
@@ -290,64 +287,49 @@ fn a_vacancy_serves_only_its_key_and_units_and_only_in_time() {
     drop(Task::waiting(limiter.acquire("ada", 1, ms(500))));
     let _other_key = Task::waiting(limiter.acquire("bob", 1, ms(500)));
     assert_eq!(remote.requests(), 4);
-    assert_says(at_once(limiter.acquire("ada", 2, ms(500))), "retry in");
+    assert_fails(at_once(limiter.acquire("ada", 2, ms(500))), "retry in");
     let hurried = Scope::new(remote.clock.clone(), ms(499));
-    assert_says(
+    assert_fails(
         at_once(hurried.run(limiter.acquire("ada", 1, ms(9_000)))).unwrap(),
         "retry in",
     );
     let request = "ada".into();
-    assert_says(at_once(limiter.admit(&request)), "retry in");
+    assert_fails(at_once(limiter.admit(&request)), "retry in");
     remote.clock.advance(ms(501));
-    assert_says(at_once(limiter.acquire("ada", 1, ms(0))), "retry in");
+    assert_fails(at_once(limiter.acquire("ada", 1, ms(0))), "retry in");
 }
 
 #[test]
 fn exempt_keys_and_bad_input_do_not_reach_the_store() {
     let remote = Remote::new();
-    let policy = Policy::new(Quota::per_second(1)).rules(|key: &str| {
-        if key == "vip" {
-            Rule::Exempt
-        } else {
-            Rule::Default
-        }
+    let policy = Policy::new(Quota::per_second(1)).rules(|key: &str| match key {
+        "vip" => Rule::Exempt,
+        _ => Rule::Default,
     });
     let limiter = remote.limiter(policy, Outage::Allow);
     assert_eq!(basis(&limiter, "vip"), Some(Basis::Exempt));
-    assert_says(
+    assert_fails(
         at_once(limiter.check(&"x".repeat(2000))),
         "2004 bytes, and must have at most 1024",
     );
-    assert_says(at_once(limiter.apply("ada", Operation::Take(2))), "burst");
+    assert_fails(at_once(limiter.apply("ada", Operation::Take(2))), "burst");
     assert_eq!(remote.requests(), 0);
 
     let new = |name, outage| {
-        Distributed::new(
-            name,
-            Arc::clone(&remote),
-            Quota::per_second(1),
-            outage,
-            ManualClock::new(),
-        )
+        let quota = Quota::per_second(1);
+        Distributed::new(name, Arc::clone(&remote), quota, outage, ManualClock::new())
     };
-    assert_says(new("a:b", Outage::Allow), "\"a:b\" must have");
-    assert_says(new("api", Outage::Local(Quota::per_second(0))), "count");
-    assert_says(
-        new("api", Outage::Allow).unwrap().timeout(Duration::ZERO),
-        "(0ns)",
-    );
-    assert_says(
-        Share::new(Arc::clone(&limiter), "all", 2, ms(10)),
-        "(1/s) must have a burst of at least the batch (2)",
-    );
-    assert_says(
-        Share::new(Arc::clone(&limiter), "all", 0, ms(10)),
-        "batch (0)",
-    );
-    assert_says(
-        Share::new(limiter, "all", 1, Duration::ZERO),
-        "lifetime (0ns)",
-    );
+    assert_fails(new("a:b", Outage::Allow), "\"a:b\" must have");
+    assert_fails(new("api", Outage::Local(Quota::per_second(0))), "count");
+    assert_fails(new("api", Outage::Allow).unwrap().timeout(ms(0)), "(0ns)");
+    for (batch, lifetime, rule) in [
+        (2, 10, "(1/s) must have a burst of at least the batch (2)"),
+        (0, 10, "batch (0)"),
+        (1, 0, "lifetime (0ns)"),
+    ] {
+        let share = Share::new(Arc::clone(&limiter), "all", batch, ms(lifetime));
+        assert_fails(share, rule);
+    }
 }
 
 /// Returns the most grants of four shares in any second, under a limit of exactly 100.
@@ -389,37 +371,20 @@ fn shares_overshoot_by_less_than_a_batch_each() {
 #[test]
 fn a_share_saves_requests_uses_the_last_units_and_lets_old_ones_expire() {
     let remote = Remote::new();
-    let share = Share::new(
-        remote.limiter(Quota::per_hour(35), Outage::Refuse),
-        "all",
-        10,
-        ms(100),
-    )
-    .unwrap();
+    let share = remote.share(Quota::per_hour(35));
+    let granted = || (0..20).filter(|_| at_once(share.check()).is_ok()).count();
     assert_eq!(at_once(share.check()).unwrap().remaining, 34);
     remote.clock.advance(ms(100));
-    assert_eq!(
-        (0..20).filter(|_| at_once(share.check()).is_ok()).count(),
-        20
-    );
+    assert_eq!(granted(), 20);
     assert_eq!(remote.requests(), 3);
-    assert_eq!(
-        (0..20).filter(|_| at_once(share.check()).is_ok()).count(),
-        5
-    );
+    assert_eq!(granted(), 5);
     assert_eq!(remote.requests(), 3 + 1 + 20);
 }
 
 #[test]
 fn dropped_callers_of_a_share_lose_one_batch_and_not_one_each() {
     let remote = Remote::new();
-    let share = Share::new(
-        remote.limiter(Quota::per_hour(100), Outage::Refuse),
-        "all",
-        10,
-        ms(100),
-    )
-    .unwrap();
+    let share = remote.share(Quota::per_hour(100));
     *remote.latency.lock().unwrap() = ms(10);
     (0..3).for_each(|_| drop(Task::waiting(share.check())));
     assert_eq!(remote.units.load(Ordering::Relaxed), 10 + 1 + 1);
@@ -432,12 +397,7 @@ fn dropped_callers_of_a_share_lose_one_batch_and_not_one_each() {
 #[test]
 fn a_full_table_refuses_a_key_that_has_lost_one_of_its_records() {
     let mut table = Table::new(2);
-    let mut take = |millis, key: &str, quota: &str| {
-        table.apply(
-            at(millis),
-            &Request::new(key, quota.parse().unwrap(), Operation::Take(1)).unwrap(),
-        )
-    };
+    let mut take = |millis, key, quota| table.apply(at(millis), &take_one(key, quota));
     take(0, "ada", "10/s, 1/h").unwrap();
     take(1_000, "forged", "1/h").unwrap();
     assert_eq!(

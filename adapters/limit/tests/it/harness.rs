@@ -1,7 +1,7 @@
 //! Tasks that a test polls, a scripted service, and the comparison with a reference.
 
 use std::collections::VecDeque;
-use std::fmt::{Debug, Display};
+use std::fmt::Debug;
 use std::future::pending;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -10,13 +10,11 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, Ready, ready};
 use synod_limit::Instant;
+pub(crate) use synod_testkit::cluster::ms;
+pub(crate) use synod_testkit::texts::assert_fails;
 use tower_service::Service;
 
 pub(crate) const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
-
-pub(crate) const fn ms(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
 
 pub(crate) const fn at(millis: u64) -> Instant {
     Instant::from_millis(millis)
@@ -142,10 +140,4 @@ pub(crate) fn check_against_reference<B: Copy + Debug>(
         let is_found = (0..seeds).any(|seed| compare(seed, Some(*bug)).is_err());
         assert!(is_found, "no seed finds {bug:?}");
     }
-}
-
-#[track_caller]
-pub(crate) fn assert_says<T>(result: Result<T, impl Display>, expected: &str) {
-    let text = result.map_or_else(|error| error.to_string(), |_| "no error".into());
-    assert!(text.contains(expected), "{text:?} should say {expected:?}");
 }

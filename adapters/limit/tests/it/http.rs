@@ -1,8 +1,7 @@
-//! The addresses of clients, the fields of responses, and the layer.
+//! The fields of responses, and the layer.
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::{Context, Poll};
@@ -17,96 +16,12 @@ use synod_core::mem::ManualClock;
 use synod_limit::distributed::{
     self, Distributed, MemoryStore, Outage, Store, StoreError, Verdict,
 };
-use synod_limit::{
-    Admit, Bucket, KeyedLimiter, Network, Operation, Policy, Proxies, Quota, RateLimitLayer, Rule,
-};
+use synod_limit::{Admit, Bucket, KeyedLimiter, Operation, Policy, Quota, RateLimitLayer, Rule};
+use synod_testkit::texts::assert_says;
 use tower_layer::Layer as _;
 use tower_service::Service;
 
-use crate::harness::{Task, assert_says, at, at_once, ms};
-
-fn ip(text: &str) -> IpAddr {
-    text.parse().unwrap()
-}
-
-#[test]
-fn ipv6_counts_by_its_64_and_mapped_ipv4_by_its_address() {
-    assert_eq!(
-        Network::of(ip("2001:db8:1:2:aaaa::1")).to_string(),
-        "2001:db8:1:2::/64"
-    );
-    assert_ne!(
-        Network::of(ip("2001:db8:1:3::1")),
-        Network::of(ip("2001:db8:1:2::1"))
-    );
-    assert_eq!(
-        Network::of(ip("::ffff:192.0.2.1")).to_string(),
-        "192.0.2.1/32"
-    );
-}
-
-#[test]
-fn only_believed_proxies_name_the_client() {
-    let listed: Proxies = "\u{feff}\"10.0.0.0/8\";\r\n fd00::1".parse().unwrap();
-    let cases: [(&Proxies, &str, &[&[u8]], &str); 11] = [
-        (&Proxies::NONE, "10.0.0.1", &[b"192.0.2.1"], "10.0.0.1"),
-        (&listed, "198.51.100.1", &[b"192.0.2.1"], "198.51.100.1"),
-        (&listed, "10.0.0.1", &[], "10.0.0.1"),
-        (
-            &listed,
-            "10.0.0.1",
-            &[b"10.9.9.9, 192.0.2.1, 10.0.0.2"],
-            "192.0.2.1",
-        ),
-        (
-            &listed,
-            "::ffff:10.0.0.1",
-            &[b"192.0.2.9", b"192.0.2.1:4711,"],
-            "192.0.2.1",
-        ),
-        (
-            &listed,
-            "fd00::1",
-            &[b"\xff\xfe, [2001:db8::7]:443"],
-            "2001:db8::",
-        ),
-        (&listed, "fd00::2", &[b"192.0.2.1"], "fd00::"),
-        (&listed, "10.0.0.1", &[b"192.0.2.1, unknown"], "10.0.0.1"),
-        (
-            &Proxies::hops(1),
-            "198.51.100.1",
-            &[b"192.0.2.9, 192.0.2.1"],
-            "192.0.2.1",
-        ),
-        (
-            &Proxies::hops(2),
-            "198.51.100.1",
-            &[b"192.0.2.8, [2001:db8::7], 192.0.2.1"],
-            "2001:db8::",
-        ),
-        (
-            &"None".parse().unwrap(),
-            "10.0.0.1",
-            &[b"192.0.2.1"],
-            "10.0.0.1",
-        ),
-    ];
-    for (proxies, peer, fields, client) in cases {
-        assert_eq!(
-            proxies.client(ip(peer), fields.iter().copied()),
-            Network::of(ip(client)),
-            "{peer} {fields:?}"
-        );
-    }
-    for (list, cause) in [
-        (" ", "or \"none\""),
-        ("10.0.0.0/33", "between 0 and 32"),
-        ("proxy.local", "\"proxy.local\""),
-        ("::/0", "choose its key"),
-    ] {
-        assert_says(list.parse::<Proxies>(), cause);
-    }
-}
+use crate::harness::{Task, at, at_once, ms};
 
 #[test]
 fn the_policy_field_is_in_whole_seconds() {
@@ -234,23 +149,17 @@ fn the_layer_announces_the_policy_of_each_key() {
     let shared = Distributed::new("api", store, policy(), Outage::Refuse, clock.clone());
     let local = KeyedLimiter::new(policy(), clock);
     let both = r#""limit1";q=1;w=1, "default";q=1000;w=3600"#;
+    let paid = r#""default";q=9;w=60"#;
     for mut app in [app(local.unwrap()), app(shared.unwrap())] {
         for (uri, status, limit, policy) in [
             ("/?ada", 200, r#""default";r=0;t=1"#, Some(both)),
             ("/?ada", 429, r#""default";r=0;t=1"#, Some(both)),
-            (
-                "/?paid",
-                200,
-                r#""default";r=8;t=7"#,
-                Some(r#""default";q=9;w=60"#),
-            ),
+            ("/?paid", 200, r#""default";r=8;t=7"#, Some(paid)),
             ("/?monitor", 200, "", None),
         ] {
             let response = at_once(app.call(request(uri))).unwrap();
-            assert_eq!(
-                (summary(&response).0, summary(&response).1),
-                (status, limit)
-            );
+            assert_eq!(summary(&response).0, status);
+            assert_eq!(summary(&response).1, limit);
             let field = response.headers().get("ratelimit-policy");
             assert_eq!(field.map(|value| value.to_str().unwrap()), policy);
         }
@@ -311,24 +220,16 @@ fn the_error_of_a_store_is_for_the_log_and_not_for_the_client() {
         }
     }
 
-    let mut app = app(Distributed::new(
-        "api",
-        Down,
-        Quota::per_second(1),
-        Outage::Refuse,
-        ManualClock::new(),
-    )
-    .unwrap());
-    assert_eq!(
-        at_once(app.call(request(&format!("/?{}", "x".repeat(2000)))))
-            .unwrap()
-            .status(),
-        400
-    );
-    let response = at_once(app.call(request("/?ada"))).unwrap();
+    let quota = Quota::per_second(1);
+    let limiter = Distributed::new("api", Down, quota, Outage::Refuse, ManualClock::new());
+    let mut app = app(limiter.unwrap());
+    let mut call = |key: &str| at_once(app.call(request(&format!("/?{key}")))).unwrap();
+    assert_eq!(call(&"x".repeat(2000)).status(), 400);
+
+    let response = call("ada");
     assert_eq!(summary(&response), (503, "", "1"));
     assert_says(
-        Err::<(), _>(response.extensions().get::<distributed::Error>().unwrap()),
+        response.extensions().get::<distributed::Error>().unwrap(),
         "cache.internal",
     );
     assert_eq!(

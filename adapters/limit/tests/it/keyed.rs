@@ -13,7 +13,7 @@ use synod_limit::{
 };
 
 use crate::bucket::WORST_CASES;
-use crate::harness::{CENTURY, Task, assert_says, at, ms};
+use crate::harness::{CENTURY, Task, assert_fails, at, ms};
 
 fn keyed(quota: Quota, max_keys: usize) -> Keyed<u64> {
     Keyed::new(Policy::new(quota).max_keys(max_keys)).unwrap()
@@ -22,12 +22,9 @@ fn keyed(quota: Quota, max_keys: usize) -> Keyed<u64> {
 #[test]
 fn below_the_bound_each_key_answers_as_its_own_bucket() {
     let quota_of = |key: u64| WORST_CASES[key as usize % 6].0;
-    let policy = Policy::new(quota_of(0)).rules(move |key| {
-        if key % 6 == 0 {
-            Rule::Default
-        } else {
-            Rule::Quota(quota_of(*key))
-        }
+    let policy = Policy::new(quota_of(0)).rules(move |key| match key % 6 {
+        0 => Rule::Default,
+        _ => Rule::Quota(quota_of(*key)),
     });
     let (mut keyed, mut buckets, mut rng) =
         (Keyed::new(policy).unwrap(), BTreeMap::new(), Rng::new(1));
@@ -223,34 +220,27 @@ fn clients_that_have_left_make_room_without_a_sweep() {
 
 #[test]
 fn exempt_keys_and_invalid_quotas_touch_no_state() {
-    let policy = Policy::new(Quota::per_second(1)).rules(|key: &str| {
-        if key == "vip" {
-            Rule::Exempt
-        } else {
-            Rule::Quota(Quota::per_second(0))
-        }
+    let policy = Policy::new(Quota::per_second(1)).rules(|key: &str| match key {
+        "vip" => Rule::Exempt,
+        _ => Rule::Quota(Quota::per_second(0)),
     });
     let limiter = KeyedLimiter::new(policy, ManualClock::new()).unwrap();
     assert!((0..100).all(|_| limiter.check("vip").unwrap().basis == Basis::Exempt));
-    assert_says(limiter.check("ada"), "count of a quota (0)");
+    assert_fails(limiter.check("ada"), "count of a quota (0)");
     assert_eq!(limiter.stats(), Default::default());
 }
 
 #[test]
 fn a_dry_run_is_counted_and_then_enforced_with_its_usage() {
-    let limiter = KeyedLimiter::new(
-        Policy::new(Quota::per_hour(2).dry_run()).max_keys(50_001),
-        ManualClock::new(),
-    )
-    .unwrap();
+    let policy = Policy::new(Quota::per_hour(2).dry_run()).max_keys(50_001);
+    let limiter = KeyedLimiter::new(policy, ManualClock::new()).unwrap();
     assert!((0..500_u32).all(|n| limiter.check(&(n % 100)).is_ok()));
     limiter.set_quota(Quota::per_hour(2)).unwrap();
     assert!((0..100).all(|key| limiter.check(&key).is_err()));
     let counts = limiter.stats().decisions;
-    assert_eq!(
-        (counts.granted, counts.would_refuse, counts.refused),
-        (200, 300, 100)
-    );
+    assert_eq!(counts.granted, 200);
+    assert_eq!(counts.would_refuse, 300);
+    assert_eq!(counts.refused, 100);
 
     assert!((100..60_000).all(|key| limiter.check(&key).is_ok()));
     assert_eq!(limiter.stats().keys, 50_001);

@@ -3,9 +3,51 @@
 use std::net::IpAddr;
 
 use synod_limit::{Network, Proxies};
+use synod_testkit::texts::assert_fails;
 
 fn of(address: &str) -> Network {
     Network::of(address.parse::<IpAddr>().unwrap())
+}
+
+#[test]
+fn ipv6_counts_by_its_64_and_mapped_ipv4_by_its_address() {
+    assert_eq!(of("2001:db8:1:2:aaaa::1").to_string(), "2001:db8:1:2::/64");
+    assert_ne!(of("2001:db8:1:3::1"), of("2001:db8:1:2::1"));
+    assert_eq!(of("::ffff:192.0.2.1").to_string(), "192.0.2.1/32");
+}
+
+#[test]
+fn only_believed_proxies_name_the_client() {
+    let listed: Proxies = "\u{feff}\"10.0.0.0/8\";\r\n fd00::1".parse().unwrap();
+    let (v4, v6) = ("192.0.2.1", "2001:db8::");
+    let (proxy, mapped, unlisted) = ("10.0.0.1", "::ffff:10.0.0.1", "198.51.100.1");
+    let two_hops = b"192.0.2.8, [2001:db8::7], 192.0.2.1";
+    let cases: [(&Proxies, &str, &[&[u8]], &str); 11] = [
+        (&Proxies::NONE, proxy, &[b"192.0.2.1"], proxy),
+        (&listed, unlisted, &[b"192.0.2.1"], unlisted),
+        (&listed, proxy, &[], proxy),
+        (&listed, proxy, &[b"10.9.9.9, 192.0.2.1, 10.0.0.2"], v4),
+        (&listed, mapped, &[b"192.0.2.9", b"192.0.2.1:4711,"], v4),
+        (&listed, "fd00::1", &[b"\xff\xfe, [2001:db8::7]:443"], v6),
+        (&listed, "fd00::2", &[b"192.0.2.1"], "fd00::"),
+        (&listed, proxy, &[b"192.0.2.1, unknown"], proxy),
+        (&Proxies::hops(1), unlisted, &[b"192.0.2.9, 192.0.2.1"], v4),
+        (&Proxies::hops(2), unlisted, &[two_hops], v6),
+        (&"None".parse().unwrap(), proxy, &[b"192.0.2.1"], proxy),
+    ];
+    for (proxies, peer, fields, client) in cases {
+        let found = proxies.client(peer.parse::<IpAddr>().unwrap(), fields.iter().copied());
+        assert_eq!(found, of(client), "{peer} {fields:?}");
+    }
+
+    for (list, cause) in [
+        (" ", "or \"none\""),
+        ("10.0.0.0/33", "between 0 and 32"),
+        ("proxy.local", "\"proxy.local\""),
+        ("::/0", "choose its key"),
+    ] {
+        assert_fails(list.parse::<Proxies>(), cause);
+    }
 }
 
 #[test]

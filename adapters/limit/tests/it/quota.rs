@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod_limit::{Bucket, Keyed, Limiter, Policy, Quota, Refused, SystemClock};
 
-use crate::harness::{CENTURY, assert_says, at, ms};
+use crate::harness::{CENTURY, assert_fails, at, ms};
 
 #[test]
 fn an_invalid_quota_is_named_by_each_constructor_and_decision() {
@@ -12,23 +12,18 @@ fn an_invalid_quota_is_named_by_each_constructor_and_decision() {
         .map(|n| Quota::token_bucket(1, ms(n)))
         .reduce(Quota::and)
         .unwrap();
+    let [none, one, two] = [0, 1, 2].map(Quota::per_second);
     for (quota, rule) in [
-        (Quota::per_second(0), "count of a quota (0)"),
-        (
-            Quota::per_second(0).burst(5).dry_run(),
-            "count of a quota (0)",
-        ),
-        (Quota::per_second(1).burst(0), "burst of a quota (0)"),
+        (none, "count of a quota (0)"),
+        (none.burst(5).dry_run(), "count of a quota (0)"),
+        (one.burst(0), "burst of a quota (0)"),
         (
             Quota::token_bucket(1, CENTURY),
             "(3153600000s) must be whole microseconds between 1 ms and 366 days",
         ),
         (Quota::token_bucket(1, Duration::MAX), "366 days"),
         (Quota::fixed_window(1, Duration::ZERO), "(0ns)"),
-        (
-            Quota::token_bucket(1, Duration::from_secs(1) / 3),
-            "(333.333333ms)",
-        ),
+        (Quota::token_bucket(1, ms(1000) / 3), "(333.333333ms)"),
         (Quota::per_hour(1).burst(u32::MAX), "10 years"),
         (
             Quota::sliding_log(100_001, ms(1)),
@@ -38,28 +33,20 @@ fn an_invalid_quota_is_named_by_each_constructor_and_decision() {
             Quota::fixed_window(5, ms(1)).burst(9),
             "a burst (9) needs a token bucket",
         ),
-        (
-            Quota::per_second(1).and(Quota::per_second(2)),
-            "same algorithm and period (1s)",
-        ),
-        (
-            Quota::per_second(1).and(Quota::per_hour(0)),
-            "count of a quota (0)",
-        ),
+        (one.and(two), "same algorithm and period (1s)"),
+        (one.and(Quota::per_hour(0)), "count of a quota (0)"),
         (five, "at most 4"),
     ] {
-        assert_says(quota.validate(), rule);
-        assert_says(Limiter::new(quota, SystemClock::new()), rule);
-        assert_says(Keyed::<u64>::new(quota), rule);
-        assert_says(quota.to_string().parse::<Quota>(), "is invalid");
+        assert_fails(quota.validate(), rule);
+        assert_fails(Limiter::new(quota, SystemClock::new()), rule);
+        assert_fails(Keyed::<u64>::new(quota), rule);
+        assert_fails(quota.to_string().parse::<Quota>(), "is invalid");
         let refused = Bucket::new(quota).check(at(0));
         assert!(matches!(refused, Err(Refused::InvalidQuota(_))), "{quota}");
         assert!(quota.policy_header().contains(";q="));
     }
-    assert_says(
-        Keyed::<u64>::new(Policy::new(Quota::per_second(1)).max_keys(0)),
-        "max_keys (0)",
-    );
+    let without_keys = Policy::new(one).max_keys(0);
+    assert_fails(Keyed::<u64>::new(without_keys), "max_keys (0)");
 }
 
 #[test]
@@ -103,6 +90,6 @@ fn unclear_text_is_refused_with_its_cause() {
         ("5/s 7/min", "must be burst N"),
         (&"5/s,".repeat(1000), "4000 bytes"),
     ] {
-        assert_says(text.parse::<Quota>(), cause);
+        assert_fails(text.parse::<Quota>(), cause);
     }
 }

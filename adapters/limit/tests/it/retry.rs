@@ -13,6 +13,7 @@ use synod_limit::retry::{
     Config, ConfigBuilder, Failure, Idempotency, Retry, RetryLayer, RetryMachine, Stop,
 };
 use synod_limit::{Clock, Instant};
+use synod_testkit::texts::error_of;
 use tower_layer::Layer;
 use tower_service::Service;
 
@@ -168,10 +169,8 @@ fn no_attempt_starts_after_a_pause_beyond_the_deadline() {
     let mut task = Task::waiting(Scope::new(clock.clone(), ms(100)).run(call));
     clock.advance(CENTURY);
     let error = task.poll().unwrap().unwrap().unwrap_err();
-    assert_eq!(
-        (error.stop, error.may_have_executed),
-        (Stop::Deadline, false)
-    );
+    assert_eq!(error.stop, Stop::Deadline);
+    assert!(!error.may_have_executed);
 }
 
 #[test]
@@ -229,7 +228,7 @@ fn invalid_settings_name_the_value_and_the_rule() {
         (new().budget(0, 0), "the budget (0 % plus 0 per second) must allow a retry; set max_attempts to 1 for no retries"),
     ];
     for (config, text) in cases {
-        assert_eq!(config.build().unwrap_err().to_string(), text);
+        assert_eq!(error_of(config.build()), text);
     }
 }
 

@@ -1,14 +1,13 @@
 //! Dropped futures, stopped coordinators and crashes.
 
-use std::future::poll_fn;
-use std::pin::pin;
-use std::task::Poll;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use mysql_async::prelude::Queryable as _;
-use mysql_async::{Conn, OptsBuilder};
+use mysql_async::{Conn, OptsBuilder, Row};
 use synod_testkit::capture::Capture;
+use synod_testkit::interrupt::ends_within;
+use synod_testkit::trials::until;
 use tokio::time::timeout;
 
 use crate::support::*;
@@ -33,12 +32,7 @@ async fn assert_lost(stock: &mut Stock, notes: i64) {
         is_lost,
         "this server no longer loses the commit: update the README"
     );
-    let recover = async |db: &mut Conn| {
-        db.query::<mysql_async::Row, _>("XA RECOVER")
-            .await
-            .unwrap()
-            .len()
-    };
+    let recover = async |db: &mut Conn| db.query::<Row, _>("XA RECOVER").await.unwrap().len();
     assert_eq!(recover(&mut stock.db).await, 0);
     stock.crash(&[]).await;
     assert_eq!(recover(&mut stock.db).await, 1);
@@ -95,28 +89,17 @@ pub(crate) async fn a_successor_takes_over_from_a_stopped_coordinator(stock: &mu
     successor.recover().await.unwrap();
     let connections = stock.connections().await;
     let decisions = [Decision::Commit, Decision::Abort].into_iter().cycle();
-    join_all(
-        stopped
-            .iter()
-            .zip(decisions)
-            .map(async |((xid, _), decision)| {
-                // A busy machine may need a second request.
-                while successor.finish(xid, decision).await != Completion::Done {}
-                assert_debug(
-                    successor.finish(xid, decision).await,
-                    "NotDone",
-                    "not prepared",
-                );
-            }),
-    )
-    .await;
+    let finish = async |(xid, decision)| {
+        // A busy machine may need a second request.
+        while successor.finish(xid, decision).await != Completion::Done {}
+        let again = successor.finish(xid, decision).await;
+        assert_debug(again, "NotDone", "not prepared");
+    };
+    let xids = stopped.iter().map(|(xid, _)| xid);
+    join_all(xids.zip(decisions).map(finish)).await;
     assert_eq!(stock.connections().await, connections);
     // MySQL has detached the branches, so their owners were not killed and get an answer.
-    let late = if stock.server.is_mysql() {
-        "NotDone"
-    } else {
-        "Unknown"
-    };
+    let late = stock.mysql_or("NotDone", "Unknown");
     for (_, branch) in stopped {
         assert_debug(branch.finish(Decision::Commit).await, late, "the server at");
     }
@@ -129,11 +112,7 @@ pub(crate) async fn a_successor_loses_no_commit_during_a_close(stock: &mut Stock
     successor.check().await.unwrap();
     stock.xa = MySqlXa::new(slow_to_close(&stock.server).into());
     let (xid, _) = stock.prepared(&[ADD]).await;
-    while stock
-        .count(&format!("dual WHERE is_used_lock('{xid}')"))
-        .await
-        > 0
-    {}
+    while stock.count(&format!("dual WHERE {}", is_owned(&xid))).await > 0 {}
     while successor.finish(&xid, Decision::Commit).await != Completion::Done {}
     assert_eq!(stock.free_balance().await, Some(1));
 }
@@ -188,29 +167,20 @@ pub(crate) async fn a_drop_at_any_await_leaves_all_or_nothing(stock: &mut Stock)
 
 /// Runs a transaction with a takeover on new connections, and drops it after `limit` polls. Returns its branch, its decision, and
 /// whether it has completed.
-async fn drop_after(limit: u32, url: String) -> (Xid, Decision, bool) {
+async fn drop_after(limit: usize, url: String) -> (Xid, Decision, bool) {
     let (xa, xid) = (resource(&url), next_xid());
-    let (mut decision, mut polls) = (Decision::Abort, 0);
-    let is_complete = {
-        let mut work = pin!(async {
-            let mut branch = xa.start(&xid).await.unwrap();
-            for sql in ["SELECT * FROM account", NOTE] {
-                branch.execute(sql, ()).await.unwrap();
-            }
-            assert_eq!(vote(&mut branch).await, Vote::Yes);
-            decision = Decision::Commit;
-            drop(branch);
-            xa.finish(&xid, decision).await
-        });
-        poll_fn(|cx| {
-            polls += 1;
-            match work.as_mut().poll(cx) {
-                Poll::Pending if polls < limit => Poll::Pending,
-                poll => Poll::Ready(poll.is_ready()),
-            }
-        })
-        .await
+    let mut decision = Decision::Abort;
+    let work = async {
+        let mut branch = xa.start(&xid).await.unwrap();
+        for sql in ["SELECT * FROM account", NOTE] {
+            branch.execute(sql, ()).await.unwrap();
+        }
+        assert_eq!(vote(&mut branch).await, Vote::Yes);
+        decision = Decision::Commit;
+        drop(branch);
+        xa.finish(&xid, decision).await
     };
+    let is_complete = ends_within(limit, work).await;
     (xid, decision, is_complete)
 }
 
@@ -222,27 +192,18 @@ pub(crate) async fn an_interrupted_commit_is_unknown(stock: &mut Stock) {
     let mut kill = async |statement| {
         let id = stock.until_running(statement).await;
         stock.run(&format!("KILL {id}")).await;
-        while stock
-            .count(&format!("information_schema.PROCESSLIST WHERE id = {id}"))
-            .await
-            > 0
-        {}
+        let session = format!("information_schema.PROCESSLIST WHERE id = {id}");
+        while stock.count(&session).await > 0 {}
     };
     let (completion, ()) = tokio::join!(prepared.finish(Decision::Commit), kill("XA COMMIT"));
     assert_debug(completion, "Unknown", "the server at 127.0.0.1");
     let (outcome, ()) = tokio::join!(commit_alone(alone), kill("XA COMMIT"));
     assert_eq!(outcome, OnePhase::Unknown);
-    assert_debug(
-        tokio::join!(vote(&mut voter), kill("XA PREPARE")).0,
-        "No",
-        "",
-    );
+    let (voted, ()) = tokio::join!(vote(&mut voter), kill("XA PREPARE"));
+    assert_debug(voted, "No", "");
     assert_debug(voter.finish(Decision::Abort).await, "Unknown", "");
     stock.run("UNLOCK TABLES").await;
-    assert_eq!(
-        stock.xa.finish(&xid, Decision::Commit).await,
-        Completion::Done
-    );
+    stock.take_over(&xid).await;
     assert_eq!((stock.balance().await, stock.count("notes").await), (1, 0));
 }
 
@@ -255,14 +216,10 @@ pub(crate) async fn a_kill_that_fails_is_reported(stock: &mut Stock) {
         .unwrap_err();
     stock.server.kill().unwrap();
     drop(endless);
-    while capture.count("message=failed") == 0 {
-        pause().await;
-    }
+    until(async || capture.count("message=failed") > 0).await;
     stock.crash(&[]).await;
     // A slow restart outlasts the attempts.
-    while capture.count("message=recovered") + capture.count("gave_up") == 0 {
-        pause().await;
-    }
+    until(async || capture.count("message=recovered") + capture.count("gave_up") > 0).await;
 }
 
 pub(crate) async fn a_paused_server_keeps_no_locks_of_a_dropped_branch(stock: &mut Stock) {
@@ -294,26 +251,18 @@ pub(crate) async fn votes_and_commits_survive_a_kill_with_the_binary_log(stock: 
 async fn survive_kills(stock: &mut Stock, settings: &[&str]) {
     let (xid, prepared) = stock.prepared(&[ADD]).await;
     let (_, mut unprepared) = stock.branch(&[NOTE]).await;
-    assert_eq!(
-        commit_alone(stock.branch(&[NOTE]).await.1).await,
-        OnePhase::Committed
-    );
+    stock.commit(&[NOTE]).await;
     stock.server.kill().unwrap();
     assert_debug(prepared.finish(Decision::Commit).await, "Unknown", "");
     assert_debug(vote(&mut unprepared).await, "No", "");
     assert_debug(stock.xa.recover().await, "Err(Failed", "127.0.0.1");
     assert_debug(stock.xa.finish(&xid, Decision::Commit).await, "NotDone", "");
     stock.crash(settings).await;
-    assert_eq!(
-        (stock.free_balance().await, stock.count("notes").await),
-        (None, 1)
-    );
+    assert_eq!(stock.free_balance().await, None);
+    assert_eq!(stock.count("notes").await, 1);
     assert_eq!(stock.listed().await, std::slice::from_ref(&xid));
 
-    assert_eq!(
-        stock.xa.finish(&xid, Decision::Commit).await,
-        Completion::Done
-    );
+    stock.take_over(&xid).await;
     stock.crash(settings).await;
     assert_eq!(stock.free_balance().await, Some(1));
 

@@ -9,11 +9,10 @@ use synod_testkit::trials::until;
 use crate::support::*;
 
 pub(crate) async fn recovery_gets_through_when_the_server_is_full(stock: &mut Stock) {
-    let rights = if stock.server.is_mysql() {
-        "XA_RECOVER_ADMIN ON *.* TO few; GRANT SELECT ON performance_schema.*"
-    } else {
-        "PROCESS ON *.*"
-    };
+    let rights = stock.mysql_or(
+        "XA_RECOVER_ADMIN ON *.* TO few; GRANT SELECT ON performance_schema.*",
+        "PROCESS ON *.*",
+    );
     stock.run(&format!("CREATE USER few WITH MAX_USER_CONNECTIONS 3; GRANT ALL ON test.* TO few; GRANT {rights} TO few")).await;
     let (xid, _) = stock.prepared(&[ADD]).await;
     until(async || stock.count(&format!("dual WHERE {}", is_owned(&xid))).await == 0).await;
@@ -32,11 +31,7 @@ pub(crate) async fn recovery_gets_through_when_the_server_is_full(stock: &mut St
 
 /// Nothing polls the two branches, as if their process had stopped.
 pub(crate) async fn the_server_ends_the_branches_of_a_stopped_process(stock: &mut Stock) {
-    let idle = if stock.server.is_mysql() {
-        "@@wait_timeout"
-    } else {
-        "@@idle_transaction_timeout"
-    };
+    let idle = stock.mysql_or("@@wait_timeout", "@@idle_transaction_timeout");
     assert_eq!(stock.select::<u64>(idle).await, 60);
     let (_, blocker) = stock.prepared(&[NOTE]).await;
 

@@ -31,21 +31,11 @@ pub(crate) async fn unsafe_settings_name_their_remedy(stock: &mut Stock) {
         stock.run("SET GLOBAL xa_detach_on_prepare = OFF").await;
         stock.xa = resource(&stock.server.url());
         let (_, open) = stock.branch(&[ADD]).await;
-        assert_debug(
-            commit_alone(open).await,
-            "RolledBack",
-            "xa_detach_on_prepare",
-        );
-        assert_debug(
-            stock.xa.recover().await,
-            "Err(Unusable",
-            "xa_detach_on_prepare",
-        );
+        let name = "xa_detach_on_prepare";
+        assert_debug(commit_alone(open).await, "RolledBack", name);
+        assert_debug(stock.xa.recover().await, "Err(Unusable", name);
         stock.run("SET GLOBAL xa_detach_on_prepare = ON").await;
-        assert_eq!(
-            commit_alone(stock.branch(&[ADD]).await.1).await,
-            OnePhase::Committed
-        );
+        stock.commit(&[ADD]).await;
     }
     // Replication starts without contacting this primary.
     let primary = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -122,10 +112,7 @@ pub(crate) async fn missing_rights_name_their_remedy(stock: &mut Stock) {
     stock.xa.create().await.unwrap();
     stock.xa = resource(&url);
     let (xid, _stopped) = stock.prepared(&[ADD]).await;
-    assert_eq!(
-        stock.xa.finish(&xid, Decision::Commit).await,
-        Completion::Done
-    );
+    stock.take_over(&xid).await;
     assert_eq!(stock.balance().await, 1);
 }
 
@@ -172,10 +159,7 @@ pub(crate) async fn recovery_lists_only_its_own_branches(stock: &mut Stock) {
         "NotDone",
         "not prepared",
     );
-    assert_eq!(
-        stock.xa.finish(&ours, Decision::Commit).await,
-        Completion::Done
-    );
+    stock.take_over(&ours).await;
     for (name, mut owner) in foreign.iter().zip(owners) {
         owner.query_drop(format!("XA COMMIT {name}")).await.unwrap();
     }

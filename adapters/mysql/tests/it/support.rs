@@ -1,6 +1,5 @@
 //! A database with one account, and waits.
 
-use std::fmt::Debug;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -10,6 +9,7 @@ pub(crate) use synod_commit::xa::{
     Branch as _, Completion, Decision, OnePhase, ResourceManager as _, Vote, Xid,
 };
 pub(crate) use synod_mysql::{MySqlBranch, MySqlXa, TestServer};
+pub(crate) use synod_testkit::texts::assert_debug;
 
 pub(crate) const ADD: &str = "UPDATE account SET balance = balance + 1";
 pub(crate) const NOTE: &str = "INSERT INTO notes VALUES ()";
@@ -40,6 +40,14 @@ impl Stock {
         self.db = connect(&self.server).await;
     }
 
+    /// Selects the value for this kind of server.
+    pub(crate) fn mysql_or<T>(&self, mysql: T, mariadb: T) -> T {
+        match self.server.is_mysql() {
+            true => mysql,
+            false => mariadb,
+        }
+    }
+
     pub(crate) async fn run(&mut self, sql: &str) {
         self.db.query_drop(sql).await.unwrap();
     }
@@ -63,6 +71,18 @@ impl Stock {
         let mut started = self.branch(statements).await;
         assert_eq!(vote(&mut started.1).await, Vote::Yes);
         started
+    }
+
+    /// Commits these statements in one phase.
+    pub(crate) async fn commit(&self, statements: &[&str]) {
+        let (_, branch) = self.branch(statements).await;
+        assert_eq!(commit_alone(branch).await, OnePhase::Committed);
+    }
+
+    /// Commits a prepared branch as recovery does, at the first attempt.
+    pub(crate) async fn take_over(&self, xid: &Xid) {
+        let completion = self.xa.finish(xid, Decision::Commit).await;
+        assert_eq!(completion, Completion::Done);
     }
 
     /// Returns a value as a branch sees it.
@@ -160,10 +180,4 @@ pub(crate) async fn commit_alone(mut branch: Box<MySqlBranch>) -> OnePhase {
 /// The interval of a poll.
 pub(crate) async fn pause() {
     tokio::time::sleep(Duration::from_millis(10)).await;
-}
-
-#[track_caller]
-pub(crate) fn assert_debug(value: impl Debug, variant: &str, part: &str) {
-    let text = format!("{value:?}");
-    assert!(text.starts_with(variant) && text.contains(part), "{text}");
 }

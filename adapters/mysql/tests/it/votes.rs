@@ -22,13 +22,8 @@ pub(crate) async fn work_takes_effect_only_at_a_commit(stock: &mut Stock) {
     assert_eq!(branch.last_insert_id(), Some(2));
     let spawned = tokio::spawn(async move {
         let add = "UPDATE account SET balance = balance + :amount";
-        assert_eq!(
-            branch
-                .execute(add, params! { "amount" => 7 })
-                .await
-                .unwrap(),
-            1
-        );
+        let changed = branch.execute(add, params! { "amount" => 7 }).await;
+        assert_eq!(changed.unwrap(), 1);
         let rows: Vec<(i64, String)> = branch
             .query("SELECT balance, ? FROM account", ("'; --",))
             .await
@@ -105,10 +100,7 @@ pub(crate) async fn an_ignored_error_commits_nothing(stock: &mut Stock) {
         ADD,
         "DO 1 / 0",
     ];
-    assert_eq!(
-        commit_alone(stock.branch(&allowed).await.1).await,
-        OnePhase::Committed
-    );
+    stock.commit(&allowed).await;
     assert_eq!(stock.balance().await, 1);
 }
 
@@ -148,18 +140,11 @@ pub(crate) async fn a_lock_timeout_and_a_deadlock_vote_no(stock: &mut Stock) {
     let (_, mut second) = stock.branch(&[delete]).await;
     let (deleted, added) = tokio::join!(first.execute(delete, ()), second.execute(ADD, ()));
     assert_ne!(deleted.is_ok(), added.is_ok());
-    assert!(
-        deleted
-            .as_ref()
-            .and(added.as_ref())
-            .unwrap_err()
-            .is_conflict()
-    );
-    let (winner, mut victim) = if added.is_ok() {
-        (second, first)
-    } else {
-        (first, second)
+    let (winner, mut victim, error) = match added {
+        Ok(_) => (second, first, deleted.unwrap_err()),
+        Err(error) => (first, second, error),
     };
+    assert!(error.is_conflict());
     assert_debug(vote(&mut victim).await, "No", "SQLSTATE 40001");
     assert_eq!(commit_alone(winner).await, OnePhase::Committed);
     assert_eq!(stock.balance().await, 1);
@@ -173,11 +158,10 @@ pub(crate) async fn only_a_branch_without_writes_votes_read_only(stock: &mut Sto
         ))
         .await;
     // Only MariaDB counts its internal temporary tables separately.
-    let read = if stock.server.is_mysql() {
-        "SELECT count(*) FROM account"
-    } else {
-        "SELECT count(*) FROM account GROUP BY balance"
-    };
+    let read = stock.mysql_or(
+        "SELECT count(*) FROM account",
+        "SELECT count(*) FROM account GROUP BY balance",
+    );
     for (statements, expected) in [
         (&[][..], Vote::ReadOnly),
         (&[read, "SELECT adds()", read], Vote::Yes),
@@ -225,6 +209,5 @@ pub(crate) async fn a_table_that_cannot_roll_back_is_refused(stock: &mut Stock) 
         assert_debug(commit_alone(branch).await, "RolledBack", "cannot roll back");
         assert_eq!(stock.balance().await, 0);
     }
-    let (_, branch) = stock.branch(&harmless).await;
-    assert_eq!(commit_alone(branch).await, OnePhase::Committed);
+    stock.commit(&harmless).await;
 }

@@ -52,13 +52,8 @@ pub(crate) async fn the_log_has_each_committed_key_once(server: &mut TestServer)
     assert_eq!(changes.keys, ["7", "it's\0é"]);
     assert_eq!(after(&db, undone).await.keys, ["7"]);
     for known in [None, Some(latest)] {
-        assert_eq!(
-            after(&db, known).await,
-            Changes {
-                latest,
-                keys: vec![]
-            }
-        );
+        let keys = Vec::new();
+        assert_eq!(after(&db, known).await, Changes { latest, keys });
     }
     // A missing key makes the node drop all its entries.
     assert_eq!(
@@ -74,7 +69,7 @@ pub(crate) async fn the_log_keeps_its_last_keys(server: &mut TestServer) {
     let fill = "UPDATE synod_cache_logs SET number = 10000;
         INSERT INTO synod_cache_changes
         SELECT 'users', n, textsend(n::text) FROM generate_series(1, 9999) n";
-    db.batch_execute(fill).await.unwrap();
+    db.run(fill).await;
     write(&mut writer, USERS, "10000").await;
     assert_eq!(count(&db, "synod_cache_changes").await, 10_000);
     for (number, keys) in [(0, 0..0), (1, 1..10_001), (9999, 9999..10_001)] {
@@ -97,7 +92,7 @@ pub(crate) async fn a_crash_gives_the_log_a_new_id(server: &mut TestServer) {
 pub(crate) async fn a_node_follows_concurrent_writers(server: &mut TestServer) {
     let db = create(server).await;
     let rows = "INSERT INTO steps SELECT generate_series(0, 3), 0";
-    db.batch_execute(rows).await.unwrap();
+    db.run(rows).await;
     let pool = &sqlx::PgPool::connect(&server.url()).await.unwrap();
     let cache = Cache::builder(9).build(TokioClock::new()).unwrap();
     let polling = Polling {

@@ -57,7 +57,7 @@ pub(crate) async fn a_full_server_does_not_leave_the_level_raised(server: &mut T
 }
 
 pub(crate) async fn a_pool_grows_only_while_it_is_busy(server: &mut TestServer) {
-    let pool = Connector::new(config(server), NoTls).timeout(LONG).pool(3);
+    let pool = connector(server).pool(3);
     let sessions = async |database: &dyn Database, statements| {
         let session = |_| database.fetch("SELECT int4send(pg_backend_pid())", &[]);
         let answers = join_all((0..statements).map(session)).await;

@@ -84,7 +84,7 @@ pub(crate) async fn a_grant_survives_a_kill_without_synchronous_commit(server: &
     server.kill().unwrap();
     server.restart(&[]).unwrap();
     until(async || locks.status("a").await.is_ok()).await;
-    assert_says(locks.try_acquire("a", LONG).await.unwrap_err(), "first");
+    assert_fails(locks.try_acquire("a", LONG).await, "first");
     held.release().await.unwrap();
 }
 
@@ -106,7 +106,7 @@ pub(crate) async fn tokens_grow_again_after_a_restore(server: &mut TestServer) {
     let restore = "SELECT setval('synod_locks_tokens', last_value) FROM dump;";
     for name in ["old", "new", "old"] {
         execute(server, restore).await;
-        assert_says(work(name).await.unwrap_err(), "stale");
+        assert_fails(work(name).await, "stale");
         execute(server, &format!("{restore}{recovery}")).await;
         work(name).await.unwrap();
     }
@@ -147,20 +147,10 @@ pub(crate) async fn a_silent_session_is_replaced_and_ended(server: &mut TestServ
     let store = PostgresLocks::new(Connector::new(config(server), NoTls).timeout(TTL));
     let (db, blocker) = (connect(server).await, connect(server).await);
     until(async || store.read("a").await.is_ok()).await;
-    let session = db
-        .query_one(
-            "SELECT max(pid) FROM pg_stat_activity WHERE application_name = 'synod'",
-            &[],
-        )
-        .await;
-    let session = format!(
-        "pg_stat_activity WHERE pid = {}",
-        session.unwrap().get::<_, i32>(0)
-    );
-    blocker
-        .batch_execute("BEGIN; LOCK synod_locks")
-        .await
-        .unwrap();
+    let newest = "SELECT max(pid) FROM pg_stat_activity WHERE application_name = 'synod'";
+    let pid: i32 = db.query_one(newest, &[]).await.unwrap().get(0);
+    let session = format!("pg_stat_activity WHERE pid = {pid}");
+    blocker.run("BEGIN; LOCK synod_locks").await;
     until(async || {
         drop(timeout(TTL / 4, join_all((0..3).map(|_| store.read("a")))).await);
         count(&db, &session).await == 0
@@ -174,19 +164,15 @@ pub(crate) async fn a_locked_row_does_not_hang_the_connection(server: &mut TestS
     let (store, blocker) = (store(&config(server)), connect(server).await);
     assert_eq!(store.write("a", 0, "".into()).await, Ok(true));
     blocker
-        .batch_execute("BEGIN; SELECT FROM synod_locks FOR UPDATE")
-        .await
-        .unwrap();
-    assert_says(
-        store.write("a", 1, "".into()).await.unwrap_err(),
-        "end the transaction",
-    );
+        .run("BEGIN; SELECT FROM synod_locks FOR UPDATE")
+        .await;
+    assert_fails(store.write("a", 1, "".into()).await, "end the transaction");
     assert_eq!(store.write("b", 0, "".into()).await, Ok(true));
 }
 
 /// A stopped session is as silent as a connection that a NAT has forgotten.
 pub(crate) async fn a_forgotten_connection_fails_no_request(server: &mut TestServer) {
-    let connector = Connector::new(config(server), NoTls).timeout(LONG);
+    let connector = connector(server);
     let pid = connector.fetch("SELECT int4send(pg_backend_pid())", &[]);
     let pid = i32::from_be_bytes(pid.await.unwrap().concat().try_into().unwrap());
     let pid = Pid::from_raw(pid).unwrap();

@@ -17,9 +17,7 @@ fn shared(token: u64) -> Fence {
 
 pub(crate) async fn the_check_agrees_with_high_water(server: &mut TestServer) {
     let (mut db, mut reference) = (connect(server).await, [HighWater::default(); 2]);
-    db.batch_execute("SET synchronous_commit = off")
-        .await
-        .unwrap();
+    db.run("SET synchronous_commit = off").await;
     for step in 0..300 {
         let lock = mix(step, 0) as usize % 2;
         let fence = Fence::new(
@@ -40,9 +38,7 @@ pub(crate) async fn an_ignored_refusal_commits_nothing(server: &mut TestServer) 
     pass(&mut db, &exclusive(2)).await.unwrap();
     for token in [1, u64::MAX] {
         let tx = db.transaction().await.unwrap();
-        tx.batch_execute("INSERT INTO steps VALUES (1, 1)")
-            .await
-            .unwrap();
+        tx.client().run("INSERT INTO steps VALUES (1, 1)").await;
         exclusive(token).check(&tx).await.unwrap_err();
         tx.batch_execute("INSERT INTO steps VALUES (2, 1)")
             .await
@@ -71,9 +67,7 @@ pub(crate) async fn an_old_snapshot_does_not_hide_a_successor(server: &mut TestS
 
 pub(crate) async fn a_successor_ends_the_transaction_of_a_stopped_holder(server: &mut TestServer) {
     let (mut new, mut other) = (connect(server).await, connect(server).await);
-    new.batch_execute("SET lock_timeout = '50ms'")
-        .await
-        .unwrap();
+    new.run("SET lock_timeout = '50ms'").await;
     let unrelated = other.transaction().await.unwrap();
     <Fence>::new("b", Token(1), true)
         .check(&unrelated)
@@ -87,9 +81,7 @@ pub(crate) async fn a_successor_ends_the_transaction_of_a_stopped_holder(server:
         let mut old = connect(server).await;
         let tx = old.transaction().await.unwrap();
         stopped.check(&tx).await.unwrap();
-        tx.batch_execute("INSERT INTO steps VALUES (1, 1)")
-            .await
-            .unwrap();
+        tx.client().run("INSERT INTO steps VALUES (1, 1)").await;
         pass(&mut new, &successor).await.unwrap();
         tx.commit().await.unwrap_err();
     }
@@ -99,10 +91,7 @@ pub(crate) async fn a_successor_ends_the_transaction_of_a_stopped_holder(server:
 
 pub(crate) async fn a_valid_holder_keeps_its_transaction(server: &mut TestServer) {
     let (mut first, mut second) = (connect(server).await, connect(server).await);
-    second
-        .batch_execute("SET lock_timeout = '150ms'")
-        .await
-        .unwrap();
+    second.run("SET lock_timeout = '150ms'").await;
     for (open, other, error) in [
         (exclusive(2), exclusive(1), "has seen 2"),
         (exclusive(2), exclusive(2), "raise lock_timeout"),
@@ -110,7 +99,7 @@ pub(crate) async fn a_valid_holder_keeps_its_transaction(server: &mut TestServer
     ] {
         let tx = first.transaction().await.unwrap();
         open.check(&tx).await.unwrap();
-        assert_says(pass(&mut second, &other).await.unwrap_err(), error);
+        assert_fails(pass(&mut second, &other).await, error);
         let limits = "pg_settings WHERE name IN ('lock_timeout', 'idle_in_transaction_session_timeout') AND setting <> '0'";
         assert_eq!(
             count(tx.client(), limits).await,
@@ -131,10 +120,8 @@ pub(crate) async fn a_successor_needs_the_role_of_the_stopped_holder(server: &mu
     let mut old = log_in("one").await;
     let tx = old.transaction().await.unwrap();
     exclusive(1).check(&tx).await.unwrap();
-    assert_says(
-        pass(&mut log_in("two").await, &exclusive(2))
-            .await
-            .unwrap_err(),
+    assert_fails(
+        pass(&mut log_in("two").await, &exclusive(2)).await,
         "grant them pg_signal_backend",
     );
     pass(&mut log_in("one").await, &exclusive(2)).await.unwrap();

@@ -61,7 +61,7 @@ async fn start_with(server: &TestServer, mode: &str) -> (Process, Config) {
 pub(crate) async fn a_connector_accepts_the_isolation_of_a_pooler(server: &mut TestServer) {
     let db = connect(server).await;
     let raise = "ALTER ROLE postgres SET default_transaction_isolation = serializable";
-    db.batch_execute(raise).await.unwrap();
+    db.run(raise).await;
     let (_pooler, pooled) = start(server).await;
     let connector = Connector::new(pooled.clone(), NoTls).timeout(LONG);
     assert_eq!(setting(&connector, "role").await, "none");
@@ -76,7 +76,7 @@ pub(crate) async fn a_connector_accepts_the_isolation_of_a_pooler(server: &mut T
     let other = try_connect(&pooled).await.unwrap();
     let level = setting(&other, "transaction_isolation").await;
     let reset = "ALTER ROLE postgres RESET default_transaction_isolation";
-    db.batch_execute(reset).await.unwrap();
+    db.run(reset).await;
     assert_eq!(level, "serializable");
     answer.unwrap();
 }

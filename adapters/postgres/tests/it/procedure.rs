@@ -141,17 +141,9 @@ impl Pair {
             LeaseState::Holding(token) if lease.owner == owner => Some(token),
             _ => None,
         });
-        let modes = [
-            Mode::Exclusive,
-            Mode::Shared,
-            Mode::ReadLease,
-            Mode::ReadLease,
-        ];
-        let modes = [
-            &modes[..],
-            &[Mode::Permit(1), Mode::Permit(2), Mode::Permit(300)],
-        ]
-        .concat();
+        let shared = [Mode::Shared, Mode::ReadLease, Mode::ReadLease];
+        let permits = [1, 2, 300].map(Mode::Permit);
+        let modes = [&[Mode::Exclusive][..], &shared, &permits].concat();
         let waiting = [
             Waiting::No,
             Waiting::InQueue,
@@ -223,14 +215,14 @@ impl Pair {
         self.imported
             .extend(all.iter().map(|lease| ("a".into(), lease.owner)));
         let end_grace = "DELETE FROM synod_locks_leases WHERE owner = ''";
-        self.db.batch_execute(end_grace).await.unwrap();
+        self.db.run(end_grace).await;
         agree("an export", leases, Ok(expected))
     }
 
     /// Returns the notices up to one that the test sends.
     async fn received(&mut self) -> BTreeSet<(Owner, Option<Token>)> {
         let last = format!("NOTIFY synod_lock_{CLIENT}, '{}'", owner(0));
-        self.db.batch_execute(&last).await.unwrap();
+        self.db.run(&last).await;
         let notices = self
             .notices
             .by_ref()
@@ -271,11 +263,7 @@ pub(crate) async fn a_release_without_a_flush_tells_no_token(server: &mut TestSe
 
     // A commit whose wait for the standby is cancelled is visible here, and lost in a fail-over.
     execute(server, "TRUNCATE synod_locks, synod_locks_leases").await;
-    let set = async |command: &str| {
-        execute(server, &format!("ALTER SYSTEM {command}")).await;
-        execute(server, "SELECT pg_reload_conf()").await;
-    };
-    set("SET synchronous_standby_names = absent").await;
+    alter_system(&pair.db, "SET synchronous_standby_names = absent").await;
     let setting = "pg_settings WHERE name = 'synchronous_standby_names' AND setting = 'absent'";
     until(async || count(&connect(server).await, setting).await == 1).await;
     let strong = lock_server(store(&config(server)));
@@ -290,7 +278,7 @@ pub(crate) async fn a_release_without_a_flush_tells_no_token(server: &mut TestSe
         _ = strong.execute_many(&requests) => {}
         () = cancel => {}
     }
-    set("RESET synchronous_standby_names").await;
+    alter_system(&pair.db, "RESET synchronous_standby_names").await;
     assert_eq!(pair.received().await, [(owner(2), None)].into());
 }
 
@@ -343,7 +331,7 @@ pub(crate) async fn a_locked_row_fails_only_its_own_requests(server: &mut TestSe
     let (locks, blocker) = (lock_server(store(&config(server))), connect(server).await);
     locks.execute(&acquire("b", 1, LONG)).await.unwrap();
     let lock_all = "BEGIN; SELECT FROM synod_locks FOR UPDATE";
-    blocker.batch_execute(lock_all).await.unwrap();
+    blocker.run(lock_all).await;
     let batch = ["c", "b", "a", "b"].map(|name| acquire(name, 2, LONG));
     for (request, result) in batch.iter().zip(locks.execute_many(&batch).await) {
         match (&*request.name, result) {

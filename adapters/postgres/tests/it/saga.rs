@@ -27,7 +27,7 @@ const PHASES: [Phase; 3] = [Phase::Action, Phase::Compensation, Phase::Confirmat
 async fn prepare(server: &TestServer) -> Client {
     let db = connect(server).await;
     let schema = SagaTable::default().schema() + &Barrier::default().schema();
-    db.batch_execute(&schema.repeat(2)).await.unwrap();
+    db.run(&schema.repeat(2)).await;
     db
 }
 
@@ -37,6 +37,12 @@ fn plan(name: &str) -> Plan {
 
 fn new_saga(name: &str, id: &str) -> NewSaga {
     NewSaga::new(&plan(name), id, Bytes::new()).unwrap()
+}
+
+/// Claims one saga of the plan "s".
+async fn claim(store: &impl SagaStore, lease: Duration) -> Row {
+    let claimed = store.claim(&[plan("s").fingerprint()], 1, lease).await;
+    claimed.unwrap().remove(0)
 }
 
 fn change(state: State, due_in: Duration) -> Change {
@@ -81,7 +87,7 @@ async fn book(bank: Bank, call: Call) -> Result<Bytes, StepError> {
 pub(crate) async fn c6_transfers_end_all_or_nothing_through_kills(server: &mut TestServer) {
     const TRANSFERS: i32 = 30;
     let ledger = "CREATE TABLE ledger (id int, line text, number serial)";
-    prepare(server).await.batch_execute(ledger).await.unwrap();
+    prepare(server).await.run(ledger).await;
     let config = config(server).options(ASYNCHRONOUS).clone();
     let end = async |bank, call| book(bank, call).await.map(drop);
     let transfer = Saga::builder("transfer", Bank(config.clone(), Arc::default()))
@@ -111,7 +117,7 @@ pub(crate) async fn c6_transfers_end_all_or_nothing_through_kills(server: &mut T
         (SELECT id FROM synod_sagas WHERE state = 'active' FOR UPDATE SKIP LOCKED)";
     for lines in [10, 25, 40, 55] {
         let (db, doomed) = (connect(server).await, tokio::spawn(process().1.run()));
-        db.batch_execute(end_leases).await.unwrap();
+        db.run(end_leases).await;
         while count(&db, "ledger").await < lines {}
         doomed.abort();
         if lines % 10 == 0 {
@@ -124,7 +130,7 @@ pub(crate) async fn c6_transfers_end_all_or_nothing_through_kills(server: &mut T
     let have_ended = async || count(&db, "synod_sagas WHERE state <> 'ended'").await == 0;
     let mut lease = Duration::from_millis(50);
     while !have_ended().await {
-        db.batch_execute(end_leases).await.unwrap();
+        db.run(end_leases).await;
         let _some_may_be_leased = tokio::time::timeout(lease, until(have_ended)).await;
         lease *= 2;
     }
@@ -238,9 +244,7 @@ pub(crate) async fn only_claims_commit_asynchronously(server: &mut TestServer) {
     let db = Arc::new(prepare(server).await);
     let store = PostgresSagas::new(Arc::clone(&db));
     // An open transaction shows the setting with which a statement would have committed.
-    db.batch_execute("SET synchronous_commit = off; BEGIN")
-        .await
-        .unwrap();
+    db.run("SET synchronous_commit = off; BEGIN").await;
     let is_on = "pg_settings WHERE name = 'synchronous_commit' AND setting = 'on'";
     store.insert(&new_saga("s", "id")).await.unwrap();
     assert_eq!(count(&db, is_on).await, 1);
@@ -249,12 +253,10 @@ pub(crate) async fn only_claims_commit_asynchronously(server: &mut TestServer) {
     let (version, end) = (claimed.unwrap()[0].version, change(State::Ended, ZERO));
     store.renew(&[("id", version)], LONG).await.unwrap();
     assert_eq!(count(&db, is_on).await, 1);
-    db.batch_execute("SET LOCAL synchronous_commit = off")
-        .await
-        .unwrap();
+    db.run("SET LOCAL synchronous_commit = off").await;
     store.update("id", version, &end).await.unwrap();
     assert_eq!(count(&db, is_on).await, 1);
-    db.batch_execute("COMMIT").await.unwrap();
+    db.run("COMMIT").await;
     assert_eq!(count(&db, is_on).await, 0);
 
     let mut db = try_connect(config(server).options(ASYNCHRONOUS)).await;
@@ -268,17 +270,17 @@ pub(crate) async fn mistakes_are_refused_and_hang_nothing(server: &mut TestServe
     let store = PostgresSagas::new(connect(server).await);
     let missing = store.insert(&new_saga("s", "id")).await;
     assert!(matches!(missing, Err(Error::Unusable(_))), "{missing:?}");
-    assert_says(missing.unwrap_err(), "`SagaTable`");
+    assert_fails(missing, "`SagaTable`");
     let mut db = connect(server).await;
     let tx = db.transaction().await.unwrap();
     let missing = SagaTable::default().start(&tx, plan("s"), "id", "").await;
-    assert_says(missing.unwrap_err(), "`SagaTable`");
+    assert_fails(missing, "`SagaTable`");
     drop(tx);
     let tx = db.transaction().await.unwrap();
     let altered = "CREATE TABLE synod_saga_barriers (key bytea)";
-    tx.batch_execute(altered).await.unwrap();
+    tx.client().run(altered).await;
     let altered = Barrier::default().enter(&tx, "key", Phase::Action).await;
-    assert_says(altered.unwrap_err(), "restore its columns");
+    assert_fails(altered, "restore its columns");
     drop(tx);
 
     let (mut db, barrier) = (prepare(server).await, Barrier::default());
@@ -287,20 +289,20 @@ pub(crate) async fn mistakes_are_refused_and_hang_nothing(server: &mut TestServe
     let tx = db.transaction().await.unwrap();
     for key in ["", &"k".repeat(513)] {
         let entry = barrier.enter(&tx, key, Phase::Action).await;
-        assert_says(entry.unwrap_err(), "must have 1 to 512");
+        assert_fails(entry, "must have 1 to 512");
     }
     let large = barrier.record(&tx, "key", &[0; 16_385]).await;
-    assert_says(large.unwrap_err(), "the limit is 16384");
+    assert_fails(large, "the limit is 16384");
 
     let lock = "SELECT FROM synod_sagas FOR UPDATE";
-    tx.batch_execute(lock).await.unwrap();
+    tx.client().run(lock).await;
     let claimed = store.claim(&[plan("s").fingerprint()], 1, LONG).await;
     assert_eq!(claimed, Ok(Vec::new()));
     assert_eq!(store.renew(&[("id", version)], LONG).await, Ok(vec![false]));
     let locked = store
         .update("id", version, &change(State::Ended, ZERO))
         .await;
-    assert_says(locked.unwrap_err(), "end the transaction");
+    assert_fails(locked, "end the transaction");
 }
 
 /// Until the promotion, the only server that answers refuses writes.
@@ -369,7 +371,7 @@ pub(crate) async fn c6_seata_6679_a_compensation_waits_for_an_open_action(server
 
         let late = first.transaction().await.unwrap();
         let entry = barrier.enter(&late, key, Phase::Action).await;
-        assert_says(entry.unwrap_err(), "the action is out of order");
+        assert_fails(entry, "the action is out of order");
     }
 }
 
@@ -379,7 +381,7 @@ pub(crate) async fn c6_the_refusal_of_a_pivot_is_final(server: &mut TestServer) 
     for key in ["refused", "repeated", "repeated"] {
         drop(barrier.enter(&tx, key, Phase::Action).await.unwrap());
     }
-    assert_says(barrier.refuse(&tx, "repeated").await.unwrap_err(), "`Run`");
+    assert_fails(barrier.refuse(&tx, "repeated").await, "`Run`");
     barrier.refuse(&tx, "refused").await.unwrap();
     let late = barrier.enter(&tx, "refused", Phase::Action).await;
     let answer = late.unwrap_err().into_step_error();
@@ -390,7 +392,7 @@ pub(crate) async fn a_purge_removes_only_old_barriers(server: &mut TestServer) {
     let (db, barrier) = (prepare(server).await, Barrier::default());
     let rows = "INSERT INTO synod_saga_barriers (key, state, created_at)
         SELECT int4send(n), 'done', now() - n * interval '2 hours' FROM generate_series(0, 1001) AS n";
-    db.batch_execute(rows).await.unwrap();
+    db.run(rows).await;
     let work = async move {
         assert_eq!(barrier.purge(&db, Duration::MAX).await, Ok(0));
         assert_eq!(barrier.purge(&db, LONG).await, Ok(1001));

@@ -30,12 +30,8 @@ impl Database for Pool {
 }
 
 async fn pool(config: &Config) -> Pool {
-    Pool(
-        try_join_all((0..8).map(|_| try_connect(config)))
-            .await
-            .unwrap(),
-        0.into(),
-    )
+    let clients = try_join_all((0..8).map(|_| try_connect(config))).await;
+    Pool(clients.unwrap(), 0.into())
 }
 
 async fn assert_unusable(store: impl LockStore, remedy: &str) {
@@ -83,10 +79,7 @@ pub(crate) async fn any_name_works_in_latin1(server: &mut TestServer) {
 
 pub(crate) async fn tables_of_any_name_are_created_concurrently(server: &mut TestServer) {
     for bad in ["", "a.", "a.b.c", "a\n", "fences", &"é".repeat(32)] {
-        assert_says(
-            LockTables::new(bad, "fences").unwrap_err(),
-            &format!("{bad:?}"),
-        );
+        assert_fails(LockTables::new(bad, "fences"), &format!("{bad:?}"));
     }
     let tables =
         LockTables::new(r#"public.L"; --'\$synod$"#, r#"public.F"'%$synod_$ {x}"#).unwrap();
@@ -124,16 +117,10 @@ pub(crate) async fn mistakes_name_their_remedy(server: &mut TestServer) {
     assert!(!format!("{connector:?} {wrong:?} {:?}", wrong.read("a").await).contains("hunter2"));
     assert_unusable(wrong, "correct the user").await;
     let port = config(server).get_ports()[0];
-    assert_unusable(
-        store(Config::new().host("127.0.0.1").port(port).user("postgres")),
-        "correct the user",
-    )
-    .await;
-    assert_unusable(
-        store(config(server).dbname("absent")),
-        "create the database",
-    )
-    .await;
+    let no_password = store(Config::new().host("127.0.0.1").port(port).user("postgres"));
+    assert_unusable(no_password, "correct the user").await;
+    let no_database = store(config(server).dbname("absent"));
+    assert_unusable(no_database, "create the database").await;
 
     execute(
         server,
@@ -169,18 +156,14 @@ pub(crate) async fn mistakes_name_their_remedy(server: &mut TestServer) {
         assert_unusable(store(&config(server)), remedy).await;
     }
     let unchecked = pass(&mut connect(server).await, &Fence::new("a", Token(1), true)).await;
-    assert_says(unchecked.unwrap_err(), "LockTables::create");
+    assert_fails(unchecked, "LockTables::create");
 }
 
 pub(crate) async fn only_best_effort_runs_without_fsync(server: &mut TestServer) {
     server.restart(&["fsync=off"]).unwrap();
     assert_unusable(store(&config(server)), "fsync = off").await;
-    drop(
-        open(store(&config(server)).best_effort())
-            .acquire("a", LONG)
-            .await
-            .unwrap(),
-    );
+    let weak = open(store(&config(server)).best_effort());
+    drop(weak.acquire("a", LONG).await.unwrap());
     let assumed: Locks = open(store(&config(server)).assume_durable());
     drop(assumed.try_acquire("b", LONG).await.unwrap());
     server.restart(&[]).unwrap();
@@ -216,14 +199,14 @@ pub(crate) async fn waiters_outlast_a_standby(server: &mut TestServer) {
 pub(crate) async fn a_connection_inside_a_transaction_grants_nothing(server: &mut TestServer) {
     let client = Arc::new(connect(server).await);
     let locks = open(PostgresLocks::new(client.clone()));
-    client.batch_execute("BEGIN").await.unwrap();
+    client.run("BEGIN").await;
     let refusal = locks.try_acquire("a", LONG).await.unwrap_err();
     assert_says(refusal, "inside a transaction");
-    client.batch_execute("ROLLBACK; BEGIN").await.unwrap();
+    client.run("ROLLBACK; BEGIN").await;
     let records = PostgresLocks::new(client.clone());
     let refusal = records.write("id/a", 0, "".into()).await.unwrap_err();
     assert_says(refusal, "inside a transaction");
-    client.batch_execute("ROLLBACK").await.unwrap();
+    client.run("ROLLBACK").await;
     drop(locks.try_acquire("a", LONG).await.unwrap());
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use synod_lock::backend::Backend;
 use synod_lock::{Fence, Locks, TokioClock};
 use synod_postgres::{Connector, FenceError, FenceExt as _, PostgresLocks, SqlError, TestServer};
+pub(crate) use synod_testkit::texts::{assert_debug, assert_fails, assert_says};
 pub(crate) use synod_testkit::trials::until;
 use tokio_postgres::{Client, Config, NoTls};
 
@@ -35,7 +36,18 @@ pub(crate) async fn connect(server: &TestServer) -> Client {
 }
 
 pub(crate) async fn execute(server: &TestServer, sql: &str) {
-    connect(server).await.batch_execute(sql).await.unwrap();
+    connect(server).await.run(sql).await;
+}
+
+/// A session that executes statements which must succeed.
+pub(crate) trait Run {
+    async fn run(&self, sql: &str);
+}
+
+impl Run for Client {
+    async fn run(&self, sql: &str) {
+        self.batch_execute(sql).await.expect(sql);
+    }
 }
 
 pub(crate) async fn count(db: &Client, rows: &str) -> i64 {
@@ -43,6 +55,16 @@ pub(crate) async fn count(db: &Client, rows: &str) -> i64 {
         .await
         .unwrap()
         .get(0)
+}
+
+/// Changes a setting of the running server.
+pub(crate) async fn alter_system(db: &Client, change: &str) {
+    db.run(&format!("ALTER SYSTEM {change}")).await;
+    db.run("SELECT pg_reload_conf()").await;
+}
+
+pub(crate) fn connector(server: &TestServer) -> Connector<NoTls> {
+    Connector::new(config(server), NoTls).timeout(LONG)
 }
 
 pub(crate) fn store(config: &Config) -> PostgresLocks<Connector<NoTls>> {
@@ -63,10 +85,4 @@ pub(crate) async fn pass(db: &mut Client, fence: &Fence) -> Result<(), FenceErro
     let result = fence.check(&tx).await;
     tx.commit().await.unwrap();
     result
-}
-
-#[track_caller]
-pub(crate) fn assert_says(error: impl ToString, part: &str) {
-    let text = error.to_string();
-    assert!(text.contains(part), "{text}");
 }

@@ -66,7 +66,7 @@ pub(crate) async fn old_and_new_clients_take_turns(server: &mut TestServer) {
             let token = held.fence().token();
             tokens.borrow_mut().push(token);
             let statement = if token.0 % 5 == 0 { END_GRACE } else { "" };
-            db.batch_execute(statement).await.unwrap();
+            db.run(statement).await;
             assert_eq!(tokens.borrow().last(), Some(&token), "two holders");
             held.release().await.unwrap();
             unfinished.set(unfinished.get() - usize::from(turn == 8));
@@ -88,13 +88,13 @@ pub(crate) async fn a_late_write_of_a_new_client_asks_the_procedure(server: &mut
 
     // The write of the new client waits for the sequence, before the trigger looks at the row.
     let stall = "BEGIN; ALTER SEQUENCE synod_locks_tokens CACHE 1";
-    blocker.batch_execute(stall).await.unwrap();
+    blocker.run(stall).await;
     let late = tokio::spawn(new.acquire("a", LONG).mode(Mode::Shared).into_future());
     let writes = "pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE 'INSERT%'";
     until(async || count(&db, writes).await == 1).await;
-    db.batch_execute(END_GRACE).await.unwrap();
+    db.run(END_GRACE).await;
     open(store(&config(server))).status("a").await.unwrap();
-    blocker.batch_execute("ROLLBACK").await.unwrap();
+    blocker.run("ROLLBACK").await;
 
     let _second = late.await.unwrap().unwrap();
     assert_eq!(records(&db).await, 0);
@@ -110,9 +110,9 @@ pub(crate) async fn a_write_based_on_a_deleted_row_fails(server: &mut TestServer
         let held = locks.try_acquire("a", LONG).await.unwrap();
         assert!(held.fence().token() > last);
         last = held.fence().token();
-        db.batch_execute(END_GRACE).await.unwrap();
+        db.run(END_GRACE).await;
         held.release().await.unwrap();
-        db.batch_execute(END_GRACE).await.unwrap();
+        db.run(END_GRACE).await;
     }
     assert_eq!(count(&db, "synod_locks").await, 0);
     let stale = slow.write("a", absent.version, LockState::default().to_bytes());
@@ -126,14 +126,14 @@ pub(crate) async fn old_clients_see_and_share_the_leases_of_new_ones(server: &mu
     let leader = new.acquire("a", LONG).label("new").await.unwrap();
     assert_eq!(old.leader("a").await, Ok(Some("new".into())));
     assert_eq!(records(&db).await, 0);
-    assert_says(old.try_acquire("a", LONG).await.unwrap_err(), "new");
+    assert_fails(old.try_acquire("a", LONG).await, "new");
     assert_eq!(records(&db).await, 1);
 
     // The lock returns to the procedure while it is held, and a release reaches the old waiter.
     let waiter = tokio::spawn(old.acquire("a", LONG).into_future());
     until(async || new.status("a").await.unwrap().len() == 2).await;
     until(async || {
-        db.batch_execute(END_GRACE).await.unwrap();
+        db.run(END_GRACE).await;
         new.status("a").await.unwrap();
         records(&db).await == 0
     })
@@ -191,7 +191,7 @@ pub(crate) async fn a_write_with_an_earlier_snapshot_exports_nothing(server: &mu
     let [_, new] = old_and_new(server);
     let _first = new.acquire("a", LONG).mode(Mode::Shared).await.unwrap();
     let snapshot = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM synod_locks";
-    db.batch_execute(snapshot).await.unwrap();
+    db.run(snapshot).await;
     let _second = new.acquire("a", LONG).mode(Mode::Shared).await.unwrap();
     let write = r"INSERT INTO synod_locks VALUES ('a', 1, '\x0100000000') ON CONFLICT DO NOTHING";
     let error = db.batch_execute(write).await.unwrap_err();

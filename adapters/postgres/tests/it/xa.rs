@@ -7,7 +7,9 @@ pub(crate) mod votes;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use synod_commit::xa::{Branch as _, OnePhase, ResourceManager as _, Vote, Xid};
+use synod_commit::xa::{
+    Branch as _, Completion, Decision, OnePhase, ResourceManager as _, Vote, Xid,
+};
 use synod_postgres::TestServer;
 use synod_postgres::xa::{PostgresBranch, PostgresXa};
 use tokio_postgres::{Client, NoTls};
@@ -33,7 +35,7 @@ impl Bank {
     }
 
     async fn run(&self, sql: &str) {
-        self.db.batch_execute(sql).await.unwrap();
+        self.db.run(sql).await;
     }
 
     /// Starts a branch, and executes statements that must succeed.
@@ -50,6 +52,17 @@ impl Bank {
         let (xid, mut branch) = self.branch(statements).await;
         assert_eq!(vote(&mut branch).await, Vote::Yes);
         (xid, branch)
+    }
+
+    /// Commits these statements in one phase.
+    async fn commit(&self, statements: &[&str]) {
+        let (_, branch) = self.branch(statements).await;
+        assert_eq!(commit_alone(branch).await, OnePhase::Committed);
+    }
+
+    /// Finishes a prepared branch as recovery does.
+    async fn take_over(&self, xid: &Xid, decision: Decision) {
+        assert_eq!(self.xa.finish(xid, decision).await, Completion::Done);
     }
 
     async fn listed(&self) -> Vec<Xid> {
@@ -101,10 +114,4 @@ async fn vote(branch: &mut PostgresBranch) -> Vote {
 async fn commit_alone(mut branch: Box<PostgresBranch>) -> OnePhase {
     drop(branch.end().await);
     branch.commit_one_phase().await
-}
-
-#[track_caller]
-fn assert_debug(value: impl std::fmt::Debug, variant: &str, part: &str) {
-    let text = format!("{value:?}");
-    assert!(text.starts_with(variant) && text.contains(part), "{text}");
 }

@@ -15,10 +15,6 @@ type Log = PostgresLocks<Connector<NoTls>>;
 
 const SEAT: &str = "xa/bank/0000000000000007/0";
 
-fn connector(server: &TestServer) -> Connector<NoTls> {
-    Connector::new(config(server), NoTls).timeout(LONG)
-}
-
 /// Opens a manager whose driver does not run, so it keeps its seat and writes nothing more.
 async fn manager(server: &TestServer, name: &str, log: Log) -> Result<Manager, Error> {
     let party = Party::new("ledger", PostgresXa::new(config(server), NoTls));
@@ -35,7 +31,7 @@ pub(crate) async fn the_table_conforms_under_any_name(server: &mut TestServer) {
     for name in ["without locks", r#"X"; --'\$$$synod_${locks}"#] {
         let table = XaLogTable::new(name, &earlier).unwrap();
         let missing = table.store(connector(server)).read("a").await;
-        assert_says(missing.unwrap_err(), "XaLogTable::create");
+        assert_fails(missing, "XaLogTable::create");
         let creations = join_all((0..3).map(|_| table.create(connector(server))));
         assert_eq!(creations.await, vec![Ok(()); 3]);
         conform::check(&table.store(connector(server)))
@@ -43,7 +39,7 @@ pub(crate) async fn the_table_conforms_under_any_name(server: &mut TestServer) {
             .unwrap();
         earlier.create(connector(server)).await.unwrap();
     }
-    assert_says(XaLogTable::new("a.b.c", &earlier).unwrap_err(), "a.b.c");
+    assert_fails(XaLogTable::new("a.b.c", &earlier), "a.b.c");
 }
 
 /// Each writer adds one to a counter. A lost update, or a write that one table lacks, changes the sum.
@@ -91,7 +87,7 @@ pub(crate) async fn writers_on_both_tables_share_one_record_through_the_migratio
     execute(server, "DELETE FROM synod_locks WHERE name = 'xa/bank'").await;
     add(&new).await;
     let stale = old.write(SEAT, writes.get() - 1, "late".into()).await;
-    assert_says(stale.unwrap_err(), "differs between two tables");
+    assert_fails(stale, "differs between two tables");
     execute(server, "DROP TABLE synod_locks CASCADE; DROP ROLE earlier").await;
     add(&new).await;
 }
@@ -106,13 +102,13 @@ pub(crate) async fn the_copy_has_the_rows_that_are_later_than_its_snapshot(
     assert_eq!(refusal.unwrap_err().code().unwrap().code(), "2D000");
 
     let insert = format!("BEGIN; INSERT INTO synod_locks VALUES ('{SEAT}', 1, 'a seat')");
-    writer.batch_execute(&insert).await.unwrap();
+    writer.run(&insert).await;
     let mut strict = config(server);
     strict.options("-c default_transaction_isolation=serializable");
     let commit = async {
         until(async || count(&db, "pg_stat_activity WHERE wait_event_type = 'Lock'").await == 1)
             .await;
-        writer.batch_execute("COMMIT").await.unwrap();
+        writer.run("COMMIT").await;
     };
     let (created, ()) = join(table.create(try_connect(&strict).await.unwrap()), commit).await;
     assert_eq!((created, count(&db, "synod_xa_log").await), (Ok(()), 1));
@@ -143,7 +139,7 @@ pub(crate) async fn managers_on_both_tables_share_one_log(server: &mut TestServe
     // A log that begins in the new table has no copy, and no second one can begin beside it.
     assert_eq!(seats(manager(server, "shop", new()).await).await, 1);
     let second = manager(server, "shop", old()).await;
-    assert_says(second.unwrap_err(), "open it with XaLogTable");
+    assert_fails(second, "open it with XaLogTable");
 
     execute(server, "TRUNCATE synod_locks").await;
     assert_eq!(seats(manager(server, "bank", new()).await).await, 4);

@@ -1,16 +1,13 @@
 //! Sentinel and Cluster.
 
 use std::ops::Range;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
 use futures::stream::{BoxStream, StreamExt as _};
 use rustix::process::Signal;
-use synod_core::Clock;
 use synod_limit::Quota;
 use synod_limit::distributed::{Distributed, Outage};
-use synod_lock::backend::Backend as _;
 use synod_lock::protocol::{Operation, Owner, Waiting};
 use synod_lock::{BestEffort, Held, Locks, Mode, TokioClock};
 use synod_redis::{LockSettings, RedisLimits, RedisLocks};
@@ -27,8 +24,7 @@ fn backend(url: &str) -> RedisLocks {
 }
 
 fn direct(url: &str) -> Direct {
-    let clock: Arc<dyn Clock> = Arc::new(TokioClock::new());
-    Direct(backend(url).into_servers(&clock).remove(0))
+    Direct::of(backend(url))
 }
 
 async fn end_quarantine(url: &str) {
@@ -87,12 +83,9 @@ impl Users {
         let mut unused = serials.clone();
         until(async || {
             let owner = owner(1, unused.next().unwrap());
-            self.server
-                .ask(owner, acquire(Mode::Exclusive, Waiting::InQueue))
-                .await;
-            self.server
-                .ask(owner, Operation::Break("test".into()))
-                .await;
+            let ask = |operation| self.server.ask(owner, operation);
+            ask(acquire(Mode::Exclusive, Waiting::InQueue)).await;
+            ask(Operation::Break("test".into())).await;
             let woken = timeout(Duration::from_millis(50), self.wakeups.next()).await;
             woken.is_ok_and(|woken| serials.contains(&woken.unwrap().serial))
         })

@@ -5,11 +5,12 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use rustix::process::Signal;
-use synod_lock::protocol::{Operation, Outcome};
 use synod_lock::{BestEffort, Error, Held, HighWater, Locks, ServerError, TokioClock};
 
 use crate::process::Redis;
-use crate::support::{Direct, LONG, assert_says, backend, deploy, open, owner, until, urls};
+use crate::support::{
+    Direct, LONG, assert_says, backend, deploy, end_quarantine, open, owner, until, urls,
+};
 
 const TTL: Duration = Duration::from_secs(1);
 
@@ -87,12 +88,11 @@ pub(crate) async fn five_servers_exclude_through_kills_and_stops() {
 
 pub(crate) async fn a_stopped_majority_ends_the_work_and_late_grants_are_released() {
     let servers = deploy::<5>().await;
+    let signal_all = |servers: &[Redis], signal| servers.iter().for_each(|it| it.signal(signal));
     let (locks, renewals) = synod_lock::open(backend(&urls(&servers), LONG), TokioClock::new());
     renewals.on_own_thread().unwrap();
     let held = locks.acquire("job", TTL).await.unwrap();
-    servers[..3]
-        .iter()
-        .for_each(|redis| redis.signal(Signal::STOP));
+    signal_all(&servers[..3], Signal::STOP);
     assert!(matches!(
         locks.acquire("late", LONG).within(TTL).await,
         Err(Error::Server(_))
@@ -102,9 +102,7 @@ pub(crate) async fn a_stopped_majority_ends_the_work_and_late_grants_are_release
             .await
             .is_err()
     );
-    servers[..3]
-        .iter()
-        .for_each(|redis| redis.signal(Signal::CONT));
+    signal_all(&servers[..3], Signal::CONT);
     until(async || locks.names("", 9).await.is_ok_and(|names| names.is_empty())).await;
 }
 
@@ -134,21 +132,12 @@ pub(crate) async fn a_server_that_may_have_lost_a_lease_stays_out_for_max_ttl() 
 
 pub(crate) async fn a_lease_that_survives_a_restart_is_renewed_in_quarantine() {
     let [mut redis] = deploy().await;
-    let token = Direct::new(&redis.url())
-        .take(owner(1, 0))
-        .await
-        .unwrap()
-        .unwrap();
+    let token = Direct::new(&redis.url()).grant(owner(1, 0)).await;
     redis.run("SAVE");
     redis.restart().await;
     let server = Direct::new(&redis.url());
     assert_says(server.take(owner(2, 0)).await, "stays in quarantine");
-    assert_eq!(
-        server
-            .ask(owner(1, 0), Operation::Renew { token, ttl: LONG })
-            .await,
-        Outcome::Granted(token)
-    );
+    server.renew(token, LONG).await;
 }
 
 pub(crate) async fn a_promoted_replica_is_in_quarantine() {
@@ -172,9 +161,6 @@ pub(crate) async fn a_primary_that_was_a_replica_in_between_is_in_quarantine() {
     let server = Direct::new(&redis.url());
     until(async || server.take(owner(1, 0)).await.is_err()).await;
     assert_says(server.take(owner(1, 0)).await, "stays in quarantine");
-    backend(&redis.url(), LONG)
-        .end_quarantine(TokioClock::new())
-        .await
-        .unwrap();
+    end_quarantine(&redis.url()).await;
     server.take(owner(1, 0)).await.unwrap();
 }

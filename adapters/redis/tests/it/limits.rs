@@ -1,7 +1,6 @@
 //! The store of rate limiters.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -13,11 +12,10 @@ use synod_limit::distributed::{
     Distributed, Error, MemoryStore, Outage, Request, Store, StoreError,
 };
 use synod_limit::{Basis, Clock, Instant, Operation, Quota, Refused, TokioClock};
-use synod_redis::driver::Reconnecting;
-use synod_redis::{CommandError, Connection, RedisLimits};
+use synod_redis::{CommandError, RedisLimits};
 
-use crate::process::Redis;
-use crate::support::{assert_says, until};
+use crate::process::{Redis, free_ports};
+use crate::support::{Filtered, assert_says, blocks, script, until};
 
 /// A time as Redis reports it in 2026.
 const TODAY: Instant = Instant::from_millis(1_798_000_000_123);
@@ -41,48 +39,21 @@ local redis = { pcall = real.pcall, error_reply = real.error_reply, call = funct
 end }
 ";
 
-/// A connection that runs the script in virtual time, with a part of its source replaced.
-struct Virtual {
-    connection: Reconnecting,
-    clock: ManualClock,
-    planted: (&'static str, &'static str),
-}
-
-#[async_trait::async_trait]
-impl Connection for Virtual {
-    fn address(&self) -> &str {
-        self.connection.address()
-    }
-
-    async fn command(&self, words: &[&str]) -> Result<Vec<u8>, CommandError> {
-        let ["EVAL", source, rest @ ..] = words else {
-            return Err(CommandError::Refused("NOSCRIPT".into()));
-        };
-        let (right, wrong) = self.planted;
-        assert!(source.contains(right), "the script lacks {right:?}");
-        let source = VIRTUAL_TIME.replace("NOW", "tonumber(ARGV[#ARGV])")
-            + &source.replacen(right, wrong, 1);
-        let now = (self.clock.now().as_nanos() / 1_000).to_string();
-        self.connection
-            .command(&[&["EVAL", &source], rest, &[&now]].concat())
-            .await
-    }
-}
-
-fn connect(redis: &Redis) -> Reconnecting {
-    Reconnecting::new(redis::Client::open(redis.url()).unwrap())
-}
-
+/// Returns a store that runs the script in virtual time, with a part of its source replaced.
 pub(crate) fn in_virtual_time(
     redis: &Redis,
     clock: &ManualClock,
-    planted: (&'static str, &'static str),
+    (right, wrong): (&'static str, &'static str),
 ) -> RedisLimits {
-    RedisLimits::new(Virtual {
-        connection: connect(redis),
-        clock: clock.clone(),
-        planted,
-    })
+    let clock = clock.clone();
+    RedisLimits::new(Filtered::new(redis, move |words| {
+        let source = script(words)?.expect("a limiter sends only its script");
+        assert!(source.contains(right), "the script lacks {right:?}");
+        *source = VIRTUAL_TIME.replace("NOW", "tonumber(ARGV[#ARGV])")
+            + &source.replacen(right, wrong, 1);
+        words.push((clock.now().as_nanos() / 1_000).to_string());
+        Ok(())
+    }))
 }
 
 pub(crate) fn limiter(store: impl Store, quota: Quota, outage: Outage) -> Distributed {
@@ -92,12 +63,16 @@ pub(crate) fn limiter(store: impl Store, quota: Quota, outage: Outage) -> Distri
         .unwrap()
 }
 
+fn store(redis: &Redis) -> RedisLimits {
+    RedisLimits::from_url(&redis.url()).unwrap()
+}
+
+fn refusing(store: RedisLimits, quota: Quota) -> Distributed {
+    limiter(store, quota, Outage::Refuse)
+}
+
 fn on(redis: &Redis, quota: Quota) -> Distributed {
-    limiter(
-        RedisLimits::from_url(&redis.url()).unwrap(),
-        quota,
-        Outage::Refuse,
-    )
+    refusing(store(redis), quota)
 }
 
 /// Returns pauses and requests for one key, whose quota changes now and then. Every fourth seed has products beyond 2^53.
@@ -187,15 +162,10 @@ async fn difference(clock: &ManualClock, stores: &[&dyn Store]) -> Option<String
 }
 
 pub(crate) async fn one_trace_gives_equal_answers_in_three_stores() {
-    let (redis, clock, directory) = (
-        Redis::start().await,
-        ManualClock::new(),
-        tempfile::tempdir().unwrap(),
-    );
-    let address = std::net::TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap();
+    let redis = Redis::start().await;
+    let clock = ManualClock::new();
+    let directory = tempfile::tempdir().unwrap();
+    let address = format!("127.0.0.1:{}", free_ports::<1>()[0]);
     // Without the ticks of a `LimitService`, which follow the real time.
     let builder = synod::Server::builder("limits", 1).peers(format!("1={address}"));
     let server = builder
@@ -252,18 +222,10 @@ pub(crate) async fn planted_bugs_in_the_script_are_found() {
 
 pub(crate) async fn processes_share_one_quota_by_the_clock_of_the_server() {
     let redis = Redis::start().await;
-    let acl = include_str!("../../README.md")
-        .split("```acl")
-        .nth(1)
-        .unwrap()
-        .split("```")
-        .next()
-        .unwrap();
-    redis.run(&format!("ACL SETUSER app on >secret {acl}"));
+    redis.run(&format!("ACL SETUSER app on >secret {}", blocks("acl")[0]));
     let url = redis.url().replace("//", "//app:secret@");
     let quota = Quota::token_bucket(50, 1000 * HOUR).and(Quota::sliding_log(60, HOUR));
-    let processes =
-        [(); 4].map(|()| limiter(RedisLimits::from_url(&url).unwrap(), quota, Outage::Refuse));
+    let processes = [(); 4].map(|()| refusing(RedisLimits::from_url(&url).unwrap(), quota));
     let answers = join_all((0..200).map(|n| processes[n % 4].check("ada"))).await;
     assert_eq!(answers.iter().flatten().count(), 50);
     assert!(
@@ -271,17 +233,11 @@ pub(crate) async fn processes_share_one_quota_by_the_clock_of_the_server() {
             .iter()
             .all(|answer| matches!(answer, Ok(_) | Err(Error::Refused(Refused::Wait(_)))))
     );
-    assert_eq!(
-        processes[0]
-            .apply("ada", Operation::GiveBack(2))
-            .await
-            .unwrap()
-            .remaining,
-        2
-    );
+    let given_back = processes[0].apply("ada", Operation::GiveBack(2)).await;
+    assert_eq!(given_back.unwrap().remaining, 2);
 
     // The limiter's own clock stands still.
-    let store = RedisLimits::from_url(&redis.url()).unwrap();
+    let store = store(&redis);
     let quota = Quota::sliding_log(1, Duration::from_millis(50));
     let frozen =
         Distributed::new("frozen", store, quota, Outage::Refuse, ManualClock::new()).unwrap();
@@ -290,13 +246,10 @@ pub(crate) async fn processes_share_one_quota_by_the_clock_of_the_server() {
     until(async || redis.query::<Vec<String>>("KEYS *frozen*").is_empty()).await;
 }
 
-fn write(redis: &Redis, command: &str, key: &str, record: String) {
-    let mut client = redis::Client::open(redis.url()).unwrap();
-    redis::cmd(command)
-        .arg(format!("synod:limit:{{api:ada}}:{key}"))
-        .arg(record)
-        .exec(&mut client)
-        .unwrap();
+/// Writes the record of a bandwidth with a period of an hour.
+fn write(redis: &Redis, command: &str, algorithm: &str, record: &str) {
+    let key = format!("synod:limit:{{api:ada}}:{algorithm}:3600000000");
+    redis.run_with(&format!("{command} {key}"), record.as_bytes());
 }
 
 fn micros(redis: &Redis) -> u64 {
@@ -307,24 +260,10 @@ fn micros(redis: &Redis) -> u64 {
 pub(crate) async fn format_1_is_read_and_no_key_stays_without_expiry() {
     let redis = Redis::start().await;
     let (now, hour) = (micros(&redis), 3_600_000_000);
-    write(
-        &redis,
-        "SET",
-        "bucket:3600000000",
-        format!("1 {now} {} 1 3", now + hour),
-    );
-    write(
-        &redis,
-        "SET",
-        "sliding:3600000000",
-        format!("1 {now} {} 0 3", now - now % hour),
-    );
-    write(
-        &redis,
-        "RPUSH",
-        "log:3600000000",
-        format!("1 {now} {now} 10 13"),
-    );
+    let (full_at, window) = (now + hour, now - now % hour);
+    write(&redis, "SET", "bucket", &format!("1 {now} {full_at} 1 3"));
+    write(&redis, "SET", "sliding", &format!("1 {now} {window} 0 3"));
+    write(&redis, "RPUSH", "log", &format!("1 {now} {now} 10 13"));
     for quota in [
         Quota::per_hour(3),
         Quota::sliding_window(3, HOUR),
@@ -355,11 +294,7 @@ pub(crate) async fn a_full_stopped_or_restarted_server_is_an_outage() {
     assert_eq!(redis.query::<u64>("DBSIZE"), 2);
     assert_eq!(refusing.check("ada").await.unwrap().remaining, 3);
 
-    let local = limiter(
-        RedisLimits::from_url(&redis.url()).unwrap(),
-        quota,
-        Outage::Local(Quota::per_hour(1)),
-    );
+    let local = limiter(store(&redis), quota, Outage::Local(Quota::per_hour(1)));
     let local = local.timeout(Duration::from_millis(200)).unwrap();
     redis.signal(Signal::STOP);
     assert_eq!(local.check("ada").await.unwrap().basis, Basis::Outage);
@@ -369,40 +304,15 @@ pub(crate) async fn a_full_stopped_or_restarted_server_is_an_outage() {
         "no answer within 200ms",
     );
     redis.restart().await;
-    until(async || {
-        local
-            .check("ada")
-            .await
-            .is_ok_and(|allowance| allowance.basis == Basis::Quota)
-    })
-    .await;
+    let basis = async || local.check("ada").await.ok().map(|it| it.basis);
+    until(async || basis().await == Some(Basis::Quota)).await;
 }
 
 pub(crate) async fn a_lost_reply_is_counted_once() {
-    struct Lossy(Reconnecting, Arc<AtomicBool>);
-
-    #[async_trait::async_trait]
-    impl Connection for Lossy {
-        fn address(&self) -> &str {
-            self.0.address()
-        }
-
-        async fn command(&self, words: &[&str]) -> Result<Vec<u8>, CommandError> {
-            let reply = self.0.command(words).await?;
-            if self.1.swap(false, Ordering::Relaxed) {
-                Err(CommandError::NoReply("connection reset".into()))
-            } else {
-                Ok(reply)
-            }
-        }
-    }
-
     let redis = Redis::start().await;
-    let limiter = limiter(
-        RedisLimits::new(Lossy(connect(&redis), Arc::new(true.into()))),
-        Quota::per_hour(5),
-        Outage::Refuse,
-    );
+    let lossy = Filtered::new(&redis, |_| Ok(()));
+    lossy.loses_next_reply.store(true, Ordering::Relaxed);
+    let limiter = refusing(RedisLimits::new(lossy), Quota::per_hour(5));
     assert!(matches!(
         limiter.check("ada").await,
         Err(Error::Store(StoreError::Unknown(_)))
@@ -411,24 +321,10 @@ pub(crate) async fn a_lost_reply_is_counted_once() {
 }
 
 pub(crate) async fn a_connection_that_follows_no_redirection_is_named() {
-    struct OneNode;
-
-    #[async_trait::async_trait]
-    impl Connection for OneNode {
-        fn address(&self) -> &str {
-            "a:6379"
-        }
-
-        async fn command(&self, _: &[&str]) -> Result<Vec<u8>, CommandError> {
-            Err(CommandError::Refused("MOVED 9 b:6379".into()))
-        }
-    }
-
-    let limiter = limiter(
-        RedisLimits::new(OneNode),
-        Quota::per_hour(1),
-        Outage::Refuse,
-    );
+    let redis = Redis::start().await;
+    let moved = || CommandError::Refused("MOVED 9 b:6379".into());
+    let one_node = Filtered::new(&redis, move |_| Err(moved()));
+    let limiter = refusing(RedisLimits::new(one_node), Quota::per_hour(1));
     assert_says(limiter.check("ada").await, "only one node of a Cluster");
 }
 
@@ -452,12 +348,7 @@ pub(crate) async fn keys_stay_data_and_a_foreign_key_is_named() {
     }
     for command in ["SET", "RPUSH"] {
         redis.run("FLUSHALL");
-        write(
-            &redis,
-            command,
-            "bucket:3600000000",
-            "2 of another format".into(),
-        );
+        write(&redis, command, "bucket", "2 of another format");
         assert_says(
             limiter.check("ada").await,
             "\"synod:limit:{api:ada}:bucket:3600000000\" must be absent",
@@ -467,13 +358,8 @@ pub(crate) async fn keys_stay_data_and_a_foreign_key_is_named() {
             -1
         );
     }
-    let other = RedisLimits::from_url(&redis.url())
-        .unwrap()
-        .prefix("other:")
-        .unwrap();
-    self::limiter(other.clone(), Quota::per_hour(1), Outage::Refuse)
-        .check("ada")
-        .await
-        .unwrap();
+    let other = store(&redis).prefix("other:").unwrap();
+    let apart = refusing(other.clone(), Quota::per_hour(1));
+    apart.check("ada").await.unwrap();
     assert_says(other.prefix("a\n"), "control character");
 }

@@ -5,14 +5,15 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use synod_core::Clock;
 use synod_lock::backend::Backend as _;
-use synod_lock::protocol::Request;
 use synod_lock::{ServerError, TokioClock};
-use synod_redis::driver::Reconnecting;
-use synod_redis::{CommandError, Connection, LockSettings, RedisLocks};
+use synod_redis::{CommandError, LockSettings, RedisLocks};
 use synod_testkit::capture::Capture;
 
 use crate::process::Redis;
-use crate::support::{Direct, LONG, assert_says, backend, owner, release, until, urls};
+use crate::support::{
+    Direct, Filtered, LONG, assert_says, backend, end_quarantine, owner, release, request, script,
+    until, urls,
+};
 
 /// Returns the milliseconds for which the server stays in quarantine.
 async fn quarantine(server: &Direct) -> u128 {
@@ -31,10 +32,9 @@ pub(crate) async fn each_loss_starts_a_quarantine_without_info() {
     let server = Direct::new(&redis.url());
     for fault in ["flush", "older dump"] {
         quarantine(&server).await;
-        let locks = backend(&redis.url(), LONG);
-        locks.end_quarantine(TokioClock::new()).await.unwrap();
+        end_quarantine(&redis.url()).await;
         redis.run("SAVE");
-        server.take(owner(1, 0)).await.unwrap().unwrap();
+        server.grant(owner(1, 0)).await;
         match fault {
             "flush" => redis.run("FLUSHALL"),
             _ => redis.restart().await,
@@ -42,8 +42,7 @@ pub(crate) async fn each_loss_starts_a_quarantine_without_info() {
     }
     quarantine(&server).await;
 
-    let locks = backend(&redis.url(), LONG);
-    locks.end_quarantine(TokioClock::new()).await.unwrap();
+    end_quarantine(&redis.url()).await;
     let replica = Redis::configured(&format!("replicaof 127.0.0.1 {}", redis.port)).await;
     replica.shows("master_link_status:up").await;
     assert!(replica.query::<bool>("EXISTS synod:server"));
@@ -54,48 +53,22 @@ pub(crate) async fn each_loss_starts_a_quarantine_without_info() {
     quarantine(&promoted).await;
 }
 
-/// A server whose clients can call `INFO`, and whose scripts cannot.
-struct Cloud {
-    connection: Reconnecting,
-    /// Whether it refuses the next `INFO` of a client, as during a long script.
-    is_busy: AtomicBool,
-}
-
-impl Cloud {
-    fn new(redis: &Redis) -> Self {
-        Self {
-            connection: Reconnecting::new(redis::Client::open(redis.url()).unwrap()),
-            is_busy: AtomicBool::new(false),
+/// Returns a server whose clients can call `INFO`, and whose scripts cannot. A busy one refuses
+/// the first `INFO` of a client, as during a long script.
+fn cloud(redis: &Redis, is_busy: AtomicBool) -> RedisLocks {
+    RedisLocks::new(Filtered::new(redis, move |words| {
+        if words[0] == "INFO" && is_busy.swap(false, Relaxed) {
+            return Err(CommandError::Refused("BUSY with a script".into()));
         }
-    }
-}
-
-#[async_trait::async_trait]
-impl Connection for Cloud {
-    fn address(&self) -> &str {
-        self.connection.address()
-    }
-
-    async fn command(&self, words: &[&str]) -> Result<Vec<u8>, CommandError> {
-        match words {
-            ["EVALSHA", ..] => Err(CommandError::Refused("NOSCRIPT".into())),
-            ["INFO", ..] if self.is_busy.swap(false, Relaxed) => {
-                Err(CommandError::Refused("BUSY with a script".into()))
-            }
-            ["EVAL", source, rest @ ..] => {
-                let source = source.replace("'INFO'", "'ABSENT'");
-                self.connection
-                    .command(&[&["EVAL", &source], rest].concat())
-                    .await
-            }
-            _ => self.connection.command(words).await,
+        if let Some(source) = script(words)? {
+            *source = source.replace("'INFO'", "'ABSENT'");
         }
-    }
+        Ok(())
+    }))
 }
 
 pub(crate) async fn eviction_needs_a_setting_with_or_without_info_in_scripts() {
     let redis = Redis::configured("maxmemory-policy volatile-lru").await;
-    let clock: Arc<dyn Clock> = Arc::new(TokioClock::new());
     let strict = LockSettings::default().without_quarantine();
     for (maxmemory, settings, works) in [
         ("0", strict.clone(), true),
@@ -106,11 +79,10 @@ pub(crate) async fn eviction_needs_a_setting_with_or_without_info_in_scripts() {
 
         for locks in [
             RedisLocks::from_url(&redis.url()).unwrap(),
-            RedisLocks::new(Cloud::new(&redis)),
+            cloud(&redis, false.into()),
         ] {
             redis.run("FLUSHALL");
-            let locks = locks.with(settings.clone()).unwrap();
-            let server = Direct(locks.into_servers(&clock).remove(0));
+            let server = Direct::of(locks.with(settings.clone()).unwrap());
             for _ in 0..2 {
                 match server.take(owner(1, 0)).await {
                     Err(ServerError::Unusable(why)) if !works => {
@@ -125,21 +97,14 @@ pub(crate) async fn eviction_needs_a_setting_with_or_without_info_in_scripts() {
 
 pub(crate) async fn a_busy_server_is_asked_for_its_policy_again() {
     let redis = Redis::configured("maxmemory 1gb\nmaxmemory-policy volatile-lru").await;
-    let clock: Arc<dyn Clock> = Arc::new(TokioClock::new());
-    let cloud = Cloud::new(&redis);
-    cloud.is_busy.store(true, Relaxed);
-    let server = Direct(RedisLocks::new(cloud).into_servers(&clock).remove(0));
+    let server = Direct::of(cloud(&redis, true.into()));
     assert_says(server.take(owner(1, 0)).await, "BUSY");
     assert_says(server.take(owner(1, 0)).await, "allow_eviction");
 }
 
 pub(crate) async fn servers_that_have_not_stored_their_run_id_are_not_duplicates() {
     let clock: Arc<dyn Clock> = Arc::new(TokioClock::new());
-    let request = Request {
-        name: "job".into(),
-        owner: owner(1, 0),
-        operation: release(),
-    };
+    let request = request("job", owner(1, 0), release());
     for (conf, expected) in [
         (
             "maxmemory 1gb\nmaxmemory-policy volatile-lru",

@@ -9,6 +9,7 @@ use std::time::Duration;
 use redis::FromRedisValue;
 use rustix::process::{Pid, Signal, kill_process};
 use synod_testkit::process::Process;
+use synod_testkit::trials::until;
 use tempfile::TempDir;
 
 const POLL: Duration = Duration::from_millis(5);
@@ -19,6 +20,11 @@ pub(crate) fn find() -> Result<(), String> {
     version
         .map(drop)
         .map_err(|error| format!("install redis-server: {error}"))
+}
+
+pub(crate) fn free_ports<const N: usize>() -> [u16; N] {
+    let listeners = [(); N].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    listeners.map(|listener| listener.local_addr().unwrap().port())
 }
 
 pub(crate) struct Redis {
@@ -37,8 +43,7 @@ impl Redis {
         let dir = tempfile::tempdir().unwrap();
         // Another process may take a port first.
         for _ in 0..10 {
-            let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-            let [port, bus] = listeners.map(|listener| listener.local_addr().unwrap().port());
+            let [port, bus] = free_ports();
             let lines = lines.replace("BUS", &bus.to_string());
             fs::write(dir.path().join("conf"), lines).unwrap();
             if let Some(child) = spawn(dir.path(), port).await {
@@ -53,6 +58,10 @@ impl Redis {
 
     pub(crate) fn url(&self) -> String {
         format!("redis://127.0.0.1:{}", self.port)
+    }
+
+    pub(crate) fn client(&self) -> redis::Client {
+        redis::Client::open(self.url()).unwrap()
     }
 
     pub(crate) fn socket_url(&self) -> String {
@@ -80,11 +89,16 @@ impl Redis {
         self.query(command)
     }
 
+    /// Runs a command with a further argument, which may have any bytes.
+    pub(crate) fn run_with(&self, command: &str, last: &[u8]) {
+        let mut words = redis::Cmd::new();
+        words.arg(Vec::from_iter(command.split(' '))).arg(last);
+        words.exec(&mut self.client()).unwrap();
+    }
+
     /// Waits until `INFO` contains `text`.
     pub(crate) async fn shows(&self, text: &str) {
-        while !self.query::<String>("INFO").contains(text) {
-            tokio::time::sleep(POLL).await;
-        }
+        until(async || self.query::<String>("INFO").contains(text)).await;
     }
 
     /// Waits until `replica` has all writes so far.
@@ -95,9 +109,7 @@ impl Redis {
             info.get::<u64>("master_repl_offset").unwrap()
         };
         let goal = offset(self);
-        while offset(replica) < goal {
-            tokio::time::sleep(POLL).await;
-        }
+        until(async || offset(replica) >= goal).await;
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
@@ -137,9 +149,7 @@ impl Service {
         .await;
         // The Sentinel promotes only a replica whose state it has read.
         let replicas = || sentinel.query::<Vec<Vec<String>>>("SENTINEL REPLICAS main");
-        while !replicas().concat().contains(&"ok".to_owned()) {
-            tokio::time::sleep(POLL).await;
-        }
+        until(async || replicas().concat().contains(&"ok".to_owned())).await;
         Self {
             primary,
             replica,
@@ -178,16 +188,8 @@ async fn spawn(dir: &Path, port: u16) -> Option<Process> {
     let mut child = Command::new("redis-server")
         .arg("conf")
         .args(is_sentinel.then_some("--sentinel"))
-        .args([
-            "--bind",
-            "127.0.0.1",
-            "--port",
-            &port.to_string(),
-            "--unixsocket",
-            "socket",
-            "--save",
-            "",
-        ])
+        .args(["--bind", "127.0.0.1", "--port", &port.to_string()])
+        .args(["--unixsocket", "socket", "--save", ""])
         .current_dir(dir)
         .stdout(File::create(&log).unwrap())
         .spawn()

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use synod_lock::protocol::{Operation, Outcome, Request, Terms, Waiting};
+use synod_lock::protocol::{Operation, Outcome, Waiting};
 use synod_lock::{Mode, ServerError, TokioClock};
 use synod_redis::{LockSettings, RedLock, RedisLocks};
 
 use crate::support::{
-    Direct, LONG, acquire, assert_says, backend, deploy, open, owner, release, until, urls,
+    Direct, LONG, acquire, acquire_for, assert_says, backend, deploy, open, owner, release,
+    request, until, urls,
 };
 
 /// Only parses: these backends are never opened.
@@ -103,13 +104,8 @@ pub(crate) async fn a_server_that_becomes_unfit_is_refused_until_it_is_repaired(
             "REPLICAOF NO ONE",
         ),
     ] {
-        locks
-            .acquire("job", LONG)
-            .await
-            .unwrap()
-            .release()
-            .await
-            .unwrap();
+        let held = locks.acquire("job", LONG).await.unwrap();
+        held.release().await.unwrap();
         redis.run(damage);
         until(async || locks.try_acquire("job", LONG).await.is_err()).await;
         assert_says(locks.try_acquire("job", LONG).await, expected);
@@ -142,11 +138,7 @@ pub(crate) async fn a_full_memory_or_a_failed_disk_is_an_outage() {
     // A dump cannot replace a directory, and stops writes only if the server saves regularly.
     let (_, dir): (String, String) = redis.query("CONFIG GET dir");
     std::fs::create_dir(format!("{dir}/dump.rdb")).unwrap();
-    let mut client = redis::Client::open(redis.url()).unwrap();
-    redis::cmd("CONFIG")
-        .arg(&["SET", "save", "3600 1"])
-        .exec(&mut client)
-        .unwrap();
+    redis.run_with("CONFIG SET save", b"3600 1");
     redis.run("BGSAVE");
     redis.shows("rdb_last_bgsave_status:err").await;
     is_outage("its disk").await;
@@ -157,20 +149,9 @@ pub(crate) async fn a_full_memory_or_a_failed_disk_is_an_outage() {
 pub(crate) async fn a_holder_renews_and_releases_on_a_full_server() {
     let [redis] = deploy().await;
     let server = Direct::new(&redis.url());
-    let token = server.take(owner(1, 0)).await.unwrap().unwrap();
+    let token = server.grant(owner(1, 0)).await;
     redis.run("CONFIG SET maxmemory 1");
-    assert_eq!(
-        server
-            .ask(
-                owner(1, 0),
-                Operation::Renew {
-                    token,
-                    ttl: LONG / 2
-                }
-            )
-            .await,
-        Outcome::Granted(token)
-    );
+    server.renew(token, LONG / 2).await;
     assert_eq!(server.ask(owner(1, 0), release()).await, Outcome::Ended);
 }
 
@@ -220,27 +201,17 @@ pub(crate) async fn a_long_ttl_a_missing_database_and_a_wrong_login_end_the_wait
 pub(crate) async fn each_request_of_a_batch_has_its_own_error() {
     let [redis] = deploy().await;
     let server = Direct::new(&redis.url());
-    let token = server.take(owner(1, 0)).await.unwrap().unwrap();
+    let token = server.grant(owner(1, 0)).await;
     redis.run("SET synod:lock:foreign x");
     let take = acquire(Mode::Exclusive, Waiting::No);
     let ttl = LONG * 2;
-    let too_long = Operation::Acquire(Terms {
-        mode: Mode::Exclusive,
-        ttl,
-        label: "tester".into(),
-        waiting: Waiting::No,
-    });
+    let too_long = acquire_for(Mode::Exclusive, Waiting::No, ttl);
     let batch = [
-        ("foreign", take.clone()),
-        ("other", too_long),
-        ("other", take),
-        ("job", Operation::Renew { token, ttl }),
-    ]
-    .map(|(name, operation)| Request {
-        name: name.into(),
-        owner: owner(1, 0),
-        operation,
-    });
+        request("foreign", owner(1, 0), take.clone()),
+        request("other", owner(1, 0), too_long),
+        request("other", owner(1, 0), take),
+        request("job", owner(1, 0), Operation::Renew { token, ttl }),
+    ];
     let results = server.0.execute_many(&batch).await;
     assert_says(results[0].as_ref(), "must be absent");
     assert_says(results[1].as_ref(), "must not exceed max_ttl");

@@ -17,10 +17,20 @@ use synod_redis::{LockSettings, RedisLocks};
 use synod_testkit::capture::Capture;
 
 use crate::process::Redis;
-use crate::support::{Direct, LONG, acquire, backend, deploy, open, owner, release, until, urls};
+use crate::support::{
+    Direct, LONG, acquire, backend, deploy, open, owner, release, request, token_of, until, urls,
+};
 
 /// The time in which a waiter without a subscription must ask, once it is next.
 const GRACE: Duration = Duration::from_millis(500);
+
+/// Returns the release of an attempt that its claim will repeat.
+fn retry() -> Operation {
+    Operation::Release(Release {
+        is_retry: true,
+        ..Release::default()
+    })
+}
 
 pub(crate) async fn both_connections_conform_with_the_documented_acl() {
     let [redis] = deploy().await;
@@ -54,39 +64,16 @@ pub(crate) async fn both_connections_conform_with_the_documented_acl() {
 pub(crate) async fn a_reused_claim_is_granted_in_its_new_mode() {
     let [redis] = deploy().await;
     let server = Direct::new(&redis.url());
-    let ask = |mode| {
-        Operation::Acquire(Terms {
-            mode,
-            ttl: LONG,
-            label: "a".into(),
-            waiting: Waiting::Unordered,
-        })
-    };
+    let ask = |mode| acquire(mode, Waiting::Unordered);
     for (owner, operation, is_granted) in [
         (owner(1, 0), ask(Mode::Exclusive), true),
         (owner(2, 0), ask(Mode::Shared), false),
-        (
-            owner(1, 0),
-            Operation::Release(Release {
-                is_retry: true,
-                ..Release::default()
-            }),
-            false,
-        ),
+        (owner(1, 0), retry(), false),
         (owner(2, 1), ask(Mode::Exclusive), true),
         (owner(3, 0), ask(Mode::Shared), false),
     ] {
-        let request = Request {
-            name: "a".into(),
-            owner,
-            operation,
-        };
-        let outcome = server.0.execute(&request).await.unwrap();
-        assert_eq!(
-            matches!(outcome, Outcome::Granted(_)),
-            is_granted,
-            "{request:?}"
-        );
+        let is_grant = matches!(server.ask(owner, operation).await, Outcome::Granted(_));
+        assert_eq!(is_grant, is_granted, "{owner}");
     }
 }
 
@@ -96,11 +83,9 @@ pub(crate) async fn the_script_answers_and_wakes_as_the_reference_does() {
     let first = std::env::var("SYNOD_SEED").map_or(0, |seed| seed.parse().unwrap());
     let mut kinds = BTreeSet::new();
     for seed in first..first + 60 {
-        let (mut reference, mut tokens, began) = (
-            LockState::default(),
-            [Token(0); 6],
-            std::time::Instant::now(),
-        );
+        let mut reference = LockState::default();
+        let mut tokens = [Token(0); 6];
+        let began = std::time::Instant::now();
         let mut to_wake = Vec::new();
         let mut answered = VecDeque::new();
         for step in 0..60 {
@@ -116,10 +101,8 @@ pub(crate) async fn the_script_answers_and_wakes_as_the_reference_does() {
                 // The time of the reference stands still.
                 break;
             }
-            let (greatest, own) = (
-                *tokens.iter().max().unwrap(),
-                &mut tokens[request.owner.client.0 as usize],
-            );
+            let greatest = *tokens.iter().max().unwrap();
+            let own = &mut tokens[request.owner.client.0 as usize];
             if let Outcome::Granted(token) = found {
                 *own = token;
             }
@@ -176,11 +159,7 @@ fn random_request(seed: u64, step: u64, tokens: &[Token; 6]) -> Request {
         35 => Operation::Break(format!("step {step}").into()),
         _ => Operation::Inspect,
     };
-    Request {
-        name: seed.to_string().into(),
-        owner: owner(client, 0),
-        operation,
-    }
+    request(&seed.to_string(), owner(client, 0), operation)
 }
 
 /// Removes the fields that depend on the clock.
@@ -250,12 +229,8 @@ pub(crate) async fn a_waiter_without_a_subscription_keeps_its_position() {
 pub(crate) async fn a_retry_keeps_one_waiter_for_its_claim_and_wakes_none() {
     let [redis] = deploy().await;
     let (server, mut listener) = (Direct::new(&redis.url()), Listener::new(&redis, 0..2).await);
-    let retry = Operation::Release(Release {
-        is_retry: true,
-        ..Release::default()
-    });
     for serial in 0..3 {
-        for operation in [acquire(Mode::Exclusive, Waiting::Unordered), retry.clone()] {
+        for operation in [acquire(Mode::Exclusive, Waiting::Unordered), retry()] {
             server.ask(owner(0, serial), operation.clone()).await;
             server.ask(owner(1, serial), operation).await;
         }
@@ -306,12 +281,9 @@ pub(crate) async fn wakeups_resume_after_a_lost_connection() {
 pub(crate) async fn recalls_and_breaks_reach_a_holder_on_several_servers() {
     let servers = deploy::<3>().await;
     let [reader, writer] = [(); 2].map(|()| open(backend(&urls(&servers), LONG)));
-    until(async || {
-        servers
-            .iter()
-            .all(|redis| redis.query::<Vec<String>>("PUBSUB CHANNELS").len() == 2)
-    })
-    .await;
+    for redis in &servers {
+        until(async || redis.query::<Vec<String>>("PUBSUB CHANNELS").len() == 2).await;
+    }
     let lease = reader
         .acquire("job", LONG)
         .mode(Mode::ReadLease)
@@ -330,7 +302,7 @@ pub(crate) async fn an_operation_is_one_command_and_a_flushed_script_is_reloaded
     redis.run("SCRIPT FLUSH");
     redis.run("CONFIG RESETSTAT");
     for serial in 0..5 {
-        server.take(owner(1, serial)).await.unwrap().unwrap();
+        server.grant(owner(1, serial)).await;
         server.ask(owner(1, serial), release()).await;
     }
     let stats: String = redis.query("INFO commandstats");
@@ -351,30 +323,21 @@ pub(crate) async fn an_operation_is_one_command_and_a_flushed_script_is_reloaded
 pub(crate) async fn equal_requests_of_a_batch_get_whole_records_and_growing_tokens() {
     let [redis] = deploy().await;
     let server = Direct::new(&redis.url());
-    let run = async |steps: &[(&str, u64, Operation)]| {
-        let batch = Vec::from_iter(steps.iter().map(|(name, serial, operation)| Request {
-            name: (*name).into(),
-            owner: owner(1, *serial),
-            operation: operation.clone(),
-        }));
-        let results = server.0.execute_many(&batch).await;
+    let run = async |batch: &[Request]| {
+        let results = server.0.execute_many(batch).await;
         Vec::from_iter(results.into_iter().map(Result::unwrap))
     };
-    let take = |name, serial| (name, serial, acquire(Mode::Shared, Waiting::No));
+    let step = |name, serial, operation| request(name, owner(1, serial), operation);
+    let take = |name, serial| step(name, serial, acquire(Mode::Shared, Waiting::No));
     let grants = [
         take("a", 0),
         take("b", 1),
-        ("a", 0, release()),
+        step("a", 0, release()),
         take("a", 2),
         take("c", 3),
         take("c", 4),
     ];
-    let tokens = Vec::from_iter(run(&grants).await.into_iter().filter_map(
-        |outcome| match outcome {
-            Outcome::Granted(token) => Some(token),
-            _ => None,
-        },
-    ));
+    let tokens = Vec::from_iter(run(&grants).await.iter().filter_map(token_of));
     assert!(tokens[0] < tokens[2] && tokens[3] < tokens[4], "{tokens:?}");
 
     // The numbers of these lengths take 5 and 3 bytes.
@@ -382,12 +345,13 @@ pub(crate) async fn equal_requests_of_a_batch_get_whole_records_and_growing_toke
     for ttls in [[LONG, LONG], [LONG, short], [short, short], [short, LONG]] {
         let renew = |name, index: usize| {
             let (token, ttl) = (tokens[index], ttls[index - 1]);
-            (name, index as u64, Operation::Renew { token, ttl })
+            step(name, index as u64, Operation::Renew { token, ttl })
         };
         let renewed = run(&[renew("b", 1), renew("a", 2)]).await;
         assert_eq!(renewed, [1, 2].map(|index| Outcome::Granted(tokens[index])));
         for (name, ttl) in ["b", "a"].into_iter().zip(ttls) {
-            let [Outcome::Leases(leases)] = &run(&[(name, 0, Operation::Inspect)]).await[..] else {
+            let inspection = run(&[step(name, 0, Operation::Inspect)]).await;
+            let [Outcome::Leases(leases)] = &inspection[..] else {
                 unreachable!()
             };
             assert_eq!((leases.len(), &*leases[0].label), (1, "tester"));
@@ -399,15 +363,11 @@ pub(crate) async fn equal_requests_of_a_batch_get_whole_records_and_growing_toke
 pub(crate) async fn a_release_raises_the_tokens_of_a_server_without_the_lease() {
     let [redis] = deploy().await;
     let (server, used) = (Direct::new(&redis.url()), Token(1 << 52));
-    server
-        .ask(
-            owner(1, 0),
-            Operation::Release(Release {
-                used,
-                ..Release::default()
-            }),
-        )
-        .await;
+    let release = Release {
+        used,
+        ..Release::default()
+    };
+    server.ask(owner(1, 0), Operation::Release(release)).await;
     assert_eq!(server.take(owner(2, 0)).await, Ok(Some(Token(used.0 + 1))));
 }
 
@@ -415,33 +375,22 @@ pub(crate) async fn format_1_is_read_and_a_clock_step_does_not_prolong_a_lease()
     let [redis] = deploy().await;
     // A lease of 100 ms that ends in the year 2109.
     let golden = b"synod-lock/1 \xa51-1-0\xa7holding\xa17\xa9exclusive\xa3old\0\0\xcf\0\0\x04\0\0\0\0\0\x64\xc2";
-    redis::cmd("SET")
-        .arg("synod:lock:job")
-        .arg(&golden[..])
-        .exec(&mut redis::Client::open(redis.url()).unwrap())
-        .unwrap();
+    redis.run_with("SET synod:lock:job", golden);
     let locks = open(backend(&redis.url(), LONG));
     let lease = locks.status("job").await.unwrap().remove(0);
-    assert_eq!(
-        (lease.owner, &*lease.label, lease.mode),
-        (owner(1, 0), "old", Mode::Exclusive)
-    );
-    assert_eq!(
-        (lease.state, lease.remaining),
-        (LeaseState::Holding(Token(7)), Duration::from_millis(100))
-    );
+    assert_eq!(lease.owner, owner(1, 0));
+    assert_eq!(&*lease.label, "old");
+    assert_eq!(lease.mode, Mode::Exclusive);
+    assert_eq!(lease.state, LeaseState::Holding(Token(7)));
+    assert_eq!(lease.remaining, Duration::from_millis(100));
     drop(locks.acquire("job", LONG).await.unwrap());
 }
 
 pub(crate) async fn names_are_paged_within_their_prefix() {
     let redis = Redis::start().await;
     let settings = LockSettings::default().prefix("[a]*").without_quarantine();
-    let locks = open(
-        RedisLocks::from_url(&redis.url())
-            .unwrap()
-            .with(settings)
-            .unwrap(),
-    );
+    let backend = RedisLocks::from_url(&redis.url()).unwrap();
+    let locks = open(backend.with(settings).unwrap());
     redis.run(&format!(
         "MSET {}",
         String::from_iter((0..10_000).map(|n| format!("aaaalock:{n} x ")))
@@ -463,11 +412,7 @@ struct Listener(PubSubStream);
 
 impl Listener {
     async fn new(redis: &Redis, clients: impl Iterator<Item = u64>) -> Self {
-        let mut subscriber = redis::Client::open(redis.url())
-            .unwrap()
-            .get_async_pubsub()
-            .await
-            .unwrap();
+        let mut subscriber = redis.client().get_async_pubsub().await.unwrap();
         for channel in clients.map(channel).chain(["end".into()]) {
             subscriber.subscribe(channel).await.unwrap();
         }
@@ -478,15 +423,8 @@ impl Listener {
     async fn drain(&mut self, redis: &Redis) -> Vec<Owner> {
         redis.run("PUBLISH end end");
         let mut woken = Vec::new();
-        while let Ok(owner) = self
-            .0
-            .next()
-            .await
-            .unwrap()
-            .get_payload::<String>()
-            .unwrap()
-            .parse()
-        {
+        let text = |message: redis::Msg| message.get_payload::<String>().unwrap();
+        while let Ok(owner) = text(self.0.next().await.unwrap()).parse() {
             woken.push(owner);
         }
         woken

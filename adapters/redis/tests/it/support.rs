@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -11,7 +12,8 @@ use synod_lock::protocol::{
     ClaimId, ClientId, Operation, Outcome, Owner, Release, Request, Terms, Waiting,
 };
 use synod_lock::{BestEffort, Config, Locks, Mode, ServerError, Token, TokioClock};
-use synod_redis::{LockSettings, RedLock};
+use synod_redis::driver::Reconnecting;
+use synod_redis::{CommandError, Connection, LockSettings, RedLock};
 pub(crate) use synod_testkit::trials::until;
 
 use crate::process::Redis;
@@ -22,11 +24,19 @@ pub(crate) const LONG: Duration = Duration::from_secs(600);
 /// Starts a new deployment.
 pub(crate) async fn deploy<const N: usize>() -> [Redis; N] {
     let servers = join_all((0..N).map(|_| Redis::start())).await;
-    backend(&urls(&servers), LONG)
-        .end_quarantine(TokioClock::new())
-        .await
-        .unwrap();
+    end_quarantine(&urls(&servers)).await;
     servers.try_into().ok().unwrap()
+}
+
+pub(crate) async fn end_quarantine(urls: &str) {
+    let locks = backend(urls, LONG);
+    locks.end_quarantine(TokioClock::new()).await.unwrap();
+}
+
+/// Returns the blocks of the README that have this language.
+pub(crate) fn blocks(language: &str) -> Vec<&'static str> {
+    let parts = include_str!("../../README.md").split("```");
+    Vec::from_iter(parts.filter_map(|block| block.strip_prefix(language)))
 }
 
 pub(crate) fn urls(servers: &[Redis]) -> String {
@@ -70,10 +80,22 @@ pub(crate) fn owner(client: u64, serial: u64) -> Owner {
     }
 }
 
+pub(crate) fn request(name: &str, owner: Owner, operation: Operation) -> Request {
+    Request {
+        name: name.into(),
+        owner,
+        operation,
+    }
+}
+
 pub(crate) fn acquire(mode: Mode, waiting: Waiting) -> Operation {
+    acquire_for(mode, waiting, LONG)
+}
+
+pub(crate) fn acquire_for(mode: Mode, waiting: Waiting, ttl: Duration) -> Operation {
     Operation::Acquire(Terms {
         mode,
-        ttl: LONG,
+        ttl,
         label: "tester".into(),
         waiting,
     })
@@ -83,37 +105,92 @@ pub(crate) fn release() -> Operation {
     Operation::Release(Release::default())
 }
 
+pub(crate) const fn token_of(outcome: &Outcome) -> Option<Token> {
+    match outcome {
+        Outcome::Granted(token) => Some(*token),
+        _ => None,
+    }
+}
+
 pub(crate) struct Direct(pub(crate) Arc<dyn LockServer>);
 
 impl Direct {
     pub(crate) fn new(url: &str) -> Self {
+        Self::of(backend(url, LONG))
+    }
+
+    pub(crate) fn of(backend: impl Backend) -> Self {
         let clock: Arc<dyn Clock> = Arc::new(TokioClock::new());
-        Self(backend(url, LONG).into_servers(&clock).remove(0))
+        Self(backend.into_servers(&clock).remove(0))
     }
 
     pub(crate) async fn ask(&self, owner: Owner, operation: Operation) -> Outcome {
-        self.0
-            .execute(&Request {
-                name: "job".into(),
-                owner,
-                operation,
-            })
-            .await
-            .unwrap()
+        let request = request("job", owner, operation);
+        self.0.execute(&request).await.unwrap()
     }
 
     /// Returns `None` if the lock is held.
     pub(crate) async fn take(&self, owner: Owner) -> Result<Option<Token>, ServerError> {
-        let request = Request {
-            name: "job".into(),
-            owner,
-            operation: acquire(Mode::Exclusive, Waiting::No),
-        };
-        let outcome = self.0.execute(&request).await?;
-        Ok(if let Outcome::Granted(token) = outcome {
-            Some(token)
-        } else {
-            None
-        })
+        let request = request("job", owner, acquire(Mode::Exclusive, Waiting::No));
+        Ok(token_of(&self.0.execute(&request).await?))
+    }
+
+    /// Takes the lock, which must be free.
+    pub(crate) async fn grant(&self, owner: Owner) -> Token {
+        self.take(owner).await.unwrap().expect("the lock is free")
+    }
+
+    /// Renews the lease of the first owner, which must keep its token.
+    pub(crate) async fn renew(&self, token: Token, ttl: Duration) {
+        let outcome = self.ask(owner(1, 0), Operation::Renew { token, ttl }).await;
+        assert_eq!(outcome, Outcome::Granted(token));
+    }
+}
+
+/// A connection whose filter changes or refuses each command.
+pub(crate) struct Filtered<F> {
+    connection: Reconnecting,
+    filter: F,
+    pub(crate) loses_next_reply: AtomicBool,
+}
+
+impl<F: Fn(&mut Vec<String>) -> Result<(), CommandError>> Filtered<F> {
+    pub(crate) fn new(redis: &Redis, filter: F) -> Self {
+        Self {
+            connection: Reconnecting::new(redis.client()),
+            filter,
+            loses_next_reply: AtomicBool::new(false),
+        }
+    }
+}
+
+#[async_trait::async_trait]
+impl<F> Connection for Filtered<F>
+where
+    F: Fn(&mut Vec<String>) -> Result<(), CommandError> + Send + Sync + 'static,
+{
+    fn address(&self) -> &str {
+        self.connection.address()
+    }
+
+    async fn command(&self, words: &[&str]) -> Result<Vec<u8>, CommandError> {
+        let mut words = words.iter().map(ToString::to_string).collect();
+        (self.filter)(&mut words)?;
+
+        let words = Vec::from_iter(words.iter().map(String::as_str));
+        let reply = self.connection.command(&words).await?;
+        if self.loses_next_reply.swap(false, Ordering::Relaxed) {
+            return Err(CommandError::NoReply("connection reset".into()));
+        }
+        Ok(reply)
+    }
+}
+
+/// Returns the script of a command. Refuses a hash, so that the client sends the source.
+pub(crate) fn script(words: &mut [String]) -> Result<Option<&mut String>, CommandError> {
+    match &*words[0] {
+        "EVALSHA" => Err(CommandError::Refused("NOSCRIPT".into())),
+        "EVAL" => Ok(Some(&mut words[1])),
+        _ => Ok(None),
     }
 }

@@ -5,20 +5,15 @@ use std::time::Duration;
 
 use futures::future::{FutureExt as _, LocalBoxFuture};
 use synod_lock::{BestEffort, Error, Fence, Held, HighWater, TokioClock};
-use synod_redis::driver::Reconnecting;
-use synod_redis::{CommandError, Connection, LockSettings, RedLock};
+use synod_redis::{CommandError, LockSettings, RedLock};
 
 use crate::process::Redis;
-use crate::support::{LONG, backend, deploy, patient, until};
+use crate::support::{Filtered, LONG, blocks, deploy, end_quarantine, patient, until};
 
 pub(crate) async fn the_schedules_of_the_readme_happen() {
-    let blocks = Vec::from_iter(
-        include_str!("../../README.md")
-            .split("```")
-            .filter_map(|block| block.strip_prefix("transcript")),
-    );
-    assert_eq!(blocks.len(), 5);
-    for block in blocks {
+    let transcripts = blocks("transcript");
+    assert_eq!(transcripts.len(), 5);
+    for block in transcripts {
         replay(block.trim()).await;
     }
 }
@@ -34,12 +29,8 @@ async fn replay(transcript: &str) {
                 } else {
                     LONG
                 };
-                holders.insert(
-                    who,
-                    Holder::acquire(&servers, reached, ttl, LONG)
-                        .await
-                        .expect(line),
-                );
+                let holder = Holder::acquire(&servers, reached, ttl, LONG).await;
+                holders.insert(who, holder.expect(line));
             }
             [_, "fails", "on", ref reached @ ..] => assert!(
                 Holder::acquire(&servers, reached, LONG, Duration::from_millis(300))
@@ -54,23 +45,18 @@ async fn replay(transcript: &str) {
                     .await
                     .unwrap();
             }
-            [who, "writes:", expected] => assert_eq!(
-                resource
-                    .admit(&holders[who].fence)
-                    .map_or("refused", |()| "accepted"),
-                expected,
-                "{transcript}"
-            ),
+            [who, "writes:", expected] => {
+                let write = resource.admit(&holders[who].fence);
+                let result = write.map_or("refused", |()| "accepted");
+                assert_eq!(result, expected, "{transcript}");
+            }
             [one, "and", other, "both", ..] => assert!(
                 holders[one].holds() && holders[other].holds(),
                 "{transcript}"
             ),
             ["server", number, ref fault @ ..] => {
-                inject(
-                    &mut servers[number.parse::<usize>().unwrap() - 1],
-                    &fault.join(" "),
-                )
-                .await
+                let server = &mut servers[number.parse::<usize>().unwrap() - 1];
+                inject(server, &fault.join(" ")).await;
             }
             _ => panic!("unknown step: {line}"),
         }
@@ -81,10 +67,7 @@ async fn inject(redis: &mut Redis, fault: &str) {
     match fault {
         "expires the lease early" => redis.run("PEXPIRE synod:lock:job 0"),
         "restarts without its data" => redis.restart().await,
-        "is taken out of quarantine" => backend(&redis.url(), LONG)
-            .end_quarantine(TokioClock::new())
-            .await
-            .unwrap(),
+        "is taken out of quarantine" => end_quarantine(&redis.url()).await,
         "is an hour ahead" => {
             let (seconds, _): (u64, u64) = redis.query("TIME");
             redis.run(&format!(
@@ -110,13 +93,11 @@ impl Holder {
         ttl: Duration,
         wait: Duration,
     ) -> Result<Self, Error> {
-        let links = servers
-            .iter()
-            .zip(1..)
-            .map(|(redis, number): (_, u8)| Link {
-                connection: Reconnecting::new(redis::Client::open(redis.url()).unwrap()),
-                is_up: reached.contains(&&*number.to_string()),
-            });
+        let links = (1_u8..).zip(servers).map(|(number, redis)| {
+            let is_up = reached.contains(&&*number.to_string());
+            let cut = || CommandError::NotSent("the link is cut".into());
+            Filtered::new(redis, move |_| if is_up { Ok(()) } else { Err(cut()) })
+        });
         let backend = RedLock::new(links)
             .unwrap()
             .with(LockSettings::default().max_ttl(LONG))
@@ -130,11 +111,8 @@ impl Holder {
                 renewals,
             }),
             Err(error) => {
-                drive(
-                    &mut renewals,
-                    until(async || locks.status("job").await.unwrap().is_empty()),
-                )
-                .await;
+                let released = until(async || locks.status("job").await.unwrap().is_empty());
+                drive(&mut renewals, released).await;
                 Err(error)
             }
         }
@@ -154,24 +132,5 @@ async fn drive<T>(
     tokio::select! {
         () = renewals => unreachable!("the client is in use"),
         output = step => output,
-    }
-}
-
-struct Link {
-    connection: Reconnecting,
-    is_up: bool,
-}
-
-#[async_trait::async_trait]
-impl Connection for Link {
-    fn address(&self) -> &str {
-        self.connection.address()
-    }
-
-    async fn command(&self, words: &[&str]) -> Result<Vec<u8>, CommandError> {
-        if !self.is_up {
-            return Err(CommandError::NotSent("the link is cut".into()));
-        }
-        self.connection.command(words).await
     }
 }

@@ -8,13 +8,14 @@ use synod_cache::{
     Cache, Changes, Clock, Leased, LoadError, Polling, Status, TokioClock, Version, Versioned,
     WriteError,
 };
+use synod_core::machine::Rng;
 use synod_lock::backend::{Backend, LockServer};
 use synod_lock::protocol::{ClientId, Outcome, Owner, Request};
 use synod_lock::{Fence, HighWater, Linearizable, MemoryLocks, ServerError};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-use crate::support::{Random, ms};
+use crate::support::ms;
 
 pub(crate) const KEYS: usize = 4;
 pub(crate) const LEASE: Duration = ms(300);
@@ -56,7 +57,7 @@ pub(crate) struct Path {
     /// Whether the lock server and the log are out of reach. Loaders still reach the source, so that reads have values to check.
     pub(crate) is_cut: bool,
     pub(crate) max_delay: u64,
-    random: Random,
+    random: Rng,
 }
 
 #[derive(Clone)]
@@ -70,7 +71,7 @@ impl Link {
     /// Returns links to one source, without delays.
     pub(crate) fn cluster<const N: usize>(seed: u64) -> [Self; N] {
         let (source, locks) = (Arc::default(), MemoryLocks::new(TokioClock::new()));
-        let mut random = Random(seed);
+        let mut random = Rng::new(seed);
         [(); N].map(|()| Self {
             source: Arc::clone(&source),
             locks: locks.clone(),
@@ -104,7 +105,7 @@ impl Link {
         self.delay().await;
         let value = self.source().values[key as usize];
         // Some loads outlast a write and the next lease.
-        let is_slow = self.path().random.one_in(15);
+        let is_slow = self.path().random.below(15) == 0;
         for _ in 0..if is_slow { 12 } else { 1 } {
             self.delay().await;
         }

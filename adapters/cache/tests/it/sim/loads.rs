@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use futures::FutureExt as _;
 use synod_cache::planted::Bug;
 use synod_cache::{Cache, Clock as _, Found, Instant, LoadError, TokioClock};
+use synod_core::machine::Rng;
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{sleep, timeout};
 
-use super::{Report, campaign, simulate};
-use crate::support::{Random, assert_found, crash, ms};
+use super::{Report, campaign};
+use crate::support::{assert_found, crash, ms};
 
 const KEYS: usize = 3;
 const TIMEOUT: u64 = 40;
@@ -49,13 +50,13 @@ struct Loading(Arc<World>, usize, u64);
 impl Drop for Loading {
     fn drop(&mut self) {
         let (world, key) = (Arc::clone(&self.0), self.1);
-        let (mut state, now) = (self.0.keys[key].lock().unwrap(), world.clock.now());
+        let (mut state, now) = (self.0.key(key), world.clock.now());
         state.loaders.remove(&self.2);
         state.events += 1;
         let events = state.events;
         spawn_local(async move {
             sleep(ms(1)).await;
-            let state = world.keys[key].lock().unwrap();
+            let state = world.key(key);
             let is_idle = state.events == events && state.loaders.is_empty();
             let waits = state.calls.values().any(|began| *began < now);
             world.check(
@@ -67,6 +68,10 @@ impl Drop for Loading {
 }
 
 impl World {
+    fn key(&self, key: usize) -> MutexGuard<'_, Key> {
+        self.keys[key].lock().unwrap()
+    }
+
     fn check(&self, holds: bool, invariant: &str) {
         self.report
             .lock()
@@ -84,11 +89,11 @@ impl World {
         self: Arc<Self>,
         key: usize,
         call: u64,
-        mut random: Random,
+        mut random: Rng,
     ) -> impl Future<Output = Result<Value, Instant>> {
         let began = self.clock.now();
         {
-            let mut state = self.keys[key].lock().unwrap();
+            let mut state = self.key(key);
             let may_overlap =
                 |(at, is_revoked): &(Instant, bool)| *is_revoked || began >= *at + ms(TIMEOUT);
             self.check(
@@ -102,7 +107,7 @@ impl World {
         async move {
             let _loading = loading;
             sleep(ms(random.below(4))).await;
-            let version = self.keys[key].lock().unwrap().version;
+            let version = self.key(key).version;
             sleep(ms(random.below(30))).await;
             match random.below(10) {
                 0 => Err(self.clock.now()),
@@ -113,8 +118,8 @@ impl World {
         }
     }
 
-    async fn read(self: &Arc<Self>, key: usize, random: &mut Random) {
-        let (began, least) = (self.clock.now(), self.keys[key].lock().unwrap().invalidated);
+    async fn read(self: &Arc<Self>, key: usize, random: &mut Rng) {
+        let (began, least) = (self.clock.now(), self.key(key).invalidated);
         let parts = |found: Found<Value>| (found.value, found.is_stale);
         let check = |(value, is_stale): (Value, bool)| {
             self.check(
@@ -129,7 +134,7 @@ impl World {
             );
             self.count(if is_stale { "stale" } else { "fresh" });
         };
-        if random.one_in(3) {
+        if random.below(3) == 0 {
             return self
                 .cache
                 .lookup(&key)
@@ -137,8 +142,8 @@ impl World {
                 .map(parts)
                 .for_each(check);
         }
-        let (call, fate) = (random.below(u64::MAX), random.fork());
-        let spawns = random.one_in(3);
+        let (call, fate) = (random.next_u64(), random.fork());
+        let spawns = random.below(3) == 0;
         let loader = |key| Arc::clone(self).load(key, call, fate);
         let read = async {
             if !spawns {
@@ -152,19 +157,19 @@ impl World {
             value.map(|value| (value, has_entry))
         };
         let mut read = Box::pin(AssertUnwindSafe(read).catch_unwind());
-        if random.one_in(20) {
+        if random.below(20) == 0 {
             if (&mut read).now_or_never().is_none() {
                 self.count("no longer polled");
                 sleep(ms(3 * TIMEOUT)).await;
             }
             return;
         }
-        let patience = if random.one_in(5) {
+        let patience = if random.below(5) == 0 {
             random.below(20)
         } else {
             10 * TIMEOUT
         };
-        self.keys[key].lock().unwrap().calls.insert(call, began);
+        self.key(key).calls.insert(call, began);
         match timeout(ms(patience), read).await {
             Ok(Ok(Ok(found))) => check(found),
             Ok(Ok(Err(LoadError::Failed(at)))) => {
@@ -183,17 +188,17 @@ impl World {
             }
             Err(_) => self.count("cancelled"),
         }
-        self.keys[key].lock().unwrap().calls.remove(&call);
+        self.key(key).calls.remove(&call);
         self.check(
             self.clock.now() <= began + ms(2 * TIMEOUT),
             "end: a call has outlasted two time-outs",
         );
     }
 
-    async fn write(&self, key: usize, random: &mut Random) {
-        self.keys[key].lock().unwrap().version += 1;
+    async fn write(&self, key: usize, random: &mut Rng) {
+        self.key(key).version += 1;
         sleep(ms(random.below(5))).await;
-        let (version, began) = (self.keys[key].lock().unwrap().version, self.clock.now());
+        let (version, began) = (self.key(key).version, self.clock.now());
         let mut revoked = key..key + 1;
         match random.below(8) {
             0 | 1 => self.cache.insert(key, Value { version, began }).unwrap(),
@@ -208,19 +213,18 @@ impl World {
             4 => self.cache.invalidate_keys(|of| *of == key),
             _ => self.cache.invalidate(&key),
         }
-        self.keys[key].lock().unwrap().invalidated = version;
-        for key in &self.keys[revoked] {
-            key.lock()
-                .unwrap()
-                .loaders
-                .values_mut()
-                .for_each(|loader| loader.1 = true);
+        self.key(key).invalidated = version;
+        for key in revoked {
+            for (_, is_revoked) in self.key(key).loaders.values_mut() {
+                *is_revoked = true;
+            }
         }
     }
 }
 
-async fn scenario(seed: u64) -> Report {
-    let (mut random, clock) = (Random(seed), TokioClock::new());
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn run(seed: u64) -> Report {
+    let (mut random, clock) = (Rng::new(seed), TokioClock::new());
     let capacity = 2 + random.below(3);
     let mut builder = Cache::builder(capacity)
         .seed(seed)
@@ -229,7 +233,7 @@ async fn scenario(seed: u64) -> Report {
     builder = builder
         .max_loads(2 + random.below(8) as usize)
         .jitter_percent(10 * random.below(2) as u8);
-    if !random.one_in(3) {
+    if random.below(3) > 0 {
         builder = builder.refresh_after(ms(20));
     }
     let (cache, (keys, report)) = (builder.build(clock).unwrap(), Default::default());
@@ -263,10 +267,6 @@ async fn scenario(seed: u64) -> Report {
     report.count("evicted", stats.evictions);
     report.count("expired", stats.expirations);
     report
-}
-
-fn run(seed: u64) -> Report {
-    simulate(scenario(seed))
 }
 
 #[test]

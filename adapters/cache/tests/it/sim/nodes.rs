@@ -5,11 +5,12 @@ use std::cell::RefCell;
 use futures::future::{join_all, join3};
 use synod_cache::planted::Bug;
 use synod_cache::{Clock as _, Instant, TokioClock, Version};
+use synod_core::machine::Rng;
 use tokio::time::{sleep, timeout};
 
 use super::cluster::{Form, KEYS, LEASE, Link, Node};
-use super::{Report, campaign, simulate};
-use crate::support::{Random, assert_found, ms};
+use super::{Report, campaign};
+use crate::support::{assert_found, ms};
 
 const END: Instant = Instant::from_millis(4000);
 
@@ -69,22 +70,22 @@ impl World {
         }
     }
 
-    async fn reader(&self, node: usize, mut random: Random) {
+    async fn reader(&self, node: usize, mut random: Rng) {
         while self.clock.now() < END {
             sleep(ms(random.below(40))).await;
             let last_write = *self.last_write.borrow();
-            match last_write.filter(|_| random.one_in(4)) {
+            match last_write.filter(|_| random.below(4) == 0) {
                 Some((key, value, version)) => self.read(node, key, Some((value, version))).await,
                 None => self.read(node, random.below(KEYS as u64), None).await,
             }
         }
     }
 
-    async fn writer(&self, mut random: Random) {
+    async fn writer(&self, mut random: Rng) {
         while self.clock.now() < END {
             sleep(ms(random.below(300))).await;
             let (node, key) = (random.below(3) as usize, random.below(KEYS as u64));
-            let is_dropped = random.one_in(4);
+            let is_dropped = random.below(4) == 0;
             let (latency, patience) = if is_dropped {
                 (random.below(400), random.below(100))
             } else {
@@ -102,7 +103,7 @@ impl World {
         }
     }
 
-    async fn faults(&self, mut random: Random) {
+    async fn faults(&self, mut random: Rng) {
         while self.clock.now() < END {
             sleep(ms(random.below(250))).await;
             let node = random.below(3) as usize;
@@ -136,8 +137,9 @@ impl World {
     }
 }
 
-async fn scenario(form: Form, seed: u64) -> Report {
-    let (mut random, links) = (Random(seed), Link::cluster(seed));
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn run(form: Form, seed: u64) -> Report {
+    let (mut random, links) = (Rng::new(seed), Link::cluster(seed));
     for link in &links {
         link.path().max_delay = [2, 20, 70][random.below(3) as usize];
     }
@@ -171,10 +173,6 @@ async fn scenario(form: Form, seed: u64) -> Report {
         report.count("hits", hits);
     }
     world.report.take()
-}
-
-fn run(form: Form, seed: u64) -> Report {
-    simulate(scenario(form, seed))
 }
 
 #[test]

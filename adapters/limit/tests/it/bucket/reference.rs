@@ -34,33 +34,31 @@ impl Reference {
         self.bug == Some(bug)
     }
 
+    /// Returns `right`, unless `bug` is planted.
+    fn if_planted<T>(&self, bug: Bug, wrong: T, right: T) -> T {
+        match self.has(bug) {
+            true => wrong,
+            false => right,
+        }
+    }
+
     /// Returns the usage at `time`, in units multiplied by the period, or `None` if a reservation has closed that time.
     fn used(&self, bandwidth: &Bandwidth, time: i128) -> Option<i128> {
-        let (count, period) = (
-            i128::from(bandwidth.count()),
-            bandwidth.period().as_nanos() as i128,
-        );
+        let count = i128::from(bandwidth.count());
+        let period = bandwidth.period().as_nanos() as i128;
         match bandwidth.algorithm() {
             Algorithm::TokenBucket | Algorithm::LeakyQueue => {
                 let (mut level, mut last) = (0, 0);
                 for &(at, units) in &self.events {
                     (level, last) = (level - (at - last) * count, at);
-                    let kept = if self.has(Bug::DropsFractions) {
-                        0
-                    } else {
-                        1 - count
-                    };
+                    let kept = self.if_planted(Bug::DropsFractions, 0, 1 - count);
                     if units > 0 && level < kept && !self.has(Bug::RefillsBeyondTheBurst) {
                         level = 0;
                     }
                     level += units * period;
                 }
                 let level = level - (time - last) * count;
-                Some(if self.has(Bug::RefillsBeyondTheBurst) {
-                    level
-                } else {
-                    level.max(0)
-                })
+                Some(self.if_planted(Bug::RefillsBeyondTheBurst, level, level.max(0)))
             }
             Algorithm::FixedWindow | Algorithm::SlidingWindow => {
                 let (mut windows, mut open) = (std::collections::BTreeMap::<i128, i128>::new(), 0);
@@ -110,45 +108,33 @@ impl Reference {
     }
 
     fn delay(&self, units: u32) -> i128 {
-        let bandwidths = &self.quota.bandwidths()[..if self.has(Bug::ChecksOnlyTheFirstBandwidth) {
-            1
-        } else {
-            self.quota.bandwidths().len()
-        }];
+        let all = self.quota.bandwidths();
+        let bandwidths = self.if_planted(Bug::ChecksOnlyTheFirstBandwidth, &all[..1], all);
+        let all_fit = |time| bandwidths.iter().all(|one| self.fits(one, time, units));
         let (mut low, mut high) = (0, 1 << 28);
         while low < high {
             let delay = (low + high) / 2;
-            (low, high) = if bandwidths
-                .iter()
-                .all(|one| self.fits(one, self.now + delay, units))
-            {
-                (low, delay)
-            } else {
-                (delay + 1, high)
-            };
+            match all_fit(self.now + delay) {
+                true => high = delay,
+                false => low = delay + 1,
+            }
         }
         low
     }
 
     /// Returns the delay and the remaining units, or the wait.
     fn apply(&mut self, now: i128, operation: Operation) -> Result<(i128, i128), i128> {
-        self.now = if self.has(Bug::FollowsTheClockBack) {
-            now
-        } else {
-            self.now.max(now)
-        };
+        self.now = self.if_planted(Bug::FollowsTheClockBack, now, self.now.max(now));
         let (units, within) = match operation {
             Operation::Take(units) | Operation::Peek(units) | Operation::GiveBack(units) => {
                 (units, 0)
             }
             Operation::Reserve { units, within } => (units, within.as_nanos()),
         };
-        let queues = self
-            .quota
-            .bandwidths()
-            .iter()
-            .filter(|one| one.algorithm() == Algorithm::LeakyQueue);
-        let within = queues
+        let bandwidths = self.quota.bandwidths().iter();
+        let within = bandwidths
+            .clone()
+            .filter(|one| one.algorithm() == Algorithm::LeakyQueue)
             .map(|one| {
                 (u128::from(one.burst() - units) * one.period().as_nanos())
                     .div_ceil(one.count().into())
@@ -160,12 +146,7 @@ impl Reference {
         } else {
             self.delay(units)
         };
-        let at = self.now
-            + if self.has(Bug::RecordsReservationsAtOnce) {
-                0
-            } else {
-                delay
-            };
+        let at = self.now + self.if_planted(Bug::RecordsReservationsAtOnce, 0, delay);
         match operation {
             Operation::GiveBack(_) if self.has(Bug::GivesNothingBack) => {}
             Operation::GiveBack(_) => self.events.push((at, -i128::from(units))),
@@ -185,21 +166,16 @@ impl Reference {
                 (i128::from(one.burst()) * period - used).max(0) / period
             })
         };
-        Ok((
-            delay,
-            self.quota.bandwidths().iter().map(remaining).min().unwrap(),
-        ))
+        Ok((delay, bandwidths.map(remaining).min().unwrap()))
     }
 }
 
 fn compare(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     let mut rng = Rng::new(seed);
     let bandwidths = (1..=1 + seed / 5 % 2).map(|n| {
-        let (count, burst, period) = (
-            rng.within(3, 7) as u32,
-            rng.within(3, 7) as u32,
-            Duration::from_millis(n),
-        );
+        let count = rng.within(3, 7) as u32;
+        let burst = rng.within(3, 7) as u32;
+        let period = Duration::from_millis(n);
         match if n == 1 { seed % 5 } else { rng.below(5) } {
             0 => Quota::token_bucket(count, period).burst(burst),
             1 => Quota::leaky_queue(count, period, burst),
@@ -209,28 +185,18 @@ fn compare(seed: u64, bug: Option<Bug>) -> Result<(), String> {
         }
     });
     let quota = bandwidths.reduce(Quota::and).unwrap();
-    let (mut real, mut reference) = (
-        Bucket::new(quota),
-        Reference {
-            quota,
-            bug,
-            now: 0,
-            events: Vec::new(),
-        },
-    );
+    let mut real = Bucket::new(quota);
+    let mut reference = Reference {
+        quota,
+        bug,
+        now: 0,
+        events: Vec::new(),
+    };
     let (mut now, mut wait) = (1_000_000_000, 0);
     for step in 0..40 {
-        now += [
-            0,
-            0,
-            1,
-            wait,
-            wait,
-            wait - 1,
-            125_000,
-            rng.below(1_500_000) as i128,
-            -100_000,
-        ][rng.below(9) as usize];
+        let any = rng.below(1_500_000) as i128;
+        let steps = [0, 0, 1, wait, wait, wait - 1, 125_000, any, -100_000];
+        now += rng.pick(&steps).unwrap();
         let units = rng.within(1, 3) as u32;
         let operation = match rng.below(10) {
             0 => Operation::Peek(units),

@@ -61,10 +61,8 @@ impl Reference {
     }
 
     fn settle(&mut self) {
-        let (waits_end, permits_expire) = (
-            !self.has(Bug::WaitNeverEnds),
-            !self.has(Bug::PermitsNeverExpire),
-        );
+        let waits_end = !self.has(Bug::WaitNeverEnds);
+        let permits_expire = !self.has(Bug::PermitsNeverExpire);
         for caller in &mut self.callers {
             match *caller {
                 Model::Waiting { since } if waits_end && self.now - since >= self.max_wait => {

@@ -13,15 +13,8 @@ use crate::support::{Stock, assert_debug};
 
 /// Texts that a collation or a truncation would merge.
 fn look_alikes() -> [String; 6] {
-    let long = |last| "x".repeat(511) + last;
-    [
-        "a".into(),
-        "A".into(),
-        "á".into(),
-        "a ".into(),
-        long("1"),
-        long("2"),
-    ]
+    let [first, second] = ["1", "2"].map(|last| "x".repeat(511) + last);
+    ["a", "A", "á", "a ", &first, &second].map(String::from)
 }
 
 pub(crate) async fn an_inbox_records_each_id_once(stock: &mut Stock) {

@@ -4,6 +4,7 @@ use futures::future::try_join_all;
 use mysql_async::prelude::Queryable as _;
 use synod_commit::outbox::Verdict;
 use synod_mysql::outbox::{Outbox, OutboxStore as _};
+use synod_testkit::texts::assert_fails;
 
 use super::{DEFAULTS, LONG, Tables, bulk, failed, request};
 use crate::support::{Stock, assert_debug};
@@ -111,12 +112,7 @@ pub(crate) async fn mistakes_name_their_remedy(stock: &mut Stock) {
     let Tables { pool, store, .. } = &Tables::open(&stock.server.url(), DEFAULTS);
     assert_debug(store.status().await, "Err(Unusable", "run `create`");
     let foreign = Outbox::new("account").unwrap().create(pool.clone()).await;
-    assert!(
-        foreign
-            .unwrap_err()
-            .to_string()
-            .contains("choose another name")
-    );
+    assert_fails(foreign, "choose another name");
 }
 
 pub(crate) async fn tables_can_be_created_again_and_restored(stock: &mut Stock) {

@@ -10,11 +10,11 @@ use synod_postgres::outbox::{
     AfterDeadLetter, Arrival, Inbox, Outbox, OutboxStore as _, Resolution, SendError,
 };
 use synod_postgres::saga::Barrier;
-use synod_postgres::{Connector, Database as _, TestServer};
+use synod_postgres::{Database as _, TestServer};
 use synod_testkit::capture::Capture;
 use tokio::join;
 use tokio::sync::oneshot;
-use tokio_postgres::{Client, NoTls};
+use tokio_postgres::Client;
 
 use super::support::*;
 
@@ -68,7 +68,7 @@ pub(crate) async fn c7_an_inbox_row_commits_with_its_effect(server: &mut TestSer
         assert_eq!(inbox.record(&tx, id).await, Ok(Arrival::First));
         let (arrival, ()) = join!(record(&mut other, &inbox, id), async {
             until_a_session_waits(server).await;
-            tx.batch_execute(end).await.unwrap();
+            tx.client().run(end).await;
         });
         assert_eq!(arrival, second);
     }
@@ -77,7 +77,7 @@ pub(crate) async fn c7_an_inbox_row_commits_with_its_effect(server: &mut TestSer
 
     let age = "UPDATE synod_inbox SET received_at = now() - interval '2h' WHERE id = '2';
         INSERT INTO synod_inbox SELECT 'billing', 'old ' || n, now() - interval '2h' FROM generate_series(1, 5000) AS n";
-    db.batch_execute(age).await.unwrap();
+    db.run(age).await;
     assert_eq!(inbox.forget_older_than(&db, Duration::MAX).await, Ok(0));
     assert_eq!(inbox.forget_older_than(&db, LONG).await, Ok(5001));
     assert_eq!(record(&mut db, &inbox, "1").await, Arrival::Duplicate);
@@ -109,7 +109,7 @@ pub(crate) async fn a_locked_key_has_the_order_of_the_commits(server: &mut TestS
 
 pub(crate) async fn one_commit_at_a_time_notifies(server: &mut TestServer) {
     let ((mut db, _), mut other) = (install(server).await, connect(server).await);
-    let listener = Connector::new(config(server), NoTls).timeout(LONG);
+    let listener = connector(server);
     let mut topics = listener.listen("synod_outbox").unwrap();
     listener.fetch("SELECT ''::bytea", &[]).await.unwrap();
 
@@ -155,7 +155,7 @@ pub(crate) async fn sqlx_produces_relays_and_consumes(server: &mut TestServer) {
     let outside = outbox
         .add(&mut *pool.acquire().await.unwrap(), "a", "")
         .await;
-    assert_says(outside.unwrap_err(), "not in a transaction");
+    assert_fails(outside, "not in a transaction");
 
     let produce = async |outbox: Outbox, pool: sqlx::PgPool| {
         let mut tx = pool.begin().await.unwrap();
@@ -199,7 +199,7 @@ pub(crate) async fn a_serializable_default_gives_relays_no_predicate_locks(
     let (mut db, _) = install(server).await;
     let producer = connect(server).await;
     let begin = "BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT 1";
-    producer.batch_execute(begin).await.unwrap();
+    producer.run(begin).await;
     let level = [("default_transaction_isolation", "serializable")];
     let options = server.url().parse::<sqlx::postgres::PgConnectOptions>();
     let pool = sqlx::PgPool::connect_with(options.unwrap().options(level));
@@ -220,14 +220,14 @@ pub(crate) async fn a_serializable_default_gives_relays_no_predicate_locks(
 
 pub(crate) async fn a_repeated_step_of_a_saga_adds_its_message_once(server: &mut TestServer) {
     let ((mut db, store), barrier) = (install(server).await, Barrier::default());
-    db.batch_execute(&barrier.schema()).await.unwrap();
+    db.run(&barrier.schema()).await;
     for end in ["ROLLBACK", "COMMIT", "COMMIT"] {
         let tx = db.transaction().await.unwrap();
         let entry = barrier.enter(&tx, "order/1/reserve", Phase::Action).await;
         if entry.unwrap().verdict == barrier::Verdict::Run {
             Outbox::default().add(&tx, "1", end).await.unwrap();
         }
-        tx.batch_execute(end).await.unwrap();
+        tx.client().run(end).await;
     }
     assert_eq!(payloads(&drain(&store).await), ["COMMIT"]);
 }

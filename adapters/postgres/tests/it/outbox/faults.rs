@@ -34,12 +34,12 @@ pub(crate) async fn a_crash_does_not_undo_a_claimed_message(server: &mut TestSer
     let (mut db, store) = install(server).await;
     let tx = db.transaction().await.unwrap();
     Outbox::default().add(&tx, "a", "prepared").await.unwrap();
-    tx.batch_execute("prepare  transaction 'x'").await.unwrap();
+    tx.client().run("prepare  transaction 'x'").await;
     drop(tx);
     let extended = "BEGIN; INSERT INTO synod_outbox (key, payload) VALUES ('a', 'undone')";
-    db.batch_execute(extended).await.unwrap();
+    db.run(extended).await;
     db.execute("PREPARE TRANSACTION 'y'", &[]).await.unwrap();
-    db.batch_execute("ROLLBACK PREPARED 'y'").await.unwrap();
+    db.run("ROLLBACK PREPARED 'y'").await;
     let early_trigger = "BEGIN; SET CONSTRAINTS ALL IMMEDIATE; SET LOCAL synod.skip_notify = on;
         INSERT INTO synod_outbox (key, payload) VALUES ('a', 'undone')";
     for sql in [
@@ -47,10 +47,10 @@ pub(crate) async fn a_crash_does_not_undo_a_claimed_message(server: &mut TestSer
         "PREPARE TRANSACTION 'y'",
         "ROLLBACK PREPARED 'y'",
     ] {
-        db.batch_execute(sql).await.unwrap();
+        db.run(sql).await;
     }
     assert_eq!(drain(&store).await, []);
-    db.batch_execute("COMMIT PREPARED 'x'").await.unwrap();
+    db.run("COMMIT PREPARED 'x'").await;
 
     add(&mut db, "a", "not flushed").await;
     let claims = store
@@ -77,9 +77,7 @@ pub(crate) async fn a_crash_does_not_undo_an_effect_behind_the_inbox(server: &mu
     let mut db = connect(server).await;
     let tx = db.transaction().await.unwrap();
     assert_eq!(inbox().record(&tx, "1").await, Ok(Arrival::First));
-    tx.batch_execute("INSERT INTO steps VALUES (1)")
-        .await
-        .unwrap();
+    tx.client().run("INSERT INTO steps VALUES (1)").await;
     tx.commit().await.unwrap();
     server.kill().unwrap();
     server.restart(&lazy).unwrap();
@@ -102,7 +100,7 @@ pub(crate) async fn a_restored_dump_repeats_ids_only_for_the_same_messages(
     // The consumer's inbox is not restored.
     let remote = inbox().table("consumer.inbox").unwrap();
     let schema = format!("CREATE SCHEMA consumer; {}", remote.schema());
-    db.batch_execute(&schema).await.unwrap();
+    db.run(&schema).await;
     let mut consumer = connect(server).await;
     let mut consume = async |messages: &[Message]| {
         let (tx, mut arrivals) = (consumer.transaction().await.unwrap(), Vec::new());
@@ -121,9 +119,7 @@ pub(crate) async fn a_restored_dump_repeats_ids_only_for_the_same_messages(
     let before = drain(&store).await;
     assert_eq!(consume(&before).await, [Arrival::First; 3]);
 
-    db.batch_execute("DROP SCHEMA public CASCADE")
-        .await
-        .unwrap();
+    db.run("DROP SCHEMA public CASCADE").await;
     run("pg_restore", "--single-transaction dump");
     add(&mut db, "a", "new").await;
     let position_of_lost = "synod_outbox WHERE position = 3 AND payload = 'new'";
@@ -156,11 +152,9 @@ pub(crate) async fn a_backward_step_of_the_clock_delays_no_key(server: &mut Test
         UPDATE synod_outbox_queue SET added_at = added_at + '1 day', number = number + 86400e6;
         UPDATE synod_outbox_keys SET due_at = due_at + '1 day', claimed_at = claimed_at + '1 day';
         UPDATE synod_outbox_topics SET changed_at = changed_at + '1 day', last_number = last_number + 86400e6";
-    db.batch_execute(written_tomorrow).await.unwrap();
+    db.run(written_tomorrow).await;
     assert_eq!(payloads(&drain(&store).await), ["due", "later"]);
     let status = store.status().await.unwrap().remove(0);
-    assert_eq!(
-        (status.backlog, status.oldest_age),
-        (1, Some(Duration::ZERO))
-    );
+    assert_eq!(status.backlog, 1);
+    assert_eq!(status.oldest_age, Some(Duration::ZERO));
 }

@@ -17,9 +17,9 @@ async fn send_many(db: &Client, store: &Store) {
         "SELECT setval('synod_outbox_position_seq', nextval('synod_outbox_position_seq') + 1000);
         INSERT INTO synod_outbox (key, payload) VALUES ('other', '')";
     for _ in 0..3 {
-        db.batch_execute(skip).await.unwrap();
+        db.run(skip).await;
         assert_eq!(drain(store).await.len(), 1);
-        db.batch_execute(NO_SEARCH).await.unwrap();
+        db.run(NO_SEARCH).await;
     }
 }
 
@@ -27,7 +27,7 @@ pub(crate) async fn an_old_snapshot_does_not_make_requests_grow(server: &mut Tes
     let (mut db, _) = install(server).await;
     let (session, dump) = (Arc::new(connect(server).await), connect(server).await);
     let snapshot = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT pg_current_xact_id()";
-    dump.batch_execute(snapshot).await.unwrap();
+    dump.run(snapshot).await;
     // Each round settles the claim of the last one. Wide rows fill many pages in few rounds.
     let rounds = "DO $$ BEGIN FOR round IN 1..300 LOOP
         INSERT INTO synod_outbox (key, payload) SELECT 'healthy', repeat('x', 500)::bytea FROM generate_series(1, 10);
@@ -37,8 +37,8 @@ pub(crate) async fn an_old_snapshot_does_not_make_requests_grow(server: &mut Tes
     END LOOP; END $$";
     let mut pages = Vec::new();
     for _ in 0..2 {
-        db.batch_execute(rounds).await.unwrap();
-        db.batch_execute(NO_SEARCH).await.unwrap();
+        db.run(rounds).await;
+        db.run(NO_SEARCH).await;
         drain(&Outbox::default().store(session.clone())).await;
         pages.push(pages_for_one_message(&session).await);
     }
@@ -48,7 +48,7 @@ pub(crate) async fn an_old_snapshot_does_not_make_requests_grow(server: &mut Tes
     let store = Outbox::default().store(session.clone());
     add(&mut db, "healthy", "").await;
     store.exchange(&request(Vec::new(), 0)).await.unwrap();
-    session.batch_execute("BEGIN").await.unwrap();
+    session.run("BEGIN").await;
     let before = pages_read(&session).await;
     assert_eq!(store.expiries("default", "healthy").await, Ok(0));
     let read = pages_read(&session).await - before;
@@ -64,7 +64,7 @@ async fn plant(db: &Client, (right, wrong): (&str, &str)) {
     let schema = Outbox::default().schema();
     assert!(schema.contains(right));
     let schema = schema.replacen(right, wrong, 1);
-    db.batch_execute(&schema).await.unwrap();
+    db.run(&schema).await;
 }
 
 pub(crate) async fn a_late_commit_is_not_below_the_floor(server: &mut TestServer) {
@@ -76,11 +76,11 @@ pub(crate) async fn a_late_commit_is_not_below_the_floor(server: &mut TestServer
     let prepare = "PREPARE /* now */ TRANSACTION 'x'";
     for (bug, expected) in [(("", ""), 1), (("_writers && ", "'{}' && "), 0)] {
         plant(&db, bug).await;
-        late.batch_execute(open).await.unwrap();
+        late.run(open).await;
         send_many(&db, &store).await;
-        late.batch_execute(prepare).await.unwrap();
+        late.run(prepare).await;
         send_many(&db, &store).await;
-        late.batch_execute("COMMIT PREPARED 'x'").await.unwrap();
+        late.run("COMMIT PREPARED 'x'").await;
         assert_eq!(drain(&store).await.len(), expected, "{bug:?}");
     }
 
@@ -88,21 +88,21 @@ pub(crate) async fn a_late_commit_is_not_below_the_floor(server: &mut TestServer
     plant(&db, ("", "")).await;
     let before = floor(&db).await;
     for _ in 0..3 {
-        late.batch_execute(open).await.unwrap();
-        late.batch_execute(prepare).await.unwrap();
+        late.run(open).await;
+        late.run(prepare).await;
         send_many(&db, &store).await;
-        late.batch_execute("ROLLBACK PREPARED 'x'").await.unwrap();
+        late.run("ROLLBACK PREPARED 'x'").await;
     }
     assert!(floor(&db).await > before + 3000);
 
     // A restart renames the transactions that it recovers.
-    late.batch_execute(open).await.unwrap();
-    late.batch_execute(prepare).await.unwrap();
+    late.run(open).await;
+    late.run(prepare).await;
     send_many(&db, &store).await;
     server.restart(&settings).unwrap();
     let (db, store) = install(server).await;
     send_many(&db, &store).await;
-    db.batch_execute("COMMIT PREPARED 'x'").await.unwrap();
+    db.run("COMMIT PREPARED 'x'").await;
     assert_eq!(payloads(&drain(&store).await), ["late"]);
     server.restart(&[]).unwrap();
 }
@@ -111,11 +111,11 @@ pub(crate) async fn a_search_finds_messages_below_the_floor(server: &mut TestSer
     let (mut db, store) = install(server).await;
     send_many(&db, &store).await;
     let lower = "SELECT setval('synod_outbox_position_seq', 1)";
-    db.batch_execute(lower).await.unwrap();
+    db.run(lower).await;
     add(&mut db, "a", "below").await;
     assert_eq!(drain(&store).await, []);
     let later = "UPDATE synod_outbox_topics SET search_at = now()";
-    db.batch_execute(later).await.unwrap();
+    db.run(later).await;
     assert_eq!(payloads(&drain(&store).await), ["below"]);
     add(&mut db, "a", "next").await;
     assert_eq!(payloads(&drain(&store).await), ["next"]);
@@ -124,10 +124,10 @@ pub(crate) async fn a_search_finds_messages_below_the_floor(server: &mut TestSer
     let skip =
         "SELECT setval('synod_outbox_position_seq', nextval('synod_outbox_position_seq') + 1000)";
     for _ in 0..4 {
-        db.batch_execute(&[skip, later].join(";")).await.unwrap();
+        db.run(&[skip, later].join(";")).await;
         add(&mut db, "a", "").await;
         drain(&store).await;
-        db.batch_execute(later).await.unwrap();
+        db.run(later).await;
         drain(&store).await;
     }
     assert!(floor(&db).await > 2000);
@@ -144,15 +144,15 @@ pub(crate) async fn a_restart_of_the_sequence_keeps_the_order(server: &mut TestS
     ] {
         send_many(&db, &store).await;
         assert!(floor(&db).await > 1000);
-        db.batch_execute(restart).await.unwrap();
-        late.batch_execute(open).await.unwrap();
+        db.run(restart).await;
+        late.run(open).await;
         add(&mut db, "b", "first").await;
         assert_eq!(payloads(&drain(&store).await), ["first"]);
         // The next floor from before the restart would pass the open transaction.
-        db.batch_execute(skip).await.unwrap();
+        db.run(skip).await;
         add(&mut db, "b", "second").await;
         assert_eq!(payloads(&drain(&store).await), ["second"]);
-        late.batch_execute("COMMIT").await.unwrap();
+        late.run("COMMIT").await;
         add(&mut db, "a", "later").await;
         assert_eq!(payloads(&drain(&store).await), ["late", "later"]);
     }

@@ -29,7 +29,7 @@ impl Load {
     pub(crate) async fn start(server: &TestServer, config: &Config) -> Self {
         let (db, store) = install(server).await;
         let counters = format!("INSERT INTO steps SELECT 0, generate_series(1, {KEYS})");
-        db.batch_execute(&counters).await.unwrap();
+        db.run(&counters).await;
         for name in SUBSCRIPTIONS {
             store.subscribe(name).await.unwrap();
         }

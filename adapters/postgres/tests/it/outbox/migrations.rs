@@ -14,7 +14,7 @@ pub(crate) async fn old_and_new_programs_create_in_turns(server: &mut TestServer
     let (mut db, new) = (connect(server).await, Outbox::default().schema());
     let store = Outbox::default().store(connect(server).await);
     for [before, after] in [[RELEASED, &new], [&new, RELEASED], [RELEASED, &new]] {
-        db.batch_execute(before).await.unwrap();
+        db.run(before).await;
         add(&mut db, "stopped", "dead").await;
         fail(&store, "", Verdict::DeadLetter(AfterDeadLetter::StopKey)).await;
         add(&mut db, "stopped", "waiting").await;
@@ -27,14 +27,14 @@ pub(crate) async fn old_and_new_programs_create_in_turns(server: &mut TestServer
         assert_eq!(store.expiries("default", "claimed").await, Ok(0));
         add(&mut db, "claimed", "2").await;
 
-        db.batch_execute(after).await.unwrap();
+        db.run(after).await;
         assert_eq!(payloads(&drain(&store).await), ["1", "2"]);
         let retried = store.resolve_all("default", None, Resolution::Retry);
         assert_eq!(retried.await, Ok(1));
         assert_eq!(payloads(&drain(&store).await), ["dead", "waiting"]);
         assert_eq!(count(&db, "synod_outbox_keys").await, 0);
         let mine = "CREATE OR REPLACE VIEW mine AS SELECT * FROM synod_outbox_topics";
-        db.batch_execute(mine).await.unwrap();
+        db.run(mine).await;
     }
     let indexes = "pg_index WHERE indrelid = 'synod_outbox_keys'::regclass";
     assert_eq!(count(&db, indexes).await, 3);
@@ -46,10 +46,10 @@ pub(crate) async fn old_and_new_programs_create_in_turns(server: &mut TestServer
 pub(crate) async fn an_upgrade_passes_views_and_their_readers(server: &mut TestServer) {
     let mut db = connect(server).await;
     let mine = "CREATE VIEW mine AS SELECT key FROM synod_outbox";
-    db.batch_execute(&[RELEASED, mine].concat()).await.unwrap();
+    db.run(&[RELEASED, mine].concat()).await;
     let strict = "SET default_transaction_isolation = 'repeatable read'";
     let session = connect(server).await;
-    session.batch_execute(strict).await.unwrap();
+    session.run(strict).await;
     let store = Outbox::default().store(session);
     add(&mut db, "a", "before").await;
     assert_eq!(payloads(&drain(&store).await), ["before"]);
@@ -65,7 +65,7 @@ pub(crate) async fn an_upgrade_passes_views_and_their_readers(server: &mut TestS
     let schema = Outbox::default().schema().replace("'4s'", "'1h'");
     // The second view exists when the `create` of version 0.1.0 follows an upgrade.
     for view in ["synod_outbox_status", "synod_outbox_failures"] {
-        db.batch_execute(RELEASED).await.unwrap();
+        db.run(RELEASED).await;
         let producer = db.transaction().await.unwrap();
         let outbox = Outbox::default();
         outbox.add(&producer, "a", "during").await.unwrap();
@@ -89,9 +89,9 @@ pub(crate) async fn create_repairs_or_names_what_is_missing(server: &mut TestSer
     let create = async || Outbox::default().create(connect(server).await).await;
     // A start of the application does not wait for its other transactions.
     let reader = "BEGIN; SELECT FROM synod_outbox_status, synod_outbox_failures";
-    db.batch_execute(reader).await.unwrap();
+    db.run(reader).await;
     create().await.unwrap();
-    db.batch_execute("COMMIT").await.unwrap();
+    db.run("COMMIT").await;
 
     for dropped in [
         "TABLE synod_outbox CASCADE",
@@ -100,7 +100,7 @@ pub(crate) async fn create_repairs_or_names_what_is_missing(server: &mut TestSer
     ] {
         add(&mut db, "a", "queued").await;
         store.exchange(&request(Vec::new(), 0)).await.unwrap();
-        db.batch_execute(&format!("DROP {dropped}")).await.unwrap();
+        db.run(&format!("DROP {dropped}")).await;
         create().await.unwrap();
         add(&mut db, "a", "added").await;
         let direct = "INSERT INTO synod_outbox (key, payload) VALUES ($1, $2)";
@@ -114,16 +114,16 @@ pub(crate) async fn create_repairs_or_names_what_is_missing(server: &mut TestSer
 
     for table in ["synod_outbox_queue", "synod_outbox_topics"] {
         let drop = format!("DROP TABLE {table} CASCADE");
-        db.batch_execute(&drop).await.unwrap();
+        db.run(&drop).await;
         let error = create().await.unwrap_err();
         assert_says(&error, table);
         assert_says(&error, "synod_outbox_uninstall");
         let uninstall = "SELECT synod_outbox_uninstall()";
-        db.batch_execute(uninstall).await.unwrap();
+        db.run(uninstall).await;
         create().await.unwrap();
     }
     let uninstall = "SELECT synod_outbox_uninstall(), synod_inbox_uninstall()";
-    db.batch_execute(uninstall).await.unwrap();
+    db.run(uninstall).await;
     let left = "(SELECT relname FROM pg_class UNION SELECT proname FROM pg_proc) AS names
         WHERE relname ~ '^synod_(in|out)box'";
     assert_eq!(count(&db, left).await, 0);
@@ -142,7 +142,7 @@ pub(crate) async fn a_relay_subscribes_after_another_subscription(server: &mut T
 
     // A snapshot that misses a new topic must not create it a second time.
     let snapshot = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1";
-    db.batch_execute(snapshot).await.unwrap();
+    db.run(snapshot).await;
     let orders = Outbox::default().topic("orders").unwrap();
     let orders = orders.store(connect(server).await);
     orders.subscribe("audit").await.unwrap();
@@ -150,7 +150,7 @@ pub(crate) async fn a_relay_subscribes_after_another_subscription(server: &mut T
     assert!(SqlError::from(second.await.unwrap_err()).is_conflict());
     let unread =
         "ROLLBACK; INSERT INTO synod_outbox (topic, key, payload) VALUES ('no relay', 'a', '')";
-    db.batch_execute(unread).await.unwrap();
+    db.run(unread).await;
     assert_eq!(
         store.topics().await.unwrap(),
         ["default", "no relay", "orders"]

@@ -56,9 +56,7 @@ pub(crate) async fn planted_bugs_in_the_sql_are_found(server: &mut TestServer) {
     'bugs: for (bug, (right, wrong)) in bugs.into_iter().enumerate() {
         let schema = Outbox::default().schema();
         assert!(schema.contains(right), "{right}");
-        db.batch_execute(&schema.replace(right, wrong))
-            .await
-            .unwrap();
+        db.run(&schema.replace(right, wrong)).await;
         for seed in 0..20 {
             if run(&mut db, &shared, &format!("{bug} {seed}"), seed)
                 .await

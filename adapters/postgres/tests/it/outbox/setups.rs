@@ -24,11 +24,11 @@ pub(super) async fn pages_read(db: &Client) -> i64 {
 /// Returns the pages that the store's session reads to send one message. `db` is that session.
 pub(super) async fn pages_for_one_message(db: &Arc<Client>) -> i64 {
     let begin = "BEGIN; INSERT INTO synod_outbox (key, payload) VALUES ('healthy', '')";
-    db.batch_execute(begin).await.unwrap();
+    db.run(begin).await;
     let before = pages_read(db).await;
     assert_eq!(drain(&Outbox::default().store(db.clone())).await.len(), 1);
     let read = pages_read(db).await - before;
-    db.batch_execute("COMMIT").await.unwrap();
+    db.run("COMMIT").await;
     read
 }
 
@@ -37,18 +37,15 @@ pub(crate) async fn a_backlog_costs_other_keys_nothing(server: &mut TestServer) 
     add(&mut db, "stopped", "").await;
     fail(&store, "poison", STOP).await;
     // The session keeps the plans that it makes for tables which are known to be almost empty.
-    db.batch_execute("VACUUM ANALYZE synod_outbox, synod_outbox_queue, synod_outbox_keys")
-        .await
-        .unwrap();
+    db.run("VACUUM ANALYZE synod_outbox, synod_outbox_queue, synod_outbox_keys")
+        .await;
     let session = Arc::new(connect(server).await);
     let mut without_backlog = 0;
     for _ in 0..8 {
         without_backlog = pages_for_one_message(&session).await;
     }
 
-    db.batch_execute("SET default_transaction_read_only = on")
-        .await
-        .unwrap();
+    db.run("SET default_transaction_read_only = on").await;
     let idle = Outbox::default().store(db);
     assert_eq!(drain(&idle).await, [], "an idle relay writes nothing");
 
@@ -57,9 +54,9 @@ pub(crate) async fn a_backlog_costs_other_keys_nothing(server: &mut TestServer) 
         SELECT n, now(), gen_random_uuid(), 'default', 'default', 'stopped', '', '' FROM generate_series(1, 30000) AS n;
         INSERT INTO synod_outbox_keys
         SELECT 'default', 'default', n, CASE WHEN n % 2 = 0 THEN now() + '1h' END FROM generate_series(1, 30000) AS n";
-    db.batch_execute(backlog).await.unwrap();
+    db.run(backlog).await;
     for statistics in ["", "ANALYZE synod_outbox_queue, synod_outbox_keys"] {
-        db.batch_execute(statistics).await.unwrap();
+        db.run(statistics).await;
         // The indexes have become deeper. A scan of any one of them would read more than 150 pages.
         let pages = pages_for_one_message(&session).await;
         assert!(
@@ -75,7 +72,7 @@ pub(crate) async fn large_messages_are_fetched_in_parts(server: &mut TestServer)
     add(&mut db, "large", &largest).await;
     let more = "INSERT INTO synod_outbox (key, payload) SELECT key, payload FROM synod_outbox, generate_series(1, 4);
         INSERT INTO synod_outbox (key, payload) SELECT 'many', int4send(n) FROM generate_series(1, 1100) AS n";
-    db.batch_execute(more).await.unwrap();
+    db.run(more).await;
     for (sizes, left) in [([1], 1101), ([100], 101)] {
         let mut request = request(Vec::new(), 2);
         request.claim_ttl = ms(0);
@@ -122,28 +119,25 @@ pub(crate) async fn mistakes_name_their_remedy(server: &mut TestServer) {
     assert_says(refusal_of_relay(&direct).await, "of the `Outbox`");
 
     let foreign = "CREATE TABLE synod_outbox_keys ()";
-    db.batch_execute(foreign).await.unwrap();
-    assert_says(
-        create().await.unwrap_err(),
-        "\"synod_outbox_keys\" already exists",
-    );
+    db.run(foreign).await;
+    assert_fails(create().await, "\"synod_outbox_keys\" already exists");
     let later = Outbox::default().schema().replace("outbox 1", "outbox 2");
     let later = format!("DROP TABLE synod_outbox_keys; BEGIN; {later} COMMIT");
-    db.batch_execute(&later).await.unwrap();
+    db.run(&later).await;
     let versions = r#"format "outbox 2", and this program needs "outbox 1""#;
-    assert_says(create().await.unwrap_err(), versions);
+    assert_fails(create().await, versions);
     assert_says(refusal_of_add(&mut db, "a").await, versions);
     assert_says(refusal_of_relay(&direct).await, versions);
     let confused = inbox().table("synod_outbox").unwrap();
-    assert_says(
-        confused.create(connect(server).await).await.unwrap_err(),
+    assert_fails(
+        confused.create(connect(server).await).await,
         "needs \"inbox 1\"",
     );
 
     let reset =
         "DROP SCHEMA public CASCADE; CREATE SCHEMA public; GRANT USAGE ON SCHEMA public TO public;
         CREATE ROLE producer; CREATE ROLE relay";
-    db.batch_execute(reset).await.unwrap();
+    db.run(reset).await;
     let (mut db, store) = install(server).await;
     let relay = config(server).options("-c role=relay").clone();
     assert_says(refusal_of_relay(&relay).await, "UPDATE and DELETE");
@@ -151,27 +145,25 @@ pub(crate) async fn mistakes_name_their_remedy(server: &mut TestServer) {
 GRANT SELECT, INSERT, UPDATE, DELETE
     ON synod_outbox, synod_outbox_topics, synod_outbox_queue, synod_outbox_keys, synod_outbox_dead TO relay;
 GRANT SELECT ON synod_outbox_status TO relay;";
-    db.batch_execute(&format!("{grants} SET ROLE producer"))
-        .await
-        .unwrap();
+    db.run(&format!("{grants} SET ROLE producer")).await;
     add(&mut db, "a", "granted").await;
     let create_as_relay = async |outbox: Outbox| outbox.create(try_connect(&relay).await?).await;
     assert_eq!(create_as_relay(Outbox::default()).await, Ok(()));
     let missing = create_as_relay(Outbox::new("missing").unwrap()).await;
-    assert_says(missing.unwrap_err(), "CREATE to create");
+    assert_fails(missing, "CREATE to create");
     let granted = Outbox::default().store(try_connect(&relay).await.unwrap());
     assert_eq!(payloads(&drain(&granted).await), ["granted"]);
     assert_eq!(granted.status().await.unwrap()[0].backlog, 0);
     execute(server, RELEASED).await;
     let outdated = create_as_relay(Outbox::default()).await;
-    assert_says(outdated.unwrap_err(), "as their owner");
+    assert_fails(outdated, "as their owner");
     create().await.unwrap();
 
     let long = "INSERT INTO synod_outbox (key, payload) VALUES (repeat('k', 2049), '')";
     let refusal = SqlError::from(db.batch_execute(long).await.unwrap_err());
     assert_says(refusal, "synod_outbox_key_text");
     let many = "RESET ROLE; SELECT synod_outbox_subscribe('default', n::text) FROM generate_series(2, 64) AS n";
-    db.batch_execute(many).await.unwrap();
+    db.run(many).await;
     assert_eq!(store.subscribe("64").await, Ok(()));
     assert!(matches!(
         store.subscribe("65").await,
@@ -185,10 +177,10 @@ GRANT SELECT ON synod_outbox_status TO relay;";
 
 pub(crate) async fn any_name_and_text_stays_data(server: &mut TestServer) {
     for bad in ["", "a.", "a.b.c", "a\n", &"a".repeat(52)] {
-        assert_says(Outbox::new(bad).unwrap_err(), "must");
+        assert_fails(Outbox::new(bad), "must");
     }
-    assert_says(Outbox::default().topic("orders ").unwrap_err(), "space");
-    assert_says(Inbox::new("").unwrap_err(), "consumer");
+    assert_fails(Outbox::default().topic("orders "), "space");
+    assert_fails(Inbox::new(""), "consumer");
 
     execute(
         server,
@@ -248,7 +240,7 @@ floors time[], min_position bigint, next_position bigint, writers text[], search
 
     let row = r"SELECT synod_outbox_require('outbox 1'), synod_inbox_require('inbox 1');
         INSERT INTO synod_outbox (id, key, headers, payload) VALUES ('00112233-4455-6677-8899-aabbccddeeff', 'a', E'b: c\nd:e\r\nf', 'g')";
-    db.batch_execute(row).await.unwrap();
+    db.run(row).await;
     let message = drain(&store).await.remove(0);
     assert_eq!(message.id.0, 0x0011_2233_4455_6677_8899_aabb_ccdd_eeff);
     assert_eq!(

@@ -1,12 +1,12 @@
 //! Tables, and single requests of a relay.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use synod_commit::outbox::{Failure, Request, Settlement, Verdict};
 use synod_core::machine::entropy;
 use synod_postgres::TestServer;
 use synod_postgres::outbox::{Inbox, Message, MessageId, Outbox, OutboxStore, PostgresOutbox};
+pub(super) use synod_testkit::cluster::ms;
 use tokio_postgres::Client;
 
 pub(super) use crate::support::*;
@@ -83,8 +83,4 @@ pub(super) async fn fail(store: &impl OutboxStore, reason: &str, verdict: Verdic
 pub(crate) fn payloads(messages: &[Message]) -> Vec<&str> {
     let text = |payload| str::from_utf8(payload).unwrap();
     Vec::from_iter(messages.iter().map(|message| text(&message.payload)))
-}
-
-pub(super) const fn ms(millis: u64) -> Duration {
-    Duration::from_millis(millis)
 }

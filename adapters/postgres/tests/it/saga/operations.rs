@@ -10,26 +10,22 @@ use sqlx::PgPool;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use synod_commit::TokioClock;
 use synod_commit::saga::barrier::Verdict;
-use synod_commit::saga::store::{Change, NewSaga, SagaStore as _, State};
+use synod_commit::saga::store::{NewSaga, SagaStore as _, State};
 use synod_commit::saga::{
     self, Call, Instance, Outcome, Plan, Policy, Role, Saga, Step, StepError, typed,
 };
 use synod_core::Encode as _;
 use synod_postgres::outbox::Outbox;
 use synod_postgres::saga::{Barrier, PostgresSagas, SagaTable};
-use synod_postgres::{Connector, Database as _, TestServer};
+use synod_postgres::{Database as _, TestServer};
 
-use tokio_postgres::NoTls;
-
-use super::{ZERO, new_saga, plan, prepare};
+use super::{ZERO, change, claim, new_saga, plan, prepare};
 use crate::support::*;
 
 pub(crate) async fn the_view_shows_each_state(server: &mut TestServer) {
     use State::{Active, Ended, Parked};
-    let (db, store) = (
-        prepare(server).await,
-        PostgresSagas::new(connect(server).await),
-    );
+    let db = prepare(server).await;
+    let store = PostgresSagas::new(connect(server).await);
     let shared = PostgresSagas::new(connect(server).await);
     let (sagas, _) = saga::open_with(shared, TokioClock::new(), [], patient()).unwrap();
     let groups = [
@@ -38,36 +34,26 @@ pub(crate) async fn the_view_shows_each_state(server: &mut TestServer) {
     ];
     let plan = Plan::new("order", groups).unwrap();
     // A script has `>` for an advance, and else the answer of a step: `0+`, `1?` or `2!`.
-    for (script, state, due_in, expected) in [
-        ("", Active, ZERO, "order,due,f,,,,,"),
-        (">", Active, LONG, "order,running,f,stock,action,1,,"),
-        (">", Active, ZERO, "order,abandoned,f,stock,action,1,,"),
+    // It is followed by the row of the view, without the name.
+    for (state, due_in, case) in [
+        (Active, ZERO, "= due,f,,,,,"),
+        (Active, LONG, "> = running,f,stock,action,1,,"),
+        (Active, ZERO, "> = abandoned,f,stock,action,1,,"),
+        (Active, LONG, "> 0+ 1? > = waiting,f,锁,action,1,down,"),
+        (Active, LONG, "> 0+ 1? > > = running,f,锁,action,2,down,"),
         (
-            "> 0+ 1? >",
-            Active,
-            LONG,
-            "order,waiting,f,锁,action,1,down,",
-        ),
-        (
-            "> 0+ 1? > >",
-            Active,
-            LONG,
-            "order,running,f,锁,action,2,down,",
-        ),
-        (
-            "> 0+ 1+ > 2+ > 0+ 1! >",
             Parked,
             ZERO,
-            "order,parked,t,锁,confirmation,1,no,",
+            "> 0+ 1+ > 2+ > 0+ 1! > = parked,t,锁,confirmation,1,no,",
         ),
         (
-            "> 0+ 1+ > 2! > 0! 1+ >",
             Parked,
             ZERO,
-            "order,parked,t,stock,compensation,1,no,pay:no",
+            "> 0+ 1+ > 2! > 0! 1+ > = parked,t,stock,compensation,1,no,pay:no",
         ),
-        ("", Ended, ZERO, ""),
+        (Ended, ZERO, "= "),
     ] {
+        let (script, expected) = case.split_once("= ").unwrap();
         let id = format!("é {state:?} {due_in:?} {script} 12\"");
         let input = Bytes::from(vec![1; 300]);
         let mut instance = Instance::new(&plan, &id, input.clone()).unwrap();
@@ -82,45 +68,28 @@ pub(crate) async fn the_view_shows_each_state(server: &mut TestServer) {
                 Err(_) => drop(instance.advance(ZERO, &Policy::default())),
             }
         }
-        store
-            .insert(&NewSaga::new(&plan, &id, input).unwrap())
-            .await
-            .unwrap();
+
+        let new = NewSaga::new(&plan, &id, input).unwrap();
+        store.insert(&new).await.unwrap();
         let version = store.read(&id).await.unwrap().unwrap().version;
-        let value = instance.to_bytes();
-        store
-            .update(
-                &id,
-                version,
-                &Change {
-                    state,
-                    due_in,
-                    value,
-                },
-            )
-            .await
-            .unwrap();
+        let mut change = change(state, due_in);
+        change.value = instance.to_bytes();
+        store.update(&id, version, &change).await.unwrap();
+
         let sql = "SELECT translate((name, state, is_stuck, step, phase, attempts, last_error,
             abort_reason)::text, '()\" ', '') FROM synod_sagas_status WHERE id = $1";
         let shown = db.query_opt(sql, &[&id]).await.unwrap();
-        let is_stuck = sagas
-            .stuck(None)
-            .await
-            .unwrap()
-            .iter()
-            .any(|it| it.id == id);
+        let row = (state != Ended).then(|| format!("order,{expected}"));
+        assert_eq!(shown.map(|row| row.get::<_, String>(0)), row, "{id}");
+        let stuck = sagas.stuck(None).await.unwrap();
+        let is_stuck = stuck.iter().any(|it| it.id == id);
         assert_eq!(is_stuck, expected.contains(",t,"), "{id}");
-        assert_eq!(
-            shown.as_ref().map_or("", |row| row.get(0)),
-            expected,
-            "{id}"
-        );
     }
 
     // The view also serves a session with another `search_path`.
     let age =
         "SET search_path = ''; UPDATE public.synod_sagas SET due_at = now() - interval '61 s'";
-    db.batch_execute(age).await.unwrap();
+    db.run(age).await;
     assert_eq!(sagas.stuck(None).await.unwrap().len(), 7);
     assert_eq!(
         count(
@@ -132,7 +101,7 @@ pub(crate) async fn the_view_shows_each_state(server: &mut TestServer) {
     );
     for damage in ["substr(value, 1, 70)", "set_byte(value, 0, 2)"] {
         let damage = format!("UPDATE public.synod_sagas SET value = {damage}");
-        db.batch_execute(&damage).await.unwrap();
+        db.run(&damage).await;
         let unreadable =
             "public.synod_sagas_status WHERE id IS NOT NULL AND last_error ~ 'unreadable'";
         assert_eq!(count(&db, unreadable).await, 7);
@@ -141,7 +110,7 @@ pub(crate) async fn the_view_shows_each_state(server: &mut TestServer) {
 
 pub(crate) async fn only_a_certain_commit_notifies(server: &mut TestServer) {
     let (mut db, table) = (prepare(server).await, SagaTable::default());
-    let listener = Connector::new(config(server), NoTls).timeout(LONG);
+    let listener = connector(server);
     let mut payloads = listener.listen("synod_sagas").unwrap();
     listener.fetch("SELECT ''::bytea", &[]).await.unwrap();
     let mut notifications = async || {
@@ -162,7 +131,7 @@ pub(crate) async fn only_a_certain_commit_notifies(server: &mut TestServer) {
     ] {
         let tx = db.transaction().await.unwrap();
         table.start(&tx, plan("s"), id, "").await.unwrap();
-        tx.batch_execute(end).await.unwrap();
+        tx.client().run(end).await;
         if expected == 0 {
             execute(server, &format!("COMMIT PREPARED '{id}'")).await;
         }
@@ -175,12 +144,8 @@ pub(crate) async fn only_a_certain_commit_notifies(server: &mut TestServer) {
     let (sagas, _) = saga::open_with(store.clone(), TokioClock::new(), [], patient()).unwrap();
     sagas.retry("d", "").await.unwrap();
     assert_eq!(notifications().await, 1);
-    let row = store
-        .claim(&[plan("s").fingerprint()], 1, LONG)
-        .await
-        .unwrap()
-        .remove(0);
-    let wait = super::change(State::Active, LONG);
+    let row = claim(&store, LONG).await;
+    let wait = change(State::Active, LONG);
     store.update(&row.id, row.version, &wait).await.unwrap();
     assert_eq!(notifications().await, 0);
 }
@@ -216,11 +181,7 @@ pub(crate) async fn a_runner_renews_and_listens_beside_a_full_pool(server: &mut 
             break;
         }
     }
-    let row = store
-        .claim(&[plan("s").fingerprint()], 1, ZERO)
-        .await
-        .unwrap()
-        .remove(0);
+    let row = claim(&store, ZERO).await;
     assert_eq!(
         store.renew(&[(&row.id, row.version)], LONG).await,
         Ok(vec![true])
@@ -232,11 +193,11 @@ pub(crate) async fn any_role_and_name_may_create(server: &mut TestServer) {
     let db = Arc::new(connect(server).await);
     let long = SagaTable::new(&"t".repeat(63)).unwrap();
     long.create(Arc::clone(&db)).await.unwrap();
-    let connector = Connector::new(config(server), NoTls).timeout(LONG);
+    let connector = connector(server);
     let (table, barrier) = (SagaTable::default(), Barrier::default());
 
-    db.batch_execute("SET ROLE pg_monitor").await.unwrap();
-    assert_says(table.create(Arc::clone(&db)).await.unwrap_err(), "42501");
+    db.run("SET ROLE pg_monitor").await;
+    assert_fails(table.create(Arc::clone(&db)).await, "42501");
     for created in join_all((0..3).map(|_| table.create(connector.clone()))).await {
         created.unwrap();
     }
@@ -250,14 +211,14 @@ pub(crate) async fn an_upgrade_neither_waits_for_a_start_nor_fails_on_a_name(
 ) {
     let (mut db, table) = (prepare(server).await, SagaTable::default());
     let earlier = "DROP VIEW synod_sagas_status; DROP TRIGGER wake_runners ON synod_sagas";
-    db.batch_execute(earlier).await.unwrap();
+    db.run(earlier).await;
     let tx = db.transaction().await.unwrap();
     table.start(&tx, plan("s"), "id", "").await.unwrap();
     table.create(connect(server).await).await.unwrap();
     tx.commit().await.unwrap();
 
     let own = "CREATE VIEW synod_sagas_status AS SELECT 'own' AS id";
-    db.batch_execute(own).await.unwrap();
+    db.run(own).await;
     table.create(connect(server).await).await.unwrap();
     assert_eq!(count(&db, "synod_sagas_status WHERE id = 'own'").await, 1);
     for (name, object) in [
@@ -265,13 +226,13 @@ pub(crate) async fn an_upgrade_neither_waits_for_a_start_nor_fails_on_a_name(
         ("b", "TYPE b_status AS ENUM ()"),
         ("c", "FUNCTION c_decode(bytea) RETURNS int RETURN 1"),
     ] {
-        db.batch_execute(&format!("CREATE {object}")).await.unwrap();
+        db.run(&format!("CREATE {object}")).await;
         let first = SagaTable::new(name).unwrap();
         first.create(connect(server).await).await.unwrap();
         assert_eq!(count(&db, name).await, 0);
     }
     let migration = format!("BEGIN; DROP VIEW synod_sagas_status; {}", table.schema());
-    db.batch_execute(&migration).await.unwrap();
+    db.run(&migration).await;
     assert_eq!(
         count(
             &db,
@@ -285,7 +246,7 @@ pub(crate) async fn an_upgrade_neither_waits_for_a_start_nor_fails_on_a_name(
 pub(crate) async fn create_hides_no_table_on_the_search_path(server: &mut TestServer) {
     let db = Arc::new(prepare(server).await);
     let path = "CREATE SCHEMA first; SET search_path = first, public";
-    db.batch_execute(path).await.unwrap();
+    db.run(path).await;
     SagaTable::default().create(Arc::clone(&db)).await.unwrap();
     Barrier::default().create(Arc::clone(&db)).await.unwrap();
     let tables = count(&db, "pg_tables WHERE schemaname = 'first'").await;
@@ -296,13 +257,13 @@ pub(crate) async fn create_hides_no_table_on_the_search_path(server: &mut TestSe
 pub(crate) async fn another_role_reads_the_view_in_its_owners_schema(server: &mut TestServer) {
     let db = Arc::new(connect(server).await);
     // The default `search_path` begins with the name of the current role.
-    db.batch_execute("CREATE SCHEMA postgres").await.unwrap();
+    db.run("CREATE SCHEMA postgres").await;
     SagaTable::default().create(Arc::clone(&db)).await.unwrap();
     let store = PostgresSagas::new(Arc::clone(&db));
     store.insert(&new_saga("s", "id")).await.unwrap();
     let monitor = "GRANT USAGE ON SCHEMA postgres TO pg_monitor;
         GRANT SELECT ON synod_sagas_status TO pg_monitor; SET ROLE pg_monitor";
-    db.batch_execute(monitor).await.unwrap();
+    db.run(monitor).await;
     let readable = count(&db, "postgres.synod_sagas_status WHERE name = 's'").await;
     execute(server, "DROP SCHEMA postgres CASCADE").await;
     assert_eq!(readable, 1);
@@ -311,7 +272,7 @@ pub(crate) async fn another_role_reads_the_view_in_its_owners_schema(server: &mu
 pub(crate) async fn first_starts_may_overlap_at_any_isolation_level(server: &mut TestServer) {
     let (db, table) = (connect(server).await, SagaTable::default());
     let snapshot = "BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT 1";
-    db.batch_execute(snapshot).await.unwrap();
+    db.run(snapshot).await;
     table.create(connect(server).await).await.unwrap();
     table.create(db).await.unwrap();
 }
@@ -334,7 +295,7 @@ async fn book(pool: PgPool, call: Call) -> Result<(), StepError> {
 
 pub(crate) async fn sagas_end_at_any_isolation_level(server: &mut TestServer) {
     let db = prepare(server).await;
-    db.batch_execute(&Outbox::default().schema()).await.unwrap();
+    db.run(&Outbox::default().schema()).await;
     for (isolation, messages) in [("repeatable read", 20), ("serializable", 40)] {
         let pool = sqlx_pool(server, 4, isolation).await;
         let order = Saga::builder("order", pool.clone())

@@ -1,11 +1,9 @@
 //! Dropped futures, ended connections and crashes.
 
-use std::future::poll_fn;
 use std::pin::pin;
-use std::task::Poll;
 
 use futures::future::{self, Either};
-use synod_commit::xa::{Completion, Decision};
+use synod_testkit::interrupt::ends_within;
 
 use super::*;
 
@@ -20,7 +18,7 @@ async fn drop_at(work: impl Future, event: impl Future) {
 pub(crate) async fn a_dropped_statement_is_cancelled_and_votes_no(server: &mut TestServer) {
     let bank = Bank::create(server).await;
     let blocker = connect(server).await;
-    blocker.batch_execute("BEGIN; LOCK steps").await.unwrap();
+    blocker.run("BEGIN; LOCK steps").await;
     for (sql, event) in [
         ("SELECT pg_sleep(3600)", "PgSleep"),
         ("TABLE steps", "relation"),
@@ -38,29 +36,17 @@ pub(crate) async fn a_drop_at_any_await_leaves_all_or_nothing(server: &mut TestS
     let mut balance = 0;
     for polls in 1.. {
         // A new resource, so that the drop also meets the opening of a connection.
-        let (xa, xid, mut decision) = (
-            PostgresXa::new(config(server), NoTls),
-            next_xid(),
-            Decision::Abort,
-        );
-        let is_complete = {
-            let mut work = pin!(async {
-                let mut branch = Box::new(xa.start(&xid).await.unwrap());
-                branch.execute(ADD, &[]).await.unwrap();
-                assert_eq!(vote(&mut branch).await, Vote::Yes);
-                decision = Decision::Commit;
-                branch.finish(decision).await
-            });
-            let mut left = polls;
-            poll_fn(|cx| {
-                left -= 1;
-                match work.as_mut().poll(cx) {
-                    Poll::Pending if left > 0 => Poll::Pending,
-                    poll => Poll::Ready(poll.is_ready()),
-                }
-            })
-            .await
+        let xa = PostgresXa::new(config(server), NoTls);
+        let xid = next_xid();
+        let mut decision = Decision::Abort;
+        let work = async {
+            let mut branch = Box::new(xa.start(&xid).await.unwrap());
+            branch.execute(ADD, &[]).await.unwrap();
+            assert_eq!(vote(&mut branch).await, Vote::Yes);
+            decision = Decision::Commit;
+            branch.finish(decision).await
         };
+        let is_complete = ends_within(polls, work).await;
         until(async || {
             if bank.listed().await.contains(&xid) {
                 bank.xa.finish(&xid, decision).await;
@@ -94,18 +80,14 @@ pub(crate) async fn an_interrupted_commit_is_unknown(server: &mut TestServer) {
             bank.branch(&insert).await,
         ));
     }
-    bank.run("ALTER SYSTEM SET synchronous_standby_names = absent")
-        .await;
-    bank.run("SELECT pg_reload_conf()").await;
+    alter_system(&bank.db, "SET synchronous_standby_names = absent").await;
     // The checkpointer applies the setting, a moment later.
     until(async || {
         let (_, probe) = bank
             .branch(&["CREATE TABLE probe ()", "DROP TABLE probe"])
             .await;
-        let (commit, wait) = (
-            pin!(commit_alone(probe)),
-            pin!(bank.until_waiting_for("SyncRep")),
-        );
+        let commit = pin!(commit_alone(probe));
+        let wait = pin!(bank.until_waiting_for("SyncRep"));
         matches!(future::select(commit, wait).await, Either::Right(_))
     })
     .await;
@@ -125,22 +107,17 @@ pub(crate) async fn an_interrupted_commit_is_unknown(server: &mut TestServer) {
         let (completion, ()) = tokio::join!(prepared.finish(Decision::Commit), interrupt(how));
         assert_debug(completion, "Unknown", "PostgreSQL at 127.0.0.1");
         // The branch is gone here and still prepared on the standby. A list without it would make the log forget the commit.
-        assert_debug(
-            tokio::join!(bank.xa.recover(), interrupt(how)).0,
-            "Err(Failed",
-            "",
-        );
+        let (listed, ()) = tokio::join!(bank.xa.recover(), interrupt(how));
+        assert_debug(listed, "Err(Failed", "");
         let (outcome, ()) = tokio::join!(commit_alone(alone), interrupt(how));
         assert_eq!(outcome, OnePhase::Unknown);
         assert_debug(tokio::join!(vote(&mut voter), interrupt(how)).0, "No", "");
         assert_debug(voter.finish(Decision::Abort).await, "Unknown", "");
         in_doubt.push(xid);
     }
-    bank.run("ALTER SYSTEM RESET synchronous_standby_names")
-        .await;
-    bank.run("SELECT pg_reload_conf()").await;
+    alter_system(&bank.db, "RESET synchronous_standby_names").await;
     for xid in &in_doubt {
-        assert_eq!(bank.xa.finish(xid, Decision::Abort).await, Completion::Done);
+        bank.take_over(xid, Decision::Abort).await;
     }
     assert_eq!(count(&bank.db, "steps").await, 4);
     assert_eq!(bank.listed().await, []);
@@ -158,8 +135,7 @@ pub(crate) async fn votes_and_commits_survive_a_kill_without_synchronous_commit(
         "INSERT INTO steps VALUES (1)",
     ];
     let (_, mut unprepared) = bank.branch(&insert).await;
-    let (_, alone) = bank.branch(&insert).await;
-    assert_eq!(commit_alone(alone).await, OnePhase::Committed);
+    bank.commit(&insert).await;
 
     server.kill().unwrap();
     assert_debug(prepared.finish(Decision::Commit).await, "Unknown", "");
@@ -172,10 +148,7 @@ pub(crate) async fn votes_and_commits_survive_a_kill_without_synchronous_commit(
     assert_eq!(count(&bank.db, "steps").await, 1);
     assert_eq!(bank.free_balance().await, None);
     assert_eq!(bank.listed().await, std::slice::from_ref(&xid));
-    assert_eq!(
-        bank.xa.finish(&xid, Decision::Commit).await,
-        Completion::Done
-    );
+    bank.take_over(&xid, Decision::Commit).await;
     assert_debug(
         bank.xa.finish(&xid, Decision::Commit).await,
         "NotDone",
@@ -187,10 +160,7 @@ pub(crate) async fn votes_and_commits_survive_a_kill_without_synchronous_commit(
 pub(crate) async fn a_stopped_coordinator_blocks_no_successor(server: &mut TestServer) {
     let bank = Bank::create(server).await;
     let (xid, stopped) = bank.prepared(&[ADD]).await;
-    assert_eq!(
-        bank.xa.finish(&xid, Decision::Commit).await,
-        Completion::Done
-    );
+    bank.take_over(&xid, Decision::Commit).await;
     assert_debug(stopped.finish(Decision::Commit).await, "NotDone", "42704");
 
     let (_, mut branch) = bank.branch(&[]).await;

@@ -3,8 +3,6 @@
 use std::time::Duration;
 use std::{fs, thread};
 
-use synod_commit::xa::{Completion, Decision};
-
 use super::setups::url_of;
 use super::*;
 
@@ -132,8 +130,5 @@ pub(crate) async fn an_outcome_is_proved_only_in_the_history_of_its_branch(
     bank.db = connect(server).await;
     bank.run("SELECT pg_promote()").await;
     assert_eq!(bank.xa.outcome(committed).await, Ok(None));
-    assert_eq!(
-        bank.xa.finish(&xid, Decision::Commit).await,
-        Completion::Done
-    );
+    bank.take_over(&xid, Decision::Commit).await;
 }

@@ -3,8 +3,6 @@
 use std::fs;
 use std::time::Duration;
 
-use synod_commit::xa::{Completion, Decision};
-
 use super::*;
 
 async fn assert_unusable(url: &str, remedy: &str) {
@@ -32,8 +30,7 @@ pub(crate) async fn unsafe_servers_name_their_remedy(server: &mut TestServer) {
     assert_unusable(&old, "version is 12: upgrade").await;
 
     let (_, mut open) = bank.branch(&[ADD]).await;
-    bank.run("ALTER SYSTEM SET fsync = off").await;
-    bank.run("SELECT pg_reload_conf()").await;
+    alter_system(&bank.db, "SET fsync = off").await;
     let is_off = "SELECT WHERE current_setting('fsync') = 'off'";
     until(async || open.execute(is_off, &[]).await.unwrap() == 1).await;
     assert_debug(commit_alone(open).await, "RolledBack", "fsync is off");
@@ -75,10 +72,7 @@ pub(crate) async fn the_login_role_owns_a_branch(server: &mut TestServer) {
     };
     app.xa.check().await.unwrap();
     let (xid, _) = app.prepared(&["SET LOCAL ROLE xa_tenant", ADD]).await;
-    assert_eq!(
-        app.xa.finish(&xid, Decision::Commit).await,
-        Completion::Done
-    );
+    app.take_over(&xid, Decision::Commit).await;
 
     let (xid, owner) = admin.prepared(&[ADD]).await;
     assert_debug(
@@ -116,8 +110,7 @@ pub(crate) async fn a_session_is_reused_without_its_state(server: &mut TestServe
         "SET search_path = elsewhere",
         "SET SESSION AUTHORIZATION pg_monitor",
     ];
-    let (_, branch) = bank.branch(&changes).await;
-    assert_eq!(commit_alone(branch).await, OnePhase::Committed);
+    bank.commit(&changes).await;
     assert_eq!(observe().await, first);
 
     bank.run(&format!("SELECT pg_terminate_backend({}, 60000)", first.0))
@@ -174,10 +167,7 @@ pub(crate) async fn recovery_lists_only_its_own_branches(server: &mut TestServer
     let earlier = age().await;
     assert!(earlier < age().await && earlier < Duration::from_secs(90));
 
-    assert_eq!(
-        bank.xa.finish(&ours, Decision::Abort).await,
-        Completion::Done
-    );
+    bank.take_over(&ours, Decision::Abort).await;
     assert_eq!(branch.finish(Decision::Abort).await, Completion::Done);
     for gid in &foreign {
         other.run(&format!("ROLLBACK PREPARED {gid}")).await;

@@ -10,7 +10,7 @@ use synod_commit::xa::{
 use synod_commit::{KeyValue, TokioClock};
 use synod_core::mem::MemStorage;
 use synod_postgres::outbox::Outbox;
-use synod_postgres::{Connector, Database as _, FenceExt as _, TestServer};
+use synod_postgres::{Database as _, FenceExt as _, TestServer};
 
 use super::*;
 use crate::outbox::support::{drain, install};
@@ -21,7 +21,7 @@ pub(crate) async fn work_takes_effect_only_at_a_commit(server: &mut TestServer) 
         let (xid, mut branch) = bank.prepared(&[ADD]).await;
         assert_eq!(bank.listed().await, [xid]);
         assert_eq!(bank.free_balance().await, None);
-        assert_says(branch.execute(ADD, &[]).await.unwrap_err(), "has ended");
+        assert_fails(branch.execute(ADD, &[]).await, "has ended");
         assert_eq!(branch.finish(decision).await, Completion::Done);
         assert_eq!(bank.free_balance().await, Some(1));
     }
@@ -78,11 +78,11 @@ pub(crate) async fn an_ignored_error_commits_nothing(server: &mut TestServer) {
     for (sql, cause) in refused.into_iter().chain(failing) {
         let broken = async || {
             let (_, mut branch) = bank.branch(&[ADD, "SAVEPOINT s"]).await;
-            assert_says(branch.execute(sql, &[]).await.unwrap_err(), cause);
+            assert_fails(branch.execute(sql, &[]).await, cause);
             assert_eq!(bank.free_balance().await, Some(0), "{sql}");
             let repair = branch.execute("ROLLBACK TO s", &[]).await;
-            assert_says(repair.unwrap_err(), cause);
-            assert_says(branch.end().await.unwrap_err(), cause);
+            assert_fails(repair, cause);
+            assert_fails(branch.end().await, cause);
             branch
         };
         assert_debug(broken().await.prepare().await, "No", cause);
@@ -90,8 +90,7 @@ pub(crate) async fn an_ignored_error_commits_nothing(server: &mut TestServer) {
         assert_eq!(bank.free_balance().await, Some(0), "{sql}");
     }
     let undone = ["SAVEPOINT s", ADD, "rollback /**/ work to s", ADD];
-    let (_, branch) = bank.branch(&undone).await;
-    assert_eq!(commit_alone(branch).await, OnePhase::Committed);
+    bank.commit(&undone).await;
     assert_eq!(bank.balance().await, 1);
 }
 
@@ -242,7 +241,7 @@ pub(crate) async fn an_outbox_message_commits_with_its_branch_and_wakes_the_rela
 ) {
     let bank = Bank::create(server).await;
     let (_, store) = install(server).await;
-    let listener = Connector::new(config(server), NoTls).timeout(LONG);
+    let listener = connector(server);
     let mut topics = listener.listen("synod_outbox").unwrap();
     listener.fetch("SELECT ''::bytea", &[]).await.unwrap();
     let with_message = async |topic: &str| {
