@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use core::time::Duration;
 use std::sync::Mutex;
+use synod_testkit::texts::assert_fails;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -257,8 +258,7 @@ fn limits_refuse_new_leases_only() {
         (acquire("a", owner(2, 0), TTL), "1 holders and waiters"),
         (acquire("b", holder, TTL), "1 holders and waiters"),
     ] {
-        let error = log.execute(request).unwrap_err().to_string();
-        assert!(error.contains(rule), "{error}");
+        assert_fails(log.execute(request), rule);
     }
     assert_eq!(log.execute(acquire("a", holder, TTL)), Ok(granted));
     log.execute(release(holder)).unwrap();

@@ -80,10 +80,8 @@ async fn a_grant_that_its_release_has_overtaken_is_released() {
         network.path(0).outbound = ms(1);
         network.path(0).inbound = answer_to_release;
         sleep(ms(300)).await;
-        assert_eq!(
-            (network.leases("a").await, network.path(0).requests),
-            (0, 3)
-        );
+        assert_eq!(network.leases("a").await, 0);
+        assert_eq!(network.path(0).requests, 3);
     }
 }
 

@@ -98,32 +98,16 @@ async fn l5_retries_and_clones_keep_their_token() {
     assert_eq!(held.clone().run(async |fence| fence.token().0).await, Ok(1));
     sleep(TTL * 2).await;
     held.release().await.unwrap();
-    assert!(
-        network
-            .direct(0)
-            .try_acquire("a", TTL)
-            .await
-            .unwrap()
-            .fence()
-            .token()
-            .0
-            > 1
-    );
+    let next = network.direct(0).try_acquire("a", TTL).await.unwrap();
+    assert!(next.fence().token().0 > 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn l6_a_resource_refuses_the_holders_that_a_later_one_excludes() {
     let (locks, mut fences) = (client(&memory()), Vec::new());
     for mode in [Mode::Exclusive, Mode::Shared, Mode::Shared, Mode::Exclusive] {
-        fences.push(
-            locks
-                .acquire("a", TTL)
-                .mode(mode)
-                .await
-                .unwrap()
-                .fence()
-                .clone(),
-        );
+        let held = locks.acquire("a", TTL).mode(mode).await.unwrap();
+        fences.push(held.fence().clone());
     }
     let mut resource = HighWater::default();
     let admitted = [0, 0, 2, 1, 0, 3, 2].map(|holder| resource.admit(&fences[holder]).is_ok());
@@ -147,17 +131,9 @@ async fn l9_a_writer_waits_for_the_approval_or_the_expiry_of_each_reader() {
     let capture = Capture::start();
     for (is_cut_off, wait) in [(false, ms(0)..ms(10)), (true, TTL - ms(10)..TTL + ms(10))] {
         let network = Network::new(1);
-        let near = network
-            .direct(0)
-            .acquire("a", TTL)
-            .mode(Mode::ReadLease)
-            .await
-            .unwrap();
-        let far = client(&network)
-            .acquire("a", TTL)
-            .mode(Mode::ReadLease)
-            .await
-            .unwrap();
+        let read = |locks: synod_lock::Locks<_>| locks.acquire("a", TTL).mode(Mode::ReadLease);
+        let near = read(network.direct(0).best_effort()).await.unwrap();
+        let far = read(client(&network)).await.unwrap();
         assert_eq!(near.remaining(), Ok(ms(0)));
         network.path(0).is_down = is_cut_off;
         let began = Instant::now();
@@ -222,10 +198,8 @@ async fn an_operator_sees_and_breaks_a_lock() {
     assert_eq!(locks.break_lock("a", owner, "it hangs").await, Ok(true));
     assert_eq!(held.lost().await, Lost::Broken("it hangs".into()));
     let _next = next.await.unwrap().unwrap();
-    assert_eq!(
-        (locks.leader("a").await, began.elapsed()),
-        (Ok(Some("second".into())), ms(0))
-    );
+    assert_eq!(locks.leader("a").await, Ok(Some("second".into())));
+    assert_eq!(began.elapsed(), ms(0));
 }
 
 #[tokio::test(start_paused = true)]

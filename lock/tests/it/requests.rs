@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use synod_lock::{Config, Error, Mode, ServerError, TokioClock};
+use synod_testkit::texts::assert_fails;
 use tokio::time::{Instant, sleep};
 
 use crate::support::{Network, TTL, client, memory, ms};
@@ -27,12 +28,8 @@ async fn waiters_are_served_in_order_with_one_wakeup_for_each_release() {
         .await;
         assert!(order.borrow().is_sorted() && began.elapsed() < ms(1_400));
         let path = network.path(0);
-        assert!(
-            path.wakeups == 99 && path.requests <= 300,
-            "{} {}",
-            path.wakeups,
-            path.requests
-        );
+        assert_eq!(path.wakeups, 99);
+        assert!(path.requests <= 300, "{}", path.requests);
     }
 }
 
@@ -41,13 +38,8 @@ async fn a_lost_wakeup_costs_one_poll_interval() {
     let network = Network::new(1);
     network.path(0).loses_wakeups = true;
     let locks = client(&network);
-    tokio::spawn(
-        locks
-            .acquire("a", TTL)
-            .await
-            .unwrap()
-            .run(async |_| sleep(ms(100)).await),
-    );
+    let held = locks.acquire("a", TTL).await.unwrap();
+    tokio::spawn(held.run(async |_| sleep(ms(100)).await));
     drop(locks.acquire("a", TTL).within(ms(2_010)).await.unwrap());
 }
 
@@ -59,10 +51,8 @@ async fn all_waiters_of_a_client_end_at_their_limit_or_after_an_outage() {
     join_all([300, 100, 200, 300].map(async |limit| {
         let began = Instant::now();
         let error = locks.acquire("a", TTL).within(ms(limit)).await.unwrap_err();
-        assert_eq!(
-            (error, began.elapsed()),
-            (Error::Held { by: "first".into() }, ms(limit))
-        );
+        assert_eq!(error, Error::Held { by: "first".into() });
+        assert_eq!(began.elapsed(), ms(limit));
     }))
     .await;
     network.path(0).is_down = true;
@@ -114,21 +104,13 @@ async fn several_locks_in_opposite_orders_do_not_deadlock() {
 async fn bad_requests_name_the_value_and_the_rule() {
     let network = Network::new(3);
     let locks = client(&network);
-    let good = || locks.acquire("a", TTL);
+    let named = |name: &str| locks.acquire(name, TTL);
+    let good = || named("a");
     for (request, text) in [
-        (locks.acquire("", TTL), "the name has 0 bytes"),
-        (
-            locks.acquire(&"x".repeat(513), TTL),
-            "513 bytes, and must have 1 to 512",
-        ),
-        (
-            locks.acquire("job\r\n", TTL),
-            "\"job\\r\\n\" must not contain",
-        ),
-        (
-            locks.acquire("a", Duration::ZERO),
-            "(0ns) must be between 10 ms",
-        ),
+        (named(""), "the name has 0 bytes"),
+        (named(&"x".repeat(513)), "513 bytes, and must have 1 to 512"),
+        (named("job\r\n"), "\"job\\r\\n\" must not contain"),
+        (locks.acquire("a", ms(0)), "(0ns) must be between 10 ms"),
         (locks.acquire("a", Duration::MAX), "366 days"),
         (good().label("\u{1b}[2J"), "control character"),
         (good().mode(Mode::Permit(0)), "permits (0)"),
@@ -136,17 +118,9 @@ async fn bad_requests_name_the_value_and_the_rule() {
         (good().hold_at_least(TTL * 2), "(60s) must not exceed"),
         (good().hold_at_most(ms(0)), "longest hold (0ns)"),
     ] {
-        let error = request.await.unwrap_err().to_string();
-        assert!(error.contains(text), "{error}");
+        assert_fails(request.await, text);
     }
-    assert!(
-        locks
-            .acquire_all([good(), good()])
-            .await
-            .unwrap_err()
-            .to_string()
-            .contains("only once")
-    );
+    assert_fails(locks.acquire_all([good(), good()]).await, "only once");
     assert_eq!(network.path(0).requests, 0);
     drop(good().within(Duration::MAX).await.unwrap());
 }
@@ -172,7 +146,7 @@ async fn claims_have_a_limit() {
         config.max_claims = limit;
         synod_lock::open_with(memory(), TokioClock::new(), config)
     };
-    assert!(open(0).unwrap_err().to_string().contains("max_claims (0)"));
+    assert_fails(open(0), "max_claims (0)");
     let (locks, renewals) = open(1).unwrap();
     tokio::spawn(renewals.run());
     let held = locks.acquire("a", TTL).await.unwrap();

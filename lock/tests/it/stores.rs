@@ -11,6 +11,7 @@ use futures::future::join_all;
 use synod_core::machine::Rng;
 use synod_lock::backend::Record;
 use synod_lock::{Error, Held, Linearizable, LockStore, Lost, ServerError, TokioClock, conform};
+use synod_testkit::texts::assert_fails;
 use tokio::time::{Instant, sleep};
 
 use crate::support::{TTL, client, memory, ms};
@@ -57,13 +58,10 @@ impl Store {
     /// One direction of the network.
     async fn travel(&self) -> Result<(), ServerError> {
         let (delay, is_lost) = {
-            let State {
-                rng,
-                faults_per_million: faults,
-                ..
-            } = &mut *self.state();
-            let longest = if rng.chance(*faults) { 900 } else { 3 };
-            (rng.within(1, longest), rng.chance(*faults))
+            let state = &mut *self.state();
+            let faults = state.faults_per_million;
+            let longest = if state.rng.chance(faults) { 900 } else { 3 };
+            (state.rng.within(1, longest), state.rng.chance(faults))
         };
         sleep(ms(delay)).await;
         if is_lost {
@@ -151,13 +149,8 @@ async fn the_suite_accepts_correct_stores_and_finds_planted_bugs() {
     ] {
         let store = Store::new(Some(HOUR));
         store.state().bug = Some(bug);
-        assert_eq!(
-            conform::store(store, TokioClock::new())
-                .await
-                .unwrap_err()
-                .rule,
-            rule
-        );
+        let result = conform::store(store, TokioClock::new()).await;
+        assert_eq!(result.unwrap_err().rule, rule);
     }
 }
 
@@ -228,14 +221,8 @@ async fn holders_exclude_each_other_with_lost_and_late_messages() {
                 }
                 holders.borrow_mut().insert(id, held);
                 sleep(ms(1_500)).await;
-                losses += u32::from(
-                    holders
-                        .borrow_mut()
-                        .remove(&id)
-                        .unwrap()
-                        .remaining()
-                        .is_err(),
-                );
+                let held = holders.borrow_mut().remove(&id).unwrap();
+                losses += u32::from(held.remaining().is_err());
             }
             losses
         }));
@@ -248,11 +235,8 @@ async fn holders_exclude_each_other_with_lost_and_late_messages() {
 async fn a_job_for_each_period_is_refused_without_a_clock() {
     let store = Store::new(None);
     for _ in 0..2 {
-        let error = client(&store)
-            .once("cron", TTL, async |_| ())
-            .await
-            .unwrap_err();
-        assert!(error.to_string().contains("needs a store with a clock"));
+        let run = client(&store).once("cron", TTL, async |_| ()).await;
+        assert_fails(run, "needs a store with a clock");
     }
 }
 

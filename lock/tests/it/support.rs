@@ -9,13 +9,10 @@ use synod_core::Clock;
 use synod_lock::backend::{Backend, LockServer};
 use synod_lock::protocol::{ClientId, Notice, Operation, Outcome, Owner, Request};
 use synod_lock::{BestEffort, Locks, MemoryLocks, ServerError, TokioClock};
+pub(crate) use synod_testkit::cluster::ms;
 use tokio::time::{Instant, sleep, sleep_until};
 
 pub(crate) const TTL: Duration = Duration::from_secs(30);
-
-pub(crate) const fn ms(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
 
 pub(crate) fn memory() -> MemoryLocks {
     MemoryLocks::new(TokioClock::new())

@@ -203,10 +203,8 @@ impl Run {
         let owner = call.request.owner;
         let claim = &mut self.claims[owner.claim.0 as usize];
         claim.on_call(context, &call);
-        let (way, chance) = (
-            (server, claim.node),
-            context.plan().lost_answers_per_million,
-        );
+        let way = (server, claim.node);
+        let chance = context.plan().lost_answers_per_million;
         let result = match self.execute(context, server, &call.request) {
             None => Err(ServerError::Unreachable("it has lost its data".into())),
             Some(_)
