@@ -130,80 +130,42 @@ proptest! {
 #[test]
 fn errors_name_the_value_and_the_rule() {
     let error = |text: &str| Quorum::decode(&unhex(text)).unwrap_err().to_string();
+    let cut = |length| format!("the bytes end after {length}, in the middle of a quorum system");
+    let above = |what, value, most| format!("{what} is {value}, allowed is up to {most}");
+    let need = |need| format!("the threshold ({need}) must be between 1 and the total weight (1)");
+    let newer = "format version 2 is unknown (this release reads version 1)";
+    let far_id = &above("the distance to the next id", 1, 0);
+    let long_number = &above("a number's length in bytes", 11, 10);
+    let dangling = "threshold 0 refers to what is not there";
+    let weightless = "a weight is 0; weights must be at least 1";
+    let not_canonical = "the bytes are not in canonical form";
+
     for (bytes, message) in [
-        (
-            "",
-            "the bytes end after 0, in the middle of a quorum system",
-        ),
-        (
-            "02",
-            "format version 2 is unknown (this release reads version 1)",
-        ),
-        ("0141", "the number of members is 65, allowed is up to 64"),
-        (
-            "0100",
-            "the bytes end after 2, in the middle of a quorum system",
-        ),
+        ("02", newer),
+        ("", &cut(0)),
+        ("0100", &cut(2)),
+        ("01020100", &cut(4)),
+        ("0141", &above("the number of members", 65, 64)),
         ("010000", "a quorum system needs at least one node"),
-        (
-            "01020100",
-            "the bytes end after 4, in the middle of a quorum system",
-        ),
         ("0102010001000103", "n1 is listed twice"),
-        (
-            "0102ffffffffffffffffff010101",
-            "the distance to the next id is 1, allowed is up to 0",
-        ),
-        (
-            "010101ffffffffffffffffffff01",
-            "a number's length in bytes is 11, allowed is up to 10",
-        ),
-        (
-            "010101ffffffffffffffffff02",
-            "a number's length in bytes is 11, allowed is up to 10",
-        ),
-        (
-            "01010141",
-            "the number of thresholds is 65, allowed is up to 64",
-        ),
-        (
-            "01010101040101",
-            "the flags of a threshold is 4, allowed is up to 3",
-        ),
-        ("01010101000103", "threshold 0 refers to what is not there"),
-        (
-            "0101010101010101",
-            "threshold 0 refers to what is not there",
-        ),
-        (
-            "0102010102000101000102",
-            "threshold 0 refers to what is not there",
-        ),
-        (
-            "01010101000201",
-            "the threshold (2) must be between 1 and the total weight (1)",
-        ),
-        (
-            "01010101000001",
-            "the threshold (0) must be between 1 and the total weight (1)",
-        ),
-        (
-            "01020101010201030002",
-            "a weight is 0; weights must be at least 1",
-        ),
+        ("0102ffffffffffffffffff010101", far_id),
+        ("010101ffffffffffffffffffff01", long_number),
+        ("010101ffffffffffffffffff02", long_number),
+        ("01010141", &above("the number of thresholds", 65, 64)),
+        ("01010101040101", &above("the flags of a threshold", 4, 3)),
+        ("01010101000103", dangling),
+        ("0101010101010101", dangling),
+        ("0102010102000101000102", dangling),
+        ("01010101000201", &need(2)),
+        ("01010101000001", &need(0)),
+        ("01020101010201030002", weightless),
         ("01010101000100", "a quorum system needs at least one node"),
         // the canonical form of equal weights is a count
-        (
-            "01020101010201030101",
-            "the bytes are not in canonical form",
-        ),
+        ("01020101010201030101", not_canonical),
         // the canonical form of a threshold over one part is the part
-        (
-            "0101010200010101010001",
-            "the bytes are not in canonical form",
-        ),
+        ("0101010200010101010001", not_canonical),
         // a number that is one byte too long
-        ("0181000101000101", "the bytes are not in canonical form"),
+        ("0181000101000101", not_canonical),
     ] {
         assert_eq!(error(bytes), message, "{bytes}");
     }

@@ -187,37 +187,25 @@ fn a_grid_has_rows_and_columns() {
 #[test]
 fn errors_name_the_value_and_the_rule() {
     let [a, b, c] = [1, 2, 3].map(NodeId);
-    let error = |expr: Expr| Quorum::new(expr).unwrap_err().to_string();
-    let none: [NodeId; 0] = [];
-    assert_eq!(
-        error(Expr::all(none)),
-        "a quorum system needs at least one node"
-    );
-    assert_eq!(error(Expr::majority([a, b, a])), "n1 is listed twice");
-    assert_eq!(
-        error(Expr::choose(4, [a, b, c])),
-        "the threshold (4) must be between 1 and the total weight (3)",
-    );
-    assert_eq!(
-        error(Expr::all([Expr::choose(0, [a, b]), c.into()])),
-        "the threshold (0) must be between 1 and the total weight (2)",
-    );
-    assert_eq!(
-        error(Expr::weighted(1, [(a, 1), (b, 0)])),
-        "a weight is 0; weights must be at least 1",
-    );
     let deep = (0..17).fold(Expr::Node(a), |inner, i| {
         Expr::any([inner, NodeId(100 + i).into()])
     });
-    assert_eq!(
-        error(deep),
-        "the expression is nested deeper than 16 levels"
-    );
     let wide = Expr::any((0..64).map(|i| Expr::all([NodeId(i), NodeId((i + 1) % 64)])));
-    assert_eq!(
-        error(wide),
-        "65 nested thresholds are more than the limit of 64"
-    );
+    let weightless = Expr::weighted(1, [(a, 1), (b, 0)]);
+    let range = |need, total| {
+        format!("the threshold ({need}) must be between 1 and the total weight ({total})")
+    };
+    for (expr, text) in [
+        (Expr::all([a; 0]), "a quorum system needs at least one node"),
+        (Expr::majority([a, b, a]), "n1 is listed twice"),
+        (Expr::choose(4, [a, b, c]), &range(4, 3)),
+        (Expr::all([Expr::choose(0, [a, b]), c.into()]), &range(0, 2)),
+        (weightless, "a weight is 0; weights must be at least 1"),
+        (deep, "the expression is nested deeper than 16 levels"),
+        (wide, "65 nested thresholds are more than the limit of 64"),
+    ] {
+        assert_eq!(Quorum::new(expr).unwrap_err().to_string(), text);
+    }
 
     let quorum = Quorum::majority([a, b, c]).unwrap();
     let over = |nodes: &[NodeId]| quorum.over(nodes.iter().copied()).unwrap_err().to_string();

@@ -287,10 +287,8 @@ fn too_many_members_together() {
 #[test]
 fn read_write_systems_with_different_counts() {
     let system = ReadWriteQuorums::read_one_write_all(nodes(1..=4)).unwrap();
-    assert_eq!(
-        (system.read_resilience(), system.write_resilience()),
-        (Ok(3), Ok(0))
-    );
+    assert_eq!(system.read_resilience(), Ok(3));
+    assert_eq!(system.write_resilience(), Ok(0));
     assert!(system.check_writes().is_ok());
     let majority = ReadWriteQuorums::majority(nodes(1..=4)).unwrap();
     assert_eq!(majority.resilience(), Ok(1));

@@ -77,8 +77,6 @@ fn minimal_quorums_of_a_wheel() {
     let wheel = Expr::any([Expr::all([hub.into(), spokes]), Expr::all([a, b, c])]);
     let wheel = Quorum::new(wheel).unwrap();
     assert_eq!(wheel.minimal_quorums().unwrap().len(), 4);
-    assert_eq!(
-        (wheel.smallest().unwrap(), wheel.resilience().unwrap()),
-        (2, 1)
-    );
+    assert_eq!(wheel.smallest().unwrap(), 2);
+    assert_eq!(wheel.resilience().unwrap(), 1);
 }

@@ -92,10 +92,8 @@ fn strategies_that_survive_a_failure() {
 #[test]
 fn grid_of_the_tutorial() {
     let grid = reads(any([all([A, B, C]), all([D, E, F])]));
-    assert_eq!(
-        (grid.read_resilience(), grid.write_resilience()),
-        (Ok(1), Ok(2))
-    );
+    assert_eq!(grid.read_resilience(), Ok(1));
+    assert_eq!(grid.write_resilience(), Ok(2));
     for (fraction, load) in [(0.25, 3.0 / 8.0), (0.0, 1.0 / 3.0), (1.0, 0.5)] {
         let plan = grid.plan(&Demand::reads(fraction)).unwrap();
         close(plan.load(), load, 1e-9);
@@ -103,38 +101,18 @@ fn grid_of_the_tutorial() {
     let mixed = Demand::mixed([(0.1, 0.5), (0.75, 0.5)]);
     close(grid.plan(&mixed).unwrap().load(), 0.404, 1e-3);
 
-    let mut demand = Demand::reads(0.75);
-    for (node, capacity) in [
-        (A, 1000.0),
-        (B, 500.0),
-        (C, 1000.0),
-        (D, 500.0),
-        (E, 1000.0),
-        (F, 500.0),
-    ] {
-        demand = demand.node(node, capacity, capacity);
-    }
+    let demand = with_capacities(Demand::reads(0.75), 1.0);
     close(grid.plan(&demand).unwrap().load(), 0.00075, 1e-9);
     for (fraction, expected) in [(1.0, 10_000.0), (0.5, 3913.0), (0.0, 2000.0)] {
-        close(
-            capacity(&grid, &tutorial(Demand::reads(fraction))),
-            expected,
-            1.0,
-        );
+        let demand = with_capacities(Demand::reads(fraction), 10.0);
+        close(capacity(&grid, &demand), expected, 1.0);
     }
 }
 
-/// `a`, `c` and `e` are twice as fast as the others, and all read ten times as fast as they write.
-fn tutorial(mut demand: Demand) -> Demand {
-    for (node, write) in [
-        (A, 1000.0),
-        (B, 500.0),
-        (C, 1000.0),
-        (D, 500.0),
-        (E, 1000.0),
-        (F, 500.0),
-    ] {
-        demand = demand.node(node, 10.0 * write, write);
+/// Makes `a`, `c` and `e` twice as fast as the others, as in the tutorial.
+fn with_capacities(mut demand: Demand, reads_per_write: f64) -> Demand {
+    for (node, write) in std::iter::zip([A, B, C, D, E, F], [1000.0, 500.0].repeat(3)) {
+        demand = demand.node(node, reads_per_write * write, write);
     }
     demand
 }
@@ -152,7 +130,7 @@ fn comparison_of_the_tutorial() {
         all([D, E]),
         all([D, C, B]),
     ]));
-    let demand = || tutorial(Demand::mixed([(0.9, 0.9), (0.1, 0.1)]));
+    let demand = || with_capacities(Demand::mixed([(0.9, 0.9), (0.1, 0.1)]), 10.0);
     for (system, expected, surviving) in [
         (&majority, 5089.0, 3816.0),
         (&wall, 5824.0, 1908.0),
@@ -198,17 +176,8 @@ fn nine_nodes() {
     let majority = ReadWriteQuorums::majority(nodes()).unwrap();
     let grid = synod_quorum::Grid::new(nodes(), 3).unwrap();
     let grid = reads(grid.row());
-    let half = Demand::reads(0.5);
-    close(
-        capacity(&grid, &half) / capacity(&majority, &half),
-        1.67,
-        0.01,
-    );
     let one = ReadWriteQuorums::read_one_write_all(nodes()).unwrap();
-    let most = Demand::reads(0.9);
-    close(
-        capacity(&one, &most) / capacity(&majority, &most),
-        2.8,
-        0.15,
-    );
+    let gain = |system, demand| capacity(system, &demand) / capacity(&majority, &demand);
+    close(gain(&grid, Demand::reads(0.5)), 1.67, 0.01);
+    close(gain(&one, Demand::reads(0.9)), 2.8, 0.15);
 }

@@ -6,47 +6,33 @@ use synod_quorum::{Expr, Grid, Quorum};
 
 #[test]
 fn formulas_are_displayed_as_calls_of_their_constructors() {
-    let show = |quorum: Result<Quorum, _>| quorum.unwrap().to_string();
-    let majority = || Quorum::majority(nodes([3, 1, 2]));
-    assert_eq!(show(majority()), "majority(n1, n2, n3)");
-    assert_eq!(
-        show(Quorum::count(2, nodes(1..=4))),
-        "2 of (n1, n2, n3, n4)"
-    );
-    assert_eq!(show(Quorum::count(1, nodes(1..=4))), "any(n1, n2, n3, n4)");
-    assert_eq!(show(Quorum::count(4, nodes(1..=4))), "all(n1, n2, n3, n4)");
-    assert_eq!(show(Quorum::majority(nodes([8]))), "n8");
-    assert_eq!(
-        show(Quorum::weighted(
-            3,
-            [(NodeId(1), 2), (NodeId(2), 1), (NodeId(3), 1)]
-        )),
-        "3 of (2*n1, n2, n3)",
-    );
+    let majority = Quorum::majority(nodes([3, 1, 2])).unwrap();
+    let weights = [(NodeId(1), 2), (NodeId(2), 1), (NodeId(3), 1)];
+    let grid = Grid::new(nodes(1..=4), 2).unwrap();
+    let joint = Quorum::joint(&majority, &Quorum::majority(nodes(2..=6)).unwrap());
+    let wider = majority.over(nodes(1..=4));
+    for (quorum, text) in [
+        (Ok(majority.clone()), "majority(n1, n2, n3)"),
+        (Quorum::count(2, nodes(1..=4)), "2 of (n1, n2, n3, n4)"),
+        (Quorum::count(1, nodes(1..=4)), "any(n1, n2, n3, n4)"),
+        (Quorum::count(4, nodes(1..=4)), "all(n1, n2, n3, n4)"),
+        (Quorum::majority(nodes([8])), "n8"),
+        (Quorum::weighted(3, weights), "3 of (2*n1, n2, n3)"),
+        (Quorum::new(grid.row()), "any(all(n1, n2), all(n3, n4))"),
+        (
+            joint,
+            "all(majority(n1, n2, n3), majority(n2, n3, n4, n5, n6))",
+        ),
+        (wider, "majority(n1, n2, n3) among {n1, n2, n3, n4}"),
+    ] {
+        assert_eq!(quorum.unwrap().to_string(), text);
+    }
+    assert_eq!(format!("{majority:?}"), "Quorum(majority(n1, n2, n3))");
+
     // with weights, a threshold of 1 is not displayed as `any`
     let parts = [(NodeId(1), 2), (NodeId(2), 1)];
     assert_eq!(Expr::weighted(1, parts).to_string(), "1 of (2*n1, n2)");
     assert_eq!(Expr::weighted(3, parts).to_string(), "3 of (2*n1, n2)");
-    let grid = Grid::new(nodes(1..=4), 2).unwrap();
-    assert_eq!(
-        show(Quorum::new(grid.row())),
-        "any(all(n1, n2), all(n3, n4))"
-    );
-    assert_eq!(
-        show(Quorum::joint(
-            &majority().unwrap(),
-            &Quorum::majority(nodes(2..=6)).unwrap()
-        )),
-        "all(majority(n1, n2, n3), majority(n2, n3, n4, n5, n6))",
-    );
-    assert_eq!(
-        show(majority().unwrap().over(nodes(1..=4))),
-        "majority(n1, n2, n3) among {n1, n2, n3, n4}",
-    );
-    assert_eq!(
-        format!("{:?}", majority().unwrap()),
-        "Quorum(majority(n1, n2, n3))"
-    );
 }
 
 #[test]
