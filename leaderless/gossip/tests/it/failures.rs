@@ -227,10 +227,8 @@ fn a_member_outlives_a_suspicion_of_the_highest_incarnation() {
     cluster.forge(2, 1, ((PORT, PORT), forged.into()));
     cluster.seconds(60);
     for id in 1..=3 {
-        assert_eq!(
-            (cluster.changes(id), cluster.status(id).suspects),
-            (String::new(), 0)
-        );
+        assert_eq!(cluster.changes(id), String::new());
+        assert_eq!(cluster.status(id).suspects, 0);
     }
     cluster.crash(3);
     cluster.seconds(30);

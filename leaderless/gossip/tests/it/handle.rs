@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use synod_gossip::{Change, Error, Gossip, GossipBuilder, JoinError, Keys, Network, StartError};
 use synod_testkit::capture::Capture;
+use synod_testkit::texts::assert_fails;
 use synod_time::TokioClock;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -74,10 +75,19 @@ impl Lan {
         Ok((gossip, tokio::spawn(node)))
     }
 
+    fn start_with(&self, id: u64, builder: GossipBuilder) -> Gossip {
+        self.try_start(id, builder).unwrap().0
+    }
+
     fn start(&self, id: u64) -> Gossip {
-        self.try_start(id, builder(id).seeds([address(1)]))
-            .unwrap()
-            .0
+        self.start_with(id, builder(id).seeds([address(1)]))
+    }
+
+    /// Creates a network, and starts the nodes from 1 to `N`.
+    fn of<const N: usize>() -> (Self, [Gossip; N]) {
+        let lan = Self::default();
+        let nodes = std::array::from_fn(|index| lan.start(index as u64 + 1));
+        (lan, nodes)
     }
 }
 
@@ -128,6 +138,12 @@ async fn seconds(seconds: u64) {
     tokio::time::sleep(Duration::from_secs(seconds)).await;
 }
 
+async fn change_tag(gossip: &Gossip, times: u32) {
+    for round in 0..times {
+        gossip.set_tag("round", round.to_string()).await.unwrap();
+    }
+}
+
 /// Takes the changes that wait, each from a new stream.
 fn unread(gossip: &Gossip) -> String {
     let changes = std::iter::from_fn(|| gossip.changes().next().now_or_never().flatten());
@@ -136,9 +152,7 @@ fn unread(gossip: &Gossip) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn new_streams_continue_the_changes_until_the_node_has_left() {
-    let lan = Lan::default();
-    let first = lan.start(1);
-    let second = lan.start(2);
+    let (lan, [first, second]) = Lan::of();
     seconds(1).await;
     second.set_tag("role", "api").await.unwrap();
     assert_eq!(second.local().tag("role"), Some("api"));
@@ -166,9 +180,7 @@ async fn new_streams_continue_the_changes_until_the_node_has_left() {
 #[tokio::test(start_paused = true)]
 async fn dropping_the_last_handle_leaves_and_dropping_the_future_is_a_reported_crash() {
     let capture = Capture::start();
-    let lan = Lan::default();
-    let first = lan.start(1);
-    let second = lan.start(2);
+    let (lan, [first, second]) = Lan::of();
     let (third, task) = lan.try_start(3, builder(3).seeds([address(1)])).unwrap();
     drop(second.clone());
     seconds(3).await;
@@ -190,15 +202,10 @@ async fn dropping_the_last_handle_leaves_and_dropping_the_future_is_a_reported_c
 
 #[tokio::test(start_paused = true)]
 async fn an_absent_reader_stalls_nothing_and_ends_up_with_the_true_members() {
-    let lan = Lan::default();
-    let first = lan.start(1);
-    let second = lan.start(2);
-    let third = lan.start(3);
+    let (lan, [first, second, third]) = Lan::of();
     seconds(1).await;
     unread(&first);
-    for round in 0..5_000 {
-        first.set_tag("round", round.to_string()).await.unwrap();
-    }
+    change_tag(&first, 5_000).await;
     second.leave().await;
     third.leave().await;
     let _third_again = lan.start(3);
@@ -215,9 +222,7 @@ async fn an_absent_reader_stalls_nothing_and_ends_up_with_the_true_members() {
 #[tokio::test(start_paused = true)]
 async fn unread_broadcasts_have_a_limit_and_further_ones_are_reported() {
     let capture = Capture::start();
-    let lan = Lan::default();
-    let first = lan.start(1);
-    let second = lan.start(2);
+    let (_, [first, second]) = Lan::of();
     seconds(1).await;
     for _ in 0..1_030 {
         while second.broadcast("x").await.is_err() {
@@ -234,12 +239,7 @@ async fn unread_broadcasts_have_a_limit_and_further_ones_are_reported() {
 async fn a_host_name_is_resolved_until_it_has_addresses_and_again_later() {
     let capture = Capture::start();
     let lan = Lan::default();
-    let start = |id| {
-        lan.try_start(id, builder(id).seeds(["gossip.svc"]))
-            .unwrap()
-            .0
-    };
-    let nodes = [1, 2, 3].map(start);
+    let nodes = [1, 2, 3].map(|id| lan.start_with(id, builder(id).seeds(["gossip.svc"])));
     seconds(20).await;
     assert_eq!(unread(&nodes[0]), "up n1, alone");
     lan.state().resolved = Some(vec![address(1), address(9)]);
@@ -256,8 +256,7 @@ async fn a_host_name_is_resolved_until_it_has_addresses_and_again_later() {
 #[tokio::test(start_paused = true)]
 async fn errors_of_the_socket_and_twins_are_reported() {
     let capture = Capture::start();
-    let lan = Lan::default();
-    let first = lan.start(1);
+    let (lan, [first]) = Lan::of();
     lan.state().is_unplugged = true;
     let _second = lan.start(2);
     seconds(3).await;
@@ -306,8 +305,7 @@ async fn an_empty_list_and_a_mistyped_seed_are_refused() {
 
 #[tokio::test(start_paused = true)]
 async fn a_flood_of_packets_does_not_starve_the_answers() {
-    let lan = Lan::default();
-    let _node = lan.start(1);
+    let (lan, [_node]) = Lan::of();
     for _ in 0..2_000 {
         let arrival = Ok((packet(9, &[ping()]), address(9)));
         lan.state().inboxes[&address(1)].send(arrival).unwrap();
@@ -323,8 +321,7 @@ async fn a_flood_of_packets_does_not_starve_the_answers() {
 #[tokio::test(start_paused = true)]
 async fn a_send_that_blocks_holds_up_neither_other_packets_nor_the_end() {
     let capture = Capture::start();
-    let lan = Lan::default();
-    let nodes = [1, 2, 3].map(|id| lan.start(id));
+    let (lan, nodes) = Lan::of::<3>();
     seconds(3).await;
     unread(&nodes[0]);
     lan.state().blocked = Some(address(3));
@@ -337,13 +334,9 @@ async fn a_send_that_blocks_holds_up_neither_other_packets_nor_the_end() {
 
 #[tokio::test(start_paused = true)]
 async fn the_difference_begins_with_this_node_and_ends_with_its_departure() {
-    let lan = Lan::default();
-    let _first = lan.start(1);
-    let second = lan.start(2);
+    let (_, [_first, second]) = Lan::of();
     seconds(1).await;
-    for round in 0..1_100 {
-        second.set_tag("round", round.to_string()).await.unwrap();
-    }
+    change_tag(&second, 1_100).await;
     second.leave().await;
     assert_eq!(unread(&second), "up n2, up n1, left n2");
     assert_eq!(second.local().tag("round"), Some("1099"));
@@ -351,8 +344,7 @@ async fn the_difference_begins_with_this_node_and_ends_with_its_departure() {
 
 #[tokio::test(start_paused = true)]
 async fn each_clone_of_a_handle_reads_all_changes() {
-    let lan = Lan::default();
-    let first = lan.start(1);
+    let (lan, [first]) = Lan::of();
     let readers = [first.clone(), first.clone()].map(|gossip| {
         tokio::spawn(async move {
             let mut all = Vec::new();
@@ -379,8 +371,7 @@ async fn two_streams_of_one_handle_do_not_split_the_changes() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_of_changes_keeps_its_node_in_the_cluster() {
-    let lan = Lan::default();
-    let first = lan.start(1);
+    let (lan, [first]) = Lan::of();
     let changes = lan.start(2).changes();
     seconds(3).await;
     assert_eq!(unread(&first), "up n1, up n2");
@@ -391,14 +382,8 @@ async fn a_stream_of_changes_keeps_its_node_in_the_cluster() {
 
 #[tokio::test(start_paused = true)]
 async fn a_reader_that_the_log_passes_within_a_difference_gets_the_next_difference() {
-    let lan = Lan::default();
-    let first = lan.start(1);
-    let second = lan.start(2);
-    let overflow = async || {
-        for round in 0..1_100 {
-            first.set_tag("round", round.to_string()).await.unwrap();
-        }
-    };
+    let (_, [first, second]) = Lan::of();
+    let overflow = || change_tag(&first, 1_100);
     seconds(1).await;
     overflow().await;
     first.changes().next().await.unwrap();
@@ -409,8 +394,7 @@ async fn a_reader_that_the_log_passes_within_a_difference_gets_the_next_differen
 
 #[tokio::test(start_paused = true)]
 async fn joined_returns_at_both_ends_without_a_timer_and_takes_no_change() {
-    let lan = Lan::default();
-    let nodes = [1, 2].map(|id| lan.start(id));
+    let (_, nodes) = Lan::of::<2>();
     for node in &nodes {
         node.joined(Duration::from_millis(10)).await.unwrap();
     }
@@ -423,15 +407,11 @@ async fn joined_returns_at_both_ends_without_a_timer_and_takes_no_change() {
 #[tokio::test(start_paused = true)]
 async fn joined_names_the_seeds_that_are_silent_or_unresolved() {
     let lan = Lan::default();
-    let (node, _) = lan.try_start(1, builder(1).seeds(["gossip.svc"])).unwrap();
-    let text = node.joined(LIMIT).await.unwrap_err().to_string();
-    assert!(text.contains("cannot resolve gossip.svc"), "{text}");
+    let node = lan.start_with(1, builder(1).seeds(["gossip.svc"]));
+    assert_fails(node.joined(LIMIT).await, "cannot resolve gossip.svc");
     lan.state().resolved = Some(vec![address(1), address(2)]);
-    let text = node.joined(LIMIT).await.unwrap_err().to_string();
-    assert!(
-        text.contains("20s (seeds: [10.0.0.1:7946, 10.0.0.2:7946])"),
-        "{text}"
-    );
+    let silent = node.joined(LIMIT).await;
+    assert_fails(silent, "20s (seeds: [10.0.0.1:7946, 10.0.0.2:7946])");
     let _second = lan.start(2);
     node.joined(LIMIT).await.unwrap();
 }
@@ -471,8 +451,7 @@ async fn a_missing_key_is_told_from_a_wrong_one() {
 
 #[tokio::test(start_paused = true)]
 async fn a_source_that_is_mapped_to_ipv6_is_taken_as_ipv4() {
-    let lan = Lan::default();
-    let _node = lan.start(1);
+    let (lan, [_node]) = Lan::of();
     let mapped = "[::ffff:10.0.0.9]:7946".parse().unwrap();
     let arrival = Ok((packet(9, &[ping()]), mapped));
     lan.state().inboxes[&address(1)].send(arrival).unwrap();
@@ -490,13 +469,8 @@ async fn a_caller_that_gives_up_leaves_no_waker_behind() {
     let task = Arc::new(Idle);
     let waker = futures::task::waker(Arc::clone(&task));
     let mut context = std::task::Context::from_waker(&waker);
-    assert!(
-        gossip
-            .next_broadcast()
-            .boxed()
-            .poll_unpin(&mut context)
-            .is_pending()
-    );
+    let poll = gossip.next_broadcast().boxed().poll_unpin(&mut context);
+    assert!(poll.is_pending());
     drop(waker);
     assert_eq!(Arc::strong_count(&task), 1);
 }
@@ -504,9 +478,7 @@ async fn a_caller_that_gives_up_leaves_no_waker_behind() {
 #[tokio::test(start_paused = true)]
 async fn a_difference_says_alone_only_after_the_node_has() {
     let gossip = Lan::default().start(1);
-    for number in 0..1100 {
-        gossip.set_tag("n", number.to_string()).await.unwrap();
-    }
+    change_tag(&gossip, 1_100).await;
     let mut changes = gossip.changes();
     while let Some(change) = changes.next().now_or_never() {
         assert_ne!(change, Some(Change::Alone));

@@ -5,6 +5,7 @@ use std::time::Duration;
 use synod_core::Machine;
 use synod_gossip::machine::Config;
 use synod_gossip::{Error, Keys};
+use synod_testkit::texts::{assert_fails, error_of};
 
 use crate::cluster::{named, set_tag};
 use crate::host::address;
@@ -12,43 +13,35 @@ use crate::wire::Solo;
 
 #[test]
 fn bad_settings_are_refused() {
-    let cases = [
+    let of_cluster = |name: &str| Config::builder(name, "a");
+    let tagged = |key, value: &str| named("a").tag(key, value);
+    let probing = |interval| named("a").probe_interval(interval);
+    for (settings, text) in [
         (
-            Config::builder("", "a"),
+            of_cluster(""),
             r#"the name of the cluster "" must have 1 to 63 bytes"#,
         ),
-        (
-            Config::builder("c".repeat(64), "a"),
-            "must have 1 to 63 bytes",
-        ),
+        (of_cluster(&"c".repeat(64)), "must have 1 to 63 bytes"),
         (named(&"n".repeat(121)), "must have 1 to 120 bytes"),
         (named("api-7\n"), r#"the name of the member "api-7\n""#),
         (named(" api"), "without outer spaces"),
-        (named("a").tag("", "v"), r#"the key of a tag """#),
+        (tagged("", "v"), r#"the key of a tag """#),
         (
-            named("a").tag("k", "\0"),
+            tagged("k", "\0"),
             r#"the value of the tag "k" must not contain a NUL"#,
         ),
         (
-            named("a").tag("k", "v".repeat(382)),
+            tagged("k", &"v".repeat(382)),
             "(385) must be in the range 0..=384",
         ),
         (
             named("a").max_members(1),
             "max_members (1) must be in the range 2..=1000000",
         ),
-        (
-            named("a").probe_interval(Duration::ZERO),
-            "probe_interval in ms (0) must be",
-        ),
-        (
-            named("a").probe_interval(Duration::MAX),
-            "the range 10..=3600000",
-        ),
-    ];
-    for (settings, text) in cases {
-        let error = settings.build(address(1)).unwrap_err().to_string();
-        assert!(error.contains(text), "{error}");
+        (probing(Duration::ZERO), "probe_interval in ms (0) must be"),
+        (probing(Duration::MAX), "the range 10..=3600000"),
+    ] {
+        assert_fails(settings.build(address(1)), text);
     }
 }
 
@@ -66,9 +59,9 @@ fn an_address_that_others_cannot_reach_is_refused() {
 #[test]
 fn a_short_secret_and_a_fifth_one_are_refused() {
     let text = "the size of a secret in bytes (6) must be in the range 16..=1024";
-    assert_eq!(Keys::new("secret").unwrap_err().to_string(), text);
+    assert_eq!(error_of(Keys::new("secret")), text);
     let five = (0..5).try_fold(Keys::none(), |keys, byte| keys.accept([byte; 16]));
-    assert!(five.unwrap_err().to_string().contains("secrets (5)"));
+    assert_fails(five, "secrets (5)");
 }
 
 #[test]

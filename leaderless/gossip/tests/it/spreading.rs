@@ -5,6 +5,7 @@ use synod_core::Machine;
 use synod_gossip::machine::{Command, Event, Packet};
 use synod_gossip::{DropCause, Error};
 use synod_testkit::cluster::n;
+use synod_testkit::texts::error_of;
 
 use crate::cluster::{Script, joined, named, set_tag};
 use crate::host::address;
@@ -152,7 +153,7 @@ fn the_queue_of_broadcasts_has_limits() {
             .call(solo.now, Command::Broadcast(vec![0; bytes].into()))
     };
     let text = "the size of a broadcast in bytes (513) must be in the range 0..=512";
-    assert_eq!(send(513).unwrap_err().to_string(), text);
+    assert_eq!(error_of(send(513)), text);
     (0..128).for_each(|_| assert!(send(512).is_ok()));
     assert_eq!(send(0), Err(Error::Busy(128)));
     for first in (0..5_000).step_by(40) {

@@ -111,6 +111,11 @@ fn run(cluster: &mut Cluster, id: u64, command: Command) -> Outcome {
     outcome(cluster, id, ticket).expect("each wait ends")
 }
 
+#[track_caller]
+fn assert_error(cluster: &mut Cluster, id: u64, command: Command, error: Error) {
+    assert_eq!(run(cluster, id, command), Err(error));
+}
+
 /// Loses the messages that store a value.
 fn lose_stores(cluster: &mut Cluster) {
     // The kind of a message follows the id of the sender's storage.

@@ -54,7 +54,11 @@ struct Shop(Cluster<Settings>);
 impl Shop {
     /// Starts the nodes from 1 to `size`, with majorities of three copies.
     fn new(size: u64) -> Self {
-        Self::with(size, Copies::majority(3).unwrap(), |config| config)
+        Self::adjusted(size, |config| config)
+    }
+
+    fn adjusted(size: u64, adjust: fn(Config) -> Config) -> Self {
+        Self::with(size, Copies::majority(3).unwrap(), adjust)
     }
 
     fn with(size: u64, copies: Copies, adjust: fn(Config) -> Config) -> Self {
@@ -71,6 +75,11 @@ impl Shop {
 
     fn call(&mut self, id: u64, command: Command) -> Ticket {
         self.input(id, |machine, now| machine.call(now, command))
+    }
+
+    /// Begins a request for the key "k".
+    fn begin(&mut self, id: u64, action: Action) -> Ticket {
+        self.call(id, Command::Request(Request::new("k", action)))
     }
 
     fn ending(&self, id: u64, wanted: Ticket) -> Option<(Result<Versions, Error>, Token)> {
@@ -167,6 +176,14 @@ impl DerefMut for Shop {
 
 fn write(value: &str, seen: &Seen) -> Action {
     Action::Write(value.to_owned().into(), seen.clone())
+}
+
+fn create(value: &str) -> Action {
+    write(value, &Seen::default())
+}
+
+fn delete(versions: &Versions) -> Action {
+    Action::Delete(versions.seen().clone())
 }
 
 fn texts(versions: &Versions) -> Vec<String> {

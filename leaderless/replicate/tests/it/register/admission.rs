@@ -15,10 +15,7 @@ fn wipe(cluster: &mut Cluster, id: u64) {
 fn a_new_cluster_serves_once_all_members_have_met() {
     let mut cluster = empty(quorums(2, 2));
     start(&mut cluster, &[1, 2]);
-    assert_eq!(
-        run(&mut cluster, 1, write("a")),
-        Err(Error::NotAdmitted(vec![n(3)]))
-    );
+    assert_error(&mut cluster, 1, write("a"), Error::NotAdmitted(vec![n(3)]));
     let ticket = call(&mut cluster, 1, write("b")).unwrap();
     start(&mut cluster, &[3]);
     assert_eq!(outcome(&cluster, 1, ticket), Some(value("b")));
@@ -72,9 +69,11 @@ fn a_node_that_has_lost_its_storage_stops_and_counts_for_no_quorum() {
     assert_eq!(cluster.node(1).events, events);
     assert!(Abd::stop_cause(&events[1]).is_some());
     assert_eq!(call(&mut cluster, 1, read()), Err(lost));
-    assert_eq!(
-        run(&mut cluster, 3, read()),
-        Err(Error::Unavailable(vec![n(1), n(2)]))
+    assert_error(
+        &mut cluster,
+        3,
+        read(),
+        Error::Unavailable(vec![n(1), n(2)]),
     );
     start(&mut cluster, &[2]);
     assert_eq!(run(&mut cluster, 3, read()), value("a"));
@@ -87,10 +86,7 @@ fn a_majority_of_empty_storages_founds_no_second_cluster() {
     (1..=3).for_each(|id: u64| cluster.crash(id));
     wipe(&mut cluster, 1);
     wipe(&mut cluster, 2);
-    assert_eq!(
-        run(&mut cluster, 1, read()),
-        Err(Error::NotAdmitted(vec![n(3)]))
-    );
+    assert_error(&mut cluster, 1, read(), Error::NotAdmitted(vec![n(3)]));
 }
 
 #[test]
@@ -146,18 +142,13 @@ fn a_storage_is_refused_for_another_node_or_other_quorums() {
     let used = stored(&founded(quorums(2, 2)).node(1).disk);
     let start = |id, quorums, stored| Abd::new(n(id), quorums, Config::default(), stored).err();
     assert_eq!(start(1, quorums(2, 2), used.clone()), None);
-    assert_eq!(
-        start(2, quorums(2, 2), used.clone()),
-        Some(StartError::OtherNode(n(1)))
-    );
-    assert_eq!(
-        start(1, quorums(2, 3), used),
-        Some(StartError::OtherQuorums)
-    );
-    assert_eq!(
-        start(4, quorums(2, 2), Stored::default()),
-        Some(StartError::NotMember(n(4)))
-    );
+    for (id, writes, stored, error) in [
+        (2, 2, used.clone(), StartError::OtherNode(n(1))),
+        (1, 3, used, StartError::OtherQuorums),
+        (4, 2, Stored::default(), StartError::NotMember(n(4))),
+    ] {
+        assert_eq!(start(id, quorums(2, writes), stored), Some(error));
+    }
 }
 
 #[test]

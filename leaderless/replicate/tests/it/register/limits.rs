@@ -104,10 +104,7 @@ fn a_write_that_a_full_and_a_missing_member_block_names_the_full_one() {
     cluster.protocol.config.limit_bytes = 100;
     start(&mut cluster, &[3]);
     cluster.crash(2);
-    assert_eq!(
-        run(&mut cluster, 1, write("a")),
-        Err(Error::Full(vec![n(3)]))
-    );
+    assert_error(&mut cluster, 1, write("a"), Error::Full(vec![n(3)]));
     assert_eq!(run(&mut cluster, 1, read()), Ok(None));
 }
 
@@ -132,11 +129,8 @@ fn a_replica_with_a_hanging_disk_stops_collecting_requests() {
 fn a_register_keeps_no_buffer_of_a_message_or_a_snapshot() {
     let mut cluster = founded(quorums(2, 2));
     let buffer = Bytes::from(vec![7; 1000]);
-    let ticket = call(
-        &mut cluster,
-        1,
-        Command::Write(buffer.slice(..1), buffer.slice(1..9)),
-    );
+    let sliced = Command::Write(buffer.slice(..1), buffer.slice(1..9));
+    let ticket = call(&mut cluster, 1, sliced);
     cluster.settle();
     assert!(outcome(&cluster, 1, ticket.unwrap()).unwrap().is_ok());
     cluster.sent.clear();

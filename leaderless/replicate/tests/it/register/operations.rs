@@ -29,10 +29,12 @@ fn a_write_takes_two_round_trips_and_a_read_one() {
 fn a_read_writes_back_the_value_of_a_failed_write() {
     let mut cluster = founded(quorums(2, 2));
     lose_stores(&mut cluster);
-    assert_eq!(run(&mut cluster, 1, write("a")), Err(Error::Unknown));
-    assert_eq!(
-        run(&mut cluster, 1, read()),
-        Err(Error::Unavailable(vec![n(2), n(3)]))
+    assert_error(&mut cluster, 1, write("a"), Error::Unknown);
+    assert_error(
+        &mut cluster,
+        1,
+        read(),
+        Error::Unavailable(vec![n(2), n(3)]),
     );
     cluster.heal();
     assert_eq!(round_trips(&mut cluster, read()), 2);
@@ -78,7 +80,7 @@ fn a_copy_that_is_not_durable_does_not_count_for_a_read() {
     let mut cluster = founded(quorums(2, 2));
     cluster.crash(3);
     cluster.stuck.push(n(2));
-    assert_eq!(run(&mut cluster, 1, write("a")), Err(Error::Unknown));
+    assert_error(&mut cluster, 1, write("a"), Error::Unknown);
     assert!(run(&mut cluster, 1, read()).is_err());
     assert!(run(&mut cluster, 2, read()).is_err());
 }

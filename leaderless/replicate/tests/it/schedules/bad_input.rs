@@ -2,60 +2,50 @@
 
 use synod_core::ClusterId;
 use synod_replicate::{MAX_KEY_BYTES, MAX_SIBLINGS, MAX_VALUE_BYTES};
+use synod_testkit::texts::assert_fails;
 
 use super::*;
-
-#[track_caller]
-fn assert_says<T: std::fmt::Debug>(outcome: Result<T, impl ToString>, part: &str) {
-    let text = outcome.unwrap_err().to_string();
-    assert!(text.contains(part), "{text:?} lacks {part:?}");
-}
 
 #[test]
 fn wrong_copies_name_the_value_and_the_rule() {
     let three = Copies::new(3);
-    assert_says(
-        three.write(4).read(2),
-        "W is 4, and must be between 1 and N (3)",
-    );
-    assert_says(
-        three.read_weakly(0),
-        "R is 0, and must be between 1 and N (3)",
-    );
-    assert_says(Copies::majority(0), "N is 0, and must be between 1 and 16");
-    assert_says(Copies::write_all(usize::MAX), "must be between 1 and 16");
-    assert_says(
-        three.write(1).read(2),
-        "{n1, n2} and write quorum {n3} have no node in common",
-    );
+    let disjoint = "{n1, n2} and write quorum {n3} have no node in common";
+    for (copies, rule) in [
+        (
+            three.write(4).read(2),
+            "W is 4, and must be between 1 and N (3)",
+        ),
+        (
+            three.read_weakly(0),
+            "R is 0, and must be between 1 and N (3)",
+        ),
+        (Copies::majority(0), "N is 0, and must be between 1 and 16"),
+        (Copies::write_all(usize::MAX), "must be between 1 and 16"),
+        (three.write(1).read(2), disjoint),
+    ] {
+        assert_fails(copies, rule);
+    }
 }
 
 #[test]
 fn requests_beyond_a_limit_are_refused_and_change_nothing() {
     let mut shop = Shop::new(4);
     let [.., outsider] = shop.preference::<4>("k");
-    let none = Seen::default();
     let key = "k".repeat(MAX_KEY_BYTES + 1);
-    assert_says(
-        shop.act(1, &key, Action::Read),
-        "key in bytes is 1025, and the limit is 1024",
-    );
+    let long_key = shop.act(1, &key, Action::Read);
+    assert_fails(long_key, "key in bytes is 1025, and the limit is 1024");
+
     let value = "v".repeat(MAX_VALUE_BYTES + 1);
-    assert_says(
-        shop.act(1, "k", write(&value, &none)),
-        "is 1048577, and the limit is 1048576",
-    );
+    let long_value = shop.act(1, "k", create(&value));
+    assert_fails(long_value, "is 1048577, and the limit is 1048576");
+
     (0..3).for_each(|_| drop(shop.create(1, "large", &value[1..])));
-    assert_says(
-        shop.act(1, "large", write(&value[1..], &none)),
-        "the limit is 4194304",
-    );
+    let fourth = shop.act(1, "large", create(&value[1..]));
+    assert_fails(fourth, "the limit is 4194304");
 
     (0..MAX_SIBLINGS).for_each(|_| drop(shop.create(1, "k", "a")));
-    assert_says(
-        shop.act(outsider, "k", write("b", &none)),
-        "is 65, and the limit is 64; read",
-    );
+    let sibling = shop.act(outsider, "k", create("b"));
+    assert_fails(sibling, "is 65, and the limit is 64; read");
     let all = shop.read(1, "k");
     assert_eq!(texts(&all), ["a"; MAX_SIBLINGS]);
     assert_eq!(
@@ -66,7 +56,7 @@ fn requests_beyond_a_limit_are_refused_and_change_nothing() {
 
     let mut request = Request::new("k", Action::Read);
     request.copies = Some(Copies::majority(5).unwrap());
-    assert_says(
+    assert_fails(
         shop.request(1, request).0,
         "asks for 5 copies, and keys have 3",
     );
@@ -74,24 +64,18 @@ fn requests_beyond_a_limit_are_refused_and_change_nothing() {
 
 #[test]
 fn a_full_node_still_replaces_and_deletes() {
-    let mut shop = Shop::with(3, Copies::majority(3).unwrap(), |config| {
-        config.max_bytes(300)
-    });
+    let mut shop = Shop::adjusted(3, |config| config.max_bytes(300));
     let first = shop.create(1, "k", "aa");
-    assert_says(
-        shop.act(1, "other", write("a", &Seen::default())),
-        "the limit is 300",
-    );
+    assert_fails(shop.act(1, "other", create("a")), "the limit is 300");
     let second = shop.write(1, "k", "bb", first.seen());
-    shop.act(1, "k", Action::Delete(second.seen().clone()))
-        .unwrap();
+    shop.act(1, "k", delete(&second)).unwrap();
     shop.create(1, "other", "a");
 }
 
 #[test]
 fn a_layout_with_too_few_members_is_named() {
     let mut shop = Shop::new(1);
-    assert_says(
+    assert_fails(
         shop.act(1, "k", Action::Read),
         "no member for 2 of the copies",
     );
@@ -103,15 +87,13 @@ fn a_node_refuses_the_storage_of_another_node_or_cluster() {
     let Settings { copies, layout, .. } = &shop.protocol;
     let config = |id| Config::new(n(id), copies.clone(), layout.clone(), 7);
     let start = |config| Replica::new(config, fold(shop.node(1).disk.records().to_vec()), shop.now);
-    assert_says(start(config(2)), "belongs to the node n1, and this is n2");
-    assert_says(
-        start(config(1).cluster(ClusterId(9))),
-        "belongs to the cluster",
-    );
-    assert_says(
-        start(config(1).compare_every(ms(0))),
-        "`compare_every` is 0ns",
-    );
+    for (config, rule) in [
+        (config(2), "belongs to the node n1, and this is n2"),
+        (config(1).cluster(ClusterId(9)), "belongs to the cluster"),
+        (config(1).compare_every(ms(0)), "`compare_every` is 0ns"),
+    ] {
+        assert_fails(start(config), rule);
+    }
 }
 
 #[test]
@@ -119,12 +101,10 @@ fn a_context_survives_as_text_and_damage_is_noticed() {
     let seen = Shop::new(3).create(1, "k", "a").seen().clone();
     let text = seen.to_string();
     assert_eq!(format!(" {text}\r\n").parse(), Ok(seen));
-    assert_says(text[..text.len() - 2].parse::<Seen>(), "cut off or changed");
-    assert_says(
-        text.replacen("00", "01", 1).parse::<Seen>(),
-        "cut off or changed",
-    );
+    for damaged in [&text[..text.len() - 2], &text.replacen("00", "01", 1)] {
+        assert_fails(damaged.parse::<Seen>(), "cut off or changed");
+    }
     for wrong in ["", "t1é", "t1+1", &text] {
-        assert_says(wrong.parse::<Token>(), "must be the result of `to_string`");
+        assert_fails(wrong.parse::<Token>(), "must be the result of `to_string`");
     }
 }

@@ -13,29 +13,22 @@ use super::*;
 /// Runs a schedule with every kind of message and record. Returns the cluster, and the context and
 /// token of a session.
 fn tour() -> (Shop, Seen, Token) {
-    let mut shop = Shop::with(4, Copies::majority(3).unwrap(), |config| {
-        config.max_bytes(300)
-    });
+    let mut shop = Shop::adjusted(4, |config| config.max_bytes(300));
     let [first, _, third, stand_in] = shop.preference("k");
     shop.crash(third);
-    let mut request = Request::new("k", write("a", &Seen::default()));
+    let mut request = Request::new("k", create("a"));
     request.session = Some((Level::Causal, Token::default()));
     let (written, token) = shop.request(stand_in, request);
-    shop.act(stand_in, "k", write("b", &Seen::default()))
-        .unwrap_err();
+    let written = written.unwrap();
+    shop.act(stand_in, "k", create("b")).unwrap_err();
     shop.restart(third);
     shop.run(ROUNDS);
-    shop.act(
-        first,
-        "k",
-        Action::Delete(written.clone().unwrap().seen().clone()),
-    )
-    .unwrap();
+    shop.act(first, "k", delete(&written)).unwrap();
     shop.protocol.adjust = |config| config;
     shop.restart(first);
     shop.create(first, "k", &"v".repeat(9000));
     shop.read(first, "k");
-    (shop, written.unwrap().seen().clone(), token)
+    (shop, written.seen().clone(), token)
 }
 
 /// Returns the last value of each kind, by the name in its `Debug` text.
@@ -48,13 +41,8 @@ fn pin<T: Encode + Decode + std::fmt::Debug>(kinds: BTreeMap<String, &T>, page: 
     for (kind, value) in kinds {
         let bytes = value.to_bytes();
         let shown = bytes.len().min(128);
-        writeln!(
-            page,
-            "{kind}, {} bytes: {}",
-            bytes.len(),
-            hex(&bytes[..shown])
-        )
-        .unwrap();
+        let head = hex(&bytes[..shown]);
+        writeln!(page, "{kind}, {} bytes: {head}", bytes.len()).unwrap();
         for position in 0..shown {
             assert_damage_is_noticed(value, |_| position, 0xff);
         }

@@ -5,6 +5,7 @@ use std::num::NonZeroU64;
 use bytes::Bytes;
 use synod_core::Encode as _;
 use synod_quorum::{Quorum, ReadWriteQuorums};
+use synod_testkit::texts::assert_fails;
 
 use super::*;
 
@@ -39,7 +40,7 @@ fn data_follows_a_node_that_joins_and_one_that_leaves() {
 
 #[test]
 fn no_read_misses_a_key_when_all_of_its_replicas_are_replaced_at_once() {
-    let mut shop = Shop::with(3, Copies::majority(3).unwrap(), |config| {
+    let mut shop = Shop::adjusted(3, |config| {
         config.repair_bytes_per_second(NonZeroU64::new(20_000).unwrap())
     });
     keys(20).for_each(|key| drop(shop.create(1, &key, "a")));
@@ -73,7 +74,7 @@ fn a_node_with_a_lost_disk_does_not_outvote_the_other_copy() {
     shop.create(1, "k", "a");
     shop.hung.push(n(2));
     shop.start(1, Journal::default());
-    let ticket = shop.call(3, Command::Request(Request::new("k", Action::Read)));
+    let ticket = shop.begin(3, Action::Read);
     shop.run(ms(1500));
     assert_eq!(shop.ending(3, ticket), None);
     shop.hung.clear();
@@ -95,7 +96,7 @@ fn a_restarted_node_serves_while_another_stays_down() {
 #[test]
 fn a_node_that_comes_back_catches_up_within_its_budget_and_serves_meanwhile() {
     const BUDGET: u64 = 50_000;
-    let mut shop = Shop::with(5, Copies::majority(3).unwrap(), |config| {
+    let mut shop = Shop::adjusted(5, |config| {
         config.repair_bytes_per_second(NonZeroU64::new(BUDGET).unwrap())
     });
     shop.crash(5);
@@ -121,9 +122,7 @@ fn a_node_that_comes_back_catches_up_within_its_budget_and_serves_meanwhile() {
 
 #[test]
 fn hints_are_bounded_and_the_replica_catches_up_without_them() {
-    let mut shop = Shop::with(4, Copies::majority(3).unwrap(), |config| {
-        config.max_hint_bytes(1000)
-    });
+    let mut shop = Shop::adjusted(4, |config| config.max_hint_bytes(1000));
     shop.crash(4);
     keys(60).for_each(|key| drop(shop.create(1, &key, "a")));
     for id in 1..=3 {
@@ -275,8 +274,7 @@ fn a_node_that_knows_no_members_yet_does_not_count_for_reads() {
     shop.crash(2);
     shop.protocol.layout = Layout::new([n(1)]).unwrap();
     shop.start(1, Journal::default());
-    let error = shop.act(3, "k", Action::Read).unwrap_err();
-    assert!(error.to_string().contains("still filling: n1"), "{error}");
+    assert_fails(shop.act(3, "k", Action::Read), "still filling: n1");
 }
 
 #[test]
@@ -296,7 +294,7 @@ fn a_new_replica_waits_for_a_former_member_that_dials_again() {
     shop.create(leaving, "k", "a");
     shop.disconnect(1, 2);
     shop.place([staying]);
-    let ticket = shop.call(staying, Command::Request(Request::new("k", Action::Read)));
+    let ticket = shop.begin(staying, Action::Read);
     shop.run(ms(300));
     shop.connect(1, 2);
     shop.run(ms(50));
@@ -322,8 +320,7 @@ fn large_requests_that_wait_go_before_later_ones() {
 fn the_confirmation_of_a_disk_that_is_then_lost_completes_no_write() {
     let mut shop = Shop::with(3, Copies::write_all(3).unwrap(), |config| config);
     shop.stuck.push(n(3));
-    let request = Request::new("k", write("a", &Seen::default()));
-    let ticket = shop.call(1, Command::Request(request));
+    let ticket = shop.begin(1, create("a"));
     shop.settle();
     assert_eq!(shop.local(2, "k"), ["a"]);
 
@@ -384,12 +381,9 @@ fn a_large_write_that_has_waited_long_fails_for_certain() {
         .last()
         .unwrap();
     shop.run(ms(1020));
-    let error = shop.ending(1, last).unwrap().0.unwrap_err();
-    assert!(
-        error
-            .to_string()
-            .contains("is 16908288, and the limit is 16777216"),
-        "{error}"
+    assert_fails(
+        shop.ending(1, last).unwrap().0,
+        "is 16908288, and the limit is 16777216",
     );
 }
 

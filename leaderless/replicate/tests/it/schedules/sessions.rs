@@ -34,6 +34,18 @@ impl Client {
         self.token = token;
         result
     }
+
+    #[track_caller]
+    fn run(&mut self, shop: &mut Shop, id: u64, key: &str, action: Action) -> Versions {
+        self.act(shop, id, key, action).unwrap()
+    }
+
+    /// Asserts that a node cannot answer a read, since it lacks a write of the session.
+    #[track_caller]
+    fn assert_behind(&mut self, shop: &mut Shop, id: u64, key: &str) {
+        let read = self.act(shop, id, key, Action::Read);
+        assert!(matches!(read, Err(Error::Behind(_))), "{read:?}");
+    }
 }
 
 #[test]
@@ -41,18 +53,12 @@ fn a_replica_that_lacks_a_write_of_the_session_asks_others_or_says_so() {
     let mut shop = weak_shop();
     let mut client = Client::new(Level::ReadYourWrites);
     shop.split(&[1]);
-    client
-        .act(&mut shop, 1, "k", write("a", &Seen::default()))
-        .unwrap();
+    client.run(&mut shop, 1, "k", create("a"));
     assert_eq!(texts(&shop.read(2, "k")), [""; 0]);
-    let error = client.act(&mut shop, 2, "k", Action::Read).unwrap_err();
-    assert!(matches!(error, Error::Behind(_)), "{error}");
+    client.assert_behind(&mut shop, 2, "k");
     shop.passes = loses("Summary");
     shop.reconnect();
-    assert_eq!(
-        texts(&client.act(&mut shop, 2, "k", Action::Read).unwrap()),
-        ["a"]
-    );
+    assert_eq!(texts(&client.run(&mut shop, 2, "k", Action::Read)), ["a"]);
 }
 
 #[test]
@@ -61,26 +67,14 @@ fn a_causal_reader_of_a_deletion_sees_what_preceded_it_in_another_partition() {
     let lock = shop.create(1, "lock", "held");
     let mut writer = Client::new(Level::MonotonicWrites);
     shop.split(&[1]);
-    writer
-        .act(&mut shop, 1, "result", write("42", &Seen::default()))
-        .unwrap();
-    writer
-        .act(&mut shop, 2, "lock", Action::Delete(lock.seen().clone()))
-        .unwrap();
+    writer.run(&mut shop, 1, "result", create("42"));
+    writer.run(&mut shop, 2, "lock", delete(&lock));
     shop.run(ROUNDS);
 
     let mut reader = Client::new(Level::Causal);
-    assert!(
-        reader
-            .act(&mut shop, 3, "lock", Action::Read)
-            .unwrap()
-            .values()
-            .is_empty()
-    );
-    let error = reader
-        .act(&mut shop, 3, "result", Action::Read)
-        .unwrap_err();
-    assert!(matches!(error, Error::Behind(_)), "{error}");
+    let lock = reader.run(&mut shop, 3, "lock", Action::Read);
+    assert!(lock.values().is_empty());
+    reader.assert_behind(&mut shop, 3, "result");
 }
 
 #[test]
@@ -88,9 +82,7 @@ fn a_session_goes_on_after_the_only_copy_of_its_write_is_lost() {
     let mut shop = weak_shop();
     let mut client = Client::new(Level::Causal);
     shop.split(&[1]);
-    client
-        .act(&mut shop, 1, "k", write("a", &Seen::default()))
-        .unwrap();
+    client.run(&mut shop, 1, "k", create("a"));
     shop.start(1, Journal::default());
     assert!(client.act(&mut shop, 2, "k", Action::Read).is_ok());
 }
@@ -103,12 +95,8 @@ fn a_later_overwrite_of_a_session_beats_its_earlier_one_without_any_overlap() {
     let mut ahead = Request::new("other", Action::Overwrite("x".into()));
     ahead.wall_micros = 1_000_000;
     shop.request(1, ahead).0.unwrap();
-    client
-        .act(&mut shop, 1, "k", Action::Overwrite("early".into()))
-        .unwrap();
-    client
-        .act(&mut shop, 2, "k", Action::Overwrite("late".into()))
-        .unwrap();
+    client.run(&mut shop, 1, "k", Action::Overwrite("early".into()));
+    client.run(&mut shop, 2, "k", Action::Overwrite("late".into()));
     shop.reconnect();
     shop.run(ROUNDS);
     assert_eq!(shop.read(3, "k").latest().unwrap(), "late");
@@ -126,19 +114,12 @@ fn a_token_and_new_keys_forget_the_writes_that_all_replicas_have() {
     let mut client = Client::new(Level::Causal);
     for number in 0..50 {
         let key = number.to_string();
-        let written = client.act(&mut shop, 1, &key, write("a", &Seen::default()));
-        client
-            .act(
-                &mut shop,
-                2,
-                &key,
-                Action::Delete(written.unwrap().seen().clone()),
-            )
-            .unwrap();
+        let written = client.act(&mut shop, 1, &key, create("a"));
+        client.run(&mut shop, 2, &key, delete(&written.unwrap()));
     }
     assert!(client.token.to_string().len() > 2000);
     shop.run(ROUNDS * 2);
-    client.act(&mut shop, 3, "49", Action::Read).unwrap();
+    client.run(&mut shop, 3, "49", Action::Read);
     assert_eq!(
         client.token.to_string().len(),
         Token::default().to_string().len() + 16
@@ -153,11 +134,8 @@ fn a_sloppy_session_does_not_miss_its_write_that_is_on_stand_ins_only() {
     let [first, .., fourth, fifth] = shop.preference::<5>("k");
     let mut client = Client::new(Level::ReadYourWrites);
     shop.split(&[fourth, fifth]);
-    client
-        .act(&mut shop, fifth, "k", write("a", &Seen::default()))
-        .unwrap();
-    let error = client.act(&mut shop, first, "k", Action::Read).unwrap_err();
-    assert!(matches!(error, Error::Behind(_)), "{error}");
+    client.run(&mut shop, fifth, "k", create("a"));
+    client.assert_behind(&mut shop, first, "k");
 }
 
 #[test]
@@ -176,11 +154,9 @@ fn a_session_is_not_answered_by_a_node_that_was_out_of_the_layout_without_notici
     );
     shop.run(ROUNDS);
     let mut client = Client::new(Level::ReadYourWrites);
-    client
-        .act(&mut shop, second, "k", write("a", &Seen::default()))
-        .unwrap();
+    client.run(&mut shop, second, "k", create("a"));
     shop.run(ROUNDS);
-    client.act(&mut shop, second, "k", Action::Read).unwrap();
+    client.run(&mut shop, second, "k", Action::Read);
 
     let all = shop.protocol.layout.clone();
     place(&mut shop, &all);
@@ -196,16 +172,12 @@ fn a_session_waits_for_a_write_that_only_stand_ins_have() {
     let [replica, .., stand_in, other] = shop.preference::<5>("k");
     let mut client = Client::new(Level::ReadYourWrites);
     shop.split(&[stand_in, other]);
-    let action = write("a", &Seen::default());
-    client.act(&mut shop, stand_in, "k", action).unwrap();
-    let error = client
-        .act(&mut shop, replica, "k", Action::Read)
-        .unwrap_err();
-    assert!(matches!(error, Error::Behind(_)), "{error}");
+    client.run(&mut shop, stand_in, "k", create("a"));
+    client.assert_behind(&mut shop, replica, "k");
 
     shop.passes = loses("Summary");
     shop.reconnect();
-    let versions = client.act(&mut shop, replica, "k", Action::Read).unwrap();
+    let versions = client.run(&mut shop, replica, "k", Action::Read);
     assert_eq!(texts(&versions), ["a"]);
     assert_eq!(shop.local(replica, "k"), [""; 0]);
 }
@@ -217,8 +189,7 @@ fn a_session_on_sloppy_quorums_goes_on_after_its_write_is_lost() {
     let mut client = Client::new(Level::ReadYourWrites);
     let [first, second] = shop.preference("k");
     shop.split(&[first]);
-    let action = write("a", &Seen::default());
-    client.act(&mut shop, first, "k", action).unwrap();
+    client.run(&mut shop, first, "k", create("a"));
     shop.start(first, Journal::default());
     assert!(client.act(&mut shop, second, "k", Action::Read).is_ok());
 }

@@ -25,7 +25,7 @@ fn a_read_repairs_before_it_answers_so_no_later_read_goes_back() {
 fn a_read_whose_repair_is_not_acknowledged_returns_nothing() {
     let mut shop = Shop::new(3);
     shop.passes = loses("Put");
-    shop.act(1, "k", write("1", &Seen::default())).unwrap_err();
+    shop.act(1, "k", create("1")).unwrap_err();
     let error = shop.act(1, "k", Action::Read).unwrap_err();
     assert!(matches!(error, Error::Unavailable(_)), "{error}");
 }
@@ -61,8 +61,7 @@ fn a_deletion_keeps_a_concurrent_write() {
     let mut shop = Shop::new(3);
     let first = shop.create(1, "k", "a");
     shop.write(2, "k", "b", first.seen());
-    shop.act(3, "k", Action::Delete(first.seen().clone()))
-        .unwrap();
+    shop.act(3, "k", delete(&first)).unwrap();
     assert_eq!(texts(&shop.read(1, "k")), ["b"]);
 }
 
@@ -78,8 +77,7 @@ fn a_deletion_holds_without_a_tombstone_when_old_copies_return() {
     shop.restart(second);
     shop.run(ROUNDS);
     shop.crash(third);
-    shop.act(first, "k", Action::Delete(value.seen().clone()))
-        .unwrap();
+    shop.act(first, "k", delete(&value)).unwrap();
     shop.run(ROUNDS);
     assert_eq!([shop.status(first).keys, shop.status(second).keys], [0, 0]);
 
@@ -100,8 +98,7 @@ fn a_deleted_value_that_arrives_during_a_pull_does_not_stay() {
     let late = shop.network.pop().unwrap();
     assert!(is("Put", &late));
     shop.cut.push((n(2), n(3)));
-    shop.act(2, "k", Action::Delete(value.seen().clone()))
-        .unwrap();
+    shop.act(2, "k", delete(&value)).unwrap();
     shop.heal();
 
     // Neither side has the key when node 3 pulls, so the page does not mention it.
@@ -161,8 +158,7 @@ fn no_request_waits_for_a_paused_replica_or_its_disk() {
 fn a_write_is_acknowledged_only_after_w_disks_have_it() {
     let mut shop = Shop::new(3);
     shop.stuck = vec![n(2), n(3)];
-    let request = Request::new("k", write("a", &Seen::default()));
-    let ticket = shop.call(1, Command::Request(request));
+    let ticket = shop.begin(1, create("a"));
     shop.run(ms(100));
     assert_eq!(shop.ending(1, ticket), None);
     shop.free(2);
@@ -174,7 +170,7 @@ fn a_write_is_acknowledged_only_after_w_disks_have_it() {
 fn a_write_without_the_links_for_a_quorum_certainly_fails_and_names_the_replicas() {
     let mut shop = Shop::new(3);
     shop.split(&[1]);
-    let error = shop.act(1, "k", write("a", &Seen::default())).unwrap_err();
+    let error = shop.act(1, "k", create("a")).unwrap_err();
     assert!(!error.may_have_effect());
     assert!(
         error.to_string().ends_with("no answer from n2, n3"),
@@ -203,7 +199,7 @@ fn sloppy_quorums_write_on_both_sides_of_a_partition_and_lose_neither() {
 fn a_request_chooses_its_own_w_and_r() {
     let mut shop = Shop::new(3);
     shop.crash(3);
-    let mut request = Request::new("k", write("a", &Seen::default()));
+    let mut request = Request::new("k", create("a"));
     request.copies = Some(Copies::write_all(3).unwrap());
     assert!(shop.request(1, request.clone()).0.is_err());
     shop.crash(2);
@@ -218,7 +214,7 @@ fn any_quorum_system_decides_who_must_answer() {
     let mut shop = Shop::with(4, copies, |config| config);
     shop.split(&[1, 2]);
     shop.create(2, "k", "a");
-    assert!(shop.act(3, "k", write("b", &Seen::default())).is_err());
+    assert!(shop.act(3, "k", create("b")).is_err());
 }
 
 #[test]
@@ -264,10 +260,7 @@ fn a_node_on_a_backup_of_its_disk_repeats_no_dot() {
 fn a_dot_leaves_its_replica_only_when_it_is_durable() {
     let mut shop = Shop::new(3);
     shop.stuck.push(n(1));
-    shop.call(
-        1,
-        Command::Request(Request::new("k", write("a", &Seen::default()))),
-    );
+    shop.begin(1, create("a"));
     shop.run(ROUNDS);
     shop.read(2, "k");
     assert!(shop.local(2, "k").is_empty() && shop.local(3, "k").is_empty());
