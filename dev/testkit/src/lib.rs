@@ -5,6 +5,8 @@
 
 #[cfg(feature = "capture")]
 pub mod capture;
+#[cfg(feature = "certificates")]
+pub mod certificates;
 pub mod cluster;
 pub mod coverage;
 pub mod draw;
@@ -13,6 +15,8 @@ pub mod formats;
 pub mod hunt;
 pub mod interrupt;
 pub mod invariant;
+#[cfg(feature = "programs")]
+pub mod net;
 pub mod process;
 pub mod recording;
 pub mod records;
@@ -23,6 +27,7 @@ pub mod texts;
 pub mod transcript;
 #[cfg(feature = "trials")]
 pub mod trials;
+pub mod wait;
 
 /// Selects `few` in a crate's test program `it`, and `all` in its program `long`, for a test that
 /// is a module of both.

@@ -1,15 +1,13 @@
 //! The commands, as processes against a real server.
 #![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 
-use core::time::Duration;
+use std::io;
 use std::process::{Command, ExitCode, Stdio};
-use std::time::Instant;
-use std::{io, thread};
 
-use rustix::process::{Pid, Signal, kill_process};
 use synod_postgres::TestServer;
-use synod_testkit::process::Process;
+use synod_testkit::process::{Outcome, Process, Signal};
 use synod_testkit::trials;
+use synod_testkit::wait::retry;
 
 fn main() -> ExitCode {
     let with_server = |name, test: fn()| {
@@ -38,33 +36,17 @@ fn operator() {
     expect(url, "status", 0, "no locks");
 
     // No lease expires during the test, so the worker learns of the break by a notification.
-    let mut worker = Process(
-        command(url, "work café --ttl 3600")
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap(),
-    );
+    let mut worker = Process::spawn(command(url, "work café --ttl 3600").stdout(Stdio::piped()));
     let first = holder(url);
-    expect(
-        url,
-        &format!("break other {first} hangs"),
-        1,
-        "has no lease",
-    );
-    expect(
-        url,
-        &format!("break café {first} hangs"),
-        0,
-        "was broken: \"hangs\"",
-    );
+    let break_lock = |name| format!("break {name} {first} hangs");
+    expect(url, &break_lock("other"), 1, "has no lease");
+    expect(url, &break_lock("café"), 0, "was broken: \"hangs\"");
     assert_ne!(holder(url), first);
 
-    kill_process(Pid::from_child(&worker.0), Signal::TERM).unwrap();
+    worker.signal(Signal::TERM);
     let output = io::read_to_string(worker.0.stdout.take().unwrap()).unwrap();
-    assert!(
-        worker.0.wait().unwrap().success() && output.contains("the lock was broken"),
-        "{output}"
-    );
+    assert!(worker.wait().success(), "{output}");
+    assert!(output.contains("the lock was broken"), "{output}");
     assert!(!expect(url, "status café", 0, "café").contains("holds"));
 }
 
@@ -80,20 +62,10 @@ fn bad_arguments() {
 
 /// Waits for a holder, and returns its owner.
 fn holder(url: &str) -> String {
-    let began = Instant::now();
-    loop {
-        let status = expect(url, "status", 0, "");
-        if let Some(line) = status.lines().find(|line| line.contains("holds")) {
-            return line
-                .rsplit_once("owner ")
-                .unwrap()
-                .1
-                .trim_end_matches(')')
-                .into();
-        }
-        assert!(began.elapsed() < Duration::from_secs(60), "{status}");
-        thread::sleep(Duration::from_millis(50));
-    }
+    let status = retry(|| expect(url, "status", 0, ""), |it| it.contains("holds"));
+    let line = status.lines().find(|line| line.contains("holds"));
+    let (_, owner) = line.unwrap().rsplit_once("owner ").unwrap();
+    owner.trim_end_matches(')').into()
 }
 
 fn command(url: &str, arguments: &str) -> Command {
@@ -105,12 +77,5 @@ fn command(url: &str, arguments: &str) -> Command {
 
 #[track_caller]
 fn expect(url: &str, arguments: &str, code: i32, part: &str) -> String {
-    let output = command(url, arguments).output().unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert!(
-        output.status.code() == Some(code) && text.contains(part),
-        "{}: {text}",
-        output.status
-    );
-    text
+    Outcome::of(&mut command(url, arguments)).says(code, part)
 }

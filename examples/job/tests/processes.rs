@@ -9,12 +9,11 @@ use core::time::Duration;
 use std::process::{Command, ExitCode, Stdio};
 use std::{fs, io};
 
-use rustix::process::{Pid, Signal, kill_process};
 use synod_lock::protocol::{LeaseInfo, LeaseState};
 use synod_lock::{BestEffort, Locks, TokioClock};
 use synod_postgres::{Connector, PostgresLocks, TestServer};
 use synod_redis::RedisLocks;
-use synod_testkit::process::Process;
+use synod_testkit::process::{Outcome, Process, Signal};
 use synod_testkit::trials::{self, block_on, until};
 use tokio::time::{Instant, sleep};
 use tokio_postgres::{Client, NoTls};
@@ -99,7 +98,7 @@ impl Job {
         command.args(["work", "--ttl", &TTL.as_secs().to_string()]);
         command.envs([("DATABASE_URL", database), ("LOCKS_URL", redis)]);
         command.stdout(Stdio::piped());
-        let workers = Vec::from_iter((0..3).map(|_| Process(command.spawn().unwrap())));
+        let workers = Vec::from_iter((0..3).map(|_| Process::spawn(&mut command)));
         let job = Self { workers, locks, db };
         until(async || job.count("*").await > 0).await;
         until(async || job.leases().await.len() == 3).await;
@@ -130,7 +129,7 @@ impl Job {
         let is_holder = |worker: &Process| i64::from(worker.0.id()) == process;
         let position = self.workers.iter().position(is_holder).unwrap();
         let mut holder = self.workers.remove(position);
-        kill_process(Pid::from_child(&holder.0), Signal::TERM).unwrap();
+        holder.signal(Signal::TERM);
         let output = io::read_to_string(holder.0.stdout.take().unwrap()).unwrap();
         assert!(holder.0.wait().unwrap().success(), "{output}");
         assert_eq!(output.matches("waits for").count(), 1, "{output}");
@@ -169,11 +168,11 @@ impl Job {
 fn synchronous_standby(primary: &mut TestServer) -> TestServer {
     let mut standby = TestServer::start().unwrap();
     standby.kill().unwrap();
-    run(primary.command("pg_ctl").args(["stop", "-D", "data"]));
+    Outcome::of(primary.command("pg_ctl").args(["stop", "-D", "data"])).says(0, "");
     let data = standby.directory().join("data");
     fs::remove_dir_all(&data).unwrap();
     let original = primary.directory().join("data");
-    run(Command::new("cp").arg("-a").args([&original, &data]));
+    Outcome::of(Command::new("cp").arg("-a").args([&original, &data])).says(0, "");
     fs::write(data.join("standby.signal"), "").unwrap();
     primary.restart(&["synchronous_standby_names=*"]).unwrap();
     let source = format!("primary_conninfo={}", primary.url());
@@ -185,11 +184,6 @@ fn synchronous_standby(primary: &mut TestServer) -> TestServer {
 fn host(server: &TestServer) -> String {
     let url = server.url();
     url.rsplit(['@', '/']).nth(1).unwrap().into()
-}
-
-fn run(command: &mut Command) {
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{output:?}");
 }
 
 async fn connect(url: &str) -> Client {

@@ -12,6 +12,7 @@ mod steps;
 
 use std::process::{Command, ExitCode};
 
+use synod_testkit::process::Outcome;
 use synod_testkit::trials::{self, Trial};
 
 use crate::servers::Savings;
@@ -62,13 +63,9 @@ fn trial(savings: Savings, name: &str, test: impl FnOnce() + Send + 'static) -> 
 
 /// The tests share their machine, so recovery gets more than its stated time.
 fn demo(arguments: &[&str], audits: u32) {
-    let output = Command::new(env!("CARGO_BIN_EXE_synod-bank"))
-        .args(["demo", "--slack", "20"])
-        .args(arguments)
-        .output()
-        .unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    let mut program = Command::new(env!("CARGO_BIN_EXE_synod-bank"));
+    program.args(["demo", "--slack", "20"]).args(arguments);
     let summary = format!("audits={audits} total=40000 violations=0 incidents=0");
-    assert!(output.status.success() && text.contains(&summary), "{text}");
+    let text = Outcome::of(&mut program).says(0, &summary);
     assert_eq!(text.matches("\nplanted ").count(), 4, "{text}");
 }

@@ -6,9 +6,10 @@ use std::net::TcpStream;
 use rustix::process::{Pid, Signal, WaitOptions, waitpid};
 use serde_json::json;
 use synod_http::LocalCluster;
+use synod_testkit::wait::until;
 
 use crate::cluster::{
-    change, get, leader_first, post, response, send, signal, start, wait_for, wait_until_ready,
+    change, get, leader_first, post, response, send, signal, start, wait_until_ready,
 };
 
 pub(crate) fn changes_are_visible_on_every_node_and_bad_ones_have_no_effect() {
@@ -80,11 +81,11 @@ pub(crate) fn a_stop_completes_the_request_under_way() {
     assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n");
 
     signal(&mut cluster, leader, Signal::TERM);
-    wait_for("the port to close", || TcpStream::connect(node).err());
+    until(|| TcpStream::connect(node).err());
     request.write_all(br#"{"item":"x","change":1}"#).unwrap();
     let one = (200, json!({ "item": "x", "count": 1 }));
     assert_eq!(response(request), one);
-    let exit = wait_for("the exit", || cluster.process(leader).try_wait().unwrap());
+    let exit = until(|| cluster.process(leader).try_wait().unwrap());
     assert!(exit.success(), "{exit}");
     wait_until_ready(cluster.address(follower));
     assert_eq!(get(cluster.address(follower), "/count?item=x"), one);

@@ -7,14 +7,11 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command};
-use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use serde_json::{Value, json};
+use synod_testkit::wait::{PATIENCE, retry};
 use tempfile::TempDir;
-
-/// The longest wait for the browser, or for a condition.
-const DEADLINE: Duration = Duration::from_secs(60);
 
 const FLAGS: &str = "--headless --remote-debugging-pipe --disable-gpu --disable-quic --disable-dev-shm-usage --no-first-run \
                      --disable-background-networking --disable-component-update --disable-sync --no-proxy-server --log-level=3";
@@ -50,7 +47,7 @@ impl Browser {
     pub(crate) fn start(program: &OsStr) -> Self {
         let profile = TempDir::new().unwrap();
         let (ours, theirs) = UnixStream::pair().unwrap();
-        ours.set_read_timeout(Some(DEADLINE)).unwrap();
+        ours.set_read_timeout(Some(PATIENCE)).unwrap();
         // Chromium reads from descriptor 3 and writes to 4, which `Command` cannot set.
         let process = Command::new("sh")
             .args(["-c", r#"exec "$0" "$@" 3<&0 4>&0 </dev/null"#])
@@ -101,11 +98,7 @@ impl Browser {
     /// Waits until a script returns `true`.
     #[track_caller]
     pub(crate) fn wait_until(&mut self, script: &str) {
-        let began = Instant::now();
-        while self.evaluate(script) != true {
-            assert!(began.elapsed() < DEADLINE, "waited in vain for {script}");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        retry(|| (script, self.evaluate(script)), |(_, it)| *it == true);
     }
 
     /// Waits until one of the selected elements is visible and contains a text.
@@ -115,6 +108,23 @@ impl Browser {
         self.wait_until(&format!(
             "$$({selector}).some(it => it.checkVisibility() && it.textContent.includes({text}))"
         ));
+    }
+
+    /// Asserts that the background follows the theme of the device.
+    pub(crate) fn assert_two_themes(&mut self) {
+        let [light, dark] = ["light", "dark"].map(|scheme| {
+            let media =
+                json!({ "features": [{ "name": "prefers-color-scheme", "value": scheme }] });
+            self.call("Emulation.setEmulatedMedia", media);
+            self.evaluate("getComputedStyle(document.body).backgroundColor")
+        });
+        assert_ne!(light, dark);
+    }
+
+    pub(crate) fn become_a_phone(&mut self) {
+        let phone = json!({ "width": 320, "height": 640, "deviceScaleFactor": 1, "mobile": false });
+        self.call("Emulation.setDeviceMetricsOverride", phone);
+        self.wait_until("innerWidth == 320");
     }
 
     /// Calls a method of the protocol, and returns its result.

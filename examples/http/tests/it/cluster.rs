@@ -1,20 +1,20 @@
 //! The processes, and requests to them.
 
-use std::io::{self, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use synod_http::LocalCluster;
-
-/// The longest wait for anything, enough for a loaded machine.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
+use synod_testkit::net::{self, Response};
+use synod_testkit::wait::until;
 
 /// Starts three nodes and waits until all are ready.
 pub(crate) fn start() -> LocalCluster {
-    // Below the ports of outgoing connections, which could take the port of a node while it is down.
-    let port = 9000 + (std::process::id() % 100) as u16 * 10;
+    // Each cluster has a range of its own, below the ports of outgoing connections, which could
+    // take the port of a node while it is down.
+    static NEXT: AtomicU16 = AtomicU16::new(0);
+    let port = 4000 + (std::process::id() % 40) as u16 * 100 + NEXT.fetch_add(20, Relaxed);
     let cluster = LocalCluster::start(env!("CARGO_BIN_EXE_synod-http").into(), port).unwrap();
     for id in LocalCluster::IDS {
         wait_until_ready(cluster.address(id));
@@ -23,15 +23,15 @@ pub(crate) fn start() -> LocalCluster {
 }
 
 pub(crate) fn wait_until_ready(node: SocketAddr) {
-    wait_for("the port", || TcpStream::connect(node).ok());
-    wait_for("readiness", || (get(node, "/ready").0 == 200).then_some(()));
+    until(|| TcpStream::connect(node).ok());
+    until(|| (get(node, "/ready").0 == 200).then_some(()));
 }
 
 /// Returns the leader, and then the other nodes.
 pub(crate) fn leader_first(cluster: &LocalCluster) -> [usize; 3] {
     let leads = |id: &usize| get(cluster.address(*id), "/status").1["role"] == "leader";
     let mut ids = LocalCluster::IDS;
-    let leader = wait_for("a leader", || ids.iter().position(leads));
+    let leader = until(|| ids.iter().position(leads));
     ids.swap(0, leader);
     ids
 }
@@ -43,18 +43,6 @@ pub(crate) fn signal(cluster: &mut LocalCluster, id: usize, signal: Signal) {
 pub(crate) fn kill(cluster: &mut LocalCluster, id: usize) {
     cluster.process(id).kill().unwrap();
     cluster.process(id).wait().unwrap();
-}
-
-#[track_caller]
-pub(crate) fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
-    let began = Instant::now();
-    while began.elapsed() < DEADLINE {
-        match attempt() {
-            Some(found) => return found,
-            None => std::thread::sleep(Duration::from_millis(50)),
-        }
-    }
-    panic!("waited {DEADLINE:?} for {what}");
 }
 
 pub(crate) fn get(node: SocketAddr, path: &str) -> (u16, Value) {
@@ -73,18 +61,13 @@ pub(crate) fn post(node: SocketAddr, media_type: &str, body: &str) -> (u16, Valu
 }
 
 pub(crate) fn send(node: SocketAddr, target: &str, headers: &str, body: &str) -> TcpStream {
-    let mut stream = TcpStream::connect(node).unwrap();
-    stream.set_read_timeout(Some(DEADLINE)).unwrap();
     let request =
         format!("{target} HTTP/1.1\r\nhost: {node}\r\nconnection: close\r\n{headers}\r\n{body}");
-    stream.write_all(request.as_bytes()).unwrap();
-    stream
+    net::send(node, &request)
 }
 
 /// Returns the status code and the body.
 pub(crate) fn response(stream: TcpStream) -> (u16, Value) {
-    let text = io::read_to_string(stream).unwrap();
-    let (head, body) = text.split_once("\r\n\r\n").unwrap();
-    let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    (status, serde_json::from_str(body).unwrap())
+    let Response { status, body, .. } = Response::read(stream);
+    (status, serde_json::from_str(&body).unwrap())
 }

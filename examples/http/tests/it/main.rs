@@ -21,6 +21,5 @@ fn main() -> ExitCode {
         browser::find,
         |program| page::shows_any_name_and_a_failover(&program),
     ));
-    // Clusters that start together would find the same free ports.
-    trials::run_in_sequence(trials)
+    trials::run(trials)
 }

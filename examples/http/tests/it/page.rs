@@ -77,15 +77,8 @@ fn the_form_shows_each_outcome(browser: &mut Browser) {
 }
 
 fn the_page_follows_the_device(browser: &mut Browser) {
-    let [light, dark] = ["light", "dark"].map(|scheme| {
-        let media = json!({ "features": [{ "name": "prefers-color-scheme", "value": scheme }] });
-        browser.call("Emulation.setEmulatedMedia", media);
-        browser.evaluate("getComputedStyle(document.body).backgroundColor")
-    });
-    assert_ne!(light, dark);
-    let phone = json!({ "width": 320, "height": 640, "deviceScaleFactor": 1, "mobile": false });
-    browser.call("Emulation.setDeviceMetricsOverride", phone);
-    browser.wait_until("innerWidth == 320");
+    browser.assert_two_themes();
+    browser.become_a_phone();
     browser
         .wait_until("$$('html, .card, #stock bdi').every(it => it.scrollWidth <= it.clientWidth)");
 }

@@ -1,143 +1,102 @@
 //! Tests of the command line and its error messages.
 
-use crate::support::{refusal, run, text};
+use synod_testkit::net::free_address;
+
+use crate::support::{refuses, run};
 
 #[test]
 fn help_is_there_for_everything() {
-    for (args, says) in [
-        (&["--help"][..], "synod-kv demo"),
-        (&[][..], "synod-kv demo"),
-        (&["demo", "--help"][..], "--seconds N"),
-        (&["serve", "-h"][..], "--client-addr HOST:PORT"),
-        (&["put", "--help"][..], "SYNOD_KV_CLUSTER"),
-        (&["members", "--help"][..], "add-learner"),
+    for (line, says) in [
+        ("--help", "synod-kv demo"),
+        ("", "synod-kv demo"),
+        ("demo --help", "--seconds N"),
+        ("serve -h", "--client-addr HOST:PORT"),
+        ("put --help", "SYNOD_KV_CLUSTER"),
+        ("members --help", "add-learner"),
     ] {
-        let output = run(args);
-        assert!(output.status.success(), "{args:?}: {output:?}");
-        assert!(text(&output.stdout).contains(says), "{args:?}: {output:?}");
+        let help = run(line);
+        assert!(help.is_ok() && help.out.contains(says), "{line}: {help:?}");
     }
 }
 
 #[test]
 fn every_broken_rule_is_named_with_its_values() {
-    let serve = |peers, id, client| {
-        refusal(&[
-            "serve",
-            "--peers",
-            peers,
-            "--id",
-            id,
-            "--data",
-            "d",
-            "--client-addr",
-            client,
-        ])
-    };
-    let two = "1=127.0.0.1:7001,2=127.0.0.1:7002";
-    let free = "127.0.0.1:8001";
-    for (said, says) in [
-        (refusal(&["fly"]), "there is no command `fly`"),
-        (refusal(&["--fly"]), "--fly"),
-        (refusal(&["serve"]), "serve needs --id N"),
+    refuses("fly", "there is no command `fly`");
+    refuses("--fly", "--fly");
+    refuses("serve", "serve needs --id N");
+    refuses("serve --id=1 --name=a", "only one of --id and --name");
+    refuses("put k v", "put needs --cluster");
+
+    for (option, value, rule) in [
+        ("--encoding", "morse", "a name like windows-1252"),
         (
-            serve(two, "3", free),
-            "--id (3) must be one of --peers (1, 2)",
+            "--protocol",
+            "pigeons",
+            "one of: raft, multi-paxos, fast-paxos, zab",
         ),
-        (serve(two, "0", free), "node id (0) must be a number from 1"),
-        (serve("", "1", free), "--peers () must be ID=HOST:PORT"),
+        ("--seconds", "600", "a number from 3 to 30"),
+        ("--nodes", "0", "a number from 3 to 9"),
+    ] {
+        let reason = format!("{option} ({value}) must be {rule}");
+        refuses(&format!("demo {option} {value}"), &reason);
+    }
+}
+
+#[test]
+fn every_broken_rule_for_addresses_is_named_with_its_values() {
+    let [a, b, c] = [(); 3].map(|()| free_address());
+    let fill = |text: &str| text.replace("$a", &a).replace("$b", &b).replace("$c", &c);
+    let refuses = |line: &str, reason: &str| refuses(&fill(line), &fill(reason));
+    refuses("serve --peers 1=$a --peers 1=$a", "--peers is given twice");
+    refuses(
+        "get --cluster 1=$a --cluster 1=$a k",
+        "--cluster is given twice",
+    );
+    refuses(
+        "put --cluster 1=$a k",
+        "put needs KEY and VALUE, not 1 words",
+    );
+    refuses(
+        "members --cluster 1=$a fire 2",
+        "members takes: list, add-learner",
+    );
+
+    for (id, peers, reason) in [
+        (3, "1=$a,2=$b", "--id (3) must be one of --peers (1, 2)"),
+        (0, "1=$a,2=$b", "node id (0) must be a number from 1"),
+        (1, "", "--peers () must be ID=HOST:PORT"),
+        (1, "1=here", "address (here) must be HOST:PORT"),
+        (1, "1=$a,1=$b", "--peers has node 1 twice, at $a and at $b"),
         (
-            serve("1=here", "1", free),
-            "address (here) must be HOST:PORT",
+            1,
+            "1=$a,2=$a",
+            "--peers has $a twice, for node 1 and node 2",
         ),
         (
-            serve("1=127.0.0.1:7001,1=127.0.0.1:7002", "1", free),
-            "--peers has node 1 twice, at 127.0.0.1:7001 and at 127.0.0.1:7002",
-        ),
-        (
-            serve("1=127.0.0.1:7001,2=127.0.0.1:7001", "1", free),
-            "--peers has 127.0.0.1:7001 twice, for node 1 and node 2",
-        ),
-        (
-            serve("1=127.0.0.1:0", "1", free),
+            1,
+            "1=127.0.0.1:0",
             "address (127.0.0.1:0) must be HOST:PORT, and port 0",
         ),
+        (1, "1=$a;2=$b", "with a comma between two nodes"),
+        (1, "1=::1:7001", "in brackets: [::1]:7001"),
+        (1, "1=127.0.0.256:7001", "an IP address as HOST"),
+        (1, "1=$a,2=$c", "--client-addr ($c) must differ"),
         (
-            serve("1=127.0.0.1:7001;2=127.0.0.1:7002", "1", free),
-            "with a comma between two nodes",
-        ),
-        (serve("1=::1:7001", "1", free), "in brackets: [::1]:7001"),
-        (
-            serve("1=127.0.0.256:7001", "1", free),
-            "an IP address as HOST",
-        ),
-        (
-            refusal(&["serve", "--peers", two, "--peers", two]),
-            "--peers is given twice",
-        ),
-        (
-            refusal(&["get", "--cluster", two, "--cluster", two, "k"]),
-            "--cluster is given twice",
-        ),
-        (
-            refusal(&["demo", "--encoding", "morse"]),
-            "--encoding (morse) must be a name like windows-1252",
-        ),
-        (
-            serve(two, "1", "127.0.0.1:7002"),
-            "--client-addr (127.0.0.1:7002) must differ",
-        ),
-        (
-            refusal(&["demo", "--protocol", "pigeons"]),
-            "--protocol (pigeons) must be one of: raft, multi-paxos, fast-paxos, zab",
-        ),
-        (
-            refusal(&["demo", "--seconds", "600"]),
-            "--seconds (600) must be a number from 3 to 30",
-        ),
-        (
-            refusal(&["demo", "--nodes", "0"]),
-            "--nodes (0) must be a number from 3 to 9",
-        ),
-        (
-            refusal(&[
-                "serve",
-                "--id=1",
-                "--peers",
-                two,
-                "--data=d",
-                "--client-addr",
-                free,
-                "--rights=web=read",
-            ]),
+            1,
+            "1=$a --rights=web=read",
             "serve needs --tls-cert for --tls-clients and --rights",
         ),
-        (
-            refusal(&["serve", "--id=1", "--name=a"]),
-            "only one of --id and --name",
-        ),
-        (refusal(&["put", "k", "v"]), "put needs --cluster"),
-        (
-            refusal(&["put", "--cluster", two, "k"]),
-            "put needs KEY and VALUE, not 1 words",
-        ),
-        (
-            refusal(&["members", "--cluster", two, "fire", "2"]),
-            "members takes: list, add-learner",
-        ),
     ] {
-        assert!(said.contains(says), "`{said}` does not say `{says}`");
+        let line = format!("serve --peers={peers} --id {id} --data d --client-addr $c");
+        refuses(&line, reason);
     }
 }
 
 #[test]
 fn without_nodes_it_says_so() {
-    let output = run(&["put", "--cluster", "1=127.0.0.1:1", "k", "v"]);
-    assert_eq!(output.status.code(), Some(1), "{output:?}");
-    let said = text(&output.stderr);
-    assert!(
-        said.contains("no answer within 5 s from 127.0.0.1:1"),
-        "{said}"
-    );
-    assert!(said.contains("did not happen"), "{said}");
-    assert!(said.contains("Connection refused"), "{said}");
+    let absent = free_address();
+    let put = run(&format!("put --cluster 1={absent} k v"));
+    put.complains(1, &format!("no answer within 5 s from {absent}"));
+    put.complains(1, "did not happen");
+    put.complains(1, "Connection refused");
 }

@@ -3,16 +3,18 @@
 //! kills them when the thread that has started them ends.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
 use synod_core::NodeId;
 use synod_kv::Addresses;
+use synod_testkit::net::free_address;
+use synod_testkit::process::{Process, Signal, log_file, processes_about};
+use synod_testkit::wait::retry;
 
 use crate::proxy::Proxies;
 
@@ -49,14 +51,9 @@ pub(crate) fn disk(dir: &Path, node: NodeId) -> PathBuf {
 
 impl Layout {
     /// Makes a layout with free ports of the loopback interface.
-    pub(crate) fn loopback(dir: &Path, nodes: u64) -> Result<Self, String> {
-        let mut ports = synod_kv::free_ports(2 * nodes)?.into_iter();
-        let mut addresses = || -> Addresses {
-            let ports = ports.by_ref().take(usize::try_from(nodes).unwrap());
-            let addresses = ports.map(|port| format!("127.0.0.1:{port}"));
-            (1..).map(NodeId).zip(addresses).collect()
-        };
-        Ok(Self {
+    pub(crate) fn loopback(dir: &Path, nodes: u64, protocol: &'static str) -> Self {
+        let addresses = || (1..=nodes).map(|id| (NodeId(id), free_address())).collect();
+        Self {
             dir: dir.into(),
             program: PROGRAM.into(),
             peers: addresses(),
@@ -64,13 +61,19 @@ impl Layout {
             prefix: BTreeMap::new(),
             env: Vec::new(),
             options: BTreeMap::new(),
-            protocol: "raft",
+            protocol,
             has_disks: false,
-        })
+        }
     }
 
     pub(crate) fn nodes(&self) -> Vec<NodeId> {
         self.peers.keys().copied().collect()
+    }
+
+    /// Sets the further options of a node.
+    pub(crate) fn configure(&mut self, node: NodeId, options: &str) {
+        let options = options.split(' ').map(String::from);
+        self.options.insert(node, options.collect());
     }
 
     /// Returns the file that fills the file system of a node.
@@ -113,15 +116,8 @@ impl Layout {
 
 /// A running node.
 struct Life {
-    child: Child,
+    process: Process,
     is_paused: bool,
-}
-
-impl Life {
-    fn send(&self, node: NodeId, signal: Signal) -> Result<(), String> {
-        let sent = kill_process(Pid::from_child(&self.child), signal);
-        sent.map_err(|error| format!("cannot send {signal:?} to node {}: {error}", node.0))
-    }
 }
 
 /// The running nodes.
@@ -130,19 +126,6 @@ pub(crate) struct Cluster {
     pub(crate) layout: Layout,
     pub(crate) proxies: Option<Proxies>,
     dies_with_us: bool,
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for life in self.lives.values_mut() {
-            // An error means that the process has already ended. SIGKILL also ends a paused
-            // process.
-            let _gone = life.child.kill();
-        }
-        for life in self.lives.values_mut() {
-            let _gone = life.child.wait();
-        }
-    }
 }
 
 impl Cluster {
@@ -160,37 +143,30 @@ impl Cluster {
         }
     }
 
-    /// Starts a node that is not running, under `wrapper` (a tracer with its options) if it is
-    /// given.
-    pub(crate) fn start(&mut self, node: NodeId, wrapper: &[String]) -> Result<(), String> {
+    /// Starts a node that is not running.
+    pub(crate) fn start(&mut self, node: NodeId) {
+        self.start_under(node, &[]);
+    }
+
+    /// Starts a node under `wrapper`, such as a tracer with its options.
+    pub(crate) fn start_under(&mut self, node: NodeId, wrapper: &[String]) {
         let peers = self.layout.peers.iter().map(|(peer, address)| {
             let proxy = self.proxies.as_ref();
             let proxy = proxy.and_then(|proxies| proxies.address(node, *peer));
             format!("{}={}", peer.0, proxy.unwrap_or(address))
         });
         let arguments = [
-            "serve",
-            "--id",
-            &node.0.to_string(),
-            "--peers",
-            &peers.collect::<Vec<_>>().join(","),
-            "--client-addr",
-            &self.layout.clients[&node],
-            "--data",
-            self.layout.data(node).to_str().unwrap(),
-        ]
-        .map(String::from);
-        self.start_with(node, wrapper, &arguments)
+            "serve".into(),
+            format!("--id={}", node.0),
+            format!("--peers={}", Vec::from_iter(peers).join(",")),
+            format!("--client-addr={}", self.layout.clients[&node]),
+            format!("--data={}", self.layout.data(node).display()),
+        ];
+        self.start_with(node, wrapper, &arguments);
     }
 
     /// Starts a node with these arguments, and the protocol and options of the layout.
-    pub(crate) fn start_with(
-        &mut self,
-        node: NodeId,
-        wrapper: &[String],
-        arguments: &[String],
-    ) -> Result<(), String> {
-        let failed = |error: std::io::Error| format!("cannot start node {}: {error}", node.0);
+    pub(crate) fn start_with(&mut self, node: NodeId, wrapper: &[String], arguments: &[String]) {
         let mut words: Vec<String> = Vec::new();
         if self.dies_with_us {
             words.extend(["setpriv", "--pdeathsig", "KILL"].map(String::from));
@@ -198,7 +174,6 @@ impl Cluster {
         words.extend(self.layout.prefix.get(&node).into_iter().flatten().cloned());
         words.extend(wrapper.iter().cloned());
         words.push(self.layout.program.display().to_string());
-        let log = self.open_log(node).map_err(failed)?;
         let child = Command::new(&words[0])
             .args(&words[1..])
             .args(arguments)
@@ -208,12 +183,11 @@ impl Cluster {
             .envs(self.layout.env.iter().cloned())
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
-            .stderr(log)
-            .spawn()
-            .map_err(failed)?;
+            .stderr(log_file(self.layout.log(node)))
+            .spawn();
+        let process = Process(child.unwrap());
         let is_paused = false;
-        self.lives.insert(node, Life { child, is_paused });
-        Ok(())
+        self.lives.insert(node, Life { process, is_paused });
     }
 
     /// Returns the number of open connections with damaged bytes.
@@ -222,18 +196,14 @@ impl Cluster {
         proxies.map_or(0, |proxies| proxies.counts.damaged.load(Ordering::Relaxed))
     }
 
-    fn open_log(&self, node: NodeId) -> std::io::Result<File> {
-        let path = self.layout.log(node);
-        OpenOptions::new().create(true).append(true).open(path)
-    }
-
     pub(crate) fn runs(&self, node: NodeId) -> bool {
         self.lives.get(&node).is_some_and(|life| !life.is_paused)
     }
 
     /// Returns the number of bytes that a running node has read from files.
     pub(crate) fn bytes_read(&self, node: NodeId) -> usize {
-        let io = fs::read_to_string(format!("/proc/{}/io", self.lives[&node].child.id())).unwrap();
+        let io =
+            fs::read_to_string(format!("/proc/{}/io", self.lives[&node].process.0.id())).unwrap();
         let count = io.lines().find_map(|line| line.strip_prefix("rchar: "));
         count.unwrap().parse().unwrap()
     }
@@ -244,68 +214,52 @@ impl Cluster {
 
     /// Kills a node with SIGKILL. Returns its exit status if it was running, because it may have
     /// ended by itself just before.
-    pub(crate) fn kill(&mut self, node: NodeId) -> Result<Option<ExitStatus>, String> {
-        let Some(mut life) = self.lives.remove(&node) else {
-            return Ok(None);
-        };
-        let killed = life.child.kill().and_then(|()| life.child.wait());
-        let killed = killed.map_err(|error| format!("cannot kill node {}: {error}", node.0));
-        killed.map(Some)
+    pub(crate) fn kill(&mut self, node: NodeId) -> Option<ExitStatus> {
+        let child = &mut self.lives.remove(&node)?.process.0;
+        Some(child.kill().and_then(|()| child.wait()).unwrap())
     }
 
-    pub(crate) fn kill_all(&mut self) -> Result<(), String> {
-        let mut nodes = self.layout.nodes().into_iter();
-        nodes.try_for_each(|node| self.kill(node).map(drop))
+    pub(crate) fn kill_all(&mut self) {
+        self.lives.clear();
     }
 
     /// Stops a running node with SIGTERM, and checks that it ends without an error.
     pub(crate) async fn terminate(&mut self, node: NodeId) -> Result<(), String> {
         let life = self.lives.get_mut(&node).expect("the node runs");
-        life.send(node, Signal::TERM)?;
+        life.process.signal(Signal::TERM);
         let since = Instant::now();
-        while matches!(life.child.try_wait(), Ok(None)) && since.elapsed() < 4 * SOON {
+        while matches!(life.process.0.try_wait(), Ok(None)) && since.elapsed() < 4 * SOON {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        match self.kill(node)? {
+        match self.kill(node) {
             Some(status) if status.success() => Ok(()),
             status => Err(format!("node {} after SIGTERM: {status:?}", node.0)),
         }
     }
 
     /// Pauses a node with SIGSTOP.
-    pub(crate) fn pause(&mut self, node: NodeId) -> Result<bool, String> {
-        self.signal(node, Signal::STOP, true)
+    pub(crate) fn pause(&mut self, node: NodeId) {
+        self.signal(node, Signal::STOP);
     }
 
     /// Continues a paused node with SIGCONT.
-    pub(crate) fn resume(&mut self, node: NodeId) -> Result<bool, String> {
-        self.signal(node, Signal::CONT, false)
+    pub(crate) fn resume(&mut self, node: NodeId) {
+        self.signal(node, Signal::CONT);
     }
 
-    /// Sends SIGHUP, so that the node reloads its certificates.
-    pub(crate) fn hang_up(&self, node: NodeId) -> Result<(), String> {
-        let life = self.lives.get(&node);
-        life.map_or(Ok(()), |life| life.send(node, Signal::HUP))
-    }
-
-    fn signal(&mut self, node: NodeId, signal: Signal, pauses: bool) -> Result<bool, String> {
+    /// Sends a signal to a node unless it is down. Waits until SIGSTOP or SIGCONT has taken effect.
+    pub(crate) fn signal(&mut self, node: NodeId, signal: Signal) {
         let Some(life) = self.lives.get_mut(&node) else {
-            return Ok(false);
+            return;
         };
-        if life.is_paused == pauses {
-            return Ok(false);
-        }
-        life.send(node, signal)?;
-        let process = life.child.id().to_string();
-        let until = Instant::now() + SOON;
-        while is_stopped(&process) != pauses {
-            if Instant::now() > until {
-                return Err(format!("{signal:?} did nothing to node {}", node.0));
-            }
+        life.process.signal(signal);
+        life.is_paused = signal == Signal::STOP;
+
+        let since = Instant::now();
+        while is_stopped(life.process.0.id()) != life.is_paused {
+            assert!(since.elapsed() < SOON, "{signal:?} did nothing to {node}");
             std::thread::yield_now();
         }
-        life.is_paused = pauses;
-        Ok(true)
     }
 
     /// Returns the nodes that have ended by themselves, with their exit status. They can be started
@@ -313,7 +267,7 @@ impl Cluster {
     pub(crate) fn ended(&mut self) -> Vec<(NodeId, ExitStatus)> {
         let mut ended = Vec::new();
         for (node, life) in &mut self.lives {
-            if let Ok(Some(status)) = life.child.try_wait() {
+            if let Ok(Some(status)) = life.process.0.try_wait() {
                 ended.push((*node, status));
             }
         }
@@ -325,42 +279,21 @@ impl Cluster {
 
     /// Stops all nodes, and checks that no remaining process uses this directory.
     pub(crate) fn stop(mut self) -> Result<(), String> {
+        crate::trial::alive(&mut self)?;
         for node in self.layout.nodes() {
-            let status = self.kill(node)?;
+            let status = self.kill(node);
             if let Some(status) = status.filter(|status| status.code().is_some()) {
                 return Err(format!("node {} has ended by itself: {status}", node.0));
             }
         }
-        let until = Instant::now() + SOON;
-        loop {
-            let left = processes_about(&self.layout.dir);
-            if left.is_empty() {
-                return Ok(());
-            }
-            if Instant::now() > until {
-                return Err(format!("processes are left behind: {left:?}"));
-            }
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        retry(|| processes_about(&self.layout.dir), Vec::is_empty);
+        Ok(())
     }
 }
 
 /// Returns the state of a process as in proc(5); `T` means stopped by a signal.
-fn is_stopped(process: &str) -> bool {
+fn is_stopped(process: u32) -> bool {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
     let state = stat.rsplit_once(')').map_or("", |(_, rest)| rest.trim());
     state.starts_with('T')
-}
-
-/// Returns the command lines of running processes that contain `what`.
-fn processes_about(what: &Path) -> Vec<String> {
-    let what = what.display().to_string();
-    let all = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let lines = all.filter_map(|entry| {
-        let line = fs::read(entry.path().join("cmdline")).ok()?;
-        Some(String::from_utf8_lossy(&line).replace('\0', " "))
-    });
-    lines
-        .filter(|line| line.contains(&what) && !line.contains("--inside"))
-        .collect()
 }

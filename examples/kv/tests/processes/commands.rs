@@ -49,10 +49,7 @@ fn with_released(
         None => &MACHINES,
     };
     protocols.iter().try_for_each(|protocol| {
-        let settings = Settings {
-            protocol,
-            ..settings
-        };
+        let settings = settings.on(protocol);
         operator::run("released", async |dir| {
             steps(settings, dir, &released).await
         })

@@ -19,16 +19,13 @@ pub(crate) fn trials(settings: Settings) -> impl Iterator<Item = Trial> {
     );
     let recoveries = operator::trials("a_survivor_becomes_a_new_cluster", settings, recover);
     // Fast rounds store their commands in another form.
-    let fast = Settings {
-        protocol: "fast-paxos",
-        ..settings
-    };
+    let fast = settings.on("fast-paxos");
     let fast = operator::trial("a_survivor_becomes_a_new_cluster", fast, recover);
     backups.into_iter().chain(recoveries).chain([fast])
 }
 
 async fn backup(settings: Settings, dir: &Path) -> Result<(), String> {
-    let mut old = Operator::new(settings, dir, 3)?;
+    let mut old = Operator::new(settings, dir, 3);
     old.start_all().await?;
     let clients = load::start(&old.shared, settings.seed, false);
     old.wait_for_writes().await?;
@@ -39,45 +36,34 @@ async fn backup(settings: Settings, dir: &Path) -> Result<(), String> {
     old.put("key", "later").await?;
     old.refuses("backup save saved", "exists").await?;
     drop(clients);
-    old.cluster.kill_all()?;
+    old.cluster.kill_all();
 
     old.says("backup verify saved", "ok: linearizable").await?;
     fs::copy(dir.join("saved"), dir.join("damaged")).unwrap();
     damage(&dir.join("damaged"), b"large");
     old.refuses("backup verify damaged", "damaged at byte")
         .await?;
-    let options = format!(
-        "--name new --id 1 --peers {}",
-        list(&old.cluster.layout.peers)
-    );
-    old.refuses(
-        &format!("restore damaged --data fresh {options}"),
-        "damaged at byte",
-    )
-    .await?;
+    let peers = list(&old.layout().peers);
+    let restore_as = |what| format!("restore {what} --name new --id 1 --peers {peers}");
+    let from_damaged = restore_as("damaged --data fresh");
+    old.refuses(&from_damaged, "damaged at byte").await?;
     assert!(!dir.join("fresh").exists());
-    old.refuses(
-        &format!("restore saved --data node-1 {options}"),
-        "needs an empty directory",
-    )
-    .await?;
+    let over_data = restore_as("saved --data node-1");
+    old.refuses(&over_data, "needs an empty directory").await?;
     restore(settings, dir, &[("key", &large)]).await
 }
 
 async fn recover(settings: Settings, dir: &Path) -> Result<(), String> {
-    let mut old = Operator::new(settings, dir, 3)?;
+    let mut old = Operator::new(settings, dir, 3);
     let survivor = NodeId(2);
-    old.cluster
-        .layout
-        .options
-        .insert(survivor, vec!["--snapshot-every=2".into()]);
+    old.layout().configure(survivor, "--snapshot-every=2");
     old.start_all().await?;
     old.put("first", "in the snapshot").await?;
     old.shows(survivor, "takes a snapshot", |view| view.snapshot.0 > 0)
         .await?;
     old.cluster.layout.options.clear();
-    old.cluster.kill(survivor)?;
-    old.cluster.start(survivor, &[])?;
+    old.cluster.kill(survivor);
+    old.cluster.start(survivor);
     old.put("second", "in the\nlog").await?;
     old.settled().await?;
     // A follower may apply an entry before it has stored it.
@@ -85,16 +71,13 @@ async fn recover(settings: Settings, dir: &Path) -> Result<(), String> {
         view.durable >= view.applied
     })
     .await?;
-    old.cluster.kill(NodeId(1))?;
-    old.cluster.kill(NodeId(3))?;
+    old.cluster.kill(NodeId(1));
+    old.cluster.kill(NodeId(3));
     old.says("backup save stale --stale", "local backup")
         .await?;
-    old.refuses(
-        "recover saved --data node-2 --accept-data-loss",
-        "stop its node",
-    )
-    .await?;
-    old.cluster.kill(survivor)?;
+    let recovery = "recover saved --data node-2 --accept-data-loss";
+    old.refuses(recovery, "stop its node").await?;
+    old.cluster.kill(survivor);
 
     let before = files(&dir.join("node-2"));
     old.says("log verify --data node-2", "snapshot up to")
@@ -110,8 +93,7 @@ async fn recover(settings: Settings, dir: &Path) -> Result<(), String> {
     );
     old.refuses("recover saved --data node-2", "risks").await?;
     assert!(!dir.join("saved").exists());
-    old.says("recover saved --data node-2 --accept-data-loss", "risks")
-        .await?;
+    old.says(recovery, "risks").await?;
     assert!(
         files(&dir.join("node-2")) == before,
         "the directory has changed"
@@ -123,18 +105,14 @@ async fn recover(settings: Settings, dir: &Path) -> Result<(), String> {
     damage(segment.unwrap(), b"in the snapshot");
     old.refuses("log verify --data node-2", "damaged at byte")
         .await?;
-    restore(
-        settings,
-        dir,
-        &[("first", "in the snapshot"), ("second", "in the\nlog")],
-    )
-    .await
+    let pairs = [("first", "in the snapshot"), ("second", "in the\nlog")];
+    restore(settings, dir, &pairs).await
 }
 
 /// Restores the file `saved` as a cluster of another size, and checks that it has `pairs` and works.
 async fn restore(settings: Settings, dir: &Path, pairs: &[(&str, &str)]) -> Result<(), String> {
     fs::create_dir(dir.join("new")).unwrap();
-    let mut new = Operator::new(settings, &dir.join("new"), 2)?;
+    let mut new = Operator::new(settings, &dir.join("new"), 2);
     let (protocol, peers) = (settings.protocol, list(&new.cluster.layout.peers));
     for id in 1..=2 {
         let options = format!("--id {id} --data node-{id} --protocol {protocol} --peers {peers}");

@@ -29,13 +29,19 @@ const FULL_FOR: Duration = Duration::from_secs(15);
 const FULL: &str = "no space left while writing";
 const FAILED: &str = "Input/output error";
 
+/// Turns a fault of a link on or off.
+type Switch = fn(&mut Mode, bool);
+
+const CUT: Switch = |mode, is_on| mode.cut = is_on;
+const SILENT: Switch = |mode, is_on| mode.silent = is_on;
+
 /// The end of a fault.
 enum Undo {
     Nothing,
     Restart(Vec<NodeId>),
     Resume(NodeId),
     /// Restores links of proxies.
-    Mode(Vec<(NodeId, NodeId)>, fn(&mut Mode)),
+    Mode(Vec<(NodeId, NodeId)>, Switch),
     /// Restores links of proxies after all nodes were killed.
     Forget(Vec<(NodeId, NodeId)>),
     /// Removes packet filters of nodes.
@@ -63,14 +69,6 @@ pub(crate) struct Faults {
     pub(crate) quiet: Quiet,
 }
 
-/// Returns the links between one set of nodes and all others, in both directions.
-fn ways(nodes: &[NodeId], of: NodeId, out: bool, back: bool) -> Vec<(NodeId, NodeId)> {
-    let others = nodes.iter().filter(|other| **other != of);
-    let both = others.flat_map(|other| [(of, *other), (*other, of)]);
-    both.filter(|(from, _)| if *from == of { out } else { back })
-        .collect()
-}
-
 impl Faults {
     pub(crate) fn new(shared: &Shared) -> Self {
         Self {
@@ -95,7 +93,7 @@ impl Faults {
     /// Kills a node with SIGKILL. If it has ended by itself just before, checks that it was allowed
     /// to.
     fn kill(&mut self, node: NodeId, cluster: &mut Cluster, shared: &Shared) -> Result<(), String> {
-        match cluster.kill(node)? {
+        match cluster.kill(node) {
             Some(status) if status.code().is_some() => self.ended(node, status, cluster, shared),
             Some(_) | None => Ok(()),
         }
@@ -141,10 +139,15 @@ impl Faults {
         let others: Vec<NodeId> = nodes.iter().copied().filter(|n| *n != node).collect();
         let other = pick(2, &others).unwrap_or(node);
         let pair = vec![(node, other), (other, node)];
-        let by_proxy = |ways: Vec<(NodeId, NodeId)>, set: fn(&mut Mode), undo: fn(&mut Mode)| {
-            let proxies = cluster.proxies.as_ref().ok_or("there are no proxies")?;
-            ways.iter().for_each(|(a, b)| proxies.set(*a, *b, set));
-            Ok::<_, String>(Undo::Mode(ways, undo))
+        let outgoing = Vec::from_iter(others.iter().map(|other| (node, *other)));
+        let incoming = Vec::from_iter(others.iter().map(|other| (*other, node)));
+        let both = [&outgoing[..], &incoming].concat();
+        let by_proxy = |ways: Vec<(NodeId, NodeId)>, switch: Switch| {
+            let proxies = cluster.proxies.as_ref().expect("there are proxies");
+            for (from, to) in &ways {
+                proxies.set(*from, *to, |mode| switch(mode, true));
+            }
+            Undo::Mode(ways, switch)
         };
         let undo = match step.kind {
             Kind::Kill | Kind::KillLeader => {
@@ -158,39 +161,20 @@ impl Faults {
                 Undo::Restart(up)
             }
             Kind::Pause | Kind::PauseLeader => {
-                cluster.pause(node)?;
+                cluster.pause(node);
                 Undo::Resume(node)
             }
-            Kind::Cut => by_proxy(pair, |mode| mode.cut = true, |mode| mode.cut = false)?,
-            Kind::IsolateLeader => {
-                let ways = ways(&nodes, node, true, true);
-                by_proxy(ways, |mode| mode.cut = true, |mode| mode.cut = false)?
-            }
+            Kind::Cut => by_proxy(pair, CUT),
+            Kind::IsolateLeader => by_proxy(both, CUT),
             Kind::KillIsolated => {
-                let ways = ways(&nodes, node, true, true);
-                by_proxy(ways.clone(), |mode| mode.cut = true, |_| ())?;
-                Undo::Forget(ways)
+                by_proxy(both.clone(), CUT);
+                Undo::Forget(both)
             }
-            Kind::Silence => by_proxy(
-                vec![(node, other)],
-                |mode| mode.silent = true,
-                |mode| mode.silent = false,
-            )?,
-            Kind::DeafLeader | Kind::MuteLeader => {
-                let is_mute = step.kind == Kind::MuteLeader;
-                let ways = ways(&nodes, node, is_mute, !is_mute);
-                by_proxy(ways, |mode| mode.silent = true, |mode| mode.silent = false)?
-            }
-            Kind::Delay => by_proxy(
-                ways(&nodes, node, true, false),
-                |mode| mode.delay = Some(LATE),
-                |mode| mode.delay = None,
-            )?,
-            Kind::Trickle => by_proxy(
-                ways(&nodes, node, true, true),
-                |mode| mode.trickle = true,
-                |mode| mode.trickle = false,
-            )?,
+            Kind::Silence => by_proxy(vec![(node, other)], SILENT),
+            Kind::DeafLeader => by_proxy(incoming, SILENT),
+            Kind::MuteLeader => by_proxy(outgoing, SILENT),
+            Kind::Delay => by_proxy(outgoing, |mode, is_on| mode.delay = is_on.then_some(LATE)),
+            Kind::Trickle => by_proxy(both, |mode, is_on| mode.trickle = is_on),
             Kind::Shoot(shot) => {
                 let proxies = cluster.proxies.as_ref().ok_or("there are no proxies")?;
                 proxies.shoot(node, other, shot);
@@ -200,7 +184,7 @@ impl Faults {
             // would detect it.
             Kind::FillDisk if self.has_full_disk() => return Ok(()),
             Kind::FillDisk => {
-                cluster.layout.fill(node)?;
+                cluster.layout.fill(node);
                 let says = Expected::Says(FULL);
                 self.expected.insert(node, says);
                 Undo::Disk(node)
@@ -223,7 +207,7 @@ impl Faults {
                         .iter_mut()
                         .for_each(|word| *word = word.replace("=fsync,", "="));
                 }
-                cluster.start(node, &tracer)?;
+                cluster.start_under(node, &tracer);
                 self.expected.insert(node, expected);
                 Undo::Traced(node)
             }
@@ -322,16 +306,17 @@ impl Faults {
             Undo::Nothing => {}
             Undo::Restart(nodes) => {
                 for node in nodes {
-                    self.start(node, cluster, shared)?;
+                    self.start(node, cluster, shared);
                 }
             }
             Undo::Resume(node) => {
-                cluster.resume(node)?;
+                cluster.resume(node);
                 self.tell(shared, format!("{node} goes on"));
             }
-            Undo::Mode(ways, undo) => {
-                if let Some(proxies) = &cluster.proxies {
-                    ways.iter().for_each(|(a, b)| proxies.set(*a, *b, undo));
+            Undo::Mode(ways, switch) => {
+                let proxies = cluster.proxies.as_ref().expect("there are proxies");
+                for (from, to) in &ways {
+                    proxies.set(*from, *to, |mode| switch(mode, false));
                 }
                 self.tell(shared, format!("as before: {ways:?}"));
             }
@@ -339,7 +324,7 @@ impl Faults {
                 for node in cluster.layout.nodes() {
                     self.kill(node, cluster, shared)?;
                 }
-                self.undo(Undo::Mode(ways, |mode| mode.cut = false), cluster, shared)?;
+                self.undo(Undo::Mode(ways, CUT), cluster, shared)?;
                 self.undo(Undo::Restart(cluster.layout.nodes()), cluster, shared)?;
             }
             Undo::Filter(nodes) => {
@@ -358,8 +343,8 @@ impl Faults {
                 if self.expected.remove(&node).is_some() && is_refusing {
                     self.count(Kind::FillDisk);
                 }
-                cluster.layout.empty(node)?;
-                self.start(node, cluster, shared)?;
+                fs::remove_file(cluster.layout.ballast(node)).unwrap();
+                self.start(node, cluster, shared);
             }
             Undo::Traced(node) => {
                 self.kill(node, cluster, shared)?;
@@ -369,25 +354,19 @@ impl Faults {
                     self.be_quiet(node, cluster)?;
                     self.quiet.end(shared.recorder.elapsed());
                 }
-                self.start(node, cluster, shared)?;
+                self.start(node, cluster, shared);
             }
         }
         Ok(())
     }
 
-    fn start(
-        &mut self,
-        node: NodeId,
-        cluster: &mut Cluster,
-        shared: &Shared,
-    ) -> Result<(), String> {
+    fn start(&mut self, node: NodeId, cluster: &mut Cluster, shared: &Shared) {
         if cluster.is_down(node) {
             let now = shared.recorder.elapsed();
             self.quiet.end(now);
-            cluster.start(node, &[])?;
+            cluster.start(node);
             self.tell(shared, format!("{node} starts"));
         }
-        Ok(())
     }
 
     /// Ends all faults.
@@ -397,8 +376,8 @@ impl Faults {
             proxies.heal();
         }
         for node in cluster.layout.nodes() {
-            cluster.resume(node)?;
-            self.start(node, cluster, shared)?;
+            cluster.resume(node);
+            self.start(node, cluster, shared);
         }
         self.tell(shared, "all faults are over".into());
         Ok(())
@@ -447,24 +426,16 @@ impl Faults {
 
 impl crate::cluster::Layout {
     /// Fills the file system of a node.
-    fn fill(&self, node: NodeId) -> Result<(), String> {
+    fn fill(&self, node: NodeId) {
         use std::io::Write as _;
         // With its reserve, a node would outlast the trial.
         let reserve = fs::File::options()
             .write(true)
             .open(self.data(node).join("reserve"));
         reserve.and_then(|file| file.set_len(0)).ok();
-        let path = self.ballast(node);
-        let file = fs::File::create(&path);
-        let mut file = file.map_err(|error| format!("{}: {error}", path.display()))?;
+        let mut file = fs::File::create(self.ballast(node)).unwrap();
         // Writes single pages, to fill the last free one.
         while file.write_all(&[1; 4096]).is_ok() {}
-        Ok(())
-    }
-
-    fn empty(&self, node: NodeId) -> Result<(), String> {
-        let path = self.ballast(node);
-        fs::remove_file(&path).map_err(|error| format!("{}: {error}", path.display()))
     }
 
     /// Returns the command that traces a node and injects `what` into its syncs.
@@ -472,19 +443,7 @@ impl crate::cluster::Layout {
         let trace = self.trace(node).display().to_string();
         let inject = format!("inject=fsync,fdatasync:{what}");
         // With `-D` the node stays a child of this process, and its tracer ends with it.
-        let words = [
-            "strace",
-            "-D",
-            "-f",
-            "-qq",
-            "-ttt",
-            "-o",
-            &trace,
-            "-e",
-            "trace=fsync,fdatasync",
-            "-e",
-            &inject,
-        ];
-        words.map(String::from).to_vec()
+        let words = format!("strace -D -f -qq -ttt -e trace=fsync,fdatasync -e {inject} -o");
+        words.split(' ').map(String::from).chain([trace]).collect()
     }
 }

@@ -10,27 +10,17 @@ use std::process::Command;
 
 use libtest_mimic::{Completion, Failed};
 use synod_core::NodeId;
+use synod_testkit::process::Outcome;
+use synod_testkit::wait::until_true;
 
-use crate::cluster::{Cluster, Layout};
+use crate::operator::{self, Operator};
 use crate::trial::Settings;
-use crate::writer::Writer;
 
 /// The limit on open files of a node.
 const FILES: &str = "--nofile=128:128";
 
 /// The number of idle connections, which is greater than the limit.
 const IDLE: usize = 130;
-
-fn all_run(cluster: &mut Cluster) -> Result<(), String> {
-    match &cluster.ended()[..] {
-        [] => Ok(()),
-        ended => {
-            let node = ended[0].0;
-            let said = cluster.layout.said(node);
-            Err(format!("ended: {ended:?}; node {}: {said}", node.0))
-        }
-    }
-}
 
 /// Idle clients open more connections to each node than it may have open files. Other clients are
 /// still served, also after the restart of a killed node, whose log can open its files.
@@ -39,80 +29,64 @@ pub(crate) fn idle_clients(settings: Settings) -> Result<Completion, Failed> {
     if !may_limit.is_ok_and(|status| status.success()) {
         return Ok(Completion::ignored_with("no prlimit"));
     }
-    let dir = tempfile::tempdir()?;
-    let mut layout = Layout::loopback(dir.path(), 3)?;
-    layout.protocol = settings.protocol;
-    let mut cluster = Cluster::new(layout.clone(), None);
-    let wrapper = ["prlimit".into(), FILES.into()];
-    for node in layout.nodes() {
-        cluster.start(node, &wrapper)?;
-    }
-    Writer::new(&layout)?.put("first", "1".into())?;
-    let mut idle = Vec::new();
-    for address in layout.clients.values() {
-        for _ in 0..IDLE {
-            idle.push(TcpStream::connect(address)?);
+    operator::run("idle_clients", async |dir| {
+        let mut operator = Operator::new(settings, dir, 3);
+        let wrapper = ["prlimit".into(), FILES.into()];
+        for node in operator.layout().nodes() {
+            operator.cluster.start_under(node, &wrapper);
         }
-    }
-    for node in layout.nodes() {
-        Writer::new(&layout)?.put("key", node.0.to_string())?;
-        cluster.kill(node)?;
-        cluster.start(node, &wrapper)?;
-    }
-    Writer::new(&layout)?.put("last", "1".into())?;
-    all_run(&mut cluster)?;
-    cluster.stop()?;
+        operator.settled().await?;
+        operator.put("first", "1").await?;
+
+        let addresses = operator.shared.cluster.values().flat_map(|it| [it; IDLE]);
+        let _idle = Vec::from_iter(addresses.map(|it| TcpStream::connect(it).unwrap()));
+        for node in operator.layout().nodes() {
+            operator.put("key", &node.to_string()).await?;
+            operator.cluster.kill(node);
+            operator.cluster.start_under(node, &wrapper);
+        }
+        operator.put("last", "1").await?;
+        operator.cluster.stop()
+    })?;
     Ok(Completion::Completed)
 }
 
 /// Replaces the log of a node by a named pipe that is full.
-fn stalled_log(path: &Path) -> Result<File, String> {
-    let told = |error: std::io::Error| format!("{}: {error}", path.display());
-    let made = Command::new("mkfifo").arg(path).status().map_err(told)?;
-    if !made.success() {
-        return Err(format!("mkfifo {}: {made}", path.display()));
-    }
+fn stalled_log(path: &Path) -> File {
+    Outcome::of(Command::new("mkfifo").arg(path)).says(0, "");
     let nonblocking = rustix::fs::OFlags::NONBLOCK.bits();
     let mut options = OpenOptions::new();
     options.read(true).write(true);
     options.custom_flags(i32::try_from(nonblocking).unwrap());
-    let mut pipe = options.open(path).map_err(told)?;
+    let mut pipe = options.open(path).unwrap();
     // Fills the pipe by pages, then by bytes, because the last page may not fit.
     for piece in [&[b'\n'; 4096][..], b"\n"] {
         while pipe.write(piece).is_ok_and(|written| written > 0) {}
     }
-    Ok(pipe)
+    pipe
 }
 
 /// The logs of all nodes go to pipes that are not read. The nodes elect leaders and serve clients.
 /// When a pipe is read later, it has the lines of the meantime.
-pub(crate) fn stalled_logs(settings: Settings) -> Result<Completion, Failed> {
-    let dir = tempfile::tempdir()?;
-    let mut layout = Layout::loopback(dir.path(), 3)?;
-    layout.protocol = settings.protocol;
-    let mut cluster = Cluster::new(layout.clone(), None);
-    let mut pipes = Vec::new();
-    for node in layout.nodes() {
-        pipes.push(stalled_log(&layout.log(node))?);
-        cluster.start(node, &[])?;
-    }
-    let mut writer = Writer::new(&layout)?;
-    writer.put("first", "1".into())?;
+pub(crate) async fn stalled_logs(settings: Settings, dir: &Path) -> Result<(), String> {
+    let mut operator = Operator::new(settings, dir, 3);
+    let nodes = [1, 2, 3].map(NodeId);
+    let mut pipes = nodes.map(|node| stalled_log(&operator.layout().log(node)));
+    operator.start_all().await?;
+    operator.put("first", "1").await?;
+
     // One of these kills ends the leadership of the present leader.
-    for node in [NodeId(1), NodeId(2), NodeId(3)] {
-        cluster.kill(node)?;
-        writer.put("later", node.0.to_string())?;
-        cluster.start(node, &[])?;
+    for node in nodes {
+        operator.cluster.kill(node);
+        operator.put("later", &node.to_string()).await?;
+        operator.cluster.start(node);
     }
+
     let mut said = Vec::new();
-    while !String::from_utf8_lossy(&said).contains("node 3 serves clients") {
-        let mut piece = [0; 4096];
-        match pipes[2].read(&mut piece) {
-            Ok(read) => said.extend_from_slice(&piece[..read]),
-            Err(error) if error.kind() == ErrorKind::WouldBlock => std::thread::yield_now(),
-            Err(error) => return Err(error.into()),
-        }
-    }
-    cluster.stop()?;
-    Ok(Completion::Completed)
+    until_true(|| {
+        let end = pipes[2].read_to_end(&mut said).unwrap_err();
+        assert_eq!(end.kind(), ErrorKind::WouldBlock);
+        String::from_utf8_lossy(&said).contains("node 3 serves clients")
+    });
+    operator.cluster.stop()
 }

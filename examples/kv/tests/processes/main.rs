@@ -10,7 +10,7 @@
 //! | `trial` | a trial from the start to its checks |
 //! | `plan`, `schedule`, `faults` | the schedule of faults, its pace, and their execution |
 //! | `proxy`, `network`, `machine` | the means for faults: proxies, packet filters, namespaces and file systems |
-//! | `cluster`, `load`, `writer` | the processes and the clients |
+//! | `cluster`, `load` | the processes and the clients |
 //! | `syncs` | the check of acknowledgements after a failed sync |
 //! | `planted_bugs` | trials that must detect a planted bug |
 //! | `disaster`, `limits`, `names`, `pods`, `replace`, `slow`, `snapshots`, `storages`, `tls`, `upgrade`, `witness` | trials with a schedule of their own |
@@ -43,7 +43,6 @@ mod tls;
 mod trial;
 mod upgrade;
 mod witness;
-mod writer;
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::process::ExitCode;
@@ -75,11 +74,11 @@ const LINKS: &[Kind] = &[
 ];
 
 const BYTES: &[Kind] = &[
-    Kind::Shoot(Shot::ALL[0]),
-    Kind::Shoot(Shot::ALL[1]),
-    Kind::Shoot(Shot::ALL[2]),
-    Kind::Shoot(Shot::ALL[3]),
-    Kind::Shoot(Shot::ALL[4]),
+    Kind::Shoot(Shot::Flip),
+    Kind::Shoot(Shot::Duplicate),
+    Kind::Shoot(Shot::Repeat),
+    Kind::Shoot(Shot::Hole),
+    Kind::Shoot(Shot::Close),
 ];
 
 const ALL: &[Kind] = &[
@@ -308,57 +307,42 @@ fn trials(settings: Settings) -> Vec<Trial> {
     let usual = TRIALS
         .iter()
         .map(|spec| Trial::ignorable_test(spec.name, run(spec)));
-    let zab = Settings {
-        protocol: "zab",
-        ..settings
-    };
-    let zab = Trial::ignorable_test(ZAB.name, move || one(&ZAB, zab));
+    let zab = Trial::ignorable_test(ZAB.name, move || one(&ZAB, settings.on("zab")));
     let planted_bugs = PLANTED_BUGS
         .iter()
         .map(|bug| Trial::ignorable_test(bug.name, detect(bug)));
-    let limits = [
+    let raft = settings.on("raft");
+    let own = [
         Trial::ignorable_test("idle_clients_keep_nothing_from_a_node", move || {
             limits::idle_clients(settings)
         }),
-        Trial::ignorable_test("a_log_pipe_that_is_not_read_stops_nothing", move || {
-            limits::stalled_logs(settings)
-        }),
-    ];
-    let raft = Settings {
-        protocol: "raft",
-        ..settings
-    };
-    let own = [
+        operator::named(
+            "a_log_pipe_that_is_not_read_stops_nothing",
+            settings,
+            limits::stalled_logs,
+        ),
         operator::trial(snapshots::NAME, raft, snapshots::run),
-        Trial::test(witness::NAME, move || {
-            Ok(operator::run(witness::NAME, async |dir| {
-                witness::run(settings, dir).await
-            })?)
-        }),
-        Trial::test(names::NAME, move || names::run(settings)),
-        Trial::test(slow::NAME, move || slow::run(settings)),
+        operator::named(witness::NAME, raft, witness::run),
+        operator::named(names::NAME, settings, names::run),
+        operator::named(slow::NAME, settings, slow::run),
     ];
     // The longest trial starts first.
     pods::trials(settings)
         .chain(usual)
         .chain([zab])
-        .chain(limits)
         .chain(own)
         .chain(replace::trials(settings))
         .chain(upgrade::replay::trials(settings))
         .chain(disaster::trials(settings))
         .chain(storages::trials(settings))
         .chain(planted_bugs)
-        .chain(tls::trials())
+        .chain(tls::trials(raft))
         .collect()
 }
 
 /// Ctrl-C and SIGTERM end a trial as a failure does.
 fn until_interrupted() {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
-    runtime.unwrap().block_on(async {
+    trial::runtime().block_on(async {
         let kind = tokio::signal::unix::SignalKind::terminate();
         let mut terminate = tokio::signal::unix::signal(kind).unwrap();
         tokio::select! {

@@ -44,7 +44,7 @@ pub(crate) async fn gaps(
     interruption: Interruption,
     rounds: u64,
 ) -> Result<(), String> {
-    let mut operator = Operator::new(settings, dir, 3)?;
+    let mut operator = Operator::new(settings, dir, 3);
     operator.start_all().await?;
     let writers = Writers::start(&operator, 1)?;
     let mut gaps = Vec::new();
@@ -55,18 +55,17 @@ pub(crate) async fn gaps(
         writers.take_gap(&mut operator).await?;
         match interruption {
             Interruption::Baseline => {}
-            Interruption::HungLeader => drop(operator.cluster.pause(leader)?),
-            Interruption::Transfer => drop(
-                operator
-                    .command(&format!("transfer {}", leader.0 % 3 + 1))
-                    .await?,
-            ),
+            Interruption::HungLeader => operator.cluster.pause(leader),
+            Interruption::Transfer => {
+                let transfer = format!("transfer {}", leader.0 % 3 + 1);
+                operator.command(&transfer).await?;
+            }
             Interruption::GracefulStop => operator.cluster.terminate(leader).await?,
         }
         gaps.push(writers.take_gap(&mut operator).await?);
-        operator.cluster.resume(leader)?;
+        operator.cluster.resume(leader);
         if operator.cluster.is_down(leader) {
-            operator.cluster.start(leader, &[])?;
+            operator.cluster.start(leader);
         }
     }
     gaps.sort_unstable();
@@ -82,13 +81,13 @@ pub(crate) async fn gaps(
 /// Counts the elections during a full load, while syncs stall on all nodes.
 pub(crate) async fn stalls(settings: Settings, dir: &Path, seconds: u64) -> Result<(), String> {
     machine::may_trace()?;
-    let mut operator = Operator::new(settings, dir, 3)?;
+    let mut operator = Operator::new(settings, dir, 3);
     let layout = operator.cluster.layout.clone();
     for node in layout.nodes() {
         let mut tracer = layout.tracer(node, STALLS);
         // Other system calls keep their speed.
         tracer.push("--seccomp-bpf".into());
-        operator.cluster.start(node, &tracer)?;
+        operator.cluster.start_under(node, &tracer);
     }
     operator.put("first", "write").await?;
     operator.settled().await?;
@@ -172,11 +171,8 @@ impl Writers {
 
 async fn write(mut client: KvClient, key: Bytes, progress: Arc<Mutex<Progress>>) {
     loop {
-        if client
-            .put(key.clone(), Bytes::from_static(&[b'v'; 100]), PEACE)
-            .await
-            .is_ok()
-        {
+        let value = Bytes::from_static(&[b'v'; 100]);
+        if client.put(key.clone(), value, PEACE).await.is_ok() {
             let mut progress = progress.lock().unwrap();
             progress.longest_gap = progress.longest_gap.max(progress.last.elapsed());
             progress.last = Instant::now();

@@ -5,10 +5,11 @@ use std::process::Command;
 use std::sync::Arc;
 
 use libtest_mimic::Trial;
-use synod_core::NodeId;
+use synod_core::{NodeId, ReadLevel};
 use synod_kv::{Addresses, KvClient, Shared, View, watch};
+use synod_testkit::process::Outcome;
 use tokio::task::{JoinSet, spawn_blocking};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::{Cluster, Layout};
 use crate::trial::{self, PATIENCE, PEACE, Settings, TICK};
@@ -19,33 +20,30 @@ pub(crate) const MACHINES: [&str; 3] = ["raft", "multi-paxos", "zab"];
 /// The number of writes that must be acknowledged between two steps.
 const WRITES: u64 = 200;
 
+/// The steps of a trial, which get a directory of their own.
+pub(crate) trait Steps:
+    AsyncFn(Settings, &Path) -> Result<(), String> + Send + 'static
+{
+}
+
+impl<T: AsyncFn(Settings, &Path) -> Result<(), String> + Send + 'static> Steps for T {}
+
 /// Makes a trial of `steps` for each of the [`MACHINES`].
-pub(crate) fn trials(
-    name: &'static str,
-    settings: Settings,
-    steps: impl AsyncFn(Settings, &Path) -> Result<(), String> + Copy + Send + 'static,
-) -> [Trial; 3] {
-    MACHINES.map(|protocol| {
-        trial(
-            name,
-            Settings {
-                protocol,
-                ..settings
-            },
-            steps,
-        )
-    })
+pub(crate) fn trials(name: &str, settings: Settings, steps: impl Steps + Copy) -> [Trial; 3] {
+    MACHINES.map(|protocol| trial(name, settings.on(protocol), steps))
 }
 
 /// Makes a trial of `steps` for the protocol in `settings`.
-pub(crate) fn trial(
-    name: &'static str,
-    settings: Settings,
-    steps: impl AsyncFn(Settings, &Path) -> Result<(), String> + Send + 'static,
-) -> Trial {
-    let test = format!("{name}_on_{}", settings.protocol.replace('-', "_"));
-    Trial::test(test, move || {
-        Ok(run(name, async |dir| steps(settings, dir).await)?)
+pub(crate) fn trial(name: &str, settings: Settings, steps: impl Steps) -> Trial {
+    let protocol = settings.protocol.replace('-', "_");
+    named(&format!("{name}_on_{protocol}"), settings, steps)
+}
+
+/// Makes a trial of `steps` with exactly this name.
+pub(crate) fn named(name: &str, settings: Settings, steps: impl Steps) -> Trial {
+    let name = name.to_owned();
+    Trial::test(name.clone(), move || {
+        Ok(run(&name, async |dir| steps(settings, dir).await)?)
     })
 }
 
@@ -54,11 +52,8 @@ pub(crate) fn run(
     name: &str,
     steps: impl AsyncFnOnce(&Path) -> Result<(), String>,
 ) -> Result<(), String> {
-    let dir = tempfile::TempDir::with_prefix_in(name, env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .unwrap();
+    let dir = trial::directory(name);
+    let runtime = trial::runtime();
     let outcome = runtime.block_on(async {
         tokio::select! {
             done = steps(dir.path()) => Some(done),
@@ -87,26 +82,26 @@ pub(crate) struct Operator {
 
 impl Operator {
     /// Lays out a cluster, and starts no node.
-    pub(crate) fn new(settings: Settings, dir: &Path, nodes: u64) -> Result<Self, String> {
-        let mut layout = Layout::loopback(dir, nodes)?;
-        layout.protocol = settings.protocol;
-        let shared = Arc::new(Shared::new(
-            Arc::clone(&layout.clients),
-            settings.seed,
-            PATIENCE,
-        ));
+    pub(crate) fn new(settings: Settings, dir: &Path, nodes: u64) -> Self {
+        let layout = Layout::loopback(dir, nodes, settings.protocol);
+        let clients = Arc::clone(&layout.clients);
+        let shared = Arc::new(Shared::new(clients, settings.seed, PATIENCE));
         let nodes = layout.nodes().into_iter();
-        Ok(Self {
+        Self {
             _watchers: nodes.map(|node| watch(Arc::clone(&shared), node)).collect(),
             cluster: Cluster::new(layout, None),
             shared,
-        })
+        }
+    }
+
+    pub(crate) const fn layout(&mut self) -> &mut Layout {
+        &mut self.cluster.layout
     }
 
     /// Starts all nodes, and returns the leader.
     pub(crate) async fn start_all(&mut self) -> Result<NodeId, String> {
         for node in self.cluster.layout.nodes() {
-            self.cluster.start(node, &[])?;
+            self.cluster.start(node);
         }
         self.settled().await
     }
@@ -187,6 +182,25 @@ impl Operator {
         done.map_err(|error| format!("put {key}: {error}"))
     }
 
+    /// Asserts the value that a linearizable read returns.
+    pub(crate) async fn reads(&self, key: &'static str, value: &'static str) {
+        let mut client = KvClient::new(Arc::clone(&self.shared.cluster)).unwrap();
+        let found = client.get(key.into(), ReadLevel::Linearizable, PEACE).await;
+        assert_eq!(found, Ok(Some(value.into())), "{key}");
+    }
+
+    /// Waits until a line in the log of `node` contains all of `parts`.
+    pub(crate) async fn logs(&self, node: NodeId, parts: &[&str]) -> Result<(), String> {
+        let has_all = |line: &str| parts.iter().all(|part| line.contains(part));
+        let logged = async {
+            while !self.cluster.layout.said(node).lines().any(has_all) {
+                sleep(4 * TICK).await;
+            }
+        };
+        let logged = timeout(2 * PEACE, logged).await;
+        logged.map_err(|_| format!("{node} has not logged {parts:?}"))
+    }
+
     /// Waits until `node` has this value in its own store.
     pub(crate) async fn holds(
         &mut self,
@@ -196,13 +210,8 @@ impl Operator {
     ) -> Result<(), String> {
         let mut client = KvClient::new(self.shared.only(node))?;
         self.until(&format!("{node} has the value of {key}"), async || {
-            let found = client
-                .get(
-                    key.to_owned().into(),
-                    synod_core::ReadLevel::Stale,
-                    PATIENCE,
-                )
-                .await;
+            let key = key.to_owned().into();
+            let found = client.get(key, ReadLevel::Stale, PATIENCE).await;
             (found.ok()?? == value).then_some(())
         })
         .await
@@ -215,13 +224,8 @@ impl Operator {
             .args(words.split(' '))
             .current_dir(&self.cluster.layout.dir);
         command.env("SYNOD_KV_CLUSTER", list(&self.shared.cluster));
-        let output = spawn_blocking(move || command.output()).await.unwrap();
-        let output = output.map_err(|error| error.to_string())?;
-        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        if output.status.success() {
-            return Ok(said);
-        }
-        Err(format!("{words}: {said}"))
+        let outcome = spawn_blocking(move || Outcome::of(&mut command).result()).await;
+        outcome.unwrap().map_err(|said| format!("{words}: {said}"))
     }
 
     /// Runs a command that must succeed and print `text`.
@@ -250,7 +254,7 @@ impl Operator {
         if wrong.is_empty() {
             return Ok(());
         }
-        trial::keep_history(&self.cluster.layout.dir, &self.shared)?;
+        trial::keep_history(&self.cluster.layout.dir, &self.shared);
         Err(wrong.join("\n"))
     }
 }

@@ -1,6 +1,5 @@
 //! The schedule of faults, which is generated from a seed before a trial starts.
 
-use core::fmt;
 use std::time::Duration;
 
 use synod_core::machine::Rng;
@@ -90,18 +89,6 @@ pub(crate) struct Step {
     pub(crate) until: Duration,
     /// A random number that determines the nodes and the extent.
     pub(crate) draw: u64,
-}
-
-impl fmt::Display for Step {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            kind,
-            from,
-            until,
-            draw,
-        } = self;
-        write!(f, "{from:?} to {until:?}: {kind:?}, draw {draw}")
-    }
 }
 
 /// Generates faults of these kinds for the duration of the load. All kinds are equally frequent, in

@@ -31,21 +31,12 @@ const VETERAN: u64 = 900;
 
 pub(crate) fn trials(settings: Settings) -> impl Iterator<Item = Trial> {
     let protocols = synod_sim::test_shard(MACHINES.len(), MACHINES).into_iter();
-    protocols.map(move |protocol| {
-        operator::trial(
-            NAME,
-            Settings {
-                protocol,
-                ..settings
-            },
-            play,
-        )
-    })
+    protocols.map(move |protocol| operator::trial(NAME, settings.on(protocol), play))
 }
 
 /// Goes through the procedures of the manual.
 async fn play(settings: Settings, dir: &Path) -> Result<(), String> {
-    let mut play = Play::new(settings, dir).await?;
+    let mut play = Play::new(settings, dir).await;
     let played = play.procedures().await;
     let steps = format!(
         "{}, seed {}{}",
@@ -62,7 +53,7 @@ async fn play(settings: Settings, dir: &Path) -> Result<(), String> {
 /// Empties volumes at seeded times, from the first start on, but never all that have data. The
 /// cluster must then have every acknowledged write, or not serve.
 pub(crate) async fn empty_volumes(settings: Settings, dir: &Path) -> Result<(), String> {
-    let mut play = Play::new(settings, dir).await?;
+    let mut play = Play::new(settings, dir).await;
     let mut emptied = Vec::new();
     for _ in 0..=play.rng.below(6) {
         let pause = play.some_time(4000);
@@ -76,7 +67,7 @@ pub(crate) async fn empty_volumes(settings: Settings, dir: &Path) -> Result<(), 
             None => pods.truncate(2),
         }
         pods.truncate(if play.rng.below(6) == 0 { 2 } else { 1 });
-        play.empty(&pods)?;
+        play.empty(&pods);
         emptied.push(Vec::from_iter(pods.into_iter().map(name)).join("+"));
     }
     let shared = Arc::clone(&play.set.shared);
@@ -122,24 +113,24 @@ struct Play {
 
 impl Play {
     /// Starts the load, and the pods in a seeded order.
-    async fn new(settings: Settings, dir: &Path) -> Result<Self, String> {
+    async fn new(settings: Settings, dir: &Path) -> Self {
         let mut play = Self {
-            set: StatefulSet::new(settings, dir).await?,
+            set: StatefulSet::new(settings, dir).await,
             clients: JoinSet::new(),
             rng: Rng::new(settings.seed),
             steps: String::new(),
             stepped: Duration::ZERO,
         };
-        play.empty(&play.set.wanted())?;
+        play.empty(&play.set.wanted());
         play.start_load();
-        Ok(play)
+        play
     }
 
     async fn procedures(&mut self) -> Result<(), String> {
         self.complete("first start").await?;
 
         let leader = self.leader().await?;
-        self.empty(&[leader])?;
+        self.empty(&[leader]);
         self.complete("the leader's volume emptied").await?;
 
         self.set.scale(5);
@@ -147,7 +138,7 @@ impl Play {
         self.complete("three to five").await?;
 
         let pods = self.shuffled(self.set.wanted());
-        self.empty(&pods[..2])?;
+        self.empty(&pods[..2]);
         self.complete("two of five volumes emptied").await?;
 
         self.set.ctl(None, "members remove kv-3 kv-4").await?;
@@ -175,19 +166,13 @@ impl Play {
         self.stop_load().await?;
         self.status_until("all nodes have stored the log", |status| {
             let nodes = status["nodes"].as_array().unwrap();
-            let committed = nodes
-                .iter()
-                .map(|node| node["committed"].as_u64())
-                .max()
-                .flatten();
-            nodes
-                .iter()
-                .all(|node| node["durable"].as_u64() >= committed)
+            let indexes = |name| nodes.iter().map(move |node| node[name].as_u64());
+            indexes("durable").min() >= indexes("committed").max()
         })
         .await?;
         let mut pods = self.shuffled(self.set.wanted());
         let survivor = pods.remove(0);
-        self.empty(&pods)?;
+        self.empty(&pods);
 
         let answered = shared.recorder.tally().answered;
         self.start_load();
@@ -295,17 +280,17 @@ impl Play {
         if wrong.is_empty() {
             return Ok(());
         }
-        trial::keep_history(&self.set.cluster.layout.dir, shared)?;
+        trial::keep_history(&self.set.cluster.layout.dir, shared);
         Err(wrong.join("\n"))
     }
 
     /// Empties the volumes of these pods at once. Each one starts again after a seeded time.
-    fn empty(&mut self, pods: &[NodeId]) -> Result<(), String> {
+    fn empty(&mut self, pods: &[NodeId]) {
         for pod in pods {
             let delay = self.some_time(800);
             self.set.delay(*pod, delay);
         }
-        self.set.empty(pods)
+        self.set.empty(pods);
     }
 
     fn start_load(&mut self) {

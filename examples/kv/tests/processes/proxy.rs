@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use synod_core::NodeId;
@@ -55,14 +55,6 @@ pub(crate) enum Shot {
 }
 
 impl Shot {
-    pub(crate) const ALL: [Self; 5] = [
-        Self::Flip,
-        Self::Duplicate,
-        Self::Repeat,
-        Self::Hole,
-        Self::Close,
-    ];
-
     /// Returns whether the bytes that arrive differ from those that were sent.
     const fn is_damage(self) -> bool {
         match self {
@@ -107,13 +99,12 @@ impl Way {
     }
 
     fn draw(&self, below: usize) -> usize {
-        let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rng = self.rng.lock().unwrap();
         usize::try_from(rng.below(below as u64)).unwrap()
     }
 
     fn take_shot(&self) -> Option<Shot> {
-        let mut shot = self.shot.lock().unwrap_or_else(PoisonError::into_inner);
-        shot.take()
+        self.shot.lock().unwrap().take()
     }
 }
 
@@ -169,7 +160,7 @@ impl Proxies {
     /// Applies a fault to the next bytes from one node to another.
     pub(crate) fn shoot(&self, from: NodeId, to: NodeId, shot: Shot) {
         let way = &self.ways[&(from, to)];
-        *way.shot.lock().unwrap_or_else(PoisonError::into_inner) = Some(shot);
+        *way.shot.lock().unwrap() = Some(shot);
     }
 
     /// Ends all faults.
@@ -329,11 +320,7 @@ impl<'a> Pump<'a> {
     async fn shoot(&mut self, shot: Shot, chunk: &mut [u8]) -> io::Result<bool> {
         let place = self.way.draw(chunk.len());
         let part = inside_a_frame(chunk, place);
-        {
-            let shots = self.counts.shots.lock();
-            let mut shots = shots.unwrap_or_else(PoisonError::into_inner);
-            *shots.entry(shot).or_default() += 1;
-        }
+        *self.counts.shots.lock().unwrap().entry(shot).or_default() += 1;
         if shot.is_damage() && !self.is_damaged {
             self.is_damaged = true;
             self.counts.damaged.fetch_add(1, Ordering::Relaxed);

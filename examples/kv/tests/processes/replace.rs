@@ -19,7 +19,7 @@ pub(crate) fn trials(settings: Settings) -> [Trial; 3] {
 }
 
 async fn replace_all(settings: Settings, dir: &Path) -> Result<(), String> {
-    let mut machines = Machines::found(settings, dir)?;
+    let mut machines = Machines::found(settings, dir);
     let shared = Arc::clone(&machines.operator.shared);
     machines.operator.leader().await?;
     let clients = load::start(&shared, settings.seed, false);
@@ -53,8 +53,8 @@ struct Machines {
 }
 
 impl Machines {
-    fn found(settings: Settings, dir: &Path) -> Result<Self, String> {
-        let operator = Operator::new(settings, dir, 6)?;
+    fn found(settings: Settings, dir: &Path) -> Self {
+        let operator = Operator::new(settings, dir, 6);
         let addresses = operator.cluster.layout.peers.clone();
         let founders: Addresses = addresses.clone().into_iter().take(3).collect();
         let mut machines = Self {
@@ -63,16 +63,16 @@ impl Machines {
             members: founders.keys().map(|id| (*id, founders.clone())).collect(),
         };
         for node in founders.keys() {
-            machines.start(*node)?;
+            machines.start(*node);
         }
-        Ok(machines)
+        machines
     }
 
     /// Replaces a dead follower, then the leader, then the remaining founder.
     async fn replace_founders(&mut self) -> Result<(), String> {
         let leader = self.operator.leader().await?;
         let [dead, last] = [0, 1].map(|k| NodeId((leader.0 + k) % 3 + 1));
-        self.operator.cluster.kill(dead)?;
+        self.operator.cluster.kill(dead);
         self.replace(dead, NodeId(4)).await?;
         self.replace(leader, NodeId(5)).await?;
         self.replace(last, NodeId(6)).await
@@ -82,18 +82,14 @@ impl Machines {
         let mut peers = self.addresses.clone();
         peers.retain(|node, _| *node == new || self.members.contains_key(node));
         self.members.insert(new, peers);
-        self.operator
-            .cluster
-            .layout
-            .options
-            .insert(new, vec!["--join".into()]);
-        self.start(new)?;
+        self.operator.layout().configure(new, "--join");
+        self.start(new);
         let command = format!(
             "members replace {} {}={}",
             old.0, new.0, self.addresses[&new]
         );
         self.command(&command).await?;
-        self.operator.cluster.kill(old)?;
+        self.operator.cluster.kill(old);
         self.members.remove(&old);
         self.operator.shared.retired.lock().unwrap().insert(old);
         // The command is idempotent.
@@ -117,28 +113,18 @@ impl Machines {
         let present = self.addresses.clone().split_off(&NodeId(4));
         self.members.insert(NodeId(6), present.clone());
         self.operator.cluster.layout.options.remove(&NodeId(6));
+        self.operator.cluster.kill_all();
         for node in present.keys() {
-            self.operator.cluster.kill(*node)?;
-        }
-        for node in present.keys() {
-            self.start(*node)?;
+            self.start(*node);
         }
         self.check_members(3, 0).await
     }
 
-    fn start(&mut self, node: NodeId) -> Result<(), String> {
-        self.operator
-            .cluster
-            .layout
-            .peers
-            .clone_from(&self.members[&node]);
-        let started = self.operator.cluster.start(node, &[]);
-        self.operator
-            .cluster
-            .layout
-            .peers
-            .clone_from(&self.addresses);
-        started
+    fn start(&mut self, node: NodeId) {
+        let cluster = &mut self.operator.cluster;
+        cluster.layout.peers.clone_from(&self.members[&node]);
+        cluster.start(node);
+        cluster.layout.peers.clone_from(&self.addresses);
     }
 
     /// Checks that the cluster accepts writes and has the expected members.

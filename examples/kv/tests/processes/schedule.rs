@@ -56,16 +56,10 @@ pub(crate) async fn follow(
             return faults.heal(cluster, shared);
         }
         if let Some(step) = coming.next_if(|step| step.from <= at) {
-            let (from, until) = (step.from + delay, step.until + delay);
-            faults.begin(
-                &Step {
-                    from,
-                    until,
-                    ..*step
-                },
-                cluster,
-                shared,
-            )?;
+            let mut step = *step;
+            step.from += delay;
+            step.until += delay;
+            faults.begin(&step, cluster, shared)?;
         }
         sleep(TICK).await;
     }

@@ -24,7 +24,7 @@ const SERVER: NodeId = NodeId(2);
 const RECEIVER: NodeId = NodeId(3);
 
 pub(crate) async fn run(settings: Settings, dir: &Path) -> Result<(), String> {
-    let mut operator = Operator::new(settings, dir, 3)?;
+    let mut operator = Operator::new(settings, dir, 3);
     let value = "v".repeat(SIZE);
     operator.cluster.layout.options.extend([
         (LEADER, vec![format!("--snapshot-bandwidth={SIZE}")]),
@@ -33,13 +33,13 @@ pub(crate) async fn run(settings: Settings, dir: &Path) -> Result<(), String> {
     ]);
     start_restored(&mut operator, &value).await?;
     for node in [SERVER, RECEIVER] {
-        operator.cluster.start(node, &[])?;
+        operator.cluster.start(node);
         operator.serves(node).await?;
     }
     add_learner(&mut operator, SERVER, &value).await?;
     // A node reports its snapshot to the leader at intervals, and with its first answer after a start.
-    operator.cluster.kill(SERVER)?;
-    operator.cluster.start(SERVER, &[])?;
+    operator.cluster.kill(SERVER);
+    operator.cluster.start(SERVER);
     operator.put("restarted", "yes").await?;
     operator.holds(SERVER, "restarted", "yes").await?;
 
@@ -62,15 +62,15 @@ pub(crate) async fn run(settings: Settings, dir: &Path) -> Result<(), String> {
 /// Starts the only voter from a backup. Its log retains no entries, so each learner needs the snapshot.
 async fn start_restored(operator: &mut Operator, value: &str) -> Result<(), String> {
     let learners = operator.cluster.layout.peers.split_off(&SERVER);
-    operator.cluster.start(LEADER, &[])?;
+    operator.cluster.start(LEADER);
     operator.put("key", value).await?;
     operator.command("backup save saved").await?;
-    operator.cluster.kill(LEADER)?;
+    operator.cluster.kill(LEADER);
     fs::remove_dir_all(operator.cluster.layout.data(LEADER)).unwrap();
     let peers = list(&operator.cluster.layout.peers);
     let restore = format!("restore saved --name new --id 1 --data node-1 --peers {peers}");
     operator.command(&restore).await?;
-    operator.cluster.start(LEADER, &[])?;
+    operator.cluster.start(LEADER);
     operator.cluster.layout.peers.extend(learners);
     operator.settled().await.map(drop)
 }

@@ -2,196 +2,128 @@
 //! their replacement while the nodes run.
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::path::Path;
 
-use libtest_mimic::{Failed, Trial};
+use libtest_mimic::Trial;
 use rcgen::{
-    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
-    IsCa, Issuer, KeyIdMethod, KeyPair, RevokedCertParams, SerialNumber, date_time_ymd,
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, IsCa, Issuer,
+    KeyIdMethod, KeyPair, RevokedCertParams, SerialNumber, date_time_ymd,
 };
 use synod_core::NodeId;
+use synod_testkit::certificates::{self, Holder};
+use synod_testkit::process::Signal;
 
-use crate::cluster::{Cluster, Layout};
+use crate::operator::{Operator, named};
+use crate::trial::Settings;
 
-/// The time-out for an expected event, which usually takes a second.
-const LONG: Duration = Duration::from_secs(60);
+const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
-type Outcome<T = ()> = Result<T, Failed>;
+const REJECTS: &str = "rejected the peer's certificate";
+const IS_REJECTED: &str = "the peer rejected our certificate";
 
-pub(crate) fn trials() -> Vec<Trial> {
-    vec![
-        Trial::test("a_node_certificate_signs_no_others", signed_by_a_node),
-        Trial::test("certificates_change_while_a_cluster_works", changes),
+pub(crate) fn trials(settings: Settings) -> [Trial; 2] {
+    [
+        named(
+            "a_node_certificate_signs_no_others",
+            settings,
+            signed_by_a_node,
+        ),
+        named(
+            "certificates_change_while_a_cluster_works",
+            settings,
+            changes,
+        ),
     ]
 }
 
-struct Nodes {
-    cluster: Cluster,
-    dir: tempfile::TempDir,
+/// Starts nodes whose certificate, key and authorities are in files such as `n1.crt`.
+async fn start(settings: Settings, dir: &Path) -> Result<Operator, String> {
+    let mut operator = Operator::new(settings, dir, 3);
+    for node in NODES {
+        let stem = dir.join(node.to_string());
+        let options = vec![
+            "--max-connection-age=4".into(),
+            format!("--tls-cert={}.crt", stem.display()),
+            format!("--tls-key={}.key", stem.display()),
+            format!("--tls-authorities={}.ca", stem.display()),
+        ];
+        operator.layout().options.insert(node, options);
+        operator.cluster.start(node);
+    }
+
+    for node in NODES {
+        operator.logs(node, &["uses the certificate"]).await?;
+    }
+    operator.put("a", "1").await?;
+    Ok(operator)
 }
 
-impl Nodes {
-    fn new() -> Outcome<Self> {
-        let dir = tempfile::Builder::new()
-            .prefix("tls-")
-            .tempdir_in(env!("CARGO_TARGET_TMPDIR"))?;
-        let mut layout = Layout::loopback(dir.path(), 3)?;
-        for node in layout.nodes() {
-            let file = |name: &str| path(dir.path(), node, name).display().to_string();
-            let mut options = vec!["--max-connection-age".into(), "4".into()];
-            for name in ["cert", "key", "authorities"] {
-                options.extend([format!("--tls-{name}"), file(name)]);
-            }
-            layout.options.insert(node, options);
-        }
-        let cluster = Cluster::new(layout, None);
-        Ok(Self { cluster, dir })
-    }
-
-    fn write(&self, node: u64, name: &str, text: &str) -> Outcome {
-        Ok(fs::write(path(self.dir.path(), NodeId(node), name), text)?)
-    }
-
-    /// Signs a certificate for a node, and writes it and its key to the files of the node.
-    fn certify(&self, node: u64, params: &CertificateParams, by: &Issuer<'_, KeyPair>) -> Outcome {
-        let key = KeyPair::generate()?;
-        self.write(node, "key", &key.serialize_pem())?;
-        self.write(node, "cert", &params.signed_by(&key, by)?.pem())
-    }
-
-    fn start(&mut self) -> Outcome {
-        for node in self.cluster.layout.nodes() {
-            self.cluster.start(node, &[])?;
-        }
-        (1..=3).try_for_each(|node| self.says(node, &["uses the certificate"]))
-    }
-
-    /// Waits until a line in the log of a node contains all of `words`.
-    fn says(&self, node: u64, words: &[&str]) -> Outcome {
-        let until = Instant::now() + LONG;
-        loop {
-            let said = self.cluster.layout.said(NodeId(node));
-            let mut lines = said.lines();
-            if lines.any(|line| words.iter().all(|word| line.contains(word))) {
-                return Ok(());
-            }
-            if Instant::now() > until {
-                return Err(format!("node {node} has not said {words:?}:\n{said}").into());
-            }
-            std::thread::sleep(Duration::from_millis(20));
-        }
-    }
-
-    /// Writes a key, and retries until there is a leader.
-    fn put(&self, key: &str) -> Outcome {
-        let clients = self.cluster.layout.clients.iter();
-        let clients: Vec<_> = clients.map(|(id, at)| format!("{}={at}", id.0)).collect();
-        let until = Instant::now() + LONG;
-        loop {
-            let done = Command::new(env!("CARGO_BIN_EXE_synod-kv"))
-                .args(["put", key, "value", "--cluster", &clients.join(",")])
-                .stdin(Stdio::null())
-                .output()?;
-            if done.status.success() {
-                return Ok(());
-            }
-            if Instant::now() > until {
-                return Err(String::from_utf8_lossy(&done.stderr).into_owned().into());
-            }
-        }
-    }
-}
-
-fn path(dir: &Path, node: NodeId, name: &str) -> PathBuf {
-    dir.join(format!("{name}-{}.pem", node.0))
-}
-
-fn params(node: u64) -> Outcome<CertificateParams> {
-    let mut params = CertificateParams::new(vec![format!("n{node}.c1.synod")])?;
-    let name = format!("node {node}");
-    params.distinguished_name.push(DnType::CommonName, name);
-    params.serial_number = Some(SerialNumber::from(node));
-    Ok(params)
+fn params(NodeId(id): NodeId) -> CertificateParams {
+    let mut params = certificates::params(&format!("node {id}"), &[&format!("n{id}.c1.synod")]);
+    params.serial_number = Some(id.into());
+    params
 }
 
 /// Nodes 1 and 2 trust only each other's certificates, and node 3 has the key of node 2.
-fn signed_by_a_node() -> Outcome {
-    let mut nodes = Nodes::new()?;
-    let keys = [KeyPair::generate()?, KeyPair::generate()?];
+async fn signed_by_a_node(settings: Settings, dir: &Path) -> Result<(), String> {
+    let [first, second, third] = NODES;
     let mut trusted = String::new();
-    for (node, key) in (1..).zip(&keys) {
-        let own = params(node)?.self_signed(key)?.pem();
-        nodes.write(node, "key", &key.serialize_pem())?;
-        nodes.write(node, "cert", &own)?;
+    let [_, stolen] = [first, second].map(|node| {
+        let key = KeyPair::generate().unwrap();
+        let own = params(node).self_signed(&key).unwrap().pem();
+        fs::write(dir.join(format!("{node}.key")), key.serialize_pem()).unwrap();
+        fs::write(dir.join(format!("{node}.crt")), &own).unwrap();
         trusted += &own;
-    }
-    let [_, stolen] = keys;
-    let mut claims_to_be_ca = params(2)?;
+        key
+    });
+    let mut claims_to_be_ca = params(second);
     claims_to_be_ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let forger = CertifiedIssuer::self_signed(claims_to_be_ca, stolen)?;
-    nodes.certify(3, &params(3)?, &forger)?;
-    for node in [1, 2] {
-        nodes.write(node, "authorities", &trusted)?;
-    }
-    nodes.write(3, "authorities", &(trusted + &forger.pem()))?;
+    let forger = Holder {
+        certificate: claims_to_be_ca.self_signed(&stolen).unwrap(),
+        issuer: Issuer::new(claims_to_be_ca, stolen),
+    };
+    forger.write(&dir.join("n3"), params(third));
+    fs::write(dir.join("n1.ca"), &trusted).unwrap();
+    fs::write(dir.join("n2.ca"), &trusted).unwrap();
+    fs::write(dir.join("n3.ca"), trusted + &forger.certificate.pem()).unwrap();
 
-    nodes.start()?;
-    nodes.put("a")?;
-    nodes.says(
-        1,
-        &[
-            "rejected the peer's certificate",
-            "CN=node 3",
-            "UnknownIssuer",
-        ],
-    )?;
-    nodes.says(3, &["the peer rejected our certificate", "CN=node 3"])?;
-    let said = nodes.cluster.layout.said(NodeId(3));
-    if said.contains("is up") {
-        return Err(format!("node 3 has got in:\n{said}").into());
+    let nodes = start(settings, dir).await?;
+    let rejection = [REJECTS, "CN=node 3", "UnknownIssuer"];
+    nodes.logs(first, &rejection).await?;
+    nodes.logs(third, &[IS_REJECTED, "CN=node 3"]).await?;
+    if nodes.cluster.layout.said(third).contains("is up") {
+        return Err("node 3 has got in".into());
     }
-    Ok(nodes.cluster.stop()?)
+    nodes.cluster.stop()
 }
 
-fn changes() -> Outcome {
-    let mut nodes = Nodes::new()?;
-    let mut ca = CertificateParams::new(Vec::new())?;
-    ca.distinguished_name.push(DnType::CommonName, "authority");
-    ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    let ca = CertifiedIssuer::self_signed(ca, KeyPair::generate()?)?;
-    for node in 1..=3 {
-        nodes.certify(node, &params(node)?, &ca)?;
-        nodes.write(node, "authorities", &ca.pem())?;
+async fn changes(settings: Settings, dir: &Path) -> Result<(), String> {
+    let [first, second, third] = NODES;
+    let ca = Holder::authority("authority");
+    for node in NODES {
+        ca.write(&dir.join(node.to_string()), params(node));
     }
-    nodes.start()?;
-    nodes.put("a")?;
+    let mut nodes = start(settings, dir).await?;
 
     // An expired certificate does not replace a valid one, and a new one does.
-    let mut expired = params(1)?;
+    let mut reload = async |params, parts: &[&str]| {
+        ca.write(&dir.join("n1"), params);
+        nodes.cluster.signal(first, Signal::HUP);
+        nodes.logs(first, parts).await
+    };
+    let mut expired = params(first);
     expired.not_after = date_time_ymd(2002, 3, 4);
-    nodes.certify(1, &expired, &ca)?;
-    nodes.cluster.hang_up(NodeId(1))?;
-    nodes.says(
-        1,
-        &[
-            "keeps its old certificates",
-            "CN=node 1",
-            "expired at 2002-03-04",
-        ],
-    )?;
-    let mut renewed = params(1)?;
+    let keeps = "keeps its old certificates";
+    reload(expired, &[keeps, "CN=node 1", "expired at 2002-03-04"]).await?;
+    let mut renewed = params(first);
     renewed.serial_number = Some(SerialNumber::from(0xabcd));
-    nodes.certify(1, &renewed, &ca)?;
-    nodes.cluster.hang_up(NodeId(1))?;
-    nodes.says(1, &["now uses the certificate", "ab:cd"])?;
+    reload(renewed, &["now uses the certificate", "ab:cd"]).await?;
 
     // Connections are renewed while the cluster works.
-    for node in 1..=3 {
-        nodes.says(node, &["goes on with a new connection"])?;
+    for node in NODES {
+        nodes.logs(node, &["goes on with a new connection"]).await?;
     }
-    nodes.put("b")?;
+    nodes.put("b", "1").await?;
 
     // The other nodes get a revocation list with node 3. It loses its links, and the others
     // continue.
@@ -208,19 +140,16 @@ fn changes() -> Outcome {
         }],
         key_identifier_method: KeyIdMethod::Sha256,
     };
-    let trusted = ca.pem() + &list.signed_by(&ca)?.pem()?;
-    for node in [1, 2] {
-        nodes.write(node, "authorities", &trusted)?;
-        nodes.cluster.hang_up(NodeId(node))?;
+    let trusted = ca.certificate.pem() + &list.signed_by(&ca.issuer).unwrap().pem().unwrap();
+    for node in [first, second] {
+        fs::write(dir.join(format!("{node}.ca")), &trusted).unwrap();
+        nodes.cluster.signal(node, Signal::HUP);
     }
-    for node in [1, 2] {
-        nodes.says(node, &["to n3 is down", "revoked"])?;
-        nodes.says(
-            node,
-            &["rejected the peer's certificate", "CN=node 3", "revoked"],
-        )?;
+    for node in [first, second] {
+        nodes.logs(node, &["to n3 is down", "revoked"]).await?;
+        nodes.logs(node, &[REJECTS, "CN=node 3", "revoked"]).await?;
     }
-    nodes.says(3, &["the peer rejected our certificate", "it was revoked"])?;
-    nodes.put("c")?;
-    Ok(nodes.cluster.stop()?)
+    nodes.logs(third, &[IS_REJECTED, "it was revoked"]).await?;
+    nodes.put("c", "1").await?;
+    nodes.cluster.stop()
 }

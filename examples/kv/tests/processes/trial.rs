@@ -1,6 +1,5 @@
 //! A trial: a cluster with clients and faults, and the checks after the faults have ended.
 
-use core::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -11,6 +10,8 @@ use synod_core::NodeId;
 use synod_core::machine::mix;
 use synod_kv::{KvClient, Shared, Tally, agreement, check_history, count, read_all, watch};
 use synod_sim::linear::{KvAction, KvOp, Verdict};
+use tempfile::TempDir;
+use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -59,6 +60,12 @@ pub(crate) struct Settings {
     pub(crate) protocol: &'static str,
 }
 
+impl Settings {
+    pub(crate) const fn on(self, protocol: &'static str) -> Self {
+        Self { protocol, ..self }
+    }
+}
+
 /// The specification of a trial.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Spec {
@@ -101,15 +108,8 @@ pub(crate) struct Judged {
 
 /// Runs a trial. Returns its result, or an error with the directory of its files.
 pub(crate) fn run(spec: &Spec, settings: Settings, env: &[(&str, &str)]) -> Result<Judged, String> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| error.to_string())?;
-    let prefix = format!("{}-", spec.name);
-    let dir = tempfile::Builder::new()
-        .prefix(&prefix)
-        .tempdir_in(env!("CARGO_TARGET_TMPDIR"))
-        .map_err(|error| error.to_string())?;
+    let runtime = runtime();
+    let dir = directory(spec.name);
     let longest = REST + schedule::DELAY_MAX + Duration::from_secs(settings.seconds) * LONGER;
     let outcome = runtime.block_on(async {
         tokio::select! {
@@ -143,6 +143,14 @@ pub(crate) fn run(spec: &Spec, settings: Settings, env: &[(&str, &str)]) -> Resu
     ))
 }
 
+pub(crate) fn runtime() -> Runtime {
+    Builder::new_current_thread().enable_all().build().unwrap()
+}
+
+pub(crate) fn directory(trial: &str) -> TempDir {
+    TempDir::with_prefix_in(format!("{trial}-"), env!("CARGO_TARGET_TMPDIR")).unwrap()
+}
+
 pub(crate) async fn interrupted() {
     while !INTERRUPTED.load(Ordering::Relaxed) {
         sleep(Duration::from_millis(50)).await;
@@ -161,15 +169,11 @@ async fn lay_out(
     seed: u64,
     dir: &Path,
 ) -> Result<Cluster, String> {
-    let mut layout = Layout::loopback(dir, spec.nodes)?;
-    layout.protocol = settings.protocol;
+    let mut layout = Layout::loopback(dir, spec.nodes, settings.protocol);
     let mut proxies = None;
     match spec.place {
         Place::Loopback => {}
-        Place::Proxies => {
-            let made = Proxies::new(&layout.peers, seed).await;
-            proxies = Some(made.map_err(|error| format!("no proxies: {error}"))?);
-        }
+        Place::Proxies => proxies = Some(Proxies::new(&layout.peers, seed).await.unwrap()),
         Place::Namespaces => crate::network::lay_out(&mut layout),
         Place::Disks => {
             layout.has_disks = true;
@@ -197,12 +201,11 @@ async fn trial(
     let shared = Arc::new(Shared::new(clients, mix(seed, 1), PATIENCE));
     let seconds = Duration::from_secs(settings.seconds);
     let plan = plan::draw(mix(seed, 2), spec.kinds, seconds * LONGER, spec.share);
-    let lines: Vec<String> = plan.iter().map(ToString::to_string).collect();
-    write(dir, "plan.txt", &lines.join("\n"))?;
+    write(dir, "plan.txt", plan.iter().map(|step| format!("{step:?}")));
 
     let mut watchers = JoinSet::new();
     for node in cluster.layout.nodes() {
-        cluster.start(node, &[])?;
+        cluster.start(node);
         watchers.spawn(watch(Arc::clone(&shared), node));
     }
     led(&mut cluster, &shared).await?;
@@ -217,13 +220,13 @@ async fn trial(
         Err(why) => Err(why),
     };
     faults.conclude(&cluster);
-    write(dir, "faults.txt", &faults.done.join("\n"))?;
+    write(dir, "faults.txt", &faults.done);
     let judged = match outcome {
         Ok(found) => verdict(spec, settings, &shared, &faults, (began, healed), found).await,
         Err(why) => Err(why),
     };
     if !matches!(&judged, Ok(judged) if judged.wrong.is_none()) {
-        keep_history(dir, &shared)?;
+        keep_history(dir, &shared);
     }
     cluster.stop()?;
     judged
@@ -340,10 +343,8 @@ async fn verdict(
     let pause = shared
         .recorder
         .longest_pause(began, healed + found.recovered);
-    let mut summary = String::new();
     let answers = answered * 1000 / u64::try_from(healed.as_millis().max(1)).unwrap();
-    let _always_fits = write!(
-        summary,
+    let summary = format!(
         "{}: {}, seed {}, {} s, {} nodes\n  {asked} operations, {answered} answered ({answers}/s), \
          {acknowledged} writes acknowledged, {unknown} unknown, {} failed or without an answer\n  \
          faults: {:?}\n  longest time without an acknowledged write: \
@@ -375,17 +376,13 @@ async fn verdict(
 /// Checks the history of the clients against the final state, and returns the failed checks.
 pub(crate) async fn violations(shared: &Shared, found: &Found) -> Result<Vec<String>, String> {
     let history = shared.recorder.history();
-    let Tally {
-        acknowledged,
-        unknown,
-        refused,
-        ..
-    } = shared.recorder.tally();
+    let tally = shared.recorder.tally();
     let mut wrong = Vec::new();
     match found.applied {
         None => wrong.push("the nodes do not agree".into()),
         Some(applied) => {
-            let counted = count(&history, (acknowledged, unknown), &found.contents, applied);
+            let writes = (tally.acknowledged, tally.unknown);
+            let counted = count(&history, writes, &found.contents, applied);
             if (counted.lost, counted.duplicated) != (0, 0) {
                 wrong.push(format!("not exactly once: {counted:?}, {applied} applied"));
             }
@@ -402,7 +399,9 @@ pub(crate) async fn violations(shared: &Shared, found: &Found) -> Result<Vec<Str
         None => return Err("the judge has failed".into()),
     }
     // A leader on a full disk refuses commands until it hands over.
-    let refused = refused.filter(|why| !why.contains("the disk is full"));
+    let refused = tally
+        .refused
+        .filter(|why| !why.contains("the disk is full"));
     wrong.extend(refused.map(|why| format!("a request was refused: {why}")));
     Ok(wrong)
 }
@@ -418,23 +417,17 @@ fn too_little(spec: &Spec, shared: &Shared, faults: &Faults) -> Option<String> {
     faults.missing(spec.least)
 }
 
-fn write(dir: &Path, name: &str, text: &str) -> Result<(), String> {
-    let path = dir.join(name);
-    fs::write(&path, format!("{text}\n")).map_err(|error| format!("{}: {error}", path.display()))
+fn write(dir: &Path, name: &str, lines: impl IntoIterator<Item: ToString>) {
+    let text = String::from_iter(lines.into_iter().map(|line| line.to_string() + "\n"));
+    fs::write(dir.join(name), text).unwrap();
 }
 
-pub(crate) fn keep_history(dir: &Path, shared: &Shared) -> Result<(), String> {
-    let mut text = String::new();
-    for (id, record) in shared.recorder.history().iter() {
+pub(crate) fn keep_history(dir: &Path, shared: &Shared) {
+    let history = shared.recorder.history();
+    let lines = history.iter().map(|(id, record)| {
         let (from, to) = (record.invoked_at(), record.completed_at());
-        let written = writeln!(
-            text,
-            "{id} {} {from} to {to:?}: {:?} -> {:?}",
-            record.client(),
-            record.op(),
-            record.outcome()
-        );
-        written.map_err(|error| error.to_string())?;
-    }
-    write(dir, "history.txt", &text)
+        let call = format!("{:?} -> {:?}", record.op(), record.outcome());
+        format!("{id} {} {from} to {to:?}: {call}", record.client())
+    });
+    write(dir, "history.txt", lines);
 }

@@ -16,7 +16,7 @@ use crate::{load, machine};
 /// Upgrades a cluster of `released` node by node under load. In each mix of versions the leader is
 /// killed once, so that the versions elect each other.
 pub(crate) async fn live(settings: Settings, dir: &Path, released: &Path) -> Result<(), String> {
-    let mut operator = Operator::new(settings, dir, 3)?;
+    let mut operator = Operator::new(settings, dir, 3);
     operator.cluster.layout.program = released.into();
     operator.start_all().await?;
     let clients = load::start(&operator.shared, settings.seed, false);
@@ -28,7 +28,7 @@ pub(crate) async fn live(settings: Settings, dir: &Path, released: &Path) -> Res
         operator.cluster.terminate(node).await?;
         operator.wait_for_writes().await?;
         operator.cluster.layout.program = PROGRAM.into();
-        operator.cluster.start(node, &[])?;
+        operator.cluster.start(node);
         let killed = operator.settled().await?;
         operator.wait_for_writes().await?;
         let version = if outdated.is_empty() {
@@ -38,12 +38,12 @@ pub(crate) async fn live(settings: Settings, dir: &Path, released: &Path) -> Res
         };
         operator.says("status --verbose", version).await?;
 
-        operator.cluster.kill(killed)?;
+        operator.cluster.kill(killed);
         operator.wait_for_writes().await?;
         if outdated.contains(&killed) {
             operator.cluster.layout.program = released.into();
         }
-        operator.cluster.start(killed, &[])?;
+        operator.cluster.start(killed);
         let version = |node| {
             if outdated.contains(&node) {
                 "old"

@@ -10,33 +10,25 @@ use crate::trial::Settings;
 pub(crate) const NAME: &str = "a_witness_carries_a_write_from_one_replica_to_the_other";
 
 pub(crate) async fn run(settings: Settings, dir: &Path) -> Result<(), String> {
-    let settings = Settings {
-        protocol: "raft",
-        ..settings
-    };
-    let mut operator = Operator::new(settings, dir, 3)?;
+    let mut operator = Operator::new(settings, dir, 3);
     let [preferred, other, witness] = [1, 2, 3].map(NodeId);
     for (node, option) in [
         (preferred, "--priority=1"),
         (other, "--serve-snapshots"),
         (witness, "--witness"),
     ] {
-        let options = [option, "--lease-ms=250", "--max-drift-ms=20"];
-        operator
-            .cluster
-            .layout
-            .options
-            .insert(node, options.map(String::from).into());
+        let options = format!("{option} --lease-ms=250 --max-drift-ms=20");
+        operator.layout().configure(node, &options);
     }
     operator.start_all().await?;
     operator
         .shows(witness, "is a witness", |view| view.role == "witness")
         .await?;
 
-    operator.cluster.kill(other)?;
+    operator.cluster.kill(other);
     operator.put("key", "carried").await?;
-    operator.cluster.kill(preferred)?;
-    operator.cluster.start(other, &[])?;
+    operator.cluster.kill(preferred);
+    operator.cluster.start(other);
     operator.holds(other, "key", "carried").await?;
     operator.put("key", "changed").await?;
     operator.says("get key --lease", "changed").await?;
@@ -45,7 +37,7 @@ pub(crate) async fn run(settings: Settings, dir: &Path) -> Result<(), String> {
         .await?;
     operator.says("backup save saved --stale", "of n2").await?;
 
-    operator.cluster.start(preferred, &[])?;
+    operator.cluster.start(preferred);
     operator
         .shows(preferred, "takes over", |view| view.role == "leader")
         .await?;

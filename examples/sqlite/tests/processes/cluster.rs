@@ -1,15 +1,15 @@
 //! Three processes with a limit on their memory.
 
-use std::fs::{self, File};
-use std::net::TcpListener;
+use std::fs;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+
 use std::time::Duration;
 
 use synod::ClientBuilder;
-use synod_testkit::process::Process;
+use synod_testkit::net::free_address;
+use synod_testkit::process::{Process, log_file};
 use synod_testkit::trials::until;
 use tempfile::TempDir;
 
@@ -130,8 +130,6 @@ impl Cluster {
             [] => PROGRAM.into(),
             _ => std::env::current_exe().unwrap(),
         };
-        let events = self.file(node, ".events");
-        let events = File::options().create(true).append(true).open(events);
         let limit = format!("ulimit -d {} && exec \"$@\"", MEMORY_BYTES >> 10);
         let child = Command::new("sh")
             .args(["-c", &limit, "sh"])
@@ -141,7 +139,7 @@ impl Cluster {
             // Each thread has a stack, and by default their number depends on the machine.
             .env("TOKIO_WORKER_THREADS", "2")
             .current_dir(self.root.path())
-            .stderr(events.unwrap())
+            .stderr(log_file(self.file(node, ".events")))
             .spawn();
         Process(child.unwrap())
     }
@@ -154,18 +152,6 @@ impl Drop for Cluster {
             let lines = Vec::from_iter(events.lines());
             let last = lines[lines.len().saturating_sub(20)..].join("\n");
             eprintln!("--- {}\n{last}", NAMES[node]);
-        }
-    }
-}
-
-/// Returns a free address below the ports of outgoing connections, so it stays free for a restart.
-pub(crate) fn free_address() -> String {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    loop {
-        let port = 16_000 + (std::process::id() % 100 * 40 + NEXT.fetch_add(1, Relaxed)) % 4_000;
-        let address = format!("127.0.0.1:{port}");
-        if TcpListener::bind(&address).is_ok() {
-            return address;
         }
     }
 }

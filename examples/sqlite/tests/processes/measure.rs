@@ -9,8 +9,8 @@ use synod::futures::future::try_join_all;
 use synod::futures::{StreamExt as _, stream};
 use synod::{Context, LogIndex, Server};
 use synod_sqlite::{Command, Database};
+use synod_testkit::net::free_address;
 
-use crate::cluster::free_address;
 use crate::probe::Probe;
 
 const RUN: Duration = Duration::from_secs(3);

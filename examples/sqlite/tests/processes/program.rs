@@ -5,6 +5,7 @@ use std::time::UNIX_EPOCH;
 use synod::durable::{Durable as _, Export};
 use synod::{Context, LogIndex};
 use synod_sqlite::{Command, Database};
+use synod_testkit::process::Outcome;
 use tempfile::TempDir;
 
 use crate::cluster::{Cluster, PROGRAM};
@@ -14,18 +15,14 @@ pub(crate) async fn refuses_a_negative_count() {
     cluster.ready().await;
     let run = |verb: &str, words: &[&str]| {
         let mut program = std::process::Command::new(PROGRAM);
-        let output = program.args([verb, &cluster.servers()]).args(words);
-        let output = output.output().unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat());
-        (output.status.success(), text.unwrap())
+        Outcome::of(program.args([verb, &cluster.servers()]).args(words))
     };
-    assert!(run("move", &["bolts", "5", "delivered"]).0);
+    run("move", &["bolts", "5", "delivered"]).says(0, "");
     for item in ["bolts", "nuts"] {
-        let (is_done, text) = run("move", &[item, "-6", "sold"]);
-        assert!(!is_done && text.contains("CHECK constraint"), "{text}");
+        run("move", &[item, "-6", "sold"]).says(1, "CHECK constraint");
     }
-    assert_eq!(run("count", &["bolts"]).1, "Some(5)\n");
-    assert_eq!(run("count", &["nuts"]).1, "None\n", "all or nothing");
+    assert_eq!(run("count", &["bolts"]).out, "Some(5)\n");
+    assert_eq!(run("count", &["nuts"]).out, "None\n", "all or nothing");
 }
 
 fn context(index: u64) -> Context<Database> {

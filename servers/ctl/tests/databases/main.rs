@@ -9,6 +9,7 @@ mod xa;
 use std::process::{Command, ExitCode};
 
 use synod_postgres::{Connector, TestServer};
+use synod_testkit::process::Outcome;
 use synod_testkit::trials::{self, block_on, needing, plain};
 use tokio_postgres::{Client, NoTls};
 
@@ -42,76 +43,44 @@ fn main() -> ExitCode {
 
 async fn bad_urls() {
     let url = "postgres://app:secret@127.0.0.1/shop";
-    for (url, command, rule) in [
-        ("", "saga", "SYNOD_CTL_DATABASE"),
-        (
-            "jdbc:postgresql://app:secret@127.0.0.1/shop",
-            "outbox",
-            "must begin with postgres://",
-        ),
-        (
-            "mysql://app:secret@127.0.0.1/shop",
-            "saga",
-            "must begin with postgres://",
-        ),
-        (
-            "mysql://app:secret@127.0.0.1:port/shop",
-            "outbox",
-            "invalid port",
-        ),
-        (
-            &format!("{url}?sslmode=verify-full"),
-            "saga",
-            "TLS needs --database-authorities",
-        ),
-        (
-            url,
-            "saga --database-authorities /dev/null",
-            "must have a certificate",
-        ),
-        (url, "xa --manager orders", "--party <NAME[=URL]>"),
-        (url, &format!("outbox {url}"), "misplaced"),
-        (
-            "postgres://127.0.0.1?password=a&secret=b",
-            "saga",
-            "unusable",
-        ),
-        (
-            url,
-            "xa --manager orders --party ledger",
-            "SYNOD_CTL_PARTY_LEDGER",
-        ),
-        (
-            url,
-            &format!("xa --manager orders --party {url}?sslmode=disable"),
-            "NAME=URL",
-        ),
-    ] {
-        let said = ctl(url, command, 2).await;
-        assert!(
-            said.contains(rule) && !said.contains("secret"),
-            "{command}: {said}"
-        );
-    }
+    let refuses = async |url: &str, command: &str, rule| {
+        let said = says(url, command, 2, rule).await;
+        assert!(!said.contains("secret"), "{command}: {said}");
+    };
+    refuses("", "saga", "SYNOD_CTL_DATABASE").await;
+    refuses(url, &format!("outbox {url}"), "misplaced").await;
+
+    let jdbc = url.replace("postgres", "jdbc:postgresql");
+    let mysql = url.replace("postgres", "mysql");
+    refuses(&jdbc, "outbox", "must begin with postgres://").await;
+    refuses(&mysql, "saga", "must begin with postgres://").await;
+    refuses(&mysql.replace(".1/", ".1:port/"), "outbox", "invalid port").await;
+    let unknown_option = "postgres://127.0.0.1?password=a&secret=b";
+    refuses(unknown_option, "saga", "unusable").await;
+
+    let secure = format!("{url}?sslmode=verify-full");
+    refuses(&secure, "saga", "TLS needs --database-authorities").await;
+    let trusts_none = "saga --database-authorities /dev/null";
+    refuses(url, trusts_none, "must have a certificate").await;
+
+    let party = |party: &str| format!("xa --manager orders --party {party}");
+    refuses(url, "xa --manager orders", "--party <NAME[=URL]>").await;
+    refuses(url, &party("ledger"), "SYNOD_CTL_PARTY_LEDGER").await;
+    refuses(url, &party(&format!("{url}?sslmode=disable")), "NAME=URL").await;
 }
 
 /// Runs a command that must exit with `code`, and returns all its output.
 async fn ctl(url: &str, command: &str, code: i32) -> String {
-    let mut program = Command::new(env!("CARGO_BIN_EXE_synod-ctl"));
-    program
-        .args(command.split(' '))
-        .env_clear()
-        .env("SYNOD_CTL_DATABASE", url);
-    let output = tokio::task::spawn_blocking(move || program.output());
-    let output = output.await.unwrap().unwrap();
-    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert_eq!(output.status.code(), Some(code), "{command}: {said}");
-    said
+    says(url, command, code, "").await
 }
 
-#[track_caller]
-fn assert_says(said: String, text: &str) {
-    assert!(said.contains(text), "{said:?} lacks {text:?}");
+/// Also asserts a part of the output.
+async fn says(url: &str, command: &str, code: i32, part: &str) -> String {
+    let mut program = Command::new(env!("CARGO_BIN_EXE_synod-ctl"));
+    program.args(command.split(' ')).env_clear();
+    program.env("SYNOD_CTL_DATABASE", url);
+    let outcome = tokio::task::spawn_blocking(move || Outcome::of(&mut program));
+    outcome.await.unwrap().says(code, part)
 }
 
 fn connector(url: &str) -> Connector<NoTls> {

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use synod_commit::outbox::{AfterDeadLetter, Failure, OutboxStore, Request, Settlement, Verdict};
 
-use crate::{assert_says, connect, connector, ctl};
+use crate::{connect, connector, ctl, says};
 
 const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 
 pub(crate) async fn on_postgres(url: &str) {
     let outbox = synod_postgres::outbox::Outbox::default();
-    assert_says(ctl(url, "outbox", 1).await, "create");
+    says(url, "outbox", 1, "create").await;
     outbox.create(connector(url)).await.unwrap();
     let mut db = connect(url).await;
     let tx = db.transaction().await.unwrap();
@@ -34,32 +34,35 @@ pub(crate) async fn on_mysql(url: &str) {
 }
 
 async fn resolve(url: &str, store: &dyn OutboxStore) {
-    assert_says(
-        ctl(url, "outbox", 0).await,
+    says(
+        url,
+        "outbox",
+        0,
         "topic=default subscription=default backlog=4",
-    );
+    )
+    .await;
     fail_all(store).await;
     let dead = ctl(url, "outbox dead", 0).await;
     assert!(
         dead.lines().count() == 4 && !dead.contains("private"),
         "{dead}"
     );
-    assert_says(
-        ctl(url, "outbox dead --topic order", 1).await,
+    says(
+        url,
+        "outbox dead --topic order",
+        1,
         r#"has only ["default"]"#,
-    );
+    )
+    .await;
 
     let line = dead
         .lines()
         .find(|line| line.contains(r#"key="a""#))
         .unwrap();
     let number = line.split(' ').next().unwrap();
-    let said = ctl(url, &format!("outbox retry 999,{number}"), 1).await;
-    assert!(
-        said.contains("retried 1") && said.contains("999: no dead letter"),
-        "{said}"
-    );
-    assert_says(ctl(url, "outbox discard", 2).await, "--all");
+    let said = says(url, &format!("outbox retry 999,{number}"), 1, "retried 1").await;
+    assert!(said.contains("999: no dead letter"), "{said}");
+    says(url, "outbox discard", 2, "--all").await;
     assert_eq!(ctl(url, "outbox discard --key b", 0).await, "discarded 1\n");
     assert_eq!(ctl(url, "outbox retry --all", 0).await, "retried 2\n");
     let status = store.status().await.unwrap().remove(0);

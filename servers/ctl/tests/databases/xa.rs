@@ -9,7 +9,7 @@ use synod_postgres::xa::PostgresXa;
 use synod_testkit::trials::until;
 use tokio_postgres::{Client, NoTls};
 
-use crate::{assert_says, connect, connector, ctl};
+use crate::{connect, connector, ctl, says};
 
 const ORPHAN: &str = "synod-1f3a9c0b7d2e4f60-2-1-9c:orders/ledger";
 
@@ -29,32 +29,33 @@ pub(crate) async fn run(url: &str) {
     crash_between_the_votes(url, &db).await;
     let orphan = format!("BEGIN; INSERT INTO items VALUES (3); PREPARE TRANSACTION '{ORPHAN}'");
     db.batch_execute(&orphan).await.unwrap();
-    assert_says(ctl(url, &xa, 0).await, "2 prepared branches");
+    says(url, &xa, 0, "2 prepared branches").await;
     let mistyped = xa.replace("stock", "stok");
-    assert_says(ctl(url, &format!("{mistyped} recover"), 2).await, "stock");
-    let said = ctl(url, &format!("{xa} recover"), 0).await;
-    assert!(
-        said.contains("finished 1\n1 prepared branches") && said.contains(ORPHAN),
-        "{said}"
-    );
+    says(url, &format!("{mistyped} recover"), 2, "stock").await;
+    let said = says(
+        url,
+        &format!("{xa} recover"),
+        0,
+        "finished 1\n1 prepared branches",
+    )
+    .await;
+    assert!(said.contains(ORPHAN), "{said}");
 
     let resolve = format!("{xa} resolve commit --note compared");
-    assert_says(
-        ctl(url, &format!("{resolve} --orphans-older-than 600"), 1).await,
+    says(
+        url,
+        &format!("{resolve} --orphans-older-than 600"),
+        1,
         "it is younger",
-    );
+    )
+    .await;
     assert_eq!(
         ctl(url, &format!("{resolve} {ORPHAN}"), 0).await,
         "1f3a9c0b7d2e4f60-2-1-9c\ncommitted 1\n"
     );
-    assert_eq!(
-        (
-            count(&db, "items").await,
-            count(&db, "items WHERE id = 3").await
-        ),
-        (1, 1)
-    );
-    assert_says(ctl(url, &xa, 1).await, "manual commit: compared");
+    assert_eq!(count(&db, "items").await, 1);
+    assert_eq!(count(&db, "items WHERE id = 3").await, 1);
+    says(url, &xa, 1, "manual commit: compared").await;
 }
 
 async fn crash_between_the_votes(url: &str, db: &Client) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
 use synod::core::frame::HEADER;
+use synod_testkit::process::Outcome;
 
 use crate::support::Cluster;
 
@@ -53,7 +54,7 @@ fn a_node_that_ends_during_a_check_fails_it() {
 
     let earlier = proxy(door, |tag| tag != READY);
     let check = |at| format!("status --check --cluster orders-2={at}");
-    cluster.until(&check(earlier), |it| it.code == 0);
+    cluster.until(&check(earlier), Outcome::is_ok);
 
     // The first attempt is on an idle connection, so `Admin` repeats it.
     let attempts = AtomicUsize::new(0);
@@ -96,11 +97,8 @@ fn a_member_that_has_not_applied_a_command_fails_both_checks() {
     }
     cluster.says("status --check", 0, "orders-2");
     cluster.says(ready, 0, "node orders-2 is ready");
-    cluster.says(
-        &format!("{ready},127.0.0.1:1"),
-        2,
-        "the address of one node",
-    );
+    let of_two = format!("{ready},{}", cluster.nodes[1].client_address);
+    cluster.says(&of_two, 2, "the address of one node");
 }
 
 #[test]
@@ -110,6 +108,6 @@ fn verify_names_a_node_that_differs_and_one_that_is_down() {
     cluster.runtime.block_on(third.shutdown()).unwrap();
     cluster.says("verify", 0, "orders-2 was not compared");
     let _third = cluster.start_with(2, 3, 1)();
-    cluster.until("status --check", |it| it.code == 0);
+    cluster.until("status --check", Outcome::is_ok);
     cluster.says("verify", 1, "orders-2 (minority)");
 }

@@ -1,13 +1,14 @@
 //! A cluster with names, and the program.
 
-use std::net::TcpListener;
 use std::process::Command;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use synod::{Replicated, Server};
+use synod_testkit::net::free_address;
+use synod_testkit::process::Outcome;
+use synod_testkit::wait::retry;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -48,14 +49,6 @@ pub(crate) struct Cluster {
     pub(crate) dir: TempDir,
 }
 
-/// The result of a command.
-#[derive(Debug)]
-pub(crate) struct Outcome {
-    pub(crate) code: i32,
-    pub(crate) out: String,
-    pub(crate) err: String,
-}
-
 impl Cluster {
     /// Makes the addresses of four nodes, and starts the first three.
     pub(crate) fn found() -> (Self, [Server<Sum>; 3]) {
@@ -70,7 +63,7 @@ impl Cluster {
             dir: TempDir::new().unwrap(),
         };
         let servers = [0, 1, 2].map(|n| cluster.start(n, 3)).map(|start| start());
-        cluster.until("status --check", |it| it.code == 0);
+        cluster.until("status --check", Outcome::is_ok);
         (cluster, servers)
     }
 
@@ -106,13 +99,8 @@ impl Cluster {
         std::fs::remove_dir_all(&data).unwrap();
         let peers = format!("1={}", self.nodes[n].peer_address);
         let builder = Server::builder("orders", 1).peers(peers).data(data);
-        let gate = Arc::default();
         self.runtime.block_on(async {
-            let server = builder
-                .found(true)
-                .start(Sum { sum: 0, gate })
-                .await
-                .unwrap();
+            let server = builder.found(true).start(Sum::default()).await.unwrap();
             server.client().submit(1).await.unwrap();
             server.shutdown().await.unwrap();
         });
@@ -120,55 +108,21 @@ impl Cluster {
 
     /// Runs a command in the directory of the cluster, with the address of `orders-0` as its default.
     pub(crate) fn run(&self, command: &str) -> Outcome {
-        let output = Command::new(env!("CARGO_BIN_EXE_synod-ctl"))
-            .args(command.split(' '))
-            .env_clear()
-            .env("SYNOD_CTL_CLUSTER", &self.nodes[0].client_address)
-            .current_dir(&self.dir)
-            .output()
-            .unwrap();
-        Outcome {
-            code: output.status.code().unwrap(),
-            out: String::from_utf8(output.stdout).unwrap(),
-            err: String::from_utf8(output.stderr).unwrap(),
-        }
+        let mut program = Command::new(env!("CARGO_BIN_EXE_synod-ctl"));
+        program.args(command.split(' ')).env_clear();
+        program.env("SYNOD_CTL_CLUSTER", &self.nodes[0].client_address);
+        Outcome::of(program.current_dir(&self.dir))
     }
 
     /// Asserts the exit code of a command and a part of its output.
     #[track_caller]
     pub(crate) fn says(&self, command: &str, code: i32, words: &str) {
-        let it = self.run(command);
-        let has_words = it.out.contains(words) || it.err.contains(words);
-        assert!(
-            it.code == code && has_words,
-            "{command}: no `{words}` in {it:#?}"
-        );
+        self.run(command).says(code, words);
     }
 
     /// Repeats a command until its outcome is good.
     #[track_caller]
     pub(crate) fn until(&self, command: &str, is_good: impl Fn(&Outcome) -> bool) -> Outcome {
-        let until = Instant::now() + Duration::from_secs(30);
-        loop {
-            let outcome = self.run(command);
-            if is_good(&outcome) {
-                return outcome;
-            }
-            assert!(Instant::now() < until, "{command}: {outcome:#?}");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        retry(|| self.run(command), is_good)
     }
-}
-
-/// Returns a free address. Its port is below those of outgoing connections, so it stays free.
-fn free_address() -> String {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let next = |_| {
-        let offset = std::process::id() % 200 * 40 + NEXT.fetch_add(1, Ordering::Relaxed);
-        format!("127.0.0.1:{}", 2000 + offset)
-    };
-    (0..100)
-        .map(next)
-        .find(|address| TcpListener::bind(address).is_ok())
-        .unwrap()
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rustix::process::Signal;
+use synod_testkit::process::Signal;
 
 use crate::dialogue::Dialogue;
 use crate::process::Ensemble;

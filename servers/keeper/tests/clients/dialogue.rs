@@ -23,7 +23,7 @@ impl Dialogue {
             .stdin(Stdio::piped())
             .stdout(writer.try_clone().unwrap())
             .stderr(writer);
-        let process = Process(command.spawn().unwrap());
+        let process = Process::spawn(&mut command);
         let (sender, lines) = mpsc::channel();
         std::thread::spawn(move || {
             let mut lines = BufReader::new(reader).lines().map_while(Result::ok);

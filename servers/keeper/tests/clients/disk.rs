@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use synod_testkit::wait::until_true;
 use synod_zookeeper::wire::{ConnectRequest, CreateFlags, ErrorCode, Request};
 use tempfile::TempDir;
 
@@ -62,7 +63,7 @@ pub(crate) fn a_full_disk_refuses_new_data_and_keeps_sessions(options: &str) {
     let ballast = format!("{}/ballast", volumes[leader]);
     let mut file = File::create(&ballast).unwrap();
     file.write_all(&vec![1; 14 << 20]).unwrap();
-    until(|| is_refused(&mut client, &small).then_some(()));
+    until_true(|| is_refused(&mut client, &small));
     until(|| metric(follower, "disk_full").filter(|it| it == "1"));
     drop(file);
     fs::remove_file(ballast).unwrap();
@@ -96,5 +97,5 @@ fn is_refused(client: &mut Client, write: &Request) -> bool {
 /// Waits until the server accepts a write.
 #[track_caller]
 fn accepts(client: &mut Client, write: &Request) {
-    until(|| (!is_refused(client, write)).then_some(()));
+    until_true(|| !is_refused(client, write));
 }

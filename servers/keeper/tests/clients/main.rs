@@ -46,8 +46,12 @@ fn main() -> ExitCode {
         curator::lock_and_latch_never_have_two_holders_on_raft,
         curator::two_holders_on_a_split_ensemble_are_caught,
         curator::the_recipes_work,
+        migration::a_client_keeps_its_lock_while_its_ensemble_moves_in_grows_and_goes_back,
     ];
     all.extend(trials![with(find_zookeeper);
+        reconfig::zkcli_changes_the_members_and_sets_quotas,
+        reconfig::zkcli_reads_without_a_quorum,
+        security::zkcli_logs_in_by_sasl_and_by_a_certificate,
         shells::zkcli_works,
         shells::zkserver_tells_the_mode,
         words::the_words_have_zookeepers_forms,
@@ -58,10 +62,8 @@ fn main() -> ExitCode {
         disk::find,
         disk::a_full_disk_refuses_new_data_and_keeps_sessions,
     ));
-    all.extend(migration::trials());
-    all.extend(page::trials());
-    all.extend(reconfig::trials());
-    all.extend(security::trials());
+    all.extend(trials![with(page::find_browser); page::any_text_stays_text,]);
+    all.extend(trials![with(page::commands::find); page::commands::have_zookeepers_fields,]);
     trials::run(all)
 }
 
@@ -81,4 +83,15 @@ fn java(jars: &str) -> Command {
     let mut command = Command::new("java");
     command.args(JVM_OPTIONS).arg("-cp").arg(paths.join(":"));
     command
+}
+
+/// Starts a real ZooKeeper on the files of a standalone server.
+fn start_zookeeper(jars: &str, one: &process::Ensemble) -> dialogue::Dialogue {
+    let mut command = java(jars);
+    command.arg("org.apache.zookeeper.server.ZooKeeperServerMain");
+    command.arg(one.file(0, "zoo.cfg"));
+    let mut server = dialogue::Dialogue::start(command);
+    // ZooKeeper may never answer a word that arrives during its start. This line ends the start.
+    server.expect(&["Using checkIntervalMs"]);
+    server
 }

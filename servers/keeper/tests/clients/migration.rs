@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::net::{SocketAddr, TcpStream};
+
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
-use synod_testkit::process::Process;
-use synod_testkit::trials::{Trial, needing};
+use synod_testkit::net::exchange;
+use synod_testkit::process::{Outcome, Process, Signal};
+use synod_testkit::wait::until_true;
 use synod_zookeeper::wire::{CreateFlags, Request};
 use tempfile::TempDir;
 
@@ -30,17 +30,10 @@ const SETTINGS: &str = "tickTime=2000\ninitLimit=30\nsyncLimit=15\nmaxSessionTim
     reconfigEnabled=true\nstandaloneEnabled=false\n\
     DigestAuthenticationProvider.superDigest=super:lK75jTNcA+U9vtVEw5vB51mj/w4=\n";
 
-pub(crate) fn trials() -> Vec<Trial> {
-    let name = "migration::a_client_keeps_its_lock_while_its_ensemble_moves_in_grows_and_goes_back";
-    vec![needing(name, curator::find, |()| follow_the_page())]
-}
-
-fn follow_the_page() {
+pub(crate) fn a_client_keeps_its_lock_while_its_ensemble_moves_in_grows_and_goes_back() {
     let mut site = Site::new();
     let start_zookeeper = step("Going back", 4);
-    OLD.into_iter()
-        .for_each(|id| site.start(id, &start_zookeeper));
-    OLD.into_iter().for_each(|id| site.wait_until_serving(id));
+    site.start_all(&OLD, &start_zookeeper);
     let mut writer = Client::connect(site.address(1)).unwrap();
     let node = |path: &str| create(path, "old", CreateFlags::PERSISTENT);
     call(&mut writer, &node("/app"));
@@ -69,9 +62,7 @@ fn follow_the_page() {
         assert!(form(import).contains(&form(sample)), "{import}");
         assert_eq!(digest(import), digest(&imports[0]));
     }
-    OLD.into_iter()
-        .for_each(|id| site.start(id, &step("Moving in", 4)));
-    OLD.into_iter().for_each(|id| site.wait_until_serving(id));
+    site.start_all(&OLD, &step("Moving in", 4));
     assert!(site.run(1, &step("Moving in", 5)).contains("Mode: "));
     for id in OLD {
         let hash = ask(site.address(id), "hash");
@@ -99,9 +90,7 @@ fn follow_the_page() {
         assert_eq!(lines.len(), 4, "{export}");
         site.configure(id, &lines.join("\n"));
     }
-    ALL.into_iter()
-        .for_each(|id| site.start(id, &start_zookeeper));
-    ALL.into_iter().for_each(|id| site.wait_until_serving(id));
+    site.start_all(&ALL, &start_zookeeper);
     assert!(site.run(4, &step("Going back", 5)).contains("Mode: "));
     let mut reader = Client::connect(site.address(1)).unwrap();
     assert_eq!(data(&mut reader, "/last"), b"old");
@@ -216,10 +205,7 @@ impl Site {
     /// Returns the output of commands that must succeed.
     #[track_caller]
     fn run(&self, id: usize, script: &str) -> String {
-        let output = self.shell(id, script).output().unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert!(output.status.success(), "{script}: {text}");
-        text
+        Outcome::of(&mut self.shell(id, script)).says(0, "")
     }
 
     /// Starts a server, and records its process as `zkServer.sh start` does.
@@ -227,31 +213,31 @@ impl Site {
         let log = File::create(self.file(id, "log")).unwrap();
         let mut command = self.shell(id, &format!("exec {script}"));
         command.stdout(log.try_clone().unwrap()).stderr(log);
-        let process = Process(command.spawn().unwrap());
+        let process = Process::spawn(&mut command);
         let record = self.file(id, "data/zookeeper_server.pid");
         fs::write(record, process.0.id().to_string()).unwrap();
         self.running.insert(id, process);
     }
 
+    fn start_all(&mut self, ids: &[usize], script: &str) {
+        ids.iter().for_each(|id| self.start(*id, script));
+        ids.iter().for_each(|id| self.wait_until_serving(*id));
+    }
+
     /// A starting ZooKeeper may reset a connection, or never answer on it.
     #[track_caller]
     fn wait_until_serving(&self, id: usize) {
-        until(|| {
-            let mut socket = TcpStream::connect(self.address(id)).ok()?;
-            socket.set_read_timeout(Some(Duration::from_secs(2))).ok()?;
-            socket.write_all(b"isro").ok()?;
-            io::read_to_string(socket).ok().filter(|it| it == "rw")
-        });
+        let answer = || exchange(self.address(id), "isro", Duration::from_secs(2));
+        until_true(|| answer().is_ok_and(|it| it == "rw"));
     }
 
     fn terminate(&mut self, id: usize) {
-        kill_process(Pid::from_child(&self.running[&id].0), Signal::TERM).unwrap();
+        self.running[&id].signal(Signal::TERM);
         self.wait(id);
     }
 
     fn wait(&mut self, id: usize) {
-        let mut process = self.running.remove(&id).unwrap();
-        until(|| process.0.try_wait().unwrap());
+        self.running.remove(&id).unwrap().wait();
     }
 
     fn holder(&self) -> Dialogue {

@@ -1,21 +1,18 @@
 //! The page in a real browser, and the commands beside those of a real ZooKeeper.
 
-mod commands;
+pub(crate) mod commands;
 #[path = "../it/admin/http.rs"]
 mod http;
 
-use std::ffi::OsString;
-
-use rustix::process::Signal;
 use serde_json::json;
-use synod_testkit::trials::{Trial, needing};
+use synod_testkit::process::Signal;
 use synod_zookeeper::wire::{CreateFlags, Request, WatchMode};
 
-use self::http::{Http, LINES, put, put_children, restrict};
+use self::http::{Http, LINES, put_children, restrict};
 use crate::browser::{self, Browser};
 use crate::client::{Client, create};
 use crate::process::Ensemble;
-use crate::support::call;
+use crate::support::{call, put};
 
 /// Names that markup, scripts, addresses and objects would take for something else.
 const NAMES: [&str; 8] = [
@@ -29,23 +26,12 @@ const NAMES: [&str; 8] = [
     "ברגים 螺栓",
 ];
 
-pub(crate) fn trials() -> Vec<Trial> {
-    vec![
-        needing(
-            "page::any_text_stays_text",
-            browser::find,
-            any_text_stays_text,
-        ),
-        needing(
-            "page::the_commands_have_zookeepers_fields",
-            commands::find,
-            commands::have_zookeepers_fields,
-        ),
-    ]
+pub(crate) fn find_browser() -> Result<(), String> {
+    Ok(browser::find().map(drop)?)
 }
 
-fn any_text_stays_text(program: OsString) {
-    let browser = &mut Browser::start(&program);
+pub(crate) fn any_text_stays_text() {
+    let browser = &mut Browser::start(&browser::find().unwrap());
     // The client does not ping.
     let lines = format!("{LINES}minSessionTimeout=600000\nmaxSessionTimeout=600000");
     let mut ensemble = Ensemble::start(2, &lines);
@@ -153,14 +139,8 @@ fn sessions_and_watches_are_listed(browser: &mut Browser, client: &mut Client) {
 }
 
 fn the_page_follows_the_device(browser: &mut Browser) {
-    let [light, dark] = ["light", "dark"].map(|scheme| {
-        let media = json!({ "features": [{ "name": "prefers-color-scheme", "value": scheme }] });
-        browser.call("Emulation.setEmulatedMedia", media);
-        browser.evaluate("getComputedStyle(document.body).backgroundColor")
-    });
-    assert_ne!(light, dark);
-    let phone = json!({ "width": 320, "height": 640, "deviceScaleFactor": 1, "mobile": false });
-    browser.call("Emulation.setDeviceMetricsOverride", phone);
+    browser.assert_two_themes();
+    browser.become_a_phone();
     browser.wait_until("innerWidth == 320 && $('html').scrollWidth <= 320");
     let policy = "fetch('/').then(it => it.headers.get('content-security-policy'))";
     let policy = browser.evaluate(policy).to_string();

@@ -1,26 +1,12 @@
 //! Reconfiguration, quotas and read-only mode with the Java client.
 
-use rustix::process::Signal;
-use synod_testkit::trials;
-use synod_testkit::trials::{Trial, needing};
+use synod_testkit::process::Signal;
+use synod_testkit::wait::until_true;
 
 use crate::dialogue::Dialogue;
-use crate::find_zookeeper;
 use crate::process::Ensemble;
 use crate::shells::{ZKCLI, script};
 use crate::support::{ask, metric, until};
-
-pub(crate) fn trials() -> Vec<Trial> {
-    let with_zkcli = |name: &str, test: fn()| {
-        needing(format!("reconfig::{name}"), find_zookeeper, move |()| {
-            test()
-        })
-    };
-    trials![with_zkcli;
-        zkcli_changes_the_members_and_sets_quotas,
-        zkcli_reads_without_a_quorum,
-    ]
-}
 
 fn shell(ensemble: &Ensemble, options: &[&str]) -> Dialogue {
     let mut command = script(ZKCLI);
@@ -29,7 +15,7 @@ fn shell(ensemble: &Ensemble, options: &[&str]) -> Dialogue {
     Dialogue::start(command)
 }
 
-fn zkcli_changes_the_members_and_sets_quotas() {
+pub(crate) fn zkcli_changes_the_members_and_sets_quotas() {
     let lines = "reconfigEnabled=true\nenforceQuota=true\n\
         DigestAuthenticationProvider.superDigest=super:lK75jTNcA+U9vtVEw5vB51mj/w4=";
     let ensemble = Ensemble::start(3, lines);
@@ -62,7 +48,7 @@ fn zkcli_changes_the_members_and_sets_quotas() {
     }
 }
 
-fn zkcli_reads_without_a_quorum() {
+pub(crate) fn zkcli_reads_without_a_quorum() {
     let mut ensemble = Ensemble::start(2, "readonlymode.enabled=true");
     let mut writer = shell(&ensemble, &[]);
     writer.call("create /a first", &["Created /a"]);
@@ -70,7 +56,7 @@ fn zkcli_reads_without_a_quorum() {
     ensemble.signal(1, Signal::KILL);
     ensemble.wait(1);
     let is_read_only = || ask(ensemble.addresses[0], "srvr").contains("Mode: read-only\n");
-    until(|| is_read_only().then_some(()));
+    until_true(is_read_only);
 
     let mut reader = shell(&ensemble, &["-r"]);
     reader.expect(&["ConnectedReadOnly"]);

@@ -1,16 +1,6 @@
 //! SASL and TLS with the Java client, on stores that `keytool` has made.
 
-use std::fs;
-use std::path::Path;
-use std::process::Command;
-
-use synod_testkit::trials::{Trial, needing};
-use tempfile::TempDir;
-
-use crate::dialogue::Dialogue;
-use crate::process::Ensemble;
-use crate::support::free_port;
-use crate::{JVM_OPTIONS, find_zookeeper, java};
+use crate::java;
 
 /// A subject with each rule of Java's form: escapes, an attribute without a keyword, and a part
 /// with two attributes.
@@ -35,48 +25,29 @@ const PRINTER: &str = r#"
         }
     }"#;
 
-pub(crate) fn trials() -> Vec<Trial> {
-    let name = "security::zkcli_logs_in_by_sasl_and_by_a_certificate";
-    vec![needing(name, find_zookeeper, |()| {
-        zkcli_logs_in_by_sasl_and_by_a_certificate()
-    })]
-}
-
 /// Runs `keytool` on a store with the password `secret`.
-fn keytool(directory: &Path, arguments: &str, more: &[&str]) {
+fn keytool(directory: &Path, arguments: &str) {
     let mut command = Command::new("keytool");
     command.current_dir(directory).env("LC_ALL", "C.UTF-8");
     command.args(JVM_OPTIONS.map(|option| format!("-J{option}")));
-    command.args(arguments.split(' ')).args(more);
-    let output = command.args(["-storepass", "secret"]).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
+    let words = arguments.split(' ');
+    command.args(words.map(|word| word.replace("SUBJECT", SUBJECT)));
+    Outcome::of(command.args(["-storepass", "secret"])).says(0, "");
 }
 
-fn zkcli_logs_in_by_sasl_and_by_a_certificate() {
+pub(crate) fn zkcli_logs_in_by_sasl_and_by_a_certificate() {
     let root = TempDir::new().unwrap();
     let root = root.path();
     // As in ZooKeeper's manual, the certificates are self-signed and have only a common name.
-    keytool(
-        root,
+    for arguments in [
         "-genkeypair -keyalg EC -keystore server.jks -dname CN=localhost",
-        &[],
-    );
-    keytool(
-        root,
-        "-genkeypair -keyalg RSA -keystore bob.p12 -dname",
-        &[SUBJECT],
-    );
-    keytool(root, "-exportcert -keystore bob.p12 -file bob.der", &[]);
-    keytool(
-        root,
+        "-genkeypair -keyalg RSA -keystore bob.p12 -dname SUBJECT",
+        "-exportcert -keystore bob.p12 -file bob.der",
         "-importcert -noprompt -keystore trusted.p12 -file bob.der",
-        &[],
-    );
-    keytool(
-        root,
         "-exportcert -rfc -keystore server.jks -file server.pem",
-        &[],
-    );
+    ] {
+        keytool(root, arguments);
+    }
     fs::write(root.join("jaas"), JAAS).unwrap();
     fs::write(root.join("Subject.java"), PRINTER).unwrap();
     let jvm = || {

@@ -3,27 +3,20 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use synod_zookeeper::wire::CreateFlags;
-
-use crate::client::{Client, create, exists};
-use crate::dialogue::Dialogue;
-use crate::java;
+use crate::client::Client;
 use crate::process::Ensemble;
-use crate::support::ask;
+use crate::start_zookeeper;
+use crate::support::{ask, own_and_watch};
 
 /// Returns the lines of an answer, with `0` for each run of letters and digits that has a digit.
 fn forms(address: SocketAddr, name: &str) -> Vec<String> {
     let form = |line: &str| {
-        let pieces = line.split_inclusive(|c: char| !c.is_ascii_alphanumeric() && c != '.');
-        let masked = pieces.map(
-            |piece| match piece.starts_with(|c: char| c.is_ascii_digit()) {
-                true => {
-                    "0".to_owned()
-                        + piece.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '.')
-                }
-                false => piece.into(),
-            },
-        );
+        let is_in_word = |c: char| c.is_ascii_alphanumeric() || c == '.';
+        let pieces = line.split_inclusive(|c| !is_in_word(c));
+        let masked = pieces.map(|piece| match piece.as_bytes()[0] {
+            b'0'..=b'9' => format!("0{}", piece.trim_start_matches(is_in_word)),
+            _ => piece.into(),
+        });
         // The revision of the build, and the last request of a connection, are free text.
         let masked = String::from_iter(masked).replace("lop=EXIS", "lop=NA");
         match (masked.split_once("0-"), masked.split_once(", built on")) {
@@ -49,22 +42,12 @@ fn names(address: SocketAddr, name: &str, separator: char) -> BTreeSet<String> {
 pub(crate) fn the_words_have_zookeepers_forms() {
     let ours = Ensemble::start(1, "");
     let real = Ensemble::prepare(&["participant"], "admin.enableServer=false");
-    let mut command = java("zookeeper slf4j-simple");
-    command
-        .arg("org.apache.zookeeper.server.ZooKeeperServerMain")
-        .arg(real.file(0, "zoo.cfg"));
-    let mut server = Dialogue::start(command);
-    // ZooKeeper may never answer a word that arrives during its start. This line ends the start.
-    server.expect(&["Using checkIntervalMs"]);
+    let _server = start_zookeeper("zookeeper slf4j-simple", &real);
 
     let (ours, real) = (ours.addresses[0], real.addresses[0]);
     let _clients = [ours, real].map(|address| {
         let mut client = Client::connect(address).unwrap();
-        client
-            .call(&create("/e", "", CreateFlags::EPHEMERAL))
-            .unwrap()
-            .unwrap();
-        client.call(&exists("/e", true)).unwrap().unwrap();
+        own_and_watch(&mut client, "/e");
         client
     });
     for name in ["ruok", "isro", "srvr", "stat", "wchs", "wchc", "wchp"] {

@@ -9,12 +9,12 @@ use std::net::{TcpListener, TcpStream};
 
 use serde_json::json;
 use synod_keeper::Config;
-use synod_zookeeper::wire::CreateFlags;
+use synod_testkit::wait::until_true;
 
-use self::http::{Http, LINES, put, put_children};
-use crate::client::{Client, create, exists};
+use self::http::{Http, LINES, put_children};
+use crate::client::Client;
 use crate::process::Ensemble;
-use crate::support::{PATIENCE, ask, call, metric, until};
+use crate::support::{PATIENCE, ask, metric, own_and_watch, put, until};
 
 const PROMETHEUS: &str = "metricsProvider.httpHost=127.0.0.1\nmetricsProvider.className=\
     org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n";
@@ -27,8 +27,7 @@ fn the_commands_tell_the_state() {
     let session = client.session.session.0;
     // This name has the text that follows a key in JSON.
     let path = "/e\": \\\": ";
-    call(&mut client, &create(path, "", CreateFlags::EPHEMERAL));
-    call(&mut client, &exists(path, true));
+    own_and_watch(&mut client, path);
 
     let ruok = "{\n  \"command\" : \"ruok\",\n  \"error\" : null\n}\n";
     assert_eq!(http.get("/commands/ruok").body, ruok);
@@ -56,7 +55,7 @@ fn the_commands_tell_the_state() {
     let watches = http.command("wchp");
     assert_eq!(watches["path_to_session_ids"], json!({ path: [session] }));
     assert_eq!(http.command("wchs")["num_total_watches"], 1);
-    until(|| (http.command("dirs")["datadir_size"] != 0).then_some(()));
+    until_true(|| http.command("dirs")["datadir_size"] != 0);
     let hash = &http.command("hash")["digests"][0];
     let line = format!("{} : {}\n", client.last_zxid, hash["digest"]);
     assert_eq!(ask(one.addresses[0], "hash"), line);
@@ -135,14 +134,10 @@ fn a_member_answers_with_and_without_a_quorum() {
         let is_leader = Http::admin(&ensemble, leader).attempt("leader")["is_leader"] == true;
         (is_leader && metric(ensemble.addresses[leader], "server_state")? == "leader").then_some(())
     });
-    until(|| (observer.command("zabstate")["zabstate"] == "broadcast").then_some(()));
+    until_true(|| observer.command("zabstate")["zabstate"] == "broadcast");
     assert_eq!(observer.command("zabstate")["voting"], false);
-    let view = until(|| {
-        observer
-            .attempt("voting_view")
-            .get("current_config")
-            .cloned()
-    });
+    let view = || observer.attempt("voting_view");
+    let view = until(|| view().get("current_config").cloned());
     assert_eq!(Vec::from_iter(view.as_object().unwrap().keys()), ["0", "1"]);
 }
 

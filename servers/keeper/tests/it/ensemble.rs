@@ -2,10 +2,11 @@
 
 use std::thread;
 
+use synod_testkit::wait::until_true;
 use synod_zookeeper::wire::{CreateFlags, EventType, Request, Response, WatchMode};
 
 use crate::client::{create, set_data, sync};
-use crate::support::{Ensemble, call, data, until};
+use crate::support::{Ensemble, call, data};
 
 /// The writes of one round, and those of them that are in flight at once.
 const WRITES: i32 = 300;
@@ -79,7 +80,7 @@ fn a_standalone_server_grows_by_snapshots_and_an_emptied_one_votes_after_a_resta
     for _ in 0..31 {
         call(&mut client, &big);
     }
-    until(|| has_snapshot(&ensemble, 1).then_some(()));
+    until_true(|| has_snapshot(&ensemble, 1));
     call(&mut client, &set_data("/own", "small"));
 
     ensemble.stop(1);

@@ -1,16 +1,15 @@
 //! Empty directories, foreign data, and lists of servers that change.
 
 use std::fs;
-use std::time::Duration;
 
 use synod_keeper::{Config, Error, Keeper};
 use synod_testkit::capture::Capture;
-use synod_zookeeper::wire::CreateFlags;
+use synod_testkit::wait::eventually;
 use tempfile::TempDir;
 use tokio::runtime::Builder;
 
-use crate::client::{Client, create};
-use crate::support::{Ensemble, PATIENCE, ask, call, data, free_port, metric, runtime, until};
+use crate::client::Client;
+use crate::support::{Ensemble, ask, data, free_port, metric, put, runtime, until};
 
 /// Runs a server on this thread until it has logged `text`. It must not serve by then.
 fn waits_and_says(config: Config, text: &str) {
@@ -18,14 +17,10 @@ fn waits_and_says(config: Config, text: &str) {
     let runtime = Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
         let keeper = Keeper::start(config).await.unwrap();
-        let logged = async {
-            while capture.count(text) == 0 {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        };
+        let logged = eventually(async || capture.count(text) > 0);
         tokio::select! {
             ready = keeper.ready() => panic!("{ready:?} instead of {text:?}"),
-            logged = tokio::time::timeout(PATIENCE, logged) => logged.expect(text),
+            () = logged => {}
         }
         keeper.shutdown().await.unwrap();
     });
@@ -41,8 +36,7 @@ fn the_participants_found_in_any_order_and_the_members_follow_the_list() {
     assert!(Client::connect(ensemble.address(2)).is_err());
     ensemble.start(1);
     ensemble.start(0);
-    let first = create("/first", "1", CreateFlags::PERSISTENT);
-    call(&mut ensemble.client(3), &first);
+    put(&mut ensemble.client(3), "/first", "1");
     assert_eq!(ensemble.mode(3).unwrap(), "observer");
     (0..=2).for_each(|id| ensemble.ready(id));
 
@@ -60,16 +54,14 @@ fn the_participants_found_in_any_order_and_the_members_follow_the_list() {
         until(|| metric(ensemble.address(id), "quorum_size").filter(|count| count == "3"));
     }
     ensemble.stop(0);
-    let second = create("/second", "2", CreateFlags::PERSISTENT);
-    call(&mut ensemble.client(1), &second);
+    put(&mut ensemble.client(1), "/second", "2");
 }
 
 #[test]
 fn an_empty_majority_founds_nothing_beside_data_and_the_survivor_recovers_on_request() {
     let mut ensemble = Ensemble::new(&[1], "");
     ensemble.start(1);
-    let first = create("/first", "1", CreateFlags::PERSISTENT);
-    call(&mut ensemble.client(1), &first);
+    put(&mut ensemble.client(1), "/first", "1");
     ensemble.stop(1);
 
     ensemble.listed.extend([(2, ""), (3, "")]);

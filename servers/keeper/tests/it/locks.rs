@@ -14,6 +14,7 @@ use synod_lock::protocol::{
 use synod_lock::server::LockState;
 use synod_lock::{Locks, Mode, ServerError, Token, TokioClock, conform};
 use synod_testkit::capture::Capture;
+use synod_testkit::wait::eventually;
 use synod_zookeeper::ZooKeeperLocks;
 use tokio::time::{sleep, timeout};
 use zookeeper_client::{Acl, Acls, AuthId, Permission};
@@ -221,12 +222,7 @@ async fn leases_and_hand_overs_outlast_connections_and_sessions() {
     let (sender, mut notices) = futures::channel::mpsc::unbounded();
     link.set(State::Down);
     tokio::spawn(server.notices(ClientId(2)).map(Ok).forward(sender));
-    let failure = async {
-        while capture.count("message=failed") == 0 {
-            sleep(Duration::from_millis(1)).await;
-        }
-    };
-    timeout(PATIENCE, failure).await.unwrap();
+    eventually(async || capture.count("message=failed") > 0).await;
     link.set(State::Up);
 
     for ends_session in [false, true] {

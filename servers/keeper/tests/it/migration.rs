@@ -1,20 +1,22 @@
 //! Import, export and restore. An export stands in for the files of ZooKeeper.
 
-use std::fs::{self, File, Permissions};
+use std::fs::{self, Permissions};
 use std::io::Write as _;
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use rustix::process::{Signal, geteuid};
+use rustix::process::geteuid;
 use synod::ClientBuilder;
+use synod_testkit::process::{Outcome, Signal};
+use synod_testkit::wait::until_true;
 use synod_zookeeper::wire::{Acl, Create, CreateFlags, Request, SessionId, Write};
 
 use crate::admin::http::{Http, LINES, restrict};
 use crate::client::{Client, create, exists};
 use crate::process::{Ensemble, program};
-use crate::support::{call, data, free_port, runtime, until};
+use crate::support::{call, data, free_port, put, runtime};
 
 /// A log of ZooKeeper without records: its magic, its version and its database.
 const EMPTY_LOG: &[u8] = b"ZKLG\0\0\0\x02\0\0\0\0\0\0\0\0";
@@ -29,15 +31,8 @@ fn outdated_log() -> Vec<u8> {
 
 /// Runs a command for a server. Returns its whole output, as an error if it has failed.
 fn run(ensemble: &Ensemble, server: usize, words: &[&str]) -> Result<String, String> {
-    let mut command = program();
-    let output = command.args(words).arg(ensemble.file(server, "zoo.cfg"));
-    let output = output.output().unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    if output.status.success() {
-        Ok(text)
-    } else {
-        Err(text)
-    }
+    let file = ensemble.file(server, "zoo.cfg");
+    Outcome::of(program().args(words).arg(file)).result()
 }
 
 #[track_caller]
@@ -51,21 +46,12 @@ fn stop(ensemble: &mut Ensemble, server: usize) {
     assert!(ensemble.wait(server).success());
 }
 
-fn client(ensemble: &Ensemble, server: usize) -> Client {
-    ensemble.wait_until_serving(server);
-    Client::connect(ensemble.addresses[server]).unwrap()
-}
-
-fn write(client: &mut Client, path: &str, data: &[u8]) {
-    call(client, &create(path, data, CreateFlags::PERSISTENT));
-}
-
 /// Returns a stopped server whose `version-2` has nodes with these paths and `length` bytes each.
 fn exported(paths: &[&str], length: usize) -> Ensemble {
     let mut one = Ensemble::start(1, "");
-    let mut client = client(&one, 0);
+    let mut client = one.client(0);
     for path in paths {
-        write(&mut client, path, &vec![7; length]);
+        put(&mut client, path, vec![7; length]);
     }
     stop(&mut one, 0);
     run(&one, 0, &["export"]).unwrap();
@@ -101,28 +87,28 @@ fn a_minority_of_imports_waits_and_then_the_latest_arrives_despite_crashes() {
     import(&three, 0, &earlier);
     (0..3).for_each(|server| three.spawn(server));
     let advice = "there is none on server.1, server.2";
-    until(|| three.log(0).contains(advice).then_some(()));
+    three.wait_for_log(0, advice);
     assert!(Client::connect(three.addresses[0]).is_err());
 
     stop(&mut three, 2);
     import(&three, 2, &later);
     three.spawn(2);
-    until(|| three.log(2).contains("sends its import").then_some(()));
+    three.wait_for_log(2, "sends its import");
     for server in 0..3 {
         three.signal(server, Signal::KILL);
         three.wait(server);
     }
     (0..3).for_each(|server| three.spawn(server));
     for server in 0..3 {
-        assert_eq!(data(&mut client(&three, server), "/c"), [7; 900_000]);
+        assert_eq!(data(&mut three.client(server), "/c"), [7; 900_000]);
     }
 
     // An emptied server still has its import, which must not replace later writes.
-    write(&mut client(&three, 1), "/new", b"1");
+    put(&mut three.client(1), "/new", b"1");
     stop(&mut three, 2);
     fs::remove_dir_all(three.file(2, "synod")).unwrap();
     three.spawn(2);
-    assert_eq!(data(&mut client(&three, 2), "/new"), b"1");
+    assert_eq!(data(&mut three.client(2), "/new"), b"1");
 }
 
 #[test]
@@ -160,8 +146,8 @@ fn a_server_moves_out_and_in_again_and_no_step_hides_data() {
     }
 
     one.spawn(0);
-    let mut first = client(&one, 0);
-    write(&mut first, "/b", b"2");
+    let mut first = one.client(0);
+    put(&mut first, "/b", b"2");
     assert!(first.last_zxid.0 > 1 << 32);
     refuses(&one, &["import"], "still listens");
     refuses(&one, &["export"], "still listens");
@@ -179,7 +165,7 @@ fn a_server_moves_out_and_in_again_and_no_step_hides_data() {
     refuses(&one, &[], "to go on with its own, move version-2 away");
     fs::remove_file(accident).unwrap();
     one.spawn(0);
-    assert_eq!(data(&mut client(&one, 0), "/a"), [7]);
+    assert_eq!(data(&mut one.client(0), "/a"), [7]);
     stop(&mut one, 0);
 
     let before = snapshot(&one);
@@ -194,7 +180,7 @@ fn a_server_stops_if_its_ensemble_has_begun_without_its_import() {
     let other = Ensemble::prepare(&["participant"], "");
     import(&other, 0, &source);
     let mut one = Ensemble::start(1, "");
-    assert!(client(&one, 0).call(&exists("/a", false)).unwrap().is_err());
+    assert!(one.client(0).call(&exists("/a", false)).unwrap().is_err());
     stop(&mut one, 0);
     fs::copy(other.file(0, "synod-import"), one.file(0, "synod-import")).unwrap();
     refuses(&one, &[], "has begun without this import");
@@ -212,8 +198,7 @@ fn a_snapshot_without_logs_needs_a_confirmation() {
     fs::remove_file(one.file(0, "version-2/log.1")).unwrap();
     let paths = [one.file(0, ""), one.file(0, "logs")];
     let [data, logs] = paths.each_ref().map(|it| it.to_str().unwrap());
-    let mut file = File::options().append(true).open(one.file(0, "zoo.cfg"));
-    writeln!(file.as_mut().unwrap(), "dataLogDir={logs}").unwrap();
+    one.configure(0, &format!("dataLogDir={logs}"));
     refuses(&one, &["import"], "check dataLogDir");
     fs::create_dir_all(one.file(0, "logs/version-2")).unwrap();
     refuses(&one, &["import", "--check"], "check dataLogDir");
@@ -227,8 +212,7 @@ fn a_snapshot_without_logs_needs_a_confirmation() {
 fn the_logs_beside_a_lost_disk_are_refused_with_a_remedy_that_works() {
     let one = Ensemble::prepare(&["participant"], "");
     let logs = one.file(0, "logs");
-    let mut file = File::options().append(true).open(one.file(0, "zoo.cfg"));
-    writeln!(file.as_mut().unwrap(), "dataLogDir={}", logs.display()).unwrap();
+    one.configure(0, &format!("dataLogDir={}", logs.display()));
     fs::create_dir_all(logs.join("version-2")).unwrap();
     fs::write(logs.join("version-2/log.1"), EMPTY_LOG).unwrap();
     refuses(&one, &["--check"], "already, move version-2 away");
@@ -242,7 +226,7 @@ fn the_logs_beside_a_lost_disk_are_refused_with_a_remedy_that_works() {
 fn the_rehearsal_names_the_settings_that_the_tree_needs() {
     let lines = "jute.maxbuffer=3000000\nextendedTypesEnabled=true\nskipACL=yes";
     let mut old = Ensemble::start(1, lines);
-    let mut client = client(&old, 0);
+    let mut client = old.client(0);
     let create = Create {
         path: "/a".into(),
         data: Some(vec![0; 2_000_000].into()),
@@ -292,7 +276,7 @@ fn a_user_whose_files_would_fail_is_refused_in_the_rehearsal() {
 fn only_a_super_user_sees_the_id_of_an_imported_session() {
     let mut one = Ensemble::start(1, &format!("{LINES}synod.admin.anonymous=true"));
     let own_session = |one: &Ensemble, path| {
-        let mut client = client(one, 0);
+        let mut client = one.client(0);
         call(&mut client, &create(path, "", CreateFlags::EPHEMERAL));
         client.session.session
     };
@@ -322,8 +306,8 @@ fn a_backup_becomes_a_new_ensemble_without_its_sessions() {
     let port = free_port();
     let lines = format!("skipACL=yes\nsynod.ctl.portAddress=127.0.0.1\nsynod.ctl.port={port}");
     let one = Ensemble::start(1, &lines);
-    let mut old = client(&one, 0);
-    write(&mut old, "/a", b"1");
+    let mut old = one.client(0);
+    put(&mut old, "/a", b"1");
     let backup = one.file(0, "backup");
     runtime().block_on(async {
         let admin = ClientBuilder::new("zookeeper-zab", format!("127.0.0.1:{port}")).build_admin();
@@ -342,7 +326,7 @@ fn a_backup_becomes_a_new_ensemble_without_its_sessions() {
     // Server 1 starts before its restore.
     new.spawn(0);
     new.spawn(1);
-    until(|| new.log(1).contains("Restoring a backup").then_some(()));
+    new.wait_for_log(1, "Restoring a backup");
     stop(&mut new, 1);
     stop(&mut new, 0);
     assert!(run(&new, 1, &restore).unwrap_err().contains("has no tree"));
@@ -350,14 +334,14 @@ fn a_backup_becomes_a_new_ensemble_without_its_sessions() {
     assert_eq!(run(&new, 1, &restore).unwrap(), key);
     assert!(run(&new, 2, &restore).unwrap_err().contains("observer"));
     (0..3).for_each(|server| new.spawn(server));
-    let mut reader = client(&new, 2);
+    let mut reader = new.client(2);
     assert_eq!(data(&mut reader, "/a"), b"1");
     assert!(reader.last_zxid.0 > 1_000_000_000_000);
     assert_eq!(old.resume(new.addresses[2]).unwrap().session.session.0, 0);
 
     // The log of a restored server begins with a snapshot.
-    let has_list = |it| data(&mut client(&new, it), "/zookeeper/config").starts_with(b"server.");
-    until(|| (has_list(0) && has_list(1)).then_some(()));
+    let has_list = |it| data(&mut new.client(it), "/zookeeper/config").starts_with(b"server.");
+    until_true(|| has_list(0) && has_list(1));
     stop(&mut new, 0);
     let report = run(&new, 0, &["export"]).unwrap();
     assert!(

@@ -1,16 +1,17 @@
 //! Real processes of the program.
 #![allow(dead_code, reason = "each test program uses a part of it")]
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus, Stdio};
 
-use rustix::process::{Pid, Signal, kill_process};
-use synod_testkit::process::Process;
+use synod_testkit::process::{Process, Signal, log_file};
+use synod_testkit::wait::until_true;
 use tempfile::TempDir;
 
+use crate::client::Client;
 use crate::support::{ask, free_port, until};
 
 /// Servers on loopback, each with a directory of its own. They are killed at the drop.
@@ -70,27 +71,19 @@ impl Ensemble {
 
     /// Starts a server by a command that takes its `zoo.cfg`, and returns the id of the process.
     pub(crate) fn spawn_by(&mut self, server: usize, mut command: Command) -> u32 {
-        let mut options = File::options();
-        let log = options
-            .create(true)
-            .append(true)
-            .open(self.file(server, "log"));
-        command
-            .arg(self.file(server, "zoo.cfg"))
-            .stderr(log.unwrap());
-        let process = Process(command.spawn().unwrap());
+        let log = log_file(self.file(server, "log"));
+        command.arg(self.file(server, "zoo.cfg")).stderr(log);
+        let process = Process::spawn(&mut command);
         self.processes[server].insert(process).0.id()
     }
 
     pub(crate) fn signal(&self, server: usize, signal: Signal) {
-        let process = self.processes[server].as_ref().unwrap();
-        kill_process(Pid::from_child(&process.0), signal).unwrap();
+        self.processes[server].as_ref().unwrap().signal(signal);
     }
 
     /// Waits for the end of a process.
     pub(crate) fn wait(&mut self, server: usize) -> ExitStatus {
-        let mut process = self.processes[server].take().unwrap();
-        until(|| process.0.try_wait().unwrap())
+        self.processes[server].take().unwrap().wait()
     }
 
     pub(crate) fn log(&self, server: usize) -> String {
@@ -98,8 +91,23 @@ impl Ensemble {
     }
 
     pub(crate) fn wait_until_serving(&self, server: usize) {
-        let is_serving = || ask(self.addresses[server], "isro") == "rw";
-        until(|| is_serving().then_some(()));
+        until_true(|| ask(self.addresses[server], "isro") == "rw");
+    }
+
+    #[track_caller]
+    pub(crate) fn wait_for_log(&self, server: usize, text: &str) {
+        until_true(|| self.log(server).contains(text));
+    }
+
+    /// Waits until a server serves, and opens a session.
+    pub(crate) fn client(&self, server: usize) -> Client {
+        self.wait_until_serving(server);
+        Client::connect(self.addresses[server]).unwrap()
+    }
+
+    /// Adds lines to the `zoo.cfg` of a server.
+    pub(crate) fn configure(&self, server: usize, lines: &str) {
+        writeln!(log_file(self.file(server, "zoo.cfg")), "\n{lines}").unwrap();
     }
 
     /// Waits until one of these servers leads.
@@ -113,11 +121,8 @@ impl Drop for Ensemble {
     fn drop(&mut self) {
         if std::thread::panicking() {
             for server in 0..self.addresses.len() {
-                drop(writeln!(
-                    std::io::stderr(),
-                    "server {server}:\n{}",
-                    self.log(server)
-                ));
+                let log = self.log(server);
+                drop(writeln!(std::io::stderr(), "server {server}:\n{log}"));
             }
         }
     }

@@ -6,8 +6,8 @@ mod queue;
 use std::cell::Cell;
 
 use futures::future::join_all;
-use rustix::process::Signal;
 use synod_lock::Locks;
+use synod_testkit::process::Signal;
 use synod_zookeeper::ZooKeeperLocks;
 use tokio::sync::Mutex;
 use tokio::time::timeout;

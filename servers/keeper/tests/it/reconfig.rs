@@ -4,10 +4,13 @@ use std::{fs, thread};
 
 use bytes::Bytes;
 use synod_keeper::migration;
-use synod_zookeeper::wire::{ConnectRequest, CreateFlags, ErrorCode, Request, Response};
+use synod_testkit::wait::until_true;
+use synod_zookeeper::wire::{ConnectRequest, ErrorCode, Request, Response};
 
-use crate::client::{Client, create, get_data, set_data, sync};
-use crate::support::{Ensemble, PATIENCE, ask, call, call_when_joiners_run, data, metric, until};
+use crate::client::{Client, get_data, set_data, sync};
+use crate::support::{
+    Ensemble, PATIENCE, ask, call, call_when_joiners_run, data, metric, put, until,
+};
 
 const NODE: &str = "/zookeeper/config";
 
@@ -49,11 +52,8 @@ fn list(client: &mut Client) -> String {
 /// Returns the `myid`s in the list.
 fn listed(client: &mut Client) -> Vec<u64> {
     let number = |line: &str| {
-        line.strip_prefix("server.")?
-            .split_once('=')?
-            .0
-            .parse()
-            .ok()
+        let (number, _) = line.strip_prefix("server.")?.split_once('=')?;
+        number.parse().ok()
     };
     list(client).lines().filter_map(number).collect()
 }
@@ -95,7 +95,7 @@ fn exchange_the_leader(protocol: &str) {
     call(&mut operator(&ensemble, leader), &removal);
     ensemble.crash(leader);
     ensemble.stop(second);
-    call(&mut client, &create("/a", "1", CreateFlags::PERSISTENT));
+    put(&mut client, "/a", "1");
 
     // No file but that of server 4 has its line.
     ensemble.stop(first);
@@ -144,10 +144,8 @@ fn refusals_have_zookeepers_codes_in_its_order() {
 
     // A participant that never runs gets no vote, and blocks no later request.
     let mut client = operator(&ensemble, 2);
-    call(
-        &mut client,
-        &request(&line(&ensemble, 4, ""), "", "", version),
-    );
+    let addition = request(&line(&ensemble, 4, ""), "", "", version);
+    call(&mut client, &addition);
     assert_eq!(voters(&ensemble, 2), "3");
     let members = [(1, ""), (2, ""), (3, ":observer")].map(|(id, role)| ensemble.line(id, role));
     call(&mut client, &request("", "", &members.join(","), -1));
@@ -162,7 +160,7 @@ fn one_request_replaces_all_servers_and_another_moves_an_emptied_one() {
     let mut ensemble = Ensemble::new(&[1], DYNAMIC);
     ensemble.start(1);
     let mut client = operator(&ensemble, 1);
-    call(&mut client, &create("/a", "1", CreateFlags::PERSISTENT));
+    put(&mut client, "/a", "1");
     assert_eq!(list(&mut client), "");
     let refused = client.call(&request("", "2", "", -1)).unwrap();
     assert_eq!(refused, Err(ErrorCode::Unimplemented));
@@ -175,7 +173,7 @@ fn one_request_replaces_all_servers_and_another_moves_an_emptied_one() {
     call_when_joiners_run(&mut operator(&ensemble, 1), &request("", "", &members, -1));
     ensemble.crash(1);
     assert_eq!(data(&mut ensemble.client(2), "/a"), b"1");
-    until(|| (voters(&ensemble, 2) == "3").then_some(()));
+    until_true(|| voters(&ensemble, 2) == "3");
 
     ensemble.empty(4);
     ensemble.relocate(4);
@@ -203,7 +201,7 @@ fn without_reconfig_the_node_follows_the_file_of_the_leader() {
     ensemble.listed.insert(2, ":observer");
     ensemble.start(1);
     let mut client = ensemble.client(1);
-    until(|| (listed(&mut client) == [1, 2]).then_some(()));
+    until_true(|| listed(&mut client) == [1, 2]);
 
     ensemble.stop(1);
     ensemble.listed.remove(&2);
@@ -242,17 +240,15 @@ fn a_joiner_that_dies_blocks_no_further_request() {
     ensemble.start(1);
     let mut client = operator(&ensemble, 1);
     start_joiner(&mut ensemble, 2);
-    call(
-        &mut client,
-        &request(&line(&ensemble, 2, ":observer"), "", "", -1),
-    );
+    let addition = request(&line(&ensemble, 2, ":observer"), "", "", -1);
+    call(&mut client, &addition);
     ensemble.ready(2);
     // The leader counts the server as running for some seconds yet, and tries to promote it.
     ensemble.crash(2);
     let promotion = request(&line(&ensemble, 2, ""), "", "", -1);
     let mut first = operator(&ensemble, 1);
     let first = thread::spawn(move || first.call(&promotion));
-    until(|| (first.is_finished() || !list(&mut client).contains(":observer")).then_some(()));
+    until_true(|| first.is_finished() || !list(&mut client).contains(":observer"));
     while let Err(code) = client.call(&request("", "2", "", -1)).unwrap() {
         assert_eq!(code, ErrorCode::ReconfigInProgress);
     }
@@ -279,7 +275,7 @@ fn the_file_replaces_an_imported_list() {
     old.listed.insert(2, ":observer");
     old.start(1);
     let mut client = old.client(1);
-    call(&mut client, &create("/a", "1", CreateFlags::PERSISTENT));
+    put(&mut client, "/a", "1");
     assert_eq!(listed(&mut client), [1, 2]);
     old.stop(1);
     migration::export(&old.config(1)).unwrap();
@@ -296,7 +292,7 @@ fn the_file_replaces_an_imported_list() {
 }
 
 fn read_only_client(ensemble: &Ensemble, id: u64) -> Client {
-    until(|| (ask(ensemble.address(id), "isro") == "ro").then_some(()));
+    until_true(|| ask(ensemble.address(id), "isro") == "ro");
     let request = ConnectRequest {
         timeout_ms: 30_000,
         password: Bytes::from_static(&[0; 16]),
@@ -314,7 +310,7 @@ fn a_server_without_a_quorum_serves_reads_also_after_a_restart() {
     let mut ensemble = Ensemble::new(&[1, 2], settings);
     (1..=2).for_each(|id| ensemble.start(id));
     let mut writer = ensemble.client(2);
-    call(&mut writer, &create("/a", "1", CreateFlags::PERSISTENT));
+    put(&mut writer, "/a", "1");
     assert_eq!(data(&mut ensemble.client(1), "/a"), b"1");
     ensemble.stop(2);
     let mut reader = read_only_client(&ensemble, 1);
@@ -331,5 +327,5 @@ fn a_server_without_a_quorum_serves_reads_also_after_a_restart() {
     assert!(reader.is_closed());
     let written = call(&mut ensemble.client(2), &set_data("/a", "2"));
     assert!(matches!(written, Response::SetData(stat) if stat.version == 1));
-    until(|| (ask(ensemble.address(2), "isro") == "rw").then_some(()));
+    until_true(|| ask(ensemble.address(2), "isro") == "rw");
 }

@@ -5,19 +5,21 @@ mod certificates;
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
+use std::path::Path;
 
 use rustls::version::{TLS12, TLS13};
 use synod::ClientBuilder;
 use synod_keeper::{Config, Keeper};
-use synod_zookeeper::wire::{CreateFlags, Request};
+use synod_testkit::certificates::Holder;
+use synod_zookeeper::wire::Request;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
-use self::certificates::{Holder, tunnel};
+use self::certificates::{pkcs12, tunnel};
 use crate::client::{self, Client};
 use crate::process::Ensemble;
 use crate::support::{
-    self, PATIENCE, ask, call, call_when_joiners_run, data, free_port, metric, runtime, until,
+    self, PATIENCE, ask, call, call_when_joiners_run, data, free_port, metric, put, runtime, until,
 };
 
 /// A standalone server with a port for TLS only.
@@ -34,32 +36,20 @@ impl Site {
         let root = TempDir::new().unwrap();
         let authority = Holder::authority("authority");
         let write = |name: &str, bytes: &[u8]| fs::write(root.path().join(name), bytes).unwrap();
-        write(
-            "own",
-            authority.issue("server", &["localhost"]).pem().as_bytes(),
-        );
-        write(
-            "own.p12",
-            &authority.issue("server", &["localhost"]).pkcs12("hunter2"),
-        );
+        let own = authority.issue("server", &["localhost"]);
+        let nodes = authority.issue("nodes", &["nodes.zookeeper-zab.synod"]);
+        write("own", own.pem().as_bytes());
+        write("own.p12", &pkcs12(&own, "hunter2"));
         write("password", "\u{feff}hunter2\n".as_bytes());
-        write(
-            "nodes",
-            authority
-                .issue("nodes", &["nodes.zookeeper-zab.synod"])
-                .pem()
-                .as_bytes(),
-        );
+        write("nodes", nodes.pem().as_bytes());
         write("trusted", authority.certificate.pem().as_bytes());
         let text = format!(
             "dataDir=DIR\nadmin.enableServer=false\n4lw.commands.whitelist=*\n\
              secureClientPort=0\nsecureClientPortAddress=127.0.0.1\n\
              ssl.keyStore.location=DIR/own\nssl.trustStore.location=DIR/trusted\n{lines}"
         );
-        let config: Config = text
-            .replace("DIR", root.path().to_str().unwrap())
-            .parse()
-            .unwrap();
+        let text = text.replace("DIR", root.path().to_str().unwrap());
+        let config: Config = text.parse().unwrap();
         let runtime = runtime();
         let keeper = runtime.block_on(Keeper::start(config)).unwrap();
         Self {
@@ -72,13 +62,8 @@ impl Site {
 
     /// Returns an address without TLS that leads to the server, as a client with `own`.
     fn via(&self, own: Option<&Holder>) -> SocketAddr {
-        tunnel(
-            &self.runtime,
-            self.keeper.local_addr(),
-            &self.authority,
-            own,
-            &TLS13,
-        )
+        let server = self.keeper.local_addr();
+        tunnel(&self.runtime, server, &self.authority, own, &TLS13)
     }
 
     /// Returns the identities of a client with `own`, if it gets a session.
@@ -124,20 +109,12 @@ fn large_replies_and_words_pass_through_tls_from_a_pkcs12_store() {
          ssl.clientAuth=none\nssl.enabledProtocols=TLSv1.2",
     );
     assert!(site.who(None).is_none(), "TLS 1.3 is off");
-    let address = tunnel(
-        &site.runtime,
-        site.keeper.local_addr(),
-        &site.authority,
-        None,
-        &TLS12,
-    );
+    let server = site.keeper.local_addr();
+    let address = tunnel(&site.runtime, server, &site.authority, None, &TLS12);
     assert_eq!(ask(address, "ruok"), "imok");
     let mut client = Client::connect(address).unwrap();
     let value = vec![7; 1_000_000];
-    call(
-        &mut client,
-        &client::create("/a", &value, CreateFlags::PERSISTENT),
-    );
+    put(&mut client, "/a", &value);
     // These replies exceed the buffers of the sockets.
     (0..16).for_each(|_| _ = client.send(&client::get_data("/a", false)).unwrap());
     (0..16).for_each(|_| _ = client.receive().unwrap());
@@ -186,6 +163,14 @@ fn a_changed_trust_store_counts_for_new_connections() {
     call(&mut connected, &client::sync());
 }
 
+fn tls_between_servers(own: &Path, trusted: &Path) -> String {
+    let [own, trusted] = [own, trusted].map(Path::display);
+    format!(
+        "sslQuorum=true\nssl.quorum.keyStore.location={own}\n\
+         ssl.quorum.trustStore.location={trusted}\n"
+    )
+}
+
 #[test]
 fn a_peer_needs_a_trusted_certificate_for_a_listed_host() {
     let authority = Holder::authority("authority");
@@ -197,33 +182,21 @@ fn a_peer_needs_a_trusted_certificate_for_a_listed_host() {
     for (server, own) in stores.iter().enumerate() {
         let trusted = ensemble.file(server, "trusted");
         fs::write(&trusted, authority.certificate.pem()).unwrap();
-        let file = ensemble.file(server, "zoo.cfg");
-        let text = format!(
-            "{}\nsslQuorum=true\nssl.quorum.keyStore.location={}\n\
-             ssl.quorum.trustStore.location={}",
-            fs::read_to_string(&file).unwrap(),
-            own.display(),
-            trusted.display(),
-        );
-        fs::write(file, text).unwrap();
+        ensemble.configure(server, &tls_between_servers(own, &trusted));
         ensemble.spawn(server);
     }
-    let logs = |server, text: &str| until(|| ensemble.log(server).contains(text).then_some(()));
-    logs(0, "UnknownIssuer");
-    logs(1, "trust this server's certificate");
+    ensemble.wait_for_log(0, "UnknownIssuer");
+    ensemble.wait_for_log(1, "trust this server's certificate");
     // The alternative name overrides the common name.
-    fs::write(
-        &stores[1],
-        authority.issue("localhost", &["127.0.0.9"]).pem(),
-    )
-    .unwrap();
-    logs(0, "127.0.0.9");
+    let elsewhere = authority.issue("localhost", &["127.0.0.9"]);
+    fs::write(&stores[1], elsewhere.pem()).unwrap();
+    ensemble.wait_for_log(0, "127.0.0.9");
     assert_eq!(ask(ensemble.addresses[0], "isro"), "null");
 
     // The list has addresses, and this certificate has only a common name.
     fs::write(&stores[1], authority.issue("localhost", &[]).pem()).unwrap();
     fs::write(&stores[0], "half a file").unwrap();
-    logs(0, "keeper_certificates");
+    ensemble.wait_for_log(0, "keeper_certificates");
     ensemble.wait_until_serving(0);
     let failing = || metric(ensemble.addresses[0], "failing_tasks");
     until(|| failing().filter(|it| it == "1"));
@@ -234,19 +207,13 @@ fn a_peer_needs_a_trusted_certificate_for_a_listed_host() {
 #[test]
 fn both_ends_name_the_cause_if_only_one_has_tls() {
     let mut ensemble = Ensemble::prepare(&["participant"; 2], "");
-    let [own, file] = ["own", "zoo.cfg"].map(|name| ensemble.file(0, name));
+    let own = ensemble.file(0, "own");
     let holder = Holder::authority("authority").issue("0", &["127.0.0.1"]);
     fs::write(&own, holder.pem()).unwrap();
-    let text = format!(
-        "{}\nsslQuorum=true\nssl.quorum.keyStore.location={own}\n\
-         ssl.quorum.trustStore.location={own}",
-        fs::read_to_string(&file).unwrap(),
-        own = own.display(),
-    );
-    fs::write(file, text).unwrap();
+    ensemble.configure(0, &tls_between_servers(&own, &own));
     (0..2).for_each(|server| ensemble.spawn(server));
-    until(|| ensemble.log(0).contains("may lack sslQuorum").then_some(()));
-    until(|| ensemble.log(1).contains("other end uses TLS").then_some(()));
+    ensemble.wait_for_log(0, "may lack sslQuorum");
+    ensemble.wait_for_log(1, "other end uses TLS");
 }
 
 #[test]
@@ -258,12 +225,8 @@ fn a_reconfig_opens_the_port_for_peers_to_the_host_of_its_joiner() {
     let settings = |host: &str| {
         let own = root.path().join(host);
         fs::write(&own, authority.issue("server", &[host]).pem()).unwrap();
-        format!(
-            "standaloneEnabled=false\nreconfigEnabled=true\nskipACL=yes\nsslQuorum=true\n\
-             ssl.quorum.keyStore.location={}\nssl.quorum.trustStore.location={}\n",
-            own.display(),
-            trusted.display(),
-        )
+        let tls = tls_between_servers(&own, &trusted);
+        format!("standaloneEnabled=false\nreconfigEnabled=true\nskipACL=yes\n{tls}")
     };
     let mut ensemble = support::Ensemble::new(&[1], &settings("127.0.0.1"));
     ensemble.start(1);
@@ -299,13 +262,8 @@ fn only_an_administrator_gets_a_backup_and_no_client_writes_to_the_log() {
         ClientBuilder::new("zookeeper-zab", format!("127.0.0.1:{port}")).tls(&own, &own, &trusted)
     };
     site.runtime.block_on(async {
-        let backup = async |name| {
-            client(name)
-                .build_admin()
-                .unwrap()
-                .backup(site.root.path().join("backup"))
-                .await
-        };
+        let file = site.root.path().join("backup");
+        let backup = async |name| client(name).build_admin().unwrap().backup(&file).await;
         backup("ops").await.unwrap();
         let refusal = backup("web").await.unwrap_err().to_string();
         assert!(refusal.contains("lacks the right"), "{refusal}");

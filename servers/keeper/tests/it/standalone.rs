@@ -1,11 +1,11 @@
 //! One server and its sockets.
 
 use std::net::TcpStream;
-use std::time::Duration;
 
 use futures::executor::block_on;
 use synod_keeper::{Config, Error, Keeper, TestServer};
 use synod_testkit::capture::Capture;
+use synod_testkit::wait::eventually;
 use synod_zookeeper::wire::{ConnectRequest, CreateFlags, ErrorCode, EventType, SessionId, Zxid};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -67,22 +67,19 @@ fn a_restart_on_the_same_port_keeps_data_and_sessions() {
 #[test]
 fn a_client_that_does_not_read_is_not_served_further_and_delays_no_other() {
     let server = block_on(TestServer::start()).unwrap();
-    let mut other = Client::connect(server.local_addr()).unwrap();
+    let address = server.local_addr();
+    let mut other = Client::connect(address).unwrap();
     let big = create("/big", vec![0; 500_000], CreateFlags::PERSISTENT);
     call(&mut other, &big);
 
     // The replies would take 500 MB.
-    let mut deaf = Client::connect(server.local_addr()).unwrap();
+    let mut deaf = Client::connect(address).unwrap();
     for _ in 0..1000 {
         deaf.send(&get_data("/big", false)).unwrap();
     }
     let late = create("/late", "", CreateFlags::PERSISTENT);
     deaf.send(&late).unwrap();
-    let sent = || {
-        metric(server.local_addr(), "packets_sent")?
-            .parse::<u32>()
-            .ok()
-    };
+    let sent = || metric(address, "packets_sent")?.parse::<u32>().ok();
     until(|| sent().filter(|sent| *sent > 8));
     for _ in 0..20 {
         call(
@@ -104,11 +101,8 @@ fn a_client_that_does_not_read_is_not_served_further_and_delays_no_other() {
 async fn an_expiry_is_logged_and_counted_and_one_kind_of_fault_hides_no_other() {
     let capture = Capture::start();
     let directory = TempDir::new().unwrap();
-    let config = config(
-        &directory,
-        free_port(),
-        "minSessionTimeout=300\n4lw.commands.whitelist=*",
-    );
+    let lines = "minSessionTimeout=300\n4lw.commands.whitelist=*";
+    let config = config(&directory, free_port(), lines);
     let keeper = Keeper::start(config).await.unwrap();
     keeper.ready().await.unwrap();
     let address = keeper.local_addr();
@@ -138,11 +132,8 @@ async fn refused_and_faulty_connections_are_reported_and_end_nothing_else() {
     let directory = TempDir::new().unwrap();
     let config = config(&directory, free_port(), "maxClientCnxns=1");
     let keeper = Keeper::start(config).await.unwrap();
-    let connect = async || {
-        tokio::net::TcpStream::connect(keeper.local_addr())
-            .await
-            .unwrap()
-    };
+    let address = keeper.local_addr();
+    let connect = async || tokio::net::TcpStream::connect(address).await.unwrap();
     let mut first = connect().await;
     assert!(connect().await.read_u8().await.is_err());
     first.write_u32(2 << 20).await.unwrap();
@@ -150,8 +141,6 @@ async fn refused_and_faulty_connections_are_reported_and_end_nothing_else() {
     assert_eq!(capture.count("kind=\"malformed\""), 1);
 
     let _second = connect().await;
-    while capture.count("recovered task=\"keeper_listener\"") == 0 {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    eventually(async || capture.count("recovered task=\"keeper_listener\"") > 0).await;
     capture.assert_outage("keeper_listener");
 }

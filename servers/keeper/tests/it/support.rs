@@ -1,66 +1,28 @@
 //! Servers in this process, each on a runtime of its own.
 
 use std::collections::BTreeMap;
-use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
+use std::fs;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, Instant};
-use std::{fs, thread};
 
 use synod_keeper::{Config, Keeper};
-use synod_zookeeper::wire::{ErrorCode, Request, Response};
+pub(crate) use synod_testkit::net::free_port;
+use synod_testkit::net::{exchange, is_free};
+use synod_testkit::wait::until_true;
+pub(crate) use synod_testkit::wait::{PATIENCE, until};
+use synod_zookeeper::wire::{CreateFlags, ErrorCode, Request, Response};
 use tempfile::TempDir;
-use tokio::net::TcpSocket;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::client::{self, Client};
 
-/// The longest wait for a condition.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-
-/// Returns a free port below those of outgoing connections, so that it stays free during a restart.
-pub(crate) fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    loop {
-        let offset = std::process::id() % 80 * 100 + NEXT.fetch_add(1, Ordering::Relaxed);
-        let port = (12_000 + offset % 8000) as u16;
-        if is_free(port) {
-            return port;
-        }
-    }
-}
-
-/// The probe does not listen. A child that another test is starting has copies of all descriptors
-/// until its `exec`, and the copy of a listener would keep the port.
-fn is_free(port: u16) -> bool {
-    let probe = TcpSocket::new_v4().unwrap();
-    probe.set_reuseaddr(true).unwrap();
-    probe.bind(SocketAddr::from(([127, 0, 0, 1], port))).is_ok()
-}
-
-#[track_caller]
-pub(crate) fn until<T>(mut attempt: impl FnMut() -> Option<T>) -> T {
-    let began = Instant::now();
-    loop {
-        if let Some(found) = attempt() {
-            return found;
-        }
-        assert!(began.elapsed() < PATIENCE, "the condition has never held");
-        thread::sleep(Duration::from_millis(20));
-    }
-}
-
 /// Returns the answer to a four-letter word, which is empty if the port is closed.
 pub(crate) fn ask(server: SocketAddr, word: &str) -> String {
-    let Ok(mut socket) = TcpStream::connect(server) else {
-        return String::new();
-    };
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
-    socket.write_all(format!("{word}\n").as_bytes()).unwrap();
-    let mut answer = String::new();
-    socket.read_to_string(&mut answer).unwrap();
-    answer
+    match exchange(server, &format!("{word}\n"), PATIENCE) {
+        Err(error) if error.kind() == ErrorKind::ConnectionRefused => String::new(),
+        answer => answer.unwrap(),
+    }
 }
 
 /// Returns a value of `mntr`, if the server has it.
@@ -75,6 +37,18 @@ pub(crate) fn metric(server: SocketAddr, name: &str) -> Option<String> {
 #[track_caller]
 pub(crate) fn call(client: &mut Client, request: &Request) -> Response {
     client.call(request).unwrap().unwrap()
+}
+
+/// Creates a persistent node.
+#[track_caller]
+pub(crate) fn put(client: &mut Client, path: &str, data: impl AsRef<[u8]>) {
+    call(client, &client::create(path, data, CreateFlags::PERSISTENT));
+}
+
+/// Creates an ephemeral node, and watches it.
+pub(crate) fn own_and_watch(client: &mut Client, path: &str) {
+    call(client, &client::create(path, "", CreateFlags::EPHEMERAL));
+    call(client, &client::exists(path, true));
 }
 
 /// Sends a reconfig whose quorum needs servers that are starting. Each attempt waits only briefly
@@ -151,7 +125,7 @@ impl Ensemble {
             until(|| lock.try_lock().ok());
             lock.unlock().unwrap();
         }
-        until(|| is_free(self.peer_ports[id as usize]).then_some(()));
+        until_true(|| is_free(self.peer_ports[id as usize]));
     }
 
     /// Returns the settings of a server that does not run, as soon as it can start.
@@ -160,17 +134,14 @@ impl Ensemble {
         let directory = self.directory(id);
         fs::create_dir_all(&directory).unwrap();
         fs::write(directory.join("myid"), id.to_string()).unwrap();
-        let lines = self
-            .listed
-            .iter()
-            .map(|(id, role)| self.line(*id, role) + "\n");
+        let line = |(id, role): (&u64, &&str)| self.line(*id, role) + "\n";
         // The long time-outs keep a busy machine from causing elections.
         let text = format!(
             "dataDir={}\nclientPortAddress=127.0.0.1\nclientPort={}\n\
              tickTime=6000\nadmin.enableServer=false\n4lw.commands.whitelist=*\n{}{}",
             directory.display(),
             free_port(),
-            String::from_iter(lines),
+            String::from_iter(self.listed.iter().map(line)),
             self.settings,
         );
         text.parse().unwrap()
@@ -234,9 +205,7 @@ impl Ensemble {
     /// Waits until a server has this mode, or leads if that is `follower`.
     #[track_caller]
     pub(crate) fn becomes(&self, id: u64, mode: &str) {
-        until(|| {
-            self.mode(id)
-                .filter(|it| it.replace("leader", "follower") == mode)
-        });
+        let has_mode = |it: &String| it.replace("leader", "follower") == mode;
+        until(|| self.mode(id).filter(has_mode));
     }
 }

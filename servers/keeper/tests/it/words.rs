@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use synod_zookeeper::wire::{CreateFlags, Request, WatchMode};
+use synod_zookeeper::wire::{Request, WatchMode};
 
-use crate::client::{Client, create, exists};
+use crate::client::Client;
 use crate::process::Ensemble;
-use crate::support::{ask, until};
+use crate::support::{ask, call, own_and_watch, until};
 
 /// Parses `mntr` as strictly as Telegraf and Solr do.
 fn mntr(address: SocketAddr) -> BTreeMap<String, String> {
@@ -29,11 +29,7 @@ fn the_words_tell_the_state() {
     let address = one.addresses[0];
     let mut client = Client::connect(address).unwrap();
     let session = client.session.session;
-    client
-        .call(&create("/e", "", CreateFlags::EPHEMERAL))
-        .unwrap()
-        .unwrap();
-    client.call(&exists("/e", true)).unwrap().unwrap();
+    own_and_watch(&mut client, "/e");
 
     let srvr = ask(address, "srvr");
     let end = format!(
@@ -74,10 +70,7 @@ fn paths_forge_no_lines_and_fill_no_memory() {
     let mut client = Client::connect(address).unwrap();
     let mut watch = |path| {
         let mode = WatchMode::Persistent;
-        client
-            .call(&Request::AddWatch { path, mode })
-            .unwrap()
-            .unwrap();
+        call(&mut client, &Request::AddWatch { path, mode });
     };
     watch("/a\n0x1\u{1b}[2J".into());
     assert!(ask(address, "wchp").starts_with("/a\\n0x1\\u{1b}[2J\n\t0x"));

@@ -1,14 +1,15 @@
 //! The two servers, each standalone on a free port of loopback and from the same `zoo.cfg`.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
 use synod_keeper::Keeper;
+use synod_testkit::net::{exchange, free_port};
 use synod_testkit::process::Process;
 use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
@@ -58,23 +59,19 @@ impl Installation {
         let directory = tempfile::tempdir().unwrap();
         let config = directory.path().join("zoo.cfg");
         let log = directory.path().join("log");
-        // ZooKeeper cannot report the port that it got, so the port is chosen first. If another
-        // process takes it meanwhile, the server exits and the next attempt chooses again.
-        for _ in 0..3 {
-            let address = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr());
-            let address = address.unwrap();
-            fs::write(&config, zoo_cfg(directory.path(), address.port(), settings)).unwrap();
-            let mut process = self.spawn(&config, settings, File::create(&log).unwrap());
-            if let Some(version) = wait_until_serving(&mut process, address) {
-                return Real {
-                    address,
-                    version,
-                    _process: process,
-                    _directory: directory,
-                };
-            }
+        let address = SocketAddr::from(([127, 0, 0, 1], free_port()));
+        fs::write(&config, zoo_cfg(directory.path(), address.port(), settings)).unwrap();
+
+        let mut process = self.spawn(&config, settings, File::create(&log).unwrap());
+        let Some(version) = wait_until_serving(&mut process, address) else {
+            panic!("ZooKeeper exits:\n{}", fs::read_to_string(log).unwrap());
+        };
+        Real {
+            address,
+            version,
+            _process: process,
+            _directory: directory,
         }
-        panic!("ZooKeeper exits:\n{}", fs::read_to_string(log).unwrap());
     }
 
     fn spawn(&self, config: &Path, settings: &str, log: File) -> Process {
@@ -99,7 +96,8 @@ impl Installation {
 fn wait_until_serving(process: &mut Process, address: SocketAddr) -> Option<Version> {
     let start = Instant::now();
     while process.0.try_wait().unwrap().is_none() {
-        let answer = srvr(address).unwrap_or_default();
+        // A server that is starting may accept a connection and never answer.
+        let answer = exchange(address, "srvr", Duration::from_secs(2)).unwrap_or_default();
         match answer.strip_prefix("Zookeeper version: ") {
             Some(version) if version.starts_with("3.8.") => return Some(Version::V3_8),
             Some(version) if version.starts_with("3.9.") => return Some(Version::V3_9),
@@ -109,16 +107,6 @@ fn wait_until_serving(process: &mut Process, address: SocketAddr) -> Option<Vers
         thread::sleep(Duration::from_millis(50));
     }
     None
-}
-
-fn srvr(address: SocketAddr) -> io::Result<String> {
-    let mut socket = TcpStream::connect(address)?;
-    // A server that is starting may accept a connection and never answer.
-    socket.set_read_timeout(Some(Duration::from_secs(2)))?;
-    socket.write_all(b"srvr")?;
-    let mut answer = String::new();
-    socket.read_to_string(&mut answer)?;
-    Ok(answer)
 }
 
 /// A running ZooKeeper.

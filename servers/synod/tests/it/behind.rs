@@ -1,14 +1,14 @@
 //! Nodes that have not applied the log, are no longer members, or have other lists than the cluster.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
-use synod::{Admin, ClientBuilder, NodeId, Protocol, ReadLevel, Replicated, Server, ServerBuilder};
+use synod::{Admin, NodeId, Protocol, ReadLevel, Replicated, Server, ServerBuilder};
 
-use crate::named::{Log, on_all};
-use crate::support::{PATIENCE, Site, assert_says};
+use crate::pods::Log;
+use crate::support::{PATIENCE, Site, all_ready, assert_says, fails_with, on_all, stop_all};
 
 const SHORT: Duration = Duration::from_millis(200);
 
@@ -58,31 +58,39 @@ impl Cluster {
     /// Founds a cluster of the nodes 1 to 3.
     async fn found(protocol: Protocol) -> (Self, Vec<Server<Gated>>) {
         let cluster = Self::new(protocol);
-        let start = |id| {
-            let builder = cluster.node(id, &[1, 2, 3]).found(true);
-            builder.start(Gated::default())
-        };
-        let servers = try_join_all((1..=3).map(start)).await.unwrap();
+        let servers = join_all((1..=3).map(|id| cluster.founder(id, &[1, 2, 3]))).await;
         assert_eq!(count(&servers[0]).await, 1);
-        for server in &servers {
-            server.ready(PATIENCE).await.unwrap();
-        }
+        all_ready(&servers).await;
         (cluster, servers)
     }
 
-    fn address(&self, id: u64) -> &str {
-        &self.site.peers[&NodeId(id)]
-    }
-
     fn node(&self, id: u64, list: &[u64]) -> ServerBuilder {
-        let list = list.iter().map(|id| format!("{id}={},", self.address(*id)));
+        let list = list
+            .iter()
+            .map(|id| format!("{id}={},", self.site.address(*id)));
         let builder = self.site.node(id).peers(String::from_iter(list));
         self.log.of(builder.protocol(self.protocol), id)
     }
 
+    async fn founder(&self, id: u64, list: &[u64]) -> Server<Gated> {
+        let builder = self.node(id, list).found(true);
+        builder.start(Gated::default()).await.unwrap()
+    }
+
     fn admin(&self) -> Admin {
-        let admin = ClientBuilder::new("orders", &self.site.servers).build_admin();
-        admin.unwrap().with_timeout(PATIENCE)
+        self.site.admin().with_timeout(PATIENCE)
+    }
+
+    async fn add(&self, id: u64) {
+        let added = self.admin().add_voter(id, self.site.address(id)).await;
+        let log = self.log.text();
+        assert!(added.is_ok(), "{}: {added:?}\n{log}", self.protocol);
+    }
+
+    #[track_caller]
+    fn assert_fourth_has_waited(&self) {
+        let has_waited = self.log.has(&["4: ", "joins once it is added"]);
+        assert!(has_waited, "{}", self.log.text());
     }
 }
 
@@ -92,7 +100,7 @@ async fn count(server: &Server<Gated>) -> u64 {
 }
 
 async fn count_to_201(server: &Server<Gated>) {
-    futures::future::join_all((0..200).map(|_| count(server))).await;
+    join_all((0..200).map(|_| count(server))).await;
 }
 
 async fn start_gated(builder: ServerBuilder) -> (Sender<()>, Server<Gated>) {
@@ -108,20 +116,6 @@ async fn has_the_log(server: &Server<Gated>, other: &Server<Gated>) {
     let node = server.node();
     let has_it = node.wait_for_status(|status| status.committed >= goal, PATIENCE);
     has_it.await.unwrap();
-}
-
-/// Repeats a call until it fails with this text. It may fail otherwise during an election, but never succeed.
-async fn fails_with<E: std::fmt::Display>(call: impl AsyncFn() -> Result<(), E>, text: &str) {
-    let began = Instant::now();
-    loop {
-        let Err(error) = call().await else {
-            panic!("success instead of {text:?}");
-        };
-        if error.to_string().contains(text) {
-            return;
-        }
-        assert!(began.elapsed() < PATIENCE, "{error} lacks {text:?}");
-    }
 }
 
 async fn stale(server: &Server<Gated>) -> Result<u64, synod::RequestError> {
@@ -180,7 +174,7 @@ async fn a_learner_is_not_promoted_before_it_has_applied_the_log() {
         count_to_201(&servers[0]).await;
         let (gate, fourth) = start_gated(cluster.node(4, &[1, 2, 3, 4]).join(true)).await;
         let admin = cluster.admin();
-        admin.add_learner(4, cluster.address(4)).await.unwrap();
+        admin.add_learner(4, cluster.site.address(4)).await.unwrap();
         has_the_log(&fourth, &servers[0]).await;
 
         let hasty = admin.with_timeout(Duration::from_secs(2));
@@ -196,24 +190,17 @@ async fn a_learner_is_not_promoted_before_it_has_applied_the_log() {
 async fn old_and_new_nodes_start_with_the_list_of_five() {
     on_all(|protocol| async move {
         let (cluster, mut servers) = Cluster::found(protocol).await;
-        let start = async |id| {
-            let builder = cluster.node(id, &[1, 2, 3, 4, 5]).found(true);
-            builder.start(Gated::default()).await.unwrap()
-        };
-        let new = futures::future::join_all([start(4), start(5)]).await;
+        let start = |id| cluster.founder(id, &[1, 2, 3, 4, 5]);
+        let new = join_all([start(4), start(5)]).await;
         servers[0].shutdown().await.unwrap();
         servers[0] = start(1).await;
         servers[0].ready(PATIENCE).await.unwrap();
         let admin = cluster.admin();
         assert_eq!(admin.members().await.unwrap().voters.len(), 3);
         for id in [4, 5] {
-            let added = admin.add_voter(id, cluster.address(id)).await;
-            let log = cluster.log.text();
-            assert!(added.is_ok(), "{protocol:?}: {added:?}\n{log}");
+            cluster.add(id).await;
         }
-        for server in &servers[1..] {
-            server.shutdown().await.unwrap();
-        }
+        stop_all(&servers[1..]).await;
         assert_eq!(count(&new[0]).await, 2);
     })
     .await;
@@ -224,17 +211,12 @@ async fn old_and_new_nodes_start_with_the_list_of_five() {
 async fn a_further_node_joins_founders_that_show_no_data_yet() {
     on_all(|protocol| async move {
         let cluster = Cluster::new(protocol);
-        let start = async |id, list: &[u64]| {
-            let builder = cluster.node(id, list).found(true);
-            builder.start(Gated::default()).await.unwrap()
-        };
+        let start = |id, list: &'static [u64]| cluster.founder(id, list);
         let _first = start(1, &[1, 2, 3]).await;
         let fourth = start(4, &[1, 2, 3, 4, 5]).await;
         let _others = futures::join!(start(2, &[1, 2, 3]), start(3, &[1, 2, 3]));
-        let added = cluster.admin().add_voter(4, cluster.address(4)).await;
-        let log = cluster.log.text();
-        assert!(added.is_ok(), "{protocol:?}: {added:?}\n{log}");
-        assert!(cluster.log.has(&["4: ", "joins once it is added"]), "{log}");
+        cluster.add(4).await;
+        cluster.assert_fourth_has_waited();
         assert_eq!(count(&fourth).await, 1);
     })
     .await;
@@ -249,17 +231,12 @@ async fn a_further_node_joins_an_upgraded_cluster_that_has_no_leader_yet() {
             server.shutdown().await.unwrap();
             std::fs::remove_file(cluster.site.data(id).join("members")).ok();
         }
-        let start = async |id| {
-            let builder = cluster.node(id, &[1, 2, 3, 4, 5]).found(true);
-            builder.start(Gated::default()).await.unwrap()
-        };
+        let start = |id| cluster.founder(id, &[1, 2, 3, 4, 5]);
         let _first = start(1).await;
         let fourth = start(4).await;
         let _others = futures::join!(start(2), start(3));
-        let added = cluster.admin().add_voter(4, cluster.address(4)).await;
-        let log = cluster.log.text();
-        assert!(added.is_ok(), "{protocol:?}: {added:?}\n{log}");
-        assert!(cluster.log.has(&["4: ", "joins once it is added"]), "{log}");
+        cluster.add(4).await;
+        cluster.assert_fourth_has_waited();
         assert_eq!(count(&fourth).await, 2);
     })
     .await;
@@ -269,21 +246,16 @@ async fn a_further_node_joins_an_upgraded_cluster_that_has_no_leader_yet() {
 async fn a_further_node_joins_a_cluster_that_restarts_after_it() {
     on_all(|protocol| async move {
         let (cluster, servers) = Cluster::found(protocol).await;
-        for server in &servers {
-            server.shutdown().await.unwrap();
-        }
-        let start = async |id| {
-            let builder = cluster.node(id, &[1, 2, 3, 4, 5]).found(true);
-            builder.start(Gated::default()).await.unwrap()
-        };
+        stop_all(&servers).await;
+        let start = |id| cluster.founder(id, &[1, 2, 3, 4, 5]);
         let first = async {
             // Node 4 now accepts a link from node 1, which precedes its next inquiry.
             cluster.log.says(&["4: no link to n1"]).await;
             start(1).await
         };
         let _servers = futures::join!(start(4), first);
-        let log = cluster.log.text();
-        assert!(cluster.log.has(&["4: ", "joins once it is added"]), "{log}");
+
+        cluster.assert_fourth_has_waited();
     })
     .await;
 }
@@ -299,7 +271,10 @@ async fn two_new_nodes_that_do_not_list_each_other_form_a_quorum() {
         let new = try_join_all([start(4), start(5)]).await.unwrap();
         let admin = cluster.admin();
         for (old, id) in [(1, 4), (2, 5)] {
-            admin.replace(old, id, cluster.address(id)).await.unwrap();
+            admin
+                .replace(old, id, cluster.site.address(id))
+                .await
+                .unwrap();
             servers[old as usize - 1].shutdown().await.unwrap();
         }
         servers[2].shutdown().await.unwrap();

@@ -53,16 +53,13 @@ fn the_iteration_of_a_hash_map_is_found() {
             self.0.remove(&item).and(Some(item))
         }
     );
-    fails(
-        3,
-        &["3. TakeAny -> Some(", "the result is Some(", "`HashMap`"],
-        || {
-            check::<Stock>(|rng| match rng.below(3) {
-                0 => Command::TakeAny,
-                _ => Command::Add(rng.below(5)),
-            });
-        },
-    );
+    let texts = ["3. TakeAny -> Some(", "the result is Some(", "`HashMap`"];
+    fails(3, &texts, || {
+        check::<Stock>(|rng| match rng.below(3) {
+            0 => Command::TakeAny,
+            _ => Command::Add(rng.below(5)),
+        });
+    });
 }
 
 #[test]
@@ -162,13 +159,10 @@ fn a_skipped_field_that_only_queries_read_is_found_from_an_initial_state() {
             self.1
         }
     }
-    fails(
-        2,
-        &["seed 9", "is 5 on one node, and 0 on another", "skips"],
-        || {
-            check_with(9, || Total(5, 5), |_| (), |_| Some(()));
-        },
-    );
+    let texts = ["seed 9", "is 5 on one node, and 0 on another", "skips"];
+    fails(2, &texts, || {
+        check_with(9, || Total(5, 5), |_| (), |_| Some(()));
+    });
 }
 
 #[test]
@@ -186,19 +180,16 @@ fn a_lossy_attribute_of_the_state_is_found() {
             self.most = most;
         }
     );
-    fails(
-        1,
-        &["1. None", "the decoded state differs", "attributes"],
-        || {
-            let initial = || Limit { most: ten() };
-            check_with(
-                0,
-                initial,
-                |rng| Some(rng.below(9)).filter(|n| *n > 0),
-                |_| None,
-            );
-        },
-    );
+    let texts = ["1. None", "the decoded state differs", "attributes"];
+    fails(1, &texts, || {
+        let initial = || Limit { most: ten() };
+        check_with(
+            0,
+            initial,
+            |rng| Some(rng.below(9)).filter(|n| *n > 0),
+            |_| None,
+        );
+    });
 }
 
 #[test]
@@ -253,18 +244,15 @@ replicated!(Sum, u32 => (),
 
 #[test]
 fn a_panic_is_reported_with_its_commands_and_its_location() {
-    fails(
-        3,
-        &[
-            "3. 2000000000\n",
-            "tests/it/check.rs:",
-            "overflow",
-            "`validate`",
-        ],
-        || {
-            check::<Sum>(|rng| [1, 2_000_000_000][rng.below(2) as usize]);
-        },
-    );
+    let texts = [
+        "3. 2000000000\n",
+        "tests/it/check.rs:",
+        "overflow",
+        "`validate`",
+    ];
+    fails(3, &texts, || {
+        check::<Sum>(|rng| [1, 2_000_000_000][rng.below(2) as usize]);
+    });
 }
 
 #[test]
@@ -286,13 +274,10 @@ fn a_bug_in_the_upgrade_of_an_earlier_state_is_found() {
             self.1.extend(self.0.drain());
         }
     );
-    fails(
-        3,
-        &["3. the cluster has version 1", "state.1.0 is ", "`HashMap`"],
-        || {
-            check::<Queue>(|rng| rng.below(9));
-        },
-    );
+    let texts = ["3. the cluster has version 1", "state.1.0 is ", "`HashMap`"];
+    fails(3, &texts, || {
+        check::<Queue>(|rng| rng.below(9));
+    });
 }
 
 /// A correct state with unordered collections, which uses all of the context.

@@ -5,18 +5,13 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
-use synod::{Client, ClientBuilder, Protocol, ReadLevel, Replicated, RequestError, SessionToken};
+use synod::{Client, ClientBuilder, ReadLevel, Replicated, RequestError, SessionToken};
 
-use crate::support::{Counters, PATIENCE, Site, assert_says};
+use crate::support::{Counters, PATIENCE, PROTOCOLS, Site, assert_says, serve, stop_all};
 
 #[tokio::test]
 async fn each_command_is_applied_once_while_every_node_restarts() {
-    for protocol in [
-        Protocol::Raft,
-        Protocol::MultiPaxos,
-        Protocol::FastPaxos,
-        Protocol::Zab,
-    ] {
+    for protocol in PROTOCOLS {
         let site = Site::new(3);
         let configure = |builder: synod::ServerBuilder| {
             builder
@@ -35,21 +30,14 @@ async fn each_command_is_applied_once_while_every_node_restarts() {
             stopped.unwrap();
             counts.extend(answered.unwrap());
             assert_eq!(watch.next().await, Some(Ok(401 * id)), "{protocol}");
-            *server = configure(site.node(id))
-                .start(Counters::default())
-                .await
-                .unwrap();
+            *server = serve(configure(site.node(id))).await;
             server.ready(PATIENCE).await.unwrap();
         }
         counts.sort_unstable();
         assert_eq!(counts, Vec::from_iter(1..=1203), "{protocol}");
         assert_eq!(servers[2].client().query("a").await, Ok(1203));
-        assert_eq!(
-            client
-                .query_at("a", ReadLevel::Session(SessionToken::default()))
-                .await,
-            Ok(1203)
-        );
+        let own = ReadLevel::Session(SessionToken::default());
+        assert_eq!(client.query_at("a", own).await, Ok(1203));
         assert_eq!(client.query_within("a", PATIENCE).await, Ok(1203));
     }
 }
@@ -59,11 +47,8 @@ async fn a_watch_skips_other_changes_and_outlasts_an_outage() {
     let site = Site::new(1);
     let server = site.found(|builder| builder).await.remove(0);
     let writer = server.client();
-    let mut watch = site
-        .client::<Counters>()
-        .await
-        .with_timeout(Duration::from_secs(2))
-        .watch("a");
+    let remote = site.client::<Counters>().await;
+    let mut watch = remote.with_timeout(Duration::from_secs(2)).watch("a");
     server.ready(PATIENCE).await.unwrap();
     assert_eq!(watch.next().await, Some(Ok(0)));
     let (seen, ()) = tokio::join!(watch.next(), async {
@@ -74,14 +59,9 @@ async fn a_watch_skips_other_changes_and_outlasts_an_outage() {
     assert_eq!(seen, Some(Ok(1)));
     server.shutdown().await.unwrap();
     assert_says(watch.next().await.unwrap(), "node 1 at 127.0.0.1");
-    assert_says(
-        writer
-            .with_timeout(Duration::from_millis(50))
-            .query("a")
-            .await,
-        "was shut down",
-    );
-    let server = site.node(1).start(Counters::default()).await.unwrap();
+    let hasty = writer.with_timeout(Duration::from_millis(50));
+    assert_says(hasty.query("a").await, "was shut down");
+    let server = serve(site.node(1)).await;
     server.ready(PATIENCE).await.unwrap();
     assert_eq!(watch.next().await, Some(Ok(1)));
 }
@@ -137,8 +117,9 @@ async fn requests_of_another_type_or_beyond_the_limits_stop_nothing() {
 #[tokio::test]
 async fn a_wrong_address_is_named_with_its_fault() {
     let site = Site::new(1);
+    let connect = Client::<Counters>::connect;
     assert_says(
-        Client::<Counters>::connect("orders", &site.servers).await,
+        connect("orders", &site.servers).await,
         "node 1 at 127.0.0.1",
     );
     let capture = synod_testkit::capture::Capture::start();
@@ -154,11 +135,11 @@ async fn a_wrong_address_is_named_with_its_fault() {
     assert_eq!(early.submit("a".into()).await, Ok(1));
     capture.assert_lines(&["failed task=\"client_connection\""]);
     assert_says(
-        Client::<Counters>::connect("billing", &site.servers).await,
+        connect("billing", &site.servers).await,
         "this is node 1 of the cluster \"orders\"",
     );
     assert_says(
-        Client::<Counters>::connect("orders", &site.peers).await,
+        connect("orders", &site.peers).await,
         "is this the address for clients",
     );
 }
@@ -172,9 +153,7 @@ fn servers_and_clients_run_without_tokio() {
             site.client::<Counters>().await.submit("a".into()).await,
             Ok(1)
         );
-        try_join_all(servers.iter().map(synod::Server::shutdown))
-            .await
-            .unwrap();
+        stop_all(&servers).await;
     });
 }
 

@@ -10,15 +10,14 @@ use synod::{
     Admin, AdminError, Client, ClientBuilder, NodeId, Protocol, ReadLevel, RestoreOptions, Server,
     SessionToken,
 };
+use synod_testkit::wait::eventually;
 
-use crate::admin::{address, admin, assert_members, start};
 use crate::balancer::{Balancer, Tunnel};
-use crate::named::Pods;
-use crate::support::{Counters, PATIENCE, Site, assert_says};
-
-fn door(site: &Site, id: u64) -> &str {
-    &site.servers[&NodeId(id)]
-}
+use crate::pods::Pods;
+use crate::support::{
+    Counters, PATIENCE, Site, all_ready, assert_members, assert_says, fails_with, serve, soon,
+    stop_all, with_tls,
+};
 
 fn client(builder: ClientBuilder) -> Client<Counters> {
     builder.build().unwrap().with_timeout(PATIENCE)
@@ -33,7 +32,7 @@ async fn cluster(name: &str, nodes: u64, count: u64) -> (Site, Vec<Server<Counte
     let site = Site::new(nodes);
     let start = |id| {
         let builder = Server::builder(name, id).peers(&site.peers).found(true);
-        let builder = builder.clients(door(&site, id)).data(site.data(id));
+        let builder = builder.clients(site.server(id)).data(site.data(id));
         builder.start(Counters::default())
     };
     let servers = try_join_all((1..=nodes).map(start)).await.unwrap();
@@ -41,23 +40,21 @@ async fn cluster(name: &str, nodes: u64, count: u64) -> (Site, Vec<Server<Counte
         let client = servers[0].client().with_timeout(PATIENCE);
         client.submit("n".into()).await.unwrap();
     }
-    for server in &servers {
-        server.ready(PATIENCE).await.unwrap();
-    }
+    all_ready(&servers).await;
     (site, servers)
 }
 
 #[tokio::test]
 async fn one_address_outlasts_the_replacement_of_all_nodes() {
     let site = Site::new(3);
-    let mut server = start(&site, Protocol::Raft, 1).await;
-    let client = client(ClientBuilder::new("orders", door(&site, 1)));
-    let admin = admin_at(&format!("first={}", door(&site, 1)));
+    let mut server = site.start(Protocol::Raft, 1).await;
+    let client = client(ClientBuilder::new("orders", site.server(1)));
+    let admin = admin_at(&format!("first={}", site.server(1)));
     let mut counts = vec![client.submit("n".into()).await.unwrap()];
     for id in [2, 3] {
-        let next = start(&site, Protocol::Raft, id).await;
+        let next = site.start(Protocol::Raft, id).await;
         let replaced = async {
-            admin.replace(id - 1, id, address(&site, id)).await.unwrap();
+            admin.replace(id - 1, id, site.address(id)).await.unwrap();
             assert_members(&admin, &[id], &[]).await;
         };
         let load = || try_join_all((0..100).map(|_| client.submit("n".into())));
@@ -74,7 +71,7 @@ async fn one_address_outlasts_the_replacement_of_all_nodes() {
 #[tokio::test]
 async fn a_listed_address_may_get_another_id() {
     let (site, _servers) = cluster("orders", 1, 1).await;
-    let list = format!("7={}", door(&site, 1));
+    let list = format!("7={}", site.server(1));
     assert_eq!(
         client(ClientBuilder::new("orders", list)).query("n").await,
         Ok(1)
@@ -84,19 +81,8 @@ async fn a_listed_address_may_get_another_id() {
 #[tokio::test]
 async fn without_discovery_only_the_given_node_answers() {
     let (site, servers) = cluster("orders", 3, 1).await;
-    let (admin, began) = (admin_at(door(&site, 1)), std::time::Instant::now());
-    while admin
-        .roster()
-        .await
-        .unwrap()
-        .entries
-        .iter()
-        .any(|entry| entry.client_address.is_none())
-    {
-        assert!(began.elapsed() < PATIENCE);
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    let builder = ClientBuilder::new("orders", door(&site, 1));
+    site.knows_client_addresses(1).await;
+    let builder = ClientBuilder::new("orders", site.server(1));
     let clients = [client(builder.clone()), client(builder.discover(false))];
     for client in &clients {
         assert_eq!(client.query_within("n", PATIENCE).await, Ok(1));
@@ -111,10 +97,10 @@ async fn without_discovery_only_the_given_node_answers() {
 #[tokio::test]
 async fn a_balancer_serves_if_the_members_cannot_be_reached() {
     let (site, _servers) = cluster("orders", 3, 0).await;
-    let balancer = Balancer::start(&[1, 2, 3].map(|id| door(&site, id))).await;
+    let balancer = Balancer::start(&[1, 2, 3].map(|id| site.server(id))).await;
     let tunnelled = |at| ClientBuilder::new("orders", at).security(Tunnel);
     assert_says(
-        tunnelled(door(&site, 1)).connect::<Counters>().await,
+        tunnelled(site.server(1)).connect::<Counters>().await,
         "no server answers",
     );
     let client = client(tunnelled(&balancer.address));
@@ -130,22 +116,19 @@ async fn a_balancer_serves_if_the_members_cannot_be_reached() {
 #[tokio::test]
 async fn a_connection_through_a_balancer_is_kept_whichever_node_it_meets() {
     let (site, _servers) = cluster("orders", 3, 0).await;
-    let balancer = Balancer::start(&[door(&site, 1)]).await;
+    let balancer = Balancer::start(&[site.server(1)]).await;
     let builder = ClientBuilder::new("orders", &balancer.address).security(Tunnel);
     let client = builder.connect::<Counters>().await.unwrap();
     // The client keeps no spare connection to a node that has closed one.
-    let has_asked_again = async {
-        while balancer.requests() < 2 {
-            if balancer.connections() == 1 {
-                balancer.close_all();
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
+    eventually(async || {
+        let has_asked_again = balancer.requests() >= 2;
+        if !has_asked_again && balancer.connections() == 1 {
+            balancer.close_all();
         }
-    };
-    tokio::time::timeout(PATIENCE, has_asked_again)
-        .await
-        .unwrap();
-    balancer.point_at(&[1, 2, 3].map(|id| door(&site, id)));
+        has_asked_again
+    })
+    .await;
+    balancer.point_at(&[1, 2, 3].map(|id| site.server(id)));
     for _ in 0..30 {
         client.with_timeout(PATIENCE).query("n").await.unwrap();
     }
@@ -160,12 +143,12 @@ async fn a_client_leaves_the_cluster_at_a_stale_address_when_the_others_return()
     let proxies = tokio::join!(Balancer::start(&down), Balancer::start(&down));
     let proxies = <[_; 2]>::from(proxies);
     let [one, two] = proxies.each_ref().map(|it| &it.address);
-    let list = format!("{one}, {two}, {}", door(&twin.0, 1));
+    let list = format!("{one}, {two}, {}", twin.0.server(1));
     let client = client(ClientBuilder::new("orders", list));
     assert_eq!(client.query("n").await, Ok(5));
-    proxies.iter().for_each(|it| it.point_at(&[door(&site, 1)]));
+    proxies.iter().for_each(|it| it.point_at(&[site.server(1)]));
     let has_moved = async { while client.query("n").await != Ok(1) {} };
-    tokio::time::timeout(PATIENCE, has_moved).await.unwrap();
+    soon(has_moved).await;
 }
 
 #[tokio::test]
@@ -176,7 +159,7 @@ async fn a_backup_has_no_name_while_a_member_has_announced_nothing() {
     let started = builders.map(|it| it.found(true).start(Counters::default()));
     let servers = try_join_all(started).await.unwrap();
     servers[0].ready(PATIENCE).await.unwrap();
-    let admin = admin_at(door(&site, 1));
+    let admin = admin_at(site.server(1));
     let info = admin.backup(site.root.path().join("backup")).await;
     assert_eq!(info.unwrap().cluster, None);
 }
@@ -194,7 +177,7 @@ async fn the_port_for_clients_closes_a_connection_at_its_age() {
     let mut watch = client.watch("n");
     assert_eq!(watch.next().await, Some(Ok(0)));
     let submitted = async {
-        let mut stream = TokioTcp::dial(door(&site, 1)).await.unwrap();
+        let mut stream = TokioTcp::dial(site.server(1)).await.unwrap();
         assert_eq!(stream.read(&mut [0]).await.unwrap(), 0);
         client.submit("n".into()).await
     };
@@ -205,7 +188,7 @@ async fn the_port_for_clients_closes_a_connection_at_its_age() {
 #[tokio::test]
 async fn a_given_address_is_preferred_while_it_works_and_is_not_polled() {
     let (site, mut servers) = cluster("orders", 1, 0).await;
-    let proxy = Balancer::start(&[door(&site, 1)]).await;
+    let proxy = Balancer::start(&[site.server(1)]).await;
     let client = client(ClientBuilder::new("orders", format!("1={}", proxy.address)));
     for count in 1..=20 {
         assert_eq!(client.submit("n".into()).await, Ok(count));
@@ -214,29 +197,20 @@ async fn a_given_address_is_preferred_while_it_works_and_is_not_polled() {
     // The roster, the session and the commands.
     assert!(proxy.requests() >= 22);
 
-    proxy.point_at(&[address(&site, 1)]);
+    proxy.point_at(&[site.address(1)]);
     servers.remove(0).shutdown().await.unwrap();
-    let _server = site.node(1).start(Counters::default()).await.unwrap();
+    let _server = serve(site.node(1)).await;
     assert_eq!(client.submit("n".into()).await, Ok(21));
 }
 
 #[tokio::test]
 async fn servers_of_earlier_releases_cost_nothing_for_each_request() {
     let (site, _servers) = cluster("orders", 1, 0).await;
-    let previous = Balancer::without_roster(door(&site, 1)).await;
-    let first = Balancer::lacking(&[11, 13, 32], &[door(&site, 1)]).await;
-    for (builder, proxy, connections) in [
-        (
-            ClientBuilder::new("orders", format!("1={}", previous.address)),
-            &previous,
-            2,
-        ),
-        (
-            ClientBuilder::any_cluster(format!("1={}", first.address)),
-            &first,
-            3,
-        ),
-    ] {
+    let previous = Balancer::without_roster(site.server(1)).await;
+    let first = Balancer::lacking(&[11, 13, 32], &[site.server(1)]).await;
+    let named = ClientBuilder::new("orders", format!("1={}", previous.address));
+    let unnamed = ClientBuilder::any_cluster(format!("1={}", first.address));
+    for (builder, proxy, connections) in [(named, &previous, 2), (unnamed, &first, 3)] {
         let client = client(builder.clone());
         for _ in 0..20 {
             client.submit("n".into()).await.unwrap();
@@ -255,9 +229,9 @@ async fn the_majority_of_the_addresses_names_the_cluster() {
         cluster("billing", 1, 5),
         cluster("orders", 1, 5)
     );
-    let [two, three] = [1, 2].map(|id| door(&ours.0, id));
+    let [two, three] = [1, 2].map(|id| ours.0.server(id));
     for (foreign, name) in [(&theirs.0, "billing"), (&twin.0, "orders")] {
-        let list = format!("{}, {two}, {three}", door(foreign, 1));
+        let list = format!("{}, {two}, {three}", foreign.server(1));
         for level in [ReadLevel::Linearizable, ReadLevel::Stale].repeat(4) {
             let client = client(ClientBuilder::any_cluster(&list));
             assert_eq!(client.query_at("n", level).await, Ok(1));
@@ -269,13 +243,13 @@ async fn the_majority_of_the_addresses_names_the_cluster() {
             .await
             .unwrap();
         let info = verify(std::fs::File::open(file).unwrap()).unwrap();
-        let key = admin(&ours.0).details(1).await.unwrap().cluster;
+        let key = ours.0.admin().details(1).await.unwrap().cluster;
         assert_eq!(
             (info.cluster.as_deref(), &info.cluster_key),
             (Some("orders"), &key)
         );
 
-        let tie = format!("{}, {two}", door(foreign, 1));
+        let tie = format!("{}, {two}", foreign.server(1));
         let refusal = admin_at(&tie).demote(2).await.unwrap_err();
         assert!(matches!(refusal, AdminError::Ambiguous(_)), "{refusal}");
         assert_says(Err::<(), _>(refusal), name);
@@ -298,7 +272,7 @@ async fn a_hung_minority_does_not_delay_the_start() {
 async fn a_client_follows_another_key_without_its_sessions_and_token() {
     let (site, mut servers) = cluster("orders", 1, 1).await;
     let file = site.root.path().join("backup");
-    let admin = admin(&site);
+    let admin = site.admin();
     admin.backup(&file).await.unwrap();
     let old = site.client::<Counters>().await;
     for count in 2..=9 {
@@ -311,7 +285,7 @@ async fn a_client_follows_another_key_without_its_sessions_and_token() {
     let restored = || site.node(1).data(site.data(2));
     let options = RestoreOptions::new("second").index_gap(0);
     restored().restore(&file, options).await.unwrap();
-    let _server = restored().start(Counters::default()).await.unwrap();
+    let _server = serve(restored()).await;
     let own = ReadLevel::Session(SessionToken::default());
     assert_eq!(old.query_at("n", own).await, Ok(1));
     assert!(old.token() < token);
@@ -322,34 +296,20 @@ async fn a_client_follows_another_key_without_its_sessions_and_token() {
 #[tokio::test]
 async fn a_client_keeps_its_key_while_a_minority_leads_elsewhere() {
     let ((site, servers), twin) = tokio::join!(cluster("orders", 2, 1), cluster("orders", 1, 5));
-    let proxy = Balancer::start(&[door(&site, 1)]).await;
-    let list = format!("1={}, 2={}", proxy.address, door(&site, 2));
+    let proxy = Balancer::start(&[site.server(1)]).await;
+    let list = format!("1={}, 2={}", proxy.address, site.server(2));
     let client = client(ClientBuilder::new("orders", list));
     assert_eq!(client.query("n").await, Ok(1));
-    proxy.point_at(&[door(&twin.0, 1)]);
-    try_join_all(servers.iter().map(Server::shutdown))
-        .await
-        .unwrap();
+    proxy.point_at(&[twin.0.server(1)]);
+    stop_all(&servers).await;
     let hasty = client.with_timeout(Duration::from_millis(50));
-    let is_refused = async {
-        while !hasty
-            .query("n")
-            .await
-            .unwrap_err()
-            .to_string()
-            .contains("this is node 1 of")
-        {}
-    };
-    tokio::time::timeout(PATIENCE, is_refused).await.unwrap();
+    fails_with(async || hasty.query("n").await, "this is node 1 of").await;
 }
 
 #[tokio::test]
 async fn named_nodes_are_added_replaced_and_removed_by_name() {
-    let mut pods = Pods::new(Protocol::Raft);
-    pods.replaces_lost = false;
-    (0..3).for_each(|k| pods.start(k));
+    let mut pods = Pods::without_replacement().await;
     let former = pods.ready(1).await.node().node().0;
-    pods.ready(0).await;
     let admin = admin_at(&pods.addresses[0][1]).with_timeout(PATIENCE);
     let client = client(ClientBuilder::new("orders", &pods.addresses[1][1]));
     assert_eq!(client.submit("n".into()).await, Ok(1));
@@ -380,7 +340,7 @@ async fn named_nodes_are_added_replaced_and_removed_by_name() {
     }
     pods.votes(3, 3).await;
     let is_refused = async { while admin.ready(first.0).await.is_ok() {} };
-    tokio::time::timeout(PATIENCE, is_refused).await.unwrap();
+    soon(is_refused).await;
     assert_says(admin.ready(first.0).await, "refuses");
     pods.stop(1).await;
     assert_eq!(client.submit("n".into()).await, Ok(2));
@@ -388,35 +348,11 @@ async fn named_nodes_are_added_replaced_and_removed_by_name() {
 
 #[tokio::test]
 async fn with_tls_a_bare_address_and_a_new_id_work() {
-    use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-
     let site = Site::new(1);
-    let mut params = CertificateParams::default();
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params
-        .distinguished_name
-        .push(DnType::CommonName, "authority");
-    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-    let issue = |name: &str| {
-        let key = KeyPair::generate().unwrap();
-        let params = CertificateParams::new([format!("{name}.orders.synod")]).unwrap();
-        let certificate = params.signed_by(&key, &authority).unwrap();
-        let pems = [
-            ("crt", certificate.pem()),
-            ("key", key.serialize_pem()),
-            ("ca", authority.pem()),
-        ];
-        pems.map(|(kind, pem)| {
-            let path = site.root.path().join(format!("{name}.{kind}"));
-            std::fs::write(&path, pem).unwrap();
-            path
-        })
-    };
-    let [certificate, key, ca] = issue("n1");
-    let _servers = site.found(|node| node.tls(&certificate, &key, &ca)).await;
-    let [certificate, key, ca] = issue("n0");
+    let [node, [certificate, key, ca]] = site.certificates(["n1", "n0"]);
+    let _servers = site.found(|builder| with_tls(builder, &node)).await;
     for label in ["", "7="] {
-        let builder = ClientBuilder::new("orders", format!("{label}{}", door(&site, 1)));
+        let builder = ClientBuilder::new("orders", format!("{label}{}", site.server(1)));
         let client = client(builder.tls(&certificate, &key, &ca));
         assert_eq!(client.query("n").await, Ok(0));
     }
@@ -425,7 +361,7 @@ async fn with_tls_a_bare_address_and_a_new_id_work() {
 #[tokio::test]
 async fn stale_reads_stay_on_the_numbered_nodes() {
     let (site, _servers) = cluster("orders", 3, 1).await;
-    let proxy = Balancer::start(&[door(&site, 2)]).await;
+    let proxy = Balancer::start(&[site.server(2)]).await;
     for _ in 0..6 {
         let client = client(ClientBuilder::new("orders", format!("2={}", proxy.address)));
         client.submit("m".into()).await.unwrap();

@@ -1,46 +1,22 @@
 //! A state in a database: restarts, batches, snapshots and failures.
 
 mod failures;
-mod fake;
 
 use std::time::Duration;
 
 use futures::future::join_all;
 use futures::{StreamExt as _, TryStreamExt as _};
-use synod::core::replicated_log::LogLimits;
 use synod::core::session::{SessionCommand, SessionResponse};
 use synod::core::{Decode as _, Encode as _};
 use synod::test::MemoryCluster;
-use synod::{LogIndex, Protocol, RestoreOptions, Server, ServerBuilder};
-use tokio::time::{sleep, timeout};
+use synod::{LogIndex, RestoreOptions, Server, ServerBuilder};
+use synod_testkit::wait::eventually;
 
-use crate::support::PATIENCE;
-use fake::{Command, Disk, Fake};
+use crate::fake::{Command, Disk, Fake};
+use crate::support::{PATIENCE, PROTOCOLS, compacting, soon};
 
 fn add(row: &str) -> Command {
     Command::Add(row.into())
-}
-
-async fn soon<T>(future: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, future).await.unwrap()
-}
-
-async fn until(mut condition: impl AsyncFnMut() -> bool) {
-    soon(async {
-        while !condition().await {
-            sleep(Duration::from_millis(5)).await;
-        }
-    })
-    .await;
-}
-
-/// Lets a snapshot remove all entries, so that a node which lags needs that snapshot.
-fn compacting(node: ServerBuilder) -> ServerBuilder {
-    let limits = LogLimits {
-        retained_entries: 0,
-        ..LogLimits::default()
-    };
-    node.raft(|raft| raft.limits(limits))
 }
 
 async fn start(node: ServerBuilder, disk: &Disk) -> Server<Fake> {
@@ -91,7 +67,6 @@ fn follower(servers: &[Server<Fake>]) -> usize {
 
 #[tokio::test]
 async fn a_restart_neither_replays_nor_restores() {
-    use Protocol::{FastPaxos, MultiPaxos, Raft, Zab};
     let restart = async |protocol| {
         let cluster = MemoryCluster::new(3);
         let (servers, disks) = found(&cluster, |_, node| node.protocol(protocol)).await;
@@ -116,7 +91,7 @@ async fn a_restart_neither_replays_nor_restores() {
             assert_eq!(counts, [1, 3, 0], "{protocol}");
         }
     };
-    join_all([Raft, MultiPaxos, FastPaxos, Zab].map(restart)).await;
+    join_all(PROTOCOLS.map(restart)).await;
 }
 
 #[tokio::test]
@@ -244,7 +219,7 @@ async fn a_restore_deletes_the_records_that_the_snapshot_lacks() {
     submit(&server, timer(Duration::from_secs(600))).await;
     let earlier = disk.lock().committed.clone();
     submit(&server, timer(Duration::ZERO)).await;
-    until(async || rows(&server).await == "v1 a due").await;
+    eventually(async || rows(&server).await == "v1 a due").await;
     server.node().snapshot().await.unwrap();
     server.shutdown().await.unwrap();
     let has_timer = || disk.lock().committed.records.contains_key(&b"tdue"[..]);
@@ -270,7 +245,7 @@ async fn a_newer_snapshot_takes_over_the_transaction_of_a_restore() {
     let learner = start(node, &disk).await;
     let admin = cluster.client().build_admin().unwrap();
     admin.add_learner(2, &cluster.address(2)).await.unwrap();
-    until(async || disk.count("restore") == 1).await;
+    eventually(async || disk.count("restore") == 1).await;
 
     cluster.isolate(2);
     submit(leader, add("c")).await;
@@ -331,7 +306,7 @@ async fn a_cluster_is_recovered_from_a_durable_survivor() {
         let emptied = tokio::spawn(cluster.node(2).start_durable(empty));
         let admin = cluster.client().build_admin().unwrap();
         let id = servers[0].node().node().0;
-        until(async || admin.recover(id).await.is_ok()).await;
+        eventually(async || admin.recover(id).await.is_ok()).await;
         soon(servers[0].stopped()).await.unwrap();
 
         let server = start(survivor(), &disks[0]).await;

@@ -11,8 +11,8 @@ use synod::test::MemoryCluster;
 use synod::{Context, FeedError, LogIndex, Replicated, RequestError, Server};
 use tokio::time::timeout;
 
-use crate::named::{Log, on_all};
-use crate::support::{Counters, PATIENCE};
+use crate::pods::Log;
+use crate::support::{Counters, PATIENCE, on_all, serve, soon, stop_all};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Holds(BTreeMap<String, (u64, SystemTime)>);
@@ -63,7 +63,7 @@ async fn commands(
 ) -> Vec<(LogIndex, Command)> {
     let items = server.feed(from).take(count).map(Result::unwrap);
     let items = items.map(|item| (item.index, item.command)).collect();
-    timeout(PATIENCE, items).await.unwrap()
+    soon(items).await
 }
 
 #[tokio::test]
@@ -91,9 +91,7 @@ async fn timers_fire_once_after_a_snapshot_and_a_restart_of_all_nodes() {
         let later = servers[0].client().query("later").await.unwrap().unwrap();
         assert!((began..=SystemTime::now()).contains(&later.1), "{later:?}");
         servers[0].node().snapshot().await.unwrap();
-        for server in servers {
-            server.shutdown().await.unwrap();
-        }
+        stop_all(&servers).await;
 
         let servers = start().await.unwrap();
         let applied = commands(&servers[0], LogIndex::START, 6).await;
@@ -125,9 +123,7 @@ async fn a_waiting_timer_writes_nothing_and_the_first_command_after_a_restart_ha
     let after = servers[0].node().status().await.unwrap();
     // A new leader writes an entry.
     assert!(after.last.0 - before.last.0 <= 1 + after.era - before.era);
-    for server in servers {
-        server.shutdown().await.unwrap();
-    }
+    stop_all(&servers).await;
 
     let restarted = SystemTime::now() - Duration::from_millis(100);
     let _servers = start().await.unwrap();
@@ -153,7 +149,7 @@ async fn a_timer_fires_after_a_restart_without_an_entry_to_replay() {
             .client()
             .watch("a")
             .any(async |hold| hold == Ok(None));
-        assert!(timeout(PATIENCE, released).await.unwrap());
+        assert!(soon(released).await);
     })
     .await;
 }
@@ -165,15 +161,15 @@ async fn the_feed_omits_retries_and_reports_what_it_has_dropped() {
     let server = cluster.node(1).keep_feed(1000).start(Counters::default());
     let server = server.await.unwrap();
     server.ready(PATIENCE).await.unwrap();
-    let serve = |call| {
+    let request = |call| {
         let (id, attempt) = (RequestId(0), 1);
         server.node().serve(ClientRequest { id, attempt, call })
     };
-    serve(ClientCall::Open { nonce: 1 }).await;
+    request(ClientCall::Open { nonce: 1 }).await;
     let client = synod::core::session::ClientId(server.node().status().await.unwrap().last);
     for seq in [0, 0, 1, 0, 2] {
         let (below, command) = (0, synod::encoding::encode("a").unwrap());
-        serve(ClientCall::Command {
+        request(ClientCall::Command {
             client,
             seq,
             below,
@@ -211,7 +207,7 @@ async fn the_feed_omits_retries_and_reports_what_it_has_dropped() {
     follow().await.unwrap();
     assert_eq!(responses, [7, 8, 9, 10, 11, 12, 13]);
 
-    let without = cluster.node(1).start(Counters::default()).await.unwrap();
+    let without = serve(cluster.node(1)).await;
     assert_eq!(without.feed(next).next().await, Some(Err(FeedError::Off)));
 }
 
@@ -235,7 +231,7 @@ async fn a_task_moves_with_the_leadership_and_its_client_is_refused_afterwards()
         }
         // Under load, a leader may lose its term early.
         let mut working = async |except| loop {
-            let (id, client, dropped) = timeout(PATIENCE, tasks.next()).await.unwrap().unwrap();
+            let (id, client, dropped) = soon(tasks.next()).await.unwrap();
             if id != except && client.submit("run".into()).await.is_ok() {
                 break (id, client, dropped);
             }
@@ -244,7 +240,7 @@ async fn a_task_moves_with_the_leadership_and_its_client_is_refused_afterwards()
         let admin = cluster.client().build_admin().unwrap();
         admin.transfer(first % 3 + 1).await.unwrap();
         let (_, new, _) = working(first).await;
-        timeout(PATIENCE, dropped).await.unwrap().unwrap_err();
+        soon(dropped).await.unwrap_err();
         let late = old.submit("late".into()).await;
         let is_deposed = |why: &str| why.contains("no longer leads");
         assert!(
@@ -259,7 +255,7 @@ async fn a_task_moves_with_the_leadership_and_its_client_is_refused_afterwards()
 #[tokio::test]
 async fn the_work_for_a_leader_ends_with_its_server() {
     let cluster = MemoryCluster::new(1);
-    let server = cluster.node(1).start(Counters::default()).await.unwrap();
+    let server = serve(cluster.node(1)).await;
     let work = tokio::spawn(server.while_leader(|client| async move {
         loop {
             if let Err(error) = client.submit("report".into()).await {
@@ -272,9 +268,9 @@ async fn the_work_for_a_leader_ends_with_its_server() {
         .client()
         .watch("report")
         .any(async |count| count == Ok(1));
-    assert!(timeout(PATIENCE, reported).await.unwrap());
+    assert!(soon(reported).await);
     server.shutdown().await.unwrap();
-    timeout(PATIENCE, work).await.unwrap().unwrap();
+    soon(work).await.unwrap();
 }
 
 #[derive(Default, Serialize, Deserialize)]

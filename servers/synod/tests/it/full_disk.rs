@@ -7,10 +7,9 @@ use futures::StreamExt as _;
 use synod::node::wal::WalConfig;
 use synod::node::{EventOrGap, Events, NodeEvent};
 use synod::store::{Records, Store as _, StoreError};
-use synod::{ClientBuilder, Protocol, RequestError, Server, ServerBuilder};
-use tokio::time::timeout;
+use synod::{Protocol, RequestError, Server, ServerBuilder};
 
-use crate::support::{Counters, PATIENCE, Site, assert_says, free_address};
+use crate::support::{Counters, PATIENCE, PROTOCOLS, Site, assert_says, free_address, serve, soon};
 
 const MIB: u64 = 1 << 20;
 
@@ -32,7 +31,7 @@ fn used(site: &Site, id: u64) -> u64 {
 
 async fn wait_for(events: &mut Events, is_wanted: fn(&NodeEvent) -> bool) {
     let wanted = events.any(async |next| matches!(next, EventOrGap::Event(e) if is_wanted(&e)));
-    assert!(timeout(PATIENCE, wanted).await.unwrap());
+    assert!(soon(wanted).await);
 }
 
 #[tokio::test]
@@ -58,7 +57,7 @@ async fn an_explicit_retention_keeps_its_entries() {
     };
     let site = Site::new(1);
     let builder = site.node(1).found(true).raft(|raft| raft.limits(limits));
-    let server = builder.start(Counters::default()).await.unwrap();
+    let server = serve(builder).await;
     let client = server.client().with_timeout(PATIENCE);
     for _ in 0..20 {
         client.submit("k".repeat(1_000_000)).await.unwrap();
@@ -101,9 +100,7 @@ async fn keeps_within_its_limit(protocol: Protocol) {
         assert_says(outcome, "refused: the disk is full");
         assert_eq!(client.query(&key).await, Ok(120));
     }
-    let admin = ClientBuilder::new("orders", &site.servers)
-        .build_admin()
-        .unwrap();
+    let admin = site.admin();
     let counters = admin.details(1).await.unwrap().counters;
     assert!(counters.contains(&("disk_full".into(), 1)), "{counters:?}");
     admin.add_learner(4, &free_address()).await.unwrap();
@@ -117,8 +114,7 @@ async fn keeps_within_its_limit(protocol: Protocol) {
 
 #[tokio::test]
 async fn every_protocol_keeps_within_its_limit_and_refuses_commands_until_there_is_room() {
-    use Protocol::{FastPaxos, MultiPaxos, Raft, Zab};
-    futures::future::join_all([Raft, MultiPaxos, FastPaxos, Zab].map(keeps_within_its_limit)).await;
+    futures::future::join_all(PROTOCOLS.map(keeps_within_its_limit)).await;
 }
 
 #[tokio::test]
@@ -158,7 +154,7 @@ async fn a_state_that_is_too_large_takes_commands_again_without_the_margin() {
     server.shutdown().await.unwrap();
 
     let builder = limited(site.node(1)).node(|node| node.disk_margin_bytes(0));
-    let server = builder.start(Counters::default()).await.unwrap();
+    let server = serve(builder).await;
     assert_eq!(server.client().submit("small".into()).await, Ok(1));
 }
 
@@ -192,9 +188,7 @@ async fn a_start_that_cannot_store_the_name_can_be_repeated() {
 async fn an_address_that_cannot_be_stored_adds_no_member_and_keeps_the_others() {
     let site = Site::new(1);
     let _servers = site.found(|builder| builder).await;
-    let admin = ClientBuilder::new("orders", &site.servers)
-        .build_admin()
-        .unwrap();
+    let admin = site.admin();
     let stored = || fs::read_to_string(site.data(1).join("addresses")).unwrap();
     admin.add_learner(2, &free_address()).await.unwrap();
     let (before, third) = (stored(), free_address());

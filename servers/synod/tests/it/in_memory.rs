@@ -10,11 +10,11 @@ use synod::test::MemoryCluster;
 use synod::{NodeId, ReadLevel, RestoreOptions, Server};
 use tokio::time::timeout;
 
-use crate::support::{Counters, PATIENCE, assert_says};
+use crate::support::{Counters, PATIENCE, assert_says, serve, soon, stop_all};
 
 async fn start(cluster: &MemoryCluster) -> Vec<Server<Counters>> {
     let started = cluster.start(|_, node| node.start(Counters::default()));
-    timeout(PATIENCE, started).await.unwrap().unwrap()
+    soon(started).await.unwrap()
 }
 
 #[tokio::test]
@@ -24,24 +24,22 @@ async fn a_cluster_keeps_its_data_and_its_members_through_a_restart() {
     let client = cluster.client().connect::<Counters>().await.unwrap();
     let admin = cluster.client().build_admin().unwrap();
     let mut counts = Box::pin(client.watch("a"));
-    let mut next = async || timeout(PATIENCE, counts.next()).await.unwrap().unwrap();
+    let mut next = async || soon(counts.next()).await.unwrap();
     assert_eq!(next().await.unwrap(), 0);
     client.submit("a".into()).await.unwrap();
     assert_eq!(next().await.unwrap(), 1);
 
-    servers.push(cluster.node(3).start(Counters::default()).await.unwrap());
+    servers.push(serve(cluster.node(3)).await);
     admin.add_voter(3, &cluster.address(3)).await.unwrap();
     // The list of the client lacks this node.
     let discovered =
         async { while !matches!(admin.statuses().await.get(&NodeId(3)), Some(Ok(_))) {} };
-    timeout(PATIENCE, discovered).await.unwrap();
-    for server in servers {
-        server.shutdown().await.unwrap();
-    }
+    soon(discovered).await;
+    stop_all(&servers).await;
     assert_says(cluster.client().connect::<Counters>().await, "refused");
 
-    let _first = cluster.node(1).start(Counters::default()).await.unwrap();
-    let _third = cluster.node(3).start(Counters::default()).await.unwrap();
+    let _first = serve(cluster.node(1)).await;
+    let _third = serve(cluster.node(3)).await;
     assert_eq!(client.submit("a".into()).await.unwrap(), 2);
     assert_eq!(next().await.unwrap(), 2);
 }
@@ -131,7 +129,7 @@ async fn a_backup_is_restored_only_into_a_real_directory() {
     assert_says(new.node(1).restore(&file, options()).await, "on disk");
     let node = || new.node(1).data(root.path().join("data"));
     node().restore(&file, options()).await.unwrap();
-    let _server = node().start(Counters::default()).await.unwrap();
+    let _server = serve(node()).await;
     let client = new.client().connect::<Counters>().await;
     assert_eq!(client.unwrap().query(&key).await.unwrap(), 1);
 }

@@ -9,8 +9,9 @@ use synod::limit::distributed::{Distributed, Outage, Request, Verdict};
 use synod::limit::{Clock, LimitService, LimitState, LogLimits, Operation, Quota, TokioClock};
 use synod_core::mem::ManualClock;
 use synod_testkit::capture::Capture;
+use synod_testkit::wait::eventually;
 
-use crate::support::{Counters, PATIENCE, Site, assert_says, outlast_the_follower};
+use crate::support::{PATIENCE, Site, assert_says, outlast_the_follower, serve};
 
 async fn limiter(site: &Site, quota: Quota, clock: impl Clock + 'static) -> Distributed {
     let store = LogLimits::new(site.client().await, clock);
@@ -21,52 +22,30 @@ async fn limiter(site: &Site, quota: Quota, clock: impl Clock + 'static) -> Dist
 }
 
 async fn start(site: &Site, found: bool) -> Vec<LimitService> {
-    try_join_all(
-        site.peers
-            .keys()
-            .map(|id| LimitService::start(site.node(id.0).found(found))),
-    )
-    .await
-    .unwrap()
-}
-
-async fn until(mut condition: impl AsyncFnMut() -> bool) {
-    let wait = async {
-        while !condition().await {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, wait).await.unwrap();
+    let start = |id: &synod::NodeId| LimitService::start(site.node(id.0).found(found));
+    try_join_all(site.peers.keys().map(start)).await.unwrap()
 }
 
 #[tokio::test]
 async fn clients_with_any_clocks_share_a_quota_that_survives_a_restart() {
     let site = Site::new(3);
     let services = start(&site, true).await;
-    let (quota, ahead) = (
-        Quota::token_bucket(10, Duration::from_hours(100)),
-        ManualClock::new(),
-    );
+    let quota = Quota::token_bucket(10, Duration::from_hours(100));
+    let ahead = ManualClock::new();
     ahead.advance(Duration::from_hours(1000));
     let clients = [
         limiter(&site, quota, TokioClock::new()).await,
         limiter(&site, quota, ahead).await,
     ];
-    until(async || clients[0].apply("ada", Operation::Peek(1)).await.is_ok()).await;
-    assert_eq!(
-        join_all((0..30).map(|n| clients[n % 2].check("ada")))
-            .await
-            .iter()
-            .flatten()
-            .count(),
-        10
-    );
+    eventually(async || clients[0].apply("ada", Operation::Peek(1)).await.is_ok()).await;
+    let checks = join_all((0..30).map(|n| clients[n % 2].check("ada"))).await;
+    assert_eq!(checks.iter().flatten().count(), 10);
 
     try_join_all(services.iter().map(|service| service.server().shutdown()))
         .await
         .unwrap();
     let _services = start(&site, false).await;
-    until(async || clients[1].check("bob").await.is_ok()).await;
+    eventually(async || clients[1].check("bob").await.is_ok()).await;
     assert_says(clients[1].check("ada").await, "retry in");
 }
 
@@ -75,20 +54,10 @@ async fn the_leader_advances_the_time_for_clients_that_make_one_request() {
     let site = Site::new(1);
     let services = start(&site, true).await;
     let quota = Quota::token_bucket(1, Duration::from_millis(200));
-    limiter(&site, quota, ManualClock::new())
-        .await
-        .check("ada")
-        .await
-        .unwrap();
-    until(async || {
-        limiter(&site, quota, ManualClock::new())
-            .await
-            .check("ada")
-            .await
-            .is_ok()
-    })
-    .await;
-    until(async || services[0].server().client().query(&()).await == Ok(0)).await;
+    let new_client = || limiter(&site, quota, ManualClock::new());
+    new_client().await.check("ada").await.unwrap();
+    eventually(async || new_client().await.check("ada").await.is_ok()).await;
+    eventually(async || services[0].server().client().query(&()).await == Ok(0)).await;
 }
 
 #[tokio::test]
@@ -109,11 +78,8 @@ async fn an_idle_client_does_not_refill_the_keys_of_a_new_one() {
     let idle = limiter(&site, quota, clock.clone()).await;
     idle.apply("bob", Operation::Peek(1)).await.unwrap();
     clock.advance(Duration::from_hours(24));
-    limiter(&site, quota, clock.clone())
-        .await
-        .check("ada")
-        .await
-        .unwrap();
+    let new = limiter(&site, quota, clock.clone()).await;
+    new.check("ada").await.unwrap();
     assert_says(idle.check("ada").await, "retry in");
     clock.advance(Duration::from_hours(1));
     idle.check("ada").await.unwrap();
@@ -122,19 +88,9 @@ async fn an_idle_client_does_not_refill_the_keys_of_a_new_one() {
 #[tokio::test]
 async fn a_cluster_of_another_service_is_named() {
     let site = Site::new(1);
-    let _server = site
-        .node(1)
-        .found(true)
-        .start(Counters::default())
-        .await
-        .unwrap();
-    assert_says(
-        limiter(&site, Quota::per_hour(1), TokioClock::new())
-            .await
-            .check("ada")
-            .await,
-        "serves limits",
-    );
+    let _server = serve(site.node(1).found(true)).await;
+    let client = limiter(&site, Quota::per_hour(1), TokioClock::new()).await;
+    assert_says(client.check("ada").await, "serves limits");
 }
 
 #[test]

@@ -2,15 +2,11 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use futures::lock::Mutex;
 use futures::{FutureExt as _, StreamExt as _};
-use synod::core::io::{Storage, StorageError};
-use synod::core::machine::Batch;
-use synod::core::replicated_log::{LogLimits, LogLoad, LogLoaded, LogRecord, Restored};
+use synod::core::replicated_log::{LogLimits, LogRecord};
 use synod::core::{ClusterId, Decode as _, Encode as _, GroupId, NodeId};
 use synod::lock::backend::LockServer as _;
 use synod::lock::protocol::{
@@ -20,16 +16,16 @@ use synod::lock::replicated::{LockMachine, LogLocks};
 use synod::lock::{self, Error, LockService, Locks, Mode, Token, conform};
 use synod::node::clock::TokioClock;
 use synod::node::stream::{Greeting, Groups, Hello, Refusal};
-use synod::node::wal::Wal;
 use synod::test::MemoryCluster;
 use synod::{ClientBuilder, Protocol, Server, ServerBuilder};
 use synod_testkit::capture::Capture;
+use synod_testkit::wait::eventually;
 use tokio::runtime::{Builder, Runtime};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-use crate::support::{PATIENCE, Site, assert_says, outlast_the_follower};
+use crate::faults::{Gate, gated};
+use crate::support::{PATIENCE, Site, assert_says, on_all, outlast_the_follower, soon};
 
-const PROTOCOLS: [Protocol; 3] = [Protocol::Raft, Protocol::MultiPaxos, Protocol::Zab];
 const LONG: Duration = Duration::from_secs(600);
 
 /// A server on a runtime of its own. Dropping it kills the server, without a hand-over.
@@ -40,16 +36,10 @@ struct Process {
 
 impl Process {
     async fn start(builder: ServerBuilder) -> Self {
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(1)
-            .enable_all()
-            .build()
-            .unwrap();
-        let service = runtime
-            .spawn(LockService::start(builder))
-            .await
-            .unwrap()
-            .unwrap();
+        let mut runtime = Builder::new_multi_thread();
+        let runtime = runtime.worker_threads(1).enable_all().build().unwrap();
+        let start = runtime.spawn(LockService::start(builder));
+        let service = start.await.unwrap().unwrap();
         service.server().ready(PATIENCE).await.unwrap();
         Self {
             runtime: Some(runtime),
@@ -133,52 +123,18 @@ async fn is_batched(service: &LockService) -> bool {
 }
 
 async fn await_version(server: &Server, version: u32) {
-    let reached = async {
-        while server.cluster_version() < version {
-            sleep(Duration::from_millis(5)).await;
-        }
-    };
-    timeout(PATIENCE, reached).await.unwrap();
-}
-
-/// A log that stores no snapshot while the mutex is locked.
-struct LateSnapshots(Wal, Arc<Mutex<()>>);
-
-#[async_trait::async_trait]
-impl Storage for LateSnapshots {
-    type Record = LogRecord;
-    type Load = LogLoad;
-    type Loaded = LogLoaded;
-    type Restored = Restored;
-
-    async fn restore(&self) -> Result<Restored, StorageError> {
-        self.0.restore().await
-    }
-
-    async fn write(&self, records: Batch<LogRecord>) -> Result<(), StorageError> {
-        if records
-            .iter()
-            .any(|it| matches!(it, LogRecord::Activate { .. }))
-        {
-            drop(self.1.lock().await);
-        }
-        self.0.write(records).await
-    }
-
-    async fn load(&self, load: LogLoad) -> Result<Option<LogLoaded>, StorageError> {
-        self.0.load(load).await
-    }
+    eventually(async || server.cluster_version() >= version).await;
 }
 
 #[tokio::test]
 async fn all_protocols_conform_in_process_and_over_tcp() {
-    join_all(PROTOCOLS.map(async |protocol| {
+    on_all(async |protocol| {
         let (site, nodes) = found(3, protocol).await;
         let backends = [nodes[1].service.backend(), remote(&site).await];
         let results =
             join_all(backends.map(|backend| conform::backend(backend, TokioClock::new()))).await;
         assert_eq!(results, [Ok(()), Ok(())], "{protocol:?}");
-    }))
+    })
     .await;
 }
 
@@ -199,7 +155,7 @@ async fn a_release_wakes_only_the_first_waiter() {
     for next in 1..4 {
         assert_eq!(wakeups.next().now_or_never(), None);
         clients[next - 1].execute(&release(next - 1)).await.unwrap();
-        let woken = timeout(PATIENCE, wakeups.next()).await.unwrap().unwrap();
+        let woken = soon(wakeups.next()).await.unwrap();
         assert_eq!(woken.client, ClientId(next as u128));
         for n in (next..4).rev() {
             assert_eq!(acquire(&clients[n], n, LONG).await.is_some(), n == next);
@@ -228,20 +184,16 @@ async fn a_release_hands_over_and_the_server_pushes_the_token() {
             token = granted.unwrap();
         }
     };
-    timeout(PATIENCE, pass_on).await.unwrap();
+    soon(pass_on).await;
     assert_eq!(acquire(&remote, 39, LONG).await, Some(token));
 }
 
 #[tokio::test]
 async fn batches_begin_with_the_last_member_and_an_earlier_server_then_stops() {
     let cluster = MemoryCluster::new(3);
-    let start = |id| LockService::start(cluster.node(id).found(true));
-    let earlier = || {
-        cluster
-            .node(3)
-            .found(true)
-            .start_raw(LockMachine::default())
-    };
+    let node = |id| cluster.node(id).found(true);
+    let start = |id| LockService::start(node(id));
+    let earlier = || node(3).start_raw(LockMachine::default());
     // The absent member might run `4cfb0ae`, although the cluster has had no request yet.
     let (one, two) = tokio::try_join!(start(1), start(2)).unwrap();
     assert!(!is_batched(&one).await);
@@ -251,11 +203,10 @@ async fn batches_begin_with_the_last_member_and_an_earlier_server_then_stops() {
     let token = acquire(&one.backend(), 1, LONG).await;
 
     three.shutdown().await.unwrap();
-    let disk = Arc::new(Mutex::new(()));
-    let (stall, late) = (disk.lock().await, Arc::clone(&disk));
-    let three = cluster
-        .node(3)
-        .wrap_storage(|wal| Box::new(LateSnapshots(wal, late)));
+    let disk = Gate::default();
+    let stall = disk.lock().await;
+    let ends_snapshot = |record: &_| matches!(record, LogRecord::Activate { .. });
+    let three = gated(cluster.node(3), &disk, ends_snapshot);
     let three = LockService::start(three).await.unwrap();
     // Without a snapshot, the third node could still return to `4cfb0ae`.
     await_version(one.server(), 1).await;
@@ -270,17 +221,10 @@ async fn batches_begin_with_the_last_member_and_an_earlier_server_then_stops() {
 
     three.server().shutdown().await.unwrap();
     let stopped = async {
-        earlier()
-            .await
-            .map_err(|it| it.to_string())?
-            .stopped()
-            .await
-            .map_err(|it| it.to_string())
+        let server = earlier().await.map_err(|it| it.to_string())?;
+        server.stopped().await.map_err(|it| it.to_string())
     };
-    assert_says(
-        timeout(PATIENCE, stopped).await.unwrap(),
-        "and this node has version 0",
-    );
+    assert_says(soon(stopped).await, "and this node has version 0");
 }
 
 #[tokio::test]
@@ -310,7 +254,7 @@ async fn an_upgraded_cluster_refuses_a_peer_of_the_first_release() {
             boot: 1,
             max_frame: 1 << 20,
         });
-        let mut stream = TcpStream::connect(&site.peers[&NodeId(1)]).unwrap();
+        let mut stream = TcpStream::connect(site.address(1)).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
         stream.write_all(&hello.to_bytes()).unwrap();
         let mut answer = Vec::new();
@@ -359,7 +303,7 @@ async fn a_holder_and_a_waiter_outlast_a_restart_of_all_servers() {
 
 #[tokio::test]
 async fn leases_and_tokens_survive_a_killed_leader_a_restart_and_a_snapshot() {
-    join_all(PROTOCOLS.map(async |protocol| {
+    on_all(async |protocol| {
         let (site, mut nodes) = found(3, protocol).await;
         let (holder, rival) = (open(remote(&site).await), open(remote(&site).await));
         let held = holder.acquire("kept", LONG).await.unwrap();
@@ -379,11 +323,8 @@ async fn leases_and_tokens_survive_a_killed_leader_a_restart_and_a_snapshot() {
             );
         };
 
-        let status = nodes[0]
-            .service
-            .server()
-            .node()
-            .wait_for_status(|status| status.leader.is_some(), PATIENCE);
+        let node = nodes[0].service.server().node();
+        let status = node.wait_for_status(|status| status.leader.is_some(), PATIENCE);
         let leader = status.await.unwrap().leader.unwrap().0;
         nodes.remove(leader as usize - 1);
         check().await;
@@ -402,7 +343,7 @@ async fn leases_and_tokens_survive_a_killed_leader_a_restart_and_a_snapshot() {
         }
         held.release().await.unwrap();
         drop(rival.try_acquire("kept", LONG).await.unwrap());
-    }))
+    })
     .await;
 }
 

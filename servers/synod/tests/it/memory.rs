@@ -10,7 +10,7 @@ use synod::core::client::{ClientCall, ClientRequest, RequestId};
 use synod::core::frame::write_frame;
 use synod::core::{Encode as _, GroupId};
 use synod::node::stream::{BoxStream, TokioTcp};
-use synod::{Client, NodeId, ReadLevel, Replicated, Server};
+use synod::{Client, ReadLevel, Replicated, Server};
 use tokio::time::timeout;
 
 use crate::support::Site;
@@ -45,7 +45,7 @@ async fn start(site: &Site) -> (Server<Lengths>, Client<Lengths>) {
 }
 
 async fn send(site: &Site, bytes: &[u8]) -> BoxStream {
-    let mut stream = TokioTcp::dial(&site.servers[&NodeId(1)]).await.unwrap();
+    let mut stream = TokioTcp::dial(site.server(1)).await.unwrap();
     stream.write_all(bytes).await.unwrap();
     stream
 }

@@ -7,14 +7,14 @@ mod peers;
 mod tls;
 
 use std::path::Path;
-use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::{LocalBoxFuture, join_all};
 use synod::{Server, ServerBuilder};
+use synod_testkit::wait::eventually;
 
-use crate::named::Log;
-use crate::support::{Counters, PATIENCE, Site};
+use crate::pods::Log;
+use crate::support::{Counters, PATIENCE, Site, serve};
 
 type Scene = fn(Log) -> LocalBoxFuture<'static, ()>;
 
@@ -109,8 +109,7 @@ fn matches(line: &str, message: &str) -> bool {
 
 /// Starts a server whose events go to the log.
 async fn start(log: &Log, builder: ServerBuilder) -> Server<Counters> {
-    let start = log.of(builder, "event").start(Counters::default());
-    start.await.unwrap()
+    serve(log.of(builder, "event")).await
 }
 
 async fn refused(log: &Log, builder: ServerBuilder) {
@@ -129,9 +128,7 @@ async fn cluster(log: &Log, site: &Site) -> Vec<Server<Counters>> {
     let servers = site.found(|builder| log.of(builder, "event")).await;
     for server in &servers {
         server.ready(PATIENCE).await.unwrap();
-        while server.node().report().await.unwrap().cluster.is_none() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        eventually(async || server.node().report().await.unwrap().cluster.is_some()).await;
     }
     servers
 }

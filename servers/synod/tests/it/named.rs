@@ -1,156 +1,13 @@
 //! Nodes that start with the same settings every time, while their volumes come and go.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use synod::{Protocol, ReadLevel, Server, ServerBuilder};
-use tempfile::TempDir;
-use tokio::task::JoinHandle;
+use synod::{Protocol, ReadLevel, Server};
 
-use crate::support::{Counters, PATIENCE, Site, assert_says, free_address};
-
-pub(crate) const PROTOCOLS: [Protocol; 3] = [Protocol::Raft, Protocol::MultiPaxos, Protocol::Zab];
-
-/// The events of all nodes of a test.
-#[derive(Clone, Default)]
-pub(crate) struct Log(Arc<Mutex<Vec<String>>>);
-
-impl Log {
-    pub(crate) fn of(&self, builder: ServerBuilder, node: impl ToString) -> ServerBuilder {
-        let (log, node) = (self.clone(), node.to_string());
-        builder.on_event(move |event| log.push(format!("{node}: {event}")))
-    }
-
-    pub(crate) fn push(&self, line: String) {
-        self.0.lock().unwrap().push(line);
-    }
-
-    pub(crate) fn has(&self, parts: &[&str]) -> bool {
-        let lines = self.0.lock().unwrap();
-        lines
-            .iter()
-            .any(|line| parts.iter().all(|part| line.contains(part)))
-    }
-
-    /// Waits for a line with all of these parts.
-    pub(crate) async fn says(&self, parts: &[&str]) {
-        let began = std::time::Instant::now();
-        while !self.has(parts) {
-            assert!(
-                began.elapsed() < PATIENCE,
-                "no {parts:?} in {}",
-                self.text()
-            );
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    }
-
-    pub(crate) fn text(&self) -> String {
-        self.0.lock().unwrap().join("\n")
-    }
-
-    pub(crate) fn clear(&self) {
-        self.0.lock().unwrap().clear();
-    }
-}
-
-/// The pods `p0`, `p1` and so on.
-pub(crate) struct Pods {
-    root: TempDir,
-    protocol: Protocol,
-    pub(crate) addresses: Vec<[String; 2]>,
-    pub(crate) listed: usize,
-    pub(crate) replaces_lost: bool,
-    pub(crate) log: Log,
-    starting: BTreeMap<usize, JoinHandle<Server<Counters>>>,
-    running: BTreeMap<usize, Server<Counters>>,
-}
-
-impl Pods {
-    pub(crate) fn new(protocol: Protocol) -> Self {
-        Self {
-            root: TempDir::new().unwrap(),
-            protocol,
-            addresses: Vec::from_iter((0..5).map(|_| [free_address(), free_address()])),
-            listed: 3,
-            replaces_lost: true,
-            log: Log::default(),
-            starting: BTreeMap::new(),
-            running: BTreeMap::new(),
-        }
-    }
-
-    /// Returns three pods that have counted `a` once.
-    pub(crate) async fn with_data(protocol: Protocol) -> Self {
-        let mut pods = Self::new(protocol);
-        (0..3).for_each(|k| pods.start(k));
-        assert_eq!(pods.ready(0).await.client().submit("a".into()).await, Ok(1));
-        for k in 0..3 {
-            pods.ready(k).await;
-        }
-        pods
-    }
-
-    pub(crate) fn builder(&self, k: usize) -> ServerBuilder {
-        let list = (0..self.listed).map(|k| format!("p{k}={},", self.addresses[k][0]));
-        let builder = Server::named("orders", format!("p{k}"))
-            .peers(String::from_iter(list))
-            .clients(&self.addresses[k][1])
-            .data(self.root.path().join(k.to_string()))
-            .protocol(self.protocol)
-            .replace_lost(self.replaces_lost);
-        self.log.of(builder, format!("p{k}"))
-    }
-
-    pub(crate) fn start(&mut self, k: usize) {
-        let start = self.builder(k).start(Counters::default());
-        self.starting
-            .insert(k, tokio::spawn(async { start.await.unwrap() }));
-    }
-
-    pub(crate) async fn started(&mut self, k: usize) -> &Server<Counters> {
-        if let Some(start) = self.starting.remove(&k) {
-            let started = tokio::time::timeout(PATIENCE, start).await;
-            let started = started.unwrap_or_else(|_| panic!("{}", self.log.text()));
-            self.running.insert(k, started.unwrap());
-        }
-        &self.running[&k]
-    }
-
-    pub(crate) async fn ready(&mut self, k: usize) -> &Server<Counters> {
-        let ready = self.started(k).await.ready(PATIENCE).await;
-        ready.unwrap_or_else(|error| panic!("{error}: {}", self.log.text()));
-        &self.running[&k]
-    }
-
-    pub(crate) async fn stop(&mut self, k: usize) {
-        self.started(k).await.shutdown().await.unwrap();
-        self.running.remove(&k);
-    }
-
-    pub(crate) async fn empty(&mut self, k: usize) {
-        self.stop(k).await;
-        std::fs::remove_dir_all(self.root.path().join(k.to_string())).unwrap();
-    }
-
-    /// Waits until pod `k` votes, and the cluster has `count` members.
-    pub(crate) async fn votes(&mut self, k: usize, count: usize) {
-        let node = self.ready(k).await.node().clone();
-        let votes = |now: &synod::core::Status| {
-            now.voters.contains(&now.node)
-                && (now.voters.len(), now.learners.len()) == (count, 0)
-                && now.committed == now.last
-        };
-        let voted = node.wait_for_status(votes, PATIENCE).await;
-        voted.unwrap_or_else(|error| panic!("{error}: {}", self.log.text()));
-    }
-}
-
-/// Runs a test on all protocols at the same time.
-pub(crate) async fn on_all<F: Future<Output = ()>>(test: impl Fn(Protocol) -> F) {
-    futures::future::join_all(PROTOCOLS.map(test)).await;
-}
+use crate::pods::{Log, Pods};
+use crate::support::{
+    PATIENCE, Site, all_ready, assert_says, fails_with, free_address, on_all, refuses, serve,
+};
 
 #[tokio::test]
 async fn pods_found_when_all_are_present_and_replace_lost_volumes() {
@@ -158,13 +15,8 @@ async fn pods_found_when_all_are_present_and_replace_lost_volumes() {
         let mut pods = Pods::new(protocol);
         pods.start(2);
         pods.start(1);
-        pods.log
-            .says(&[
-                "p1: is empty, and founds a cluster when",
-                "p0 at",
-                "does not answer",
-            ])
-            .await;
+        let waits = "p1: is empty, and founds a cluster when";
+        pods.say(&[waits, "p0 at", "does not answer"]).await;
         assert!(pods.starting.values().all(|start| !start.is_finished()));
         pods.start(0);
         for (count, k) in (1..).zip([1, 0]) {
@@ -183,12 +35,8 @@ async fn pods_found_when_all_are_present_and_replace_lost_volumes() {
                 new.client().query_at("a", ReadLevel::Stale).await,
                 Ok(count)
             );
-            pods.log
-                .says(&[
-                    "p2: knows these members",
-                    &format!("removed: p{k} (node {})", former.0),
-                ])
-                .await;
+            let removed = format!("removed: p{k} (node {})", former.0);
+            pods.say(&["p2: knows these members", &removed]).await;
         }
     })
     .await;
@@ -202,15 +50,14 @@ async fn two_empty_pods_wait_beside_the_third_and_found_when_it_is_empty_too() {
     pods.start(0);
     pods.start(1);
     for pod in ["p0:", "p1:"] {
-        pods.log
-            .says(&[pod, "is empty, and a member has its name"])
+        pods.say(&[pod, "is empty, and a member has its name"])
             .await;
     }
     pods.log.clear();
     pods.stop(2).await;
-    pods.log.says(&["p0:", "p2 at", "does not answer"]).await;
+    pods.say(&["p0:", "p2 at", "does not answer"]).await;
     assert!(pods.starting.values().all(|start| !start.is_finished()));
-    std::fs::remove_dir_all(pods.root.path().join("2")).unwrap();
+    std::fs::remove_dir_all(pods.data(2)).unwrap();
     pods.start(2);
     assert_eq!(pods.ready(0).await.client().submit("a".into()).await, Ok(1));
 }
@@ -218,12 +65,9 @@ async fn two_empty_pods_wait_beside_the_third_and_found_when_it_is_empty_too() {
 #[tokio::test]
 async fn a_lost_log_makes_a_new_node_even_if_the_other_files_remain() {
     let mut pods = Pods::with_data(Protocol::Raft).await;
-    let (former, data) = (
-        pods.ready(1).await.node().node(),
-        pods.root.path().join("1"),
-    );
+    let former = pods.ready(1).await.node().node();
     pods.stop(1).await;
-    for file in std::fs::read_dir(&data).unwrap().map(Result::unwrap) {
+    for file in std::fs::read_dir(pods.data(1)).unwrap().map(Result::unwrap) {
         if !["members", "cluster"].contains(&file.file_name().to_str().unwrap()) {
             std::fs::remove_file(file.path()).unwrap();
         }
@@ -244,8 +88,7 @@ async fn two_pods_that_have_moved_find_each_other_with_outdated_lists() {
         pods.addresses[k][0] = earlier;
     }
     let id = pods.ready(2).await.node().node();
-    pods.log
-        .says(&["p1: link", &format!("to {id} at"), "is up"])
+    pods.say(&["p1: link", &format!("to {id} at"), "is up"])
         .await;
     pods.stop(0).await;
     assert_eq!(pods.ready(1).await.client().submit("a".into()).await, Ok(2));
@@ -255,35 +98,18 @@ async fn two_pods_that_have_moved_find_each_other_with_outdated_lists() {
 async fn bad_names_and_the_directory_of_another_pod_are_refused() {
     let mut pods = Pods::with_data(Protocol::Raft).await;
     pods.stop(0).await;
-    for (builder, text) in [
-        (Server::named("orders", "7"), "name: \"7\" must have a name"),
-        (
-            Server::named("orders", "p0").peers("a:1"),
-            "must be NAME=HOST:PORT",
-        ),
-        (
-            Server::named("orders", "p0").peers("p0=a:1, P0=b:1"),
-            "names node p0 twice",
-        ),
-        (
-            Server::named("orders", "P0\n").peers("p1=a:1"),
-            "lacks this node; add p0=HOST:PORT",
-        ),
-        (
-            pods.builder(0).found(true),
-            "a named node decides by itself",
-        ),
-        (
-            Site::new(1).node(1).replace_lost(true),
-            "needs nodes with names",
-        ),
-        (
-            pods.builder(1).data(pods.root.path().join("0")),
-            "it belongs to the node p0, not p1",
-        ),
-    ] {
-        assert_says(builder.start(Counters::default()).await, text);
-    }
+    let named = |name, peers| Server::named("orders", name).peers(peers);
+    refuses(named("7", ""), "name: \"7\" must have a name").await;
+    refuses(named("p0", "a:1"), "must be NAME=HOST:PORT").await;
+    refuses(named("p0", "p0=a:1, P0=b:1"), "names node p0 twice").await;
+    refuses(named("P0\n", "p1=a:1"), "lacks this node; add p0=HOST:PORT").await;
+
+    let founder = pods.builder(0).found(true);
+    refuses(founder, "a named node decides by itself").await;
+    let numbered = Site::new(1).node(1).replace_lost(true);
+    refuses(numbered, "needs nodes with names").await;
+    let misplaced = pods.builder(1).data(pods.data(0));
+    refuses(misplaced, "it belongs to the node p0, not p1").await;
 }
 
 #[tokio::test]
@@ -297,11 +123,7 @@ async fn a_numbered_cluster_takes_names_at_a_restart() {
     for (k, server) in servers.iter().enumerate() {
         server.ready(PATIENCE).await.unwrap();
         server.shutdown().await.unwrap();
-        std::fs::rename(
-            site.data(k as u64 + 1),
-            pods.root.path().join(k.to_string()),
-        )
-        .unwrap();
+        std::fs::rename(site.data(k as u64 + 1), pods.data(k)).unwrap();
         pods.start(k);
         assert_eq!(pods.ready(k).await.node().node(), server.node().node());
     }
@@ -322,12 +144,9 @@ async fn two_emptied_numbered_nodes_found_nothing_beside_the_third() {
         let count = servers[0].client().submit("a".into()).await;
         assert_eq!(count, Ok(1), "{}", log.text());
         // Node 3 notices a lost disk only if it has met the node. A leader has met its followers.
-        let admin = synod::ClientBuilder::new("orders", &site.servers).build_admin();
-        let admin = admin.unwrap().with_timeout(PATIENCE);
+        let admin = site.admin().with_timeout(PATIENCE);
         admin.transfer(3).await.unwrap();
-        for server in &servers {
-            server.ready(PATIENCE).await.unwrap();
-        }
+        all_ready(&servers).await;
         let mut emptied = Vec::new();
         for (id, server) in (1..).zip(&servers[..2]) {
             server.shutdown().await.unwrap();
@@ -335,7 +154,7 @@ async fn two_emptied_numbered_nodes_found_nothing_beside_the_third() {
         }
         for id in 1..=2 {
             let builder = log.of(site.node(id).protocol(protocol).found(true), id);
-            emptied.push(builder.start(Counters::default()).await.unwrap());
+            emptied.push(serve(builder).await);
         }
         log.says(&["old: n2 came back with storage", "instead of"])
             .await;
@@ -354,22 +173,14 @@ async fn two_emptied_numbered_nodes_found_nothing_beside_the_third() {
 async fn one_call_recovers_from_the_survivor_of_two_lost_volumes() {
     on_all(|protocol| async move {
         let mut pods = Pods::with_data(protocol).await;
-        let admin = synod::ClientBuilder::new("orders", &pods.addresses[2][1])
-            .build_admin()
-            .unwrap();
+        let admin = pods.admin(2);
         let survivor = admin.find("p2").await.unwrap();
         assert_says(admin.recover(survivor).await, "recovery");
         for k in 0..2 {
             pods.empty(k).await;
         }
         (0..2).for_each(|k| pods.start(k));
-        let began = std::time::Instant::now();
-        while let Err(error) = admin.recover(survivor).await {
-            assert!(began.elapsed() < PATIENCE, "{error}");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        pods.started(2).await.stopped().await.unwrap();
-        pods.start(2);
+        pods.recover(2).await;
         pods.votes(0, 3).await;
         assert_eq!(pods.ready(1).await.client().submit("a".into()).await, Ok(2));
         pods.stop(2).await;
@@ -381,28 +192,15 @@ async fn one_call_recovers_from_the_survivor_of_two_lost_volumes() {
 
 #[tokio::test]
 async fn an_emptied_pod_is_a_learner_and_not_ready_until_one_call_replaces_its_former_self() {
-    let mut pods = Pods::new(Protocol::Raft);
-    pods.replaces_lost = false;
-    (0..3).for_each(|k| pods.start(k));
-    for k in 0..3 {
-        pods.ready(k).await;
-    }
+    let mut pods = Pods::without_replacement().await;
     pods.empty(1).await;
     pods.start(1);
     let client = pods.started(1).await.client().with_timeout(PATIENCE);
     assert_eq!(client.query_at("a", ReadLevel::Stale).await, Ok(0));
-    let began = std::time::Instant::now();
-    loop {
-        let ready = pods.started(1).await.ready(Duration::from_secs(1)).await;
-        let why = ready.unwrap_err().to_string();
-        if why.contains("has not replaced") {
-            break;
-        }
-        assert!(began.elapsed() < PATIENCE, "{why}");
-    }
-    let admin = synod::ClientBuilder::new("orders", &pods.addresses[0][1])
-        .build_admin()
-        .unwrap();
+    let server = pods.started(1).await;
+    let ready = async || server.ready(Duration::from_secs(1)).await;
+    fails_with(ready, "has not replaced").await;
+    let admin = pods.admin(0);
     admin.add_named("p1").await.unwrap();
     pods.votes(1, 3).await;
 }
@@ -412,9 +210,7 @@ async fn three_emptied_pods_found_nothing_while_a_pod_beyond_their_list_has_data
     let mut pods = Pods::with_data(Protocol::Raft).await;
     pods.listed = 4;
     pods.start(3);
-    let admin = synod::ClientBuilder::new("orders", &pods.addresses[0][1])
-        .build_admin()
-        .unwrap();
+    let admin = pods.admin(0);
     admin.add_named("p3").await.unwrap();
     pods.votes(3, 4).await;
     for k in 0..3 {
@@ -424,7 +220,7 @@ async fn three_emptied_pods_found_nothing_while_a_pod_beyond_their_list_has_data
     pods.log.clear();
     (0..3).for_each(|k| pods.start(k));
     for pod in ["p0:", "p1:", "p2:"] {
-        pods.log.says(&[pod, "a member has its name"]).await;
+        pods.say(&[pod, "a member has its name"]).await;
     }
     assert!(pods.starting.values().all(|start| !start.is_finished()));
 }
@@ -437,37 +233,22 @@ async fn a_node_forgets_the_members_to_which_a_wrong_list_has_led_it() {
         other.client().submit("a".into()).await.unwrap();
     }
     let node = |first: &Site| {
-        let [one, two] =
-            [(first, 1), (&right, 2)].map(|(site, id)| &site.peers[&synod::NodeId(id)]);
-        log.of(
-            right.node(2).join(true).peers(format!("1={one}, 2={two}")),
-            2,
-        )
+        let list = format!("1={}, 2={}", first.address(1), right.address(2));
+        log.of(right.node(2).join(true).peers(list), 2)
     };
-    let misled = node(&wrong).start(Counters::default()).await.unwrap();
+    let misled = serve(node(&wrong)).await;
     log.says(&["2: is not a member"]).await;
     misled.shutdown().await.unwrap();
-    let first = right
-        .node(1)
-        .found(true)
-        .peers(format!("1={}", right.peers[&synod::NodeId(1)]));
-    let _first = first.start(Counters::default()).await.unwrap();
-    let second = node(&right).start(Counters::default()).await.unwrap();
-    let admin = synod::ClientBuilder::new("orders", &right.servers)
-        .build_admin()
-        .unwrap();
-    admin
-        .add_voter(2, &right.peers[&synod::NodeId(2)])
-        .await
-        .unwrap();
+    let _first = right.start(Protocol::Raft, 1).await;
+    let second = serve(node(&right)).await;
+    let admin = right.admin();
+    admin.add_voter(2, right.address(2)).await.unwrap();
     second.ready(PATIENCE).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_learner_that_has_not_replaced_its_former_self_can_be_the_survivor() {
-    let mut pods = Pods::new(Protocol::Raft);
-    pods.replaces_lost = false;
-    (0..3).for_each(|k| pods.start(k));
+    let mut pods = Pods::without_replacement().await;
     assert_eq!(pods.ready(0).await.client().submit("a".into()).await, Ok(1));
     pods.ready(1).await;
     pods.ready(2).await;
@@ -479,19 +260,7 @@ async fn a_learner_that_has_not_replaced_its_former_self_can_be_the_survivor() {
         pods.empty(k).await;
     }
     (1..3).for_each(|k| pods.start(k));
-    let admin = synod::ClientBuilder::new("orders", &pods.addresses[0][1])
-        .build_admin()
-        .unwrap();
-    let (survivor, began) = (
-        pods.started(0).await.node().node().0,
-        std::time::Instant::now(),
-    );
-    while let Err(error) = admin.recover(survivor).await {
-        assert!(began.elapsed() < PATIENCE, "{error}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    pods.started(0).await.stopped().await.unwrap();
-    pods.start(0);
+    pods.recover(0).await;
     pods.votes(2, 3).await;
     assert_eq!(pods.ready(2).await.client().query("a").await, Ok(1));
 }
@@ -500,15 +269,9 @@ async fn a_learner_that_has_not_replaced_its_former_self_can_be_the_survivor() {
 async fn a_witness_is_no_survivor() {
     let mut pods = Pods::new(Protocol::Raft);
     (0..2).for_each(|k| pods.start(k));
-    let witness = pods
-        .builder(2)
-        .raft(|raft| raft.witness(true))
-        .start(Counters::default());
-    let witness = witness.await.unwrap();
+    let witness = serve(pods.builder(2).raft(|raft| raft.witness(true))).await;
     witness.ready(PATIENCE).await.unwrap();
-    let admin = synod::ClientBuilder::new("orders", &pods.addresses[2][1])
-        .build_admin()
-        .unwrap();
+    let admin = pods.admin(2);
     assert_says(
         admin.recover(witness.node().node().0).await,
         "a witness cannot",

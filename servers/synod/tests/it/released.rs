@@ -11,8 +11,7 @@ use synod::lock::{LockService, Token};
 use synod::{NodeId, Protocol, ReadLevel, RestoreOptions};
 use synod_testkit::recording::unpack;
 
-use crate::admin::{PROTOCOLS, admin, assert_members};
-use crate::support::{Counters, PATIENCE, Site, assert_says};
+use crate::support::{Counters, PATIENCE, PROTOCOLS, Site, assert_members, assert_says};
 
 const LOGS: &str = include_str!("../released/4cfb0ae/logs.txt");
 const SERVICES: &str = include_str!("../released/4cfb0ae/services.txt");
@@ -45,7 +44,7 @@ async fn count_on(site: &Site, protocol: Protocol) {
             assert_eq!(replica.query_at("early", level).await, Ok(3));
             assert_eq!(replica.query_at("late", level).await, Ok(late));
         }
-        assert_members(&admin(site), &[1, 2, 3], &[]).await;
+        assert_members(&site.admin(), &[1, 2, 3], &[]).await;
         let stops = servers.iter().map(|server| server.shutdown());
         try_join_all(stops).await.unwrap();
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod::{Addresses, Protocol, Server};
 
-use crate::support::{Counters, Site, assert_says};
+use crate::support::{Site, assert_says, refuses, serve};
 
 #[tokio::test]
 async fn a_bad_setting_is_named_and_creates_nothing() {
@@ -25,7 +25,7 @@ async fn a_bad_setting_is_named_and_creates_nothing() {
         ),
         (site.node(1), "has no data"),
     ] {
-        assert_says(builder.start(Counters::default()).await, text);
+        refuses(builder, text).await;
         assert!(!site.data(1).exists());
     }
 }
@@ -35,15 +35,9 @@ async fn a_wrong_directory_is_refused_and_stays_intact() {
     let site = Site::new(1);
     let server = site.found(|builder| builder).await.remove(0);
     server.client().submit("a".into()).await.unwrap();
-    assert_says(site.node(1).start(Counters::default()).await, "in use");
-    assert_says(
-        site.node(1)
-            .data(site.data(2))
-            .found(true)
-            .start(Counters::default())
-            .await,
-        "cannot listen at 127.0.0.1",
-    );
+    refuses(site.node(1), "in use").await;
+    let elsewhere = || site.node(1).data(site.data(2));
+    refuses(elsewhere().found(true), "cannot listen at 127.0.0.1").await;
     server.shutdown().await.unwrap();
     for (builder, text) in [
         (
@@ -53,61 +47,26 @@ async fn a_wrong_directory_is_refused_and_stays_intact() {
         (Server::builder("orders", 2).peers("2=127.0.0.1:1"), "n1"),
         (site.node(1).protocol(Protocol::Zab), "written by raft"),
     ] {
-        assert_says(
-            builder
-                .data(site.data(1))
-                .found(true)
-                .start(Counters::default())
-                .await,
-            text,
-        );
+        refuses(builder.data(site.data(1)).found(true), text).await;
     }
     // The failed start has left an empty log there.
-    assert_says(
-        site.node(1)
-            .data(site.data(2))
-            .start(Counters::default())
-            .await,
-        "has no data",
-    );
-    let moved = site
-        .node(1)
-        .peers(Site::new(1).peers)
-        .start(Counters::default())
-        .await
-        .unwrap();
+    refuses(elsewhere(), "has no data").await;
+    let moved = serve(site.node(1).peers(Site::new(1).peers)).await;
     assert_eq!(moved.client().query("a").await, Ok(1));
 }
 
 #[tokio::test]
 async fn missing_peers_are_named_with_their_addresses() {
     let (site, short) = (Site::new(2), Duration::from_millis(50));
-    let at = |id| format!("node {id} at {}", site.peers[&synod::NodeId(id)]);
-    assert_says(
-        site.node(2)
-            .found(true)
-            .founder_timeout(short)
-            .start(Counters::default())
-            .await,
-        &at(1),
-    );
-    let first = site
-        .node(1)
-        .found(true)
-        .start(Counters::default())
-        .await
-        .unwrap();
+    let at = |id| format!("node {id} at {}", site.address(id));
+    refuses(site.node(2).found(true).founder_timeout(short), &at(1)).await;
+    let first = serve(site.node(1).found(true)).await;
     assert_says(first.ready(short).await, &at(2));
     assert_says(
         first.client().with_timeout(short).submit("a".into()).await,
         &at(2),
     );
-    let second = site
-        .node(2)
-        .found(true)
-        .start(Counters::default())
-        .await
-        .unwrap();
+    let second = serve(site.node(2).found(true)).await;
     assert_eq!(second.client().submit("a".into()).await, Ok(1));
 }
 

@@ -6,7 +6,7 @@ use synod::node::clock::TokioClock;
 use synod::store::{self, Records, Store as _, StoreError};
 use synod::{Client, Protocol, Server};
 
-use crate::support::{PATIENCE, Site, assert_says};
+use crate::support::{PATIENCE, Site, assert_says, stop_all};
 
 async fn start(site: &Site, protocol: Protocol, is_first_start: bool) -> Vec<Server<Records>> {
     let node = |id| site.node(id).protocol(protocol).found(is_first_start);
@@ -55,9 +55,7 @@ async fn each_version_has_one_writer_through_a_failover_and_a_restart() {
     let (early, (one, other)) = join(stop_the_leader, join(count_to(100), count_to(100))).await;
     assert_eq!(early + one + other, 100);
 
-    try_join_all(servers.iter().map(Server::shutdown))
-        .await
-        .unwrap();
+    stop_all(&servers).await;
     let hasty = store.with_timeout(PATIENCE / 300);
     assert!(matches!(
         hasty.read("n").await,

@@ -1,16 +1,25 @@
 //! A state, and the directories and ports of a cluster.
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
+use std::fmt::Display;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use serde::{Deserialize, Serialize};
-use synod::{Client, Replicated, Server, ServerBuilder};
+use synod::Protocol::{FastPaxos, MultiPaxos, Raft, Zab};
+use synod::core::replicated_log::LogLimits;
+use synod::{
+    Admin, Api, Client, ClientBuilder, NodeId, Protocol, Replicated, Server, ServerBuilder,
+};
+use synod_testkit::certificates::{Holder, params};
+pub(crate) use synod_testkit::net::free_address;
+use synod_testkit::wait::eventually;
 use tempfile::TempDir;
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+
+pub(crate) const PROTOCOLS: [Protocol; 4] = [Raft, MultiPaxos, FastPaxos, Zab];
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Counters(BTreeMap<String, u64>);
@@ -22,28 +31,13 @@ impl Replicated for Counters {
     type Answer = u64;
 
     fn apply(&mut self, name: String) -> u64 {
-        *self
-            .0
-            .entry(name)
-            .and_modify(|count| *count += 1)
-            .or_insert(1)
+        let count = self.0.entry(name).or_default();
+        *count += 1;
+        *count
     }
 
     fn query(&self, name: &String) -> u64 {
         self.0.get(name).copied().unwrap_or(0)
-    }
-}
-
-/// Returns a free address. Its port is below those of outgoing connections, so it stays free while a server restarts.
-pub(crate) fn free_address() -> String {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    loop {
-        let port = 20_000
-            + (std::process::id() % 40 * 300 + NEXT.fetch_add(1, Ordering::Relaxed)) % 12_000;
-        let address = format!("127.0.0.1:{port}");
-        if TcpListener::bind(&address).is_ok() {
-            return address;
-        }
     }
 }
 
@@ -71,10 +65,32 @@ impl Site {
         self.root.path().join(id.to_string())
     }
 
+    /// Returns the address of a node for its peers.
+    pub(crate) fn address(&self, id: u64) -> &str {
+        &self.peers[&NodeId(id)]
+    }
+
+    /// Returns the address of a node for clients.
+    pub(crate) fn server(&self, id: u64) -> &str {
+        &self.servers[&NodeId(id)]
+    }
+
+    /// Writes a new authority, and returns the files for the names that begin with `labels`.
+    pub(crate) fn certificates<const N: usize>(&self, labels: [&str; N]) -> [[PathBuf; 3]; N] {
+        let authority = Holder::authority("authority");
+        labels.map(|label| {
+            let mut params = params("holder", &[&format!("{label}.orders.synod")]);
+            if label.starts_with("client-") {
+                params.extended_key_usages = vec![rcgen::ExtendedKeyUsagePurpose::ClientAuth];
+            }
+            authority.write(&self.root.path().join(label), params)
+        })
+    }
+
     pub(crate) fn node(&self, id: u64) -> ServerBuilder {
         Server::builder("orders", id)
             .peers(&self.peers)
-            .clients(&self.servers[&synod::NodeId(id)])
+            .clients(self.server(id))
             .data(self.data(id))
     }
 
@@ -82,11 +98,27 @@ impl Site {
         &self,
         configure: impl Fn(ServerBuilder) -> ServerBuilder,
     ) -> Vec<Server<Counters>> {
-        let start =
-            |id: &synod::NodeId| configure(self.node(id.0).found(true)).start(Counters::default());
-        futures::future::try_join_all(self.peers.keys().map(start))
-            .await
-            .unwrap()
+        let start = |id: &NodeId| serve(configure(self.node(id.0).found(true)));
+        join_all(self.peers.keys().map(start)).await
+    }
+
+    /// Starts a node whose peers lack all higher ids. Node 1 founds the cluster alone.
+    pub(crate) async fn start(&self, protocol: Protocol, id: u64) -> Server<Counters> {
+        let peers = (1..=id).map(|peer| format!("{peer}={},", self.address(peer)));
+        let node = self.node(id).peers(String::from_iter(peers));
+        serve(node.protocol(protocol).found(id == 1).join(id > 1)).await
+    }
+
+    /// Waits until a node has learnt the address for clients of each member.
+    pub(crate) async fn knows_client_addresses(&self, id: u64) {
+        let admin = ClientBuilder::new("orders", self.server(id)).build_admin();
+        let entries = async || admin.as_ref().unwrap().roster().await.unwrap().entries;
+        eventually(async || entries().await.iter().all(|it| it.client_address.is_some())).await;
+    }
+
+    pub(crate) fn admin(&self) -> Admin {
+        let builder = ClientBuilder::new("orders", &self.servers);
+        builder.build_admin().unwrap()
     }
 
     pub(crate) async fn client<S: Replicated>(&self) -> Client<S> {
@@ -94,6 +126,80 @@ impl Site {
             .await
             .unwrap()
             .with_timeout(PATIENCE)
+    }
+}
+
+/// Runs a test at the same time on each protocol that has a machine of its own.
+pub(crate) async fn on_all<F: Future<Output = ()>>(test: impl Fn(Protocol) -> F) {
+    join_all([Raft, MultiPaxos, Zab].map(test)).await;
+}
+
+pub(crate) async fn soon<T>(future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(PATIENCE, future).await.unwrap()
+}
+
+pub(crate) fn with_tls(
+    node: ServerBuilder,
+    [certificate, key, ca]: &[PathBuf; 3],
+) -> ServerBuilder {
+    node.tls(certificate, key, ca)
+}
+
+/// Lets a snapshot remove all entries, so that a node which lags needs that snapshot.
+pub(crate) fn compacting(node: ServerBuilder) -> ServerBuilder {
+    let limits = LogLimits {
+        retained_entries: 0,
+        ..LogLimits::default()
+    };
+    node.raft(|raft| raft.limits(limits))
+}
+
+pub(crate) async fn serve(node: ServerBuilder) -> Server<Counters> {
+    node.start(Counters::default()).await.unwrap()
+}
+
+/// Asserts that a start fails with this text.
+pub(crate) async fn refuses(node: ServerBuilder, text: &str) {
+    assert_says(node.start(Counters::default()).await, text);
+}
+
+pub(crate) fn patient<S: Api>(server: &Server<S>) -> Client<S> {
+    server.client().with_timeout(PATIENCE)
+}
+
+pub(crate) async fn all_ready<S>(servers: &[Server<S>]) {
+    for server in servers {
+        server.ready(PATIENCE).await.unwrap();
+    }
+}
+
+pub(crate) async fn stop_all<S>(servers: &[Server<S>]) {
+    for server in servers {
+        server.shutdown().await.unwrap();
+    }
+}
+
+pub(crate) async fn assert_members(admin: &Admin, voters: &[u64], learners: &[u64]) {
+    let status = admin.leader().await.unwrap();
+    let ids = |nodes: Vec<NodeId>| Vec::from_iter(nodes.iter().map(|node| node.0));
+    assert_eq!(
+        [status.voters, status.learners].map(ids),
+        [voters, learners]
+    );
+}
+
+/// Repeats a call until it fails with this text. It may fail otherwise during an election, but
+/// never succeed.
+pub(crate) async fn fails_with<T, E: Display>(call: impl AsyncFn() -> Result<T, E>, text: &str) {
+    let began = Instant::now();
+    loop {
+        let Err(error) = call().await else {
+            panic!("success instead of {text:?}");
+        };
+        if error.to_string().contains(text) {
+            return;
+        }
+        assert!(began.elapsed() < PATIENCE, "{error} lacks {text:?}");
     }
 }
 
@@ -108,7 +214,7 @@ pub(crate) async fn outlast_the_follower(nodes: [&synod::node::Handle; 2]) {
 
 /// Asserts that `result` is an error with this text in it.
 #[track_caller]
-pub(crate) fn assert_says<T>(result: Result<T, impl std::fmt::Display>, text: &str) {
+pub(crate) fn assert_says<T>(result: Result<T, impl Display>, text: &str) {
     let said = result.map_or_else(|error| error.to_string(), |_| "no error".into());
     assert!(said.contains(text), "{said:?} lacks {text:?}");
 }

@@ -1,72 +1,29 @@
 //! Mutual TLS from three files, and the rights of clients.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::channel::mpsc::{UnboundedReceiver, unbounded};
-use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa,
-    KeyPair,
-};
 use synod::node::stream::{InsecurePlaintext, Security as _, TokioTcp};
 use synod::node::tls::{NodeNames, Tls, TlsMaterial};
 use synod::test::MemoryCluster;
 use synod::{ClientBuilder, Event, NodeId, RequestError, ServerBuilder};
 use tokio::time::timeout;
 
-use crate::support::{Counters, PATIENCE, Site, assert_says};
+use crate::support::{Counters, PATIENCE, Site, assert_says, serve, soon, with_tls};
 
-/// Writes a new authority, and returns the files of a client and of nodes 1 and 2.
-fn issue(directory: &Path) -> [[PathBuf; 3]; 3] {
-    issue_for(directory, ["n0", "n1", "n2"])
-}
-
-/// Writes a new authority, and returns the files for the names that begin with `labels`.
-fn issue_for<const N: usize>(directory: &Path, labels: [&str; N]) -> [[PathBuf; 3]; N] {
-    let mut params = CertificateParams::default();
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params
-        .distinguished_name
-        .push(DnType::CommonName, "authority");
-    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-    labels.map(|label| {
-        let key = KeyPair::generate().unwrap();
-        let mut params = CertificateParams::new([format!("{label}.orders.synod")]).unwrap();
-        if label.starts_with("client-") {
-            params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-        }
-        let certificate = params.signed_by(&key, &authority).unwrap();
-        [
-            ("crt", certificate.pem()),
-            ("key", key.serialize_pem()),
-            ("ca", authority.pem()),
-        ]
-        .map(|(kind, pem)| {
-            let path = directory.join(format!("{label}.{kind}"));
-            fs::write(&path, pem).unwrap();
-            path
-        })
-    })
-}
+/// The labels of a client, and of nodes 1 and 2.
+const LABELS: [&str; 3] = ["n0", "n1", "n2"];
 
 #[tokio::test]
 async fn only_holders_of_current_certificates_connect() {
     let site = Site::new(2);
-    let files = issue(site.root.path());
-    let start = |id, [certificate, key, authority]: &[PathBuf; 3]| {
-        site.node(id)
-            .found(true)
-            .tls(certificate, key, authority)
-            .start(Counters::default())
-    };
+    let files = site.certificates(LABELS);
+    let start = |id, files| with_tls(site.node(id).found(true), files).start(Counters::default());
     let plain = || ClientBuilder::new("orders", &site.servers);
-    let connect = || {
-        plain()
-            .tls(&files[0][0], &files[0][1], &files[0][2])
-            .connect::<Counters>()
-    };
+    let connect = || client(&site, &files[0]).connect::<Counters>();
     assert_says(start(1, &files[0]).await, "n1.orders.synod");
     let servers = [
         start(1, &files[1]).await.unwrap(),
@@ -75,7 +32,7 @@ async fn only_holders_of_current_certificates_connect() {
     assert_eq!(connect().await.unwrap().submit("a".into()).await, Ok(1));
     assert_says(plain().connect::<Counters>().await, "TLS");
 
-    issue(site.root.path());
+    site.certificates(LABELS);
     assert_says(connect().await, "certificate");
     servers
         .iter()
@@ -98,25 +55,16 @@ fn an_admin_runs_without_tokio() {
 /// Replaces node 1 by node 2, and saves a backup.
 async fn administer() {
     let site = Site::new(2);
-    let files = issue(site.root.path());
-    let node = |id: u8| {
-        let [certificate, key, authority] = &files[usize::from(id)];
-        site.node(id.into()).tls(certificate, key, authority)
-    };
-    let address = |id| &site.peers[&NodeId(id)];
-    let first = node(1).peers(format!("1={}", address(1))).found(true);
-    let first = first.start(Counters::default()).await.unwrap();
-    let second = node(2).join(true).start(Counters::default()).await.unwrap();
+    let files = site.certificates(LABELS);
+    let node = |id: u8| with_tls(site.node(id.into()), &files[usize::from(id)]);
+    let first = node(1).peers(format!("1={}", site.address(1))).found(true);
+    let first = serve(first).await;
+    let second = serve(node(2).join(true)).await;
     first.client().submit("a".into()).await.unwrap();
 
-    let plain = || ClientBuilder::new("orders", &site.servers);
-    assert_says(plain().build_admin().unwrap().status(1).await, "TLS");
-    let [certificate, key, authority] = &files[0];
-    let admin = plain()
-        .tls(certificate, key, authority)
-        .build_admin()
-        .unwrap();
-    admin.replace(1, 2, address(2)).await.unwrap();
+    assert_says(site.admin().status(1).await, "TLS");
+    let admin = client(&site, &files[0]).build_admin().unwrap();
+    admin.replace(1, 2, site.address(2)).await.unwrap();
     first.shutdown().await.unwrap();
     assert_eq!(admin.leader().await.unwrap().voters, [NodeId(2)]);
     admin.backup(site.root.path().join("backup")).await.unwrap();
@@ -132,13 +80,8 @@ fn layer(node: u64, [certificate, key, authority]: &[PathBuf; 3]) -> Tls {
     let material = TlsMaterial::from_files(certificate, key, authority).unwrap();
     // The id of a cluster is not a part of these names.
     let cluster = synod::core::ClusterId(0);
-    Tls::with_names(
-        NodeId(node),
-        cluster,
-        NodeNames::of_cluster("orders"),
-        material,
-    )
-    .unwrap()
+    let names = NodeNames::of_cluster("orders");
+    Tls::with_names(NodeId(node), cluster, names, material).unwrap()
 }
 
 fn observed(server: ServerBuilder) -> (ServerBuilder, UnboundedReceiver<Event>) {
@@ -159,7 +102,7 @@ async fn a_client_has_only_the_rights_that_it_is_given() {
         ("client-operator", "admin"),
         ("client-unlisted", ""),
     ];
-    let files = issue_for(site.root.path(), holders.map(|(label, _)| label));
+    let files = site.certificates(holders.map(|(label, _)| label));
     let list = "n0=read, web = read + write, feed=write, ops=read+admin, operator=admin";
     let [certificate, key, authority] = &files[0];
     let servers = site.found(|node| node.tls(certificate, key, authority).rights(list));
@@ -215,7 +158,7 @@ async fn a_client_has_only_the_rights_that_it_is_given() {
 #[tokio::test]
 async fn rights_need_a_valid_list_and_tls_for_clients() {
     let site = Site::new(1);
-    let [node, web, other] = issue_for(site.root.path(), ["n1", "client-web", "web"]);
+    let [node, web, other] = site.certificates(["n1", "client-web", "web"]);
     let tls = layer(1, &node);
     let start =
         |server: ServerBuilder, list| server.found(true).rights(list).start(Counters::default());
@@ -247,7 +190,7 @@ async fn rights_need_a_valid_list_and_tls_for_clients() {
 #[tokio::test]
 async fn a_server_with_a_port_for_clients_and_no_rights_warns_once() {
     let site = Site::new(1);
-    let [[certificate, key, authority]] = &issue_for(site.root.path(), ["n1"]);
+    let [[certificate, key, authority]] = &site.certificates(["n1"]);
     let secure = || site.node(1).tls(certificate, key, authority);
     let closed = synod::Server::builder("orders", 1).peers(&site.peers);
     for (server, expected) in [
@@ -257,7 +200,7 @@ async fn a_server_with_a_port_for_clients_and_no_rights_warns_once() {
         (closed.data(site.data(1)), 0),
     ] {
         let (server, mut events) = observed(server.found(true));
-        let server = server.start(Counters::default()).await.unwrap();
+        let server = serve(server).await;
         server.shutdown().await.unwrap();
         events.close();
         let is_warning = |event: &Event| matches!(event, Event::Warning(text) if text.starts_with("every client is an administrator"));
@@ -270,23 +213,23 @@ async fn a_server_with_a_port_for_clients_and_no_rights_warns_once() {
 async fn the_port_for_peers_refuses_the_certificate_of_a_client() {
     let site = Site::new(1);
     let [[certificate, key, authority], clients @ ..] =
-        &issue_for(site.root.path(), ["n1", "n0", "client-web"]);
+        &site.certificates(["n1", "n0", "client-web"]);
     let (server, events) = observed(site.node(1).tls(certificate, key, authority));
-    let _server = server.found(true).start(Counters::default()).await.unwrap();
+    let _server = serve(server.found(true)).await;
     let mut lines = events.map(|event| event.to_string());
     for (name, files) in ["n0", "web"].into_iter().zip(clients) {
-        let stream = TokioTcp::dial(&site.peers[&NodeId(1)]).await.unwrap();
+        let stream = TokioTcp::dial(site.address(1)).await.unwrap();
         let _secured = layer(0, files).connect(NodeId(1), stream).await.unwrap();
         let expected = format!("the certificate of the client {name:?}, not that of a node");
         let is_reported = async { while !lines.next().await.unwrap().contains(&expected) {} };
-        timeout(PATIENCE, is_reported).await.unwrap();
+        soon(is_reported).await;
     }
 }
 
 #[tokio::test]
 async fn tls_and_announced_addresses_work_on_another_network() {
     let site = Site::new(2);
-    let files = issue(site.root.path());
+    let files = site.certificates(LABELS);
     let memory = MemoryCluster::new(2);
     let start = |id: u64, [certificate, key, authority]: &[PathBuf; 3]| {
         site.node(id)
@@ -299,13 +242,13 @@ async fn tls_and_announced_addresses_work_on_another_network() {
             .start(Counters::default())
     };
     let both = futures::future::try_join(start(1, &files[1]), start(2, &files[2]));
-    let _servers = timeout(PATIENCE, both).await.unwrap().unwrap();
+    let _servers = soon(both).await.unwrap();
     let plain = ClientBuilder::new("orders", memory.address(11)).network(memory.network(20));
     let secure = plain.clone().tls(&files[0][0], &files[0][1], &files[0][2]);
     let admin = secure.clone().build_admin().unwrap();
     let client = secure.connect::<Counters>().await.unwrap();
     assert_eq!(client.submit("a".into()).await.unwrap(), 1);
     let discovered = async { while admin.statuses().await.values().flatten().count() < 2 {} };
-    timeout(PATIENCE, discovered).await.unwrap();
+    soon(discovered).await;
     assert_says(plain.connect::<Counters>().await, "TLS");
 }

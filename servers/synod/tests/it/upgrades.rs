@@ -3,9 +3,10 @@
 use serde::{Deserialize, Serialize};
 use synod::test::MemoryCluster;
 use synod::{Context, Replicated, RequestError, Server};
+use synod_testkit::wait::eventually;
 
-use crate::named::{Log, on_all};
-use crate::support::{PATIENCE, Site, assert_says};
+use crate::pods::Log;
+use crate::support::{PATIENCE, Site, assert_says, on_all};
 
 mod first {
     use super::*;
@@ -145,6 +146,9 @@ impl Replicated for Cents {
     }
 }
 
+/// A payment in the first release.
+const PAY_100: first::Command = first::Command::Pay(100);
+
 fn refusal<T: std::fmt::Debug>(result: Result<T, RequestError>) -> String {
     match result {
         Err(RequestError::Refused(why)) => why,
@@ -159,8 +163,7 @@ async fn the_version_rises_with_the_last_member_and_old_commands_keep_their_effe
         let node = |id| log.of(cluster.node(id).protocol(protocol), id);
         let old = cluster.start(|_, node| node.protocol(protocol).start(first::Till::default()));
         let old = old.await.unwrap();
-        let pay = first::Command::Pay(100);
-        assert_eq!(old[0].client().submit(pay).await, Ok(2));
+        assert_eq!(old[0].client().submit(PAY_100).await, Ok(2));
 
         let mut new: Vec<Server<Till>> = Vec::new();
         for (id, old) in (1..).zip(&old) {
@@ -209,11 +212,7 @@ async fn the_version_does_not_rise_for_a_member_that_may_have_been_downgraded() 
     let cluster = MemoryCluster::new(3);
     let old = cluster.start(|_, node| node.start(first::Till::default()));
     let old = old.await.unwrap();
-    old[0]
-        .client()
-        .submit(first::Command::Pay(100))
-        .await
-        .unwrap();
+    old[0].client().submit(PAY_100).await.unwrap();
     let upgrade = async |id: u64| {
         old[id as usize - 1].shutdown().await.unwrap();
         let new = cluster.node(id).start(Till::default()).await.unwrap();
@@ -227,7 +226,7 @@ async fn the_version_does_not_rise_for_a_member_that_may_have_been_downgraded() 
     let why = refusal(two.client().submit(Command::Clear).await);
     assert!(why.ends_with(": node 1"), "{why}");
     let one = cluster.node(1).start(first::Till::default()).await.unwrap();
-    assert_eq!(one.client().submit(first::Command::Pay(100)).await, Ok(4));
+    assert_eq!(one.client().submit(PAY_100).await, Ok(4));
 }
 
 #[tokio::test]
@@ -237,13 +236,9 @@ async fn a_new_variant_is_refused_without_a_version_while_a_member_lacks_it() {
     let old = futures::future::try_join_all([1, 2].map(start))
         .await
         .unwrap();
-    let knows_both = async {
-        let file = || std::fs::read(cluster.data(1).join("members")).unwrap_or_default();
-        while file().windows(3).filter(|name| name == b"Pay").count() < 2 {
-            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, knows_both).await.unwrap();
+    let file = || std::fs::read(cluster.data(1).join("members")).unwrap_or_default();
+    let knows_both = async || file().windows(3).filter(|name| name == b"Pay").count() >= 2;
+    eventually(knows_both).await;
     old[0].shutdown().await.unwrap();
     let one = cluster.node(1).start(Careless::default()).await.unwrap();
     let why = refusal(one.client().submit(Command::Clear).await);
@@ -271,12 +266,8 @@ async fn a_panic_names_its_entry_and_the_node_continues_without_that_command() {
     let parts = [&format!("entry {index}, command"), "Pay", "divide by zero"];
     assert!(parts.iter().all(|part| told.contains(part)), "{told}");
 
-    let builder = log.of(cluster.node(1), 1);
-    let server = builder
-        .skip_entry(index)
-        .start(Careless::default())
-        .await
-        .unwrap();
+    let builder = log.of(cluster.node(1), 1).skip_entry(index);
+    let server = builder.start(Careless::default()).await.unwrap();
     let is_covered = |status: &synod::core::Status| status.snapshot.0 >= index;
     server
         .node()
@@ -312,7 +303,7 @@ async fn the_earlier_release_continues_after_an_upgrade_that_panics() {
 
     let cluster = MemoryCluster::new(1);
     let old = cluster.node(1).start(first::Till::default()).await.unwrap();
-    old.client().submit(first::Command::Pay(100)).await.unwrap();
+    old.client().submit(PAY_100).await.unwrap();
     old.shutdown().await.unwrap();
     let new = cluster.node(1).start(Broken).await.unwrap();
     let told = new.stopped().await.unwrap_err().to_string();
@@ -320,14 +311,14 @@ async fn the_earlier_release_continues_after_an_upgrade_that_panics() {
     let index = index.unwrap().rsplit(' ').next().unwrap().parse().unwrap();
     let old = cluster.node(1).skip_entry(index);
     let old = old.start(first::Till::default()).await.unwrap();
-    assert_eq!(old.client().submit(first::Command::Pay(100)).await, Ok(4));
+    assert_eq!(old.client().submit(PAY_100).await, Ok(4));
 }
 
 #[tokio::test]
 async fn a_snapshot_of_an_earlier_type_is_migrated() {
     let cluster = MemoryCluster::new(1);
     let old = cluster.node(1).start(first::Till::default()).await.unwrap();
-    old.client().submit(first::Command::Pay(100)).await.unwrap();
+    old.client().submit(PAY_100).await.unwrap();
     old.node().snapshot().await.unwrap();
     old.client().submit(first::Command::Pay(50)).await.unwrap();
     old.shutdown().await.unwrap();

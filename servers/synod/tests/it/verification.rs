@@ -1,28 +1,27 @@
 //! The comparison of replicas, and the isolation and repair of one that differs.
 
-mod spread;
-
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-use std::io::Read;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures::StreamExt as _;
 use serde::{Deserialize, Serialize};
 use synod::bytes::Bytes;
-use synod::core::{Chunks, StateMachine, StateMachineError};
-use synod::durable::{Durable, Export, Result};
+use synod::core::{Chunks, StateMachine, StateMachineError, Status};
+use synod_testkit::wait::eventually;
+
 use synod::encoding::{self, EncodingError};
 use synod::node::ApplyOn;
 use synod::test::MemoryCluster;
 use synod::{
-    Admin, AdminError, Api, Context, Divergence, Event, LogIndex, NodeId, Protocol, ReadLevel,
-    Replicated, Server, ServerBuilder, Verification,
+    Admin, AdminError, Context, Divergence, Event, LogIndex, NodeId, ReadLevel, Replicated, Server,
+    ServerBuilder, Verification,
 };
 use tokio::time::{sleep, timeout};
 
-use crate::support::{PATIENCE, assert_says};
+use crate::fake::{self, Disk, Fake};
+use crate::support::{PATIENCE, PROTOCOLS, all_ready, assert_says, compacting};
 
 const OFTEN: Duration = Duration::from_millis(10);
 
@@ -79,7 +78,7 @@ impl<const VERSION: u32> Replicated for State<VERSION> {
         self.list.clone()
     }
 
-    fn digest(&self) -> std::result::Result<u64, EncodingError> {
+    fn digest(&self) -> Result<u64, EncodingError> {
         assert!(!self.has_no_digest, "planted");
         encoding::digest(self)
     }
@@ -115,7 +114,7 @@ impl Lab {
 
     async fn start(&self) -> Vec<Server<State>> {
         let start = |id, _| self.node(id).start(State::default());
-        all_ready(self.cluster.start(start).await.unwrap()).await
+        when_ready(self.cluster.start(start).await.unwrap()).await
     }
 
     async fn restart(&self, servers: &mut [Server<State>]) {
@@ -145,25 +144,14 @@ impl Lab {
     }
 
     async fn alarms(&self, count: usize) -> BTreeMap<u64, Verification> {
-        until(async || self.alarms.lock().unwrap().len() >= count).await;
+        eventually(async || self.alarms.lock().unwrap().len() >= count).await;
         self.alarms.lock().unwrap().drain(..).collect()
     }
 }
 
-async fn all_ready<S>(servers: Vec<Server<S>>) -> Vec<Server<S>> {
-    for server in &servers {
-        server.ready(PATIENCE).await.unwrap();
-    }
+async fn when_ready<S>(servers: Vec<Server<S>>) -> Vec<Server<S>> {
+    all_ready(&servers).await;
     servers
-}
-
-async fn until(mut holds: impl AsyncFnMut() -> bool) {
-    let poll = async {
-        while !holds().await {
-            sleep(OFTEN).await;
-        }
-    };
-    timeout(PATIENCE, poll).await.unwrap();
 }
 
 async fn is_isolated<S>(server: &Server<S>) -> bool {
@@ -180,7 +168,6 @@ async fn entries_while_idle<S>(server: &Server<S>) -> u64 {
 
 #[tokio::test]
 async fn each_protocol_passes_hash_maps_and_finds_their_iteration() {
-    use Protocol::{FastPaxos, MultiPaxos, Raft, Zab};
     let run = async |protocol| {
         let lab = Lab::new(move |it| it.protocol(protocol).on_divergence(Divergence::Repair));
         let servers = lab.start().await;
@@ -194,9 +181,9 @@ async fn each_protocol_passes_hash_maps_and_finds_their_iteration() {
         assert_eq!(found.agreed, Some(agreed.index));
         assert!(lab.alarms(3).await.values().eq([&found; 3]));
         // Without a majority, no node stops.
-        all_ready(servers).await;
+        when_ready(servers).await;
     };
-    futures::future::join_all([Raft, MultiPaxos, FastPaxos, Zab].map(run)).await;
+    futures::future::join_all(PROTOCOLS.map(run)).await;
 }
 
 #[tokio::test]
@@ -240,7 +227,7 @@ async fn a_node_without_a_comparable_digest_is_not_a_difference() {
         lab.node(3).start(broken),
     )
     .unwrap();
-    let servers = all_ready(vec![first, second, third]).await;
+    let servers = when_ready(vec![first, second, third]).await;
     let text = async || lab.admin.verify().await.unwrap().to_string();
     let says = |text: String, why| assert!(text.contains(why), "{text}");
     says(
@@ -265,11 +252,11 @@ impl StateMachine for Opaque {
         Bytes::new()
     }
 
-    fn snapshot(&self) -> std::result::Result<Chunks, StateMachineError> {
+    fn snapshot(&self) -> Result<Chunks, StateMachineError> {
         Ok(Bytes::new().into())
     }
 
-    fn restore(&mut self, _: Chunks) -> std::result::Result<(), StateMachineError> {
+    fn restore(&mut self, _: Chunks) -> Result<(), StateMachineError> {
         Ok(())
     }
 }
@@ -278,7 +265,7 @@ impl StateMachine for Opaque {
 async fn a_state_without_comparable_bytes_causes_no_entries_and_is_not_verified() {
     let lab = Lab::new(|it| it.verify_every(OFTEN));
     let start = lab.cluster.start(|id, _| lab.node(id).start_raw(Opaque));
-    let servers = all_ready(start.await.unwrap()).await;
+    let servers = when_ready(start.await.unwrap()).await;
     servers[0].raw_client().submit(Bytes::new()).await.unwrap();
     assert_eq!(entries_while_idle(&servers[0]).await, 0);
     let outcome = lab.admin.verify().await;
@@ -293,16 +280,16 @@ async fn an_isolated_node_only_votes_until_it_agrees_again() {
     lab.spoil(&mut servers).await;
     lab.admin.transfer(3).await.unwrap();
     lab.difference().await;
-    until(async || lab.admin.leader().await.unwrap().node != NodeId(3)).await;
+    eventually(async || lab.admin.leader().await.unwrap().node != NodeId(3)).await;
 
     // The isolation outlasts a restart, also for a query that waits for the replay.
     lab.restart(&mut servers).await;
     let early = servers[2].client().with_timeout(Duration::from_millis(500));
     assert!(early.query(&()).await.is_err());
-    until(async || is_isolated(&servers[2]).await).await;
+    eventually(async || is_isolated(&servers[2]).await).await;
     servers[2].node().snapshot().await.unwrap();
     lab.restart(&mut servers).await;
-    until(async || is_isolated(&servers[2]).await).await;
+    eventually(async || is_isolated(&servers[2]).await).await;
     let brief = Duration::from_millis(100);
     let local = servers[2].client().with_timeout(brief);
     assert_says(local.query(&()).await, "its state differs");
@@ -350,129 +337,72 @@ async fn a_repair_replaces_the_state_and_the_snapshot() {
     }
 }
 
-/// The content of a database.
-#[derive(Clone, Default)]
-struct Tables {
-    data: Vec<u8>,
-    records: BTreeMap<Vec<u8>, Vec<u8>>,
-}
-
-#[derive(Clone, Default)]
-struct Database {
-    committed: Arc<Mutex<Tables>>,
-    open: Option<Tables>,
-    /// The number of snapshots that fail after most of their data.
-    failures: Arc<AtomicU64>,
-    restores: Arc<AtomicU64>,
-}
-
-impl Database {
-    fn data(&self) -> Vec<u8> {
-        assert!(self.open.is_none());
-        self.committed.lock().unwrap().data.clone()
-    }
-}
-
-impl Api for Database {
-    type Command = usize;
-    type Response = ();
-    type Query = ();
-    type Answer = usize;
-}
-
-impl Durable for Database {
-    fn records(&self) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
-        Ok(Vec::from_iter(
-            self.committed.lock().unwrap().records.clone(),
-        ))
-    }
-
-    fn begin(&mut self) -> Result<()> {
-        let earlier = self.open.replace(self.committed.lock().unwrap().clone());
-        assert!(earlier.is_none());
-        Ok(())
-    }
-
-    fn apply(&mut self, len: usize, _: &mut Context<Self>) -> Result<()> {
-        self.open.as_mut().unwrap().data.append(&mut vec![0; len]);
-        Ok(())
-    }
-
-    fn commit(&mut self, records: &[(Vec<u8>, Option<Bytes>)]) -> Result<()> {
-        let mut tables = self.open.take().unwrap();
-        for (key, value) in records {
-            match value {
-                Some(value) => tables.records.insert(key.clone(), value.to_vec()),
-                None => tables.records.remove(key),
-            };
-        }
-        *self.committed.lock().unwrap() = tables;
-        Ok(())
-    }
-
-    fn query(&self, (): &()) -> Result<usize> {
-        Ok(self.data().len())
-    }
-
-    fn snapshot(&self) -> Result<Export> {
-        let one_less = |left: u64| left.checked_sub(1);
-        let fails = self.failures.fetch_update(SeqCst, SeqCst, one_less).is_ok();
-        let export = self.digest()?;
-        Ok(Box::new(move |out| {
-            export(out)?;
-            Ok((!fails).then_some(()).ok_or("planted")?)
-        }))
-    }
-
-    fn restore(&mut self, snapshot: &mut dyn Read) -> Result<()> {
-        self.restores.fetch_add(1, SeqCst);
-        let data = &mut self.open.as_mut().unwrap().data;
-        data.clear();
-        Ok(snapshot.read_to_end(data).map(drop)?)
-    }
-
-    fn digest(&self) -> Result<Export> {
-        let data = self.data();
-        Ok(Box::new(move |out| Ok(out.write_all(&data)?)))
-    }
-}
-
 #[tokio::test]
 async fn a_database_is_repaired_under_load_although_a_donor_fails_midway() {
     const LEN: usize = 1_500_000;
     let lab = Lab::new(|it| it.on_divergence(Divergence::Repair));
-    let failures = Arc::new(AtomicU64::new(1));
-    let databases = [failures.clone(), failures, Arc::default()].map(|failures| Database {
-        failures,
-        ..Database::default()
-    });
-    let start = |id, _| {
-        let database = databases[usize::try_from(id).unwrap() - 1].clone();
-        lab.node(id).start_durable(database)
-    };
-    let servers = all_ready(lab.cluster.start(start).await.unwrap()).await;
-    let client = lab.cluster.client().connect::<Database>().await.unwrap();
+    let disks = [(); 3].map(|()| Disk::default());
+    let start = |id| lab.node(id).start_durable(disks[id as usize - 1].open());
+    let servers = when_ready(lab.cluster.start(|id, _| start(id)).await.unwrap()).await;
+    let client = lab.cluster.client().connect::<Fake>().await.unwrap();
     let client = client.with_timeout(PATIENCE);
-    client.submit(LEN).await.unwrap();
+    let add = |len| client.submit(fake::Command::Add("x".repeat(len)));
+    add(LEN).await.unwrap();
     lab.admin.verify().await.unwrap();
-    let servers = all_ready(servers).await;
+    all_ready(&servers).await;
 
-    let damaged = &databases[2];
-    damaged.committed.lock().unwrap().data[0] = 1;
+    let [donors @ .., damaged] = &disks;
+    let fails_once = Arc::new(true.into());
+    for donor in donors {
+        donor.lock().export_fails_once = Arc::clone(&fails_once);
+    }
+    damaged.lock().committed.rows[0] = "damaged".into();
     assert_eq!(lab.difference().await.minority(), [NodeId(3)]);
-    let mut len = LEN;
-    until(async || {
-        client.submit(1).await.unwrap();
-        len += 1;
-        assert!(damaged.data().len() >= LEN, "a part was committed");
-        damaged.data()[0] == 0
+    eventually(async || {
+        add(1).await.unwrap();
+        let rows = &damaged.lock().committed.rows;
+        assert!(rows.concat().len() > LEN, "a part was committed");
+        rows[0] == "v1"
     })
     .await;
-    assert_eq!(damaged.restores.load(SeqCst), 2);
+    assert_eq!(damaged.count("restore"), 2);
     servers[2].ready(PATIENCE).await.unwrap();
-    assert_eq!(servers[2].client().query(&()).await.unwrap(), len);
+    let rows = servers[0].client().query(&()).await.unwrap();
+    assert!(servers[2].client().query(&()).await.unwrap() == rows);
 
     servers[2].shutdown().await.unwrap();
-    let again = lab.node(3).start_durable(damaged.clone()).await.unwrap();
-    assert_eq!(again.client().query(&()).await.unwrap(), len);
+    let again = start(3).await.unwrap();
+    assert!(again.client().query(&()).await.unwrap() == rows);
+}
+
+#[tokio::test]
+async fn the_receiver_of_a_faulty_snapshot_is_isolated_and_does_not_outvote_the_correct_node() {
+    let lab = Lab::new(|it| compacting(it).on_divergence(Divergence::Isolate));
+    let mut servers = lab.start().await;
+    lab.spoil(&mut servers).await;
+    let found = lab.difference().await;
+    eventually(async || is_isolated(&servers[2]).await).await;
+    let is_marked = |status: &Status| status.snapshot > found.index;
+    let faulty = servers[2].node().clone();
+    faulty.wait_for_status(is_marked, PATIENCE).await.unwrap();
+
+    servers[1].shutdown().await.unwrap();
+    let client = servers[0].client().with_timeout(PATIENCE);
+    client.submit(Command::AddOnce(8)).await.unwrap();
+    let applied = |status: &Status| status.applied >= client.token().0;
+    faulty.wait_for_status(applied, PATIENCE).await.unwrap();
+    faulty.snapshot().await.unwrap();
+    servers[0].shutdown().await.unwrap();
+    servers[1] = lab.node(2).start(State::default()).await.unwrap();
+    eventually(async || is_isolated(&servers[1]).await).await;
+
+    servers[0] = lab.node(1).start(State::default()).await.unwrap();
+    servers[0].ready(PATIENCE).await.unwrap();
+    let found = lab.difference().await;
+    assert!(found.majority.is_empty(), "{found}");
+    assert!(
+        found.to_string().contains("of the isolated node 3"),
+        "{found}"
+    );
+    assert_eq!(servers[0].client().query(&()).await.unwrap(), [7, 8]);
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use synod_core::NodeId;
 use synod_kv::{Addresses, Shared};
 use synod_node::stream::ANY_NODE;
+use synod_testkit::process::Outcome;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout};
@@ -51,24 +52,19 @@ struct Pod {
 
 impl StatefulSet {
     /// Applies the manifest of the manual. The pods start during the next wait.
-    pub(super) async fn new(settings: Settings, dir: &Path) -> Result<Self, String> {
-        let mut layout = Layout::loopback(dir, PODS)?;
-        layout.protocol = settings.protocol;
+    pub(super) async fn new(settings: Settings, dir: &Path) -> Self {
+        let layout = Layout::loopback(dir, PODS, settings.protocol);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let service = [(ANY_NODE, listener.local_addr().unwrap().to_string())];
+        let service = Arc::new([(ANY_NODE, listener.local_addr().unwrap().to_string())].into());
         let endpoints = Endpoints::default();
         let balancer = balance(
             listener,
             Arc::clone(&endpoints),
             Arc::clone(&layout.clients),
         );
-        Ok(Self {
+        Self {
             cluster: Cluster::new(layout, None),
-            shared: Arc::new(Shared::new(
-                Arc::new(service.into()),
-                settings.seed,
-                PATIENCE,
-            )),
+            shared: Arc::new(Shared::new(service, settings.seed, PATIENCE)),
             restarted: Vec::new(),
             manifest: Manifest::of_manual(),
             revision: 0,
@@ -76,7 +72,7 @@ impl StatefulSet {
             scheduled: BTreeMap::new(),
             endpoints,
             _service: JoinSet::from_iter([balancer]),
-        })
+        }
     }
 
     /// Returns the pods that the manifest asks for.
@@ -111,16 +107,15 @@ impl StatefulSet {
     }
 
     /// Kills these pods, and deletes their volumes.
-    pub(super) fn empty(&mut self, pods: &[NodeId]) -> Result<(), String> {
+    pub(super) fn empty(&mut self, pods: &[NodeId]) {
         for pod in pods {
             self.forget(*pod);
-            self.cluster.kill(*pod)?;
+            self.cluster.kill(*pod);
         }
         let volumes = pods.iter().map(|pod| self.cluster.layout.data(*pod));
         for volume in volumes.filter(|volume| volume.exists()) {
             std::fs::remove_dir_all(volume).unwrap();
         }
-        Ok(())
     }
 
     /// Waits as `kubectl rollout status` does.
@@ -141,14 +136,10 @@ impl StatefulSet {
         let address = pod.map_or(service, |pod| &self.cluster.layout.clients[&pod]);
         let mut command = Command::new(PROGRAM);
         command.args(words.split(' ')).args(["--cluster", address]);
-        let running = spawn_blocking(move || command.output().unwrap());
+        let running = spawn_blocking(move || Outcome::of(&mut command));
         self.until(words, |_| running.is_finished()).await?;
-        let output = running.await.unwrap();
-        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        if output.status.success() {
-            return Ok(said);
-        }
-        Err(format!("{words}: {said}"))
+        let result = running.await.unwrap().result();
+        result.map_err(|said| format!("{words}: {said}"))
     }
 
     /// Works on the pods for some time.
@@ -181,12 +172,8 @@ impl StatefulSet {
                 return Err(format!("{} has failed: {status}", name(pod)));
             }
             self.restarted.push(pod);
-            let Pod {
-                revision,
-                arguments,
-                ..
-            } = self.forget(pod).unwrap();
-            self.start(pod, revision, arguments)?;
+            let ended = self.forget(pod).unwrap();
+            self.start(pod, ended.revision, ended.arguments);
         }
         let wanted = self.wanted();
         self.scheduled.retain(|_, at| *at > Instant::now());
@@ -194,7 +181,7 @@ impl StatefulSet {
             match (wanted.contains(&pod), self.pods.contains_key(&pod)) {
                 (true, false) if !self.scheduled.contains_key(&pod) => {
                     let arguments = self.manifest.arguments(&self.cluster.layout, pod);
-                    self.start(pod, self.revision, arguments)?;
+                    self.start(pod, self.revision, arguments);
                 }
                 (false, true) => self.delete(pod).await?,
                 _ => {}
@@ -211,16 +198,11 @@ impl StatefulSet {
         }
     }
 
-    fn start(&mut self, pod: NodeId, revision: u64, arguments: Vec<String>) -> Result<(), String> {
-        self.cluster.start_with(pod, &[], &arguments)?;
+    fn start(&mut self, pod: NodeId, revision: u64, arguments: Vec<String>) {
+        self.cluster.start_with(pod, &[], &arguments);
         let words = self.manifest.probe(&self.cluster.layout, pod);
-        let prober = probe(
-            pod,
-            words,
-            self.manifest.clone(),
-            Arc::clone(&self.endpoints),
-        );
-        let prober = JoinSet::from_iter([prober]);
+        let endpoints = Arc::clone(&self.endpoints);
+        let prober = JoinSet::from_iter([probe(pod, words, self.manifest.clone(), endpoints)]);
         self.pods.insert(
             pod,
             Pod {
@@ -229,7 +211,6 @@ impl StatefulSet {
                 prober,
             },
         );
-        Ok(())
     }
 
     async fn delete(&mut self, pod: NodeId) -> Result<(), String> {

@@ -36,23 +36,23 @@ const ENTRY_OVERHEAD: usize = 100;
 pub(crate) async fn run(settings: Settings, dir: &Path, released: &Path) -> Result<(), String> {
     let [logged, compacted, appended] = KEYS;
     let mut recording = Recording::default();
-    let mut operator = Operator::new(settings, dir, 3)?;
+    let mut operator = Operator::new(settings, dir, 3);
     operator.cluster.layout.program = released.into();
     operator.start_all().await?;
     operator.put(logged, VALUE).await?;
     operator.settled().await?;
-    operator.cluster.kill_all()?;
+    operator.cluster.kill_all();
     for node in operator.cluster.layout.nodes() {
         recording.pack(BEFORE, &operator.cluster.layout.data(node));
     }
 
     for node in [NodeId(2), LEADER] {
-        operator.cluster.start(node, &[])?;
+        operator.cluster.start(node);
     }
     operator.put(compacted, VALUE).await?;
     fill_log(&operator).await?;
     operator.settled().await?;
-    operator.cluster.kill_all()?;
+    operator.cluster.kill_all();
 
     // The only connection is that of the leader through the tap: the follower dials a port that
     // does not answer.
@@ -65,7 +65,7 @@ pub(crate) async fn run(settings: Settings, dir: &Path, released: &Path) -> Resu
         layout
             .peers
             .insert(peer, at.local_addr().unwrap().to_string());
-        operator.cluster.start(node, &[])?;
+        operator.cluster.start(node);
         operator.serves(node).await?;
     }
     let traffic = RefCell::default();
@@ -78,7 +78,7 @@ pub(crate) async fn run(settings: Settings, dir: &Path, released: &Path) -> Resu
         done = steps => done?,
         ended = tap(&listener, &peers[&FOLLOWER], &traffic) => return Err(format!("the connection has ended: {ended:?}")),
     }
-    operator.cluster.kill_all()?;
+    operator.cluster.kill_all();
     recording.traffic = traffic.take();
     let bytes: usize = recording
         .traffic

@@ -37,7 +37,7 @@ pub(crate) fn trials(settings: Settings) -> impl Iterator<Item = Trial> {
 /// Starts a cluster on the released logs, and then on a released snapshot that another node lacks.
 async fn directories(settings: Settings, dir: &Path) -> Result<(), String> {
     let recording = Recording::load(settings.protocol);
-    let mut operator = Operator::new(settings, &dir.join(BEFORE), 3)?;
+    let mut operator = Operator::new(settings, &dir.join(BEFORE), 3);
     recording.unpack(BEFORE, &operator.cluster.layout.dir);
     operator
         .says("log verify --data node-1", settings.protocol)
@@ -51,14 +51,14 @@ async fn directories(settings: Settings, dir: &Path) -> Result<(), String> {
     }
     operator.cluster.stop()?;
 
-    let mut operator = Operator::new(settings, &dir.join(AFTER), 3)?;
+    let mut operator = Operator::new(settings, &dir.join(AFTER), 3);
     let layout = &operator.cluster.layout;
     recording.unpack(BEFORE, &layout.dir);
     std::fs::remove_dir_all(layout.data(FOLLOWER)).unwrap();
     recording.unpack(AFTER, &layout.dir);
     // Only one of the older directories takes part, or the two could elect each other.
     for node in [FOLLOWER, LEADER] {
-        operator.cluster.start(node, &[])?;
+        operator.cluster.start(node);
     }
     for key in KEYS {
         operator.holds(LEADER, key, VALUE).await?;
@@ -71,9 +71,9 @@ async fn traffic(settings: Settings, dir: &Path) -> Result<(), String> {
     let recording = Recording::load(settings.protocol);
     let mut failures = Vec::new();
     for attempt in 0..ATTEMPTS {
-        let mut operator = Operator::new(settings, &dir.join(attempt.to_string()), 3)?;
+        let mut operator = Operator::new(settings, &dir.join(attempt.to_string()), 3);
         recording.unpack(BEFORE, &operator.cluster.layout.dir);
-        operator.cluster.start(FOLLOWER, &[])?;
+        operator.cluster.start(FOLLOWER);
         operator.serves(FOLLOWER).await?;
         let link = TcpStream::connect(&operator.cluster.layout.peers[&FOLLOWER]).await;
         let mut link = link.map_err(|error| error.to_string())?;

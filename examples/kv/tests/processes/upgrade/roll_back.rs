@@ -12,13 +12,12 @@ use crate::{load, machine};
 /// Rolls a cluster under load to this program, back to `released`, and forward again, with one
 /// command line for each node. Then it gives the nodes names, and empties one volume.
 pub(crate) async fn run(settings: Settings, dir: &Path, released: &Path) -> Result<(), String> {
-    let mut operator = Operator::new(settings, dir, 3)?;
+    let mut operator = Operator::new(settings, dir, 3);
     let mut nodes = operator.cluster.layout.nodes();
     nodes.rotate_left(usize::try_from(settings.seed % 3).unwrap());
-    let options = nodes
-        .iter()
-        .map(|node| (*node, vec!["--snapshot-every=100".into()]));
-    operator.cluster.layout.options = options.collect();
+    for node in &nodes {
+        operator.layout().configure(*node, "--snapshot-every=100");
+    }
     operator.cluster.layout.program = released.into();
     operator.start_all().await?;
     let clients = load::start(&operator.shared, settings.seed, false);
@@ -30,13 +29,13 @@ pub(crate) async fn run(settings: Settings, dir: &Path, released: &Path) -> Resu
         for node in &nodes {
             operator.cluster.terminate(*node).await?;
             operator.wait_for_writes().await?;
-            operator.cluster.start(*node, &[])?;
+            operator.cluster.start(*node);
             lead_and_take_snapshot(&mut operator, *node).await?;
         }
     }
     for node in &nodes {
         operator.cluster.terminate(*node).await?;
-        start_named(&mut operator, *node)?;
+        start_named(&mut operator, *node);
         // The node answers under its number.
         lead_and_take_snapshot(&mut operator, *node).await?;
     }
@@ -47,9 +46,9 @@ pub(crate) async fn run(settings: Settings, dir: &Path, released: &Path) -> Resu
     }
     // With a name, a node that was numbered can lose its volume.
     let lost = nodes[0];
-    operator.cluster.kill(lost)?;
+    operator.cluster.kill(lost);
     std::fs::remove_dir_all(operator.cluster.layout.data(lost)).unwrap();
-    start_named(&mut operator, lost)?;
+    start_named(&mut operator, lost);
     operator
         .command(&format!("members replace kv-{}", lost.0))
         .await?;
@@ -87,7 +86,7 @@ async fn lead_and_take_snapshot(operator: &mut Operator, node: NodeId) -> Result
     operator.command("status --check").await.map(drop)
 }
 
-fn start_named(operator: &mut Operator, node: NodeId) -> Result<(), String> {
+fn start_named(operator: &mut Operator, node: NodeId) {
     let layout = &operator.cluster.layout;
     let peers = layout
         .peers
@@ -100,5 +99,5 @@ fn start_named(operator: &mut Operator, node: NodeId) -> Result<(), String> {
         format!("--client-addr={}", layout.clients[&node]),
         format!("--data={}", layout.data(node).display()),
     ];
-    operator.cluster.start_with(node, &[], &arguments)
+    operator.cluster.start_with(node, &[], &arguments);
 }

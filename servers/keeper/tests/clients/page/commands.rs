@@ -3,14 +3,12 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use synod_zookeeper::wire::CreateFlags;
 
 use super::http::{Http, LINES};
-use crate::client::{Client, create, exists};
-use crate::dialogue::Dialogue;
+use crate::client::Client;
 use crate::process::Ensemble;
-use crate::support::{call, free_port};
-use crate::{JARS, find_file, find_zookeeper, java};
+use crate::support::{free_port, own_and_watch};
+use crate::{JARS, find_file, find_zookeeper, start_zookeeper};
 
 const COMMANDS: &str = "conf cons dirs dump envi isro mntr ruok srvr stat wchc wchp wchs";
 
@@ -26,27 +24,21 @@ const OWN: [&str; 4] = [
     "/secure_client_port:",
 ];
 
-pub(super) fn find() -> Result<(), String> {
+pub(crate) fn find() -> Result<(), String> {
     find_zookeeper()?;
     find_file(&format!("{JARS}/jetty9-servlet.jar"), "libjetty9-java")
 }
 
-pub(super) fn have_zookeepers_fields((): ()) {
+pub(crate) fn have_zookeepers_fields() {
     let ours = Ensemble::start(1, LINES);
     let port = free_port();
     let lines = format!("{LINES}admin.serverPort={port}");
     let real = Ensemble::prepare(&["participant"], &lines);
-    let mut command = java(CLASS_PATH);
-    command
-        .arg("org.apache.zookeeper.server.ZooKeeperServerMain")
-        .arg(real.file(0, "zoo.cfg"));
-    let mut server = Dialogue::start(command);
-    server.expect(&["Using checkIntervalMs"]);
+    let _server = start_zookeeper(CLASS_PATH, &real);
 
     let _clients = [&ours, &real].map(|one| {
         let mut client = Client::connect(one.addresses[0]).unwrap();
-        call(&mut client, &create("/e", "", CreateFlags::EPHEMERAL));
-        call(&mut client, &exists("/e", true));
+        own_and_watch(&mut client, "/e");
         client
     });
     let ours = Http::admin(&ours, 0).login("super:test");

@@ -5,13 +5,12 @@ use std::net::SocketAddr;
 
 use serde_json::json;
 use synod_keeper::Keeper;
-use synod_zookeeper::wire::CreateFlags;
 use tempfile::TempDir;
 
-use super::http::{Http, LINES, put, restrict};
-use crate::client::{Client, create, exists};
+use super::http::{Http, LINES, restrict};
+use crate::client::Client;
 use crate::process::Ensemble;
-use crate::support::{call, free_port, runtime};
+use crate::support::{free_port, own_and_watch, put, runtime};
 
 /// The commands that show paths, data or sessions.
 const PRIVATE: [&str; 7] = ["cons", "dump", "hash", "node", "sessions", "wchc", "wchp"];
@@ -40,8 +39,7 @@ fn fill(one: &Ensemble) -> Client {
         put(&mut client, &format!("/{scheme}"), "secret");
         put(&mut client, &format!("/{scheme}/open"), "");
         let path = format!("/{scheme}/open/e");
-        call(&mut client, &create(&path, "", CreateFlags::EPHEMERAL));
-        call(&mut client, &exists(&path, true));
+        own_and_watch(&mut client, &path);
         restrict(&mut client, &format!("/{scheme}"), scheme, id);
     }
     client

@@ -1,17 +1,17 @@
 //! A server with its ports for HTTP, and requests to them.
 #![allow(dead_code, reason = "each test program uses a part of it")]
 
-use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::Value;
+use synod_testkit::net::{self, Response};
 use synod_zookeeper::wire::{Acl, CreateFlags, Id, Permissions, Request, Write};
 
 use crate::client::{Client, create};
 use crate::process::Ensemble;
-use crate::support::{PATIENCE, call, until};
+use crate::support::{call, until};
 
 /// An admin server on a free port, and the super user `super` with the password `test`.
 pub(crate) const LINES: &str = "admin.enableServer=true\nadmin.serverAddress=127.0.0.1\n\
@@ -23,12 +23,6 @@ pub(crate) const LINES: &str = "admin.enableServer=true\nadmin.serverAddress=127
 pub(crate) struct Http {
     pub(crate) address: SocketAddr,
     pub(crate) headers: String,
-}
-
-pub(crate) struct Answer {
-    pub(crate) status: u16,
-    pub(crate) head: String,
-    pub(crate) body: String,
 }
 
 impl Http {
@@ -58,25 +52,14 @@ impl Http {
         http
     }
 
-    pub(crate) fn get(&self, path: &str) -> Answer {
+    pub(crate) fn get(&self, path: &str) -> Response {
         self.send("GET", path)
     }
 
-    pub(crate) fn send(&self, method: &str, path: &str) -> Answer {
-        let mut socket = TcpStream::connect(self.address).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    pub(crate) fn send(&self, method: &str, path: &str) -> Response {
         // With this version a server sends no chunks, and closes the connection.
         let request = format!("{method} {path} HTTP/1.0\r\n{}\r\n", self.headers);
-        let mut text = String::new();
-        // A server that refuses a long request resets the connection after its answer.
-        drop(socket.write_all(request.as_bytes()));
-        drop(socket.read_to_string(&mut text));
-        let (head, body) = text.split_once("\r\n\r\n").unwrap();
-        Answer {
-            status: head[9..12].parse().unwrap(),
-            head: head.into(),
-            body: body.into(),
-        }
+        Response::read(net::send(self.address, &request))
     }
 
     /// Returns the JSON of a command, which may have an error.
@@ -90,10 +73,6 @@ impl Http {
         assert_eq!(answer.get("error"), Some(&Value::Null), "{answer}");
         answer
     }
-}
-
-pub(crate) fn put(client: &mut Client, path: &str, data: impl AsRef<[u8]>) {
-    call(client, &create(path, data, CreateFlags::PERSISTENT));
 }
 
 /// Creates the children `000+`, `001+` and so on.

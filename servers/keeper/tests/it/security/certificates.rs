@@ -1,74 +1,25 @@
-//! Certificates, and a client of TLS.
+//! A key store, and a client of TLS.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use p12_keystore::{KeyStore, KeyStoreEntry, PrivateKey, PrivateKeyChain};
-use rcgen::{BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType};
-use rcgen::{IsCa, Issuer, KeyPair};
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
+use synod_testkit::certificates::Holder;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 use tokio_rustls::TlsConnector;
 
-/// A certificate with its key.
-pub(super) struct Holder {
-    pub(super) certificate: Certificate,
-    params: CertificateParams,
-    key: KeyPair,
-}
-
-impl Holder {
-    pub(super) fn authority(name: &str) -> Self {
-        let mut params = params(name, &[]);
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let key = KeyPair::generate().unwrap();
-        let certificate = params.self_signed(&key).unwrap();
-        Self {
-            certificate,
-            params,
-            key,
-        }
-    }
-
-    pub(super) fn issue(&self, name: &str, hosts: &[&str]) -> Self {
-        let params = params(name, hosts);
-        let key = KeyPair::generate().unwrap();
-        let issuer = Issuer::from_params(&self.params, &self.key);
-        let certificate = params.signed_by(&key, &issuer).unwrap();
-        Self {
-            certificate,
-            params,
-            key,
-        }
-    }
-
-    pub(super) fn pem(&self) -> String {
-        self.key.serialize_pem() + &self.certificate.pem()
-    }
-
-    pub(super) fn pkcs12(&self, password: &str) -> Vec<u8> {
-        let key = PrivateKey::from_der(&self.key.serialize_der()).unwrap();
-        let certificate = p12_keystore::Certificate::from_der(self.certificate.der()).unwrap();
-        let chain = PrivateKeyChain::new("own", key, [certificate]);
-        let mut store = KeyStore::new();
-        store.add_entry("own", KeyStoreEntry::PrivateKeyChain(chain));
-        let writer = store.writer(password).encryption_iterations(1);
-        writer.mac_iterations(1).write().unwrap()
-    }
-}
-
-fn params(name: &str, hosts: &[&str]) -> CertificateParams {
-    let hosts = Vec::from_iter(hosts.iter().copied().map(String::from));
-    let mut params = CertificateParams::new(hosts).unwrap();
-    params.distinguished_name = DistinguishedName::new();
-    params
-        .distinguished_name
-        .push(DnType::OrganizationName, "Acme, Inc.");
-    params.distinguished_name.push(DnType::CommonName, name);
-    params
+pub(super) fn pkcs12(holder: &Holder, password: &str) -> Vec<u8> {
+    let key = PrivateKey::from_der(&holder.issuer.key().serialize_der()).unwrap();
+    let certificate = p12_keystore::Certificate::from_der(holder.certificate.der()).unwrap();
+    let chain = PrivateKeyChain::new("own", key, [certificate]);
+    let mut store = KeyStore::new();
+    store.add_entry("own", KeyStoreEntry::PrivateKeyChain(chain));
+    let writer = store.writer(password).encryption_iterations(1);
+    writer.mac_iterations(1).write().unwrap()
 }
 
 /// Returns a port without TLS whose connections lead to `server` with TLS.
@@ -86,7 +37,7 @@ pub(super) fn tunnel(
     let builder = builder.with_root_certificates(roots);
     let config = match own {
         Some(own) => {
-            let key = PrivateKeyDer::Pkcs8(own.key.serialize_der().into());
+            let key = PrivateKeyDer::Pkcs8(own.issuer.key().serialize_der().into());
             let chain = vec![own.certificate.der().clone()];
             builder.with_client_auth_cert(chain, key).unwrap()
         }

@@ -1,20 +1,13 @@
 //! A database that fails, or does not belong to its log.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use futures::lock::Mutex;
-use synod::bytes::Bytes;
-use synod::core::io::{Storage, StorageError};
-use synod::core::machine::Batch;
-use synod::core::replicated_log::{LogLoad, LogLoaded, LogRecord, Restored};
-use synod::core::{Chunks, StateMachine, StateMachineError};
-use synod::node::wal::Wal;
 use synod::test::MemoryCluster;
 use synod::{LogIndex, Server};
 
-use super::{add, follower, found, rows, single, soon, start, submit};
-use crate::support::{PATIENCE, assert_says, free_address};
+use super::{add, follower, found, rows, single, start, submit};
+use crate::faults::{Broken, Gate, gated};
+use crate::support::{PATIENCE, assert_says, free_address, soon};
 
 #[tokio::test]
 async fn an_error_stops_only_its_node_names_the_entry_and_commits_nothing() {
@@ -120,60 +113,18 @@ async fn a_database_that_does_not_belong_to_the_log_is_refused() {
 
 #[tokio::test]
 async fn a_durable_machine_over_bytes_is_refused() {
-    struct Applied;
-    impl StateMachine for Applied {
-        fn apply(&mut self, _: LogIndex, _: &Bytes) -> Bytes {
-            unreachable!()
-        }
-        fn query(&self, _: &Bytes) -> Bytes {
-            unreachable!()
-        }
-        fn snapshot(&self) -> Result<Chunks, StateMachineError> {
-            unreachable!()
-        }
-        fn restore(&mut self, _: Chunks) -> Result<(), StateMachineError> {
-            unreachable!()
-        }
-        fn applied(&self) -> LogIndex {
-            LogIndex(3)
-        }
-    }
-    let started = MemoryCluster::new(1).node(1).start_raw(Applied).await;
+    let node = MemoryCluster::new(1).node(1);
+    let started = node.start_raw(Broken(LogIndex(3))).await;
     assert_says(started, "use `start_durable`");
-}
-
-/// A log whose writes wait while the test holds the lock.
-struct Slow(Wal, Arc<Mutex<()>>);
-
-#[async_trait::async_trait]
-impl Storage for Slow {
-    type Record = LogRecord;
-    type Load = LogLoad;
-    type Loaded = LogLoaded;
-    type Restored = Restored;
-
-    async fn restore(&self) -> Result<Restored, StorageError> {
-        self.0.restore().await
-    }
-
-    async fn write(&self, records: Batch<LogRecord>) -> Result<(), StorageError> {
-        drop(self.1.lock().await);
-        self.0.write(records).await
-    }
-
-    async fn load(&self, load: LogLoad) -> Result<Option<LogLoaded>, StorageError> {
-        self.0.load(load).await
-    }
 }
 
 #[tokio::test]
 async fn a_database_never_gets_ahead_of_its_log() {
     let cluster = MemoryCluster::new(3);
-    let locks = [(); 3].map(|()| Arc::new(Mutex::new(())));
+    let locks = [(); 3].map(|()| Gate::default());
     let (servers, disks) = found(&cluster, |id, node| {
-        let lock = Arc::clone(&locks[id as usize - 1]);
         let node = node.raft(|raft| raft.apply_before_write(true));
-        node.wrap_storage(|wal| Box::new(Slow(wal, lock)))
+        gated(node, &locks[id as usize - 1], |_| true)
     })
     .await;
     let at = servers[0].node().leader().unwrap().0 as usize - 1;

@@ -2,20 +2,17 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use bytes::{Bytes, BytesMut};
+use synod::core::LogIndex;
 use synod::core::frame::{read_frame, write_frame};
 use synod::core::io::StorageError;
-use synod::core::machine::Batch;
-use synod::core::replicated_log::{LogLoad, LogLoaded, LogRecord, Restored};
-use synod::core::{Chunks, LogIndex, StateMachine, StateMachineError, Storage};
-use synod::node::wal::{Wal, WalConfig};
+use synod::node::wal::WalConfig;
 use synod::{Protocol, RestoreOptions, Server};
 
 use super::{cluster, copy, refused, start, stops};
-use crate::named::Log;
+use crate::faults::{Broken, Gate, gated};
+use crate::pods::Log;
 use crate::support::{PATIENCE, Site};
 
 const SEGMENT: &str = "log-0000000000000001.wal";
@@ -28,7 +25,7 @@ pub(super) async fn wrong_directories(log: Log) {
     refused(&log, site.node(1).data(site.data(2)).found(true)).await;
     server.shutdown().await.unwrap();
 
-    let address = &site.peers[&synod::NodeId(1)];
+    let address = site.address(1);
     let named = |name| Server::named("orders", name).peers(format!("{name}={address}"));
     let server = start(&log, named("p0").data(site.data(3))).await;
     server.shutdown().await.unwrap();
@@ -83,32 +80,6 @@ async fn stops_at_a_command<S>(log: &Log, server: Server<S>) {
     }
 }
 
-/// A log whose writes fail once the flag is set.
-struct Failing(Wal, Arc<AtomicBool>, StorageError);
-
-#[async_trait::async_trait]
-impl Storage for Failing {
-    type Record = LogRecord;
-    type Load = LogLoad;
-    type Loaded = LogLoaded;
-    type Restored = Restored;
-
-    async fn restore(&self) -> Result<Restored, StorageError> {
-        self.0.restore().await
-    }
-
-    async fn write(&self, records: Batch<LogRecord>) -> Result<(), StorageError> {
-        if self.1.load(SeqCst) {
-            return Err(self.2.clone());
-        }
-        self.0.write(records).await
-    }
-
-    async fn load(&self, load: LogLoad) -> Result<Option<LogLoaded>, StorageError> {
-        self.0.load(load).await
-    }
-}
-
 pub(super) async fn failing_storages(log: Log) {
     let full = StorageError::Full {
         place: SEGMENT.into(),
@@ -119,12 +90,10 @@ pub(super) async fn failing_storages(log: Log) {
         reason: "Input/output error".into(),
     };
     for error in [full, broken] {
-        let (site, fails) = (Site::new(1), Arc::new(AtomicBool::new(false)));
-        let flag = Arc::clone(&fails);
-        let builder = site.node(1).found(true);
-        let builder = builder.wrap_storage(|wal| Box::new(Failing(wal, flag, error)));
-        let server = start(&log, builder).await;
-        fails.store(true, SeqCst);
+        let site = Site::new(1);
+        let gate = Gate::default();
+        let server = start(&log, gated(site.node(1).found(true), &gate, |_| true)).await;
+        *gate.lock().await = Some(error);
         stops_at_a_command(&log, server).await;
     }
 }
@@ -141,31 +110,11 @@ pub(super) async fn full_disk(log: Log) {
     log.says(&["has room on its disk again"]).await;
 }
 
-struct Broken;
-
-impl StateMachine for Broken {
-    fn apply(&mut self, _: LogIndex, _: &Bytes) -> Bytes {
-        std::panic::resume_unwind(Box::new("a bug"))
-    }
-
-    fn query(&self, _: &Bytes) -> Bytes {
-        Bytes::new()
-    }
-
-    fn snapshot(&self) -> Result<Chunks, StateMachineError> {
-        Err(StateMachineError::new("a bug"))
-    }
-
-    fn restore(&mut self, _: Chunks) -> Result<(), StateMachineError> {
-        Err(StateMachineError::new("a bug"))
-    }
-}
-
 pub(super) async fn failing_state_machines(log: Log) {
     let site = Site::new(1);
     let broken = async |data: &Path| {
         let builder = log.of(site.node(1).data(data).found(true), "event");
-        builder.start_raw(Broken).await.unwrap()
+        builder.start_raw(Broken(LogIndex::START)).await.unwrap()
     };
     let server = broken(&site.data(2)).await;
     server.ready(PATIENCE).await.unwrap();

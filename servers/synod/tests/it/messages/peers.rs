@@ -4,11 +4,11 @@ use std::fs;
 use std::time::Duration;
 
 use synod::core::Change;
-use synod::{ClientBuilder, NodeId, Protocol, Server, ServerBuilder};
+use synod::{NodeId, Protocol, Server, ServerBuilder};
 
 use super::{cluster, copy, refused, start, stops};
-use crate::named::{Log, Pods};
-use crate::support::{Counters, PATIENCE, Site, assert_says, free_address};
+use crate::pods::{Log, Pods};
+use crate::support::{Counters, PATIENCE, Site, assert_says, free_address, stop_all};
 
 const SHORT: Duration = Duration::from_millis(50);
 
@@ -44,11 +44,7 @@ pub(super) async fn wrong_lists(log: Log) {
     ] {
         let (site, [a, b, c]) = (Site::new(1), [(); 3].map(|()| free_address()));
         let mut builders = vec![named(&site, "p0", &format!("p0={a}, p1={b}"))];
-        let rest = if third {
-            format!("p2={c}")
-        } else {
-            String::new()
-        };
+        let rest = String::from_iter(third.then(|| format!("p2={c}")));
         let list = |name| format!("p0={a}, {name}={b}, {rest}");
         builders.extend(other.map(|name| named(&site, name, &list(name))));
         wait(&log, builders, reason).await;
@@ -57,12 +53,8 @@ pub(super) async fn wrong_lists(log: Log) {
     let site = Site::new(1);
     let list = format!("p0={}, p1={}", free_address(), free_address());
     let learner = || named(&site, "p0", &list);
-    wait(
-        &log,
-        vec![learner().founders("p1")],
-        "not among the founders",
-    )
-    .await;
+    let outsider = learner().founders("p1");
+    wait(&log, vec![outsider], "not among the founders").await;
     let unknown = learner().founders("p1, p2").start(Counters::default());
     assert_says(unknown.await, "\"p2\" must be a name among the peers");
 
@@ -79,13 +71,10 @@ pub(super) async fn wrong_lists(log: Log) {
 async fn empty_a_pod(replaces_lost: bool) -> Pods {
     let mut pods = Pods::new(Protocol::Raft);
     pods.replaces_lost = replaces_lost;
-    (0..3).for_each(|k| pods.start(k));
-    for k in 0..3 {
-        pods.ready(k).await;
-    }
+    pods.found().await;
     pods.empty(2).await;
     pods.start(2);
-    pods.log.says(&["has lost its volume"]).await;
+    pods.say(&["has lost its volume"]).await;
     pods
 }
 
@@ -98,7 +87,7 @@ fn adopt(log: &Log, pods: &Pods) {
 pub(super) async fn lost_volume(log: Log) {
     let mut pods = empty_a_pod(false).await;
     pods.started(2).await;
-    pods.log.says(&["; learners: p2"]).await;
+    pods.say(&["; learners: p2"]).await;
     pods.listed = 4;
     wait(&log, vec![pods.builder(3)], "members add p3").await;
     adopt(&log, &pods);
@@ -106,30 +95,23 @@ pub(super) async fn lost_volume(log: Log) {
 
 pub(super) async fn lost_volume_replaced(log: Log) {
     let pods = empty_a_pod(true).await;
-    pods.log.says(&["removed: p2"]).await;
+    pods.say(&["removed: p2"]).await;
     adopt(&log, &pods);
 }
 
 pub(super) async fn lost_majority(log: Log) {
     let mut pods = Pods::with_data(Protocol::Raft).await;
-    let survivor = pods.ready(2).await.node().node().0;
     pods.empty(0).await;
     pods.empty(1).await;
     (0..2).for_each(|k| pods.start(k));
-    pods.log.says(&["a member has its name"]).await;
-    let admin = ClientBuilder::new("orders", &pods.addresses[2][1]).build_admin();
-    let admin = admin.unwrap();
-    while admin.recover(survivor).await.is_err() {
-        tokio::time::sleep(SHORT).await;
-    }
-    pods.started(2).await.stopped().await.unwrap();
-    pods.start(2);
+    pods.say(&["a member has its name"]).await;
+    pods.recover(2).await;
     pods.votes(0, 3).await;
     adopt(&log, &pods);
 }
 
 fn alone(site: &Site) -> ServerBuilder {
-    site.node(1).peers(format!("1={}", site.peers[&NodeId(1)]))
+    site.node(1).peers(format!("1={}", site.address(1)))
 }
 
 pub(super) async fn further_founder(log: Log) {
@@ -150,9 +132,8 @@ pub(super) async fn further_founder_unseen(log: Log) {
     let second = paxos(site.node(2)).founder_timeout(SHORT);
     let second = start(&log, second.founder_optional(true)).await;
     let _first = start(&log, paxos(alone(&site))).await;
-    let admin = ClientBuilder::new("orders", &site.servers).build_admin();
-    let admin = admin.unwrap().with_timeout(PATIENCE);
-    admin.add_learner(2, &site.peers[&NodeId(2)]).await.unwrap();
+    let admin = site.admin().with_timeout(PATIENCE);
+    admin.add_learner(2, site.address(2)).await.unwrap();
     stops(&log, second).await;
 }
 
@@ -167,15 +148,7 @@ async fn emptied(log: &Log, site: &Site, server: &Server<Counters>) -> Server<Co
 pub(super) async fn lost_disk(log: Log) {
     let site = Site::new(3);
     let servers = cluster(&log, &site).await;
-    let admin = ClientBuilder::new("orders", &site.servers[&NodeId(1)])
-        .build_admin()
-        .unwrap();
-    while admin.roster().await.unwrap().entries[2]
-        .client_address
-        .is_none()
-    {
-        tokio::time::sleep(SHORT).await;
-    }
+    site.knows_client_addresses(1).await;
     stops(&log, emptied(&log, &site, &servers[2]).await).await;
     log.says(&["n3 came back with storage that is empty"]).await;
 }
@@ -211,10 +184,8 @@ pub(super) async fn older_copy(log: Log) {
 pub(super) async fn other_clusters(log: Log) {
     let (ours, theirs) = (Site::new(2), Site::new(2));
     let servers = futures::join!(cluster(&log, &ours), cluster(&log, &theirs));
-    for server in &servers.0 {
-        server.shutdown().await.unwrap();
-    }
-    let (wrong, own) = (&theirs.peers[&NodeId(1)], &ours.peers[&NodeId(2)]);
+    stop_all(&servers.0).await;
+    let (wrong, own) = (theirs.address(1), ours.address(2));
     let mixed = format!("1={wrong}, 2={own}");
     let second = start(&log, ours.node(2).peers(&mixed)).await;
     log.says(&["refused", "another cluster of the same id"])

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Read;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -13,57 +14,59 @@ use synod::{Api, Context};
 use crate::support::PATIENCE;
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub(super) enum Command {
+pub(crate) enum Command {
     Add(String),
     AddAfter(String, Duration),
 }
 
 /// A connection. Dropping it loses the open transaction.
-pub(super) struct Fake {
+pub(crate) struct Fake {
     disk: Disk,
     transaction: Option<Tables>,
 }
 
 #[derive(Clone, Default)]
-pub(super) struct Disk(Arc<(Mutex<Contents>, Condvar)>);
+pub(crate) struct Disk(Arc<(Mutex<Contents>, Condvar)>);
 
 #[derive(Default)]
-pub(super) struct Contents {
-    pub(super) committed: Tables,
+pub(crate) struct Contents {
+    pub(crate) committed: Tables,
     /// The names of the calls so far.
-    pub(super) calls: Vec<&'static str>,
+    pub(crate) calls: Vec<&'static str>,
     /// The keys of the records in the last commit.
-    pub(super) written: Vec<Vec<u8>>,
+    pub(crate) written: Vec<Vec<u8>>,
     /// The call that returns an error, and the one that panics.
-    pub(super) failing: &'static str,
-    pub(super) panicking: &'static str,
+    pub(crate) failing: &'static str,
+    pub(crate) panicking: &'static str,
+    /// Makes the next export of any disk with this flag fail after its data.
+    pub(crate) export_fails_once: Arc<AtomicBool>,
     held: &'static str,
 }
 
 #[derive(Clone, Default, PartialEq, Debug)]
-pub(super) struct Tables {
-    pub(super) rows: Vec<String>,
-    pub(super) records: BTreeMap<Vec<u8>, Vec<u8>>,
+pub(crate) struct Tables {
+    pub(crate) rows: Vec<String>,
+    pub(crate) records: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
 impl Disk {
-    pub(super) fn open(&self) -> Fake {
+    pub(crate) fn open(&self) -> Fake {
         Fake {
             disk: self.clone(),
             transaction: None,
         }
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, Contents> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Contents> {
         self.0.0.lock().unwrap()
     }
 
-    pub(super) fn count(&self, call: &str) -> usize {
+    pub(crate) fn count(&self, call: &str) -> usize {
         self.lock().calls.iter().filter(|it| **it == call).count()
     }
 
     /// Makes a call wait, until another one or `""` is named.
-    pub(super) fn hold(&self, call: &'static str) {
+    pub(crate) fn hold(&self, call: &'static str) {
         self.lock().held = call;
         self.0.1.notify_all();
     }
@@ -152,6 +155,9 @@ impl Durable for Fake {
         let disk = self.disk.clone();
         Ok(Box::new(move |out| {
             out.write_all(text.as_bytes())?;
+            if disk.lock().export_fails_once.swap(false, Ordering::SeqCst) {
+                return Err("planted".into());
+            }
             disk.call("export")
         }))
     }
@@ -165,6 +171,7 @@ impl Durable for Fake {
     }
 
     fn digest(&self) -> Result<Export> {
+        assert!(self.transaction.is_none());
         let text = self.disk.lock().committed.rows.join(" ");
         Ok(Box::new(move |out| Ok(out.write_all(text.as_bytes())?)))
     }
