@@ -10,22 +10,14 @@ use synod_testkit::trials;
 use synod_testkit::wait::retry;
 
 fn main() -> ExitCode {
-    let with_server = |name, test: fn()| {
-        let name = format!("postgres::{name}");
-        trials::needing(name, TestServer::programs, move |_| test())
-    };
     trials::run(vec![
-        with_server("the_job_moves_on_and_the_late_write_is_refused", demo),
-        with_server("an_operator_sees_and_breaks_a_lock", operator),
+        trials::needing(
+            "postgres::an_operator_sees_and_breaks_a_lock",
+            TestServer::programs,
+            |_| operator(),
+        ),
         trials::plain("bad_arguments_are_explained", bad_arguments),
     ])
-}
-
-fn demo() {
-    let output = expect("", "demo", 0, " duplicated=0 stale=0 ");
-    assert_eq!(output.matches("commits step").count(), 2, "{output}");
-    assert!(output.contains("stops: the lock may be lost"), "{output}");
-    assert!(output.contains("late write refused"), "{output}");
 }
 
 fn operator() {

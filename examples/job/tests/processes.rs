@@ -1,4 +1,4 @@
-//! Three workers through the fail-over of a real server.
+//! The demonstration, and three workers through the fail-over of a real server.
 #![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 
 #[allow(dead_code, reason = "the tests of synod-redis use the rest")]
@@ -37,7 +37,21 @@ fn main() -> ExitCode {
             both,
             |_| block_on(sentinel()),
         ),
+        trials::needing(
+            "postgres::the_job_moves_on_and_the_late_write_is_refused",
+            TestServer::programs,
+            |_| demo(),
+        ),
     ])
+}
+
+fn demo() {
+    let mut program = Command::new(env!("CARGO_BIN_EXE_synod-job"));
+    program.env_remove("DATABASE_URL").env_remove("LOCKS_URL");
+    let output = Outcome::of(program.arg("demo")).says(0, " duplicated=0 stale=0 ");
+    assert_eq!(output.matches("commits step").count(), 2, "{output}");
+    assert!(output.contains("stops: the lock may be lost"), "{output}");
+    assert!(output.contains("late write refused"), "{output}");
 }
 
 async fn promotion() {

@@ -9,58 +9,6 @@ use synod_testkit::wait::retry;
 
 use crate::support::{program, refuses, run};
 
-#[test]
-fn a_short_run_on_raft_loses_nothing() {
-    a_short_run_loses_nothing("raft");
-}
-
-#[test]
-fn a_short_run_on_multi_paxos_loses_nothing() {
-    a_short_run_loses_nothing("multi-paxos");
-}
-
-#[test]
-fn a_short_run_on_fast_paxos_loses_nothing() {
-    a_short_run_loses_nothing("fast-paxos");
-}
-
-#[test]
-fn a_short_run_on_zab_loses_nothing() {
-    a_short_run_loses_nothing("zab");
-}
-
-fn a_short_run_loses_nothing(protocol: &str) {
-    let dir = tempfile::tempdir().unwrap();
-    let report = dir.path().join("report.json");
-    let mut demo = program("demo --seconds 4 --clients 8 --wipe-follower --protocol");
-    let outcome = Outcome::of(demo.args([protocol, "--report"]).arg(&report));
-    assert!(outcome.is_ok(), "{outcome:#?}");
-    let said = outcome.out;
-    assert!(
-        !said.contains('\x1b'),
-        "no terminal, no escape sequences: {said}"
-    );
-    let json: serde_json::Value = serde_json::from_slice(&std::fs::read(&report).unwrap()).unwrap();
-    let number = |name: &str| json[name].as_f64().unwrap();
-    assert_eq!(json["lost"], 0);
-    assert_eq!(json["duplicated"], 0);
-    assert_eq!(json["linearizable"], "yes");
-    assert!(number("acknowledged") > 100.0, "{json}");
-    assert!(number("failover_ms") > 0.0, "{json}");
-    assert!(number("operations_per_second") > 10.0, "{json}");
-    let latency = |name: &str| json["latency_ms"][name].as_f64().unwrap();
-    let order = ["p50", "p90", "p99", "max"].map(latency);
-    assert!(order.is_sorted() && order[0] > 0.0, "{json}");
-    let last = format!(
-        "acknowledged={} lost=0 duplicated=0 linearizable=yes failover_ms={}",
-        json["acknowledged"], json["failover_ms"]
-    );
-    assert_eq!(said.lines().last(), Some(last.as_str()));
-    let place = directory(&said);
-    assert!(!place.exists(), "{} is left behind", place.display());
-    assert!(processes_about(&place).is_empty());
-}
-
 /// Returns the directory in the first line.
 fn directory(said: &str) -> PathBuf {
     let first = said.lines().next().unwrap();

@@ -13,13 +13,14 @@
 //! | `cluster`, `load` | the processes and the clients |
 //! | `syncs` | the check of acknowledgements after a failed sync |
 //! | `planted_bugs` | trials that must detect a planted bug |
-//! | `disaster`, `limits`, `names`, `pods`, `replace`, `slow`, `snapshots`, `storages`, `tls`, `upgrade`, `witness` | trials with a schedule of their own |
+//! | `demo`, `disaster`, `limits`, `names`, `pods`, `replace`, `slow`, `snapshots`, `storages`, `tls`, `upgrade`, `witness` | trials with a schedule of their own |
 //! | `operator` | the steps that such trials share |
 //! | `commands`, `measure` | commands that are not tests |
 #![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 
 mod cluster;
 mod commands;
+mod demo;
 mod disaster;
 mod faults;
 mod limits;
@@ -331,6 +332,7 @@ fn trials(settings: Settings) -> Vec<Trial> {
         .chain(usual)
         .chain([zab])
         .chain(own)
+        .chain(demo::trials())
         .chain(replace::trials(settings))
         .chain(upgrade::replay::trials(settings))
         .chain(disaster::trials(settings))

@@ -22,7 +22,6 @@ mod reconfig;
 mod security;
 mod shells;
 #[path = "../it/support.rs"]
-#[allow(dead_code, reason = "the quick tests use the rest")]
 mod support;
 mod words;
 

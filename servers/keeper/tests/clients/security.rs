@@ -1,6 +1,16 @@
 //! SASL and TLS with the Java client, on stores that `keytool` has made.
 
-use crate::java;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use synod_testkit::process::Outcome;
+use tempfile::TempDir;
+
+use crate::dialogue::Dialogue;
+use crate::process::Ensemble;
+use crate::support::free_port;
+use crate::{JVM_OPTIONS, java};
 
 /// A subject with each rule of Java's form: escapes, an attribute without a keyword, and a part
 /// with two attributes.

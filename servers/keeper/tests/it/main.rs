@@ -4,15 +4,11 @@
 mod admin;
 #[path = "../../../zookeeper/tests/shared/client.rs"]
 mod client;
-mod ensemble;
-mod founding;
 mod link;
 mod locks;
-mod migration;
 mod process;
 mod program;
 mod recipes;
-mod reconfig;
 mod security;
 mod standalone;
 mod support;

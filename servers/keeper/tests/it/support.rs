@@ -1,4 +1,5 @@
 //! Servers in this process, each on a runtime of its own.
+#![allow(dead_code, reason = "each test program uses a part of it")]
 
 use std::collections::BTreeMap;
 use std::fs;

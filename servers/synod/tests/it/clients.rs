@@ -5,42 +5,9 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
-use synod::{Client, ClientBuilder, ReadLevel, Replicated, RequestError, SessionToken};
+use synod::{Client, ClientBuilder, Replicated, RequestError};
 
-use crate::support::{Counters, PATIENCE, PROTOCOLS, Site, assert_says, serve, stop_all};
-
-#[tokio::test]
-async fn each_command_is_applied_once_while_every_node_restarts() {
-    for protocol in PROTOCOLS {
-        let site = Site::new(3);
-        let configure = |builder: synod::ServerBuilder| {
-            builder
-                .protocol(protocol)
-                .node(|node| node.snapshot_every_entries(300))
-        };
-        let mut servers = site.found(configure).await;
-        let client = site.client::<Counters>().await;
-        let mut watch = client.watch("a");
-        assert_eq!(watch.next().await, Some(Ok(0)));
-        let mut counts = Vec::new();
-        for (id, server) in (1..).zip(&mut servers) {
-            counts.push(server.client().submit("a".into()).await.unwrap());
-            let load = try_join_all((0..400).map(|_| client.submit("a".into())));
-            let (answered, stopped) = tokio::join!(load, server.shutdown());
-            stopped.unwrap();
-            counts.extend(answered.unwrap());
-            assert_eq!(watch.next().await, Some(Ok(401 * id)), "{protocol}");
-            *server = serve(configure(site.node(id))).await;
-            server.ready(PATIENCE).await.unwrap();
-        }
-        counts.sort_unstable();
-        assert_eq!(counts, Vec::from_iter(1..=1203), "{protocol}");
-        assert_eq!(servers[2].client().query("a").await, Ok(1203));
-        let own = ReadLevel::Session(SessionToken::default());
-        assert_eq!(client.query_at("a", own).await, Ok(1203));
-        assert_eq!(client.query_within("a", PATIENCE).await, Ok(1203));
-    }
-}
+use crate::support::{Counters, PATIENCE, Site, assert_says, serve, stop_all};
 
 #[tokio::test]
 async fn a_watch_skips_other_changes_and_outlasts_an_outage() {

@@ -78,7 +78,7 @@ async fn holders_keep_their_locks_and_tokens_grow() {
     unpack(SERVICES, "locks", site.root.path());
     let service = LockService::start(site.node(1)).await.unwrap();
     service.server().ready(PATIENCE).await.unwrap();
-    let locks = crate::lock_service::open(service.backend());
+    let locks = crate::support::open_locks(service.backend());
     for (name, token) in [("early", Token(5)), ("late", Token(6))] {
         assert_says(
             locks.try_acquire(name, PATIENCE).await,

@@ -1,4 +1,5 @@
 //! A state, and the directories and ports of a cluster.
+#![allow(dead_code, reason = "each test program uses a part of it")]
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -9,6 +10,9 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use synod::Protocol::{FastPaxos, MultiPaxos, Raft, Zab};
 use synod::core::replicated_log::LogLimits;
+use synod::lock::replicated::LogLocks;
+use synod::lock::{self, Locks};
+use synod::node::clock::TokioClock;
 use synod::{
     Admin, Api, Client, ClientBuilder, NodeId, Protocol, Replicated, Server, ServerBuilder,
 };
@@ -201,6 +205,14 @@ pub(crate) async fn fails_with<T, E: Display>(call: impl AsyncFn() -> Result<T, 
         }
         assert!(began.elapsed() < PATIENCE, "{error} lacks {text:?}");
     }
+}
+
+pub(crate) fn open_locks(backend: LogLocks) -> Locks {
+    let mut config = lock::Config::default();
+    config.request_timeout = PATIENCE;
+    let (locks, renewals) = lock::open_with(backend, TokioClock::new(), config).unwrap();
+    tokio::spawn(renewals.run());
+    locks
 }
 
 /// Stops the follower of two nodes, and lets all time-outs of the leader pass in virtual time.

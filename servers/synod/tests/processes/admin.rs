@@ -1,13 +1,19 @@
-//! Changes of the members, backups and restores.
+//! Changes of the members, restarts, backups and restores.
 
 use std::time::Duration;
 
+use futures::StreamExt as _;
+use futures::future::try_join_all;
 use synod::node::backup::BackupError;
-use synod::{AdminError, ClientBuilder, NodeId, Protocol, ReadLevel, RestoreOptions, StartError};
+use synod::{
+    AdminError, ClientBuilder, NodeId, Protocol, ReadLevel, RestoreOptions, SessionToken,
+    StartError,
+};
 
 use crate::balancer::Balancer;
 use crate::support::{
-    Counters, PROTOCOLS, Site, assert_members, assert_says, patient, refuses, serve, soon, stop_all,
+    Counters, PATIENCE, PROTOCOLS, Site, assert_members, assert_says, patient, refuses, serve,
+    soon, stop_all,
 };
 
 async fn count(site: &Site) -> u64 {
@@ -160,7 +166,7 @@ async fn a_change_outlasts_a_leader_that_fails_at_its_start() {
     let admin = admin.on_wait(move |why| drop(waits.unbounded_send(why.to_owned())));
     tokio::select! {
         outcome = admin.replace(1, 2, site.address(2)) => panic!("{outcome:?}"),
-        why = futures::StreamExt::next(&mut reasons) => assert!(why.unwrap().contains(&proxy.address)),
+        why = reasons.next() => assert!(why.unwrap().contains(&proxy.address)),
     }
 }
 
@@ -183,4 +189,37 @@ async fn a_stale_backup_is_not_taken_from_a_removed_node() {
     let file = site.root.path().join("backup");
     let info = admin.backup_at(file, ReadLevel::Stale).await.unwrap();
     assert_eq!(info.node, NodeId(1));
+}
+
+#[tokio::test]
+async fn each_command_is_applied_once_while_every_node_restarts() {
+    for protocol in PROTOCOLS {
+        let site = Site::new(3);
+        let configure = |builder: synod::ServerBuilder| {
+            builder
+                .protocol(protocol)
+                .node(|node| node.snapshot_every_entries(300))
+        };
+        let mut servers = site.found(configure).await;
+        let client = site.client::<Counters>().await;
+        let mut watch = client.watch("a");
+        assert_eq!(watch.next().await, Some(Ok(0)));
+        let mut counts = Vec::new();
+        for (id, server) in (1..).zip(&mut servers) {
+            counts.push(server.client().submit("a".into()).await.unwrap());
+            let load = try_join_all((0..400).map(|_| client.submit("a".into())));
+            let (answered, stopped) = tokio::join!(load, server.shutdown());
+            stopped.unwrap();
+            counts.extend(answered.unwrap());
+            assert_eq!(watch.next().await, Some(Ok(401 * id)), "{protocol}");
+            *server = serve(configure(site.node(id))).await;
+            server.ready(PATIENCE).await.unwrap();
+        }
+        counts.sort_unstable();
+        assert_eq!(counts, Vec::from_iter(1..=1203), "{protocol}");
+        assert_eq!(servers[2].client().query("a").await, Ok(1203));
+        let own = ReadLevel::Session(SessionToken::default());
+        assert_eq!(client.query_at("a", own).await, Ok(1203));
+        assert_eq!(client.query_within("a", PATIENCE).await, Ok(1203));
+    }
 }

@@ -13,7 +13,7 @@ use synod::lock::protocol::{
     ClientId, Notice, Operation, Outcome, Owner, Release, Request, Terms, Waiting,
 };
 use synod::lock::replicated::{LockMachine, LogLocks};
-use synod::lock::{self, Error, LockService, Locks, Mode, Token, conform};
+use synod::lock::{self, Error, LockService, Mode, Token, conform};
 use synod::node::clock::TokioClock;
 use synod::node::stream::{Greeting, Groups, Hello, Refusal};
 use synod::test::MemoryCluster;
@@ -24,7 +24,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::sleep;
 
 use crate::faults::{Gate, gated};
-use crate::support::{PATIENCE, Site, assert_says, on_all, outlast_the_follower, soon};
+use crate::support::{PATIENCE, Site, assert_says, on_all, open_locks, outlast_the_follower, soon};
 
 const LONG: Duration = Duration::from_secs(600);
 
@@ -65,14 +65,6 @@ async fn remote(site: &Site) -> LogLocks {
     lock::connect(ClientBuilder::new("orders", &site.servers))
         .await
         .unwrap()
-}
-
-pub(crate) fn open(backend: LogLocks) -> Locks {
-    let mut config = lock::Config::default();
-    config.request_timeout = PATIENCE;
-    let (locks, renewals) = lock::open_with(backend, TokioClock::new(), config).unwrap();
-    tokio::spawn(renewals.run());
-    locks
 }
 
 /// Returns a request for the lock `a`.
@@ -288,7 +280,10 @@ async fn a_batch_above_the_limit_of_the_log_is_sent_in_parts() {
 #[tokio::test]
 async fn a_holder_and_a_waiter_outlast_a_restart_of_all_servers() {
     let (site, nodes) = found(1, Protocol::Raft).await;
-    let (holder, waiter) = (open(remote(&site).await), open(remote(&site).await));
+    let (holder, waiter) = (
+        open_locks(remote(&site).await),
+        open_locks(remote(&site).await),
+    );
     let held = holder.acquire("a", LONG).await.unwrap();
     nodes[0].service.server().shutdown().await.unwrap();
     let restart = async {
@@ -305,7 +300,10 @@ async fn a_holder_and_a_waiter_outlast_a_restart_of_all_servers() {
 async fn leases_and_tokens_survive_a_killed_leader_a_restart_and_a_snapshot() {
     on_all(async |protocol| {
         let (site, mut nodes) = found(3, protocol).await;
-        let (holder, rival) = (open(remote(&site).await), open(remote(&site).await));
+        let (holder, rival) = (
+            open_locks(remote(&site).await),
+            open_locks(remote(&site).await),
+        );
         let held = holder.acquire("kept", LONG).await.unwrap();
         let dead_holder = remote(&site).await;
         let (began, ttl) = (Instant::now(), Duration::from_secs(2));

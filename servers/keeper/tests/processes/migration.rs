@@ -13,8 +13,8 @@ use synod_testkit::process::{Outcome, Signal};
 use synod_testkit::wait::until_true;
 use synod_zookeeper::wire::{Acl, Create, CreateFlags, Request, SessionId, Write};
 
-use crate::admin::http::{Http, LINES, restrict};
 use crate::client::{Client, create, exists};
+use crate::http::{Http, LINES, restrict};
 use crate::process::{Ensemble, program};
 use crate::support::{call, data, free_port, put, runtime};
 
