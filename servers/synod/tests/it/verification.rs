@@ -347,7 +347,7 @@ async fn a_database_is_repaired_under_load_although_a_donor_fails_midway() {
     let client = lab.cluster.client().connect::<Fake>().await.unwrap();
     let client = client.with_timeout(PATIENCE);
     let add = |len| client.submit(fake::Command::Add("x".repeat(len)));
-    add(LEN).await.unwrap();
+    futures::try_join!(add(LEN / 2), add(LEN / 2)).unwrap();
     lab.admin.verify().await.unwrap();
     all_ready(&servers).await;
 
