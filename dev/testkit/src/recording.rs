@@ -8,6 +8,24 @@ use std::path::Path;
 
 use bytes::Bytes;
 
+/// Reads a file of a release from the recordings of the calling crate.
+#[macro_export]
+macro_rules! recorded {
+    ($release:expr, $file:expr) => {{
+        let package = env!("CARGO_MANIFEST_DIR");
+        let path = format!("{package}/tests/released/{}/{}", $release, $file);
+        std::fs::read_to_string(&path).expect(&path)
+    }};
+}
+
+/// Returns the rest of each line that begins with `prefix`. Panics if the recording has none.
+#[must_use]
+pub fn lines<'a>(recording: &'a str, prefix: &str) -> Vec<&'a str> {
+    let found = Vec::from_iter(recording.lines().filter_map(|it| it.strip_prefix(prefix)));
+    assert!(!found.is_empty(), "{prefix:?} is not recorded");
+    found
+}
+
 /// Returns the lines of the files in `dir`, with paths below `name`.
 #[must_use]
 pub fn pack(name: &str, dir: &Path) -> String {
@@ -23,15 +41,11 @@ pub fn pack(name: &str, dir: &Path) -> String {
 
 /// Writes the files below `name` into `dir`. Panics if the recording has none.
 pub fn unpack(recording: &str, name: &str, dir: &Path) {
-    let prefix = format!("file {name}/");
-    assert!(recording.contains(&prefix), "{name} is not recorded");
-    for line in recording.lines() {
-        if let Some(file) = line.strip_prefix(&prefix) {
-            let (path, words) = file.split_once(' ').unwrap_or((file, ""));
-            let path = dir.join(path);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, parse_words(words)).unwrap();
-        }
+    for file in lines(recording, &format!("file {name}/")) {
+        let (path, words) = file.split_once(' ').unwrap_or((file, ""));
+        let path = dir.join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, parse_words(words)).unwrap();
     }
 }
 

@@ -5,6 +5,7 @@ pub(crate) mod locks;
 #[path = "../../../../commit/tests/shared/outbox_model.rs"]
 mod model;
 pub(crate) mod records;
+pub(crate) mod released;
 pub(crate) mod setups;
 
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,28 +1,44 @@
 //! A database that a release has written, with its functions. The dump says what it contains.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
+use synod_cache::{Changes, Version};
 use synod_commit::saga::{self, Call, Saga, Step, StepError};
 use synod_commit::xa::{self, Party};
 use synod_id::{Layout, Seats, Segments, UnixTime, Worker};
 use synod_lock::{Fence, Token, TokioClock};
 use synod_postgres::outbox::{Arrival, OutboxStore as _, Resolution};
 use synod_postgres::saga::{Barrier, PostgresSagas, SagaTable};
-use synod_postgres::{Connector, FenceError, LockTables, PostgresXa, TestServer, XaLogTable};
+use synod_postgres::{
+    ChangeLog, Connector, FenceError, LockTables, PostgresXa, TestServer, XaLogTable,
+};
+use synod_testkit::recorded;
 use tokio_postgres::{Config, NoTls};
 
 use crate::outbox::support::{add, drain, inbox, install, payloads};
 use crate::support::*;
 
-pub(crate) async fn all_tables_are_continued(server: &mut TestServer) {
+pub(crate) async fn the_tables_of_4cfb0ae_are_continued(server: &mut TestServer) {
+    continue_tables(server, "4cfb0ae", 0x735f_9788_3c21_431b_a5a4_365d_33f9_9c9b).await;
+}
+
+pub(crate) async fn the_tables_of_d84831b1_are_continued(server: &mut TestServer) {
+    let first_message = 0xd955_0746_7e3c_4b79_aae4_08e5_f54b_e29e;
+    continue_tables(server, "d84831b1", first_message).await;
+    change_log(server).await;
+}
+
+async fn continue_tables(server: &TestServer, release: &str, first_message: u128) {
     execute(server, "DROP SCHEMA public CASCADE; CREATE SCHEMA public").await;
-    execute(server, include_str!("../released/4cfb0ae/database.sql")).await;
+    execute(server, &recorded!(release, "database.sql")).await;
     // An application runs its migrations at each start.
     execute(server, &LockTables::default().schema()).await;
     execute(server, &SagaTable::default().schema()).await;
     execute(server, &Barrier::default().schema()).await;
     locks(server).await;
     ids(server).await;
-    outbox(server).await;
+    outbox(server, first_message).await;
     saga(server).await;
     xa(server).await;
 }
@@ -55,12 +71,12 @@ async fn ids(server: &TestServer) {
     assert_eq!(tickets.next().map(u64::from), Ok(1001));
 }
 
-async fn outbox(server: &TestServer) {
+async fn outbox(server: &TestServer, first_message: u128) {
     let (mut db, store) = install(server).await;
     add(&mut db, "a", "new").await;
     let sent = drain(&store).await;
     assert_eq!(payloads(&sent), ["failed", "unfetched", "new"]);
-    assert_eq!(sent[0].id.0, 0x735f_9788_3c21_431b_a5a4_365d_33f9_9c9b);
+    assert_eq!(sent[0].id.0, first_message);
     assert_eq!(sent[0].headers, [("origin".into(), "released".into())]);
     let dead = store.dead_letters("default", None).await.unwrap().remove(0);
     assert_eq!(&*dead.reason, "refused");
@@ -128,4 +144,21 @@ async fn xa(server: &TestServer) {
         let transfers = format!("transfers WHERE number = {number}");
         assert_eq!(count(&db, &transfers).await, rows, "{transfers}");
     }
+}
+
+async fn change_log(server: &TestServer) {
+    execute(server, ChangeLog::SCHEMA).await;
+    let users = ChangeLog::new("users");
+    let log = 9_879_140_953_259_063_876;
+
+    let mut db = connect(server).await;
+    let tx = db.transaction().await.unwrap();
+    users.record(&tx, "new").await.unwrap();
+    tx.commit().await.unwrap();
+
+    let known = Some(Version { log, number: 1 });
+    let mut changes: Changes<String> = users.changes(Arc::new(db), known).await.unwrap();
+    changes.keys.sort();
+    assert_eq!(changes.latest, Version { log, number: 3 });
+    assert_eq!(changes.keys, ["bob", "new"]);
 }

@@ -61,6 +61,7 @@ fn main() -> ExitCode {
         refusals::a_long_ttl_a_missing_database_and_a_wrong_login_end_the_wait,
         released::a_holder_keeps_its_lock_and_tokens_grow,
         released::limiters_keep_their_usage,
+        released::a_raised_bucket_keeps_its_mark,
         rules::both_connections_conform_with_the_documented_acl,
         rules::the_script_answers_and_wakes_as_the_reference_does,
         rules::a_release_wakes_one_waiter_and_skips_dead_clients,

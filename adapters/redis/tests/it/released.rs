@@ -7,6 +7,7 @@ use synod_limit::distributed::Outage;
 use synod_limit::{self as limit, Quota};
 use synod_lock::protocol::{Operation, Outcome};
 use synod_lock::{Token, TokioClock};
+use synod_testkit::recorded;
 
 use crate::limits::{in_virtual_time, limiter};
 use crate::process::Redis;
@@ -22,10 +23,10 @@ const QUOTAS: [Quota; 5] = [
     Quota::sliding_log(10, PERIOD),
 ];
 
-async fn restore() -> Redis {
+async fn restore(release: &str) -> Redis {
     let redis = Redis::start().await;
     let mut client = redis::Client::open(redis.url()).unwrap();
-    let keys = include_str!("../released/4cfb0ae/keys.lua");
+    let keys = recorded!(release, "keys.lua");
     redis::cmd("EVAL")
         .arg(keys)
         .arg(0)
@@ -35,7 +36,12 @@ async fn restore() -> Redis {
 }
 
 pub(crate) async fn a_holder_keeps_its_lock_and_tokens_grow() {
-    let redis = restore().await;
+    locks("4cfb0ae", Token(7_258_118_402_860_702)).await;
+    locks("d84831b1", Token(7_258_118_400_878_294)).await;
+}
+
+async fn locks(commit: &str, token: Token) {
+    let redis = restore(commit).await;
     // The keys have the id of another server, as after a restart.
     let servers = backend(&redis.url(), LONG);
     servers.end_quarantine(TokioClock::new()).await.unwrap();
@@ -44,7 +50,6 @@ pub(crate) async fn a_holder_keeps_its_lock_and_tokens_grow() {
 
     let mut holder = owner(1, 0);
     holder.claim.0 = 0;
-    let token = Token(7_258_118_402_860_702);
     let renewal = Operation::Renew { token, ttl: LONG };
     assert_eq!(server.ask(holder, renewal).await, Outcome::Granted(token));
     server.ask(holder, release()).await;
@@ -53,14 +58,24 @@ pub(crate) async fn a_holder_keeps_its_lock_and_tokens_grow() {
     assert_eq!(server.take(owner(2, 1)).await, Ok(Some(next)));
 }
 
-pub(crate) async fn limiters_keep_their_usage() {
-    let redis = restore().await;
-    // Usage ends with time, so the script runs a minute after the recording.
+/// Returns a clock a minute after the recording, because usage ends with time.
+fn clock_for(redis: &Redis) -> ManualClock {
     let clock = ManualClock::new();
     clock.advance(Duration::from_secs(7_258_118_460));
     for key in redis.query::<Vec<String>>("KEYS synod:limit:*") {
         redis.run(&format!("HSET expiries {key} {}", u64::MAX));
     }
+    clock
+}
+
+pub(crate) async fn limiters_keep_their_usage() {
+    limits("4cfb0ae").await;
+    limits("d84831b1").await;
+}
+
+async fn limits(release: &str) {
+    let redis = restore(release).await;
+    let clock = clock_for(&redis);
     let one_more = limit::Operation::Reserve {
         units: 1,
         within: PERIOD,
@@ -73,4 +88,14 @@ pub(crate) async fn limiters_keep_their_usage() {
             assert_eq!(allowance.remaining, remaining, "{quota:?}");
         }
     }
+}
+
+pub(crate) async fn a_raised_bucket_keeps_its_mark() {
+    let redis = restore("d84831b1").await;
+    let store = in_virtual_time(&redis, &clock_for(&redis), ("", ""));
+    let limiter = limiter(store, Quota::token_bucket(1000, PERIOD), Outage::Refuse);
+
+    // Without the mark, the limiter would trust the lower count again, and leave almost all units.
+    let allowance = limiter.apply("bob", limit::Operation::Take(1)).await;
+    assert_eq!(allowance.unwrap().remaining, 489);
 }

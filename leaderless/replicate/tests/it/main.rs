@@ -4,6 +4,7 @@
 mod campaign;
 mod committed;
 mod register;
+mod released;
 mod schedules;
 mod server;
 mod simulation;

@@ -15,7 +15,7 @@ use synod_replicate::{
 use synod_testkit::capture::Capture;
 use tempfile::tempdir;
 
-const LIMIT: Duration = Duration::from_secs(60);
+pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 
 fn node(name: &str) -> ServerBuilder {
     // Each test is a cluster of its own, because it may get a port that another test still dials.
@@ -29,7 +29,7 @@ fn members(servers: &[(&str, &Server)]) -> Members {
     String::from_iter(servers.iter().map(item)).parse().unwrap()
 }
 
-async fn join(servers: &[(&str, &Server)]) {
+pub(crate) async fn join(servers: &[(&str, &Server)]) {
     for (_, server) in servers {
         server.set_members(members(servers));
     }

@@ -9,6 +9,7 @@ mod locks;
 mod process;
 mod program;
 mod recipes;
+mod released;
 mod security;
 mod standalone;
 mod support;

@@ -16,6 +16,8 @@ use synod::paxos::register::{self, CasPaxos};
 use synod::paxos::single::{self, Decree};
 use synod::store::Store as _;
 use synod_testkit::capture::Capture;
+use synod_testkit::recorded;
+use synod_testkit::recording::unpack;
 use tokio::task::JoinSet;
 
 use crate::support::PATIENCE;
@@ -117,10 +119,32 @@ async fn a_decree_survives_the_restart_of_all_nodes() {
     };
     let first = with_nodes(root.path(), &NODES[..2], machine, propose(&red)).await;
     assert!(matches!(first, single::Event::Won(_)), "{first:?}");
-    // Only the disk of node 2 knows of the first value.
-    let second = with_nodes(root.path(), &[NODES[2], NODES[1]], machine, propose(&blue)).await;
-    assert!(
-        matches!(second, single::Event::Lost { to, .. } if to == red.id),
-        "{second:?}"
-    );
+
+    let released = tempfile::tempdir().unwrap();
+    let recording = recorded!("d84831b1", "journals.txt");
+    unpack(&recording, "decree", released.path());
+    for root in [root.path(), released.path()] {
+        // Only the disk of node 2 knows of the first value.
+        let second = with_nodes(root, &[NODES[2], NODES[1]], machine, propose(&blue)).await;
+        assert!(
+            matches!(second, single::Event::Lost { to, .. } if to == red.id),
+            "{second:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn released_registers_are_continued() {
+    let root = tempfile::tempdir().unwrap();
+    let recording = recorded!("d84831b1", "journals.txt");
+    unpack(&recording, "registers", root.path());
+
+    with_nodes(root.path(), &NODES[..2], registers, async |node| {
+        let store = RegisterLocks::new(node);
+        for name in ["early", "late"] {
+            assert_eq!(store.read(name).await.unwrap().value, name);
+            assert_eq!(store.write(name, 1, "new".into()).await, Ok(true));
+        }
+    })
+    .await;
 }

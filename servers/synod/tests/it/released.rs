@@ -2,19 +2,30 @@
 
 use std::time::Duration;
 
-use futures::future::{join_all, try_join_all};
+use futures::StreamExt as _;
+use futures::future::join_all;
 use synod::limit::distributed::{Distributed, Outage};
 use synod::limit::{self, LimitService, LogLimits, Quota, TokioClock};
 use synod::lock::backend::LockServer as _;
 use synod::lock::protocol::{ClientId, Operation, Outcome, Owner, Request};
 use synod::lock::{LockService, Token};
-use synod::{NodeId, Protocol, ReadLevel, RestoreOptions};
-use synod_testkit::recording::unpack;
+use synod::store::{Records, Store as _};
+use synod::test::MemoryCluster;
+use synod::{
+    ClientBuilder, Divergence, LogIndex, Protocol, ReadLevel, RestoreOptions, ServerBuilder,
+};
+use synod_testkit::recorded;
+use synod_testkit::recording::{lines, parse_words, unpack};
+use synod_testkit::wait::eventually;
 
-use crate::support::{Counters, PATIENCE, PROTOCOLS, Site, assert_members, assert_says};
+use crate::fake::{Command, Disk};
+use crate::support::*;
 
-const LOGS: &str = include_str!("../released/4cfb0ae/logs.txt");
-const SERVICES: &str = include_str!("../released/4cfb0ae/services.txt");
+/// The releases with a recorded cluster, its file, and whether its nodes have names.
+const CLUSTERS: [(&str, &str, bool); 2] = [
+    ("4cfb0ae", "logs.txt", false),
+    ("d84831b1", "named.txt", true),
+];
 
 /// So long that no unit returns during a test.
 const PERIOD: Duration = Duration::from_hours(100 * 24);
@@ -27,59 +38,170 @@ const QUOTAS: [Quota; 5] = [
     Quota::sliding_log(10, PERIOD),
 ];
 
-/// Starts the nodes twice. Each time a client counts on, and each node has all counts.
-async fn count_on(site: &Site, protocol: Protocol) {
-    let start = |id: &NodeId| {
-        site.node(id.0)
-            .protocol(protocol)
-            .start(Counters::default())
-    };
-    for late in [3, 4] {
-        let servers = try_join_all(site.peers.keys().map(start)).await.unwrap();
-        let client = site.client::<Counters>().await;
-        assert_eq!(client.submit("late".into()).await, Ok(late), "{protocol:?}");
-        let level = ReadLevel::Session(client.token());
-        for server in &servers {
-            let replica = server.client().with_timeout(PATIENCE);
-            assert_eq!(replica.query_at("early", level).await, Ok(3));
-            assert_eq!(replica.query_at("late", level).await, Ok(late));
+/// The directories of three nodes. Named nodes store their addresses, so they run without ports.
+struct Cluster {
+    site: Site,
+    named: Option<MemoryCluster>,
+}
+
+impl Cluster {
+    fn unpack(recording: &str, name: &str, is_named: bool) -> Self {
+        let site = Site::new(3);
+        unpack(recording, name, site.root.path());
+        let named = is_named.then(|| MemoryCluster::named(3));
+        Self { site, named }
+    }
+
+    fn node(&self, id: u64) -> ServerBuilder {
+        match &self.named {
+            Some(named) => named.node(id).data(self.site.data(id)),
+            None => self.site.node(id),
         }
-        assert_members(&site.admin(), &[1, 2, 3], &[]).await;
-        let stops = servers.iter().map(|server| server.shutdown());
-        try_join_all(stops).await.unwrap();
+    }
+
+    fn client(&self) -> ClientBuilder {
+        match &self.named {
+            Some(named) => named.client(),
+            None => ClientBuilder::new("orders", &self.site.servers),
+        }
+    }
+
+    /// Starts the nodes twice. Each time a client counts on, and each node has all counts.
+    async fn count_on(&self, protocol: Protocol) {
+        for late in [3, 4] {
+            let starts = (1..=3).map(|id| serve(self.node(id).protocol(protocol)));
+            let servers = soon(join_all(starts)).await;
+            let client = self.client().connect::<Counters>().await.unwrap();
+            let client = client.with_timeout(PATIENCE);
+            assert_eq!(client.submit("late".into()).await, Ok(late), "{protocol:?}");
+
+            let level = ReadLevel::Session(client.token());
+            for replica in servers.iter().map(patient) {
+                assert_eq!(replica.query_at("early", level).await, Ok(3));
+                assert_eq!(replica.query_at("late", level).await, Ok(late));
+            }
+
+            let mut voters = Vec::from_iter(servers.iter().map(|it| it.node().node().0));
+            voters.sort_unstable();
+            assert_members(&self.client().build_admin().unwrap(), &voters, &[]).await;
+            stop_all(&servers).await;
+        }
     }
 }
 
 #[tokio::test]
 async fn a_cluster_continues_on_every_protocol() {
-    join_all(PROTOCOLS.map(async |protocol| {
-        let site = Site::new(3);
-        unpack(LOGS, protocol.as_str(), site.root.path());
-        count_on(&site, protocol).await;
-    }))
-    .await;
+    for (release, file, is_named) in CLUSTERS {
+        let recording = recorded!(release, file);
+        join_all(PROTOCOLS.map(async |protocol| {
+            let cluster = Cluster::unpack(&recording, protocol.as_str(), is_named);
+            cluster.count_on(protocol).await;
+        }))
+        .await;
+    }
 }
 
 #[tokio::test]
 async fn a_backup_becomes_a_new_cluster() {
-    let site = Site::new(3);
-    unpack(LOGS, "backup", site.root.path());
-    for id in 1..=3 {
-        let file = site.root.path().join("orders");
-        let restored = site.node(id).restore(file, RestoreOptions::new("second"));
-        restored.await.unwrap();
+    join_all(CLUSTERS.map(async |(release, file, is_named)| {
+        let cluster = Cluster::unpack(&recorded!(release, file), "backup", is_named);
+        for id in 1..=3 {
+            let file = cluster.site.root.path().join("orders");
+            let options = RestoreOptions::new("second");
+            cluster.node(id).restore(file, options).await.unwrap();
+        }
+        cluster.count_on(Protocol::Raft).await;
+    }))
+    .await;
+}
+
+/// A node would also start if it could not read the file `members`, which has the name.
+#[tokio::test]
+async fn a_directory_keeps_the_name_of_its_node() {
+    let cluster = Cluster::unpack(&recorded!("d84831b1", "named.txt"), "raft", true);
+    let mistaken = cluster.node(2).data(cluster.site.data(1));
+    soon(refuses(mistaken, "belongs to the node node-1")).await;
+}
+
+fn database(recording: &str, id: u64) -> Disk {
+    let disk = Disk::default();
+    let rows = lines(recording, &format!("rows {id} "))[0].split(' ');
+    disk.lock().committed.rows.extend(rows.map(String::from));
+    for record in lines(recording, &format!("record {id} ")) {
+        let (key, value) = record.split_once('=').unwrap();
+        let [key, value] = [key, value].map(|words| parse_words(words).into());
+        disk.lock().committed.records.insert(key, value);
     }
-    count_on(&site, Protocol::Raft).await;
+    disk
+}
+
+#[tokio::test]
+async fn a_durable_state_keeps_its_version_timer_and_feed() {
+    let recording = recorded!("d84831b1", "durable.txt");
+    let add = |row: &str| Command::Add(row.into());
+    let history = [
+        add("early"),
+        Command::AddAfter("due".into(), Duration::from_hours(1)),
+        Command::AddAfter("fired".into(), Duration::ZERO),
+        add("fired"),
+        add("late"),
+        add("due"),
+    ];
+
+    let continue_on = async |disks: [Disk; 3]| {
+        let site = Site::new(3);
+        unpack(&recording, "logs", site.root.path());
+        let cluster = MemoryCluster::new(3);
+        let started = cluster.start(|id, node| {
+            let node = node.data(site.data(id)).keep_feed(1 << 20);
+            let node = node.on_divergence(Divergence::Repair);
+            node.start_durable(disks[id as usize - 1].open())
+        });
+        let servers = soon(started).await.unwrap();
+
+        for server in &servers {
+            let has_rows = |rows: String| rows == "v1 early fired late due";
+            eventually(async || server.client().query(&()).await.is_ok_and(has_rows)).await;
+            let feed = server.feed(LogIndex::START).map(|it| it.unwrap().command);
+            assert_eq!(soon(feed.take(6).collect::<Vec<_>>()).await, history);
+            assert_eq!(server.cluster_version(), 1);
+        }
+        assert_eq!(patient(&servers[2]).submit(add("new")).await, Ok(6));
+    };
+
+    // Only nodes with empty databases read their snapshots and replay their logs.
+    let databases = [1, 2, 3].map(|id| database(&recording, id));
+    join_all([continue_on(databases), continue_on(Default::default())]).await;
+}
+
+fn unpack_service(release: &str, name: &str) -> Site {
+    let site = Site::new(1);
+    unpack(&recorded!(release, "services.txt"), name, site.root.path());
+    site
+}
+
+#[tokio::test]
+async fn a_store_keeps_its_records() {
+    let site = unpack_service("d84831b1", "store");
+    let server = site.node(1).start(Records::default()).await.unwrap();
+    let store = patient(&server);
+    for name in ["early", "late"] {
+        assert_eq!(store.read(name).await.unwrap().value, name);
+        assert_eq!(store.write(name, 1, "new".into()).await, Ok(true));
+    }
 }
 
 #[tokio::test]
 async fn holders_keep_their_locks_and_tokens_grow() {
-    let site = Site::new(1);
-    unpack(SERVICES, "locks", site.root.path());
+    join_all([locks("4cfb0ae", Token(5)), locks("d84831b1", Token(4))]).await;
+}
+
+async fn locks(release: &str, early: Token) {
+    let site = unpack_service(release, "locks");
     let service = LockService::start(site.node(1)).await.unwrap();
     service.server().ready(PATIENCE).await.unwrap();
-    let locks = crate::support::open_locks(service.backend());
-    for (name, token) in [("early", Token(5)), ("late", Token(6))] {
+    let locks = open_locks(service.backend());
+    for (name, token) in [("early", early), ("late", Token(6))] {
         assert_says(
             locks.try_acquire(name, PATIENCE).await,
             &format!("{name:?}"),
@@ -102,8 +224,11 @@ async fn holders_keep_their_locks_and_tokens_grow() {
 
 #[tokio::test]
 async fn limiters_keep_their_usage() {
-    let site = Site::new(1);
-    unpack(SERVICES, "limits", site.root.path());
+    join_all(["4cfb0ae", "d84831b1"].map(limits)).await;
+}
+
+async fn limits(release: &str) {
+    let site = unpack_service(release, "limits");
     let service = LimitService::start(site.node(1)).await.unwrap();
     service.server().ready(PATIENCE).await.unwrap();
     let one_more = limit::Operation::Reserve {

@@ -1,0 +1,79 @@
+//! Journals that a release has written. The recording says what they contain.
+
+use synod_core::journal::Journal;
+use synod_core::mem::MemNetwork;
+use synod_core::{NodeId, Storage as _};
+use synod_node::clock::TokioClock;
+use synod_node::wal::{Wal, WalConfig};
+use synod_node::{Driver, Environment, Limits};
+use synod_quorum::ReadWriteQuorums;
+use synod_replicate::register::{Abd, Config, Record, Registers};
+use synod_replicate::{Copies, Server};
+use synod_testkit::recorded;
+use synod_testkit::recording::unpack;
+use tempfile::TempDir;
+
+use crate::server::{LIMIT, join};
+
+fn directories(name: &str) -> TempDir {
+    let root = TempDir::new().unwrap();
+    unpack(&recorded!("d84831b1", "journals.txt"), name, root.path());
+    root
+}
+
+#[tokio::test]
+async fn servers_keep_concurrent_values_and_deletions() {
+    let root = directories("values");
+    let start = async |name| {
+        let node = Server::builder("released", name)
+            .listen("127.0.0.1:0")
+            .copies(Copies::majority(2).unwrap())
+            .configure(|config| config.timeout(LIMIT));
+        node.start(root.path().join(name)).await.unwrap()
+    };
+    let (a, b) = (start("a").await, start("b").await);
+    join(&[("a", &a), ("b", &b)]).await;
+
+    for key in ["early", "late"] {
+        let found = a.values().read(key).await.unwrap();
+        let mut values = found.values().to_vec();
+        values.sort();
+        assert_eq!(values, ["a", "b"]);
+        let deleted = b.values().read(format!("{key}-deleted")).await.unwrap();
+        assert_eq!(deleted.latest(), None);
+
+        a.values().write(key, "new", found.seen()).await.unwrap();
+        assert_eq!(b.values().read(key).await.unwrap().values(), ["new"]);
+    }
+}
+
+#[tokio::test]
+async fn registers_keep_their_values() {
+    let root = directories("registers");
+    let members = [1, 2].map(NodeId);
+    let network = MemNetwork::new(1024);
+    let mut nodes = Vec::new();
+    for id in members {
+        let (wal, _) = Wal::open(root.path().join(id.0.to_string()), WalConfig::default()).unwrap();
+        let storage = Journal::<Record>::open(wal).await.unwrap();
+        let quorums = ReadWriteQuorums::majority(members).unwrap();
+        let mut config = Config::default();
+        config.timeout = LIMIT;
+        let machine = Abd::new(id, quorums, config, storage.restore().await.unwrap()).unwrap();
+
+        let environment = Environment {
+            storage,
+            transport: network.join(id),
+            clock: TokioClock::new(),
+        };
+        let (driver, handle, _) = Driver::new(machine, environment, Limits::default());
+        tokio::spawn(driver.run());
+        nodes.push(Registers::new(handle));
+    }
+
+    for key in ["early", "late"] {
+        assert_eq!(nodes[0].read(key).await, Ok(Some(key.into())));
+        nodes[0].write(key, "new").await.unwrap();
+        assert_eq!(nodes[1].read(key).await, Ok(Some("new".into())));
+    }
+}

@@ -1,0 +1,105 @@
+//! Directories that a release has written. The recording says what they contain.
+
+use std::net::SocketAddr;
+
+use synod_testkit::recorded;
+use synod_testkit::recording::{lines, parse_words, unpack};
+use synod_zookeeper::wire::{ConnectRequest, CreateFlags, ErrorCode, Request, Response, SessionId};
+
+use crate::client::{Client, create, delete, exists, get_data};
+use crate::support::{Ensemble, call, data, until};
+
+const SETTINGS: &str =
+    "extendedTypesEnabled=true\nenforceQuota=true\nznode.container.checkIntervalMs=50";
+
+#[test]
+fn a_standalone_server_continues() {
+    continues("standalone", &[], "synod.protocol=raft");
+}
+
+#[test]
+fn an_ensemble_continues() {
+    continues("ensemble", &[1], "standaloneEnabled=false");
+}
+
+fn continues(name: &str, participants: &[u64], setting: &str) {
+    let recording = recorded!("d84831b1", "servers.txt");
+    let mut ensemble = Ensemble::new(participants, &format!("{SETTINGS}\n{setting}"));
+    unpack(&recording, name, &ensemble.directory(1));
+    ensemble.start(1);
+    let mut anonymous = ensemble.client(1);
+
+    for root in ["/early", "/late"] {
+        let session = lines(&recording, &format!("session {name}{root} "))[0];
+        let mut owner = resume(ensemble.address(1), session);
+        for node in lines(&recording, &format!("node {name}{root}")) {
+            let (path, expected) = node.split_once(' ').unwrap();
+            assert_eq!(describe(&mut owner, &format!("{root}{path}")), expected);
+        }
+        let private = get_data(&format!("{root}/private"), false);
+        assert_eq!(anonymous.call(&private).unwrap(), Err(ErrorCode::NoAuth));
+
+        let queue = format!("{root}/queue/");
+        let next = create(&queue, "new", CreateFlags::PERSISTENT_SEQUENTIAL);
+        call(&mut owner, &next);
+        assert_eq!(owner.call(&next).unwrap(), Err(ErrorCode::QuotaExceeded));
+
+        // The server deletes these nodes only if it still knows their kinds.
+        call(&mut owner, &delete(&format!("{root}/container/child")));
+        call(&mut owner, &delete(&format!("{root}/ttl/child")));
+        call(&mut owner, &Request::Close);
+        for node in ["container", "ttl", "ephemeral"] {
+            let exists = exists(&format!("{root}/{node}"), false);
+            until(|| anonymous.call(&exists).unwrap().err());
+        }
+    }
+
+    ensemble.stop(1);
+    ensemble.start(1);
+    let mut client = ensemble.client(1);
+    assert_eq!(data(&mut client, "/late/queue/0000000001"), b"new");
+}
+
+/// Resumes a recorded session, and repeats its login.
+fn resume(server: SocketAddr, session: &str) -> Client {
+    let (id, password) = session.split_once(' ').unwrap();
+    let request = ConnectRequest {
+        timeout_ms: 120_000,
+        session: SessionId(id.parse().unwrap()),
+        password: parse_words(password),
+        ..ConnectRequest::default()
+    };
+    let mut client = Client::open(server, &request).unwrap();
+    assert_eq!(client.session.session, request.session);
+
+    let login = Request::Auth {
+        kind: 0,
+        scheme: "digest".into(),
+        credentials: "ada:secret".into(),
+    };
+    call(&mut client, &login);
+    client
+}
+
+/// Returns a node in the form of the recording.
+fn describe(client: &mut Client, path: &str) -> String {
+    let Response::GetData { data, stat } = call(client, &get_data(path, false)) else {
+        panic!("{path} has no data");
+    };
+    let data = data.unwrap();
+    let stamps = [
+        stat.czxid.0,
+        stat.mzxid.0,
+        stat.pzxid.0,
+        stat.ctime,
+        stat.mtime,
+        stat.ephemeral_owner.0,
+    ];
+    let counts = [
+        stat.version,
+        stat.cversion,
+        stat.aversion,
+        stat.num_children,
+    ];
+    format!("\"{}\" {stamps:?} {counts:?}", data.escape_ascii())
+}
