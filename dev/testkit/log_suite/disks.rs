@@ -101,6 +101,7 @@ fn a_leader_keeps_leading_if_all_disks_are_slow() {
 #[test]
 fn a_hung_disk_does_not_grow_the_state() {
     for (mut cluster, stuck) in [(Cluster::new(1), 1), (led(3), 1), (led(3), 2), (led(3), 3)] {
+        cluster.is_thorough = false;
         cluster.stuck = (1..=stuck).map(n).collect();
         cluster.propose(1, "a").ok();
         let [early, late] = [10_000, 60_000].map(|millis| {

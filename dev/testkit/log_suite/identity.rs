@@ -7,29 +7,31 @@ use synod_core::{Machine, Refusal, Role};
 use synod_testkit::cluster::{i, ms, n};
 
 use super::rig::{all_have, identified, led, led_with, message_of, refusal};
-use super::subject::{Body, Cluster, Detail};
+use super::subject::{ASKS_ALL_AT_START, Body, Cluster, Detail};
 
 /// The node has lost its promises, and entries that it had acknowledged.
 #[test]
 fn a_node_that_lost_its_disk_is_recognised_and_stops() {
-    let mut cluster = led_with(3, identified);
-    cluster.protocol.may_stop = true;
-    cluster.crash(2);
-    cluster.join(2);
-    cluster.run(ms(1_000));
+    let silent = ASKS_ALL_AT_START.then(|| led(3));
+    for mut cluster in silent.into_iter().chain([led_with(3, identified)]) {
+        cluster.protocol.may_stop = true;
+        cluster.crash(2);
+        cluster.join(2);
+        cluster.run(ms(300));
 
-    let why = cluster.node(2).stop().unwrap();
-    assert_eq!(why.rule, "a node keeps its storage");
-    assert!(
-        why.evidence.contains("take the node out of the cluster"),
-        "{why}"
-    );
-    let is_amnesia = |it: &Detail| matches!(it, Detail::Amnesia { peer, .. } if peer.0 == 2);
-    assert!(cluster.node(1).details().any(is_amnesia));
+        let why = cluster.node(2).stop().unwrap();
+        assert_eq!(why.rule, "a node keeps its storage");
+        assert!(
+            why.evidence.contains("take the node out of the cluster"),
+            "{why}"
+        );
+        let is_amnesia = |it: &Detail| matches!(it, Detail::Amnesia { peer, .. } if peer.0 == 2);
+        assert!(cluster.node(1).details().any(is_amnesia));
 
-    cluster.write(1, "a");
-    assert_eq!(cluster.leader(), Some(n(1)));
-    assert_eq!(cluster.status(2).committed, i(0));
+        cluster.write(1, "a");
+        assert_eq!(cluster.leader(), Some(n(1)));
+        assert_eq!(cluster.status(2).committed, i(0));
+    }
 }
 
 /// Node 4 is not a member, and one member may be mistaken.
@@ -77,8 +79,9 @@ fn a_storage_id_is_sent_only_once_it_is_durable() {
     let mut cluster = cluster.started();
     let leader = cluster.elect();
     cluster.write(leader, "a");
-    cluster.propose(3, "lost").ok();
-    cluster.read(3, Linearizable).ok();
+    let knows_leader = cluster.status(3).leader.is_some();
+    assert_eq!(cluster.propose(3, "lost").is_ok(), knows_leader);
+    assert_eq!(cluster.read(3, Linearizable).is_ok(), knows_leader);
     cluster.run(ms(1_000));
     assert!(cluster.sent.iter().all(|it| it.from != n(3)));
 

@@ -51,6 +51,11 @@ fn a_learner_joins_with_an_empty_disk() {
     cluster.led_by(2, ms(300));
     cluster.write(2, "c");
     all_have(&cluster, "a b c");
+
+    cluster.reconfigure(2, RemoveLearner(n(4))).unwrap();
+    cluster.run(ms(300));
+    assert_eq!(cluster.status(4).learners, []);
+    assert_eq!(cluster.status(2).peers.len(), 2);
 }
 
 #[test]
@@ -108,6 +113,7 @@ fn a_dead_voter_is_replaced() {
     cluster.restart(3);
     cluster.run(ms(1_000));
     assert_eq!((cluster.leader(), cluster.status(1).era), (Some(n(1)), era));
+    assert!(cluster.status(3).era <= era, "it starts no election");
     assert_eq!(cluster.status(3).role, Role::Learner);
     assert_eq!(cluster.status(3).voters, [1, 2, 4].map(n));
 

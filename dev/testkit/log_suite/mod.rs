@@ -10,6 +10,7 @@
 //! | `Config`, `ConfigBuilder`, `Message`, `Body`, `Detail` | the types of the protocol |
 //! | `NEEDS_ORDERED_LINKS` | whether a link must end if it loses or repeats a message |
 //! | `TRUNCATES` | whether a follower drops the entries beyond the end of its leader's log |
+//! | `ASKS_ALL_AT_START` | whether a voter that starts contacts all peers, even without introductions |
 //! | `RESIGNS_WITH_HUNG_DISK` | whether a leader steps down if only its own disk hangs |
 //! | `RESIGNS_WITHIN` | the longest time for which a leader without a quorum leads |
 //! | `kind`, `life` | the [`Kind`] of a message, and the start or session that a request names |

@@ -59,8 +59,12 @@ fn committed_entries_survive_a_restart_of_all_nodes() {
     cluster.compact(2, 3);
 
     for (command, all) in [("c", "a b c"), ("d", "a b c d")] {
+        let before = cluster.applied(1);
         cluster.reboot(1..=4);
         let leader = cluster.elect();
+        cluster.run(ms(100));
+        all_have(&cluster, &before);
+
         let index = cluster.write(leader, command);
         cluster.run(ms(100));
         all_have(&cluster, all);

@@ -5,10 +5,8 @@ use synod_core::{Role, SessionToken};
 use synod_testkit::cluster::{NANO, i, ms, n};
 use synod_testkit::with_limits;
 
-use super::rig::{
-    NOT_LEADER, REQUEST_TIMEOUT, TIMED_OUT, all_have, led, led_with, refusal, rejoin, sent,
-};
-use super::subject::Cluster;
+use super::rig::{NOT_LEADER, TIMED_OUT, all_have, led, led_with, refusal, rejoin, sent};
+use super::subject::{Cluster, ConfigBuilder};
 
 #[test]
 fn a_linearizable_read_sees_all_earlier_commits() {
@@ -124,12 +122,13 @@ fn a_session_reads_its_own_writes() {
 
 #[test]
 fn a_read_of_an_index_that_is_never_committed_times_out() {
-    let mut cluster = led_with(3, with_limits!(pending_reads: 2));
+    let limit: fn(ConfigBuilder) -> ConfigBuilder = with_limits!(pending_reads: 2);
+    let mut cluster = led_with(3, move |builder| limit(builder).request_timeout(ms(500)));
     let levels = [1 << 40, 3].map(|index| Session(SessionToken(i(index))));
     let reads = levels.map(|level| cluster.read(2, level).unwrap());
     cluster.read(2, Stale).unwrap_err();
     cluster.propose(1, "a").unwrap();
-    cluster.run(REQUEST_TIMEOUT - NANO);
+    cluster.run(ms(500) - NANO);
     assert_eq!(reads.map(|it| cluster.outcome(2, it)), ["", "read i3"]);
 
     cluster.run(NANO);
@@ -161,4 +160,17 @@ fn reads_by_lease_are_refused_by_default() {
         assert_eq!(rejected.to_string(), text);
         assert_eq!(rejected.command, None);
     }
+}
+
+/// The messages of the followers still arrive.
+#[test]
+fn reads_end_if_no_message_of_the_leader_arrives() {
+    let mut cluster = led(3);
+    cluster.held = vec![(n(1), n(2)), (n(1), n(3))];
+    let [near, far] = [1, 2].map(|id| cluster.read(id, Linearizable).unwrap());
+
+    cluster.run(ms(1_500));
+    assert_eq!(cluster.outcome(1, near), NOT_LEADER);
+    cluster.run(ms(500));
+    assert!(cluster.outcome(2, far).starts_with("refused"));
 }

@@ -65,6 +65,7 @@ pub(super) fn led_with(
         cluster.write(1, "");
     }
     cluster.sent.clear();
+    cluster.is_thorough = true;
     cluster
 }
 
@@ -106,7 +107,6 @@ pub(super) fn rejoin(cluster: &mut Cluster, id: u64) {
 
 /// Settles, and returns the kinds of the messages from one node to another since the last call.
 pub(super) fn sent(cluster: &mut Cluster, from: u64, to: u64) -> Vec<Kind> {
-    cluster.node(from).check_alone();
     cluster.settle();
 
     let sent = cluster.sent.drain(..);
@@ -119,7 +119,6 @@ pub(super) fn sent(cluster: &mut Cluster, from: u64, to: u64) -> Vec<Kind> {
 
 /// Loses the requests that node 2 forwards now. Returns the start or session that they name.
 pub(super) fn lose_requests(cluster: &mut Cluster) -> u64 {
-    cluster.node(2).check_alone();
     cluster.pump(2);
     let requests = cluster.take(|it| life(&it.message.body).is_some());
     life(&requests[0].message.body).unwrap()
@@ -143,7 +142,6 @@ pub(super) fn answer(cluster: &mut Cluster, body: Body) -> bool {
     let before = cluster.status(2).dropped_messages;
     let message = message_of(cluster, 1, body);
     cluster.forge(1, 2, message);
-    cluster.node(2).check_alone();
     cluster.settle();
 
     let dropped = cluster.status(2).dropped_messages - before;

@@ -108,7 +108,7 @@ fn a_state_machine_may_be_ahead_of_the_commit_index() {
 
         cluster.reboot([2]);
         cluster.input(2, |log, now| log.applied(now, i(applied)));
-        assert!(cluster.status(2).committed >= i(applied));
+        assert_eq!(cluster.status(2).committed, i(applied.max(4)));
         cluster.run(ms(200));
         assert_eq!(cluster.applied(2), received);
     }

@@ -84,6 +84,8 @@ pub struct Cluster<P: Protocol> {
     pub played: Vec<NodeId>,
     /// Whether nodes that start from now on check their machines.
     pub is_checked: bool,
+    /// Whether [`Protocol::check_alone`] runs after every input, too.
+    pub is_thorough: bool,
 
     /// The messages that can be delivered now, in order.
     pub network: Vec<Envelope<Message<P>>>,
@@ -124,6 +126,7 @@ impl<P: Protocol> Cluster<P> {
             nodes: BTreeMap::new(),
             played: Vec::new(),
             is_checked: true,
+            is_thorough: false,
             network: Vec::new(),
             latency: Duration::ZERO,
             in_transit: VecDeque::new(),
@@ -231,7 +234,7 @@ impl<P: Protocol> Cluster<P> {
     pub fn input<T>(&mut self, id: impl Id, give: impl FnOnce(&mut P::Machine, Instant) -> T) -> T {
         let node = self.node_mut(id);
         let reply = give(&mut node.machine, node.now);
-        node.check();
+        self.check_input(id.node());
         self.after_input(id.node());
         reply
     }
@@ -268,6 +271,14 @@ impl<P: Protocol> Cluster<P> {
     pub fn events(&self) -> impl Iterator<Item = (NodeId, &Event<P>)> {
         let history = self.history.iter();
         history.filter_map(|(_, id, effect)| Some((*id, effect.event()?)))
+    }
+
+    fn check_input(&self, id: NodeId) {
+        let node = self.node(id);
+        node.check();
+        if self.is_thorough {
+            P::check_alone(&node.machine);
+        }
     }
 
     fn change_link(&mut self, a: NodeId, b: NodeId, link: Link) {

@@ -160,7 +160,13 @@ fn only_state(state: impl Into<Bytes>) -> Restored {
 
 /// Draws a value from a random script.
 pub fn drawn<T>(seed: u64, draw: Draw<T>) -> T {
-    let script = noise(&mut Rng::new(seed), 512);
+    let mut rng = Rng::new(seed);
+    let mut script = noise(&mut rng, 1_024);
+    // This byte makes `draw::number` draw from its whole range.
+    for byte in script.iter_mut().filter(|_| rng.below(10) == 0) {
+        *byte = 253;
+    }
+
     draw(&mut Unstructured::new(&script)).expect("the script is long enough")
 }
 

@@ -5,6 +5,7 @@ mod bodies;
 
 use proptest::prelude::*;
 use synod_core::machine::StorageId;
+use synod_core::replicated_log::LogPosition;
 use synod_core::{LogIndex, NodeId};
 use synod_testkit::draw::{self, Result, Unstructured};
 use synod_testkit::formats;
@@ -25,9 +26,20 @@ fn message(script: &mut Unstructured<'_>) -> Result<Message> {
         session: Session(draw::number(script)?),
         stamp: Epoch(era).stamp(LogIndex(script.int_in_range(0..=last)?)),
     };
+
+    // `bodies.rs` draws these values seldom or never.
+    let mut body = bodies::body(script, NodeId(3), &context)?;
+    match &mut body {
+        Body::Diff { to, .. } | Body::NewEpoch { committed: to, .. } if script.ratio(1, 5)? => {
+            *to = LogPosition::START;
+        }
+        Body::Requested { count, .. } if script.arbitrary()? => *count = script.arbitrary()?,
+        _ => {}
+    }
+
     Ok(Message {
         generation: StorageId(script.arbitrary()?),
-        body: bodies::body(script, NodeId(3), &context)?,
+        body,
     })
 }
 

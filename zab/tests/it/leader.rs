@@ -375,3 +375,15 @@ fn a_read_is_confirmed_by_a_round_that_began_after_it() {
     solo.say(2, ack(1, 0, 2));
     assert_eq!(answered(&solo), [first, second]);
 }
+
+#[test]
+fn the_committed_part_of_a_batch_no_longer_counts() {
+    let mut solo = Solo::leading(|builder| builder);
+    solo.machine.propose(solo.now, "a".into()).unwrap();
+    solo.propose("b").unwrap();
+    solo.settle();
+    let both = solo.status().uncommitted_bytes;
+
+    solo.say(2, ack(1, 1, 0));
+    assert_eq!(solo.status().uncommitted_bytes, both / 2);
+}

@@ -169,3 +169,17 @@ fn a_non_member_that_asks_during_the_election_is_not_synchronised() {
     let is_epoch = |body: &Body| matches!(body, Body::NewEpoch { .. });
     assert!(!sent.iter().any(|(to, body)| *to == n(9) && is_epoch(body)));
 }
+
+#[test]
+fn a_removed_voter_receives_nothing_and_disturbs_no_leader() {
+    let mut cluster = grown();
+    change(&mut cluster, 3, voters(&[1, 3, 4])).unwrap();
+    assert_eq!(cluster.status(2).role, Role::Learner);
+    change(&mut cluster, 3, Change::RemoveLearner(n(2))).unwrap();
+
+    cluster.crash(1);
+    cluster.commit(3, "b");
+    cluster.run(ms(5_000));
+    assert_eq!([2, 4].map(|id| cluster.applied(id)), ["a", "a b"]);
+    assert_eq!(cluster.leader(), Some(n(3)));
+}

@@ -111,7 +111,8 @@ impl<P: Protocol> Node<P> {
 
     /// Collects the outputs of the machine.
     pub fn pump(&mut self) {
-        self.check_alone();
+        self.check();
+        P::check_alone(&self.machine);
         while let Some(output) = self.machine.poll() {
             self.collect(output);
         }
@@ -143,12 +144,6 @@ impl<P: Protocol> Node<P> {
     pub fn store(&mut self, record: Record<P>) {
         let stored = self.disk.apply(record);
         assert_eq!(stored, Ok(()), "a record of {}", self.id);
-    }
-
-    /// Runs all checks of the machine, including those that are too slow for a cluster.
-    pub fn check_alone(&self) {
-        self.check();
-        P::check_alone(&self.machine);
     }
 
     pub(super) fn check(&self) {

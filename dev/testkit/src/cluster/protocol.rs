@@ -49,7 +49,7 @@ pub trait Protocol: Clone {
     /// Panics if a machine has broken one of its invariants. Runs after every input and output.
     fn check(machine: &Self::Machine);
 
-    /// Runs checks that are too slow for a cluster, before a node that runs alone is polled.
+    /// Runs checks that are too slow for most clusters, before a node that runs alone is polled.
     fn check_alone(_: &Self::Machine) {}
 
     /// Panics if an event breaks an invariant of the cluster. Runs before [`apply`](Self::apply).

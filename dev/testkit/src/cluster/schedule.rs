@@ -218,7 +218,7 @@ impl<P: Protocol> Cluster<P> {
         } else {
             return false;
         }
-        self.node(id).check();
+        self.check_input(id);
         true
     }
 

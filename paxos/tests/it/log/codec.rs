@@ -6,9 +6,10 @@ mod bodies;
 use bytes::Bytes;
 use proptest::prelude::*;
 use synod_core::machine::StorageId;
+use synod_core::replicated_log::{Entries, EntryKind};
 use synod_core::{Decode, Encode, NodeId};
 use synod_paxos::Ballot;
-use synod_paxos::log::{Body, Epoch, Membership, Message};
+use synod_paxos::log::{Accept, Body, Epoch, Membership, Message};
 use synod_testkit::draw::{self, Result, Unstructured};
 use synod_testkit::formats;
 
@@ -38,12 +39,46 @@ pub(crate) fn next_config() -> Bytes {
 
 fn message(script: &mut Unstructured<'_>) -> Result<Message> {
     let ballot = bodies::ballot(script)?;
+    let mut body = bodies::body(script, ballot)?;
+    if script.ratio(1, 4)? {
+        distort(&mut body, script)?;
+    }
+
     Ok(Message {
         generation: StorageId(script.arbitrary()?),
         ballot,
         epoch: Epoch(script.arbitrary()?),
-        body: bodies::body(script, ballot)?,
+        body,
     })
+}
+
+/// Draws the values that `bodies.rs` leaves out: any count, any stamp, and a name that is cut off.
+fn distort(body: &mut Body, script: &mut Unstructured<'_>) -> Result<()> {
+    let runs = match body {
+        Body::Accept(Accept { entries, .. }) | Body::Offer(entries) => {
+            std::slice::from_mut(entries)
+        }
+        Body::Promise(page) | Body::Page(page) => &mut page.runs[..],
+        Body::Voted(votes) if !votes.is_empty() => {
+            votes[0].count = if script.arbitrary()? {
+                script.arbitrary()?
+            } else {
+                0
+            };
+            return Ok(());
+        }
+        _ => return Ok(()),
+    };
+
+    for run in runs {
+        let (mut stamp, mut entries) = (run.stamp(), run.as_slice().to_vec());
+        match entries.first_mut() {
+            Some(entry) if script.arbitrary()? => entry.kind = EntryKind::Named,
+            _ => (stamp.number, stamp.node) = script.arbitrary()?,
+        }
+        *run = Entries::new(run.first(), stamp, entries);
+    }
+    Ok(())
 }
 
 #[test]
