@@ -6,7 +6,6 @@ use std::panic::resume_unwind;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures::FutureExt as _;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use synod_commit::TokioClock;
 use synod_commit::outbox::{

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use futures::future::join_all;
 use synod_commit::TokioClock;
 use synod_commit::protocol::{Record, TransactionId};
-use synod_commit::xa::{Answer, Branch as _, Decision, Outcome, ResourceManager as _};
+use synod_commit::xa::{Answer, Decision, Outcome};
 use synod_core::Decode as _;
 use synod_lock::LockStore as _;
 use synod_testkit::capture::Capture;

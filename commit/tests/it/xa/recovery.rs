@@ -1,6 +1,6 @@
 //! Processes that crash, pause and stop.
 
-use synod_commit::xa::{Answer, Branch as _, Outcome, ResourceManager as _, Xid};
+use synod_commit::xa::{Answer, Outcome, Xid};
 use synod_testkit::capture::Capture;
 use synod_testkit::texts::{assert_fails, assert_says};
 use tokio::time::{sleep, timeout};

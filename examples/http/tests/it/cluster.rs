@@ -12,9 +12,9 @@ use synod_testkit::wait::until;
 /// Starts three nodes and waits until all are ready.
 pub(crate) fn start() -> LocalCluster {
     // Each cluster has a range of its own, below the ports of outgoing connections, which could
-    // take the port of a node while it is down.
+    // take the port of a node while it is down. Browsers refuse some ports below 7000.
     static NEXT: AtomicU16 = AtomicU16::new(0);
-    let port = 4000 + (std::process::id() % 40) as u16 * 100 + NEXT.fetch_add(20, Relaxed);
+    let port = 7000 + (std::process::id() % 30) as u16 * 100 + NEXT.fetch_add(20, Relaxed);
     let cluster = LocalCluster::start(env!("CARGO_BIN_EXE_synod-http").into(), port).unwrap();
     for id in LocalCluster::IDS {
         wait_until_ready(cluster.address(id));

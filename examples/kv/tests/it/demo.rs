@@ -41,7 +41,7 @@ fn bad_input_is_refused_before_anything_starts() {
 
 /// Starts a demonstration and waits until its nodes run.
 fn under_way() -> (Process, PathBuf) {
-    let mut demo = program("demo --seconds 20 --clients 2");
+    let mut demo = program("demo --seconds 120 --clients 2");
     let mut process = Process::spawn(demo.stdout(Stdio::piped()).stderr(Stdio::null()));
     let mut lines = BufReader::new(process.0.stdout.take().unwrap()).lines();
     let place = directory(&lines.next().unwrap().unwrap());
