@@ -68,15 +68,21 @@ class Interface:
 
     def exports(self, module: Item) -> Iterator[tuple[str, Item]]:
         _, content, _ = self.read(module)
+        named: list[tuple[str, Item]] = []
+        globbed: list[tuple[str, Item]] = []
         for number in content.get("items", content.get("variants", [])):
             item = Item(module.crate, number)
             kind, inner, whole = self.read(item)
             if kind == "use" and inner["is_glob"]:
-                yield from self.exports(self.resolve(module.crate, inner["id"]))
+                globbed += self.exports(self.resolve(module.crate, inner["id"]))
             elif kind == "use":
-                yield inner["name"], self.resolve(module.crate, inner["id"])
+                named.append((inner["name"], self.resolve(module.crate, inner["id"])))
             elif kind != "foreign" and whole["name"] and not (kind == "module" and inner["is_stripped"]):
-                yield whole["name"], item
+                named.append((whole["name"], item))
+
+        yield from named
+        shadowed = {name for name, _ in named}
+        yield from ((name, item) for name, item in globbed if name not in shadowed)
 
     def walk(self, path: str, modules: list[Item]) -> Iterator[tuple[str, Item]]:
         """Yields each path through the last of the nested `modules`, with its item."""
@@ -102,7 +108,7 @@ class Interface:
     def name(self, item: Item) -> str:
         summary = self.crates[item.crate]["paths"].get(str(item.number))
         if summary and summary["path"][0] not in self.crates:
-            return f"{summary['path'][0]}::{summary['path'][-1]}"
+            return "::".join(summary["path"])
         return self.names.get(item, "PRIVATE")
 
     def describe(self, path: str, item: Item) -> Iterator[str]:
@@ -158,7 +164,7 @@ class Interface:
         if kind != "impl" or inner["is_negative"] or inner["blanket_impl"]:
             return
         subject, trait, bounds = (self.text(item.crate, inner[part]) for part in ("for", "trait", "generics"))
-        if "PRIVATE" in subject + trait or trait.removeprefix("core::") in UNSTABLE:
+        if "PRIVATE" in subject + trait or trait.rpartition("::")[2] in UNSTABLE:
             return
 
         if not trait:

@@ -16,6 +16,8 @@ BREAKS = [
     ("pub mod m { pub struct S; } pub use m::S;", "mod m { pub struct S; } pub use m::S;"),
     ("mod m { pub struct S; } pub use m::*;", "mod m {} pub use m::*;"),
     ("pub struct S; pub use S as T;", "pub struct S; pub struct T;"),
+    ("mod m { pub struct S; } pub use m::*;", "mod m { pub struct S; } pub use m::*; pub struct S(u8);"),
+    ("pub fn f(_: std::rc::Weak<u8>) {}", "pub fn f(_: std::sync::Weak<u8>) {}"),
     ("pub fn f(_: u32) {}", "pub fn f(_: u64) {}"),
     ("pub fn f(_: Option<()>) {}", "pub fn f(_: Option<u8>) {}"),
     ("pub fn f<T>(_: T) {}", "pub fn f<T: Send>(_: T) {}"),

@@ -103,7 +103,7 @@ def features(tree: Path) -> set[str]:
         table = {"default": [], **read(directory).get("features", {})}
         for feature, enabled in table.items():
             facts.add(f"{name} has the feature {feature}")
-            facts.update(f"{name}/{feature} turns on {other}" for other in enabled if other in table)
+            facts.update(f"{name}/{feature} turns on {other}" for other in enabled if other in table or other.startswith("synod"))
     return facts
 
 
@@ -129,6 +129,8 @@ def redirect_workspace(tree: Path) -> None:
     today = published(ROOT)
     root = read(tree)
     redirect(root["workspace"]["dependencies"], today)
+    # Today's libraries are not members here, and would be built like foreign crates.
+    root["profile"]["dev"]["package"].update({name: {"debug-assertions": True} for name in today})
     write(tree, root)
 
     for directory in members(tree):
