@@ -209,9 +209,12 @@ pub(crate) fn quotations(tree: &Tree) -> Vec<String> {
         ("docs/operating/tls.md", "servers/synod/examples/guide.rs"),
         (
             "docs/using/upgrades.md",
-            "servers/synod/tests/it/upgrades.rs",
+            "servers/synod/tests/processes/upgrades.rs",
         ),
-        ("docs/using/effects.md", "servers/synod/tests/it/effects.rs"),
+        (
+            "docs/using/effects.md",
+            "servers/synod/tests/processes/effects.rs",
+        ),
         (
             "docs/using/outbox.md",
             "adapters/postgres/tests/it/outbox/page.rs",

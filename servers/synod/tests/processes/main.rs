@@ -5,16 +5,24 @@
 mod admin;
 mod balancer;
 mod behind;
+mod clients;
 mod discovery;
-#[path = "../it/faults.rs"]
+mod durable;
+mod effects;
+mod evolution;
+#[path = "../it/fake.rs"]
+mod fake;
 mod faults;
 mod full_disk;
+mod limit_service;
 mod lock_service;
 mod memory;
 mod messages;
 mod named;
-#[path = "../it/pods.rs"]
 mod pods;
 mod store;
 #[path = "../it/support.rs"]
 mod support;
+mod tls;
+mod upgrades;
+mod verification;

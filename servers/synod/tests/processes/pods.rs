@@ -1,5 +1,4 @@
 //! Named nodes, and the events of a test.
-#![allow(dead_code, reason = "each test program uses a part of it")]
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
