@@ -297,11 +297,11 @@ fn collided_commands_are_chosen_once() {
                 }
             }
             cluster.run(ms(rng.below(12)));
-            if rng.chance(30_000) {
-                if let Some(leader) = cluster.leader() {
-                    let to = n(rng.within(1, size));
-                    drop(cluster.transfer(leader, to));
-                }
+            if rng.chance(30_000)
+                && let Some(leader) = cluster.leader()
+            {
+                let to = n(rng.within(1, size));
+                drop(cluster.transfer(leader, to));
             }
         }
         cluster.passes = None;
