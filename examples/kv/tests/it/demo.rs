@@ -41,7 +41,7 @@ fn bad_input_is_refused_before_anything_starts() {
 
 /// Starts a demonstration and waits until its nodes run.
 fn under_way() -> (Process, PathBuf) {
-    let mut demo = program("demo --seconds 120 --clients 2");
+    let mut demo = program("demo --seconds 20 --clients 2");
     let mut process = Process::spawn(demo.stdout(Stdio::piped()).stderr(Stdio::null()));
     let mut lines = BufReader::new(process.0.stdout.take().unwrap()).lines();
     let place = directory(&lines.next().unwrap().unwrap());
@@ -55,8 +55,10 @@ fn under_way() -> (Process, PathBuf) {
 fn a_signal_ends_it_and_its_nodes() {
     for signal in [Signal::TERM, Signal::INT] {
         let (mut process, place) = under_way();
+        let signalled = std::time::Instant::now();
         process.signal(signal);
         assert_eq!(process.wait().code(), Some(1));
+        assert!(signalled.elapsed().as_secs() < 10, "it ran to its end");
         retry(|| processes_about(&place), Vec::is_empty);
         assert!(!place.exists(), "{} is left behind", place.display());
     }
