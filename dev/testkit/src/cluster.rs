@@ -234,7 +234,7 @@ impl<P: Protocol> Cluster<P> {
     pub fn input<T>(&mut self, id: impl Id, give: impl FnOnce(&mut P::Machine, Instant) -> T) -> T {
         let node = self.node_mut(id);
         let reply = give(&mut node.machine, node.now);
-        self.check_input(id.node());
+        self.node(id.node()).check_input(self.is_thorough);
         self.after_input(id.node());
         reply
     }
@@ -271,14 +271,6 @@ impl<P: Protocol> Cluster<P> {
     pub fn events(&self) -> impl Iterator<Item = (NodeId, &Event<P>)> {
         let history = self.history.iter();
         history.filter_map(|(_, id, effect)| Some((*id, effect.event()?)))
-    }
-
-    fn check_input(&self, id: NodeId) {
-        let node = self.node(id);
-        node.check();
-        if self.is_thorough {
-            P::check_alone(&node.machine);
-        }
     }
 
     fn change_link(&mut self, a: NodeId, b: NodeId, link: Link) {

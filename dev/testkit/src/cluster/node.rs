@@ -146,6 +146,13 @@ impl<P: Protocol> Node<P> {
         assert_eq!(stored, Ok(()), "a record of {}", self.id);
     }
 
+    pub(super) fn check_input(&self, is_thorough: bool) {
+        self.check();
+        if is_thorough {
+            P::check_alone(&self.machine);
+        }
+    }
+
     pub(super) fn check(&self) {
         if self.is_checked {
             P::check(&self.machine);

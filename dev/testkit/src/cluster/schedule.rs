@@ -218,7 +218,7 @@ impl<P: Protocol> Cluster<P> {
         } else {
             return false;
         }
-        self.check_input(id);
+        self.node(id).check_input(self.is_thorough);
         true
     }
 
