@@ -129,8 +129,6 @@ def redirect_workspace(tree: Path) -> None:
     today = published(ROOT)
     root = read(tree)
     redirect(root["workspace"]["dependencies"], today)
-    # Today's libraries are not members here, and would be built like foreign crates.
-    root["profile"]["dev"]["package"].update({name: {"debug-assertions": True} for name in today})
     write(tree, root)
 
     for directory in members(tree):
