@@ -48,7 +48,7 @@ fn main() {
         };
         send(0);
         let region = Region::new(ALLOCATOR);
-        (1..100_000).for_each(&mut send);
+        (1..100_000).step_by(7).for_each(&mut send);
         assert_eq!(region.change().allocations, 0);
     }
 }

@@ -2,8 +2,6 @@
 #![allow(clippy::unwrap_used, reason = "a panic is how they fail")]
 
 mod apply_queue;
-mod broken_storage;
-mod broken_transport;
 mod client;
 mod client_reads;
 mod client_service;

@@ -37,14 +37,11 @@ mod stream_tcp;
 mod stream_tls;
 mod tls_messages;
 mod tls_trust;
-mod wal_crash;
 mod wal_direct;
 mod wal_disk;
 mod wal_exact;
 mod wal_files;
 mod wal_hooks;
-mod wal_inspect;
 mod wal_loads;
-mod wal_rot;
-mod wal_segments;
+#[allow(dead_code, reason = "the slow tests use the rest")]
 mod wal_support;

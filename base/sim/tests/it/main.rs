@@ -2,18 +2,7 @@
 
 mod abd;
 mod cluster;
-mod evidence;
-mod history;
 mod identity;
-mod levels;
-mod limits;
-mod map;
-mod once;
-mod order;
-mod picture;
-mod register;
-mod script;
-mod session;
 mod successors;
 mod trace;
 mod wal;

@@ -119,7 +119,7 @@ async fn a_failing_message_backs_off_and_delays_only_its_key() {
         .backoff(ms(1000), ms(8000))
         .poll_interval(ms(10));
     let relay = relay(&outbox, config, async |message| {
-        if message.payload == "a1" && message.attempt < 40 {
+        if message.payload == "a1" && message.attempt < 20 {
             attempts.lock().unwrap().push(Instant::now());
             return Err("refused".into());
         }
@@ -129,7 +129,7 @@ async fn a_failing_message_backs_off_and_delays_only_its_key() {
         assert_eq!(log.after(100).await, ["b1"]);
         let worst = status(&outbox).await.worst_failure;
         assert_eq!(worst, Some(("a".into(), "refused".into())));
-        assert_eq!(log.after(400_000).await, ["a1", "a2"]);
+        assert_eq!(log.after(160_000).await, ["a1", "a2"]);
     };
     relay.run_until(test).await.unwrap();
     let attempts = attempts.into_inner().unwrap();

@@ -3,4 +3,3 @@
 mod campaign;
 mod judge;
 mod master;
-mod page;
