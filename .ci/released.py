@@ -1,8 +1,8 @@
 """Checks today's libraries against a released commit.
 
     python3 .ci/released.py interface COMMIT    its public items and features are still there
-    python3 .ci/released.py programs COMMIT     its programs compile, and its tests of earlier names pass
-    python3 .ci/released.py examples COMMIT     its examples run
+    python3 .ci/released.py programs COMMIT     its programs compile
+    python3 .ci/released.py examples COMMIT     its examples run, and its tests of earlier names pass
 
 The programs are the tests, examples, benches and example packages of the commit. Its tree is
 unpacked whole, and only the manifests change: each published package loses its library, and
@@ -60,14 +60,14 @@ def check_interface(tree: Path) -> bool:
 def check_programs(tree: Path) -> bool:
     redirect_workspace(tree)
     # `--all-targets` leaves out the programs with `test = false`.
-    if not cargo(tree, tree, "check", "--keep-going", "--bins", "--examples", "--bench=*", "--test=*"):
-        return False
-    return not any(tree.glob(f"**/{EARLIER_NAMES}")) or cargo(tree, tree, "test", "--test=earlier_names")
+    return cargo(tree, tree, "check", "--keep-going", "--bins", "--examples", "--bench=*", "--test=*")
 
 
 def check_examples(tree: Path) -> bool:
     redirect_workspace(tree)
     if not cargo(tree, tree, "build", "--keep-going", "--examples", OPTIMISED):
+        return False
+    if any(tree.glob(f"**/{EARLIER_NAMES}")) and not cargo(tree, tree, "test", "--test=earlier_names", OPTIMISED):
         return False
     examples = sorted(path.with_suffix("") for path in tree.glob("target/debug/examples/*.d"))
     failed = [example for example in examples if not run(example, tree)]

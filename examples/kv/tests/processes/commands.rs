@@ -9,7 +9,7 @@ use crate::trial::Settings;
 use crate::{pods, upgrade};
 
 const USAGE: &str = "\
-cargo test -p synod-kv --test long_processes -- COMMAND
+cargo test -p synod-kv --test long_service -- COMMAND
 
   --upgrade PROGRAM   upgrade a cluster of the released program under load
   --roll-back PROGRAM upgrade from 4cfb0ae, return to it, upgrade again, and give names
