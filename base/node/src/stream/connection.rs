@@ -10,16 +10,18 @@ use core::task::{Context, Poll, ready};
 use core::time::Duration;
 use std::io::{self, IoSlice};
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::io::{AsyncRead, AsyncWrite};
+use synod_core::codec::need;
 use synod_core::{Decode, DecodeError, Instant, frame};
 
 use super::outbound::{Chunk, Task};
 use super::reader::FrameReader;
 use super::shared::LinkGuard;
-use super::{BoxStream, KIND_KEEPALIVE, KIND_MESSAGE, LinkEnd};
+use super::{BoxStream, KIND_KEEPALIVE, KIND_MESSAGE, KIND_PING, KIND_PONG, LinkEnd};
+use crate::sync::lock;
 
 /// The most chunks in one write.
 const SLICES: usize = 16;
@@ -53,8 +55,6 @@ pub(crate) struct Connection<M> {
     messages: Vec<M>,
     /// The frame that is still arriving, if it takes several reads.
     partial: Option<Partial>,
-    /// Whether reading waits until the driver has taken earlier messages.
-    paused: bool,
     /// The last sign of life of the peer: a whole frame, or the end of a pause in reading.
     last_received: Instant,
     /// Whether anything was written since the timer was set.
@@ -69,7 +69,7 @@ struct Partial {
     reported: Instant,
 }
 
-impl<M> Connection<M> {
+impl<M: Decode> Connection<M> {
     pub(crate) fn new(guard: LinkGuard<M>, stream: BoxStream) -> Self {
         let shared = &guard.shared;
         Self {
@@ -83,16 +83,12 @@ impl<M> Connection<M> {
             unflushed: false,
             messages: Vec::new(),
             partial: None,
-            paused: false,
             has_written: false,
         }
     }
 
     /// Runs the link until it ends.
-    pub(crate) async fn run(mut self)
-    where
-        M: Decode,
-    {
+    pub(crate) async fn run(mut self) {
         match poll_fn(|cx| self.poll(cx)).await {
             Ok(()) => {
                 let shared = Arc::clone(&self.guard.shared);
@@ -105,10 +101,7 @@ impl<M> Connection<M> {
         }
     }
 
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), LinkEnd>>
-    where
-        M: Decode,
-    {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), LinkEnd>> {
         self.guard.link.out.register(cx.waker());
         if let Poll::Ready(done) = self.poll_write(cx) {
             return Poll::Ready(done);
@@ -178,30 +171,25 @@ impl<M> Connection<M> {
     }
 
     /// Reads while bytes arrive and the driver takes the messages.
-    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<LinkEnd>
-    where
-        M: Decode,
-    {
+    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<LinkEnd> {
         for _ in 0..READS {
-            let shared = &self.guard.shared;
-            if shared
-                .inbound
-                .poll_room(self.guard.link.peer, cx)
-                .is_pending()
-            {
-                self.paused = true;
-                return Poll::Pending;
-            }
+            let LinkGuard { shared, link, .. } = &self.guard;
+            let room = shared.inbound.poll_room(link.peer, cx);
+            let was_paused = mem::replace(&mut lock(&link.liveness).is_paused, room.is_pending());
+            ready!(room);
             // The peer may have sent frames during the pause, which are still in the stream.
-            if mem::take(&mut self.paused) {
-                self.last_received = self.guard.shared.clock.now();
+            if was_paused {
+                self.last_received = shared.clock.now();
             }
+
             let space = self.reader.space();
             match ready!(Pin::new(&mut self.stream).poll_read(cx, space)) {
                 Ok(0) => return Poll::Ready(LinkEnd::Closed),
                 Ok(count) => self.reader.filled(count),
                 Err(error) => return Poll::Ready(error.into()),
             }
+            lock(&link.liveness).reads += 1;
+
             if let Err(why) = self.take_frames() {
                 return Poll::Ready(why);
             }
@@ -212,10 +200,7 @@ impl<M> Connection<M> {
     }
 
     /// Passes the messages of all complete frames to the driver.
-    fn take_frames(&mut self) -> Result<(), LinkEnd>
-    where
-        M: Decode,
-    {
+    fn take_frames(&mut self) -> Result<(), LinkEnd> {
         let mut bytes = 0;
         let outcome = loop {
             match self.take_frame() {
@@ -271,10 +256,7 @@ impl<M> Connection<M> {
     }
 
     /// Takes the next complete frame and returns its length.
-    fn take_frame(&mut self) -> Result<Option<usize>, DecodeError>
-    where
-        M: Decode,
-    {
+    fn take_frame(&mut self) -> Result<Option<usize>, DecodeError> {
         let Some(mut bytes) = self.reader.next()? else {
             return Ok(None);
         };
@@ -287,8 +269,23 @@ impl<M> Connection<M> {
                 why: "belongs to another group",
             });
         }
-        self.messages.extend(read_body(body)?);
+        self.take_body(body)?;
         Ok(Some(len))
+    }
+
+    /// Keeps the message of a frame for the driver, or acts on a frame without one.
+    fn take_body(&mut self, mut body: Bytes) -> Result<(), DecodeError> {
+        let what = "frame body";
+        need(&body, what, 1)?;
+        match (u8::decode(&mut body)?, body.len()) {
+            (KIND_MESSAGE, _) => self.messages.push(M::decode_all(body)?),
+            (KIND_KEEPALIVE, 0) => {}
+            (KIND_PING, 0) => self.guard.link.out.push_signal(KIND_PONG),
+            (KIND_PONG, 0) => lock(&self.guard.link.liveness).pongs += 1,
+            (KIND_KEEPALIVE..=KIND_PONG, left) => return Err(DecodeError::Trailing { left }),
+            (tag, _) => return Err(DecodeError::Tag { what, tag }),
+        }
+        Ok(())
     }
 
     /// Sends a keepalive if nothing else was written, and ends the link if the peer is silent.
@@ -298,33 +295,14 @@ impl<M> Connection<M> {
             let shared = &self.guard.shared;
             self.timer = shared.keepalive();
             let limit = shared.config.timing.silence();
-            if !self.paused && shared.clock.now().since(self.last_received) >= limit {
+            let is_paused = lock(&self.guard.link.liveness).is_paused;
+            if !is_paused && shared.clock.now().since(self.last_received) >= limit {
                 return Poll::Ready(LinkEnd::Silent(limit));
             }
-            if !mem::take(&mut self.has_written) {
-                self.guard.link.out.push_keepalive();
+            if !mem::take(&mut self.has_written) && self.writing.is_empty() {
+                self.guard.link.out.push_signal(KIND_KEEPALIVE);
             }
         }
-    }
-}
-
-/// Returns the message in a frame; `None` for a keepalive.
-fn read_body<M: Decode>(mut body: Bytes) -> Result<Option<M>, DecodeError> {
-    match body.try_get_u8() {
-        Ok(KIND_MESSAGE) => M::decode_all(body).map(Some),
-        Ok(KIND_KEEPALIVE) => match body.len() {
-            0 => Ok(None),
-            left => Err(DecodeError::Trailing { left }),
-        },
-        Ok(tag) => Err(DecodeError::Tag {
-            what: "frame body",
-            tag,
-        }),
-        Err(_) => Err(DecodeError::Short {
-            what: "frame body",
-            needed: 1,
-            left: 0,
-        }),
     }
 }
 

@@ -23,13 +23,13 @@ use synod_time::timeout;
 use super::dialler::Dialler;
 use super::greet::{receive, send};
 use super::hello::{self, KeyedHello, NEWEST, Opening, PROTOCOL, Renewal};
-use super::inquiry;
 use super::shared::{LinkGuard, Shared};
 use super::table::{LinkState, Target};
 use super::{
     BoxStream, Greeting, Groups, HandshakeError, Hello, Identity, Incoming, Refusal, Secured,
     TransportEvent,
 };
+use super::{inquiry, liveness};
 use crate::sync::lock;
 
 /// How long a new node tries only its own addresses. After that it accepts a peer that it cannot
@@ -66,11 +66,15 @@ pub(crate) async fn dial<M>(shared: &Arc<Shared<M>>, target: &Target) -> Linked<
             identity,
         } = connect(shared, target, &addresses).await?;
         send(&mut stream, &shared.keyed_hello(peer)).await?;
-        let KeyedHello { hello, key } = receive_hello(&mut stream).await?;
+        let KeyedHello { hello, key } = match receive(&mut stream).await? {
+            Opening::Hello(hello) => hello,
+            other => return Err(unexpected(&mut stream, other).await),
+        };
         let checked = shared.check_hello(&hello, Some(peer), &*identity);
         if let Err(why) = checked.and_then(|()| shared.check_cluster_key(key)) {
             return Err(refuse(stream, peer, why).await);
         }
+        let stream = admit(shared, stream, &hello).await?;
         agree(shared, stream, &hello, true).await
     })
     .await
@@ -107,7 +111,11 @@ pub(crate) async fn answer<M>(shared: &Arc<Shared<M>>, incoming: Incoming) -> Li
 
         let KeyedHello { hello, key } = match receive(&mut stream).await {
             Ok(Opening::Hello(hello)) => hello,
-            Ok(Opening::Greeting(other)) => return Err(unexpected(other)),
+            Ok(Opening::Greeting(Greeting::Refuse(why @ Refusal::Certificate(_)))) => {
+                return Err(Unlinked::RefusedBy(why));
+            }
+            // No other refusal precedes a hello, and `Duplicate` from a stranger could stop a node.
+            Ok(Opening::Greeting(_)) => return Err(HandshakeError::OutOfTurn.into()),
             Ok(Opening::Renewal(renewal)) => {
                 return Err(take_renewal(shared, stream, renewal, &*identity).await);
             }
@@ -131,6 +139,7 @@ pub(crate) async fn answer<M>(shared: &Arc<Shared<M>>, incoming: Incoming) -> Li
         if let Err(why) = checked.and_then(|()| shared.check_cluster_key(key)) {
             return Err(refuse(stream, hello.from, why).await);
         }
+        let mut stream = admit(shared, stream, &hello).await?;
         send(&mut stream, &shared.keyed_hello(hello.from)).await?;
         agree(shared, stream, &hello, false).await
     })
@@ -165,8 +174,7 @@ pub(crate) async fn renew<M>(shared: &Shared<M>, link: &LinkState, target: &Targ
                 announced.ready(stream, shared.clock.now());
                 Ok(Unlinked::Renewed(peer))
             }
-            Opening::Greeting(Greeting::Refuse(why)) => Err(Unlinked::RefusedBy(why)),
-            _ => Err(HandshakeError::OutOfTurn.into()),
+            other => Err(unexpected(&mut stream, other).await),
         }
     });
     renewed.await.unwrap_or_else(|unlinked| unlinked)
@@ -218,6 +226,26 @@ async fn in_time<M, T>(
     done.map_err(|_| HandshakeError::Timeout(limit))?
 }
 
+/// Returns the stream once no other process with the id of `hello` has a live link.
+async fn admit<M>(
+    shared: &Shared<M>,
+    mut stream: BoxStream,
+    hello: &Hello,
+) -> Result<BoxStream, Unlinked> {
+    let Err(why) = liveness::await_vacancy(shared, hello).await else {
+        return Ok(stream);
+    };
+    let refusal = Greeting::Refuse(why.clone());
+    send(&mut stream, &refusal).await?;
+
+    // The hello may be a late one of a dead predecessor. Only a live process repeats the refusal.
+    if hello.newest >= liveness::SINCE && receive(&mut stream).await? != Opening::Greeting(refusal)
+    {
+        return Err(HandshakeError::OutOfTurn.into());
+    }
+    Err(Unlinked::Refused(hello.from, why, stream))
+}
+
 /// Agrees with the peer that this connection is the link, after both hellos were accepted.
 /// `dialled` tells whether this node has dialled the peer.
 async fn agree<M>(
@@ -229,13 +257,7 @@ async fn agree<M>(
     if !shared.confirms(hello.from) {
         let number = match receive(&mut stream).await? {
             Opening::Greeting(Greeting::Confirm(number)) => number,
-            Opening::Greeting(Greeting::Refuse(why)) => return Err(Unlinked::RefusedBy(why)),
-            Opening::Hello(_)
-            | Opening::Greeting(Greeting::Hello(_))
-            | Opening::Renewal(_)
-            | Opening::Inquiry(_) => {
-                return Err(HandshakeError::OutOfTurn.into());
-            }
+            other => return Err(unexpected(&mut stream, other).await),
         };
         return match shared.install(hello, Some(number)) {
             Ok(guard) => Ok((guard, stream)),
@@ -430,19 +452,15 @@ async fn refuse(mut stream: BoxStream, peer: NodeId, why: Refusal) -> Unlinked {
     Unlinked::Refused(peer, why, stream)
 }
 
-async fn receive_hello(stream: &mut BoxStream) -> Result<KeyedHello, Unlinked> {
-    match receive(stream).await? {
-        Opening::Hello(hello) => Ok(hello),
-        Opening::Greeting(other) => Err(unexpected(other)),
-        Opening::Renewal(_) | Opening::Inquiry(_) => Err(HandshakeError::OutOfTurn.into()),
-    }
-}
-
-/// Returns the result for a greeting that is not a hello: a refusal, or a violation of the
+/// Returns the result for another greeting than the expected one: a refusal, or a violation of the
 /// protocol.
-fn unexpected(greeting: Greeting) -> Unlinked {
-    match greeting {
-        Greeting::Refuse(why) => Unlinked::RefusedBy(why),
-        Greeting::Hello(_) | Greeting::Confirm(_) => HandshakeError::OutOfTurn.into(),
+async fn unexpected(stream: &mut BoxStream, greeting: Opening) -> Unlinked {
+    let Opening::Greeting(Greeting::Refuse(why)) = greeting else {
+        return HandshakeError::OutOfTurn.into();
+    };
+    if matches!(why, Refusal::Duplicate(_)) {
+        // See `admit`. If sending fails, only the report of the peer is lost.
+        _ = send(stream, &Greeting::Refuse(why.clone())).await;
     }
+    Unlinked::RefusedBy(why)
 }

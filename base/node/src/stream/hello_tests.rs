@@ -50,6 +50,7 @@ fn refusals() -> Vec<Refusal> {
         Refusal::Full(9),
         Refusal::Superseded,
         Refusal::Closing,
+        Refusal::Duplicate(NodeId(1)),
         Refusal::Other(200),
     ]
 }

@@ -40,9 +40,11 @@
 //! The node with the greater id confirms connections and numbers its confirmations, so both keep
 //! the same one when two attempts cross. A connection is one incarnation of the link, and each node
 //! gives it a [`LinkId`](synod_core::machine::LinkId) of its own. A newer connection replaces an
-//! older one, so a peer that returns after a crash or a network failure replaces its half-open
-//! connection at once. After a new incarnation is announced, no message of an earlier one is
-//! delivered.
+//! older one. After a new incarnation is announced, no message of an earlier one is delivered.
+//!
+//! Another process with the peer's id gets the link only when the old connection has ended, or has
+//! been silent for 500 ms after a ping. If the ping is answered, the peer runs twice, and the second
+//! process is refused with [`Refusal::Duplicate`].
 //!
 //! With TLS, connections have a [maximum age](StreamConfigBuilder::max_connection_age). Before that
 //! age, a new connection replaces the old one without a gap, and the incarnation continues.
@@ -62,7 +64,7 @@
 //! [inquiry](StreamTransport::inquire) is a greeting, too, and makes no link.
 //!
 //! Frames follow in the layout of [`synod_core::frame`]. Their body is one byte for the kind (0 for
-//! a message, 1 for a keepalive) and then the message.
+//! a message, 1 for a keepalive, 2 for a ping, 3 for its answer) and then the message.
 //!
 //! # Limits
 //!
@@ -80,6 +82,7 @@ mod handshake;
 mod hello;
 mod inbound;
 mod inquiry;
+mod liveness;
 mod network;
 mod outbound;
 mod pending_handshakes;
@@ -115,3 +118,7 @@ pub use tunnel::Tunnel;
 const KIND_MESSAGE: u8 = 0;
 /// The first byte in the body of a frame: a keepalive.
 const KIND_KEEPALIVE: u8 = 1;
+/// The first byte in the body of a frame: a request for a sign of life.
+const KIND_PING: u8 = 2;
+/// The first byte in the body of a frame: the answer to a ping.
+const KIND_PONG: u8 = 3;

@@ -9,7 +9,7 @@ use bytes::{BufMut, BytesMut};
 use futures::task::AtomicWaker;
 use synod_core::{Encode, GroupId, frame};
 
-use super::{KIND_KEEPALIVE, KIND_MESSAGE, LinkEnd};
+use super::{KIND_MESSAGE, LinkEnd};
 use crate::sync::lock;
 
 /// The size in bytes at which a chunk is full. A message may exceed it.
@@ -100,13 +100,23 @@ impl Outbound {
 
     /// Queues a message.
     pub(crate) fn push<M: Encode>(&self, message: &M) -> Pushed {
+        self.push_frame(KIND_MESSAGE, |out| message.encode(out))
+    }
+
+    /// Queues a frame without a message, and wakes the connection.
+    pub(crate) fn push_signal(&self, kind: u8) {
+        self.push_frame(kind, |_| {});
+        self.wake();
+    }
+
+    fn push_frame(&self, kind: u8, body: impl FnOnce(&mut BytesMut)) -> Pushed {
         let mut state = lock(&self.state);
         if state.end.is_some() {
             return Pushed::Stale;
         }
         let len = state.write(self.limits.group, |out| {
-            out.put_u8(KIND_MESSAGE);
-            message.encode(out);
+            out.put_u8(kind);
+            body(out);
         });
         let len = len - frame::HEADER - 1;
         let end = if len > self.limits.message {
@@ -131,17 +141,6 @@ impl Outbound {
         drop(state);
         self.wake();
         Pushed::Ended { dropped }
-    }
-
-    /// Queues an empty frame if there are no messages.
-    pub(crate) fn push_keepalive(&self) {
-        let mut state = lock(&self.state);
-        if state.end.is_none() && state.frames == 0 {
-            state.write(self.limits.group, |out| out.put_u8(KIND_KEEPALIVE));
-            state.signalled = true;
-            drop(state);
-            self.wake();
-        }
     }
 
     /// Ends the link at once, unless it has already ended.

@@ -96,6 +96,9 @@ pub enum Refusal {
         "a new node joins a cluster by dialling: if this lasts, one of the two has a wrong address"
     )]
     NewNode,
+    /// The node that refuses has a link to another process with this id, and that process answers.
+    #[error("{0} runs twice: another process with this id has the link, and still answers")]
+    Duplicate(NodeId),
 }
 
 impl Encode for Groups {
@@ -135,9 +138,10 @@ impl Encode for Refusal {
             Self::Groups { ours, theirs } => (*ours, *theirs).encode(out),
             Self::Recipient { ours, wanted } => (*ours, *wanted).encode(out),
             Self::Unexpected { dialled, theirs } => (*dialled, *theirs).encode(out),
-            Self::OwnId(node) | Self::Certificate(node) | Self::UnknownPeer(node) => {
-                node.encode(out);
-            }
+            Self::OwnId(node)
+            | Self::Certificate(node)
+            | Self::UnknownPeer(node)
+            | Self::Duplicate(node) => node.encode(out),
             Self::Full(limit) => limit.encode(out),
             Self::Superseded | Self::Closing | Self::NewNode | Self::Other(_) => {}
         }
@@ -160,6 +164,7 @@ impl Refusal {
             Self::Closing => 11,
             Self::ClusterKey { .. } => 12,
             Self::NewNode => 13,
+            Self::Duplicate(_) => 14,
             Self::Other(code) => *code,
         }
     }
@@ -200,6 +205,7 @@ impl Decode for Refusal {
                 Self::ClusterKey { ours, theirs }
             }
             13 => Self::NewNode,
+            14 => Self::Duplicate(NodeId::decode(input)?),
             code => Self::Other(code),
         })
     }

@@ -121,12 +121,19 @@ impl<M> Shared<M> {
         let peer = hello.from;
         let mut table = lock(&self.table);
         table.admits(peer)?;
-        if let (Some(number), Some(link)) = (number, table.link(peer)) {
-            // A later confirmation may arrive earlier.
-            if link.boot == hello.boot && link.number >= Some(number) {
+        if let Some(link) = table.link(peer) {
+            let stays = if link.boot == hello.boot {
+                // A later confirmation may arrive earlier.
+                number.is_some() && link.number >= number
+            } else {
+                // The other process may have made its link during this handshake.
+                !lock(&link.liveness).is_silent()
+            };
+            if stays {
                 return Err(Refusal::Superseded);
             }
         }
+
         let limits = &self.config.limits;
         let link = Arc::new(LinkState {
             id: table.next_link(),
@@ -136,6 +143,7 @@ impl<M> Shared<M> {
             number,
             since: self.clock.now(),
             successor: Successor::new(self.clock.now()),
+            liveness: Mutex::default(),
             out: Outbound::new(OutboundLimits {
                 group: self.config.group,
                 message: limits.frame.min(hello.max_frame as usize),

@@ -5,11 +5,13 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::task::Waker;
+use std::sync::Mutex;
 
 use synod_core::machine::LinkId;
 use synod_core::{Instant, NodeId};
 
 use super::Refusal;
+use super::liveness::Liveness;
 use super::outbound::Outbound;
 use super::pending_handshakes::host;
 use super::successor::Successor;
@@ -29,6 +31,7 @@ pub(crate) struct LinkState {
     pub(crate) since: Instant,
     pub(crate) out: Outbound,
     pub(crate) successor: Successor,
+    pub(super) liveness: Mutex<Liveness>,
 }
 
 /// The peers in the address book, and others that have a link.

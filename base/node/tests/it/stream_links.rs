@@ -3,16 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
+use futures::io::AsyncReadExt as _;
 use synod_core::io::Delivery;
 use synod_core::machine::{Link, LinkId, Rng};
-use synod_core::{NodeId, Transport};
+use synod_core::{GroupId, NodeId, Transport, frame};
 use synod_node::clock::TokioClock;
-use synod_node::stream::{Greeting, InsecurePlaintext, LinkEnd, Refusal, StreamTransport};
+use synod_node::stream::{Greeting, Hello, InsecurePlaintext, LinkEnd, Refusal, StreamTransport};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::stream_pipe::Hub;
-use crate::stream_support::{ByHand, LONG, Node, config, end_of_link, hello, host, pair};
+use crate::stream_support::{
+    ByHand, LONG, Node, config, end_of_link, hello, host, pair, refused, refused_by,
+};
 
 fn ends(node: &Node) -> Vec<LinkEnd> {
     node.events().iter().filter_map(end_of_link).collect()
@@ -86,6 +89,97 @@ async fn a_peer_that_comes_back_replaces_its_half_open_predecessor() {
     }
 }
 
+/// Returns the hello to node 1 of a process that speaks this version.
+fn hello_of(node: u64, boot: u64, newest: u16) -> Hello {
+    Hello {
+        boot,
+        newest,
+        ..hello(node, 1)
+    }
+}
+
+fn has_met_duplicate(node: &Node) -> bool {
+    let mut refusals = node
+        .events()
+        .into_iter()
+        .filter_map(|event| refused(&event));
+    refusals.any(|(_, why)| matches!(why, Refusal::Duplicate(_)))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_process_is_refused_until_the_first_has_ended() {
+    for peer in [2, 0] {
+        let hub = Hub::with_latency(peer, 100);
+        let mut one = Node::start(&hub, config(1, &[]).accept_unknown(true));
+        let first = Node::start(&hub, config(peer, &[1]));
+        one.up(peer).await;
+
+        let mut second = Node::with_network(config(peer, &[1]), hub.host("clone"));
+        let why = Refusal::Duplicate(NodeId(peer));
+        assert_eq!(second.event(refused_by).await, why);
+        assert_eq!(one.event(refused).await, (NodeId(peer), why));
+        one.silent_for(LONG).await;
+
+        drop(first);
+        second.up(1).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_process_that_is_dialled_or_confirms_late_does_not_take_the_link() {
+    let hub = Hub::default();
+    let clone = hub.host("clone");
+    let mut one = Node::start(&hub, config(1, &[]).peer(NodeId(2), "clone"));
+    let mut dialled = ByHand::accept(&clone).await;
+    dialled.hear().await;
+    let mut late = ByHand::welcomed(&hub, hello(2, 1)).await;
+    let _first = Node::start(&hub, config(2, &[1]));
+    one.up(2).await;
+
+    dialled.say(Greeting::Hello(hello(2, 1))).await;
+    let why = Refusal::Duplicate(NodeId(2));
+    assert_eq!(dialled.hear().await, Greeting::Refuse(why));
+    late.say(Greeting::Confirm(9)).await;
+    assert_eq!(late.hear().await, Greeting::Refuse(Refusal::Superseded));
+    one.silent_for(LONG).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn frames_without_an_answer_keep_the_link_and_prove_no_duplicate() {
+    for version in [3, 4] {
+        let hub = Hub::default();
+        let mut one = Node::start(&hub, config(1, &[]).accept_unknown(true));
+        let mut first = ByHand::link_as(&hub, hello_of(2, 7, version)).await;
+        let link = one.up(2).await;
+
+        let _second = Node::start(&hub, config(2, &[1]));
+        for _ in 0..20 {
+            sleep(Duration::from_millis(400)).await;
+            first.send(b"in flight").await;
+            one.message(link).await;
+        }
+        one.up(2).await;
+        assert!(!has_met_duplicate(&one));
+
+        // A ping would end the link of an earlier release.
+        let mut ping = BytesMut::new();
+        frame::write_frame(GroupId(0), &mut ping, |out| out.extend([2]));
+        let mut sent = Vec::new();
+        _ = first.end.read_to_end(&mut sent).await;
+        assert_eq!(sent.starts_with(&ping), version == 4);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_late_hello_of_a_dead_process_proves_no_duplicate() {
+    let hub = Hub::default();
+    let (mut one, _two, ..) = pair(&hub).await;
+    let mut dead = ByHand::dial(&hub, 1).await;
+    dead.say(Greeting::Hello(hello_of(2, 7, 4))).await;
+    one.silent_for(LONG).await;
+    assert!(!has_met_duplicate(&one));
+}
+
 #[tokio::test(start_paused = true)]
 async fn nothing_of_a_replaced_connection_arrives_after_the_new_one_is_up() {
     for peer in [2, 0] {
@@ -101,7 +195,7 @@ async fn nothing_of_a_replaced_connection_arrives_after_the_new_one_is_up() {
         let mut new = ByHand::link_as(&hub, again).await;
         let at_new = one.up(peer).await;
         // The connection may already be closed, which is also correct.
-        let late = crate::stream_support::framed(synod_core::GroupId(0), 0, b"late");
+        let late = crate::stream_support::framed(GroupId(0), 0, b"late");
         let _ = futures::io::AsyncWriteExt::write_all(&mut old.end, &late).await;
         new.send(b"new").await;
         assert_eq!(one.message(at_new).await, "new");

@@ -1,0 +1,80 @@
+//! The test that tells a restarted peer from a second process with its id.
+//!
+//! Frames on the old link prove nothing, because a dead process may have sent them. So the node
+//! sends a ping after the hello of the new process has arrived, and holds the handshake:
+//!
+//! | the old link | the new process |
+//! |---|---|
+//! | brings the answer | is refused as a duplicate |
+//! | ends, or is silent | gets the link |
+//! | brings only other frames, as from an earlier release | times out, and dials again |
+
+use core::time::Duration;
+
+use super::shared::Shared;
+use super::{Hello, KIND_PING, Refusal};
+use crate::sync::lock;
+
+/// The first protocol version with pings.
+pub(super) const SINCE: u16 = 4;
+
+/// The silence after which another process may take a link. It allows for a retransmission.
+const SILENCE: Duration = Duration::from_millis(500);
+
+/// The number of looks at the link in that time. Counting looks, and not time, keeps a pause of
+/// this process from passing for the silence of its peer.
+const LOOKS: u32 = 25;
+
+/// The signs of life on a link.
+#[derive(Default, Debug)]
+pub(super) struct Liveness {
+    /// The number of reads that have brought bytes.
+    pub(super) reads: u64,
+    /// Whether reading waits until the driver has taken earlier messages.
+    pub(super) is_paused: bool,
+    pings: u64,
+    /// The number of answers. A link has no gaps, so they belong to the pings in their order.
+    pub(super) pongs: u64,
+    /// The value of `reads` during the last silence.
+    silent_at: Option<u64>,
+}
+
+impl Liveness {
+    /// Returns whether a test has found the link silent, and nothing has arrived since.
+    pub(super) fn is_silent(&self) -> bool {
+        self.silent_at == Some(self.reads)
+    }
+}
+
+/// Waits until no other process with the id of `hello` has a live link. The caller limits the time.
+pub(super) async fn await_vacancy<M>(shared: &Shared<M>, hello: &Hello) -> Result<(), Refusal> {
+    let current = || lock(&shared.table).link(hello.from).cloned();
+    let Some(link) = current().filter(|link| link.boot != hello.boot) else {
+        return Ok(());
+    };
+
+    let earlier_pings = lock(&link.liveness).pings;
+    if link.protocol >= SINCE {
+        lock(&link.liveness).pings += 1;
+        link.out.push_signal(KIND_PING);
+    }
+
+    let pause = SILENCE.min(shared.config.timing.handshake / 2) / LOOKS;
+    let mut silent_looks = 0;
+    while current().is_some_and(|now| now.id == link.id) {
+        let reads = lock(&link.liveness).reads;
+        shared.sleep(pause).await;
+
+        let mut liveness = lock(&link.liveness);
+        if liveness.pongs > earlier_pings {
+            return Err(Refusal::Duplicate(hello.from));
+        }
+        let is_silent = liveness.reads == reads && !liveness.is_paused;
+        silent_looks = if is_silent { silent_looks + 1 } else { 0 };
+        if silent_looks == LOOKS {
+            liveness.silent_at = Some(reads);
+            break;
+        }
+    }
+    Ok(())
+}
