@@ -47,6 +47,11 @@ pub enum NodeEvent {
     /// The node has ended, with the error if there was one. `None` after
     /// [`Handle::shutdown`](super::Handle::shutdown).
     Ended(Option<Arc<crate::NodeError>>),
+    /// A write has taken a second, and may still be under way. The text has its time.
+    DiskSlow(String),
+    /// No write has been slow for 10 s after [`DiskSlow`](Self::DiskSlow). The text has the time of
+    /// the longest one.
+    DiskRecovered(String),
 }
 
 impl NodeEvent {
@@ -89,6 +94,8 @@ impl NodeEvent {
             Self::BackupBegun(index) => info!(target: TARGET, %index, "backup begun"),
             Self::DiskFull(why) => warn!(target: TARGET, why, "the disk is full"),
             Self::DiskHasRoom => info!(target: TARGET, "the disk has room again"),
+            Self::DiskSlow(text) => warn!(target: TARGET, "{text}"),
+            Self::DiskRecovered(text) => info!(target: TARGET, "{text}"),
             Self::Detail(detail) => debug!(target: TARGET, ?detail, "protocol"),
             Self::Ended(None) => info!(target: TARGET, "ended"),
             Self::Ended(Some(why)) => error!(target: TARGET, %why, "ended"),

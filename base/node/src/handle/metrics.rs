@@ -101,6 +101,9 @@ metrics! {
         disk_free_bytes,
         /// 1 while the node has no room for commands, and refuses them as a leader; else 0.
         disk_full,
+        /// The duration of the last write, or the age of the present one if that is greater. A slow
+        /// write counts for at most 10 s after its end.
+        disk_write_ms,
     }
 }
 

@@ -67,6 +67,9 @@ where
         if let Some(exporter) = &mut self.exporter {
             exporter.poll(now);
         }
+        if let Some(event) = self.monitor.disk.poll(now) {
+            self.shared.events.emit(|| event);
+        }
         if self.budget.is_due(now) {
             self.review_budget(log, now);
         }
@@ -141,6 +144,9 @@ where
         }
         let has_added = self.snapshots.add_record(records);
         self.budget.is_writing = !records.is_empty();
+        if self.budget.is_writing {
+            self.monitor.disk.on_write(self.requests.now);
+        }
         has_added
     }
 
@@ -154,6 +160,9 @@ where
     }
 
     fn on_synced(&mut self, took: Duration) {
+        if let Some(event) = self.monitor.disk.on_synced(took) {
+            self.shared.events.emit(|| event);
+        }
         self.monitor.sync.record(took);
         self.budget.on_synced();
     }
@@ -204,6 +213,7 @@ where
         };
         let deadlines = self.shutdown.deadline().into_iter().chain(flush);
         let deadlines = deadlines.chain(self.budget.deadline());
+        let deadlines = deadlines.chain(self.monitor.disk.deadline());
         #[cfg(feature = "metrics")]
         let deadlines = deadlines.chain(self.exporter.as_ref().and_then(Exporter::deadline));
         deadlines.min()
@@ -349,6 +359,8 @@ impl<L: ReplicatedLog> Service<'_, L> {
         metrics.records = traffic.records;
         metrics.loads = traffic.loads;
         metrics.turns = traffic.turns;
+        let write_ms = self.monitor.disk.write_time.as_millis();
+        metrics.disk_write_ms = u64::try_from(write_ms).unwrap_or(u64::MAX);
         self.shared.metrics.store(metrics);
     }
 }

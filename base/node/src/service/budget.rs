@@ -8,6 +8,7 @@ use core::time::Duration;
 use synod_core::io::StorageSpace;
 use synod_core::replicated_log::{Allowance, Retention, StorageLimit};
 use synod_core::{Instant, LogIndex};
+use synod_time::Backoff;
 
 use super::Config;
 
@@ -20,6 +21,9 @@ const GRACE: Duration = Duration::from_secs(1);
 
 /// The time between two attempts at a failed snapshot while the disk is full.
 const RETRY: Duration = Duration::from_secs(10);
+
+/// The same while the disk has room. Some state machines never take a snapshot, so the pauses grow.
+const RETRIES: Backoff = Backoff::new(RETRY, Duration::from_secs(600));
 
 /// The bytes of committed entries between two marks.
 const MARK_BYTES: u64 = 1 << 20;
@@ -71,8 +75,10 @@ pub(super) struct Budget {
     frozen: u64,
     /// The free bytes at the start of the last snapshot, if they were not enough.
     lacked: Option<u64>,
-    /// The earliest time at which a full disk repeats the last snapshot, if that has failed.
-    retry: Option<Instant>,
+    /// The time at which the last snapshot has failed, until the next one begins.
+    failed: Option<Instant>,
+    /// The number of consecutive snapshots that have failed.
+    failures: u32,
     /// The last entry of each recent `MARK_BYTES`, and the bytes since the last mark.
     marks: VecDeque<LogIndex>,
     unmarked: u64,
@@ -97,7 +103,8 @@ impl Budget {
             uncovered: 0,
             frozen: 0,
             lacked: None,
-            retry: None,
+            failed: None,
+            failures: 0,
             marks: VecDeque::new(),
             unmarked: 0,
             retention: Retention::Configured,
@@ -134,7 +141,9 @@ impl Budget {
 
     /// Returns the time of the next review, if the node must notice room without any input.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        (self.is_stalled() && !self.is_writing).then_some(self.next)
+        let stalled = self.is_stalled().then_some(self.next);
+        let retry = self.retry().map(|at| at.max(self.next));
+        stalled.or(retry).filter(|_| !self.is_writing)
     }
 
     /// Takes a measurement and returns the limit for the log. `staged` has the bytes so far of the
@@ -179,10 +188,6 @@ impl Budget {
             Pressure::Low | Pressure::Short | Pressure::Stalled(_) => Pressure::Stalled(now),
             Pressure::Full => Pressure::Full,
         };
-        // A node that refuses commands gets no further entry, which would begin a snapshot.
-        if self.pressure == Pressure::Full && self.retry.is_some_and(|at| now >= at) {
-            self.uncovered = self.uncovered.max(1);
-        }
         // The commands of two allowances may be unwritten at the same time.
         let bytes = usize::try_from(slack.div_ceil(4)).unwrap_or(usize::MAX);
         let retained = self.marks.len() as u64 * MARK_BYTES;
@@ -206,16 +211,24 @@ impl Budget {
         if is_busy_on_full_disk && self.reviewed < self.began + RETRY {
             return false;
         }
-        let is_urgent = self.is_stalled() || self.pressure == Pressure::Short && !sending();
+
         let has_gained = |lacked: u64| self.space.free_bytes > Some(lacked + FLOOR_BYTES);
-        self.is_automatic && self.uncovered > 0 && is_urgent && self.lacked.is_none_or(has_gained)
+        // An idle or full node gets no further entry that would begin a snapshot.
+        let is_repeated = self.retry().is_some_and(|at| self.reviewed >= at);
+        let is_wanted = is_repeated || self.uncovered > 0 && self.pressure != Pressure::Low;
+        self.is_automatic
+            && is_wanted
+            && (self.is_stalled() || !sending())
+            && self.lacked.is_none_or(has_gained)
     }
 
     /// Takes note that the state machine freezes its state.
     pub(super) const fn on_freeze(&mut self) {
         self.frozen = self.uncovered;
         self.began = self.reviewed;
-        self.retry = None;
+        if self.failed.take().is_none() {
+            self.failures = 0;
+        }
     }
 
     /// Returns whether the file system has room for `bytes` of a snapshot. If not, the caller gives
@@ -241,14 +254,22 @@ impl Budget {
     }
 
     /// Takes note that the snapshot that has ended was a failure.
-    pub(super) fn on_snapshot_failed(&mut self, now: Instant) {
-        self.retry = Some(now + RETRY);
+    pub(super) const fn on_snapshot_failed(&mut self, now: Instant) {
+        self.failed = Some(now);
+        self.failures = self.failures.saturating_add(1);
     }
 
     /// Takes note that a snapshot from the storage replaces the state machine.
     pub(super) const fn on_restore(&mut self) {
         self.uncovered = 0;
         self.frozen = 0;
+    }
+
+    /// Returns the time at which the node repeats a failed snapshot.
+    fn retry(&self) -> Option<Instant> {
+        let failed = self.failed.filter(|_| self.is_automatic)?;
+        let lacks_room = self.is_stalled() || self.lacked.is_some();
+        Some(failed + RETRIES.ceiling(if lacks_room { 0 } else { self.failures - 1 }))
     }
 
     const fn is_stalled(&self) -> bool {
@@ -311,6 +332,19 @@ mod tests {
         budget.count(LogIndex(101), 50);
         for (second, is_due) in [(11, false), (12, true)] {
             review(&mut budget, second, Some(2 << 20));
+            assert_eq!(budget.needs_snapshot(|| false), is_due);
+        }
+    }
+
+    #[test]
+    fn a_snapshot_that_lacked_room_is_repeated_when_there_is_plenty() {
+        let mut budget = full();
+        budget.on_freeze();
+        assert!(!budget.admit_chunk(0, 2 << 20));
+        budget.on_snapshot_ended();
+        budget.on_snapshot_failed(at(1));
+        for (second, free_bytes, is_due) in [(20, 1 << 20, false), (21, 1 << 40, true)] {
+            review(&mut budget, second, Some(free_bytes));
             assert_eq!(budget.needs_snapshot(|| false), is_due);
         }
     }

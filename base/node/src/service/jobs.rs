@@ -197,12 +197,12 @@ impl<L: ReplicatedLog> Service<'_, L> {
     /// Reports the end of a snapshot to subscribers and to all requests for it.
     pub(super) fn on_snapshot_ended(&mut self, ended: &Ended) {
         self.budget.on_snapshot_ended();
+        self.monitor.snapshot.last_error = None;
         let result = match ended {
             Ended::Taken(meta) => {
                 self.metrics.snapshots += 1;
                 self.snapshots.size = meta.size;
                 self.monitor.snapshot.size_bytes = Some(meta.size);
-                self.monitor.snapshot.last_error = None;
                 let event = NodeEvent::SnapshotTaken(meta.clone());
                 self.shared.events.emit(|| event);
                 Ok(meta.clone())

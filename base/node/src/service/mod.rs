@@ -20,6 +20,7 @@ mod pending;
 mod requests;
 mod restores;
 mod shutdown;
+mod slow_disk;
 mod snapshots;
 mod state;
 

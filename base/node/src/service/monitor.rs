@@ -7,6 +7,7 @@ use synod_core::machine::{Batch, Link};
 use synod_core::replicated_log::{LogRecord, RoleChange, SnapshotSource};
 use synod_core::{Instant, LogIndex, NodeId, Role};
 
+use super::slow_disk::SlowDisk;
 use crate::handle::{Histogram, Metrics, SnapshotReport};
 
 /// The facts for a report that no other part of the service keeps.
@@ -14,6 +15,7 @@ use crate::handle::{Histogram, Metrics, SnapshotReport};
 pub(super) struct Monitor {
     pub(super) started: Instant,
     pub(super) sync: Latency,
+    pub(super) disk: SlowDisk,
     pub(super) apply: Latency,
     pub(super) links: BTreeSet<NodeId>,
     pub(super) snapshot: SnapshotReport,

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::executor::block_on;
+use futures::{FutureExt as _, StreamExt as _};
 use synod_core::mem::{MemNetwork, MemStorage};
 use synod_core::{NodeId, ReadLevel, Role};
 use synod_node::{Config, Handle};
@@ -53,6 +54,42 @@ async fn a_stalled_disk_shows_at_the_limit_of_requests_and_then_in_the_latencies
     assert_eq!(latencies.apply.since(&during.latencies.apply).count(), 1);
     node.shutdown().await;
     assert!(node.report().await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_disk_is_reported_once_during_the_write_and_once_afterwards() {
+    let (node, disk) = start(&MemNetwork::new(8), 1, &[1], Ledger::default()).await;
+    let mut events = node.events();
+    let mut reported = || {
+        let events = std::iter::from_fn(|| events.next().now_or_never()?);
+        let lines = events.map(|event| format!("{event:?}"));
+        String::from_iter(lines.filter(|line| line.contains("Disk")))
+    };
+
+    for (ms, is_first) in [(1500, true), (30_000, false), (1, false), (5000, false)] {
+        disk.hold();
+        let proposal = node.propose("a".into());
+        sleep(Duration::from_millis(ms)).await;
+        let text = reported();
+        assert_eq!(text.contains("has taken 1.0s so far"), is_first, "{text}");
+        disk.release();
+        proposal.await.unwrap();
+        assert_eq!(node.metrics().disk_write_ms, ms);
+    }
+
+    sleep(Duration::from_secs(11)).await;
+    assert!(reported().contains("the longest took 30.0s"));
+    assert_eq!(node.metrics().disk_write_ms, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_node_repeats_a_failed_snapshot_with_growing_pauses() {
+    let mut ledger = Ledger::default();
+    ledger.no_snapshots = Some("not now");
+    let (node, _) = start(&MemNetwork::new(8), 1, &[1], ledger).await;
+    node.snapshot().await.unwrap_err();
+    sleep(Duration::from_secs(10 + 20 + 40 + 1)).await;
+    assert_eq!(node.metrics().snapshot_failures, 4);
 }
 
 #[tokio::test(start_paused = true)]
