@@ -1,19 +1,18 @@
 //! The chunks of a new snapshot, from the frozen state to the driver, which stores them.
 
-use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use core::mem;
 use core::panic::AssertUnwindSafe;
-use core::task::{Context, Poll, Waker};
+use core::task::{Context, Poll};
 use std::panic::catch_unwind;
-use std::sync::{Condvar, Mutex, PoisonError};
+use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
 
 use bytes::{Bytes, BytesMut};
+use futures::task::AtomicWaker;
 use synod_core::{Chunks, StateMachineError};
 
 use super::worker::panic_message;
-use crate::sync::lock;
 
 /// The most chunks that may wait for the driver.
 const MAX_CHUNKS: usize = 2;
@@ -21,25 +20,15 @@ const MAX_CHUNKS: usize = 2;
 /// A chunk; `None` after the last one.
 type Chunk = Result<Option<Bytes>, StateMachineError>;
 
-#[derive(Default)]
-struct State {
-    ready: VecDeque<Chunk>,
-    waker: Option<Waker>,
-    abandoned: bool,
-}
-
-#[derive(Default)]
-struct Shared {
-    state: Mutex<State>,
-    room: Condvar,
-}
-
 /// The driver's side: a source of chunks of equal size.
 ///
 /// A thread of its own reads them from the frozen state, so
 /// [`apply`](synod_core::StateMachine::apply) continues meanwhile. Dropping the source ends the
 /// thread.
-pub(crate) struct SnapshotChunks(Arc<Shared>);
+pub(crate) struct SnapshotChunks {
+    ready: Receiver<Chunk>,
+    driver: Arc<AtomicWaker>,
+}
 
 impl SnapshotChunks {
     /// Starts a thread that makes chunks of `size` bytes from those of the application.
@@ -48,12 +37,15 @@ impl SnapshotChunks {
         chunks: Chunks,
         size: usize,
     ) -> Result<Self, StateMachineError> {
-        let shared = Arc::new(Shared::default());
-        let its_shared = Arc::clone(&shared);
+        let (sender, ready) = sync_channel(MAX_CHUNKS);
+        let driver = Arc::new(AtomicWaker::new());
+        let waker = Arc::clone(&driver);
+        let push = move |chunk| sender.send(chunk).map(|()| waker.wake()).is_ok();
+
         thread::Builder::new()
             .name(name.into())
             .spawn(move || {
-                let taken = catch_unwind(AssertUnwindSafe(|| resize(chunks, size, &its_shared)));
+                let taken = catch_unwind(AssertUnwindSafe(|| resize(chunks, size, &push)));
                 let end = match taken {
                     Ok(Ok(())) => Ok(None),
                     Ok(Err(error)) => Err(error),
@@ -62,57 +54,26 @@ impl SnapshotChunks {
                         panic_message(&*panic)
                     ))),
                 };
-                its_shared.push(end);
+                push(end);
             })
             .map_err(|error| StateMachineError::new(alloc::format!("no thread for it: {error}")))?;
-        Ok(Self(shared))
+        Ok(Self { ready, driver })
     }
 
     /// Returns the next chunk; `Ok(None)` after the last one.
     pub(crate) fn poll(&self, cx: &Context<'_>) -> Poll<Chunk> {
-        let mut state = lock(&self.0.state);
-        let Some(chunk) = state.ready.pop_front() else {
-            state.waker = Some(cx.waker().clone());
-            return Poll::Pending;
-        };
-        drop(state);
-        self.0.room.notify_one();
-        Poll::Ready(chunk)
-    }
-}
-
-impl Drop for SnapshotChunks {
-    fn drop(&mut self) {
-        lock(&self.0.state).abandoned = true;
-        self.0.room.notify_one();
-    }
-}
-
-impl Shared {
-    /// Adds a chunk as soon as there is room. Returns `false` if the driver needs no more chunks.
-    fn push(&self, chunk: Chunk) -> bool {
-        let mut state = lock(&self.state);
-        while state.ready.len() >= MAX_CHUNKS && !state.abandoned {
-            state = self
-                .room
-                .wait(state)
-                .unwrap_or_else(PoisonError::into_inner);
-        }
-        if state.abandoned {
-            return false;
-        }
-        state.ready.push_back(chunk);
-        let waker = state.waker.take();
-        drop(state);
-        if let Some(waker) = waker {
-            waker.wake();
-        }
-        true
+        self.driver.register(cx.waker());
+        self.ready.try_recv().map_or(Poll::Pending, Poll::Ready)
     }
 }
 
 /// Turns the application's chunks, which may be tiny or huge, into chunks of `size` bytes.
-fn resize(chunks: Chunks, size: usize, shared: &Shared) -> Result<(), StateMachineError> {
+/// `push` waits for room, and returns `false` if the driver needs no more chunks.
+fn resize(
+    chunks: Chunks,
+    size: usize,
+    push: &dyn Fn(Chunk) -> bool,
+) -> Result<(), StateMachineError> {
     let mut small = BytesMut::new();
     for chunk in chunks {
         let mut chunk = chunk?;
@@ -127,13 +88,13 @@ fn resize(chunks: Chunks, size: usize, shared: &Shared) -> Result<(), StateMachi
                 }
                 mem::take(&mut small).freeze()
             };
-            if !shared.push(Ok(Some(resized))) {
+            if !push(Ok(Some(resized))) {
                 return Ok(());
             }
         }
     }
     if !small.is_empty() {
-        shared.push(Ok(Some(small.freeze())));
+        push(Ok(Some(small.freeze())));
     }
     Ok(())
 }

@@ -127,10 +127,7 @@ impl Handle {
         });
         match sent {
             Ok(answer) => Proposal::waiting(answer),
-            Err(full) => Proposal::failed(match self.rejected(full, command) {
-                Some(rejected) => rejected.into(),
-                None => ProposeError::Stopped,
-            }),
+            Err(full) => Proposal::failed(self.not_proposed(full, command)),
         }
     }
 
@@ -158,12 +155,8 @@ impl Handle {
         match sent {
             Ok(answer) => Proposals::waiting(answer, cost.requests),
             Err(full) => {
-                let failed = commands.into_iter().map(|command| {
-                    Err(match self.rejected(full, Some(command)) {
-                        Some(rejected) => rejected.into(),
-                        None => ProposeError::Stopped,
-                    })
-                });
+                let commands = commands.into_iter();
+                let failed = commands.map(|command| Err(self.not_proposed(full, Some(command))));
                 Proposals::failed(failed.collect())
             }
         }
@@ -199,10 +192,7 @@ impl Handle {
         let sent = self.shared.send(cost, |promise| request(query, promise));
         match sent {
             Ok(answer) => Reading::waiting(answer),
-            Err(full) => Reading::failed(match self.rejected(full, None) {
-                Some(rejected) => rejected.into(),
-                None => ReadError::Stopped,
-            }),
+            Err(full) => Reading::failed(self.not_read(full)),
         }
     }
 
@@ -225,15 +215,7 @@ impl Handle {
             ..Cost::ONE
         };
         let sent = self.shared.send(cost, request);
-        let answer = match sent {
-            Ok(answer) => answer,
-            Err(full) => {
-                return Err(match self.rejected(full, None) {
-                    Some(rejected) => rejected.into(),
-                    None => ProposeError::Stopped,
-                });
-            }
-        };
+        let answer = sent.map_err(|full| self.not_proposed(full, None))?;
         let outcome = answer.await.unwrap_or(Err(ProposeError::Unknown));
         outcome.map(|applied| applied.index)
     }
@@ -367,10 +349,7 @@ impl Handle {
         let sent = self
             .shared
             .send(Cost::ONE, |promise| Request::Backup(level, promise));
-        let answer = sent.map_err(|full| {
-            self.rejected(full, None)
-                .map_or(ReadError::Stopped, ReadError::from)
-        })?;
+        let answer = sent.map_err(|full| self.not_read(full))?;
         let (index, chunks) = answer.await.ok_or(ReadError::Stopped)??;
         let kind = match level {
             ReadLevel::Linearizable | ReadLevel::Lease => BackupKind::Linearizable,
@@ -412,6 +391,16 @@ impl Handle {
             refusal: Refusal::NotASessionCommand,
         };
         rejected.into()
+    }
+
+    fn not_proposed(&self, full: Full, command: Option<Bytes>) -> ProposeError {
+        self.rejected(full, command)
+            .map_or(ProposeError::Stopped, ProposeError::from)
+    }
+
+    fn not_read(&self, full: Full) -> ReadError {
+        self.rejected(full, None)
+            .map_or(ReadError::Stopped, ReadError::from)
     }
 
     /// Makes the rejection of a request that the inbox did not take; `None` if the node has

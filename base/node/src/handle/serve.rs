@@ -112,10 +112,7 @@ impl Handle {
         let answer = self
             .shared
             .send(Cost::ONE, |promise| Request::ReadIndex(level, promise));
-        let answer = answer.map_err(|full| {
-            self.rejected(full, None)
-                .map_or(ReadError::Stopped, ReadError::from)
-        })?;
+        let answer = answer.map_err(|full| self.not_read(full))?;
         answer.await.ok_or(ReadError::Stopped)?
     }
 

@@ -4,6 +4,7 @@
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
+use core::future::poll_fn;
 use core::mem;
 use core::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use core::task::{Context, Poll, Waker};
@@ -92,16 +93,7 @@ impl<T: PartialEq + Clone> StatusWatch<T> {
     /// Waits until the node has ended.
     pub(crate) async fn ended(&self) {
         let mut watcher = self.watch();
-        core::future::poll_fn(|cx| {
-            loop {
-                match watcher.poll(cx) {
-                    Poll::Ready(Some(_)) => {}
-                    Poll::Ready(None) => return Poll::Ready(()),
-                    Poll::Pending => return Poll::Pending,
-                }
-            }
-        })
-        .await;
+        while poll_fn(|cx| watcher.poll(cx)).await.is_some() {}
     }
 
     pub(crate) fn watch(&self) -> StatusWatcher<'_, T> {

@@ -128,85 +128,41 @@ impl Decode for Groups {
     }
 }
 
-impl Encode for Refusal {
-    fn encode(&self, out: &mut BytesMut) {
-        out.put_u8(self.code());
-        match self {
-            Self::Version { ours, theirs } => (*ours, *theirs).encode(out),
-            Self::Cluster { ours, theirs } => (*ours, *theirs).encode(out),
-            Self::ClusterKey { ours, theirs } => (ours.0, theirs.0).encode(out),
-            Self::Groups { ours, theirs } => (*ours, *theirs).encode(out),
-            Self::Recipient { ours, wanted } => (*ours, *wanted).encode(out),
-            Self::Unexpected { dialled, theirs } => (*dialled, *theirs).encode(out),
-            Self::OwnId(node)
-            | Self::Certificate(node)
-            | Self::UnknownPeer(node)
-            | Self::Duplicate(node) => node.encode(out),
-            Self::Full(limit) => limit.encode(out),
-            Self::Superseded | Self::Closing | Self::NewNode | Self::Other(_) => {}
-        }
-    }
+synod_core::codec! {
+    /// The reasons that this build knows. `Other` has a row only because a table is exhaustive.
+    enum Refusal as Known: "refusal" {
+        0 => Other(code),
+        1 => Version { ours, theirs },
+        2 => Cluster { ours, theirs },
+        3 => Groups { ours, theirs },
+        4 => OwnId(node),
+        5 => Recipient { ours, wanted },
+        6 => Unexpected { dialled, theirs },
+        7 => Certificate(node),
+        8 => UnknownPeer(node),
+        9 => Full(limit),
+        10 => Superseded,
+        11 => Closing,
+        12 => ClusterKey { ours: ClusterKey(ours), theirs: ClusterKey(theirs) },
+        13 => NewNode,
+        14 => Duplicate(node),
+    };
 }
 
-impl Refusal {
-    const fn code(&self) -> u8 {
+impl Encode for Refusal {
+    fn encode(&self, out: &mut BytesMut) {
         match self {
-            Self::Version { .. } => 1,
-            Self::Cluster { .. } => 2,
-            Self::Groups { .. } => 3,
-            Self::OwnId(_) => 4,
-            Self::Recipient { .. } => 5,
-            Self::Unexpected { .. } => 6,
-            Self::Certificate(_) => 7,
-            Self::UnknownPeer(_) => 8,
-            Self::Full(_) => 9,
-            Self::Superseded => 10,
-            Self::Closing => 11,
-            Self::ClusterKey { .. } => 12,
-            Self::NewNode => 13,
-            Self::Duplicate(_) => 14,
-            Self::Other(code) => *code,
+            Self::Other(code) => code.encode(out),
+            known => Known::encode(known, out),
         }
     }
 }
 
 impl Decode for Refusal {
     fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(match u8::decode(input)? {
-            1 => {
-                let (ours, theirs) = Decode::decode(input)?;
-                Self::Version { ours, theirs }
-            }
-            2 => {
-                let (ours, theirs) = Decode::decode(input)?;
-                Self::Cluster { ours, theirs }
-            }
-            3 => {
-                let (ours, theirs) = Decode::decode(input)?;
-                Self::Groups { ours, theirs }
-            }
-            4 => Self::OwnId(NodeId::decode(input)?),
-            5 => {
-                let (ours, wanted) = Decode::decode(input)?;
-                Self::Recipient { ours, wanted }
-            }
-            6 => {
-                let (dialled, theirs) = Decode::decode(input)?;
-                Self::Unexpected { dialled, theirs }
-            }
-            7 => Self::Certificate(NodeId::decode(input)?),
-            8 => Self::UnknownPeer(NodeId::decode(input)?),
-            9 => Self::Full(u64::decode(input)?),
-            10 => Self::Superseded,
-            11 => Self::Closing,
-            12 => {
-                let (ours, theirs) = Decode::decode(input)?;
-                let (ours, theirs) = (ClusterKey(ours), ClusterKey(theirs));
-                Self::ClusterKey { ours, theirs }
-            }
-            13 => Self::NewNode,
-            14 => Self::Duplicate(NodeId::decode(input)?),
-            code => Self::Other(code),
-        })
+        match input.first() {
+            Some(1..=14) => Known::decode(input),
+            _ => u8::decode(input).map(Self::Other),
+        }
     }
 }
