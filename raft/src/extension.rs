@@ -41,15 +41,15 @@ pub enum Extension {
     },
     /// A follower describes itself to the leader.
     Profile(Profile),
-    /// The leader asks a follower to send a chunk of its snapshot to another node.
+    /// The leader asks a follower to send a range of its snapshot to another node.
     SendChunk {
         /// The receiver.
         to: NodeId,
         /// The snapshot.
         id: SnapshotId,
-        /// The offset of the chunk, in bytes.
+        /// The next byte that the receiver needs.
         offset: u64,
-        /// The limit on the chunk, in bytes.
+        /// The most bytes from there on, including those that are in flight.
         max_bytes: u32,
     },
     /// A chunk of a snapshot that a follower sends on the leader's behalf, or that the leader copies to a witness.

@@ -5,13 +5,14 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use synod_core::replicated_log::{Entries, LogPosition, SnapshotId, SnapshotMeta};
-use synod_core::replication::{Identified as _, LeaderLogNode as _};
+use synod_core::replication::{
+    Identified as _, LeaderLogNode as _, StagedChunk, has_room_to_catch_up, stage_chunk,
+};
 use synod_core::{Instant, LogIndex};
 
 use crate::message::{Append, SnapshotChunk};
 use crate::node::{Node, Note};
 use crate::planted::planted;
-use crate::snapshot::{self, Staged};
 use crate::{Body, Position, Round, Term, witness};
 
 mod options;
@@ -38,6 +39,8 @@ pub(crate) struct Follower {
     ack: Option<LogIndex>,
     /// The highest index whose acknowledgement is waiting for a write.
     scheduled_ack: Option<LogIndex>,
+    /// The part of a snapshot to acknowledge as soon as the next write has room for more.
+    chunk_ack: Option<(SnapshotId, u64)>,
     /// Whether the leader has asked if this node still follows, with a heartbeat or with the round of a read.
     answer_wanted: bool,
     /// Whether this node's term is durable.
@@ -62,6 +65,7 @@ impl Follower {
             round: Round(0),
             ack: None,
             scheduled_ack: None,
+            chunk_ack: None,
             answer_wanted: false,
             is_term_durable: false,
             is_quiescent: false,
@@ -282,7 +286,11 @@ impl Follower {
         if node.config.witness && node.replica.log.stamp_at(meta.index()) == Some(meta.stamp) {
             // The leader may have delegated this snapshot, and waits for an acknowledgement then.
             self.ack = self.ack.max(Some(meta.index()));
-            return witness::on_chunk(node, meta, offset, chunk);
+            let id = meta.id;
+            if let Some(next) = witness::on_chunk(node, meta, offset, chunk) {
+                self.chunk_ack = Some((id, next));
+            }
+            return;
         }
         self.receive_chunk(node, meta, offset, chunk);
     }
@@ -311,21 +319,19 @@ impl Follower {
             return;
         }
         let id = meta.id;
-        match snapshot::stage(node, &meta, offset, chunk) {
-            Staged::Expected(offset) => {
-                if let Some(leader) = node.replica.leader {
-                    let round = self.round;
-                    node.send(leader, Body::SnapshotGot { id, offset, round });
+        match stage_chunk(&mut node.replica, &meta, offset, chunk) {
+            StagedChunk::Expected(next) => {
+                self.chunk_ack = Some((id, next));
+                if self.is_term_durable && !has_room_to_catch_up(&node.replica) {
+                    // This answer allows no more bytes. Without it, the leader would blame the
+                    // follower that relays the chunks, and start again with its own snapshot.
+                    self.send_snapshot_got(node, id, next.min(offset));
                 }
             }
-            Staged::Invalid => node.replica.drop_message(),
-            Staged::Partly(offset) => {
-                let term = node.term;
-                node.replica
-                    .outbox
-                    .note_after(Note::Staged { term, id, offset });
-            }
-            Staged::Completely => {
+            StagedChunk::Invalid => node.replica.drop_message(),
+            StagedChunk::Partly(next) => self.chunk_ack = Some((id, next)),
+            StagedChunk::Completely => {
+                self.chunk_ack = None;
                 if node.install(meta, Note::Installed(end.index)) {
                     self.ack = Some(end.index);
                     self.scheduled_ack = None;
@@ -337,6 +343,18 @@ impl Follower {
     /// Schedules the acknowledgement for the time when everything written so far is durable: one answer to all appends
     /// since the last flush.
     pub(crate) fn flush(&mut self, node: &mut Node) {
+        if let Some((id, offset)) = self.chunk_ack
+            && (self.is_term_durable || node.replica.outbox.is_settled())
+            && has_room_to_catch_up(&node.replica)
+        {
+            self.chunk_ack = None;
+            self.send_snapshot_got(node, id, offset);
+            if node.config.witness {
+                // A profile asks for the next chunks of a copy.
+                self.send_profile(node);
+            }
+        }
+
         let Some(matched) = self.ack.take() else {
             return node.note_written(None);
         };
@@ -400,19 +418,12 @@ impl Follower {
         );
     }
 
-    /// Tells the leader that a snapshot is durable up to `offset`.
-    pub(crate) fn report_stored(&self, node: &mut Node, id: SnapshotId, offset: u64) {
-        let Some(leader) = node.replica.leader else {
-            return;
-        };
-        // Safe while other writes run, for the same reasons.
-        node.send_now(
-            leader,
-            Body::SnapshotGot {
-                id,
-                offset,
-                round: self.round,
-            },
-        );
+    /// Asks the leader for a snapshot from `offset` on.
+    fn send_snapshot_got(&self, node: &mut Node, id: SnapshotId, offset: u64) {
+        if let Some(leader) = node.replica.leader {
+            let round = self.round;
+            // Safe while writes run: the term is durable, and the offset promises nothing.
+            node.send_now(leader, Body::SnapshotGot { id, offset, round });
+        }
     }
 }

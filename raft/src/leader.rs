@@ -399,7 +399,7 @@ impl Leader {
             Mode::Probe { .. } if advanced || matched == peer.next.previous() => {
                 peer.become_replicate();
             }
-            Mode::Snapshot { id, .. } if matched >= id.index => peer.become_replicate(),
+            Mode::Snapshot(sent) if matched >= sent.sender.id.index => peer.become_replicate(),
             Mode::Probe { .. } | Mode::Replicate | Mode::Snapshot { .. } => {}
         }
         // The peer may lack more entries, or may not know yet what is committed.

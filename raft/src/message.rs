@@ -167,7 +167,8 @@ pub enum Body {
     ///
     /// Boxed, because it is rare and large, and every message is moved a few times.
     Snapshot(Box<SnapshotChunk>),
-    /// The answer to a snapshot chunk: the follower has stored the snapshot up to `offset`.
+    /// The answer to a snapshot chunk: the follower has received the snapshot up to `offset`, and
+    /// has room for more. A crash may lose these bytes.
     SnapshotGot {
         /// The snapshot.
         id: SnapshotId,

@@ -1,13 +1,14 @@
 //! The state of a Raft node that does not depend on its role: a [`Replica`], the term and the vote.
 
 use alloc::boxed::Box;
-use alloc::vec::Vec;
+use alloc::collections::BTreeMap;
 use core::time::Duration;
 
 use synod_core::machine::{LoadId, mix};
 use synod_core::replicated_log::{SnapshotId, SnapshotMeta};
 use synod_core::replication::{
     Identified as _, IdentityRules as _, Introduction, LeaderLog, LeaderLogNode, ReplicaNode,
+    SnapshotSender,
 };
 use synod_core::{Instant, LogIndex, NodeId, Role};
 
@@ -38,16 +39,17 @@ pub(crate) enum Note {
     },
     /// A leader of an earlier term may be told of this one.
     Deposed { term: Term, leader: NodeId },
-    /// A leader of this term may be told how much of a snapshot is here.
-    Staged {
-        term: Term,
-        id: SnapshotId,
-        offset: u64,
-    },
-    /// A witness may ask for the next chunk of the leader's snapshot.
-    ChunkCopied,
     /// A witness's copy of this snapshot is current on disk.
     Copied(Box<SnapshotMeta>),
+}
+
+/// The chunks that this node sends to one receiver on request (`relay.rs`).
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(crate) struct Relay {
+    pub(crate) sender: SnapshotSender,
+    /// The most bytes in flight.
+    pub(crate) max_bytes: usize,
+    pub(crate) load: Option<LoadId>,
 }
 
 /// The parts of a node that do not depend on its role.
@@ -61,8 +63,8 @@ pub(crate) struct Node {
     pub(crate) grants: Grants,
     /// The target of the last hand-over by priority, until that voter leads, and the number of attempts in a row.
     pub(crate) failed_hand_overs: Option<(NodeId, u32)>,
-    /// The snapshot chunks that are being loaded for other nodes, and the time of the last such load.
-    pub(crate) relays: Vec<(LoadId, NodeId)>,
+    /// The last request for chunks of each receiver, and the time of the last of all.
+    pub(crate) relays: BTreeMap<NodeId, Relay>,
     pub(crate) relayed_at: Option<Instant>,
 }
 

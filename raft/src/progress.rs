@@ -3,8 +3,7 @@
 use core::time::Duration;
 
 use synod_core::machine::{LoadId, ShortQueue};
-use synod_core::replicated_log::SnapshotId;
-use synod_core::replication::LinkWindow;
+use synod_core::replication::{LinkWindow, SnapshotSender};
 use synod_core::{Instant, LogIndex, NodeId};
 
 use crate::{Profile, Round};
@@ -52,10 +51,10 @@ pub(crate) struct Peer {
     pub(crate) leased_until: Instant,
     /// The peer's latest description of itself on the current link.
     pub(crate) profile: Profile,
-    /// Whether this witness is ready for a chunk of the leader's snapshot.
-    pub(crate) copy_wanted: bool,
-    /// The size of the chunk that is on its way to this witness.
-    pub(crate) copy_bytes: usize,
+    /// The copy of the leader's snapshot that this witness has asked for.
+    pub(crate) copy: Option<SnapshotSender>,
+    /// The offset of the last range that was requested for this peer (`relay.rs`).
+    pub(crate) requested: Option<u64>,
     /// Whether the peer has stopped its election timer. It counts as answering while its link lasts.
     pub(crate) is_quiescent: bool,
     /// The round of the last quiescence. Until the peer answers a later one, `heard` is only presumed.
@@ -77,23 +76,20 @@ pub(crate) enum Mode {
     },
     /// The logs match. Entries are sent as they are appended, up to the limits on what is in flight.
     Replicate,
-    /// The peer needs entries that are compacted, and gets the snapshot, one chunk at a time.
-    Snapshot {
-        /// The snapshot.
-        id: SnapshotId,
-        /// The next byte that the peer needs.
-        offset: u64,
-        /// Whether a chunk is being read or in flight.
-        waiting: bool,
-        /// The size of the last chunk that was sent.
-        chunk_bytes: usize,
-        /// When the leader began to wait for that chunk.
-        waiting_since: Instant,
-        /// The node that sends the chunks.
-        source: Source,
-        /// The number of requests to a follower since the last progress that have timed out.
-        timeouts: u8,
-    },
+    /// The peer needs entries that are compacted, and gets the snapshot.
+    Snapshot(Transfer),
+}
+
+/// A snapshot on its way to a peer.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(crate) struct Transfer {
+    pub(crate) sender: SnapshotSender,
+    /// The node that sends the chunks.
+    pub(crate) source: Source,
+    /// When chunks were last requested or acknowledged.
+    pub(crate) moved_at: Instant,
+    /// The number of requests to a follower since the last answer that have timed out.
+    pub(crate) timeouts: u8,
 }
 
 /// The sender of a snapshot.
@@ -138,8 +134,8 @@ impl Peer {
             load: None,
             leased_until: Instant::START,
             profile: Profile::default(),
-            copy_wanted: false,
-            copy_bytes: 0,
+            copy: None,
+            requested: None,
             is_quiescent: false,
             quiesced_in: None,
             awaited: None,
@@ -150,6 +146,7 @@ impl Peer {
         self.in_flight.clear();
         self.in_flight_bytes = 0;
         self.load = None;
+        self.requested = None;
     }
 
     /// Starts to probe, from `next` on, up to where the logs match.
@@ -170,17 +167,14 @@ impl Peer {
     }
 
     /// Starts to send a snapshot, because the next entry is compacted.
-    pub(crate) fn become_snapshot(&mut self, id: SnapshotId, source: Source) {
+    pub(crate) fn become_snapshot(&mut self, sender: SnapshotSender, source: Source) {
         self.forget_in_flight();
-        self.mode = Mode::Snapshot {
-            id,
-            offset: 0,
-            waiting: false,
-            chunk_bytes: 0,
-            waiting_since: Instant::START,
+        self.mode = Mode::Snapshot(Transfer {
+            sender,
             source,
+            moved_at: Instant::START,
             timeouts: 0,
-        };
+        });
     }
 
     /// Forgets the messages in flight, because the link has a new incarnation or is gone. The leader's log ends at
@@ -194,16 +188,10 @@ impl Peer {
         self.commit_sent = LogIndex::START;
         // The peer may have restarted with other settings.
         self.profile = Profile::default();
-        self.copy_wanted = false;
-        self.copy_bytes = 0;
+        self.copy = None;
         match &mut self.mode {
-            Mode::Snapshot {
-                waiting,
-                chunk_bytes,
-                ..
-            } => {
-                *waiting = false;
-                *chunk_bytes = 0;
+            Mode::Snapshot(transfer) => {
+                transfer.sender.rewind();
                 self.forget_in_flight();
             }
             Mode::Probe { .. } | Mode::Replicate => {
@@ -226,17 +214,11 @@ impl Peer {
                 *repeated |= *waiting;
                 *waiting = false;
             }
-            Mode::Snapshot {
-                waiting,
-                waiting_since,
-                source,
-                timeouts,
-                ..
-            } if now.since(*waiting_since) >= timeout => {
-                if *waiting && *source != Source::Leader {
-                    *timeouts = timeouts.saturating_add(1);
+            Mode::Snapshot(transfer) if now.since(transfer.moved_at) >= timeout => {
+                if self.requested.take().is_some() {
+                    transfer.timeouts = transfer.timeouts.saturating_add(1);
                 }
-                *waiting = false;
+                transfer.sender.rewind();
             }
             Mode::Probe { .. } | Mode::Replicate | Mode::Snapshot { .. } => {}
         }
@@ -341,15 +323,12 @@ impl Peer {
     }
 
     /// Returns the number of bytes that would delay a heartbeat.
-    pub(crate) const fn bytes_ahead(&self) -> usize {
-        match self.mode {
-            Mode::Snapshot {
-                waiting: true,
-                chunk_bytes,
-                ..
-            } => chunk_bytes,
+    #[inline]
+    pub(crate) fn bytes_ahead(&self) -> usize {
+        match &self.mode {
+            Mode::Snapshot(own) if own.source == Source::Leader => own.sender.in_flight(),
             Mode::Probe { .. } | Mode::Replicate | Mode::Snapshot { .. } => {
-                self.in_flight_bytes + self.copy_bytes
+                self.in_flight_bytes + self.copy.as_ref().map_or(0, SnapshotSender::in_flight)
             }
         }
     }

@@ -240,27 +240,12 @@ impl Raft {
                 {
                     follower.send_conflict(&mut self.node, asked, hint);
                 }
-                (Note::Staged { term, id, offset }, Role::Follower(follower))
-                    if term == self.node.term =>
-                {
-                    follower.report_stored(&mut self.node, id, offset);
-                }
-                (Note::ChunkCopied, Role::Follower(follower)) => {
-                    follower.send_profile(&mut self.node)
-                }
                 (Note::Copied(meta), _) => {
                     witness::skip_committed(&mut self.node);
                     snapshot::compact(&mut self.node, *meta);
                 }
                 // The role or the term that these notes are for has ended.
-                (
-                    Note::Voted(_)
-                    | Note::Refused { .. }
-                    | Note::Deposed { .. }
-                    | Note::Staged { .. }
-                    | Note::ChunkCopied,
-                    _,
-                ) => {}
+                (Note::Voted(_) | Note::Refused { .. } | Note::Deposed { .. }, _) => {}
             }
         }
         if stored > Some(self.node.replica.pipeline.commit())
@@ -275,30 +260,11 @@ impl Raft {
         let Some(answer) = node.replica.on_loaded(load, answer, |_| None) else {
             return;
         };
-        if let Some(to) = relay::take_receiver(node, load) {
+        if let Some(to) = relay::receiver_of(node, load) {
             return relay::on_loaded(node, to, answer);
         }
-        let Role::Leader(leader) = &mut self.role else {
-            return;
-        };
-        let Some(slot) = leader.slot_of_load(load) else {
-            return;
-        };
-        match answer {
-            Some(LogLoaded::Entries { runs, .. }) => {
-                leader.on_entries_loaded(node, slot, Some(runs));
-            }
-            Some(LogLoaded::Snapshot {
-                meta,
-                offset,
-                chunk,
-            }) => {
-                leader.on_chunk_loaded(node, slot, Some((meta, offset, chunk)));
-            }
-            None => {
-                leader.on_entries_loaded(node, slot, None);
-                leader.on_chunk_loaded(node, slot, None);
-            }
+        if let Role::Leader(leader) = &mut self.role {
+            leader.on_loaded(node, load, answer);
         }
     }
 

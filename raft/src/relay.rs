@@ -1,61 +1,73 @@
-//! Sends single chunks of this node's snapshot, in any role. The leader or a witness keeps the state of the transfer, and
-//! repeats a request that stays unanswered.
+//! Sends ranges of this node's snapshot, in any role. The leader keeps the state of the transfer.
+//! After each acknowledgement it requests all bytes that may be in flight, and this node sends those
+//! that it has not sent yet. A node of an earlier release sends only the first chunk of a range.
 
 use synod_core::NodeId;
 use synod_core::machine::LoadId;
-use synod_core::replicated_log::{LogLoad, LogLoaded, SnapshotId};
+use synod_core::replicated_log::{LogLoaded, SnapshotId};
+use synod_core::replication::SnapshotSender;
 
 use crate::Extension;
-use crate::node::Node;
+use crate::node::{Node, Relay};
 
-/// Loads a chunk for the node `to`. At most one load is under way for each linked node.
-pub(crate) fn send_chunk(
+/// Sends the requested bytes to the node `to`.
+pub(crate) fn send_range(
     node: &mut Node,
     to: NodeId,
     (id, offset): (SnapshotId, u64),
     max_bytes: usize,
 ) {
-    let replica = &mut node.replica;
-    let current = replica.pipeline.snapshot();
-    let exists = current.is_some_and(|current| current.id == id && offset <= current.size);
-    let is_loading = node.relays.iter().any(|(_, receiver)| *receiver == to);
-    if exists && !is_loading && replica.link_to(to).is_some() {
-        let max_bytes = max_bytes.clamp(1, replica.limits.snapshot_chunk_bytes);
-        let load = replica.outbox.load(LogLoad::Snapshot {
-            id,
-            offset,
-            max_bytes,
-        });
-        node.relays.push((load, to));
-        node.relayed_at = Some(replica.now);
+    let current = node.replica.pipeline.snapshot();
+    let current = current.filter(|current| current.id == id && offset <= current.size);
+    let Some(current) = current.filter(|_| node.replica.link_to(to).is_some()) else {
+        return;
+    };
+
+    let earlier = node.relays.remove(&to);
+    let sender = earlier.map(|relay| relay.sender);
+    let relay = Relay {
+        sender: SnapshotSender::requested(sender, current, Some((id, offset))),
+        max_bytes: max_bytes.max(1),
+        load: earlier.and_then(|relay| relay.load),
+    };
+    node.relayed_at = Some(node.replica.now);
+    load_next(node, to, relay);
+}
+
+/// Loads the next chunk of the range. At most one load is under way for each linked node.
+fn load_next(node: &mut Node, to: NodeId, mut relay: Relay) {
+    if relay.load.is_none() {
+        let left = relay.max_bytes.saturating_sub(relay.sender.in_flight());
+        let limits = &node.replica.limits;
+        let load = relay.sender.next_load(limits, usize::MAX, |n| n.min(left));
+        relay.load = load.map(|load| node.replica.outbox.load(load));
     }
+    node.relays.insert(to, relay);
 }
 
-/// Ends a load of [`send_chunk`], and returns its receiver. Returns `None` for any other load.
-pub(crate) fn take_receiver(node: &mut Node, load: LoadId) -> Option<NodeId> {
-    let slot = node.relays.iter().position(|(id, _)| *id == load)?;
-    Some(node.relays.remove(slot).1)
+/// Returns the node for which a chunk is loaded, or `None` for any other load.
+pub(crate) fn receiver_of(node: &Node, load: LoadId) -> Option<NodeId> {
+    let mut relays = node.relays.iter();
+    relays.find_map(|(to, relay)| (relay.load == Some(load)).then_some(*to))
 }
 
-/// Sends a loaded chunk.
+/// Sends a loaded chunk. The range ends if the snapshot was replaced.
 pub(crate) fn on_loaded(node: &mut Node, to: NodeId, answer: Option<LogLoaded>) {
-    if let Some(LogLoaded::Snapshot {
-        meta,
-        offset,
-        chunk,
-    }) = answer
-    {
+    let Some(mut relay) = node.relays.remove(&to).filter(|_| answer.is_some()) else {
+        return;
+    };
+
+    if let Some((meta, offset, chunk)) = relay.sender.loaded(answer) {
+        let chunk = Extension::Chunk {
+            meta,
+            offset,
+            chunk,
+        };
         // Safe before any write: a snapshot holds only entries that are committed and durable.
-        node.send_now(
-            to,
-            Extension::Chunk {
-                meta,
-                offset,
-                chunk,
-            }
-            .into(),
-        );
+        node.send_now(to, chunk.into());
     }
+    relay.load = None;
+    load_next(node, to, relay);
 }
 
 /// Whether a chunk was requested so recently that more requests may follow.

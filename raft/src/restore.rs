@@ -1,6 +1,6 @@
 //! The start of a node, from an empty storage or from what a crash has left.
 
-use alloc::vec::Vec;
+use alloc::collections::BTreeMap;
 
 use synod_core::Instant;
 use synod_core::replicated_log::Restored;
@@ -37,7 +37,7 @@ impl Raft {
             vote,
             grants: Grants::new(Instant::START),
             failed_hand_overs: None,
-            relays: Vec::new(),
+            relays: BTreeMap::new(),
             relayed_at: None,
         };
         if let Some(terms) = node.config.lease

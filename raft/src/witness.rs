@@ -8,11 +8,10 @@ use alloc::boxed::Box;
 
 use bytes::Bytes;
 use synod_core::replicated_log::{LogDisposition, LogRecord, SnapshotMeta};
-use synod_core::replication::ReplicaNode as _;
+use synod_core::replication::{ReplicaNode as _, StagedChunk, stage_chunk};
 use synod_core::{Refusal, Rejected};
 
 use crate::node::{Node, Note};
-use crate::snapshot::{self, Staged};
 
 /// Rejects a request of the application, which only a node with a state machine could answer.
 #[cold]
@@ -37,18 +36,28 @@ pub(crate) fn skip_committed(node: &mut Node) {
     let _known_as_committed = replica.pipeline.on_applied(through);
 }
 
-/// Stores a chunk of a snapshot whose last entry is in this log.
-pub(crate) fn on_chunk(node: &mut Node, mut meta: SnapshotMeta, offset: u64, chunk: Bytes) {
-    if meta.index() <= node.replica.pipeline.snapshot_index() {
-        return;
+/// Stores a chunk of a snapshot whose last entry is in this log. Returns the offset to ask for next.
+pub(crate) fn on_chunk(
+    node: &mut Node,
+    mut meta: SnapshotMeta,
+    offset: u64,
+    chunk: Bytes,
+) -> Option<u64> {
+    // Until a complete copy is durable, a profile makes the leader start it again.
+    let is_copied = |note: &mut Note| matches!(note, Note::Copied(_));
+    if meta.index() <= node.replica.pipeline.snapshot_index()
+        || node.replica.outbox.notes_mut().any(is_copied)
+    {
+        return None;
     }
+
     node.replica.pipeline.commit_to(meta.index());
-    match snapshot::stage(node, &meta, offset, chunk) {
+    match stage_chunk(&mut node.replica, &meta, offset, chunk) {
         // An answer to a repeated chunk would double all further ones. The next profile resumes the copy.
-        Staged::Expected(_) => {}
-        Staged::Invalid => node.replica.drop_message(),
-        Staged::Partly(_) => node.replica.outbox.note_after(Note::ChunkCopied),
-        Staged::Completely => {
+        StagedChunk::Expected(_) => {}
+        StagedChunk::Invalid => node.replica.drop_message(),
+        StagedChunk::Partly(end) => return Some(end),
+        StagedChunk::Completely => {
             if node.snapshot_config(&mut meta).is_some() {
                 node.replica.staged = None;
                 let copied = Note::Copied(Box::new(meta.clone()));
@@ -58,4 +67,5 @@ pub(crate) fn on_chunk(node: &mut Node, mut meta: SnapshotMeta, offset: u64, chu
             }
         }
     }
+    None
 }

@@ -2,8 +2,10 @@
 
 use alloc::boxed::Box;
 
-use synod_core::replicated_log::{LogPosition, LogRecord, SnapshotId, SnapshotSource, Stamp};
-use synod_core::replication::{Identified as _, LeaderLogNode as _, Round};
+use synod_core::replicated_log::{LogPosition, SnapshotId, Stamp};
+use synod_core::replication::{
+    Identified as _, LeaderLogNode as _, Round, StagedChunk, has_room_to_catch_up, stage_chunk,
+};
 use synod_core::{Instant, LogIndex, NodeId, Role};
 
 use crate::message::{Body, History, Notification, PeerState, Proposal, SnapshotChunk};
@@ -35,6 +37,8 @@ pub(crate) struct Follower {
     answer_due: bool,
     /// Whether entries were received since the last flush. They are acknowledged after their write.
     has_new_entries: bool,
+    /// The part of a snapshot to acknowledge as soon as the next write has room for more.
+    chunk_ack: Option<(SnapshotId, u64)>,
     /// The time of the last message from the leader.
     heard: Instant,
     /// The end of the entries whose commit the planted bug `CommitsWhileSyncingLost` forgets.
@@ -76,6 +80,7 @@ impl Follower {
             round: Round(0),
             answer_due: false,
             has_new_entries: false,
+            chunk_ack: None,
             heard: node.replica.now,
             #[cfg(feature = "planted")]
             forgotten: LogIndex::START,
@@ -187,59 +192,38 @@ impl Follower {
 
     /// Stores a chunk of a snapshot, and replaces the log after the last one.
     pub(crate) fn on_snapshot(&mut self, node: &mut Node, chunk: SnapshotChunk) -> Stays {
-        let SnapshotChunk {
-            meta,
-            offset,
-            chunk,
-            ..
-        } = chunk;
+        let meta = chunk.meta;
         if self.phase != Phase::Accepted || meta.index() < node.replica.pipeline.commit() {
             return Err("the leader sends a snapshot that this node does not need");
         }
-        let staged = node.replica.staged.filter(|(id, _)| *id == meta.id);
-        let staged = staged.map_or(0, |(_, bytes)| bytes);
-        if offset != staged && offset != 0 {
-            return Err("a chunk of a snapshot is missing");
+        if chunk.offset == 0 {
+            // The leader may start the same snapshot again.
+            node.replica.staged = None;
         }
-        let len = chunk.len() as u64;
-        let done = offset + len;
-        if done > meta.size || (len == 0 && done < meta.size) {
-            return Err("a chunk does not fit the size of its snapshot");
+
+        match stage_chunk(&mut node.replica, &meta, chunk.offset, chunk.chunk) {
+            StagedChunk::Expected(_) => return Err("a chunk of a snapshot is missing"),
+            StagedChunk::Invalid => return Err("a chunk does not fit the size of its snapshot"),
+            StagedChunk::Partly(next) => self.chunk_ack = Some((meta.id, next)),
+            StagedChunk::Completely => {
+                self.chunk_ack = None;
+                let got = self.snapshot_got(meta.id, meta.size);
+                // No committed entry is lost. This log has no position in common with the rest of the leader's log, so
+                // its committed entries are older, and the snapshot covers them.
+                let note = Note::Installed(meta.index());
+                self.is_prefix = node.install(meta, note);
+                node.send(self.leader, got);
+            }
         }
-        let id = meta.id;
-        node.replica.outbox.write(LogRecord::Stage {
-            lane: SnapshotSource::Received,
-            id,
-            offset,
-            chunk,
-        });
-        node.replica.staged = Some((id, done));
-        if done == meta.size {
-            // No committed entry is lost. This log has no position in common with the rest of the leader's log, so its
-            // committed entries are older, and the snapshot covers them.
-            let note = Note::Installed(meta.index());
-            self.is_prefix = node.install(meta, note);
-        }
-        node.replica.outbox.note_after(Note::Staged {
-            session: self.session,
-            id,
-            offset: done,
-        });
         Ok(())
     }
 
-    /// Tells the leader that a snapshot is durable up to `offset`.
-    pub(crate) fn acknowledge_snapshot(&self, node: &mut Node, id: SnapshotId, offset: u64) {
-        let session = self.session;
-        // Safe while other writes run: the note of this chunk has returned, so the chunk is durable.
-        node.send_now(
-            self.leader,
-            Body::SnapshotGot {
-                session,
-                id,
-                offset,
-            },
-        );
+    const fn snapshot_got(&self, id: SnapshotId, offset: u64) -> Body {
+        Body::SnapshotGot {
+            session: self.session,
+            id,
+            offset,
+        }
     }
 
     /// Enters the epoch: the leader has sent its whole initial history.
@@ -327,6 +311,12 @@ impl Follower {
 
     /// Acknowledges all messages since the last flush at once. New entries are acknowledged after their write.
     pub(crate) fn flush(&mut self, node: &mut Node) {
+        let has_room = |_: &mut _| has_room_to_catch_up(&node.replica);
+        if let Some((id, offset)) = self.chunk_ack.take_if(has_room) {
+            // Safe before any write: after a crash, the next session names the durable part.
+            node.send_now(self.leader, self.snapshot_got(id, offset));
+        }
+
         if planted!(node, AckBeforeSync) && self.has_new_entries {
             self.acknowledge_up_to(node, node.replica.log.last());
         }

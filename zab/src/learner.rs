@@ -4,8 +4,7 @@ use alloc::boxed::Box;
 use core::time::Duration;
 
 use synod_core::machine::{LoadId, ShortQueue};
-use synod_core::replicated_log::SnapshotId;
-use synod_core::replication::{LinkWindow, Round};
+use synod_core::replication::{LinkWindow, Round, SnapshotSender};
 use synod_core::{Instant, LogIndex, NodeId};
 
 use crate::message::History;
@@ -37,7 +36,7 @@ pub(crate) struct Learner {
     /// The last entry that is durable at the learner. Zero until the learner has acknowledged `NEWLEADER`.
     pub(crate) matched: LogIndex,
     /// The snapshot that the learner needs. Entries are sent after it.
-    pub(crate) snapshot: Option<Transfer>,
+    pub(crate) snapshot: Option<SnapshotSender>,
     /// The proposals in flight: the last entry of each, and its size in bytes.
     in_flight: ShortQueue<(LogIndex, usize)>,
     in_flight_bytes: usize,
@@ -78,20 +77,6 @@ pub(crate) enum Phase {
     },
     /// The learner has acknowledged `NEWLEADER`. Its acknowledgements count.
     Following,
-}
-
-/// A snapshot transfer, with one chunk in flight at a time.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Transfer {
-    pub(crate) id: SnapshotId,
-    /// The size of the snapshot, in bytes.
-    pub(crate) size: u64,
-    /// The offset of the next chunk.
-    pub(crate) offset: u64,
-    /// Whether a chunk is being read or is in flight.
-    pub(crate) waiting: bool,
-    /// The size of the last chunk that was sent.
-    pub(crate) chunk_bytes: usize,
 }
 
 impl Learner {
@@ -180,8 +165,7 @@ impl Learner {
 
     /// Returns how many bytes a heartbeat sent now would have to wait for on the link.
     pub(crate) fn bytes_on_link(&self) -> usize {
-        let transfer = self.snapshot.filter(|transfer| transfer.waiting);
-        self.in_flight_bytes + transfer.map_or(0, |transfer| transfer.chunk_bytes)
+        self.in_flight_bytes + self.snapshot.as_ref().map_or(0, SnapshotSender::in_flight)
     }
 
     /// Returns the name of the learner's phase, for [`PeerStatus`](synod_core::replicated_log::PeerStatus).

@@ -95,7 +95,7 @@ pub enum Body {
     },
     /// A chunk of a snapshot that replaces the receiver's log (`SNAP`).
     Snapshot(Box<SnapshotChunk>),
-    /// Acknowledges the durable part of a snapshot.
+    /// Acknowledges the received part of a snapshot. Only the whole snapshot is surely durable.
     SnapshotGot {
         /// The sender's session.
         session: Session,

@@ -37,12 +37,6 @@ pub(crate) enum Note {
     Entered(Epoch),
     /// The received snapshot has replaced the log on disk.
     Installed(LogIndex),
-    /// The snapshot is durable up to `offset`, and the leader of the session may be told.
-    Staged {
-        session: Session,
-        id: SnapshotId,
-        offset: u64,
-    },
 }
 
 /// The parts of a node that do not depend on its role.

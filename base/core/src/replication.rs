@@ -16,6 +16,7 @@
 // | `LeaderLog` | the log of a protocol in which one leader at a time appends |
 // | `ConfigHistory` | which configuration is in force at which index |
 // | `Identity` | detects lost disks, older copies of disks, and other clusters |
+// | `SnapshotSender` | keeps a window of snapshot chunks in flight |
 // | `LinkWindow` | fits the bytes in flight to the speed of a link |
 // | `DiskWatch` | detects a disk that hangs |
 
@@ -34,6 +35,7 @@ mod pending_proposals;
 mod read_index;
 mod replica;
 mod restore;
+mod snapshot_transfer;
 
 pub use applied_reports::AppliedReports;
 #[cfg(feature = "planted")]
@@ -59,3 +61,4 @@ pub use replica::{
     ReplicaSettings, StoredNode, StoredState, drain_replica, limit_replica, spend_forwarded,
 };
 pub use restore::{RestoreError, STATE_MACHINE_RULE, check_voters, state_machine_ahead};
+pub use snapshot_transfer::{SnapshotSender, StagedChunk, has_room_to_catch_up, stage_chunk};

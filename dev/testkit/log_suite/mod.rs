@@ -16,6 +16,7 @@
 //! | `kind`, `life` | the [`Kind`] of a message, and the start or session that a request names |
 //! | `proposed`, `read_at` | a leader's answers to forwarded requests |
 
+pub(crate) mod catch_up;
 mod disks;
 mod forwarding;
 mod identity;

@@ -45,18 +45,21 @@ fn an_interrupted_snapshot_transfer_continues() {
     cluster.snapshot(1, i(7), b"3:0 4:1 5:2 6:3 7:4");
     cluster.heal();
 
-    // A new link loses the third chunk, and then a crash does.
+    // The third chunk is lost on two links, and then the follower crashes.
+    cluster.lose_unless(|it| !matches!(kind(&it.message.body), Kind::Chunk(8..)));
     for _ in 0..2 {
         cluster.connect_to_all(3);
-        cluster.until(|it| kind(&it.message.body) == Kind::Chunk(8));
+        cluster.run(ms(300));
+        assert!(sent(&mut cluster, 1, 3).contains(&Kind::Chunk(8)));
     }
+    cluster.heal();
     cluster.reboot([3]);
     cluster.run(ms(500));
 
     let mut chunks = sent(&mut cluster, 1, 3);
     // Only the answer to its first chunk may tell the leader how much a follower has.
     chunks.retain(|it| matches!(it, Kind::Chunk(1..)));
-    assert_eq!(chunks, [4, 8, 8, 8, 12, 16].map(Kind::Chunk));
+    assert_eq!(chunks, [8, 12, 16].map(Kind::Chunk));
     assert_eq!(cluster.status(3).snapshot, i(7));
     all_have(&cluster, &numbers(20));
 }

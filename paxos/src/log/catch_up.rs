@@ -4,10 +4,8 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use synod_core::NodeId;
-use synod_core::replicated_log::{
-    Entries, LogDisposition, LogEvent, LogRecord, Run, SnapshotMeta, SnapshotSource,
-};
-use synod_core::replication::{LocalLog as _, ReplicaNode as _};
+use synod_core::replicated_log::{Entries, LogDisposition, LogEvent, LogRecord, Run, SnapshotMeta};
+use synod_core::replication::{LocalLog as _, ReplicaNode as _, StagedChunk, stage_chunk};
 
 use super::PaxosEvent;
 use super::membership::{History, OpenConfigs};
@@ -122,11 +120,7 @@ fn equal_votes(node: &Node, run: Run, entries: &Entries, equal: &mut Vec<Run>) {
 /// Stages a chunk of a snapshot; returns whether the snapshot is complete. While one peer sends a snapshot, chunks of
 /// others are dropped: two peers with different snapshots would restart each other's transfer without end.
 pub(crate) fn on_snapshot_chunk(node: &mut Node, from: NodeId, chunk: SnapshotChunk) -> bool {
-    let SnapshotChunk {
-        meta,
-        offset,
-        chunk,
-    } = chunk;
+    let meta = chunk.meta;
     let busy = node
         .staging
         .is_some_and(|(source, until)| source != from && node.replica.now < until);
@@ -138,23 +132,14 @@ pub(crate) fn on_snapshot_chunk(node: &mut Node, from: NodeId, chunk: SnapshotCh
         // Everything in the snapshot has arrived by other ways.
         return false;
     }
-    let staged = node.replica.staged.filter(|(id, _)| *id == meta.id);
-    let staged = staged.map_or(0, |(_, bytes)| bytes);
-    let done = staged + chunk.len() as u64;
-    if offset != staged || done > meta.size || (chunk.is_empty() && done < meta.size) {
+    let staged = stage_chunk(&mut node.replica, &meta, chunk.offset, chunk.chunk);
+    if matches!(staged, StagedChunk::Expected(_) | StagedChunk::Invalid) {
         node.replica.drop_message();
         return false;
     }
     let timeout = node.config.timing.round.saturating_mul(4);
     node.staging = Some((from, node.replica.now + timeout));
-    node.replica.outbox.write(LogRecord::Stage {
-        lane: SnapshotSource::Received,
-        id: meta.id,
-        offset,
-        chunk,
-    });
-    node.replica.staged = Some((meta.id, done));
-    if done < meta.size {
+    if staged != StagedChunk::Completely {
         return false;
     }
     install(node, meta);

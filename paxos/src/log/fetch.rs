@@ -2,14 +2,17 @@
 //! votes for a new ballot, and snapshots.
 //!
 //! A node that lacks slots repeats its request when no answer comes (`window.rs`). The node that answers keeps only
-//! the reads of its disk that are under way, a few for each peer.
+//! the reads of its disk that are under way, a few for each peer, and its position in a snapshot: a request
+//! acknowledges the staged chunks, and gets as many more as the link allows.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::convert::identity;
 
 use synod_core::machine::LoadId;
 use synod_core::replicated_log::{Entries, LogLoad, LogLoaded, SnapshotId};
-use synod_core::replication::LocalLog as _;
+use synod_core::replication::{LinkWindow, LocalLog as _, Round, SnapshotSender};
 use synod_core::{LogIndex, NodeId};
 
 use super::Epoch;
@@ -24,37 +27,23 @@ pub(crate) const MAX_READS: usize = 4;
 
 /// Asks `peer` for the chosen entries after `after`.
 pub(crate) fn fetch(node: &mut Node, peer: NodeId, after: LogIndex, through: Option<LogIndex>) {
-    send_fetch(node, peer, (after, through), false);
+    // Safe before any write: a request promises nothing.
+    node.send_now(peer, request(node, after, through, false));
 }
 
 /// Asks `peer` for all votes after `after`, chosen or not.
-pub(crate) fn fetch_votes(
-    node: &mut Node,
-    peer: NodeId,
-    after: LogIndex,
-    through: Option<LogIndex>,
-) {
-    send_fetch(node, peer, (after, through), true);
+pub(crate) fn fetch_votes(node: &mut Node, peer: NodeId, after: LogIndex, end: Option<LogIndex>) {
+    // Safe before any write: a candidate asks for votes only after its own promise is durable.
+    node.send_now(peer, request(node, after, end, true));
 }
 
-fn send_fetch(
-    node: &mut Node,
-    peer: NodeId,
-    (after, through): (LogIndex, Option<LogIndex>),
-    votes: bool,
-) {
-    let staged = node.replica.staged;
-    // Safe before any write: a request promises nothing. (A candidate asks for votes only after its own promise is
-    // durable.)
-    node.send_now(
-        peer,
-        Body::Fetch {
-            after,
-            through,
-            votes,
-            staged,
-        },
-    );
+const fn request(node: &Node, after: LogIndex, through: Option<LogIndex>, votes: bool) -> Body {
+    Body::Fetch {
+        after,
+        through,
+        votes,
+        staged: node.replica.staged,
+    }
 }
 
 // Answers.
@@ -63,6 +52,7 @@ fn send_fetch(
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Server {
     reading: Vec<Reading>,
+    transfers: BTreeMap<NodeId, Transfer>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -92,36 +82,58 @@ impl Server {
             // The peer has repeated a request before the answer.
             return node.replica.drop_message();
         }
-        let load = if after < node.replica.log.compacted() {
+        if after < node.replica.log.compacted() {
             if through.is_some() {
                 // The peer lacks earlier slots, too. It wants no snapshot in answer to this part of its requests.
                 let nothing = answer(node, after, after, Vec::new());
                 return send_answer(node, to, votes, nothing);
             }
-            next_chunk(node, staged)
-        } else {
-            match range(node, (after, through), votes) {
-                Ok(range) => return send_answer(node, to, votes, range),
-                Err(load) => Some(load),
-            }
-        };
-        if let Some(load) = load {
-            let load = node.replica.outbox.load(load);
-            let votes = votes.then_some(node.promised);
-            self.reading.push(Reading {
-                load,
+            return self.serve_snapshot(node, to, staged);
+        }
+
+        self.transfers.remove(&to);
+        match range(node, (after, through), votes) {
+            Ok(range) => send_answer(node, to, votes, range),
+            Err(load) => self.reading.push(Reading {
+                load: node.replica.outbox.load(load),
                 to,
                 after,
                 through,
-                votes,
+                votes: votes.then_some(node.promised),
                 epoch: node.epoch(),
-            });
+            }),
         }
+    }
+
+    /// Sends the next chunks to a peer that has staged so much of a snapshot.
+    fn serve_snapshot(&mut self, node: &mut Node, to: NodeId, staged: Option<(SnapshotId, u64)>) {
+        let Some(snapshot) = node.replica.pipeline.snapshot() else {
+            return;
+        };
+        let now = node.replica.now;
+        let earlier = self.transfers.get(&to).map(|transfer| transfer.sender);
+        let sender = SnapshotSender::requested(earlier, snapshot, staged);
+        let transfer = self.transfers.entry(to).or_insert(Transfer {
+            sender,
+            link: LinkWindow::new(node.config.heartbeat_delay()),
+            load: None,
+        });
+
+        if earlier.is_none_or(|earlier| earlier.id != sender.id || earlier.acked > sender.acked) {
+            // The answer to the first chunk measures the latency.
+            transfer.link.restart();
+            let first = Round(sender.acked + 1);
+            transfer.link.sent(now, 0, LogIndex::START, first);
+        }
+        transfer.link.answered(now, Round(sender.acked));
+        transfer.sender = sender;
+        transfer.load_next(node);
     }
 
     /// Forgets the reads for a peer whose link has changed.
     pub(crate) fn forget(&mut self, peer: NodeId) {
         self.reading.retain(|reading| reading.to != peer);
+        self.transfers.remove(&peer);
     }
 
     /// Sends a peer what was read for it; returns `false` if the load was not one of these.
@@ -131,29 +143,20 @@ impl Server {
         load: LoadId,
         answer: &Option<LogLoaded>,
     ) -> bool {
-        let position = self.reading.iter().position(|reading| reading.load == load);
-        let Some(position) = position else {
+        let mut transfers = self.transfers.iter_mut();
+        if let Some((to, transfer)) = transfers.find(|(_, it)| it.load == Some(load)) {
+            transfer.loaded(node, *to, answer);
+            return true;
+        }
+
+        let Some(reading) = self.reading.extract_if(.., |it| it.load == load).next() else {
             return false;
         };
-        let reading = self.reading.swap_remove(position);
         let stale = |ballot| ballot != node.promised || reading.epoch != node.epoch();
         if reading.votes.is_some_and(stale) {
             return true;
         }
         match answer {
-            Some(LogLoaded::Snapshot {
-                meta,
-                offset,
-                chunk,
-            }) => {
-                let chunk = SnapshotChunk {
-                    meta: meta.clone(),
-                    offset: *offset,
-                    chunk: chunk.clone(),
-                };
-                // Safe before any write: the snapshot is current on this disk.
-                node.send_now(reading.to, Body::Piece(Box::new(chunk)));
-            }
             // Meanwhile a snapshot covers these slots. The peer would take them all for chosen, but the disk may have
             // had votes for other values there. The peer asks again.
             Some(LogLoaded::Entries { .. }) if reading.after < node.replica.log.compacted() => {}
@@ -173,9 +176,57 @@ impl Server {
                 send_answer(node, reading.to, reading.votes.is_some(), range);
             }
             // The slots were compacted meanwhile. The peer asks again.
-            None => {}
+            Some(LogLoaded::Snapshot { .. }) | None => {}
         }
         true
+    }
+}
+
+/// A snapshot on its way to a peer.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+struct Transfer {
+    sender: SnapshotSender,
+    /// Measured by the requests, with offsets as rounds: this node may not lead, and a peer in an
+    /// earlier epoch answers no heartbeats.
+    link: LinkWindow,
+    load: Option<LoadId>,
+}
+
+impl Transfer {
+    /// Loads the next chunk, or starts to measure a window that is full.
+    fn load_next(&mut self, node: &mut Node) {
+        if self.load.is_some() {
+            return;
+        }
+
+        // A request may be late because of the peer's disk, so one chunk is always allowed.
+        let replica = &mut node.replica;
+        let window = self.link.bytes().max(replica.limits.snapshot_chunk_bytes);
+        if let Some(load) = self.sender.next_load(&replica.limits, window, identity) {
+            self.load = Some(replica.outbox.load(load));
+        } else {
+            let end = Round(self.sender.offset());
+            self.link
+                .sent(replica.now, self.sender.in_flight(), LogIndex::START, end);
+        }
+    }
+
+    fn loaded(&mut self, node: &mut Node, to: NodeId, answer: &Option<LogLoaded>) {
+        self.load = None;
+        if let Some((meta, offset, chunk)) = self.sender.loaded(answer.clone()) {
+            let chunk = SnapshotChunk {
+                meta,
+                offset,
+                chunk,
+            };
+            // Safe before any write: the snapshot is current on this disk.
+            node.send_now(to, Body::Piece(Box::new(chunk)));
+        }
+
+        // Without an answer, the snapshot was replaced. The peer asks again.
+        if answer.is_some() {
+            self.load_next(node);
+        }
     }
 }
 
@@ -273,15 +324,4 @@ pub(crate) fn restamp(range: SlotRange, ballot: Ballot) -> SlotRange {
         runs: range.runs.iter().map(again).collect(),
         ..range
     }
-}
-
-/// Returns the load of the next snapshot chunk for a peer that has staged so much of a snapshot.
-fn next_chunk(node: &Node, staged: Option<(SnapshotId, u64)>) -> Option<LogLoad> {
-    let snapshot = node.replica.pipeline.snapshot()?;
-    let staged = staged.filter(|(id, bytes)| *id == snapshot.id && *bytes <= snapshot.size);
-    Some(LogLoad::Snapshot {
-        id: snapshot.id,
-        offset: staged.map_or(0, |(_, bytes)| bytes),
-        max_bytes: node.replica.limits.snapshot_chunk_bytes,
-    })
 }

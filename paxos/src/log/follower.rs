@@ -1,7 +1,7 @@
 //! The follower: votes for the leader's proposals, and learns what is chosen.
 
 use synod_core::replicated_log::Entries;
-use synod_core::replication::Round;
+use synod_core::replication::{Round, has_room_to_catch_up};
 use synod_core::{Instant, LogIndex, NodeId};
 
 use super::catch_up::on_snapshot_chunk;
@@ -128,9 +128,7 @@ impl Follower {
             self.fetching.clear();
             return;
         }
-        if !node.replica.outbox.has_room() {
-            // Earlier entries are being written. A peer's memory is faster than a disk, so more requests would gather
-            // all missing entries in memory, and without end if the disk hangs.
+        if !has_room_to_catch_up(&node.replica) {
             self.waits = true;
             return;
         }

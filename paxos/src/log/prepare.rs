@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use synod_core::machine::LoadId;
 use synod_core::replicated_log::{Entries, Entry, LogLoaded};
+use synod_core::replication::has_room_to_catch_up;
 use synod_core::{LogIndex, NodeId};
 use synod_quorum::{NodeSet, Tally, Verdict};
 
@@ -207,7 +208,7 @@ impl Candidate {
 
     /// Requests the next ranges of an acceptor's votes, if there are more.
     fn request_more(&mut self, node: &mut Node, position: usize) {
-        let room = node.replica.outbox.has_room();
+        let room = has_room_to_catch_up(&node.replica);
         let acceptor = &mut self.acceptors[position];
         // Like a follower, a candidate requests no more than its disk can take.
         acceptor.waits = !room && acceptor.known(node.chosen()) < acceptor.last;

@@ -3,7 +3,7 @@
 
 use synod_core::machine::{Link, LinkId, LoadId};
 use synod_core::replicated_log::{
-    Entries, Entry, LogLoad, LogLoaded, LogRecord, MemoryLog, SnapshotMeta,
+    Entries, Entry, LogLimits, LogLoad, LogLoaded, LogRecord, MemoryLog, SnapshotMeta,
 };
 use synod_core::replication::Round;
 use synod_core::{Instant, Machine, ReplicatedLog, Role};
@@ -34,7 +34,13 @@ impl Rig {
 
     fn start(mut image: MemoryLog, seed: u64, tail: usize) -> Self {
         let builder = Config::builder(n(1)).voters([1, 2, 3].map(n));
-        let config = builder.seed(seed).build().unwrap();
+        // No fetched entries gather during a write.
+        let limits = LogLimits {
+            command_bytes: 1,
+            uncommitted_bytes: 1,
+            ..LogLimits::default()
+        };
+        let config = builder.limits(limits).seed(seed).build().unwrap();
         image.restart();
         let now = Instant::from_millis(1_000);
         let log = MultiPaxos::new(config, image.restored(tail), now).unwrap();

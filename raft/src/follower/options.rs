@@ -38,7 +38,7 @@ impl Follower {
         }
     }
 
-    /// Sends a chunk of this node's snapshot on the leader's behalf.
+    /// Sends chunks of this node's snapshot on the leader's behalf.
     pub(crate) fn on_send_chunk(
         &self,
         node: &mut Node,
@@ -47,7 +47,7 @@ impl Follower {
         max_bytes: u32,
     ) {
         if node.config.serve_snapshots && self.is_term_durable {
-            relay::send_chunk(node, to, chunk, max_bytes as usize);
+            relay::send_range(node, to, chunk, max_bytes as usize);
         }
     }
 

@@ -2,11 +2,10 @@
 //! limits of the link.
 
 use alloc::boxed::Box;
-use alloc::vec::Vec;
 use core::time::Duration;
 
-use bytes::Bytes;
-use synod_core::replicated_log::{Entries, LogLoad};
+use synod_core::machine::LoadId;
+use synod_core::replicated_log::{Entries, LogLoad, LogLoaded, SnapshotId};
 use synod_core::replication::LeaderLogNode as _;
 use synod_core::{Instant, LogIndex, NodeId};
 
@@ -15,7 +14,7 @@ use crate::message::{Append, Body, SnapshotChunk};
 use crate::node::Node;
 use crate::planted::planted;
 use crate::progress::{Mode, Peer};
-use crate::{Position, Profile, Round};
+use crate::{Position, Profile, Round, Term};
 
 impl Leader {
     /// Writes the open entries, and sends each peer what it lacks.
@@ -93,7 +92,7 @@ impl Leader {
                 None => load_entries(node, peer, end),
             }
         }
-        if peer.copy_wanted || matches!(peer.mode, Mode::Snapshot { .. }) {
+        if peer.copy.is_some() || matches!(peer.mode, Mode::Snapshot { .. }) {
             self.snapshots.advance(node, &mut self.peers, slot);
         }
         let peer = &mut self.peers[slot];
@@ -114,78 +113,39 @@ impl Leader {
         }
     }
 
-    /// Sends the entries that were read back for a peer.
-    pub(crate) fn on_entries_loaded(
-        &mut self,
-        node: &mut Node,
-        slot: usize,
-        answer: Option<Vec<Entries>>,
-    ) {
-        let round = self.reads.round;
-        self.replication_due = true;
-        let peer = &mut self.peers[slot];
-        peer.load = None;
-        let mut any = false;
-        for run in answer.into_iter().flatten() {
-            let known = peer.next.previous() >= node.replica.log.base().index;
-            if known && run.first() == peer.next && peer.may_send(usize::MAX, usize::MAX) {
-                send_entries(node, peer, run, round);
-                any = true;
-            }
-        }
-        // If the next entry is compacted by now, the next flush offers the snapshot. Otherwise the storage lacks
-        // entries that it should have. They are requested again with the next heartbeat, because a request at once
-        // would only keep the storage busy.
-        peer.stalled = !any && peer.next.previous() >= node.replica.log.base().index;
-    }
-
-    /// Sends the snapshot chunk that was read back for a peer.
-    pub(crate) fn on_chunk_loaded(
-        &mut self,
-        node: &mut Node,
-        slot: usize,
-        answer: Option<(synod_core::replicated_log::SnapshotMeta, u64, Bytes)>,
-    ) {
-        let round = self.reads.round;
-        self.replication_due = true;
-        let peer = &mut self.peers[slot];
-        peer.load = None;
-        let Mode::Snapshot {
-            id,
-            offset,
-            waiting,
-            ref mut chunk_bytes,
-            ..
-        } = peer.mode
-        else {
+    /// Sends the entries or the snapshot chunk that were read back for a peer.
+    pub(crate) fn on_loaded(&mut self, node: &mut Node, load: LoadId, answer: Option<LogLoaded>) {
+        let Some(peer) = self.peers.iter_mut().find(|peer| peer.load == Some(load)) else {
             return;
         };
-        match answer {
-            Some((meta, at, chunk)) if meta.id == id && at == offset => {
-                *chunk_bytes = chunk.len();
-                peer.round_sent = peer.round_sent.max(round);
-                peer.quiet = false;
-                peer.sent_at = node.replica.now;
-                // Safe before any write: a snapshot holds only entries that are committed and durable.
-                node.send_now(
-                    peer.id,
-                    Body::Snapshot(Box::new(SnapshotChunk {
-                        meta,
-                        offset,
-                        chunk,
-                        round,
-                    })),
-                );
-            }
-            // The answer to an earlier chunk has arrived while this one was read. The next flush loads the chunk that
-            // it asks for.
-            Some((meta, ..)) if meta.id == id && !waiting => {}
+        let round = self.reads.round;
+        self.replication_due = true;
+        peer.load = None;
+
+        let Mode::Snapshot(transfer) = &mut peer.mode else {
+            return send_loaded(node, peer, answer, round);
+        };
+        let id = transfer.sender.id;
+        if !matches!(&answer, Some(LogLoaded::Snapshot { meta, .. }) if meta.id == id) {
             // A later snapshot has replaced this one.
-            Some(_) | None => {
-                peer.become_probe(peer.matched.next());
-                // If it was not replaced, the storage lacks a chunk that it should have.
-                peer.stalled = node.replica.pipeline.snapshot().is_some_and(|s| s.id == id);
-            }
+            peer.become_probe(peer.matched.next());
+            // If it was not replaced, the storage lacks a chunk that it should have.
+            peer.stalled = node.replica.pipeline.snapshot().is_some_and(|s| s.id == id);
+            return;
+        }
+
+        // If an answer during the load has asked for another chunk, the next flush loads that one.
+        if let Some((meta, offset, chunk)) = transfer.sender.loaded(answer) {
+            // A chunk replaces no heartbeat, because heartbeats measure the link.
+            peer.round_sent = peer.round_sent.max(round);
+            let chunk = SnapshotChunk {
+                meta,
+                offset,
+                chunk,
+                round,
+            };
+            // Safe before any write: a snapshot holds only entries that are committed and durable.
+            node.send_now(peer.id, Body::Snapshot(Box::new(chunk)));
         }
     }
 
@@ -209,50 +169,35 @@ impl Leader {
         self.confirm_reads(node);
     }
 
-    /// Handles the answer to a snapshot chunk: the follower has stored the snapshot up to the offset in `stored`.
+    /// Handles the answer to a snapshot chunk: the follower has the snapshot up to `offset`.
     pub(crate) fn on_snapshot_got(
         &mut self,
         node: &mut Node,
         from: NodeId,
-        stored: (synod_core::replicated_log::SnapshotId, u64),
+        (id, offset): (SnapshotId, u64),
         round: Round,
     ) {
         let Some(slot) = self.record_answer(node, from, round) else {
             return;
         };
-        let size = match node.replica.pipeline.snapshot() {
-            Some(snapshot) if snapshot.id == stored.0 => snapshot.size,
-            // The snapshot was replaced. The storage reports that when the next chunk is loaded.
-            Some(_) | None => u64::MAX,
-        };
-        if let Mode::Snapshot {
-            id,
-            offset,
-            waiting,
-            timeouts,
-            ..
-        } = &mut self.peers[slot].mode
-            && *id == stored.0
-            // The storage is never asked for bytes beyond the end, whatever the peer answers.
-            && stored.1 <= size
-        {
-            // If the chunk at this offset is already being read or sent, this answer is a repeated one.
-            if !(*waiting && *offset == stored.1) {
-                *offset = stored.1;
-                *waiting = false;
-                *timeouts = 0;
+        if let Mode::Snapshot(transfer) = &mut self.peers[slot].mode {
+            let before = transfer.sender.acked;
+            if transfer.sender.acknowledged(id, offset) {
+                transfer.timeouts = 0;
                 self.replication_due = true;
+            }
+            if transfer.sender.acked != before {
+                transfer.moved_at = node.replica.now;
             }
         }
         self.confirm_reads(node);
     }
 
-    /// Records the profile of a peer. With it, a witness asks for the next chunk of this node's snapshot.
-    pub(crate) fn on_profile(&mut self, from: NodeId, profile: Profile) {
+    /// Records the profile of a peer. With it, a witness asks for the next chunks of this node's snapshot.
+    pub(crate) fn on_profile(&mut self, node: &Node, from: NodeId, profile: Profile) {
         if let Some(peer) = self.peer(from) {
-            peer.copy_wanted = profile.is_witness;
-            peer.copy_bytes = 0;
             peer.profile = profile;
+            peer.copy = snapshots::next_copy(node, peer);
             self.replication_due = true;
         }
     }
@@ -268,10 +213,6 @@ impl Leader {
         if let Some(peer) = self.peers.iter_mut().find(|peer| peer.id == from) {
             self.lease.on_granted(node, peer, requested, duration);
         }
-    }
-
-    pub(crate) fn slot_of_load(&self, load: synod_core::machine::LoadId) -> Option<usize> {
-        self.peers.iter().position(|peer| peer.load == Some(load))
     }
 
     /// Handles a new incarnation of the link to a peer, or the loss of the link.
@@ -300,31 +241,29 @@ fn send_entries(node: &mut Node, peer: &mut Peer, entries: Entries, round: Round
         return;
     };
     let (last, bytes) = (entries.last(), entries.weight());
-    let append = Append {
-        before: before.into(),
-        entries,
-        commit: node.replica.pipeline.commit(),
-        round,
-    };
-    send_append(node, peer, append);
+    send_append(node, peer, before.into(), entries, round);
     peer.sent(last, bytes);
 }
 
 #[inline(always)]
-fn send_append(node: &mut Node, peer: &mut Peer, append: Append) {
-    let bytes_ahead = peer.bytes_ahead() + append.entries.weight();
-    peer.window.sent(
-        node.replica.now,
-        bytes_ahead,
-        append.entries.last(),
-        append.round,
-    );
-    peer.round_sent = append.round;
-    peer.commit_sent = append.commit.min(append.entries.last());
+fn send_append(node: &mut Node, peer: &mut Peer, before: Term, entries: Entries, round: Round) {
+    let last = entries.last();
+    let commit = node.replica.pipeline.commit();
+    let bytes_ahead = peer.bytes_ahead() + entries.weight();
+    peer.window.sent(node.replica.now, bytes_ahead, last, round);
+    peer.round_sent = round;
+    peer.commit_sent = commit.min(last);
     peer.last_forwarded
         .take_if(|last| *last <= peer.commit_sent);
     peer.quiet = false;
     peer.sent_at = node.replica.now;
+
+    let append = Append {
+        before,
+        entries,
+        commit,
+        round,
+    };
     // Safe for the reasons at `send_entries`.
     node.send_now_in_place(peer.id, Body::Append(append));
 }
@@ -333,10 +272,11 @@ fn send_append(node: &mut Node, peer: &mut Peer, append: Append) {
 /// round.
 #[inline(never)]
 fn send_empty(node: &mut Node, peer: &mut Peer, round: Round) {
+    let base = node.replica.log.base();
     let (at, before) = match peer.mode {
         // The peer lacks entries from before the start of this log. Every log contains the position before the first
         // entry.
-        Mode::Snapshot { .. } => (LogIndex::START, crate::Term::START),
+        Mode::Snapshot { .. } => (LogIndex::START, Term::START),
         Mode::Probe { .. } | Mode::Replicate => {
             let at = peer.next.previous();
             match node.replica.log.stamp_at(at) {
@@ -344,24 +284,12 @@ fn send_empty(node: &mut Node, peer: &mut Peer, round: Round) {
                 // All entries that were sent are compacted. The start of this log still shows whether the peer has
                 // them; if the leader asked at an earlier index, appends whose answers were lost would stay in flight
                 // forever.
-                None => (
-                    node.replica.log.base().index,
-                    node.replica.log.base().stamp.into(),
-                ),
+                None => (base.index, base.stamp.into()),
             }
         }
     };
     let entries = Entries::empty(at.next(), node.term.stamp());
-    send_append(
-        node,
-        peer,
-        Append {
-            before,
-            entries,
-            commit: node.replica.pipeline.commit(),
-            round,
-        },
-    );
+    send_append(node, peer, before, entries, round);
     if let Mode::Probe { .. } = peer.mode {
         // The peer answers for the index at which it is asked. If `next` stayed elsewhere, the leader would ignore the
         // refusal, and while reads continue, it would never give up the probe as lost.
@@ -389,6 +317,27 @@ fn load_entries(node: &mut Node, peer: &mut Peer, end: LogIndex) {
         return;
     }
     snapshots::offer(node, peer);
+}
+
+/// Sends the entries that were read back for a peer.
+fn send_loaded(node: &mut Node, peer: &mut Peer, answer: Option<LogLoaded>, round: Round) {
+    if peer.next.previous() < node.replica.log.base().index {
+        // The next entry is compacted by now. The next flush offers the snapshot.
+        return;
+    }
+
+    let mut has_sent = false;
+    if let Some(LogLoaded::Entries { runs, .. }) = answer {
+        for run in runs {
+            if run.first() == peer.next && peer.may_send(usize::MAX, usize::MAX) {
+                send_entries(node, peer, run, round);
+                has_sent = true;
+            }
+        }
+    }
+    // The storage may lack entries that it should have. They are requested again with the next
+    // heartbeat, because a request at once would only keep the storage busy.
+    peer.stalled = !has_sent;
 }
 
 /// Whether a peer has committed entries and does not know yet that they are committed.

@@ -1,11 +1,12 @@
-//! The sources and the pace of snapshots. The leader requests every chunk, also one that a follower sends:
+//! The sources and the pace of snapshots. The leader requests all chunks, also those that a follower sends:
 //!
 //! ```text
 //! leader --SendChunk--> follower --Chunk--> receiver --SnapshotGot--> leader
 //! ```
 
 use synod_core::NodeId;
-use synod_core::replicated_log::{LogLoad, SnapshotId};
+use synod_core::replicated_log::SnapshotId;
+use synod_core::replication::SnapshotSender;
 
 use crate::node::Node;
 use crate::progress::{Mode, Peer, Source};
@@ -28,7 +29,7 @@ impl SnapshotBudget {
         }
     }
 
-    /// Requests the next chunk for a peer, if it needs one and the bandwidth allows it.
+    /// Requests the next chunks for a peer, if it needs any and the bandwidth allows it.
     #[cold]
     pub(super) fn advance(&mut self, node: &mut Node, peers: &mut [Peer], slot: usize) {
         // With shared bandwidth, each transfer could be too slow to end before the next snapshot.
@@ -38,56 +39,66 @@ impl SnapshotBudget {
         choose_source(node, peers, slot);
         let peer = &mut peers[slot];
         let knows_leader = knows_leader(peer);
-        let longest = node.replica.limits.snapshot_chunk_bytes;
-        let on_own_link = longest.min(peer.window.bytes());
-        if must_wait || self.allowance == Some(0) {
+        let window = peer.window.bytes();
+        if must_wait {
             return;
         }
-        if core::mem::take(&mut peer.copy_wanted)
-            && let Some((id, offset)) = next_copy(node, peer)
-        {
-            peer.copy_bytes = self.take(on_own_link);
-            return relay::send_chunk(node, peer.id, (id, offset), peer.copy_bytes);
-        }
-        if let Mode::Snapshot {
-            id,
-            offset,
-            source,
-            waiting,
-            waiting_since,
-            chunk_bytes,
-            ..
-        } = &mut peer.mode
-            && !*waiting
-            && peer.load.is_none()
-            && (*source == Source::Leader || knows_leader)
-        {
-            *waiting = true;
-            *chunk_bytes = 0;
-            *waiting_since = node.replica.now;
-            let (to, id, offset) = (peer.id, *id, *offset);
-            if let Source::Follower(follower) = *source {
-                let max_bytes = u32::try_from(self.take(longest)).unwrap_or(u32::MAX);
-                // Safe before any write: a request promises nothing.
-                node.send_now(
-                    follower,
-                    Extension::SendChunk {
-                        to,
-                        id,
-                        offset,
-                        max_bytes,
-                    }
-                    .into(),
-                );
-            } else {
-                let max_bytes = self.take(on_own_link);
-                peer.load = Some(node.replica.outbox.load(LogLoad::Snapshot {
-                    id,
-                    offset,
-                    max_bytes,
-                }));
+
+        let to = peer.id;
+        let Mode::Snapshot(transfer) = &mut peer.mode else {
+            if let Some(copy) = &mut peer.copy
+                && peer.matched >= copy.id.index
+                && let Some(bytes) = self.next_range(node, copy, &mut peer.requested, window)
+            {
+                relay::send_range(node, to, (copy.id, copy.acked), bytes);
             }
+            return;
+        };
+
+        let sender = &mut transfer.sender;
+        if let Source::Follower(follower) = transfer.source
+            && knows_leader
+            // No heartbeats share the link between two followers.
+            && let Some(bytes) = self.next_range(node, sender, &mut peer.requested, usize::MAX)
+        {
+            transfer.moved_at = node.replica.now;
+            let request = Extension::SendChunk {
+                to,
+                id: sender.id,
+                offset: sender.acked,
+                max_bytes: u32::try_from(bytes).unwrap_or(u32::MAX),
+            };
+            // Safe before any write: a request promises nothing.
+            node.send_now(follower, request.into());
+        } else if transfer.source == Source::Leader
+            && peer.load.is_none()
+            && let Some(load) = sender.next_load(&node.replica.limits, window, |n| self.take(n))
+        {
+            transfer.moved_at = node.replica.now;
+            peer.load = Some(node.replica.outbox.load(load));
         }
+    }
+
+    /// Returns the length of the next range to request, if one is due. A second request at the same
+    /// offset would mean that the chunks are lost.
+    fn next_range(
+        &mut self,
+        node: &Node,
+        sender: &mut SnapshotSender,
+        requested: &mut Option<u64>,
+        window: usize,
+    ) -> Option<usize> {
+        let in_flight = sender.in_flight();
+        if sender.is_waiting() && *requested == Some(sender.acked) {
+            return None;
+        }
+
+        let more = self.take(sender.room(&node.replica.limits, window));
+        (in_flight + more > 0).then(|| {
+            sender.sent(more);
+            *requested = Some(sender.acked);
+            in_flight + more
+        })
     }
 
     /// Takes up to `wanted` bytes from the allowance.
@@ -100,31 +111,28 @@ impl SnapshotBudget {
 
 /// Starts a snapshot for a peer whose next entry is compacted.
 pub(super) fn offer(node: &Node, peer: &mut Peer) {
-    let Some(id) = node.replica.pipeline.snapshot().map(|snapshot| snapshot.id) else {
+    let Some(own) = node.replica.pipeline.snapshot() else {
         // A log is compacted only up to a snapshot.
         debug_assert!(false, "{} needs a snapshot and there is none", peer.id);
         return peer.become_probe(node.replica.log.base().index.next());
     };
-    peer.become_snapshot(id, Source::Undecided);
+    peer.become_snapshot(SnapshotSender::new(own.id, own.size, 0), Source::Undecided);
 }
 
 /// Delegates a new transfer to a follower if possible, and takes over a delegated one that has failed.
 fn choose_source(node: &mut Node, peers: &mut [Peer], slot: usize) {
     let to = peers[slot].id;
-    let Mode::Snapshot {
-        id,
-        source,
-        timeouts,
-        ..
-    } = peers[slot].mode
-    else {
+    let Mode::Snapshot(transfer) = peers[slot].mode else {
         return;
     };
+    let is_moving = transfer.timeouts < MAX_TIMEOUTS;
     let others = peers.iter().filter(|peer| peer.id != to);
     let mut served = others.filter_map(|peer| served_snapshot(node, peer));
-    let delegate = match source {
+    let delegate = match transfer.source {
         Source::Leader => return,
-        Source::Follower(from) if timeouts < MAX_TIMEOUTS && served.any(|of| of == (from, id)) => {
+        Source::Follower(from)
+            if is_moving && served.any(|of| of == (from, transfer.sender.id)) =>
+        {
             return;
         }
         Source::Follower(_) => None,
@@ -135,11 +143,13 @@ fn choose_source(node: &mut Node, peers: &mut [Peer], slot: usize) {
         },
     };
     if let Some((from, id)) = delegate {
-        peers[slot].become_snapshot(id, Source::Follower(from));
+        // Only the follower knows the size.
+        peers[slot].become_snapshot(SnapshotSender::new(id, u64::MAX, 0), Source::Follower(from));
         node.replica
             .report_event(RaftEvent::SnapshotDelegated { from, to, id });
-    } else if let Some(id) = node.replica.pipeline.snapshot().map(|own| own.id) {
-        peers[slot].become_snapshot(id, Source::Leader);
+    } else if let Some(own) = node.replica.pipeline.snapshot() {
+        let id = own.id;
+        peers[slot].become_snapshot(SnapshotSender::new(id, own.size, 0), Source::Leader);
         node.replica
             .report_event(RaftEvent::SnapshotOffered { to, id });
     }
@@ -168,13 +178,11 @@ fn is_urgent(node: &Node, peer: &Peer) -> bool {
         && answers(node, peer)
 }
 
-/// Returns the chunk of this node's snapshot that a witness needs next, so that it can compact its log.
-fn next_copy(node: &Node, witness: &Peer) -> Option<(SnapshotId, u64)> {
-    let id = node.replica.pipeline.snapshot()?.id;
-    let is_newer = witness
-        .profile
-        .snapshot
-        .is_none_or(|has| has.index < id.index);
-    let staged = witness.profile.staged.filter(|(staged, _)| *staged == id);
-    (is_newer && witness.matched >= id.index).then_some((id, staged.map_or(0, |(_, bytes)| bytes)))
+/// Returns the transfer of this node's snapshot that a witness needs, so that it can compact its log.
+pub(super) fn next_copy(node: &Node, peer: &Peer) -> Option<SnapshotSender> {
+    let own = node.replica.pipeline.snapshot()?;
+    let profile = &peer.profile;
+    let is_newer = profile.snapshot.is_none_or(|has| has.index < own.index());
+    (profile.is_witness && is_newer)
+        .then(|| SnapshotSender::requested(peer.copy, own, profile.staged))
 }

@@ -161,7 +161,9 @@ impl Raft {
                 quiescence::on_quiesced(leader, from, round)
             }
             (Extension::Wake, Role::Leader(leader)) => quiescence::wake(leader, node),
-            (Extension::Profile(profile), Role::Leader(leader)) => leader.on_profile(from, profile),
+            (Extension::Profile(profile), Role::Leader(leader)) => {
+                leader.on_profile(node, from, profile);
+            }
             (
                 Extension::SendChunk {
                     to,

@@ -96,6 +96,7 @@ impl Machine for Raft {
         self.see(now);
         let node = &mut self.node;
         node.replica.relink(peer, link);
+        node.relays.remove(&peer);
         node.identity_relinked(peer, matches!(link, Link::Up(_)));
         self.wake();
         if self.node.replica.leader == Some(peer) {

@@ -7,6 +7,7 @@ use synod_core::replication::IdentitySource;
 use synod_raft::{Config, ConfigBuilder, RaftEvent};
 
 use crate::cluster::{Cluster, led_with, ms, n};
+use crate::suite::catch_up::{CHUNK, CHUNKS, PACES, catches_up, has_snapshot, scaled};
 
 pub(crate) const LEADERS: &str = "the state of the leader, in forty bytes.";
 const FOLLOWERS: &str = "the same state as a follower encodes it.";
@@ -205,4 +206,29 @@ fn a_snapshot_that_is_being_written_makes_no_early_entry_durable() {
     cluster.run(ms(200));
     assert!(cluster.status(3).compacted > early);
     assert!(cluster.machine(3).durable_through(early) < early);
+}
+
+/// Syncs of 3 s are longer than the time for which the leader waits for a silent follower.
+#[test]
+fn relayed_snapshots_and_copies_need_no_sync_or_round_trip_for_each_chunk() {
+    for pace in PACES.into_iter().chain([[ms(3_000), ms(2), ms(24_000)]]) {
+        for source in [1, 2] {
+            let mut cluster = led_with(3, 0, scaled);
+            cluster.restart_with(2, |builder| builder.serve_snapshots(true));
+            match source {
+                1 => cluster.restart_with(3, |builder| builder.witness(true)),
+                _ => cluster.crash(3),
+            }
+            let last = cluster.write(1, "b");
+            for id in [1, 2] {
+                cluster.snapshot(u64::from(id), last, &[id; CHUNKS / 2 * CHUNK]);
+            }
+
+            if source == 2 {
+                cluster.restart(3);
+            }
+            catches_up(&mut cluster, pace, has_snapshot);
+            assert_eq!(stored(&cluster, 3)[0], source);
+        }
+    }
 }

@@ -198,11 +198,11 @@ fn a_crash_during_an_installation_leaves_the_old_log_or_the_snapshot() {
 }
 
 #[test]
-fn a_leader_sends_one_chunk_at_a_time_and_repeats_lost_ones() {
+fn a_leader_keeps_its_limit_of_chunks_and_repeats_lost_ones() {
     let mut cluster = led_with(
         3,
         0,
-        with_limits!(retained_entries: 0, log_bytes: 1, snapshot_chunk_bytes: 4),
+        with_limits!(retained_entries: 0, in_flight_messages: 1, snapshot_chunk_bytes: 4),
     );
     cluster.isolate(3);
     let last = cluster.write(1, "x");

@@ -134,7 +134,12 @@ fn a_repeated_answer_starts_no_second_snapshot_transfer() {
     assert_eq!(solo.loads.len(), 1);
     solo.load();
     solo.say(3, 1, got(meta.id, 4));
-    assert_eq!(solo.loads.len(), 1, "the second piece");
+    for _ in 0..2 {
+        assert_eq!(solo.loads.len(), 1, "the window has doubled");
+        solo.load();
+    }
+    solo.say(3, 1, got(meta.id, 4));
+    assert_eq!(solo.loads.len(), 1, "the second piece was lost");
     solo.load();
     for _ in 0..3 {
         solo.say(3, 1, got(meta.id, 4));

@@ -1,16 +1,15 @@
 //! The messages of a leader to one learner: entries, heartbeats and snapshots, each within the learner's window.
 
 use alloc::boxed::Box;
-use alloc::vec::Vec;
+use core::convert::identity;
 
-use bytes::Bytes;
 use synod_core::LogIndex;
-use synod_core::replicated_log::{Entries, LogLoad, SnapshotId, SnapshotMeta, Stamp};
-use synod_core::replication::Round;
+use synod_core::replicated_log::{Entries, LogLoad, LogLoaded, SnapshotId, Stamp};
+use synod_core::replication::{Round, SnapshotSender};
 
 use super::learners::is_voter;
 use crate::ZabEvent;
-use crate::learner::{Learner, Phase, Transfer};
+use crate::learner::{Learner, Phase};
 use crate::message::{Body, Proposal, SnapshotChunk};
 use crate::node::Node;
 
@@ -134,18 +133,18 @@ impl Learner {
     }
 
     /// Sends the entries that were loaded.
-    pub(super) fn entries_loaded(&mut self, node: &mut Node, runs: Vec<Entries>, update: &Update) {
-        self.load = None;
-        let mut has_sent = false;
-        for run in runs {
-            if run.first() == self.next && self.may_send(usize::MAX, usize::MAX) {
-                self.send(node, run, update);
-                has_sent = true;
+    fn entries_loaded(&mut self, node: &mut Node, loaded: Option<LogLoaded>, update: &Update) {
+        let first = self.next;
+        if let Some(LogLoaded::Entries { runs, .. }) = loaded {
+            for run in runs {
+                if run.first() == self.next && self.may_send(usize::MAX, usize::MAX) {
+                    self.send(node, run, update);
+                }
             }
         }
         // Storage has returned nothing that the learner needs. To load again at once would only keep the disk busy. If
         // the entries were compacted in the meantime, the next flush starts a snapshot transfer.
-        self.stalled = !has_sent && self.next.previous() >= node.replica.log.base().index;
+        self.stalled = self.next == first && first.previous() >= node.replica.log.base().index;
     }
 
     // Snapshots.
@@ -162,14 +161,8 @@ impl Learner {
             return;
         };
         let id = snapshot.id;
-        let staged = staged.filter(|(part, bytes)| *part == id && *bytes < snapshot.size);
-        self.snapshot = Some(Transfer {
-            id,
-            size: snapshot.size,
-            offset: staged.map_or(0, |(_, bytes)| bytes),
-            waiting: false,
-            chunk_bytes: 0,
-        });
+        let staged = staged.filter(|(_, bytes)| *bytes < snapshot.size);
+        self.snapshot = Some(SnapshotSender::requested(None, snapshot, staged));
         self.next = snapshot.index().next();
         node.replica
             .report_event(ZabEvent::SnapshotOffered { to: self.id, id });
@@ -178,67 +171,50 @@ impl Learner {
     /// Loads the next chunk of the snapshot.
     fn load_snapshot(&mut self, node: &mut Node) {
         let is_free = self.load.is_none() && !self.stalled;
-        if let Some(transfer) = &mut self.snapshot
-            && !transfer.waiting
+        if let Some(sender) = &self.snapshot
             && is_free
+            && let Some(load) =
+                sender.next_load(&node.replica.limits, self.window.bytes(), identity)
         {
-            transfer.waiting = true;
-            transfer.chunk_bytes = 0;
-            let chunk = node.replica.limits.snapshot_chunk_bytes;
-            let load = LogLoad::Snapshot {
-                id: transfer.id,
-                offset: transfer.offset,
-                max_bytes: chunk.min(self.window.bytes()),
-            };
             self.load = Some(node.replica.outbox.load(load));
         }
     }
 
-    /// Sends the snapshot chunk that was loaded.
-    pub(super) fn snapshot_loaded(
-        &mut self,
-        node: &mut Node,
-        loaded: Option<(SnapshotMeta, u64, Bytes)>,
-    ) {
+    /// Sends the entries or the snapshot chunk that were loaded.
+    pub(super) fn loaded(&mut self, node: &mut Node, answer: Option<LogLoaded>, update: &Update) {
         self.load = None;
-        let Some(transfer) = &mut self.snapshot else {
-            return;
+        let Some(sender) = &mut self.snapshot else {
+            return self.entries_loaded(node, answer, update);
         };
-        match loaded {
-            Some((meta, offset, chunk)) if meta.id == transfer.id && offset == transfer.offset => {
-                transfer.chunk_bytes = chunk.len();
-                self.sent_at = node.replica.now;
-                let chunk = SnapshotChunk {
-                    session: self.session,
-                    meta,
-                    offset,
-                    chunk,
-                };
-                // Safe before any write: a snapshot contains only committed and durable entries.
-                node.send_now(self.id, Body::Snapshot(Box::new(chunk)));
-            }
+        let Some((meta, offset, chunk)) = sender.loaded(answer) else {
             // Storage has replaced the snapshot by a later one: the transfer starts again.
-            Some(_) | None => {
-                let current = node.replica.pipeline.snapshot();
-                self.stalled = current.is_some_and(|current| current.id == transfer.id);
-                self.offer_snapshot(node, None);
-            }
-        }
+            let current = node.replica.pipeline.snapshot();
+            self.stalled = current.is_some_and(|current| current.id == sender.id);
+            return self.offer_snapshot(node, None);
+        };
+
+        // A chunk replaces no heartbeat, because heartbeats measure the link.
+        let chunk = SnapshotChunk {
+            session: self.session,
+            meta,
+            offset,
+            chunk,
+        };
+        // Safe before any write: a snapshot contains only committed and durable entries.
+        node.send_now(self.id, Body::Snapshot(Box::new(chunk)));
     }
 
-    /// Continues the transfer after the learner has stored the snapshot up to `offset`. Returns `false` if the leader
+    /// Continues the transfer after the learner has received the snapshot up to `offset`. Returns `false` if the leader
     /// does not send this snapshot.
-    pub(super) fn snapshot_stored(&mut self, id: SnapshotId, offset: u64) -> bool {
-        let transfer = self.snapshot.as_mut();
-        let Some(transfer) = transfer.filter(|now| now.id == id && offset <= now.size) else {
+    pub(super) fn snapshot_received(&mut self, id: SnapshotId, offset: u64) -> bool {
+        let Some(sender) = &mut self.snapshot else {
             return false;
         };
-        transfer.offset = offset;
-        transfer.waiting = false;
-        if offset == transfer.size {
+
+        let belongs = sender.acknowledged(id, offset);
+        if belongs && offset == sender.size {
             self.snapshot = None;
-            self.next = id.index.next();
         }
-        true
+        belongs
     }
 }

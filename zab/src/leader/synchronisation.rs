@@ -1,7 +1,5 @@
 //! Synchronisation (Zab §III, phase 2): the leader brings a quorum to the history that its epoch begins with.
 
-use alloc::vec::Vec;
-
 use synod_core::machine::LoadId;
 use synod_core::replicated_log::{LogLoaded, SnapshotId, Stamp};
 use synod_core::replication::Identified as _;
@@ -56,19 +54,10 @@ impl Leader {
             return;
         };
         self.flush_due = true;
-        match answer {
-            Some(LogLoaded::Entries { runs, .. }) => learner.entries_loaded(node, runs, &update),
-            Some(LogLoaded::Snapshot {
-                meta,
-                offset,
-                chunk,
-            }) => learner.snapshot_loaded(node, Some((meta, offset, chunk))),
-            None if learner.snapshot.is_some() => learner.snapshot_loaded(node, None),
-            None => learner.entries_loaded(node, Vec::new(), &update),
-        }
+        learner.loaded(node, answer, &update);
     }
 
-    /// Continues a snapshot transfer after the learner has stored the snapshot up to `offset`.
+    /// Continues a snapshot transfer after the learner has received the snapshot up to `offset`.
     pub(crate) fn on_snapshot_got(
         &mut self,
         node: &mut Node,
@@ -79,7 +68,7 @@ impl Leader {
         let Some(learner) = self.learners.hear(node, from, session) else {
             return;
         };
-        if learner.snapshot_stored(id, offset) {
+        if learner.snapshot_received(id, offset) {
             self.flush_due = true;
         } else {
             node.replica.drop_message();

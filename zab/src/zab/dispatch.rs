@@ -371,16 +371,8 @@ impl Zab {
                 return leader.on_accepted(node, epoch);
             }
             (Note::Entered(epoch), Role::Leading(leader)) => leader.on_entered(node, epoch),
-            (
-                Note::Staged {
-                    session,
-                    id,
-                    offset,
-                },
-                Role::Following(follower),
-            ) if session == follower.session => follower.acknowledge_snapshot(node, id, offset),
-            // The role or the session that has left the note is over.
-            (Note::Accepted(_) | Note::Entered(_) | Note::Staged { .. }, _) => {}
+            // The role that has left the note is over.
+            (Note::Accepted(_) | Note::Entered(_), _) => {}
         }
         Ok(())
     }

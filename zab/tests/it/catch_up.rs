@@ -65,7 +65,7 @@ fn a_snapshot_is_sent_in_chunks_and_then_the_entries_after_it() {
     assert_eq!(
         next_piece(&mut solo),
         None,
-        "one chunk is in flight at a time"
+        "the first chunk is alone in flight"
     );
     let other = SnapshotId {
         index: LogIndex(4),

@@ -369,9 +369,8 @@ fn snapshot_chunks_continue_or_start_again() {
         let session = solo.join();
         solo.accept(session, 2);
         solo.say(3, piece(session, 0, 4));
-        assert_eq!(got(&mut solo), [], "the chunk is not durable yet");
+        assert_eq!(got(&mut solo), [4], "the next chunk waits for no sync");
         solo.settle();
-        assert_eq!(got(&mut solo), [4]);
         solo.tell(3, piece(session, offset, length));
         assert_eq!(
             got(&mut solo),

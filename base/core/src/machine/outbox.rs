@@ -40,7 +40,7 @@ use ready::Ready;
 #[derive(Clone, Debug)]
 pub struct Outbox<M, R, E, L, N> {
     pub(crate) ready: Ready<M, E, L>,
-    gathering: Batch<R>,
+    pub(crate) gathering: Batch<R>,
     /// Outputs that wait, each with the last write that must be durable first. Notes are kept
     /// apart: they are small, come with every write, and need no order relative to the outputs.
     held: VecDeque<(WriteId, Held<M, E>)>,

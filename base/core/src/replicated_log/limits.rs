@@ -19,11 +19,12 @@ pub struct LogLimits {
     /// [`Entry::weight`](crate::replicated_log::Entry::weight). One entry may always be sent,
     /// whatever its length. Default: 1 MiB.
     pub message_bytes: usize,
-    /// The most messages with entries in flight to one node. Default: 256.
+    /// The most messages with entries or full chunks in flight to one node. Default: 256.
     pub in_flight_messages: usize,
-    /// The most entries in flight to one node, in bytes. Default: 8 MiB.
+    /// The most entries or chunks in flight to one node, in bytes. Default: 8 MiB.
     pub in_flight_bytes: usize,
-    /// The most uncommitted entries of a leader, in bytes. Default: 64 MiB.
+    /// The most uncommitted entries of a leader, in bytes. A node that catches up gathers half as
+    /// many bytes for one write, plus those in flight. Default: 64 MiB.
     pub uncommitted_bytes: usize,
     /// The most entries that are delivered to the state machine and not applied, in bytes. Default:
     /// 32 MiB.

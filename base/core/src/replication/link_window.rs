@@ -35,7 +35,10 @@ pub struct LinkWindow {
     bytes: usize,
     /// How long an answer takes when almost nothing else is in flight.
     latency: Option<Duration>,
-    entries: Option<(LogIndex, Sample)>,
+    entries: Option<Sample>,
+    /// The last entry of that sample. A heartbeat repeats it, and the answer to an earlier
+    /// heartbeat must not count for the chunks that were sent between the two.
+    measured: LogIndex,
     round: Option<(Round, Sample)>,
     /// The newest round that was sent. Only the first message of a round is measured.
     newest: Option<Round>,
@@ -68,6 +71,7 @@ impl LinkWindow {
             },
             latency: None,
             entries: None,
+            measured: LogIndex::START,
             round: None,
             newest: None,
         }
@@ -101,7 +105,10 @@ impl LinkWindow {
             at: now,
             bytes: under_way,
         };
-        self.entries.get_or_insert((last, sample));
+        if self.entries.is_none() && last != self.measured && last > LogIndex::START {
+            self.measured = last;
+            self.entries = Some(sample);
+        }
         if self.newest < Some(round) {
             self.newest = Some(round);
             self.round.get_or_insert((round, sample));
@@ -111,7 +118,7 @@ impl LinkWindow {
     /// Records that the peer has stored every entry up to `through`.
     #[inline]
     pub fn stored(&mut self, now: Instant, through: LogIndex) {
-        if let Some((_, sample)) = self.entries.take_if(|(last, _)| *last <= through)
+        if let Some(sample) = self.entries.take_if(|_| self.measured <= through)
             && now <= sample.at + self.budget
         {
             self.grow(sample);
@@ -134,6 +141,8 @@ impl LinkWindow {
             self.latency = Some(took.min(longest));
             return self.grow(sample);
         }
+        // The first answer on a link may have waited for a slow sync of the term.
+        self.latency = self.latency.min(Some(took));
         let queued = took.saturating_sub(self.latency.unwrap_or_default());
         if queued <= self.budget {
             return self.grow(sample);

@@ -229,6 +229,10 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
     /// Marks a write as durable, and all before it.
     #[inline]
     pub fn write_ended(&mut self, write: WriteId) {
+        if self.staged.is_some() {
+            // The acknowledgement of a chunk may have waited for room.
+            self.pipeline.mark_work();
+        }
         while let Some(envelope) = self.introductions.pop() {
             crate::machine::cold_path();
             // Safe while later writes run: the introduction names the identity in the first write.
