@@ -165,6 +165,7 @@ where
         }
         self.monitor.sync.record(took);
         self.budget.on_synced();
+        self.snapshots.on_synced(took);
     }
 
     fn next_load(&mut self) -> Option<(u64, LogLoad)> {

@@ -4,6 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
 use core::task::{Context, Poll};
+use core::time::Duration;
 
 use bytes::Bytes;
 use synod_core::machine::Batch;
@@ -22,22 +23,18 @@ enum Phase {
     Idle,
     /// The state machine has a job to freeze its state.
     Freezing,
-    /// Chunks are written one after the other.
+    /// Chunks gather while earlier ones are written.
     Storing(Storing),
 }
 
 struct Storing {
     meta: SnapshotMeta,
     chunks: SnapshotChunks,
-    /// The next record to write.
-    next: Option<LogRecord>,
-    /// Whether a record is being written.
-    writing: bool,
-    /// Whether a chunk has been staged.
-    begun: bool,
-    /// Whether there are no more chunks.
-    ended: bool,
-    /// Whether `next` is, or was, the last record.
+    /// The records for the next write.
+    next: Vec<LogRecord>,
+    /// The bytes that earlier writes have taken.
+    staged: u64,
+    /// Whether `next` has, or had, the last record.
     complete: bool,
 }
 
@@ -51,6 +48,8 @@ pub(super) struct Snapshots {
     /// The size of the current snapshot, in bytes.
     pub(super) size: u64,
     snapshot_chunk_bytes: usize,
+    /// The time of a write without chunks.
+    sync: Duration,
     name: String,
     phase: Phase,
     /// A record that discards the chunks of a snapshot for which the disk had no room.
@@ -67,6 +66,13 @@ pub(super) struct Snapshots {
 /// the entries or bytes of the policy.
 const POSTPONED_FACTOR: u64 = 3;
 
+/// The bytes of chunks in a write, for each millisecond of a sync. A disk needs about that time for
+/// them, so a slow sync does not limit the snapshot, and commits on a fast disk hardly wait.
+const BYTES_PER_SYNC_MILLI: u128 = 128 << 10;
+
+/// The bytes after which no further chunk is added to a write.
+const MAX_WRITE_BYTES: u128 = 32 << 20;
+
 /// The end of a snapshot.
 pub(super) enum Ended {
     Failed(SnapshotError),
@@ -80,6 +86,7 @@ impl Snapshots {
             every_bytes: config.snapshot_every_bytes,
             snapshot_chunk_bytes: config.snapshot_chunk_bytes,
             name: alloc::format!("{}-snapshot", config.name),
+            sync: Duration::ZERO,
             size: 0,
             phase: Phase::Idle,
             discard: None,
@@ -196,31 +203,30 @@ impl Snapshots {
         }
     }
 
-    /// Takes the next chunk, if there is one and the last one has been written.
+    /// Takes the chunks that are ready, as far as the next write has room.
     pub(super) fn poll(&mut self, cx: &Context<'_>) -> Option<Ended> {
         let Phase::Storing(storing) = &mut self.phase else {
             return None;
         };
-        let error = storing.poll(cx)?;
+        let limit = MAX_WRITE_BYTES.min(self.sync.as_millis() * BYTES_PER_SYNC_MILLI);
+        let error = storing.poll(cx, limit)?;
         self.phase = Phase::Idle;
         Some(Ended::Failed(error.into()))
     }
 
-    /// Gives up the snapshot under way if the disk has no room for its next chunk. The failed write
+    /// Gives up the snapshot under way if the disk has no room for its next chunks. The failed write
     /// would end the node.
     pub(super) fn check_room(&mut self, budget: &mut Budget) -> Option<Ended> {
-        let Phase::Storing(storing) = &mut self.phase else {
+        let Phase::Storing(storing) = &self.phase else {
             return None;
         };
-        let Some(LogRecord::Stage { offset, chunk, .. }) = &mut storing.next else {
-            return None;
-        };
-        if budget.admit_chunk(*offset, chunk.len() as u64) {
+        let staged = storing.staged;
+        let has_chunks = matches!(storing.next.first(), Some(LogRecord::Stage { .. }));
+        if !has_chunks || budget.admit_chunk(staged, storing.meta.size - staged) {
             return None;
         }
-        let staged = mem::take(offset);
-        chunk.clear();
-        self.discard = storing.next.take().filter(|_| staged > 0);
+
+        self.discard = (staged > 0).then(|| storing.record(0, Bytes::new()));
         self.phase = Phase::Idle;
         let free = budget.space.free_bytes.unwrap_or(0);
         Some(Ended::Failed(SnapshotError::Busy {
@@ -240,7 +246,7 @@ impl Snapshots {
 
     /// Returns whether a record is ready to be written.
     pub(super) const fn has_record(&self) -> bool {
-        matches!(&self.phase, Phase::Storing(storing) if storing.next.is_some())
+        matches!(&self.phase, Phase::Storing(storing) if !storing.next.is_empty())
     }
 
     /// Inspects the next write of the machine. A received snapshot that reaches at least as far
@@ -258,7 +264,7 @@ impl Snapshots {
         Some(Ended::Failed(SnapshotError::Superseded))
     }
 
-    /// Adds the next record of the snapshot to a write. Returns whether there was one.
+    /// Adds the next records of the snapshot to a write. Returns whether there were any.
     pub(super) fn add_record(&mut self, records: &mut Batch<LogRecord>) -> bool {
         if let Some(discard) = self.discard.take() {
             records.push(discard);
@@ -267,21 +273,28 @@ impl Snapshots {
         let Phase::Storing(storing) = &mut self.phase else {
             return false;
         };
-        let Some(record) = storing.next.take() else {
-            return false;
-        };
-        records.push(record);
-        storing.writing = true;
-        true
+        let has_records = !storing.next.is_empty();
+        storing.next.drain(..).for_each(|it| records.push(it));
+        storing.staged = storing.meta.size;
+        has_records
     }
 
-    /// Takes note that the added record is durable.
+    /// Takes note of the time of a write.
+    pub(super) fn on_synced(&mut self, took: Duration) {
+        self.sync = match self.phase {
+            Phase::Idle | Phase::Freezing => took,
+            // Chunks make a write longer, which must not make the next one larger. Only a far
+            // longer write shows that the disk has become slow.
+            Phase::Storing(_) => self.sync.clamp(took / 16, took),
+        };
+    }
+
+    /// Takes note that the added records are durable.
     pub(super) fn written(&mut self) -> Option<Ended> {
-        let Phase::Storing(storing) = &mut self.phase else {
+        let Phase::Storing(storing) = &self.phase else {
             return None;
         };
-        storing.writing = false;
-        if !storing.complete || storing.next.is_some() {
+        if !storing.complete || !storing.next.is_empty() {
             return None;
         }
         let meta = storing.meta.clone();
@@ -301,52 +314,48 @@ impl Storing {
         Self {
             meta,
             chunks,
-            next: None,
-            writing: false,
-            begun: false,
-            ended: false,
+            next: Vec::new(),
+            staged: 0,
             complete: false,
         }
     }
 
-    fn poll(&mut self, cx: &Context<'_>) -> Option<StateMachineError> {
-        if self.writing || self.next.is_some() || self.complete {
-            return None;
-        }
-        if !self.ended {
+    /// Gathers chunks until they exceed `limit` bytes.
+    fn poll(&mut self, cx: &Context<'_>, limit: u128) -> Option<StateMachineError> {
+        while !self.complete && u128::from(self.meta.size - self.staged) <= limit {
             match self.chunks.poll(cx) {
-                Poll::Pending => return None,
+                Poll::Pending => break,
                 Poll::Ready(Err(error)) => return Some(error),
                 Poll::Ready(Ok(Some(chunk))) => {
-                    self.stage(chunk);
-                    return None;
+                    let offset = self.meta.size;
+                    self.meta.size += chunk.len() as u64;
+                    self.next.push(self.record(offset, chunk));
                 }
-                Poll::Ready(Ok(None)) => self.ended = true,
+                Poll::Ready(Ok(None)) => self.finish(),
             }
-        }
-        if self.begun {
-            self.complete = true;
-            self.next = Some(LogRecord::Activate {
-                meta: self.meta.clone(),
-                log: LogDisposition::Keep,
-            });
-        } else {
-            // An empty snapshot is staged as one empty chunk.
-            self.stage(Bytes::new());
         }
         None
     }
 
-    fn stage(&mut self, chunk: Bytes) {
-        let offset = self.meta.size;
-        self.meta.size += chunk.len() as u64;
-        self.begun = true;
-        self.next = Some(LogRecord::Stage {
+    fn finish(&mut self) {
+        if self.meta.size == 0 {
+            // An empty snapshot is staged as one empty chunk.
+            self.next.push(self.record(0, Bytes::new()));
+        }
+        self.next.push(LogRecord::Activate {
+            meta: self.meta.clone(),
+            log: LogDisposition::Keep,
+        });
+        self.complete = true;
+    }
+
+    const fn record(&self, offset: u64, chunk: Bytes) -> LogRecord {
+        LogRecord::Stage {
             lane: SnapshotSource::Taken,
             id: self.meta.id,
             offset,
             chunk,
-        });
+        }
     }
 }
 
@@ -390,6 +399,37 @@ mod tests {
         assert!(!snapshots.is_due(LogIndex(80), || true));
         snapshots.count(10, 0);
         assert!(snapshots.is_due(LogIndex(90), || false));
+    }
+
+    #[test]
+    fn a_write_carries_more_chunks_if_syncs_are_slow() {
+        const CHUNK: usize = 256 << 10;
+        for (before, during, expected) in
+            [(0, 9, 1), (10, 30, 6), (1_500, 1_500, 129), (0, 1_600, 51)]
+        {
+            let mut snapshots = snapshots();
+            snapshots.on_synced(Duration::from_millis(before));
+            let chunk = Bytes::from(alloc::vec![0; CHUNK]);
+            let endless = core::iter::repeat_with(move || Ok(chunk.clone()));
+            let meta = SnapshotMeta {
+                id: synod_testkit::records::snapshot_id(1, 1),
+                stamp: synod_core::replicated_log::Stamp::START,
+                config: Bytes::new(),
+                size: 0,
+            };
+            snapshots.frozen(Ok(Chunks::new(endless)), Some(meta));
+            snapshots.on_synced(Duration::from_millis(during));
+
+            let end = std::time::Instant::now() + Duration::from_secs(30);
+            while snapshots.progress() < Some((expected * CHUNK) as u64) {
+                assert!(std::time::Instant::now() < end, "too few chunks");
+                snapshots.poll(&Context::from_waker(core::task::Waker::noop()));
+                std::thread::yield_now();
+            }
+            let mut records = Batch::new();
+            snapshots.add_record(&mut records);
+            assert_eq!(records.len(), expected);
+        }
     }
 
     #[test]
