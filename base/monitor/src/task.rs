@@ -66,8 +66,13 @@ impl Task {
 
     /// Reports an attempt that has succeeded.
     pub fn succeeded(&self) {
-        let mut state = self.state();
         self.series.record(Change::Succeeded);
+        self.idle();
+    }
+
+    /// Reports that no attempt is due, as after the loss of a leadership. A failure ends with that.
+    pub fn idle(&self) {
+        let mut state = self.state();
         if std::mem::take(&mut state.is_failing) {
             self.series.record(Change::StoppedFailing);
         }

@@ -13,6 +13,6 @@ mod service;
 pub(crate) use gate::{Gate, Rules};
 pub(crate) use listener::accept;
 pub(crate) use operations::Operations;
-pub(crate) use reachability::{ADVICE, Reachability};
+pub(crate) use reachability::{Reachability, advice};
 pub(crate) use readiness::{Readiness, Unready};
 pub(crate) use service::Endpoint;

@@ -67,7 +67,8 @@ pub struct NodeDetails {
     pub snapshot_bytes: Option<u64>,
     /// The reason why the last snapshot has failed.
     pub snapshot_error: Option<String>,
-    /// The [`Metrics`](synod_node::Metrics) by name.
+    /// The [`Metrics`](synod_node::Metrics) by name. While the node refuses a second process of a
+    /// peer, `duplicate_peer` has the id of that peer.
     pub counters: Vec<(String, u64)>,
     /// The latencies of commits.
     pub commit: Histogram,

@@ -24,6 +24,9 @@ pub(crate) const LONG_POLL: Duration = Duration::from_secs(2);
 /// How long a server works on an [`Operation`] before it answers that it is unfinished.
 pub(crate) const ATTEMPT: Duration = Duration::from_secs(2);
 
+/// The longest wait for slow disks in one step: six syncs of 5 s.
+pub(crate) const SLOW_SYNCS: Duration = Duration::from_secs(30);
+
 /// The time-out for each chunk of a backup.
 pub(crate) const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -71,7 +71,9 @@ pub enum AdminError {
     #[error("no node answers: {}", list(.0))]
     AllFailed(Vec<Self>),
     /// Servers answer, and none of them leads.
-    #[error("no leader answers: is a majority of the voters running, and among the servers?")]
+    #[error(
+        "no leader answers: is a majority of the voters running, and among the servers? Is a disk slow?"
+    )]
     NoLeader,
     /// A server has refused the request.
     #[error("node {} refuses: {why}", node.0)]

@@ -98,6 +98,13 @@ impl Admin {
         })
     }
 
+    /// Describes the given addresses that have led to another cluster, and the nodes that have
+    /// answered from two processes. Call it after [`statuses`](Self::statuses), which omits both.
+    #[must_use]
+    pub fn conflicts(&self) -> Vec<String> {
+        self.nodes.dialler.directory().conflicts()
+    }
+
     /// Returns the counters, latencies and links of one server.
     pub async fn details(&self, id: u64) -> Result<NodeDetails, AdminError> {
         let node = NodeId(id);

@@ -71,7 +71,11 @@ impl Leader<'_> {
         let mut reported = String::new();
         loop {
             let (leader, began) = (self.find().await?.node, runtime.now());
-            let why = match self.nodes.ask(leader, operation.clone(), ANSWER).await {
+            let why = match self
+                .nodes
+                .ask_patiently(leader, operation.clone(), ANSWER)
+                .await
+            {
                 Ok(done @ (Response::Done(_) | Response::Verified(_))) => return Ok(done),
                 Ok(refusal @ Response::Refused(Some(named), _)) if named == leader => {
                     return Err(AdminError::refused(leader, refusal));

@@ -13,7 +13,7 @@ use super::AdminError;
 use crate::client::{Connection, Dialler, GRACE};
 use crate::runtime::lock;
 use crate::status::{NodeStatus, Roster};
-use crate::wire::{Operation, Request, Response};
+use crate::wire::{Operation, Request, Response, SLOW_SYNCS};
 
 /// The time-out for the response of one server.
 pub(super) const ANSWER: Duration = Duration::from_secs(5);
@@ -129,13 +129,31 @@ impl Nodes {
         operation: &Operation,
     ) -> BTreeMap<NodeId, AdminError> {
         let told = nodes.into_iter().map(|node| async move {
-            match self.ask(node, operation.clone(), ANSWER).await {
+            match self.ask_patiently(node, operation.clone(), ANSWER).await {
                 Ok(Response::Done(_)) => None,
                 Ok(other) => Some((node, AdminError::refused(node, other))),
                 Err(error) => Some((node, error)),
             }
         });
         join_all(told).await.into_iter().flatten().collect()
+    }
+
+    /// Sends an operation that may wait for a disk. The time-out grows by [`SLOW_SYNCS`] as long as
+    /// the server tells its status, so a hung server is still given up early.
+    pub(super) async fn ask_patiently(
+        &self,
+        node: NodeId,
+        operation: Operation,
+        within: Duration,
+    ) -> Result<Response, AdminError> {
+        let response = Box::pin(self.ask(node, operation, within + SLOW_SYNCS));
+        let silence = Box::pin(async {
+            loop {
+                self.dialler.runtime.sleep(within / 2).await;
+                self.status(node, within).await?;
+            }
+        });
+        select(response, silence).await.factor_first().0
     }
 
     pub(super) async fn ask(

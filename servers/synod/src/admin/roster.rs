@@ -36,7 +36,11 @@ impl Admin {
     /// Succeeds if a server is a member and has caught up. Otherwise [`AdminError::Refused`] has the reason.
     pub async fn ready(&self, id: u64) -> Result<(), AdminError> {
         let (node, within) = (NodeId(id), self.answer_timeout());
-        match self.nodes.ask(node, Operation::Ready, within).await? {
+        match self
+            .nodes
+            .ask_patiently(node, Operation::Ready, within)
+            .await?
+        {
             Response::Done(_) => Ok(()),
             other => Err(AdminError::refused(node, other)),
         }

@@ -10,7 +10,7 @@ use synod_core::{Instant, NodeId};
 use super::greeter::Answer;
 use super::identity::{Ballot, Identity};
 use crate::addresses::{AddressError, Addresses, items, parse_address};
-use crate::endpoint::ADVICE;
+use crate::endpoint::advice;
 use crate::status::RosterEntry;
 use crate::wire::Framed;
 
@@ -257,11 +257,34 @@ impl Directory {
                 None => format!("{address}: {why}"),
             }
         });
-        let advice = match &self.cluster {
-            Some(cluster) => format!("{ADVICE} in {cluster}"),
-            None => ADVICE.into(),
-        };
-        Vec::from_iter(failures.chain([advice])).join("; ")
+        match &self.cluster {
+            Some(cluster) => format!("{} in {cluster}", advice(failures)),
+            None => advice(failures),
+        }
+    }
+
+    /// Describes the given addresses that lead to another cluster, and the nodes that run twice.
+    pub(crate) fn conflicts(&self) -> Vec<String> {
+        let foreign = self.contacts.iter().filter_map(|(address, contact)| {
+            let answer = contact.answer.as_ref().filter(|it| !self.admits(it))?;
+            let text = format!("{address} leads to another cluster: {}", answer.refusal());
+            (contact.origin != Origin::Learned).then_some(text)
+        });
+
+        // Several addresses may lead to one process, but that has only one address for peers.
+        let mut processes = BTreeMap::new();
+        let duplicates = self.answers().filter_map(|(.., answer)| {
+            let mut entries = answer.roster.iter().flatten();
+            let RosterEntry { node, address, .. } = entries.find(|it| it.node == answer.node)?;
+            let other = processes
+                .insert(node, address)
+                .filter(|it| *it != address)?;
+            Some(format!(
+                "node {} runs twice: at {other} and at {address}",
+                node.0
+            ))
+        });
+        foreign.chain(duplicates).collect()
     }
 
     /// Returns the last answers of the client's cluster.

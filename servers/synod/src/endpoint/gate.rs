@@ -17,7 +17,7 @@ use crate::encoding::{decode, may_have_nested_option, variant, variants};
 use crate::engine::{Control, Shared};
 use crate::membership::{Contacts, Release, View};
 use crate::runtime::{Runtime, lock};
-use crate::wire::ATTEMPT;
+use crate::wire::{ATTEMPT, SLOW_SYNCS};
 
 /// The time in which a node learns the release of a peer that has just restarted.
 const GOSSIP: Duration = Duration::from_millis(250);
@@ -226,7 +226,7 @@ impl Gate {
             attempt: 1,
             call: control.call(),
         };
-        let response = timeout(&self.runtime, ATTEMPT, self.node.serve(request)).await;
+        let response = timeout(&self.runtime, SLOW_SYNCS, self.node.serve(request)).await;
         match response.map(|response| response.answer) {
             Ok(ClientAnswer::Applied { index, .. }) => Ok(index),
             Ok(ClientAnswer::Refused(why)) => Err(why),

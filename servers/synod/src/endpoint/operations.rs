@@ -16,7 +16,7 @@ use crate::membership::{Contacts, View, emptied_voters};
 use crate::recovery_order::{Order, Step};
 use crate::runtime::{Runtime, lock};
 use crate::status::{NodeDetails, Roster};
-use crate::wire::{ATTEMPT, Operation, Response};
+use crate::wire::{ATTEMPT, Operation, Response, SLOW_SYNCS};
 
 /// The time in which a ready node applies the commands that were acknowledged before the question.
 const READY: Duration = Duration::from_secs(1);
@@ -45,12 +45,25 @@ impl Operations {
         outcome.unwrap_or_else(|why| Response::Refused(Some(self.node.node()), why.to_string()))
     }
 
+    /// Returns the time for one attempt at a change of the members or the leader.
+    pub(crate) fn attempt(&self) -> Duration {
+        ATTEMPT + self.disk_allowance()
+    }
+
+    /// Returns the time for three commits on this disk, each of which waits for an earlier write.
+    fn disk_allowance(&self) -> Duration {
+        SLOW_SYNCS.min(6 * Duration::from_millis(self.node.metrics().disk_write_ms))
+    }
+
     async fn perform(&self, operation: Operation) -> Outcome {
         let node = &self.node;
         match operation {
             Operation::Status => Ok(Response::Status(Box::new(node.status().await?.into()))),
             Operation::Details => {
-                let details = NodeDetails::new(node.report().await?, self.protocol);
+                let mut details = NodeDetails::new(node.report().await?, self.protocol);
+                if let Some(NodeId(peer)) = self.peers.duplicate() {
+                    details.counters.push(("duplicate_peer".into(), peer));
+                }
                 Ok(Response::Details(Box::new(details)))
             }
             Operation::Introduce(id, address) => {
@@ -74,12 +87,14 @@ impl Operations {
                 self.change_learners(Change::RemoveLearner(id), is_done)
                     .await
             }
-            Operation::Replace(old, new) => progress(node.replace_voter(old, new, ATTEMPT).await),
-            Operation::Promote(id) => progress(node.promote(id, ATTEMPT).await),
-            Operation::Demote(id) => progress(node.demote(id, ATTEMPT).await),
+            Operation::Replace(old, new) => {
+                progress(node.replace_voter(old, new, self.attempt()).await)
+            }
+            Operation::Promote(id) => progress(node.promote(id, self.attempt()).await),
+            Operation::Demote(id) => progress(node.demote(id, self.attempt()).await),
             Operation::Transfer(to) => Ok(self.transfer(to).await),
             Operation::StepDown => {
-                node.step_down(ATTEMPT).await?;
+                node.step_down(self.attempt()).await?;
                 Ok(Response::Done(None))
             }
             Operation::Roster => {
@@ -95,7 +110,7 @@ impl Operations {
                 })))
             }
             Operation::Ready => {
-                self.readiness.wait(READY).await?;
+                self.readiness.wait(READY + self.disk_allowance()).await?;
                 Ok(Response::Done(None))
             }
             Operation::Recover => self.recover().await,
@@ -186,7 +201,10 @@ impl Operations {
             // The status may show a membership that is only proposed.
             let is_committed =
                 |now: &Status| now.era == first.era && now.committed >= first.last && is_done(now);
-            let committed = self.node.wait_for_status(is_committed, ATTEMPT).await;
+            let committed = self
+                .node
+                .wait_for_status(is_committed, self.attempt())
+                .await;
             return Ok(committed.map_or(Response::Unknown, |_| Response::Done(None)));
         }
         let refusal = match self.node.reconfigure(change).await {
@@ -212,7 +230,7 @@ impl Operations {
             return Response::Unfinished(error.to_string());
         }
         let leads = |status: &Status| status.leader == Some(to);
-        match self.node.wait_for_status(leads, ATTEMPT).await {
+        match self.node.wait_for_status(leads, self.attempt()).await {
             Ok(_) => Response::Done(None),
             Err(_) => Response::Unfinished(format!("node {} has not taken over", to.0)),
         }

@@ -3,52 +3,107 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
 use synod_core::NodeId;
+use synod_core::machine::LinkId;
+use synod_node::stream::{Refusal, TransportEvent};
 
 use crate::runtime::lock;
 
-/// The end of the text for a request without an answer.
-pub(crate) const ADVICE: &str = "check the addresses, and that a majority of the voters runs";
+/// How long a refused duplicate counts as running. By default, it dials again within 2 s.
+const DUPLICATE: Duration = Duration::from_secs(5);
 
-/// The address of each known node, and the reason if it cannot be reached.
-pub(crate) struct Reachability(Mutex<BTreeMap<NodeId, (String, Option<String>)>>);
+/// The address of each known node, and the reason if it cannot be reached. Unknown nodes are
+/// ignored, because any connection may claim any id.
+pub(crate) struct Reachability(Mutex<BTreeMap<NodeId, Peer>>);
+
+#[derive(Default)]
+struct Peer {
+    address: String,
+    link: Option<LinkId>,
+    failure: Option<String>,
+    /// The last time at which a second process with its id was refused.
+    duplicated: Option<Instant>,
+}
 
 impl Reachability {
     pub(crate) fn new(addresses: &BTreeMap<NodeId, String>) -> Self {
-        let nodes = addresses
-            .iter()
-            .map(|(node, address)| (*node, (address.clone(), None)));
-        Self(Mutex::new(nodes.collect()))
+        let this = Self(Mutex::default());
+        for (node, address) in addresses {
+            this.set_address(*node, address.clone());
+        }
+        this
     }
 
     pub(crate) fn set_address(&self, node: NodeId, address: String) {
-        lock(&self.0).entry(node).or_default().0 = address;
+        lock(&self.0).entry(node).or_default().address = address;
     }
 
     pub(crate) fn forget(&self, node: NodeId) {
         lock(&self.0).remove(&node);
     }
 
-    /// Records a failure. Unknown nodes are ignored, because any connection may claim any id.
+    /// Records a failure, which counts while the node has no link.
     pub(crate) fn failed(&self, node: NodeId, why: impl Display) {
-        lock(&self.0)
-            .entry(node)
-            .and_modify(|(_, failure)| *failure = Some(why.to_string()));
+        self.update(node, |it| it.failure = Some(why.to_string()));
     }
 
-    pub(crate) fn reached(&self, node: NodeId) {
-        lock(&self.0)
-            .entry(node)
-            .and_modify(|(_, failure)| *failure = None);
+    /// Records the outcome of a connection.
+    pub(crate) fn note(&self, event: &TransportEvent) {
+        use TransportEvent::{Down, Failed, Refused, RefusedBy, Up};
+        match event {
+            Up { peer, link, .. } => self.update(*peer, |it| it.link = it.link.max(Some(*link))),
+            Down { peer, link, why } => {
+                self.update(*peer, |it| it.link = it.link.filter(|now| now != link));
+                self.failed(*peer, why);
+            }
+            Refused {
+                peer,
+                why: Refusal::Duplicate(_),
+                ..
+            } => self.update(*peer, |it| it.duplicated = Some(Instant::now())),
+            Refused { peer, why, .. }
+            | RefusedBy {
+                peer: Some(peer),
+                why,
+                ..
+            } => self.failed(*peer, why),
+            Failed {
+                peer: Some(peer),
+                why,
+                ..
+            } => self.failed(*peer, why),
+            _ => {}
+        }
+    }
+
+    /// Returns a peer that runs twice.
+    pub(crate) fn duplicate(&self) -> Option<NodeId> {
+        let nodes = lock(&self.0);
+        nodes
+            .iter()
+            .find_map(|(node, it)| (it.duplicated?.elapsed() < DUPLICATE).then_some(*node))
     }
 
     /// Returns advice for a request without an answer.
     pub(crate) fn hint(&self) -> String {
-        let nodes = lock(&self.0);
-        let failures = nodes.iter().filter_map(|(node, (address, why))| {
-            Some(format!("node {} at {address}: {}", node.0, why.as_ref()?))
-        });
-        Vec::from_iter(failures.chain([ADVICE.into()])).join("; ")
+        advice(lock(&self.0).iter().filter_map(|(node, it)| {
+            let why = it.failure.as_ref().filter(|_| it.link.is_none())?;
+            Some(format!("node {} at {}: {why}", node.0, it.address))
+        }))
     }
+
+    fn update(&self, node: NodeId, change: impl FnOnce(&mut Peer)) {
+        lock(&self.0).entry(node).and_modify(change);
+    }
+}
+
+/// Returns the text for a request without an answer, from the failures to reach nodes.
+pub(crate) fn advice(failures: impl Iterator<Item = String>) -> String {
+    let failures = Vec::from_iter(failures).join("; ");
+    if failures.is_empty() {
+        return "no connection has failed; see `synod-ctl status` for a slow disk or a missing leader".into();
+    }
+    failures + "; check the addresses, and that a majority of the voters runs"
 }

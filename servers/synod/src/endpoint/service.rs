@@ -106,9 +106,13 @@ impl Endpoint {
 
     /// Returns the probable reason why this node does not answer.
     pub(crate) fn hint(&self) -> String {
+        let write_ms = self.node.metrics().disk_write_ms;
         match self.outcome.get() {
             Some(Ok(())) => "the server was shut down or dropped".into(),
             Some(Err(error)) => format!("the server has stopped: {error}"),
+            None if write_ms >= 1000 => {
+                format!("the disk is slow: a write has taken {write_ms} ms")
+            }
             None => match self.operations.readiness.check_local_reads() {
                 Ok(()) => self.operations.peers.hint(),
                 Err(why) => format!(

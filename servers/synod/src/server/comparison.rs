@@ -92,6 +92,7 @@ async fn schedule(members: Members<'_>, every: Option<Duration>) -> Option<()> {
             let has_news = engine.has_changed() || links != compared_links;
             let leads = endpoint.node.leader() == Some(endpoint.node.node());
             if !(leads && has_news && engine.has_begun()) || links.is_empty() {
+                task.idle();
                 continue;
             }
         }

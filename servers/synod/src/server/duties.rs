@@ -144,6 +144,8 @@ async fn raise_version(endpoint: &Endpoint) {
     while gate.engine.version() < gate.rules.release.version && endpoint.outcome.get().is_none() {
         if node.leader() == Some(node.node()) {
             task.attempted(endpoint.runtime.now(), &gate.raise().await);
+        } else {
+            task.idle();
         }
         endpoint.runtime.sleep(PAUSE).await;
     }
@@ -170,6 +172,7 @@ async fn fire_timers(endpoint: &Endpoint) {
             continue;
         }
         if endpoint.node.leader() != Some(endpoint.node.node()) {
+            task.idle();
             runtime.sleep(PAUSE).await;
             continue;
         }
@@ -182,6 +185,10 @@ async fn fire_timers(endpoint: &Endpoint) {
         task.attempted(runtime.now(), &fired);
         if fired.is_err() {
             runtime.sleep(PAUSE).await;
+        }
+        // The entries of a failed attempt may have been committed after all.
+        if earliest(&mut gate.engine.lock()).is_none_or(|due| due > now) {
+            task.idle();
         }
     }
 }

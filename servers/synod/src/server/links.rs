@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_core::NodeId;
 use synod_core::machine::LinkId;
-use synod_node::stream::{HandshakeError, LinkEnd, Refusal, StreamTransport, TransportEvent};
+use synod_node::stream::{HandshakeError, Refusal, StreamTransport, TransportEvent};
 
 use crate::endpoint::Reachability;
 
@@ -61,33 +61,5 @@ impl<M: Send> Links for (StreamTransport<M>, Arc<Reachability>) {
 
 /// Records the outcome of a connection.
 pub(super) fn note(reachability: &Reachability, event: &TransportEvent) {
-    match event {
-        TransportEvent::Up { peer, .. } => reachability.reached(*peer),
-        // The two nodes have dialled each other at the same time, and keep one connection.
-        TransportEvent::Down {
-            why: LinkEnd::Replaced,
-            ..
-        }
-        | TransportEvent::Refused {
-            why: Refusal::Superseded,
-            ..
-        }
-        | TransportEvent::RefusedBy {
-            why: Refusal::Superseded,
-            ..
-        } => {}
-        TransportEvent::Down { peer, why, .. } => reachability.failed(*peer, why),
-        TransportEvent::Failed {
-            peer: Some(peer),
-            why,
-            ..
-        } => reachability.failed(*peer, why),
-        TransportEvent::Refused { peer, why, .. }
-        | TransportEvent::RefusedBy {
-            peer: Some(peer),
-            why,
-            ..
-        } => reachability.failed(*peer, why),
-        _ => {}
-    }
+    reachability.note(event);
 }

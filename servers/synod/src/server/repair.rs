@@ -83,6 +83,9 @@ pub(super) async fn run(members: Members<'_>, setting: Divergence, observer: &Ob
         attempt = if engine.is_isolated() { attempt + 1 } else { 0 };
         let pause = PAUSES.delay(attempt, fresh_seed());
         endpoint.runtime.sleep(pause).await;
+        if !engine.is_isolated() {
+            task.idle();
+        }
     }
 }
 

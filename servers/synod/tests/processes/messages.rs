@@ -32,6 +32,7 @@ async fn a_server_prints_every_message_of_its_page() {
         directories::failing_storages,
         directories::failing_state_machines,
         directories::full_disk,
+        directories::slow_disk,
         directories::backups,
         peers::missing_founder,
         peers::wrong_lists,

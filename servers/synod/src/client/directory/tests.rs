@@ -10,6 +10,7 @@ fn greet(directory: &mut Directory, steps: &str) -> String {
         let entry = |node| RosterEntry {
             node: NodeId(node),
             client_address: Some(format!("{key}{node}:1")),
+            address: format!("{}:2", &host[..1]),
             is_running: true,
             ..RosterEntry::default()
         };
@@ -47,6 +48,16 @@ fn the_given_majority_corrects_a_choice_from_a_stale_address() {
     assert!(!directory.is_confirmed);
     assert_eq!(greet(&mut directory, "a=p b=p"), "p");
     assert!(directory.is_confirmed);
+}
+
+#[test]
+fn one_id_at_two_addresses_for_peers_is_a_conflict() {
+    let mut directory = Directory::parse("a:1, alias:1, clone:1").unwrap();
+    greet(&mut directory, "a=p alias=p");
+    assert!(directory.conflicts().is_empty());
+    greet(&mut directory, "clone=p");
+    let conflict = "node 1 runs twice: at a:2 and at c:2";
+    assert_eq!(directory.conflicts(), [conflict]);
 }
 
 #[test]

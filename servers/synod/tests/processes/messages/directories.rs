@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use synod::core::LogIndex;
@@ -108,6 +109,24 @@ pub(super) async fn full_disk(log: Log) {
     log.says(&["the disk is full"]).await;
     fs::remove_file(other).unwrap();
     log.says(&["has room on its disk again"]).await;
+}
+
+pub(super) async fn slow_disk(log: Log) {
+    let site = Site::new(1);
+    let gate = Gate::default();
+    let server = start(&log, gated(site.node(1).found(true), &gate, |_| true)).await;
+    server.ready(PATIENCE).await.unwrap();
+
+    let hung = gate.lock().await;
+    let client = server.raw_client().with_timeout(Duration::from_millis(200));
+    let command = synod::encoding::encode(&"a").unwrap();
+    client.submit(command.clone()).await.unwrap_err();
+    log.says(&["the disk is slow or hangs"]).await;
+    let error = client.submit(command).await.unwrap_err().to_string();
+    assert!(error.contains("the disk is slow"), "{error}");
+
+    drop(hung);
+    log.says(&["the disk has had no slow write"]).await;
 }
 
 pub(super) async fn failing_state_machines(log: Log) {
