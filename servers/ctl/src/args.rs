@@ -64,7 +64,8 @@ After a time-out or an interruption, repeat the command to continue.")]
     },
     /// Compare the states of the members; exit with 1 unless at least two agree and none differs
     #[command(after_help = "\
-A member that is down, far behind or of another version is listed, and is not a difference. To
+A member that is down or of another version is listed, and is not a difference. A member that
+answers and is not ready fails the command, and so does a second process, leader or cluster. To
 repair a node in the minority, transfer the leadership to the majority, and replace that node by
 an empty one. If the service isolates such nodes, a comparison that they pass ends the isolation.")]
     Verify {
@@ -88,7 +89,7 @@ pub(crate) struct StatusArgs {
     /// Also print members, links, peers, snapshots, latencies and counters
     #[arg(short, long)]
     pub(crate) verbose: bool,
-    /// Exit with 1 if there is a warning, or a member has not applied what is committed now
+    /// Exit with 1 if there is a warning
     #[arg(long)]
     pub(crate) check: bool,
     /// Print one line of JSON instead of the table

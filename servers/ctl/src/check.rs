@@ -1,7 +1,8 @@
-//! The verdicts of `status --check`, `ready` and `verify`.
+//! The verdicts of `status`, `ready` and `verify`.
 
 use std::time::Duration;
 
+use futures::future::join_all;
 use synod::AdminError;
 use tokio::time::{Instant, sleep};
 
@@ -11,7 +12,8 @@ use crate::health;
 use crate::names::Names;
 use crate::output::print_line;
 use crate::poll::{self, Poll};
-use crate::report::Report;
+use crate::report::{Report, Reports};
+use crate::text::printable;
 
 /// How long members may take to catch up. Under load they are always a little late.
 const CATCH_UP: Duration = Duration::from_secs(2);
@@ -20,25 +22,26 @@ const CATCH_UP: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Polls until each member has applied what was committed at the first poll. Returns the last poll
-/// and its warnings.
-pub(crate) async fn run(target: &Target) -> (Poll, Vec<String>) {
+/// and its warnings, which include those of `judge`.
+pub(crate) async fn run(
+    target: &Target,
+    judge: fn(&Reports) -> Vec<String>,
+) -> (Poll, Vec<String>) {
     let mut poll = poll::collect(target).await;
     let committed = health::committed(&poll.reports);
     let until = Instant::now() + CATCH_UP;
     loop {
-        let mut warnings = health::warnings(&poll.reports);
-        if !warnings.is_empty() {
-            return (poll, warnings);
+        let mut warnings = [judge(&poll.reports), target.admin.conflicts()].concat();
+        let is_final = !warnings.is_empty();
+        if !is_final && let Some(informed) = health::informed(&poll.reports) {
+            let members = informed.view.members();
+            let reports = members.filter_map(|node| poll.reports.get(&node)?.as_ref().ok());
+            let verdicts = join_all(reports.map(|report| lateness(target, report, committed)));
+            warnings.extend(verdicts.await.into_iter().flatten());
         }
-        let members = poll.reports.values().flatten();
-        let verdicts = members.map(|report| lateness(target, report, committed));
-        warnings.extend(
-            futures::future::join_all(verdicts)
-                .await
-                .into_iter()
-                .flatten(),
-        );
-        if warnings.is_empty() || Instant::now() > until {
+
+        if is_final || warnings.is_empty() || Instant::now() > until {
+            let warnings = warnings.iter().map(|it| poll.names.insert(it)).collect();
             return (poll, warnings);
         }
         sleep(PAUSE).await;
@@ -48,20 +51,26 @@ pub(crate) async fn run(target: &Target) -> (Poll, Vec<String>) {
 
 /// Returns a warning if a member has not caught up.
 async fn lateness(target: &Target, Report { view, .. }: &Report, committed: u64) -> Option<String> {
-    let (node, applied) = (view.node.0, view.applied.0);
+    let node = view.node.0;
+
+    // The first poll may be older than the commit index, as after the restart of all nodes. The
+    // member also knows best how long its disk may take.
+    let admin = target.admin.with_timeout(CATCH_UP);
+    let ready = admin.ready(node).await;
+    let applied = admin
+        .status(node)
+        .await
+        .map_or(view.applied, |now| now.applied)
+        .0;
     if applied < committed {
         return Some(format!(
             "node {node} has applied {applied} of {committed} committed entries"
         ));
     }
-    // The first poll may be older than the commit index, as after the restart of all nodes.
-    let admin = target.admin.with_timeout(CATCH_UP);
-    match admin.ready(node).await {
-        Err(error) if !poll::is_unknown_request(&admin, node, &error).await => {
-            Some(not_ready(node, error))
-        }
-        Ok(()) | Err(_) => None,
-    }
+
+    let error = ready.err()?;
+    let is_earlier_release = poll::is_unknown_request(&admin, node, &error).await;
+    (!is_earlier_release).then(|| not_ready(node, error))
 }
 
 /// Succeeds if the node at the one given address is a member and has caught up.
@@ -102,7 +111,14 @@ pub(crate) async fn verify(target: &Target, timeout: Duration) -> Result<(), Str
     };
     let text = names.insert(&found.to_string());
     text.split("; ").for_each(print_line);
-    Ok(verdict?)
+    verdict?;
+
+    // Equal digests say nothing about a member that is stuck, or about a second process.
+    let (_, warnings) = run(target, health::splits).await;
+    if warnings.is_empty() {
+        return Ok(());
+    }
+    Err(printable(&warnings.join("; ")))
 }
 
 fn not_ready(node: u64, error: AdminError) -> String {

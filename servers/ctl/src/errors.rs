@@ -37,7 +37,7 @@ pub(crate) fn admin(error: AdminError) -> String {
         }
         AdminError::AllFailed(errors) => format!("no node answers: {}", list(errors)),
         AdminError::NoLeader => {
-            "no leader answers: is a majority of the voters running, and in --cluster?".into()
+            "no leader answers: is a majority of the voters running, and in --cluster? Is a disk slow?".into()
         }
         AdminError::UnknownName(node) => {
             format!("the cluster knows no node {node}; `members` lists its nodes")

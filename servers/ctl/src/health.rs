@@ -1,5 +1,7 @@
 //! Conclusions from the reports of all nodes.
 
+use std::collections::BTreeSet;
+
 use synod::NodeStatus;
 
 use crate::report::{Report, Reports};
@@ -8,7 +10,7 @@ use crate::text::{age, ids};
 /// The lag in entries that causes a warning. Beyond it, a follower may need a snapshot.
 const LAG: u64 = 10_000;
 
-/// The age of an unfinished write that causes a warning.
+/// The duration of a write that causes a warning.
 const SLOW_WRITE_MS: u64 = 1000;
 
 /// Returns the key of a node's cluster, if the node has one and reports it.
@@ -25,10 +27,13 @@ fn own(reports: &Reports) -> impl Iterator<Item = &Report> {
     answers.filter(move |report| key(report).is_none() || key(report) == most)
 }
 
+fn leaders(reports: &Reports) -> impl Iterator<Item = &Report> {
+    own(reports).filter(|report| report.view.leader == Some(report.view.node))
+}
+
 /// Returns the report of the leader in the newest term.
 pub(crate) fn leader(reports: &Reports) -> Option<&Report> {
-    let leaders = own(reports).filter(|report| report.view.leader == Some(report.view.node));
-    leaders.max_by_key(|report| report.view.era)
+    leaders(reports).max_by_key(|report| report.view.era)
 }
 
 /// Returns the report of the node that knows the members best.
@@ -47,6 +52,33 @@ pub(crate) fn lag(reports: &Reports, view: &NodeStatus) -> u64 {
     committed(reports).saturating_sub(view.applied.0)
 }
 
+/// Returns the signs that the nodes are not one cluster with one leader.
+pub(crate) fn splits(reports: &Reports) -> Vec<String> {
+    let mut warnings = Vec::new();
+
+    let mut foreign = Vec::from_iter(reports.values().flatten().map(|report| report.view.node));
+    foreign.retain(|node| own(reports).all(|report| report.view.node != *node));
+    if !foreign.is_empty() {
+        let foreign = ids(&foreign);
+        warnings.push(format!(
+            "the nodes belong to different clusters; not in this one: {foreign}"
+        ));
+    }
+
+    let leaders = Vec::from_iter(leaders(reports).map(|report| report.view.node));
+    if leaders.len() > 1 {
+        warnings.push(format!("several nodes lead: {}", ids(&leaders)));
+    }
+
+    let details = own(reports).flat_map(|report| &report.details);
+    for node in BTreeSet::from_iter(details.filter_map(|it| it.counter("duplicate_peer"))) {
+        warnings.push(format!(
+            "node {node} runs twice: its peers refuse a second process"
+        ));
+    }
+    warnings
+}
+
 /// Returns the conditions that need an operator; those of the whole cluster come first.
 pub(crate) fn warnings(reports: &Reports) -> Vec<String> {
     let answers = || own(reports);
@@ -57,14 +89,7 @@ pub(crate) fn warnings(reports: &Reports) -> Vec<String> {
     if leader(reports).is_none() {
         warnings.push("no leader answers".into());
     }
-    let mut foreign = Vec::from_iter(reports.values().flatten().map(|report| report.view.node));
-    foreign.retain(|node| answers().all(|report| report.view.node != *node));
-    if !foreign.is_empty() {
-        let foreign = ids(&foreign);
-        warnings.push(format!(
-            "the nodes belong to different clusters; not in this one: {foreign}"
-        ));
-    }
+    warnings.extend(splits(reports));
     let voters = view.voters.len();
     let up = answers()
         .filter(|report| view.voters.contains(&report.view.node))
@@ -95,12 +120,14 @@ pub(crate) fn warnings(reports: &Reports) -> Vec<String> {
         if let lag @ LAG.. = lag(reports, view) {
             warn(&format!("lags by {lag} entries"));
         }
-        if view.leader.is_none() && leader(reports).is_some() {
+        if leader(reports).is_some_and(|leader| view.leader != leader.view.leader) {
             warn("does not follow the leader");
         }
         let Some(details) = details else { continue };
         if let Some(ms @ SLOW_WRITE_MS..) = details.write_age_ms {
             warn(&format!("has waited for its disk for {}", age(ms)));
+        } else if let Some(ms @ SLOW_WRITE_MS..) = details.counter("disk_write_ms") {
+            warn(&format!("has a slow disk: a write has taken {ms} ms"));
         }
         if let Some(error) = &details.snapshot_error {
             warn(&format!("cannot take a snapshot: {error}"));

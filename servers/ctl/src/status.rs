@@ -5,7 +5,7 @@ use synod::NodeDetails;
 use crate::args::StatusArgs;
 use crate::connection::Target;
 use crate::output::{log_line, print_line};
-use crate::poll::{self, Poll};
+use crate::poll::Poll;
 use crate::report::Report;
 use crate::text::{age, ids, latency, or_dash, printable};
 use crate::{check, health, json};
@@ -27,16 +27,7 @@ const COLUMNS: [&str; 11] = [
 
 /// Prints a row for each node, and warnings on standard error.
 pub(crate) async fn run(target: &Target, args: StatusArgs) -> Result<(), String> {
-    let (poll, mut warnings) = if args.check {
-        check::run(target).await
-    } else {
-        let poll = poll::collect(target).await;
-        let warnings = health::warnings(&poll.reports);
-        (poll, warnings)
-    };
-    for warning in &mut warnings {
-        *warning = poll.names.insert(warning);
-    }
+    let (poll, warnings) = check::run(target, health::warnings).await;
     let view = health::informed(&poll.reports).map(|report| &report.view);
     let waiting = view.map_or_else(Vec::new, |view| poll.names.waiting(view, target.program));
     if args.json {

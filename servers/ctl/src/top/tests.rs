@@ -145,6 +145,10 @@ fn the_troubles_of_nodes_are_named_in_printable_text() {
     let mut later = reports(100);
     node(&mut later, 1).view.learners.push(NodeId(4));
     node(&mut later, 2).view.applied = LogIndex(0);
+    node(&mut later, 2).view.leader = Some(NodeId(2));
+    node(&mut later, 2).view.era = 3;
+    details(&mut later, 1).counters =
+        vec![("duplicate_peer".into(), 2), ("disk_write_ms".into(), 1500)];
     *details(&mut later, 3) = with!(NodeDetails {
         counters: vec![("disk_full".into(), 1)],
         write_age_ms: Some(61_000),
@@ -153,6 +157,10 @@ fn the_troubles_of_nodes_are_named_in_printable_text() {
     check(
         &plain(&after(reports(10), later)),
         &[
+            "several nodes lead: 1, 2",
+            "node 2 does not follow the leader",
+            "node 2 runs twice",
+            "node 1 has a slow disk: a write has taken 1500 ms",
             "node 3 has almost no room on its disk",
             "node 4 is a member and not in --cluster",
             "node 2 lags by 50000 entries",

@@ -84,6 +84,7 @@ fn a_member_that_has_not_applied_a_command_fails_both_checks() {
     std::thread::scope(|scope| {
         scope.spawn(|| cluster.says(ready, 1, "node orders-2 is not ready"));
         scope.spawn(|| cluster.says("ready", 0, "node orders-0 is ready"));
+        scope.spawn(|| cluster.says("status --json", 0, r#""healthy":false"#));
         cluster.says("status --check", 1, "node orders-2 has applied");
     });
     drop(closed);
@@ -99,6 +100,18 @@ fn a_member_that_has_not_applied_a_command_fails_both_checks() {
     cluster.says(ready, 0, "node orders-2 is ready");
     let of_two = format!("{ready},{}", cluster.nodes[1].client_address);
     cluster.says(&of_two, 2, "the address of one node");
+}
+
+#[test]
+fn an_address_of_a_second_cluster_fails_both_checks() {
+    let (ours, _servers) = Cluster::found();
+    let (theirs, _others) = Cluster::found();
+    let nodes = ours.nodes[..3].iter().chain(&theirs.nodes[..1]);
+    let list = Vec::from_iter(nodes.map(|node| &*node.client_address)).join(",");
+    for command in ["status --check", "verify"] {
+        let outcome = ours.until(&format!("{command} --cluster {list}"), |it| !it.is_ok());
+        outcome.says(1, "leads to another cluster");
+    }
 }
 
 #[test]
