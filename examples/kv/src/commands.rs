@@ -13,7 +13,37 @@ use crate::output::{print_bytes, print_line};
 /// The time-out of a command.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-async fn explain(error: &ClientError, cluster: Cluster) -> String {
+/// The same while a majority runs. With syncs of 5 s, a session and a command may take 20 s.
+const SLOW_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Sends a request with a time-out that suits the cluster, and explains its failure.
+async fn request<T>(
+    cluster: Cluster,
+    send: impl AsyncFnOnce(KvClient, Duration) -> Result<T, ClientError>,
+) -> Result<T, String> {
+    let (within, question) = match has_majority(&cluster).await {
+        Some(true) => (SLOW_TIMEOUT, "does `status` show a leader, or a slow disk?"),
+        Some(false) | None => (TIMEOUT, "is a majority of the nodes running?"),
+    };
+    match send(KvClient::with(cluster.client.clone()), within).await {
+        Ok(answer) => Ok(answer),
+        Err(error) => Err(explain(&error, cluster, within, question).await),
+    }
+}
+
+/// Returns whether most nodes run, if a server tells.
+async fn has_majority(cluster: &Cluster) -> Option<bool> {
+    let admin = cluster.client.clone().build_admin().ok()?;
+    let nodes = admin.with_timeout(TIMEOUT / 5).roster().await.ok()?.entries;
+    Some(2 * nodes.iter().filter(|node| node.is_running).count() > nodes.len())
+}
+
+async fn explain(
+    error: &ClientError,
+    cluster: Cluster,
+    within: Duration,
+    question: &str,
+) -> String {
     let mut reasons = String::new();
     if matches!(error, ClientError::TimedOut)
         && let Ok(admin) = cluster.client.build_admin()
@@ -36,38 +66,26 @@ async fn explain(error: &ClientError, cluster: Cluster) -> String {
         .split(',')
         .filter_map(|item| item.rsplit('=').next());
     let nodes = Vec::from_iter(addresses.map(str::trim)).join(", ");
+    let silence = format!("no answer within {} s from {nodes}", within.as_secs());
     match error {
-        ClientError::TimedOut => format!(
-            "no answer within {} s from {nodes}: is a majority of the nodes running? It did not happen{reasons}",
-            TIMEOUT.as_secs()
-        ),
-        ClientError::Unknown => format!(
-            "no answer within {} s from {nodes}; it may or may not have happened",
-            TIMEOUT.as_secs()
-        ),
+        ClientError::TimedOut => format!("{silence}: {question} It did not happen{reasons}"),
+        ClientError::Unknown => format!("{silence}; it may or may not have happened"),
         other => other.to_string(),
     }
 }
 
 /// Sets a key.
 pub(crate) async fn put(cluster: Cluster, key: Bytes, value: Bytes) -> Result<(), String> {
-    let mut client = KvClient::with(cluster.client.clone());
-    let done = client.put(key, value, TIMEOUT).await;
-    if let Err(error) = done {
-        return Err(explain(&error, cluster).await);
-    }
+    let put = async |mut client: KvClient, within| client.put(key, value, within).await;
+    request(cluster, put).await?;
     print_line("ok");
     Ok(())
 }
 
 /// Prints the value of a key.
 pub(crate) async fn get(cluster: Cluster, key: Bytes, level: ReadLevel) -> Result<(), String> {
-    let mut client = KvClient::with(cluster.client.clone());
-    let found = client.get(key.clone(), level, TIMEOUT).await;
-    match found {
-        Ok(value) => print_value(&key, value),
-        Err(error) => Err(explain(&error, cluster).await),
-    }
+    let get = async |mut client: KvClient, within| client.get(key.clone(), level, within).await;
+    print_value(&key, request(cluster, get).await?)
 }
 
 /// Prints the value of a key from any node whose state is at most `max_staleness` old.
@@ -76,11 +94,10 @@ pub(crate) async fn get_within(
     key: Bytes,
     max_staleness: Duration,
 ) -> Result<(), String> {
-    let mut client = KvClient::with(cluster.client.clone());
-    match client.get_within(key.clone(), max_staleness, TIMEOUT).await {
-        Ok(value) => print_value(&key, value),
-        Err(error) => Err(explain(&error, cluster).await),
-    }
+    let get = async |mut client: KvClient, within| {
+        client.get_within(key.clone(), max_staleness, within).await
+    };
+    print_value(&key, request(cluster, get).await?)
 }
 
 fn print_value(key: &Bytes, value: Option<Bytes>) -> Result<(), String> {
