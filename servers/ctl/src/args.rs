@@ -59,7 +59,7 @@ After a time-out or an interruption, repeat the command to continue.")]
         #[arg(value_parser = node)]
         node: String,
         /// How long the command keeps trying
-        #[arg(long, value_name = "SECS", default_value = "5", value_parser = seconds(86_400))]
+        #[arg(long, value_name = "SECS", default_value = "30", value_parser = seconds(86_400))]
         timeout: Duration,
     },
     /// Compare the states of the members; exit with 1 unless at least two agree and none differs

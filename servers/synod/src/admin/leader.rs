@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_core::{Clock as _, Instant};
+use synod_core::{Clock as _, Instant, NodeId};
 
 use super::error::{AdminError, reason};
 use super::nodes::{ANSWER, Nodes, PAUSE, best};
@@ -12,7 +12,7 @@ use crate::wire::{ATTEMPT, Operation, Response};
 /// The first time-out for the status of all servers. It is short, because one hung server uses all of it.
 pub(super) const SURVEY: Duration = Duration::from_secs(1);
 
-/// How long a call waits for a leader.
+/// How long a call waits for a leader, unless a slow disk delays the election.
 const ELECTION: Duration = Duration::from_secs(10);
 
 /// The successive leaders during one call.
@@ -27,14 +27,19 @@ impl Leader<'_> {
     /// Waits until a server leads, and returns its status.
     pub(super) async fn find(&self) -> Result<NodeStatus, AdminError> {
         let runtime = &self.nodes.dialler.runtime;
-        let (until, mut within) = (self.until.min(runtime.now() + ELECTION), SURVEY);
+        let (mut until, mut within) = (self.until.min(runtime.now() + ELECTION), SURVEY);
         loop {
             let error = match best_informed(self.nodes, within).await {
                 Ok(status) if status.is_leader() => return Ok(status),
-                Ok(status) => status
-                    .leader
-                    .filter(|leader| !self.nodes.is_listed(*leader))
-                    .map_or(AdminError::NoLeader, AdminError::UnlistedLeader),
+                Ok(NodeStatus {
+                    leader: Some(leader),
+                    ..
+                }) if !self.nodes.is_listed(leader) => AdminError::UnlistedLeader(leader),
+                Ok(status) if runtime.now() >= until && self.has_slow_disk(status.node).await => {
+                    until = self.until;
+                    AdminError::NoLeader
+                }
+                Ok(_) => AdminError::NoLeader,
                 Err(error @ AdminError::Ambiguous(_)) => return Err(error),
                 Err(error) => error,
             };
@@ -44,6 +49,11 @@ impl Leader<'_> {
             within = ANSWER.min(within + SURVEY / 2);
             runtime.sleep(PAUSE).await;
         }
+    }
+
+    async fn has_slow_disk(&self, node: NodeId) -> bool {
+        let details = self.nodes.ask(node, Operation::Details, SURVEY).await;
+        matches!(details, Ok(Response::Details(it)) if it.counter("disk_write_ms") >= Some(1000))
     }
 
     /// Pauses before another attempt, unless the time is over. Reports a reason that is new.
