@@ -2,7 +2,7 @@
 //! has each message in hex.
 
 use synod_core::codec::formats::read_answer;
-use synod_core::replication::AppliedReports;
+use synod_core::replication::{AppliedReports, Standing};
 
 use crate::message::{Append, Body, Message, SnapshotChunk};
 
@@ -30,7 +30,9 @@ synod_core::codec! {
 }
 
 fn since_protocol(body: &Body) -> u16 {
-    if body.to_applied_report().is_some() {
+    if matches!(body, Body::Propose { first, .. } if *first == Standing::TICKET) {
+        Standing::PROTOCOL
+    } else if body.to_applied_report().is_some() {
         AppliedReports::PROTOCOL
     } else if body.to_introduction().is_some() || body.to_extension().is_some() {
         2

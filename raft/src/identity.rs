@@ -1,11 +1,15 @@
 //! The rules by which a Raft node checks the storages of its peers and its own.
 
+use alloc::vec::Vec;
+
+use bytes::Bytes;
 use synod_core::NodeId;
 use synod_core::replicated_log::Stamp;
-use synod_core::replication::{IdentityRules, StorageRule};
+use synod_core::replication::{IdentityRules, Standing, StandingNode, StorageRule};
 use synod_quorum::RaftQuorums;
 
 use crate::node::Node;
+use crate::{Body, Message};
 
 impl IdentityRules for Node {
     fn storage_rule(&self, peer: NodeId) -> StorageRule {
@@ -60,5 +64,19 @@ impl IdentityRules for Node {
         self.replica
             .leader
             .map(|leader| (leader, self.term.stamp()))
+    }
+}
+
+impl StandingNode for Node {
+    fn promised_term(&self) -> Stamp {
+        self.term.stamp()
+    }
+
+    fn standing_message(&self, commands: Vec<Bytes>) -> Message {
+        self.message(Body::Propose {
+            life: 0,
+            first: Standing::TICKET,
+            commands,
+        })
     }
 }

@@ -310,10 +310,13 @@ impl Peer {
             Mode::Replicate => true,
             Mode::Snapshot { .. } => false,
         };
+        if current && asked == self.matched && matches!(self.mode, Mode::Probe { .. }) {
+            // The peer has lost entries, and has not noticed: it may run an earlier release on a restored disk.
+            self.matched = LogIndex::START;
+        }
         if current && asked > self.matched {
             // Each probe uses a lower index than the last, whatever the peer answers. Otherwise the two could ask and
-            // refuse without end. A peer that refuses entries that it has acknowledged is asked again with the next
-            // heartbeat.
+            // refuse without end.
             self.become_probe(resume.next().min(asked));
         }
     }

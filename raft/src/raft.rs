@@ -4,7 +4,9 @@ use alloc::boxed::Box;
 
 use synod_core::machine::{LoadId, Ticket};
 use synod_core::replicated_log::LogLoaded;
-use synod_core::replication::{Identified as _, LeaderLogNode as _, ReplicaNode as _};
+use synod_core::replication::{
+    Identified as _, LeaderLogNode as _, ReplicaNode as _, RoleDemand, StandingNode as _,
+};
 use synod_core::{Instant, NodeId, Refusal, Rejected, Role as StatusRole};
 use synod_quorum::{RaftQuorums, Verdict};
 
@@ -141,6 +143,7 @@ impl Raft {
     /// Starts an election at the request of the leader, without a pre-vote.
     fn take_over(&mut self) {
         if self.node.is_voter()
+            && !self.node.abstains()
             && !self.node.is_bound_by_lease()
             && let Some(candidate) = Candidate::successor(&mut self.node)
         {
@@ -324,6 +327,14 @@ impl Raft {
     #[inline(never)]
     fn flush(&mut self) {
         let heartbeat = self.node.config.timing.heartbeat;
+        match self.node.review_standing(heartbeat) {
+            Some(RoleDemand::Withdraw(why)) => self.become_follower(self.node.term, None, why),
+            Some(RoleDemand::Reelect(why)) => {
+                self.become_follower(self.node.term, None, why);
+                self.take_over();
+            }
+            None => {}
+        }
         self.node.report_applied(heartbeat, |node, applied| {
             node.message(Body::applied_report(applied))
         });

@@ -2,7 +2,7 @@
 //! `tests/it/golden.rs` has each message in hex.
 
 use synod_core::codec::formats::{boxed, read_answer};
-use synod_core::replication::AppliedReports;
+use synod_core::replication::{AppliedReports, Standing};
 
 use crate::message::{
     Body, History, Message, Notification, PeerState, Proposal, SnapshotChunk, Vote,
@@ -43,7 +43,9 @@ synod_core::codec! {
 }
 
 fn since_protocol(body: &Body) -> u16 {
-    if body.to_applied_report().is_some() {
+    if matches!(body, Body::Request { first, .. } if *first == Standing::TICKET) {
+        Standing::PROTOCOL
+    } else if body.to_applied_report().is_some() {
         AppliedReports::PROTOCOL
     } else if body.to_introduction().is_some() {
         2

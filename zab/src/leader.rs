@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entry, EntryKind, LogPosition};
-use synod_core::replication::{LeaderLogNode as _, Round, spend_forwarded};
+use synod_core::replication::{LeaderLogNode as _, Round, StandingNode as _, spend_forwarded};
 use synod_core::{Instant, LogIndex, NodeId, Refusal};
 
 use crate::follower::Stays;
@@ -223,6 +223,9 @@ impl Leader {
             learner.next = learner.next.max(learner.matched.next());
         }
         learner.acknowledged(last);
+        if learner.counts() {
+            node.note_acknowledged(from, last);
+        }
         self.flush_due |= learner.next <= node.replica.log.last();
         if last > node.replica.pipeline.commit() {
             self.advance_commit(node);

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use synod_core::machine::Backoff;
-use synod_core::replication::Identified as _;
+use synod_core::replication::{Identified as _, StandingNode as _};
 use synod_core::{Instant, NodeId};
 
 use crate::Session;
@@ -142,7 +142,7 @@ impl Looking {
             return None;
         }
         if !takes_part(node) {
-            return None;
+            return node.inviter().filter(|_| !node.is_hanging());
         }
         self.election.any().elected(&node.view(&self.heard))
     }

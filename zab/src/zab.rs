@@ -6,7 +6,10 @@ use synod_core::machine::{
     ClusterKey, Envelope, Link, LinkId, LoadId, Output, OutputSink, Ticket, Wake, WriteId,
 };
 use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord, Restored};
-use synod_core::replication::{Identified as _, ReplicaNode as _, StoredState, drain_replica};
+use synod_core::replication::{
+    Identified as _, ReplicaNode as _, RoleDemand, Standing, StandingNode as _, StoredState,
+    drain_replica,
+};
 use synod_core::{Instant, Machine, NodeId, Rejected};
 
 use crate::election::Recipients;
@@ -236,6 +239,11 @@ impl Zab {
     #[inline(never)]
     fn flush(&mut self) {
         let heartbeat = self.node.config.timing.heartbeat;
+        if let Some(RoleDemand::Withdraw(why) | RoleDemand::Reelect(why)) =
+            self.node.review_standing(heartbeat)
+        {
+            self.become_looking(why);
+        }
         self.node.report_applied(heartbeat, |node, applied| {
             node.message(Body::applied_report(applied))
         });
@@ -323,6 +331,13 @@ impl Machine for Zab {
         if let Some(applied) = message.body.to_applied_report() {
             return self.node.replica.reports.record(from, applied);
         }
+        if let Body::Request {
+            first, commands, ..
+        } = &message.body
+            && *first == Standing::TICKET
+        {
+            return self.node.on_standing(from, commands);
+        }
         if !message.is_plausible() {
             return self.node.replica.drop_message();
         }
@@ -369,7 +384,7 @@ impl Machine for Zab {
         let node = &mut self.node;
         node.replica.relink(peer, link);
         if !node.replica.stopped {
-            node.identity_relinked(peer, matches!(link, Link::Up(_)));
+            node.standing_relinked(peer, matches!(link, Link::Up(_)));
             self.on_link(peer, matches!(link, Link::Up(_)));
         }
     }

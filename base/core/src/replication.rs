@@ -17,6 +17,7 @@
 // | `ConfigHistory` | which configuration is in force at which index |
 // | `Identity` | detects lost disks, older copies of disks, and other clusters |
 // | `SnapshotSender` | keeps a window of snapshot chunks in flight |
+// | `StandingNode` | judges a copy of a disk by what it holds, and lets it catch up |
 // | `LinkWindow` | fits the bytes in flight to the speed of a link |
 // | `DiskWatch` | detects a disk that hangs |
 
@@ -58,7 +59,8 @@ pub use pending_proposals::{PendingProposals, ProposalOutcome};
 pub use read_index::{PendingRead, ReadIndexQueue, ReadOrigin, Round};
 pub use replica::{
     Genesis, LeaderLogNode, Members, ProtocolState, Recoverable, Replica, ReplicaNode,
-    ReplicaSettings, StoredNode, StoredState, drain_replica, limit_replica, spend_forwarded,
+    ReplicaSettings, RoleDemand, Standing, StandingNode, StoredNode, StoredState, drain_replica,
+    limit_replica, spend_forwarded,
 };
 pub use restore::{RestoreError, STATE_MACHINE_RULE, check_voters, state_machine_ahead};
 pub use snapshot_transfer::{SnapshotSender, StagedChunk, has_room_to_catch_up, stage_chunk};

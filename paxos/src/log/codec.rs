@@ -3,7 +3,7 @@
 
 use synod_core::LogIndex;
 use synod_core::codec::formats::boxed;
-use synod_core::replication::{AppliedReports, ForwardRefusal};
+use synod_core::replication::{AppliedReports, ForwardRefusal, Standing};
 
 use super::Epoch;
 use super::message::{Accept, Body, Message, SlotRange, SnapshotChunk};
@@ -48,7 +48,9 @@ synod_core::codec! {
 type ReadAnswer = Result<LogIndex, ForwardRefusal>;
 
 fn since_protocol(body: &Body) -> u16 {
-    if body.to_applied_report().is_some() {
+    if matches!(body, Body::Propose { first, .. } if *first == Standing::TICKET) {
+        Standing::PROTOCOL
+    } else if body.to_applied_report().is_some() {
         AppliedReports::PROTOCOL
     } else if body.to_introduction().is_some() {
         2

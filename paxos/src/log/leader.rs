@@ -222,6 +222,11 @@ impl Leader {
         let (last, sealed) = (held.last(), node.replica.log.sealed());
         // The peer may know open slots that this leader does not know, without a limit.
         let plausible = last <= sealed || node.fast.is_open();
+        if !plausible && node.replica.identity.cluster().is_some() {
+            // The peer takes slots for chosen that phase 1 has not found, so a voter has lost them. Nodes compare only
+            // chosen entries, and an idle cluster would never notice.
+            self.fill(node, held.through());
+        }
         let peer = self.peers.get_mut(from);
         let Some(peer) = peer.filter(|peer| round <= peer.round_sent && plausible) else {
             node.replica.drop_message();

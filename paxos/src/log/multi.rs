@@ -7,7 +7,9 @@ use synod_core::machine::{
     ClusterKey, Envelope, Link, LinkId, LoadId, Output, OutputSink, Ticket, Wake, WriteId,
 };
 use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord, Restored};
-use synod_core::replication::{Identified as _, ReplicaNode as _, drain_replica};
+use synod_core::replication::{
+    Identified as _, ReplicaNode as _, Standing, StandingNode as _, drain_replica,
+};
 use synod_core::{Instant, Machine, NodeId, Refusal, Rejected};
 
 use super::elect::Election;
@@ -183,6 +185,7 @@ impl MultiPaxos {
     #[inline(never)]
     fn flush(&mut self) {
         let heartbeat = self.node.config.timing.heartbeat;
+        self.review_standing();
         self.node.report_applied(heartbeat, |node, applied| {
             node.message(Body::applied_report(applied))
         });
@@ -357,10 +360,22 @@ impl Machine for MultiPaxos {
         if let Some(applied) = message.body.to_applied_report() {
             return self.node.replica.reports.record(from, applied);
         }
+        if let Body::Propose {
+            first, commands, ..
+        } = &message.body
+            && *first == Standing::TICKET
+        {
+            self.node.on_standing(from, commands);
+            return self.restart_replaced_peer();
+        }
         if !message.is_plausible() {
             return self.node.replica.drop_message();
         }
-        let answers = !matches!(message.body, Body::Stranger { .. });
+        // An older copy may fetch chosen entries from any node.
+        let answers = !matches!(
+            message.body,
+            Body::Stranger { .. } | Body::Page(_) | Body::Piece(_)
+        );
         let stranger = |node: &Node, known| answers.then(|| node.message(Body::Stranger { known }));
         if !self.node.admits(from, message.generation, stranger) {
             return;
@@ -408,7 +423,7 @@ impl Machine for MultiPaxos {
         self.server.forget(peer);
         node.staging = node.staging.filter(|(source, _)| *source != peer);
         let up = matches!(link, Link::Up(_));
-        node.identity_relinked(peer, up);
+        node.standing_relinked(peer, up);
         if up {
             if node.is_voter() && node.membership().is_voter(peer) {
                 self.election.ask(node, peer);

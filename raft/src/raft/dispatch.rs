@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use synod_core::NodeId;
 use synod_core::machine::{Ticket, TicketRange};
-use synod_core::replication::{Identified as _, Introduction};
+use synod_core::replication::{Identified as _, Introduction, StandingNode as _};
 
 use super::{Raft, Role};
 use crate::follower::Follower;
@@ -269,7 +269,10 @@ impl Raft {
         round: Round,
     ) {
         match &mut self.role {
-            Role::Leader(leader) => leader.on_appended(&mut self.node, from, matched, round),
+            Role::Leader(leader) => {
+                self.node.note_acknowledged(from, matched);
+                leader.on_appended(&mut self.node, from, matched, round);
+            }
             Role::Follower(_) | Role::Candidate(_) => self.node.replica.drop_message(),
         }
     }
@@ -380,7 +383,7 @@ impl Raft {
         self.reset_replaced_peer();
     }
 
-    /// Forgets the progress of a learner that has replaced its storage.
+    /// Forgets the progress of a peer that has another storage, or an older copy.
     #[inline]
     pub(super) fn reset_replaced_peer(&mut self) {
         if let Some(peer) = self.node.identity_mut().take_replaced()

@@ -4,12 +4,12 @@ use synod_core::machine::{
     ClusterKey, Envelope, Link, LinkId, LoadId, Output, OutputSink, Ticket, Wake, WriteId,
 };
 use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord};
-use synod_core::replication::{Identified as _, ReplicaNode as _, drain_replica};
+use synod_core::replication::{ReplicaNode as _, Standing, StandingNode as _, drain_replica};
 use synod_core::{Instant, Machine, NodeId, Rejected};
 
 use super::{Raft, Role};
 use crate::node::Node;
-use crate::{Body, Event, Message};
+use crate::{Body, Event, Extension, Message};
 
 impl Machine for Raft {
     type Command = LogCommand;
@@ -37,11 +37,22 @@ impl Machine for Raft {
         if let Some(applied) = message.body.to_applied_report() {
             return self.node.replica.reports.record(from, applied);
         }
+        if let Body::Propose {
+            first, commands, ..
+        } = &message.body
+            && *first == Standing::TICKET
+        {
+            self.node.on_standing(from, commands);
+            return self.reset_replaced_peer();
+        }
         if !message.is_plausible() {
             return self.node.replica.drop_message();
         }
-        let answers = !matches!(message.body, Body::Stranger { .. });
-        let stranger = |node: &Node, known| answers.then(|| node.message(Body::Stranger { known }));
+        // An older copy may receive a snapshot from any node.
+        let is_chunk = || matches!(message.body.to_extension(), Some(Extension::Chunk { .. }));
+        let answers = || !matches!(message.body, Body::Stranger { .. }) && !is_chunk();
+        let stranger =
+            |node: &Node, known| answers().then(|| node.message(Body::Stranger { known }));
         if !self.node.admits(from, message.generation, stranger) {
             return;
         }
@@ -97,7 +108,7 @@ impl Machine for Raft {
         let node = &mut self.node;
         node.replica.relink(peer, link);
         node.relays.remove(&peer);
-        node.identity_relinked(peer, matches!(link, Link::Up(_)));
+        node.standing_relinked(peer, matches!(link, Link::Up(_)));
         self.wake();
         if self.node.replica.leader == Some(peer) {
             self.node.replica.abandon_forwards();

@@ -200,9 +200,9 @@ fn a_hung_disk_accumulates_no_answers() {
 }
 
 /// A peer may lack entries that it has acknowledged, as with an old copy of its disk, or may name no lower index than
-/// the refused one. It is asked again with the next heartbeat, not at once and without end.
+/// the refused one. It is sent the entries again, but not without end.
 #[test]
-fn a_peer_without_its_acknowledged_entries_is_probed_once_per_heartbeat() {
+fn a_peer_without_its_acknowledged_entries_gets_them_again() {
     let mut solo = Solo::leading(|builder| builder);
     solo.link(2, Link::Up(LinkId(1)));
     assert_eq!(
@@ -210,9 +210,9 @@ fn a_peer_without_its_acknowledged_entries_is_probed_once_per_heartbeat() {
         1,
         "the probe after the entries that it had"
     );
-    for _ in 0..3 {
+    for probes in [1, 0, 0] {
         solo.say(2, 1, conflict(1, at(0, 0)));
-        assert_eq!(asks(&mut solo, 2), 0);
+        assert_eq!(asks(&mut solo, 2), probes);
     }
     solo.wait(ms(50));
     assert_eq!(asks(&mut solo, 2), 1);

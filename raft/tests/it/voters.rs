@@ -210,18 +210,19 @@ fn the_empty_disk_of_a_promoted_learner_does_not_vote() {
 }
 
 #[test]
-fn an_older_copy_of_a_promoted_learner_stops() {
+fn an_older_copy_of_a_promoted_learner_catches_up_in_a_new_term() {
     let mut cluster = led(2, 1);
-    cluster.protocol.may_stop = true;
     change(&mut cluster, &[1, 2, 3]).unwrap();
     cluster.run(ms(10));
     let copy = cluster.node(3).disk.clone();
     cluster.restart(3);
     working_voters(&mut cluster);
+    let before = cluster.status(3);
     cluster.node_mut(3).disk = copy;
     cluster.restart(3);
-    cluster.run(ms(100));
-    assert_eq!(cluster.status(3).role, Role::Stopped);
+    cluster.run(ms(300));
+    let after = cluster.status(3);
+    assert!(after.era > before.era && after.committed > before.committed);
 }
 
 #[test]

@@ -1,11 +1,15 @@
 //! The rules by which a ZAB node accepts or refuses a storage, its own included.
 
+use alloc::vec::Vec;
+
+use bytes::Bytes;
 use synod_core::NodeId;
 use synod_core::replicated_log::Stamp;
-use synod_core::replication::{IdentityRules, StorageRule};
+use synod_core::replication::{IdentityRules, Standing, StandingNode, StorageRule};
 use synod_quorum::RaftQuorums;
 
 use super::Node;
+use crate::{Body, Message, Session};
 
 impl IdentityRules for Node {
     fn storage_rule(&self, peer: NodeId) -> StorageRule {
@@ -55,5 +59,19 @@ impl IdentityRules for Node {
     fn founds_cluster(&self) -> bool {
         // Other quorums need not intersect the quorum that has made a key final.
         self.quorums == self.founders
+    }
+}
+
+impl StandingNode for Node {
+    fn promised_term(&self) -> Stamp {
+        Stamp::of(self.accepted.0)
+    }
+
+    fn standing_message(&self, commands: Vec<Bytes>) -> Message {
+        self.message(Body::Request {
+            session: Session(0),
+            first: Standing::TICKET,
+            commands,
+        })
     }
 }

@@ -143,7 +143,7 @@ impl Zab {
         let view = node.view(&[]);
         let can_lead = successor == view.me && node.is_voter() && view.is_quorum(view.linked());
         let can_follow = node.replica.link_to(successor).is_some();
-        if node.is_hanging() || !(can_lead || can_follow) {
+        if node.is_hanging() || node.abstains() || !(can_lead || can_follow) {
             return self.become_looking(why);
         }
         node.forget_leader(why);

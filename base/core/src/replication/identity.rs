@@ -1,7 +1,7 @@
 //! The identities of storages, starts and clusters. For authors of replicated logs.
 //!
 //! A node that has lost its disk, or was given an older copy of it, has forgotten its promises and
-//! must not take part again. The node cannot detect this, but its peers can. Two nodes therefore
+//! must not vote. The node cannot detect this, but its peers can. Two nodes therefore
 //! introduce themselves whenever a link between them comes up, with three facts that no setting
 //! determines:
 //!
@@ -13,6 +13,7 @@
 //! [`Identified`] is the exchange, which all replicated logs share.
 
 mod cluster;
+mod copy;
 mod exchange;
 mod introduction;
 mod judge;
@@ -36,8 +37,8 @@ use source::{draw, name_storage};
 pub use starts::{StorageStart, StorageStarts};
 pub use stored::StoredIdentity;
 
-/// How long a node runs before it records another start. If a running node's storage is replaced by
-/// an older copy, peers may miss the loss of about as much work.
+/// How long a node writes entries before it records another start. Peers remember each
+/// acknowledgement only while they run, and a start also after a restart.
 const RENEWAL: Duration = Duration::from_secs(10);
 
 /// The rule that applies to the storage of a node.
@@ -61,6 +62,8 @@ struct Introduced {
     cluster: Option<ClusterRecord>,
     /// The term of the leader that it follows.
     follows: Option<Stamp>,
+    /// Whether the peer has named a start of this node.
+    knows_start: bool,
     /// Whether the peer knows another storage for this node.
     doubts: bool,
     /// Whether the peer belongs to another cluster or has an older copy of its storage. Its
@@ -92,10 +95,12 @@ pub struct Identity {
     introduced: Vec<Introduced>,
     /// Members that know another storage for this node.
     doubted_by: Vec<NodeId>,
+    /// The peers that had named a start of this node when it last became an older copy.
+    witnesses: Vec<NodeId>,
     /// The term of the leader that was last told that this node follows it.
     told: Option<Stamp>,
-    /// A learner that has just been accepted with another storage, or with an older copy.
-    replaced: Option<NodeId>,
+    /// A peer that has just been accepted with another storage, or with an older copy.
+    pub(crate) replaced: Option<NodeId>,
 }
 
 impl Identity {
@@ -150,6 +155,7 @@ impl Identity {
             renewed: Instant::START,
             introduced: Vec::new(),
             doubted_by: Vec::new(),
+            witnesses: Vec::new(),
             told: None,
             replaced: None,
         }
@@ -231,8 +237,8 @@ impl Identity {
         })
     }
 
-    /// Returns the learner that the last message has shown to have another storage or an older copy.
-    /// The leader must discard the acknowledgements of that learner.
+    /// Returns the peer that the last message has shown to have another storage or an older copy.
+    /// The leader must discard the acknowledgements of that peer.
     pub const fn take_replaced(&mut self) -> Option<NodeId> {
         self.replaced.take()
     }
@@ -295,7 +301,7 @@ impl Identity {
     }
 
     /// Returns whether a peer belongs to the cluster of this node.
-    fn is_of_same_cluster(&self, peer: NodeId) -> bool {
+    pub(crate) fn is_of_same_cluster(&self, peer: NodeId) -> bool {
         let theirs = self.introduced(peer).and_then(Introduced::final_key);
         theirs.is_some() && theirs == self.cluster()
     }
@@ -342,7 +348,9 @@ impl Identity {
                 replaced: false,
             };
         }
-        let doubts = said.known.is_some_and(|known| self.differs_from(known));
+        let doubts = said
+            .known
+            .is_some_and(|known| known.storage != self.storage);
         if !doubts {
             // Also if the peer is refused: after a wrong address, the right node looks like a lost disk.
             self.doubted_by.retain(|node| *node != peer);
@@ -354,6 +362,7 @@ impl Identity {
             start: said.starts.latest(),
             cluster: said.cluster,
             follows: said.follows,
+            knows_start: said.known.is_some_and(|known| known.start.number > 0),
             doubts,
             refused: false,
         });
@@ -396,10 +405,5 @@ impl Identity {
             self.stored.starts.begin(token);
         }
         due
-    }
-
-    /// Returns whether this storage differs from the one that a peer knows for this node.
-    fn differs_from(&self, known: KnownStorage) -> bool {
-        known.storage != self.storage || !self.stored.starts.contain(known.start)
     }
 }

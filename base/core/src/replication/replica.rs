@@ -5,6 +5,7 @@ mod drain;
 mod durable_identity;
 mod node;
 mod requests;
+mod standing;
 mod storage_limit;
 mod stored;
 
@@ -28,6 +29,8 @@ pub use appending::LeaderLogNode;
 pub use drain::drain_replica;
 use durable_identity::DurableIdentity;
 pub use node::ReplicaNode;
+use standing::Standings;
+pub use standing::{RoleDemand, Standing, StandingNode};
 pub use storage_limit::{limit_replica, spend_forwarded};
 pub use stored::{
     Genesis, Members, ProtocolState, Recoverable, ReplicaSettings, StoredNode, StoredState,
@@ -82,6 +85,7 @@ pub struct Replica<C, M, D, N, L = LeaderLog> {
     pub pipeline: ApplyPipeline,
     /// The progress of the state machines of the peers.
     pub reports: AppliedReports,
+    standings: Standings,
     /// The requests that are forwarded to the leader.
     pub forwards: ForwardQueue,
     /// Whether this node has stopped for good.

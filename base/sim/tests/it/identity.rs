@@ -26,9 +26,13 @@ stories! {
     late_founders_refuse_an_empty_disk
     late_founders_refuse_an_older_copy
     a_lost_disk_stops_its_node
-    an_older_copy_of_a_disk_stops_its_node
-    two_copies_of_a_disk_are_told_apart
-    a_copy_of_a_running_node_is_told_from_it
+    an_older_copy_waits_for_a_leader_that_the_others_elect
+    a_copy_of_any_age_and_role_catches_up_and_votes_again
+    a_copy_that_lacks_one_entry_does_not_count
+    a_copy_that_lacks_nothing_is_welcome
+    a_learner_catches_up_from_an_older_copy
+    a_clone_that_takes_turns_with_its_original_stops
+    a_write_that_a_copy_has_voted_away_is_reported
     a_healthy_disk_is_welcome_after_any_number_of_starts
     clusters_that_are_mixed_up_go_on_by_themselves
     one_peer_stops_no_healthy_node
@@ -77,7 +81,7 @@ fn followers_know_each_other_s_disks<L: Log>() {
 
 /// Nodes 4 and 5 have missed the founding, and meet only node 1, while there is no leader. Then node 1 returns with the
 /// disk that `replace` makes of an older copy. With its vote, the three would be a quorum without the write.
-fn late_founders_refuse<L: Log>(replace: fn(MemoryLog) -> MemoryLog) {
+fn late_founders_refuse<L: Log>(replace: fn(MemoryLog) -> MemoryLog) -> Cluster<L> {
     let mut cluster = Cluster::<L>::new(3, 5, 1);
     cluster.elect();
     cluster.run(500);
@@ -101,15 +105,16 @@ fn late_founders_refuse<L: Log>(replace: fn(MemoryLog) -> MemoryLog) {
     (2..=3).for_each(|id| cluster.restart(id));
     cluster.run(8_000);
     assert!(cluster.committed(5) >= written);
-    assert!(cluster.stopped(1).is_some());
+    cluster
 }
 
 fn late_founders_refuse_an_empty_disk<L: Log>() {
-    late_founders_refuse::<L>(|_| MemoryLog::new());
+    let cluster = late_founders_refuse::<L>(|_| MemoryLog::new());
+    assert!(cluster.stopped(1).is_some());
 }
 
 fn late_founders_refuse_an_older_copy<L: Log>() {
-    late_founders_refuse::<L>(|copy| copy);
+    assert!(late_founders_refuse::<L>(|copy| copy).told(1, "CaughtUp"));
 }
 
 fn a_lost_disk_stops_its_node<L: Log>() {
@@ -123,7 +128,7 @@ fn a_lost_disk_stops_its_node<L: Log>() {
 }
 
 /// B acknowledges a write, and then restarts with a copy of its disk from before its last start.
-fn an_older_copy_of_a_disk_stops_its_node<L: Log>() {
+fn an_older_copy_waits_for_a_leader_that_the_others_elect<L: Log>() {
     let (mut cluster, [a, b, c]) = formed::<L>(3);
     cluster.crash(b);
     let copy = cluster.image(b);
@@ -135,47 +140,135 @@ fn an_older_copy_of_a_disk_stops_its_node<L: Log>() {
     cluster.crash(b);
     cluster.start(b, copy);
     cluster.restart(c);
+    // C accepts the starts of B by now, so only B itself knows.
+    cluster.crash(b);
+    cluster.restart(b);
     cluster.run(5_000);
     assert_eq!(
         cluster.leader(),
         None,
         "an acknowledged write would be lost"
     );
-    let why = cluster.stopped(b).expect("its peer has met a later start");
-    assert!(why.contains("older copy"), "{why}");
+    assert!(cluster.told(b, "Abstains"));
     cluster.restart(a);
     cluster.run(5_000);
-    assert!(cluster.committed(c) >= written);
+    assert!(cluster.committed(b).min(cluster.committed(c)) >= written);
 }
 
-/// Two processes use copies of one directory. The second one to start is detected, whichever it is.
-fn two_copies_of_a_disk_are_told_apart<L: Log>() {
-    let (mut cluster, [a, b, _]) = formed::<L>(4);
-    cluster.crash(b);
-    let copy = cluster.image(b);
-    cluster.restart(b);
-    cluster.run(500);
-    cluster.crash(b);
-    cluster.start(b, copy);
-    cluster.run(1_000);
-    assert!(cluster.stopped(b).unwrap().contains("older copy"));
-    cluster.write(a);
-}
+fn a_copy_of_any_age_and_role_catches_up_and_votes_again<L: Log>() {
+    for (place, age) in [(0, 0), (1, 0), (1, 11_000)] {
+        let (mut cluster, nodes) = formed::<L>(4);
+        let back = nodes[place];
+        cluster.write(nodes[0]);
+        let copy = cluster.image(back);
+        cluster.run(age);
+        let written = cluster.write(nodes[0]);
 
-/// The copy is made while the node works, and the node does not restart before it receives the
-/// copy.
-fn a_copy_of_a_running_node_is_told_from_it<L: Log>() {
-    let (mut cluster, [a, b, _]) = formed::<L>(5);
-    let copy = cluster.image(b);
-    for _ in 0..30 {
-        cluster.write(a);
-        cluster.run(500);
+        cluster.restore(back, copy);
+        cluster.run(2_000);
+        assert!(cluster.told(back, "CaughtUp"), "{place}, {age}");
+        assert!(cluster.committed(back) >= written);
+
+        let leader = cluster.elect();
+        cluster.crash(leader);
+        let leader = cluster.elect();
+        cluster.write(leader);
     }
-    cluster.crash(b);
-    cluster.start(b, copy);
+}
+
+fn a_copy_that_lacks_one_entry_does_not_count<L: Log>() {
+    let (mut cluster, [a, b, c]) = formed::<L>(5);
+    cluster.crash(c);
+    let copy = cluster.image(b);
+    let written = cluster.write(a);
+
+    cluster.restore(b, copy);
+    cluster.0.propose(a, "without a quorum").unwrap();
     cluster.run(3_000);
-    assert!(cluster.stopped(b).unwrap().contains("older copy"));
+    assert_eq!(cluster.committed(a), written);
+
+    cluster.crash(a);
+    cluster.restart(c);
+    cluster.run(3_000);
+    assert_eq!(cluster.leader(), None, "the write would be lost");
+}
+
+fn a_copy_that_lacks_nothing_is_welcome<L: Log>() {
+    let (mut cluster, [a, b, c]) = formed::<L>(21);
     cluster.write(a);
+    let copy = cluster.image(b);
+    cluster.run(11_000);
+
+    cluster.restore(b, copy);
+    cluster.crash(c);
+    cluster.write(a);
+    assert!(!cluster.told(b, "Abstains"));
+}
+
+fn a_learner_catches_up_from_an_older_copy<L: Log>() {
+    let (mut cluster, [a, ..]) = formed::<L>(18);
+    cluster.start(4, MemoryLog::new());
+    cluster.0.reconfigure(a, Change::AddLearner(n(4))).unwrap();
+    cluster.run(1_000);
+    cluster.crash(4);
+    let copy = cluster.image(4);
+    cluster.restart(4);
+    let written = cluster.write(a);
+
+    cluster.restore(4, copy);
+    cluster.run(2_000);
+    assert_eq!(cluster.committed(4), written);
+}
+
+/// The transport links whichever process has called last.
+fn a_clone_that_takes_turns_with_its_original_stops<L: Log>() {
+    let (mut cluster, [a, b, _]) = formed::<L>(22);
+    let copy = cluster.image(b);
+    cluster.write(a);
+
+    let mut unlinked = cluster.take(b);
+    cluster.start(b, copy);
+    for _ in 0..2 {
+        assert_eq!(cluster.stopped(b), None);
+        let linked = cluster.take(b);
+        cluster.adopt(b, core::mem::replace(&mut unlinked, linked));
+    }
+    assert!(cluster.stopped(b).unwrap().contains("another process"));
+
+    cluster.crash(b);
+    cluster.adopt(b, unlinked);
+    cluster.run(2_000);
+    let leader = cluster.elect();
+    assert_eq!(cluster.write(leader), cluster.committed(b));
+}
+
+/// Only A knows what B has acknowledged, and A is cut off while B and C elect a leader.
+fn a_write_that_a_copy_has_voted_away_is_reported<L: Log>() {
+    for later_writes in [0, 3] {
+        let (mut cluster, [a, b, c]) = formed::<L>(23);
+        cluster.crash(c);
+        let copy = cluster.image(b);
+        cluster.0.propose(a, "lost").unwrap();
+        cluster.run(500);
+
+        let witness = cluster.take(a);
+        // The rig would report the loss first.
+        cluster.0.protocol.committed.clear();
+        cluster.restore(b, copy);
+        cluster.restart(c);
+        let leader = cluster.elect();
+        for _ in 0..later_writes {
+            cluster.write(leader);
+        }
+
+        cluster.adopt(a, witness);
+        cluster.run(3_000);
+        assert!(cluster.told(b, "Abstains"));
+        // A reports the loss, or has led again in time to keep the write.
+        let why = cluster.stopped(a).unwrap_or_default();
+        let mut kept = cluster.0.protocol.committed.values();
+        assert!(why.contains("committed") || kept.any(|(_, entry)| entry.payload == "lost"));
+    }
 }
 
 fn a_healthy_disk_is_welcome_after_any_number_of_starts<L: Log>() {
@@ -191,6 +284,7 @@ fn a_healthy_disk_is_welcome_after_any_number_of_starts<L: Log>() {
     for id in [a, b, c] {
         assert_eq!(cluster.stopped(id), None);
         assert!(!cluster.told(id, "Amnesia") && !cluster.told(id, "OlderCopy"));
+        assert!(!cluster.told(id, "Abstains"));
     }
     let leader = cluster.leader().unwrap();
     let written = cluster.write(leader);
@@ -373,42 +467,4 @@ fn a_start_is_not_announced_before_it_is_durable<L: Log>() {
     cluster.restart(b);
     cluster.run(1_000);
     assert_eq!(cluster.stopped(b), None);
-}
-
-/// Learner 4 acknowledges a write, and restarts with a copy of its disk from before its last start.
-/// Returns the cluster and the index of the write.
-fn with_a_restored_learner<L: Log>() -> (Cluster<L>, u64) {
-    let (mut cluster, [a, ..]) = formed::<L>(18);
-    cluster.start(4, MemoryLog::new());
-    cluster.0.reconfigure(a, Change::AddLearner(n(4))).unwrap();
-    cluster.run(1_000);
-    cluster.crash(4);
-    let copy = cluster.image(4);
-    cluster.restart(4);
-    let written = cluster.write(a);
-    assert_eq!(cluster.committed(4), written);
-    cluster.crash(4);
-    cluster.start(4, copy);
-    cluster.run(5_000);
-    (cluster, written)
-}
-
-#[test]
-fn a_raft_learner_catches_up_from_an_older_copy() {
-    let (cluster, written) = with_a_restored_learner::<Raft>();
-    assert_eq!(cluster.committed(4), written);
-}
-
-#[test]
-fn a_multi_paxos_learner_catches_up_from_an_older_copy() {
-    let (cluster, written) = with_a_restored_learner::<MultiPaxos>();
-    assert_eq!(cluster.committed(4), written);
-}
-
-/// A learner of ZAB must keep its storage, like a voter.
-#[test]
-fn a_zab_learner_stops_on_an_older_copy() {
-    let (cluster, _) = with_a_restored_learner::<Zab>();
-    let why = cluster.stopped(4).expect("a quorum has met a later start");
-    assert!(why.contains("older copy"), "{why}");
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use synod_core::machine::{Ticket, TicketRange};
 use synod_core::replicated_log::{Entries, SnapshotId};
 use synod_core::replication::{
-    ForwardOutcome, ForwardRefusal, Identified as _, LocalLog as _, Round,
+    ForwardOutcome, ForwardRefusal, Identified as _, LocalLog as _, Round, StandingNode as _,
 };
 use synod_core::{LogIndex, NodeId};
 
@@ -169,8 +169,7 @@ impl MultiPaxos {
         }
     }
 
-    /// Forgets the acknowledgements of a learner whose storage was replaced. Otherwise it could become a voter by
-    /// them.
+    /// Forgets the acknowledgements of a peer that has another storage, or an older copy.
     #[inline]
     pub(super) fn restart_replaced_peer(&mut self) {
         if let Some(peer) = self.node.identity_mut().take_replaced()
@@ -292,6 +291,7 @@ impl MultiPaxos {
     ) {
         match &mut self.role {
             Role::Leader(leader) if ballot == leader.ballot => {
+                self.node.note_acknowledged(from, held.through());
                 if leader.on_accepted(&mut self.node, from, held, round) {
                     self.election.is_busy(from);
                 }

@@ -2,7 +2,7 @@
 
 use alloc::boxed::Box;
 
-use synod_core::replication::{Identified as _, LocalLog as _};
+use synod_core::replication::{Identified as _, LocalLog as _, RoleDemand, StandingNode as _};
 use synod_core::{NodeId, ReplicatedLog as _, Role as Part};
 
 use super::{MultiPaxos, Role};
@@ -116,6 +116,16 @@ impl MultiPaxos {
         let node = &self.node;
         if node.is_voter() && !node.abstains() && !self.leases.exclude(node, node.id()) {
             self.become_candidate(why);
+        }
+    }
+
+    /// Changes the role if an older copy of a storage requires it.
+    #[inline]
+    pub(super) fn review_standing(&mut self) {
+        match self.node.review_standing(self.node.config.timing.heartbeat) {
+            Some(RoleDemand::Withdraw(why)) => self.become_follower(None, why),
+            Some(RoleDemand::Reelect(why)) => self.take_over(why),
+            None => {}
         }
     }
 

@@ -1,12 +1,15 @@
 //! The rules by which a node checks the storages of its peers and its own.
 
+use alloc::vec::Vec;
+
+use bytes::Bytes;
 use synod_core::NodeId;
 use synod_core::replicated_log::Stamp;
-use synod_core::replication::{IdentityRules, StorageRule};
+use synod_core::replication::{IdentityRules, Standing, StandingNode, StorageRule};
 use synod_quorum::PaxosQuorums;
 
 use super::Node;
-use crate::log::Epoch;
+use crate::log::{Body, Epoch, Message};
 
 impl IdentityRules for Node {
     fn storage_rule(&self, peer: NodeId) -> StorageRule {
@@ -58,5 +61,19 @@ impl IdentityRules for Node {
 
     fn founds_cluster(&self) -> bool {
         self.epoch() == Epoch(0)
+    }
+}
+
+impl StandingNode for Node {
+    fn promised_term(&self) -> Stamp {
+        self.promised.stamp()
+    }
+
+    fn standing_message(&self, commands: Vec<Bytes>) -> Message {
+        self.message(Body::Propose {
+            life: 0,
+            first: Standing::TICKET,
+            commands,
+        })
     }
 }

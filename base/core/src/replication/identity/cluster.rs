@@ -147,6 +147,7 @@ mod tests {
             start: StorageStart::default(),
             cluster: Some(record),
             follows,
+            knows_start: false,
             doubts: false,
             refused: false,
         });

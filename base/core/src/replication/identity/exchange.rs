@@ -11,7 +11,7 @@ use crate::machine::{Instant, NodeId, StorageId};
 use crate::replicated_log::{Refusal, Stamp};
 use crate::replication::StorageCheck;
 
-/// The name of the rule that a node breaks if it has lost its storage or uses an older copy.
+/// The name of the rule that a node breaks if it has lost its storage or shares it.
 const RULE: &str = "a node keeps its storage";
 
 /// The rules by which a node judges its own storage and those of its peers. They follow from the configuration of the
@@ -83,14 +83,17 @@ pub trait Identified: IdentityRules {
     ///
     /// The doubt outlasts the link, or a restart of that member would let the others found. It ends
     /// when a node with the id of that member introduces itself without it.
+    ///
+    /// An older copy of a storage abstains, too, until it has caught up.
     #[inline]
     fn abstains(&self) -> bool {
         let identity = self.identity();
-        identity.cluster().is_none()
-            && !identity.doubted_by.is_empty()
-            && !identity.is_silent()
-            && self.votes()
-            && self.founds_cluster()
+        identity.is_older_copy()
+            || identity.cluster().is_none()
+                && !identity.doubted_by.is_empty()
+                && !identity.is_silent()
+                && self.votes()
+                && self.founds_cluster()
     }
 
     /// Handles a new incarnation or the loss of the link to a peer.
@@ -149,6 +152,8 @@ pub trait Identified: IdentityRules {
     fn on_introduction(&mut self, from: NodeId, said: &Introduction) {
         let parts = Parts::of(self, from);
         match self.identity_mut().meet(from, said, parts) {
+            // Each of two copies may have met a later start of the other.
+            Met::Refused(event @ IdentityEvent::OlderCopy { .. }) => self.report(event),
             // This peer cannot raise doubts about this node either. Otherwise two clusters with
             // mixed-up address lists would stop each other's nodes.
             Met::Refused(event) => return self.report(event),
@@ -186,9 +191,22 @@ pub trait Identified: IdentityRules {
     fn on_known_storage(&mut self, from: NodeId, known: KnownStorage) -> bool {
         let me = self.identity().node;
         let ours = self.identity().storage();
-        // A configuration confirms the id of a storage, which an older copy has as well.
-        let is_confirmed = known.storage != ours && self.is_storage_confirmed();
-        let differs = self.identity().differs_from(known) && !is_confirmed;
+        if known.storage == ours && !self.identity().stored.starts.contain(known.start) {
+            // This node has covered the start that the peer has named earlier, so the peer has met another process since.
+            let runs_twice = self.identity().witnesses.contains(&from);
+            if runs_twice {
+                let evidence = format!(
+                    "{from} follows another process that uses a copy of this data directory. Only one of them may run: \
+                     leave this one stopped, or let it join under a new id, with an empty directory"
+                );
+                self.stop(RULE, evidence);
+            } else {
+                self.on_older_copy(from, known.start);
+            }
+            return runs_twice;
+        }
+
+        let differs = known.storage != ours && !self.is_storage_confirmed();
         // Only members count. A removed node may remember a storage that its cluster has forgotten.
         let counts = self.storage_rule(from) != StorageRule::Ignore
             && self.storage_rule(me) != StorageRule::Replace;
@@ -196,7 +214,6 @@ pub trait Identified: IdentityRules {
             self.identity_mut().doubted_by.retain(|peer| *peer != from);
             return false;
         }
-        let is_older = known.storage == ours;
         if !self.identity().doubted_by.contains(&from) {
             self.identity_mut().doubted_by.push(from);
             let known = known.storage;
@@ -207,30 +224,26 @@ pub trait Identified: IdentityRules {
             });
         }
         // One peer may be wrong: it may belong to an old cluster whose address was reused, or it
-        // may not know yet that this node was removed and added again. If a copy lacks a start,
-        // there is no doubt.
-        let is_certain = is_older && self.votes() && self.identity().is_of_same_cluster(from);
-        let stops = is_certain || self.is_lost_to(&self.identity().doubted_by);
+        // may not know yet that this node was removed and added again.
+        let stops = self.is_lost_to(&self.identity().doubted_by);
         if stops {
-            let why = if is_older {
-                format!(
-                    "{from} has met start {} of this storage, which the storage does not remember: the data directory is \
-                     an older copy, or another process uses a copy of it",
-                    known.start.number
-                )
-            } else {
-                format!(
-                    "{from} knows {me} with storage {}, and this one is {ours}: the disk was lost or replaced",
-                    known.storage
-                )
-            };
             let evidence = format!(
-                "{why}. What {me} had promised is lost: take the node out of the cluster and let it join under a new id, \
-                 with an empty directory"
+                "{from} knows {me} with storage {}, and this one is {ours}: the disk was lost or replaced. What {me} had \
+                 promised is lost: take the node out of the cluster and let it join under a new id, with an empty directory",
+                known.storage
             );
             self.stop(RULE, evidence);
         }
         stops
+    }
+
+    /// Makes this node abstain, because `witness` has met a start or an acknowledgement that the storage lacks.
+    fn on_older_copy(&mut self, witness: NodeId, start: StorageStart) {
+        let ours = self.identity().storage();
+        let (by, known) = (witness, ours);
+        self.report(IdentityEvent::Doubted { by, known, ours });
+        self.identity_mut().become_older_copy(start);
+        announce(self);
     }
 
     /// Advances the agreement on the key of the cluster. The leader and its followers call this
@@ -255,10 +268,7 @@ pub trait Identified: IdentityRules {
             let members = members.filter(|peer| self.storage_rule(*peer) != StorageRule::Ignore);
             let members: Vec<NodeId> = members.collect();
             self.identity_mut().enter_cluster(&members);
-            self.write_identity();
-            for peer in self.linked() {
-                self.introduce(peer);
-            }
+            announce(self);
             if let Some(key) = self.identity().cluster() {
                 self.report(IdentityEvent::ClusterFounded(key));
             }
@@ -308,11 +318,16 @@ pub trait Identified: IdentityRules {
     #[inline]
     fn renew_start(&mut self, now: Instant) {
         if self.identity_mut().renew(now) {
-            self.write_identity();
-            for peer in self.linked() {
-                self.introduce(peer);
-            }
+            announce(self);
         }
+    }
+}
+
+/// Writes the identity of a node, and then tells it to all peers.
+fn announce(node: &mut (impl Identified + ?Sized)) {
+    node.write_identity();
+    for peer in node.linked() {
+        node.introduce(peer);
     }
 }
 
@@ -378,6 +393,9 @@ impl Identity {
         let is_suspect = self
             .introduced(peer)
             .is_some_and(|one| one.refused || one.doubts);
-        self.cluster().is_some() && !is_suspect && self.known().contains(&(peer, storage))
+        self.cluster().is_some()
+            && !is_suspect
+            && !self.is_older_copy()
+            && self.known().contains(&(peer, storage))
     }
 }

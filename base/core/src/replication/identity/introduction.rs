@@ -90,7 +90,7 @@ pub enum IdentityEvent {
         seen: StorageId,
     },
     /// The peer has come back with an older copy of its storage, or two processes use copies of it.
-    /// The messages of the peer are ignored.
+    /// The messages of the peer are ignored until it [abstains](Self::Abstains).
     OlderCopy {
         /// The peer.
         peer: NodeId,
@@ -108,7 +108,8 @@ pub enum IdentityEvent {
         key: ClusterKey,
     },
     /// A peer knows another storage for this node. A single peer may be wrong. The node stops if no
-    /// leader can be elected without such peers.
+    /// leader can be elected without such peers. If both storages are the same, this node has an
+    /// older copy of it, and [abstains](Self::Abstains).
     Doubted {
         /// The peer.
         by: NodeId,
@@ -120,6 +121,11 @@ pub enum IdentityEvent {
     /// A quorum has the key of the cluster. From now on, nodes of other clusters can be
     /// distinguished from its own.
     ClusterFounded(ClusterKey),
+    /// This node has an older copy of its storage. It neither votes nor counts until the other
+    /// voters have elected a leader, and it has caught up with that leader.
+    Abstains,
+    /// This node had an older copy of its storage, has caught up, and takes part again.
+    CaughtUp,
 }
 
 impl fmt::Display for IdentityEvent {
@@ -137,7 +143,7 @@ impl fmt::Display for IdentityEvent {
             Self::OlderCopy { peer, known, seen } => write!(
                 f,
                 "{peer} has a copy of its storage that does not remember its start {known} (the latest there \
-                 is {seen}): the copy is older, or two processes use one each; {peer} is ignored"
+                 is {seen}): the copy is older, or two processes use one each; {peer} does not count until it has caught up"
             ),
             Self::Unconfirmed { peer, key } => write!(
                 f,
@@ -146,7 +152,7 @@ impl fmt::Display for IdentityEvent {
             ),
             Self::Doubted { by, known, ours } if known == ours => write!(
                 f,
-                "{by} has met a later start of the storage {ours}: this directory is an older \
+                "{by} has met a later state of the storage {ours}: this directory is an older \
                  copy, or is used twice"
             ),
             Self::Doubted { by, known, ours } => write!(
@@ -154,6 +160,12 @@ impl fmt::Display for IdentityEvent {
                 "{by} knows this node with storage {known}, and this one is {ours}: the disk was lost, or the \
                  address list of {by} is wrong"
             ),
+            Self::Abstains => f.write_str(
+                "has an older copy of its storage, and does not vote until it has caught up with a leader that the \
+                 other voters elect: start them, on this release or a later one. If they are no quorum, recover from a \
+                 lost majority",
+            ),
+            Self::CaughtUp => f.write_str("has caught up from an older copy, and takes part again"),
             Self::ClusterFounded(key) => write!(f, "the cluster has the key {key}"),
         }
     }

@@ -5,6 +5,9 @@ use alloc::vec::Vec;
 /// The number of starts whose tokens are kept. For older starts, only the number is compared.
 const REMEMBERED: usize = 64;
 
+/// A number that no storage reaches, and that leaves room for the next one.
+const LAST: u64 = 1 << 62;
+
 /// A start of a node on its storage.
 ///
 /// A node that runs for a long time records further starts, so that any copy of its storage soon
@@ -39,6 +42,13 @@ impl StorageStarts {
         self.tokens.push(token);
     }
 
+    /// Adds a start after which these starts contain `known`, and all with a lower number.
+    pub(super) fn begin_after(&mut self, known: StorageStart, token: u64) {
+        self.number = self.number.max(known.number.min(LAST / 2));
+        self.tokens.clear();
+        self.begin(token);
+    }
+
     /// Returns the latest start; its number is 0 if there was none.
     #[must_use]
     pub fn latest(&self) -> StorageStart {
@@ -70,8 +80,7 @@ crate::codec! {
 }
 
 fn tokens_fit(starts: &StorageStarts) -> bool {
-    // The limit is never reached, and leaves room for the next number.
-    let counts = starts.number <= 1 << 62;
+    let counts = starts.number <= LAST;
     counts && starts.tokens.len() <= REMEMBERED && starts.tokens.len() as u64 <= starts.number
 }
 

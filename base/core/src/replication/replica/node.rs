@@ -119,8 +119,8 @@ pub trait ReplicaNode: IdentityRules + Sized {
 
     /// Returns whether a message counts that `from` has sent from `storage`. If this node knows another storage for the
     /// peer, it drops the message and answers with `stranger`. A message of that kind gets no answer: two nodes that do
-    /// not recognise each other would exchange them without end. It is also the only kind that counts on a
-    /// node that [`abstains`](Identified::abstains), which may have to stop because of it.
+    /// not recognise each other would exchange them without end. A node that
+    /// [`abstains`](Identified::abstains) hears only the leader that has invited it, and the kinds that get no answer.
     #[inline]
     fn admits(
         &mut self,
@@ -132,7 +132,8 @@ pub trait ReplicaNode: IdentityRules + Sized {
             return true;
         }
         let Err(known) = self.is_recognised(from, storage) else {
-            let counts = !self.abstains() || stranger(self, storage).is_none();
+            let is_inviter = self.replica().standings.inviter() == Some(from);
+            let counts = !self.abstains() || is_inviter || stranger(self, storage).is_none();
             if !counts {
                 self.replica_mut().drop_message();
             }

@@ -109,6 +109,11 @@ impl<L: Log> Cluster<L> {
         self.start(id, self.image(id));
     }
 
+    pub(crate) fn restore(&mut self, id: u64, copy: MemoryLog) {
+        self.crash(id);
+        self.start(id, copy);
+    }
+
     pub(crate) fn crash(&mut self, id: u64) {
         self.0.crash(id);
         self.0.settle();

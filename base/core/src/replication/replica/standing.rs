@@ -1,0 +1,462 @@
+//! How an older copy of a storage is found by what it holds, and how it becomes a voter again.
+//!
+//! 1. A node remembers the last position that each peer has acknowledged to it, and names that
+//!    position on each new link. A leader acknowledges nothing, so it announces what it has stored.
+//! 2. A node that lacks this position, or a start that a peer has met, is an *older copy*. It
+//!    stores that fact, and is down to the protocol.
+//! 3. The other voters elect a leader after they have heard of the copy. The votes and entries that
+//!    the copy has forgotten belong to earlier terms, and this leader has all that were committed.
+//! 4. That leader *invites* the copy, which then hears no other node.
+//! 5. The copy votes again once it has committed the log that the leader had at the invitation.
+//!
+//! A copy may vote before it meets a peer that knows better. Nodes therefore compare their last
+//! committed entries on each new link and in each new term, so that a loss does not stay unseen.
+
+mod sample;
+
+use alloc::format;
+use alloc::vec::Vec;
+use core::mem::replace;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use super::ReplicaNode;
+use crate::codec::{Decode, Encode};
+use crate::machine::{Instant, LogIndex, NodeId, StorageId, Ticket};
+use crate::replicated_log::{LogPosition, Stamp};
+use crate::replication::{Identified as _, IdentityEvent, LocalLog, StorageRule, StorageStart};
+use sample::Sample;
+
+/// What a node tells a peer about the storages of both. It travels as a forwarded proposal with a
+/// reserved ticket, like an [`Introduction`](crate::replication::Introduction).
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Standing {
+    /// The sender's storage and start, with what it has stored if it leads.
+    sender: Holding,
+    /// The most that the receiver has acknowledged to the sender.
+    receiver: Option<Holding>,
+    /// An entry that the sender has committed.
+    sample: Option<Sample>,
+    /// The request of an older copy for an invitation.
+    request: Option<u64>,
+    /// The request that the leader answers, and the end of its log.
+    invitation: Option<(u64, LogIndex)>,
+}
+
+/// A term that a node has promised, and an index up to which it has stored the log in that term.
+/// This position only rises on a storage, even if the log is truncated.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+struct Holding {
+    storage: StorageId,
+    /// The start in which the node had this position.
+    life: u64,
+    position: LogPosition,
+}
+
+impl Standing {
+    /// The reserved ticket.
+    pub const TICKET: Ticket = Ticket(u64::MAX - 3);
+
+    /// The [`since_protocol`](crate::Encode::since_protocol) of the message.
+    pub const PROTOCOL: u16 = 4;
+}
+
+/// The knowledge of a replica for these rules. None of it is durable.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
+pub(super) struct Standings {
+    peers: Vec<Peer>,
+    /// The position of this node before its first link, or when it had caught up.
+    began: Option<LogPosition>,
+    /// The request of this node, while it is an older copy.
+    request: Option<u64>,
+    /// The leader that has invited this node, and the entry that this node must commit.
+    invitation: Option<(NodeId, LogIndex)>,
+    /// Whether the request or the inviting leader has changed since the last review.
+    must_withdraw: bool,
+    /// The term, the leader and the commit index at the last flush.
+    term: Stamp,
+    leader: Option<NodeId>,
+    commit: LogIndex,
+    /// The durable index that this node has last announced, and the earliest time of the next review.
+    announced: LogIndex,
+    due: Instant,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
+struct Peer {
+    node: NodeId,
+    /// The start that has the current link.
+    life: Option<u64>,
+    acknowledged: Option<Holding>,
+    /// Its request, and the term that this node had promised when the request arrived.
+    request: Option<(u64, Stamp)>,
+    /// Its committed entry, until this node has committed that index, too.
+    sample: Option<Sample>,
+}
+
+impl Standings {
+    /// Returns the leader that has invited this node.
+    pub(super) fn inviter(&self) -> Option<NodeId> {
+        self.invitation.map(|(leader, _)| leader)
+    }
+
+    #[inline]
+    fn peer(&mut self, node: NodeId) -> Option<&mut Peer> {
+        self.peers.iter_mut().find(|peer| peer.node == node)
+    }
+
+    /// Records whether `from` invites this node. A repetition does not move the goal.
+    fn set_invitation(&mut self, from: NodeId, through: Option<LogIndex>) {
+        if through.is_some() != (self.inviter() == Some(from)) {
+            self.invitation = through.map(|through| (from, through));
+            self.must_withdraw = true;
+        }
+    }
+}
+
+/// A change of the role that the protocol must make, with its reason.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub enum RoleDemand {
+    /// The node gives up its role and its leader.
+    Withdraw(&'static str),
+    /// The leader ends its term, and may win the next one.
+    Reelect(&'static str),
+}
+
+/// A node that exchanges [`Standing`]s. A log implements the methods without a body, and calls
+/// those with one.
+#[doc(hidden)]
+pub trait StandingNode: ReplicaNode {
+    /// Returns the latest term that this node has promised.
+    fn promised_term(&self) -> Stamp;
+
+    /// Returns the proposal with [`Standing::TICKET`] and these commands.
+    fn standing_message(&self, commands: Vec<Bytes>) -> Self::Message;
+
+    /// Returns the leader that has invited this older copy.
+    fn inviter(&self) -> Option<NodeId> {
+        self.replica().standings.inviter()
+    }
+
+    /// Handles a new incarnation or the loss of the link to a peer, also for the identity.
+    fn standing_relinked(&mut self, peer: NodeId, up: bool) {
+        self.identity_relinked(peer, up);
+        if self.identity().is_silent() {
+            return;
+        }
+
+        let (position, linked) = (position(self), self.linked());
+        let replica = self.replica_mut();
+        let (standings, identity) = (&mut replica.standings, &replica.identity);
+        standings.began.get_or_insert(position);
+        standings.set_invitation(peer, None);
+        match standings.peer(peer) {
+            Some(known) => known.life = None,
+            None => standings.peers.push(Peer {
+                node: peer,
+                ..Peer::default()
+            }),
+        }
+        let is_needed = |node| linked.contains(&node) || identity.storage_of(node).is_some();
+        standings.peers.retain(|known| is_needed(known.node));
+
+        let sample = Sample::of(&replica.log, replica.pipeline.commit());
+        send(self, peer, sample);
+    }
+
+    /// Records that `from` has promised this leader's term, and has stored the log up to `index`.
+    #[inline]
+    fn note_acknowledged(&mut self, from: NodeId, index: LogIndex) {
+        let stamp = self.promised_term();
+        if let Some(peer) = self.replica_mut().standings.peer(from) {
+            peer.acknowledge(LogPosition { stamp, index });
+        }
+    }
+
+    /// Handles the standing of a peer.
+    #[cold]
+    fn on_standing(&mut self, from: NodeId, commands: &[Bytes]) {
+        // A later release may add fields at the end.
+        let said = commands
+            .first()
+            .and_then(|it| Standing::decode(&mut it.clone()).ok());
+        let Some(said) = said.filter(|_| !self.identity().is_silent()) else {
+            return self.replica_mut().drop_message();
+        };
+
+        let own = said.receiver;
+        if let Some(own) = own.filter(|own| own.storage == self.replica().storage()) {
+            judge_own_storage(self, from, own);
+            let standings = &mut self.replica_mut().standings;
+            let answers = |(request, _): &(u64, _)| Some(*request) == standings.request;
+            let invitation = said.invitation.filter(answers);
+            standings.set_invitation(from, invitation.map(|(_, through)| through));
+            if said.invitation.is_some() && standings.request.is_none() {
+                // The leader has missed that this node has caught up.
+                send(self, from, None);
+            }
+        }
+
+        let term = self.promised_term();
+        let replica = self.replica_mut();
+        let known = replica.identity.storage_of(from);
+        let is_recognised = known.is_none_or(|known| known == said.sender.storage);
+        let Some(peer) = replica.standings.peer(from).filter(|_| is_recognised) else {
+            return;
+        };
+        peer.meet(said.sender);
+        if said.request != peer.request.map(|(request, _)| request) {
+            peer.request = said.request.map(|request| (request, term));
+            replica.identity.replaced = said.request.map(|_| from);
+        }
+        if said.sample.is_some() && replica.identity.is_of_same_cluster(from) {
+            peer.sample = said.sample;
+            compare_samples(self);
+        }
+    }
+
+    /// Sends the standings that are due. The protocol calls this first in each flush, in every
+    /// role. It needs no timer, because heartbeats cause flushes.
+    #[inline]
+    fn review_standing(&mut self, heartbeat: Duration) -> Option<RoleDemand> {
+        let term = self.promised_term();
+        let replica = self.replica_mut();
+        let standings = &mut replica.standings;
+        standings.began?;
+
+        let is_due = replica.now >= standings.due
+            || (term, replica.leader) != (standings.term, standings.leader)
+            || replica.identity.is_older_copy();
+        let demand = is_due.then(|| review(self, heartbeat)).flatten();
+
+        let replica = self.replica_mut();
+        replica.standings.commit = replica.pipeline.commit();
+        demand
+    }
+}
+
+impl Peer {
+    fn meet(&mut self, said: Holding) {
+        self.life = Some(said.life);
+        self.acknowledged
+            .take_if(|known| known.storage != said.storage);
+        self.acknowledged.get_or_insert(said);
+        self.acknowledge(said.position);
+    }
+
+    #[inline]
+    fn acknowledge(&mut self, position: LogPosition) {
+        if let Some(known) = &mut self.acknowledged
+            && position > known.position
+            // Without its standing, the peer on this link may have another storage.
+            && let Some(life) = self.life
+        {
+            known.position = position;
+            known.life = life;
+        }
+    }
+}
+
+#[cold]
+fn review(node: &mut impl StandingNode, heartbeat: Duration) -> Option<RoleDemand> {
+    compare_samples(node);
+    let has_news = follow_own_storage(node);
+
+    let (term, leads) = (node.promised_term(), leads(node));
+    let replica = node.replica_mut();
+    let (standings, durable) = (&mut replica.standings, replica.log.durable());
+    let is_new_term = replace(&mut standings.term, term) != term;
+    let is_new_leader = replace(&mut standings.leader, replica.leader) != replica.leader;
+    if has_news || is_new_term || is_new_leader || replica.now >= standings.due {
+        standings.due = replica.now + heartbeat;
+        let has_stored = replace(&mut standings.announced, durable) != durable;
+        // From before this flush, in which the node may have taken over entries of the new term.
+        let sample = is_new_term
+            .then(|| Sample::of(&replica.log, standings.commit))
+            .flatten();
+
+        let tells_all =
+            has_news || is_new_term || standings.request.is_some() || leads && has_stored;
+        let is_told =
+            |peer: &&Peer| tells_all || (leads || is_new_leader) && peer.request.is_some();
+        let peers = standings.peers.iter().filter(is_told);
+        for peer in Vec::from_iter(peers.map(|peer| peer.node)) {
+            send(node, peer, sample);
+        }
+    }
+
+    if core::mem::take(&mut node.replica_mut().standings.must_withdraw) {
+        return Some(RoleDemand::Withdraw("its storage is an older copy"));
+    }
+    let why = "a voter has returned with an older copy of its storage";
+    (leads && needs_election(node)).then_some(RoleDemand::Reelect(why))
+}
+
+/// Begins or ends the request of an older copy. Returns whether it did.
+fn follow_own_storage(node: &mut impl StandingNode) -> bool {
+    let position = position(node);
+    let replica = node.replica_mut();
+    let standings = &mut replica.standings;
+    if replica.identity.is_older_copy() && standings.request.is_none() {
+        standings.request = Some(replica.identity.stored().starts.latest().token);
+        standings.must_withdraw = true;
+        node.report(IdentityEvent::Abstains);
+        return true;
+    }
+
+    let has_caught_up = standings.invitation.is_some_and(|(leader, through)| {
+        replica.leader == Some(leader) && replica.pipeline.commit() >= through
+    });
+    if has_caught_up {
+        standings.request = None;
+        standings.invitation = None;
+        standings.began = Some(position);
+        replica.identity.become_whole();
+        // This record follows the entries, and every later vote waits for it.
+        node.write_state();
+        node.report(IdentityEvent::CaughtUp);
+        node.agree_on_cluster();
+    }
+    has_caught_up
+}
+
+/// Returns whether a copy waits for a later term, and the other voters can elect a leader.
+fn needs_election(node: &impl StandingNode) -> bool {
+    let replica = node.replica();
+    let peers = replica.standings.peers.iter();
+    let linked = peers.filter(|peer| replica.identity.has_accepted(peer.node));
+    if !linked.clone().any(|peer| awaits_election(node, peer)) {
+        return false;
+    }
+
+    let whole = linked.filter(|peer| peer.request.is_none());
+    let whole = Vec::from_iter(whole.map(|peer| peer.node).chain([replica.id()]));
+    node.can_elect(&whole) && node.can_hold(&whole)
+}
+
+/// Returns whether the term of this node may rest on promises that `peer` has forgotten.
+fn awaits_election(node: &impl StandingNode, peer: &Peer) -> bool {
+    let is_current = |(_, term)| term >= node.promised_term();
+    node.storage_rule(peer.node) == StorageRule::Keep && peer.request.is_some_and(is_current)
+}
+
+/// Makes this node an older copy if it lacks what it has acknowledged to `witness`.
+fn judge_own_storage(node: &mut impl StandingNode, witness: NodeId, acknowledged: Holding) {
+    let held = if acknowledged.life == node.identity().life() {
+        // A virtual machine can go back in time with its memory.
+        position(node)
+    } else {
+        // A later term that this start has promised does not excuse the loss.
+        node.replica().standings.began.unwrap_or_default()
+    };
+    if held < acknowledged.position && !node.identity().is_older_copy() {
+        node.on_older_copy(witness, StorageStart::default());
+    }
+}
+
+/// Compares the samples whose indexes this node has committed. Of two nodes that differ, the one
+/// with the earlier term stops: the cluster has gone on with the other entry.
+fn compare_samples(node: &mut impl StandingNode) {
+    for place in 0..node.replica().standings.peers.len() {
+        let replica = node.replica_mut();
+        let peer = &mut replica.standings.peers[place];
+        let is_committed = |it: &mut Sample| it.position.index <= replica.pipeline.commit();
+        let Some(theirs) = peer.sample.take_if(is_committed) else {
+            continue;
+        };
+
+        let (peer, index) = (peer.node, theirs.position.index);
+        match Sample::of(&replica.log, index).filter(|ours| ours.differs_from(theirs)) {
+            Some(ours) if ours.position > theirs.position => send(node, peer, Some(ours)),
+            Some(_) => {
+                let evidence = format!(
+                    "the committed entries of this node and of {peer} differ at or before {index}: voters have \
+                     returned with older copies of their storages, or have run twice. This node may have acknowledged \
+                     writes that the cluster has lost. Move its data aside, and replace it with an empty directory"
+                );
+                replica.fail_stop("committed entries never change", evidence);
+            }
+            None => {}
+        }
+    }
+}
+
+fn send(node: &mut impl StandingNode, to: NodeId, sample: Option<Sample>) {
+    let (replica, leads) = (node.replica(), leads(node));
+    let standings = &replica.standings;
+    let Some(peer) = standings.peers.iter().find(|peer| peer.node == to) else {
+        return;
+    };
+
+    let (stamp, index) = (node.promised_term(), replica.log.durable());
+    // The promise is durable if an entry of its term is.
+    let has_stored = leads && replica.log.stamp_at(index) >= Some(stamp);
+    let stored = has_stored.then_some(LogPosition { stamp, index });
+
+    let invites = leads
+        && node.storage_rule(to) != StorageRule::Ignore
+        && replica.identity.has_accepted(to)
+        && !awaits_election(node, peer);
+    let request = peer.request.filter(|_| invites);
+
+    let standing = Standing {
+        sender: Holding {
+            storage: replica.storage(),
+            life: replica.identity.life(),
+            position: stored.unwrap_or_default(),
+        },
+        receiver: peer.acknowledged,
+        sample,
+        request: standings.request,
+        invitation: request.map(|(request, _)| (request, replica.log.last())),
+    };
+    let message = node.standing_message(alloc::vec![standing.to_bytes()]);
+    // Safe before any write: the message names only what is durable or committed.
+    node.replica_mut().send_now(to, message);
+}
+
+fn leads(node: &impl StandingNode) -> bool {
+    node.replica().leader == Some(node.replica().id())
+}
+
+fn position(node: &impl StandingNode) -> LogPosition {
+    LogPosition {
+        stamp: node.promised_term(),
+        index: node.replica().log.last(),
+    }
+}
+
+crate::codec! {
+    struct Standing { sender, receiver, sample, request, invitation };
+    struct Holding { storage, life, position };
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_standing_keeps_its_bytes() {
+        let words = |words: &[u64]| Vec::from_iter(words.iter().flat_map(|it| it.to_le_bytes()));
+        let parts = [
+            words(&[1, 2, 3, 0, 4]),
+            words(&[5, 6, 7, 0, 8]),
+            words(&[9, 0, 10]),
+            b"\xff\0\0\0".into(),
+            words(&[11]),
+            words(&[12, 13]),
+        ];
+        let bytes = Bytes::from(parts.join(&1));
+
+        let said = Standing::decode_all(bytes.clone()).unwrap();
+        assert_eq!(said.sender.position.index, LogIndex(4));
+        assert_eq!(said.receiver.unwrap().life, 6);
+        assert_eq!(said.sample.unwrap().position.index, LogIndex(10));
+        assert_eq!(said.request, Some(11));
+        assert_eq!(said.invitation, Some((12, LogIndex(13))));
+        assert_eq!(said.to_bytes(), bytes);
+    }
+}
