@@ -12,7 +12,7 @@
 // Only this crate knows all protocols. Each module imports only from those listed before it.
 // - `addresses`, `error`, `cluster` and `tls` are checked settings.
 // - `status` is the state of a node, as operators receive it.
-// - `membership` has the rules of names, founding and addresses, without I/O.
+// - `membership` is the machine that decides founding, replacement and addresses, without I/O.
 // - `encoding` has the bytes and digests of values. Serde shows a set as a sequence, so an order
 //   counts only where type and address prove a stored list.
 // - `api`, `durable` and `replicated` are the traits of an application. `runtime` is tokio or smol.
@@ -23,7 +23,7 @@
 // - `client` has sessions over a route. Its `directory` derives the cluster and the routes from the
 //   last answer of each address; only given addresses can move it to another key.
 // - `admin` repeats changes, transfers and backups at each new leader.
-// - `server` has the builder, the start, the exchange of cards, the recovery and the tasks.
+// - `server` has the builder, the start, the driver of that machine, the recovery and the tasks.
 // - `test`, `limit`, `store` and `lock` are built on the server.
 
 #[cfg(not(any(feature = "tokio", feature = "smol")))]

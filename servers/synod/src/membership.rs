@@ -1,14 +1,22 @@
-//! The rules by which nodes find each other, found a cluster and replace a lost volume. No I/O.
+//! The life of a node: founding, joining, replacement, removal, addresses and recovery.
 //!
-//! Names and addresses are not in the log, because a node needs them to receive the log. Nodes exchange them in
-//! [`Card`]s instead.
+//! [`Life`] decides all of these, without I/O, clock or random source. The other modules are its
+//! parts, and `docs/internals/membership.md` has its rules.
 
 mod card;
 mod contacts;
 mod founding;
+mod gossip;
+mod identity;
+mod interface;
+mod life;
+mod reports;
 mod succession;
 
-pub(crate) use card::{Card, Contact, Release, View, is_left_out};
-pub(crate) use contacts::{Contacts, Source};
-pub(crate) use founding::{Arrival, Founding};
-pub(crate) use succession::{Succession, emptied_voters, next_succession, running};
+pub(crate) use card::{Card, Contact, Release, View};
+pub(crate) use contacts::Contacts;
+pub(crate) use identity::{Peers, Setup, Volume};
+#[cfg(test)]
+pub(crate) use interface::Bug;
+pub(crate) use interface::{Input, Output, Reply, Report, Step, Stop};
+pub(crate) use life::Life;

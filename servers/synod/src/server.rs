@@ -1,13 +1,11 @@
 //! The server: its settings, its start, and the handle to it.
 
-mod arrival;
 mod builder;
 mod comparison;
 mod directory;
+mod driver;
 mod duties;
 mod event;
-mod gossip;
-mod identity;
 mod inquiries;
 mod leadership;
 mod links;
@@ -17,8 +15,8 @@ mod recovery;
 mod repair;
 mod restore;
 mod running;
+mod setup;
 mod start;
-mod upkeep;
 
 pub use builder::ServerBuilder;
 pub use event::Event;

@@ -62,7 +62,8 @@ pub(crate) async fn ask<M>(
     done.map_err(|_| HandshakeError::Timeout(within))?
 }
 
-/// Checks that the sender is the node that it claims to be, in a cluster with this id.
+/// Checks that the sender is the node that it claims to be, in a cluster with this id. It may have
+/// the id of this node: a copy of a node finds its original that way.
 pub(crate) fn check<M>(
     shared: &Shared<M>,
     said: &Inquiry,
@@ -71,8 +72,6 @@ pub(crate) fn check<M>(
     let (ours, theirs) = (shared.config.cluster, said.cluster);
     if ours != theirs {
         Err(Refusal::Cluster { ours, theirs })
-    } else if said.from == shared.config.node {
-        Err(Refusal::OwnId(said.from))
     } else if !identity.certifies(said.from) {
         Err(Refusal::Certificate(said.from))
     } else {

@@ -15,7 +15,7 @@ use super::Readiness;
 use crate::api::Api;
 use crate::encoding::{decode, may_have_nested_option, variant, variants};
 use crate::engine::{Control, Shared};
-use crate::membership::{Contacts, Release, View};
+use crate::membership::{Life, Release, View};
 use crate::runtime::{Runtime, lock};
 use crate::wire::{ATTEMPT, SLOW_SYNCS};
 
@@ -45,7 +45,7 @@ pub(crate) struct Rules {
 pub(crate) struct Gate {
     pub(crate) rules: Rules,
     pub(crate) engine: Arc<Shared>,
-    pub(crate) contacts: Arc<Mutex<Contacts>>,
+    pub(crate) life: Arc<Mutex<Life>>,
     pub(crate) node: Handle,
     pub(crate) runtime: Runtime,
     /// Whether the time of this node includes the time in which it was down.
@@ -123,13 +123,13 @@ impl Gate {
             ));
         }
         if since > cluster {
-            let earlier = lock(&self.contacts).earlier_than(since).join(", ");
+            let earlier = lock(&self.life).contacts.earlier_than(since).join(", ");
             return Some(format!(
                 "the command needs version {since} of the application, and the cluster has version {cluster}; \
                  upgrade, start or remove these members: {earlier}"
             ));
         }
-        let contacts = lock(&self.contacts);
+        let contacts = &lock(&self.life).contacts;
         if let Some(member) = contacts.without_card(|| may_have_nested_option(command)) {
             return Some(format!(
                 "{member} has a release of synod that cannot decode `Some(None)` or `Some(())`; upgrade or remove it"
@@ -151,7 +151,7 @@ impl Gate {
         if cluster >= self.rules.release.version || is_early {
             return None;
         }
-        let (common, first) = lock(&self.contacts).versions();
+        let (common, first) = lock(&self.life).contacts.versions();
         let next = if self.engine.has_begun() {
             common
         } else {
@@ -191,7 +191,7 @@ impl Gate {
 
     /// Passes the time of a majority to the node.
     pub(crate) fn confirm_time(&self) {
-        if let Some(time) = lock(&self.contacts).agreed_time(self.runtime.now()) {
+        if let Some(time) = lock(&self.life).contacts.agreed_time(self.runtime.now()) {
             self.node.confirm_time(time);
             self.has_time.store(true, Relaxed);
         }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use synod_core::{Change, LogIndex, NodeId, ReadLevel, Refusal, Role, Status};
+use synod_core::{Change, NodeId, ReadLevel, Refusal, Role, Status};
 use synod_node::{Handle, MembershipError, ProposeError, stream};
 use synod_time::timeout;
 
@@ -12,7 +12,7 @@ use crate::address_book::{AddressBook, Entries};
 use crate::addresses::parse_item;
 use crate::cluster::Cluster;
 use crate::files::DataDirectory;
-use crate::membership::{Contacts, View, emptied_voters};
+use crate::membership::Life;
 use crate::recovery_order::{Order, Step};
 use crate::runtime::{Runtime, lock};
 use crate::status::{NodeDetails, Roster};
@@ -28,7 +28,7 @@ type Outcome = Result<Response, Box<dyn std::error::Error + Send + Sync>>;
 pub(crate) struct Operations {
     pub(crate) cluster: Cluster,
     pub(crate) node: Handle,
-    pub(crate) contacts: Arc<Mutex<Contacts>>,
+    pub(crate) life: Arc<Mutex<Life>>,
     pub(crate) readiness: Readiness,
     pub(crate) runtime: Runtime,
     pub(crate) protocol: &'static str,
@@ -70,11 +70,11 @@ impl Operations {
                 // A malformed line in the file would prevent the next start.
                 let (id, address) = parse_item(&format!("{}={address}", id.0))?;
                 (self.set_peer)(id, address.clone()).map_err(|why| why.to_string())?;
-                lock(&self.contacts).give(id, address.clone());
+                lock(&self.life).contacts.give(id, address.clone());
                 self.store(move |all| drop(all.insert(id, address))).await
             }
             Operation::Forget(id) => {
-                lock(&self.contacts).withdraw(id);
+                lock(&self.life).contacts.withdraw(id);
                 self.store(move |all| drop(all.remove(&id))).await
             }
             Operation::AddLearner(id) => {
@@ -99,8 +99,9 @@ impl Operations {
             }
             Operation::Roster => {
                 let report = node.report().await?;
-                let mut contacts = lock(&self.contacts);
-                contacts.observe(&report);
+                let contacts = &mut lock(&self.life).contacts;
+                contacts.observe(&report.status, report.cluster);
+                contacts.observe_links(report.links);
                 Ok(Response::Roster(Box::new(Roster {
                     node: node.node(),
                     cluster_id: self.cluster.id.0,
@@ -125,40 +126,13 @@ impl Operations {
         }
     }
 
-    /// Records the order to recover, and stops the node. All other voters must have returned empty, so that neither a
-    /// partition nor a second order can split the cluster, and no better log is passed over.
+    /// Records the order to recover, and stops the node.
     async fn recover(&self) -> Outcome {
         let status = self.node.status().await?;
-        // A learner still names a leader that is gone, so other nodes are judged by the roster.
-        if status.role == Role::Leader {
-            return Err("this node leads, so the cluster needs no recovery".into());
-        }
         if self.node.read_index(ReadLevel::Stale).await.is_err() {
             return Err("a witness cannot be the survivor; start it as a replica first".into());
         }
-        if status.last == LogIndex::START {
-            return Err(
-                "this node has no data to recover; if no node has any, empty all volumes".into(),
-            );
-        }
-        let emptied = {
-            let contacts = lock(&self.contacts);
-            if contacts.is_outside() || !View::of(&status).has(status.node) {
-                return Err("this node is not a member, so its log may be far behind".into());
-            }
-            let is_empty = |node| contacts.is_waiting(node);
-            emptied_voters(
-                &View::of(&status),
-                &contacts.roster(),
-                status.node,
-                is_empty,
-            )
-            .map_err(|voter| {
-                let rule =
-                    "a recovery needs all other voters to have returned empty under their names, and no other learner with data";
-                format!("{rule}; node {} is in the way", voter.0)
-            })?
-        };
+        let emptied = lock(&self.life).recovery(&status)?;
         let (survivor, directory) = (status.node, self.directory.clone());
         let order = Order { survivor, emptied };
         self.runtime

@@ -9,7 +9,7 @@ use synod_node::{Handle, ReadError};
 use synod_time::{Backoff, timeout};
 
 use crate::engine::Shared;
-use crate::membership::Contacts;
+use crate::membership::Life;
 use crate::runtime::{Runtime, lock};
 
 /// The pauses while a node has no leader.
@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(3600);
 pub(crate) struct Readiness {
     node: Handle,
     runtime: Runtime,
-    contacts: Arc<Mutex<Contacts>>,
+    life: Arc<Mutex<Life>>,
     pub(super) engine: Arc<Shared>,
     /// Whether a test has succeeded since the start.
     has_caught_up: AtomicBool,
@@ -49,13 +49,13 @@ impl Readiness {
     pub(crate) const fn new(
         node: Handle,
         runtime: Runtime,
-        contacts: Arc<Mutex<Contacts>>,
+        life: Arc<Mutex<Life>>,
         engine: Arc<Shared>,
     ) -> Self {
         Self {
             node,
             runtime,
-            contacts,
+            life,
             engine,
             has_caught_up: AtomicBool::new(false),
         }
@@ -72,7 +72,7 @@ impl Readiness {
 
     /// Refuses to answer from the state alone, if that is frozen or has never been complete.
     pub(crate) fn check_local_reads(&self) -> Result<(), Unready> {
-        if lock(&self.contacts).is_outside() {
+        if lock(&self.life).contacts.is_outside() {
             return Err(Unready::Outside);
         }
         if self.engine.is_isolated() {
@@ -87,7 +87,7 @@ impl Readiness {
     /// Returns `None` if the node has stopped.
     pub(crate) async fn catch_up(&self, why: &mut Unready) -> Option<()> {
         for attempt in (0..u32::MAX).cycle() {
-            if lock(&self.contacts).is_outside() {
+            if lock(&self.life).contacts.is_outside() {
                 *why = Unready::Outside;
             } else if let Some(index) = self.target().await.ok()? {
                 *why = Unready::Behind(index);
@@ -100,7 +100,8 @@ impl Readiness {
                 {
                     self.has_caught_up.store(true, Relaxed);
                     // The cluster lacks a voter until then, so a rolling restart must not go on.
-                    if !lock(&self.contacts).awaits_succession() && !self.engine.is_isolated() {
+                    if !lock(&self.life).contacts.awaits_succession() && !self.engine.is_isolated()
+                    {
                         break;
                     }
                     *why = Unready::Succeeding;

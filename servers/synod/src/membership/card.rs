@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use synod_core::frame::{read_frame, write_frame};
-use synod_core::{Decode as _, Encode as _, GroupId, LogIndex, NodeId, Status};
+use synod_core::{Decode, DecodeError, Encode, GroupId, LogIndex, NodeId, Status};
 
 use crate::addresses::{parse_address, parse_name};
 
@@ -18,8 +18,9 @@ pub(crate) struct Card {
     pub(crate) waits_with: Vec<String>,
     /// Whether this waiting node has heard from a started one during the last seconds.
     pub(crate) sees_cluster: bool,
-    /// Whether this waiting node has run for long enough to be called by every node that knows it.
-    pub(crate) has_listened: bool,
+    /// Whether this waiting node has run for long enough to be called by every node that knows it,
+    /// and has stored its id if it is a founder.
+    pub(crate) may_found: bool,
     /// The first voters of a cluster of named nodes, in ascending order.
     pub(crate) founders: Vec<NodeId>,
     /// The key of the cluster, if the log of this node has it.
@@ -31,7 +32,12 @@ pub(crate) struct Card {
     pub(crate) others: Vec<Contact>,
     /// The sender's clock, in ms since the Unix epoch; 0 in the file.
     pub(crate) unix_ms: u64,
+    pub(crate) protocol: ProtocolName,
 }
+
+/// The protocol of a node's log. The cards of `d84831b1` end before it.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub(crate) struct ProtocolName(pub(crate) Option<String>);
 
 /// The name and the addresses of a node.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
@@ -82,6 +88,24 @@ impl Card {
 
     pub(crate) const fn is_waiting(&self) -> bool {
         !self.waits_with.is_empty()
+    }
+
+    /// Returns whether this node waits, and is among the founders in its settings.
+    pub(super) fn is_listed_founder(&self) -> bool {
+        self.own.name.iter().any(|it| self.waits_with.contains(it))
+    }
+
+    /// Returns the part of this card whose change peers and the file must learn.
+    pub(super) fn news(&self) -> Self {
+        let mut news = self.clone();
+        news.view.index = LogIndex::START;
+        news
+    }
+
+    /// Describes the difference, if a peer is known to run another protocol.
+    pub(super) fn other_protocol(&self, peer: &Self) -> Option<String> {
+        let (ours, theirs) = self.protocol.0.as_ref().zip(peer.protocol.0.as_ref())?;
+        (ours != theirs).then(|| format!("a peer runs {theirs:?}, and this node {ours:?}"))
     }
 }
 
@@ -164,9 +188,23 @@ fn is_unspecified(address: &str) -> bool {
     address.is_ok_and(|address| address.ip().is_unspecified())
 }
 
+impl Encode for ProtocolName {
+    fn encode(&self, out: &mut BytesMut) {
+        self.0.iter().for_each(|name| name.encode(out));
+    }
+}
+
+impl Decode for ProtocolName {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        let name = (!input.is_empty()).then(|| String::decode(input));
+        name.transpose().map(Self)
+    }
+}
+
 synod_core::codec! {
     struct Card {
-        own, waits_with, sees_cluster, has_listened, founders, key, has_data, view, others, unix_ms,
+        own, waits_with, sees_cluster, may_found, founders, key, has_data, view, others, unix_ms,
+        protocol,
     };
     struct Contact { node, name, address, client_address, edition, former, release };
     struct Release { version, commands };

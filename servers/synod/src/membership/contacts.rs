@@ -5,8 +5,11 @@ mod agreement;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use synod_core::{Instant, NodeId, Status};
+use synod_core::machine::ClusterKey;
+use synod_core::{Instant, LogIndex, NodeId, Status};
 
+#[cfg(test)]
+use super::Bug;
 use super::{Card, Contact, Release, View};
 use crate::addresses::Names;
 use crate::status::RosterEntry;
@@ -18,12 +21,13 @@ const RUNNING: Duration = Duration::from_secs(5);
 const MAX_NEWCOMERS: usize = 256;
 
 /// The contacts of a node, and the members.
+#[derive(Default)]
 pub(crate) struct Contacts {
     /// The card of this node, without the others.
     card: Card,
     others: BTreeMap<NodeId, Contact>,
     /// The addresses from a numbered list and from operators.
-    given: BTreeMap<NodeId, String>,
+    pub(super) given: BTreeMap<NodeId, String>,
     /// The addresses from a list of names.
     pub(crate) listed: Names,
     /// The members in the log of this node, with its last entry when they appeared. They may be uncommitted or outdated.
@@ -31,12 +35,16 @@ pub(crate) struct Contacts {
     /// The time of the last card of each running node.
     heard: BTreeMap<NodeId, Instant>,
     /// The running nodes that have not started their logs.
-    waiting: BTreeSet<NodeId>,
+    pub(super) waiting: BTreeSet<NodeId>,
     /// The peers that have shown data since the start, in any cluster.
-    with_data: BTreeSet<NodeId>,
+    pub(super) with_data: BTreeSet<NodeId>,
     /// The voters that have announced themselves with the key, and later without any data.
-    emptied: BTreeSet<NodeId>,
+    pub(super) emptied: BTreeSet<NodeId>,
     linked: Vec<NodeId>,
+    /// The address at which each node has last answered.
+    pub(super) reached: BTreeMap<NodeId, String>,
+    /// The peers that have answered there during their present links, and so cannot have moved.
+    pub(super) pinned: BTreeSet<NodeId>,
     /// The key of the cluster whose cards this node accepts while it has no key itself.
     trusted: Option<u64>,
     /// A reading of each member's clock, in ms since the Unix epoch, and its time on this node.
@@ -44,6 +52,8 @@ pub(crate) struct Contacts {
     /// The releases in the cards that peers have sent since their links were last down. A contact may be from before a
     /// downgrade, and a node that lists itself as `0.0.0.0` has none.
     current: BTreeMap<NodeId, Release>,
+    #[cfg(test)]
+    pub(super) bug: Option<Bug>,
 }
 
 /// The way in which a card has arrived.
@@ -73,15 +83,7 @@ impl Contacts {
             card,
             given,
             listed,
-            in_log: View::default(),
-            heard: BTreeMap::new(),
-            waiting: BTreeSet::new(),
-            with_data: BTreeSet::new(),
-            emptied: BTreeSet::new(),
-            linked: Vec::new(),
-            trusted: None,
-            clocks: BTreeMap::new(),
-            current: BTreeMap::new(),
+            ..Self::default()
         }
     }
 
@@ -99,53 +101,57 @@ impl Contacts {
         &self.card
     }
 
-    /// Learns from the card of another node.
-    pub(crate) fn meet(&mut self, card: &Card, source: Source, now: Instant) {
-        let is_peer = source == Source::Answer || self.given.contains_key(&card.own.node);
-        if card.has_data && (is_peer || card.view.has(self.card.own.node)) {
-            self.with_data.insert(card.own.node);
-        }
+    /// Learns from the card of another node. Returns whether the card counts.
+    pub(super) fn meet(&mut self, card: &Card, source: Source, now: Instant) -> bool {
         let node = card.own.node;
-        let had_key = self.card.key.is_some()
-            && self
-                .others
-                .get(&node)
-                .is_some_and(|known| known.edition > 0);
-        if had_key
-            && !card.has_data
-            && card.own.name.is_none()
-            && self.card.view.voters.contains(&node)
-        {
+        if node == self.card.own.node || self.is_contested(&card.own) {
+            return false;
+        }
+
+        let is_peer = source == Source::Answer || self.given.contains_key(&node);
+        if card.has_data && (is_peer || card.view.has(self.card.own.node)) {
+            self.with_data.insert(node);
+        }
+        let is_known = self.others.get(&node).is_some_and(|it| it.edition > 0);
+        let had_key = is_known && self.card.key.is_some() && self.card.view.voters.contains(&node);
+        if had_key && !card.has_data && card.own.name.is_none() {
             self.emptied.insert(node);
         }
+
         match self.relation(card, source) {
-            Relation::Stranger => return,
-            Relation::Newcomer if self.others.len() >= MAX_NEWCOMERS + self.members().len() => {
-                return;
-            }
-            Relation::Newcomer => {}
             Relation::Kin => {
                 card.others.iter().for_each(|other| self.learn(other));
                 self.adopt(&card.view);
             }
+            Relation::Newcomer if self.others.len() < MAX_NEWCOMERS + self.members().len() => {}
+            Relation::Newcomer | Relation::Stranger => return false,
         }
         self.learn(&card.own);
-        for former in Vec::from_iter(
-            self.others
-                .values()
-                .filter(|other| is_other_self(other, &card.own)),
-        ) {
+
+        let others = self.others.values();
+        for former in others.filter(|other| is_other_self(other, &card.own)) {
             self.heard.remove(&former.node);
         }
-        self.heard.insert(card.own.node, now);
+        self.heard.insert(node, now);
         self.read_clock(node, card.unix_ms, now);
         self.current.insert(node, card.own.release.clone());
         if card.is_waiting() {
-            self.waiting.insert(card.own.node);
+            self.waiting.insert(node);
         } else {
-            self.waiting.remove(&card.own.node);
+            self.waiting.remove(&node);
         }
         self.expire(now);
+        true
+    }
+
+    /// Returns whether a contact moves a node that still answers at its address, as a clone does.
+    pub(super) fn is_contested(&self, contact: &Contact) -> bool {
+        #[cfg(test)]
+        if self.bug == Some(Bug::FollowsClone) {
+            return false;
+        }
+        let known = self.others.get(&contact.node);
+        self.pinned.contains(&contact.node) && known.is_some_and(|it| it.address != contact.address)
     }
 
     /// Forgets that nodes run whose last card is too old.
@@ -153,22 +159,14 @@ impl Contacts {
         self.heard.retain(|_, at| now.since(*at) < RUNNING);
         self.waiting.retain(|node| self.heard.contains_key(node));
         self.card.sees_cluster = self.card.is_waiting() && self.heard.len() > self.waiting.len();
+        if self.card.is_waiting() {
+            // A waiting peer has another id after each of its starts.
+            self.prune();
+        }
     }
 
-    pub(crate) const fn end_listening(&mut self) {
-        self.card.has_listened = true;
-    }
-
-    pub(crate) const fn emptied(&self) -> &BTreeSet<NodeId> {
-        &self.emptied
-    }
-
-    pub(crate) const fn with_data(&self) -> &BTreeSet<NodeId> {
-        &self.with_data
-    }
-
-    pub(crate) fn is_waiting(&self, node: NodeId) -> bool {
-        self.waiting.contains(&node)
+    pub(crate) const fn allow_founding(&mut self) {
+        self.card.may_found = true;
     }
 
     /// Ends the wait of a named node, and keeps only what these cards of its cluster say.
@@ -181,50 +179,48 @@ impl Contacts {
         self.forget_cluster();
         self.card.waits_with.clear();
         self.card.founders = founders;
-        cards.for_each(|card| self.meet(card, Source::Answer, now));
+        cards.for_each(|card| _ = self.meet(card, Source::Answer, now));
     }
 
-    /// Records the state of this node, and forgets the nodes that are neither members nor running.
-    pub(crate) fn observe(&mut self, seen: &synod_node::handle::NodeReport) {
-        let (status, key) = (&seen.status, seen.cluster.map(|key| key.0));
-        if key.is_some()
-            && self
-                .trusted
-                .take()
-                .is_some_and(|trusted| Some(trusted) != key)
-        {
-            self.forget_cluster();
+    /// Records the peers to which a link is up.
+    pub(crate) fn observe_links(&mut self, linked: Vec<NodeId>) {
+        self.current.retain(|node, _| linked.contains(node));
+        self.linked = linked;
+    }
+
+    /// Records the state of the log, and announces its members once they are committed.
+    pub(crate) fn observe(&mut self, status: &Status, key: Option<ClusterKey>) {
+        if let Some(ClusterKey(key)) = key {
+            if self.trusted.take().is_some_and(|trusted| trusted != key) {
+                self.forget_cluster();
+            }
+            self.card.key = Some(key);
         }
-        self.card.key = key;
-        self.card.has_data = key.is_some() || status.last.0 > 0;
-        self.linked.clone_from(&seen.links);
-        self.current.retain(|node, _| seen.links.contains(node));
-        self.observe_members(status);
-        self.expire(seen.now);
-        let members = self.members();
-        let is_needed = |node: &NodeId| members.contains(node) || self.heard.contains_key(node);
-        self.others.retain(|node, _| is_needed(node));
-        self.clocks
-            .retain(|node, _| is_needed(node) || *node == self.card.own.node);
-    }
+        self.card.has_data = self.card.key.is_some() || status.last.0 > 0;
 
-    /// Records the members in the log of this node, and announces them once they are committed.
-    pub(crate) fn observe_members(&mut self, status: &Status) {
-        let members = View::of(status);
+        let mut members = View::of(status);
         if !members.has_members_of(&self.in_log) {
-            self.in_log = members;
+            self.in_log = members.clone();
         }
-        if status.committed >= self.in_log.index {
-            let index = status.committed;
-            self.adopt(&View {
-                index,
-                ..self.in_log.clone()
-            });
-        }
+        // Uncommitted members count only if the card has none, as after an upgrade or an early
+        // crash. A further node would otherwise take its own list for the voters.
+        let committed = Some(status.committed).filter(|it| *it >= self.in_log.index);
+        members.index = committed.unwrap_or(LogIndex::START);
+        self.adopt(&members);
+        self.prune();
+    }
+
+    /// Forgets the nodes that are neither members nor running.
+    fn prune(&mut self) {
+        let mut needed = self.members();
+        needed.extend(self.heard.keys().chain([&self.card.own.node]));
+        self.others.retain(|node, _| needed.contains(node));
+        self.reached.retain(|node, _| needed.contains(node));
+        self.clocks.retain(|node, _| needed.contains(node));
     }
 
     /// Announces these members, unless the card has members of the same or a later index.
-    pub(crate) fn adopt(&mut self, view: &View) {
+    fn adopt(&mut self, view: &View) {
         let known = &self.card.view;
         let is_later = view.index > known.index || known.voters.is_empty();
         if is_later && !view.voters.is_empty() {
@@ -232,22 +228,16 @@ impl Contacts {
         }
     }
 
-    /// Announces the address at which this node accepts clients.
-    pub(crate) fn serve_clients(&mut self, address: Option<String>) {
+    /// Changes the contact of this node.
+    pub(crate) fn announce(&mut self, change: impl FnOnce(&mut Contact)) {
         let earlier = self.card.own.clone();
-        self.card.own.client_address = address;
-        self.card.own.supersede(&earlier);
-    }
-
-    /// Announces the release of the application.
-    pub(crate) fn run_release(&mut self, release: Release) {
-        let earlier = self.card.own.clone();
-        self.card.own.release = release;
+        change(&mut self.card.own);
         self.card.own.supersede(&earlier);
     }
 
     /// Records an address from an operator.
     pub(crate) fn give(&mut self, node: NodeId, address: String) {
+        self.reached.remove(&node);
         self.given.insert(node, address);
     }
 
@@ -258,7 +248,11 @@ impl Contacts {
 
     /// Returns the nodes to which this node should have a link, with their addresses.
     pub(crate) fn peers(&self) -> BTreeMap<NodeId, String> {
-        let nodes = self.members().into_iter().chain(self.given.keys().copied());
+        // A removed node keeps its links to the members: on Multi-Paxos, the new voters may need it
+        // to learn that they vote. With other removed nodes, it could be a quorum of former voters.
+        let mut members = self.members();
+        members.retain(|node| !self.is_outside() || self.card.view.has(*node));
+        let nodes = members.into_iter().chain(self.given.keys().copied());
         let nodes = nodes.filter(|node| *node != self.card.own.node && !self.is_succeeded(*node));
         nodes
             .filter_map(|node| Some((node, self.address(node)?)))
@@ -289,10 +283,8 @@ impl Contacts {
 
     /// Returns this node, the members, and the running nodes that are not members.
     pub(crate) fn roster(&self) -> Vec<RosterEntry> {
-        let mut nodes = [self.members(), Vec::from_iter(self.heard.keys().copied())].concat();
-        nodes.push(self.card.own.node);
-        nodes.sort_unstable();
-        nodes.dedup();
+        let mut nodes = self.members();
+        nodes.extend(self.heard.keys().chain([&self.card.own.node]));
         let contacts = nodes.into_iter().filter_map(|node| self.contact(node));
         let entries = contacts.map(|contact| RosterEntry {
             is_running: self.is_running(contact.node),
@@ -337,15 +329,17 @@ impl Contacts {
     }
 
     fn learn(&mut self, contact: &Contact) {
+        let known = self.others.get(&contact.node);
         if contact.node == self.card.own.node {
             // Others know a later edition if this node has lost its file.
             self.card.own.supersede(contact);
         } else if (contact.is_reachable() || self.listed_address(contact).is_some())
-            && self
-                .others
-                .get(&contact.node)
-                .is_none_or(|known| known.edition < contact.edition)
+            && known.is_none_or(|known| known.edition < contact.edition)
+            && !self.is_contested(contact)
         {
+            if known.is_some_and(|known| known.address != contact.address) {
+                self.reached.remove(&contact.node);
+            }
             self.others.insert(contact.node, contact.clone());
         }
     }
@@ -357,12 +351,9 @@ impl Contacts {
     }
 
     /// Returns the other members.
-    fn members(&self) -> Vec<NodeId> {
-        let mut members = Vec::from_iter(self.card.view.members().chain(self.in_log.members()));
-        members.retain(|node| *node != self.card.own.node);
-        members.sort_unstable();
-        members.dedup();
-        members
+    fn members(&self) -> BTreeSet<NodeId> {
+        let members = self.card.view.members().chain(self.in_log.members());
+        members.filter(|node| *node != self.card.own.node).collect()
     }
 
     fn contact(&self, node: NodeId) -> Option<Contact> {
@@ -384,17 +375,34 @@ impl Contacts {
         self.listed.get(contact.name.as_ref()?)
     }
 
-    /// Returns the address from the settings, which may lead through a tunnel, unless the node has left it.
-    fn address(&self, node: NodeId) -> Option<String> {
-        let contact = self.contact(node)?;
+    /// Returns the address in use for a node: the one that has answered, or else the likeliest.
+    pub(super) fn address(&self, node: NodeId) -> Option<String> {
+        let all = self.addresses(node);
+        let reached = self.reached.get(&node).filter(|it| all.contains(it));
+        reached.or_else(|| all.first()).cloned()
+    }
+
+    /// Returns the addresses at which a node may be, the likeliest first.
+    pub(super) fn addresses(&self, node: NodeId) -> Vec<String> {
+        let Some(contact) = self.contact(node) else {
+            return Vec::new();
+        };
         let listed = self.listed_address(&contact);
         let given = self.given.get(&node).or(listed);
-        if !contact.is_reachable() {
-            // The node lists itself as `0.0.0.0`.
-            return given.cloned();
-        }
-        let given = given.filter(|given| !contact.former.contains(given));
-        Some(given.cloned().unwrap_or(contact.address))
+        let announced = contact.is_reachable().then_some(&contact.address);
+
+        let has_left = given.is_some_and(|it| contact.former.contains(it));
+        let all = match self.reached.get(&node) {
+            #[cfg(test)]
+            _ if has_left && self.bug == Some(Bug::ShunsFormerAddress) => [announced, None],
+            #[cfg(test)]
+            _ if !has_left && self.bug == Some(Bug::TrustsList) => [given.or(announced), None],
+            _ if has_left => [announced, given],
+            // The address in the settings is right. It may be a tunnel, which must not be bypassed.
+            Some(reached) if Some(reached) == given => [given, None],
+            Some(_) | None => [given, announced],
+        };
+        all.into_iter().flatten().cloned().collect()
     }
 
     fn is_running(&self, node: NodeId) -> bool {

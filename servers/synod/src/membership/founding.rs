@@ -33,7 +33,7 @@ pub(crate) enum Arrival {
     Found(Vec<NodeId>),
     /// The node starts without voters, in a cluster that has added it and had these founders.
     Join(Vec<NodeId>),
-    /// All listed nodes are empty, but one has just started, and a node with data may yet call it.
+    /// All listed nodes are empty, but one has not offered its id yet.
     Listen,
     /// The next survey may found the cluster.
     Confirm,
@@ -42,7 +42,8 @@ pub(crate) enum Arrival {
 }
 
 impl Founding {
-    /// Decides from the answers of one survey by address. The survey must have begun after the previous one ended.
+    /// Decides from the answers of one survey by address. After `Confirm`, the next survey must
+    /// have only answers to later inquiries.
     pub(crate) fn decide(
         &mut self,
         own: &Card,
@@ -65,9 +66,7 @@ impl Founding {
             return Arrival::Wait(waiting_to_be_added(own, started()));
         }
         match all_waiting(own, listed, answers) {
-            Ok(_) if answers.values().chain([own]).any(|card| !card.has_listened) => {
-                Arrival::Listen
-            }
+            Ok(_) if answers.values().chain([own]).any(|card| !card.may_found) => Arrival::Listen,
             Ok(candidates) if earlier.as_ref() == Some(&candidates) => Arrival::Found(candidates),
             Ok(candidates) => {
                 self.candidates = Some(candidates);
@@ -100,7 +99,7 @@ fn all_waiting(
     answers: &BTreeMap<String, Card>,
 ) -> Result<Vec<NodeId>, String> {
     let founders = &own.waits_with;
-    if !own.own.name.iter().all(|name| founders.contains(name)) {
+    if !own.is_listed_founder() {
         return Err("this node is not among the founders".into());
     }
     let mut candidates = vec![own.own.node];

@@ -1,46 +1,145 @@
-//! The steps by which a node that has returned empty takes over from its former self.
+//! The steps by which nodes that have returned empty take over from their former selves.
 
-use synod_core::NodeId;
+use synod_core::{LogIndex, NodeId, Role, Status};
 
-use super::View;
+use super::{Contacts, Report, Step, View};
 use crate::status::RosterEntry;
 
-/// A step of the leader.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Succession {
-    /// Adds the new node as a learner.
-    Admit(NodeId),
-    /// Removes a former self that does not vote.
-    Dismiss(NodeId),
-    /// Exchanges a former self that votes for the new node.
-    Replace { former: NodeId, new: NodeId },
+/// The changes of the members that a node makes by itself.
+#[derive(Default)]
+pub(super) struct Succession {
+    /// The latest state of the log.
+    pub(super) status: Option<Box<Status>>,
+    replaces_lost: bool,
+    /// The names that become voters of the cluster which this node has recovered.
+    regrow: Option<Vec<String>>,
+    is_under_way: bool,
+    attempts: usize,
 }
 
-/// Returns the next step for each member that does not run while another node with its name does.
-pub(crate) fn next_succession(members: &View, roster: &[RosterEntry]) -> Vec<Succession> {
-    let lost = roster
-        .iter()
-        .filter(|entry| members.has(entry.node) && !entry.is_running && entry.name.is_some());
-    let steps = lost.filter_map(|former| {
-        let namesakes = roster
-            .iter()
-            .filter(|entry| entry.is_running && entry.name == former.name);
-        let new = namesakes.max_by_key(|entry| members.has(entry.node))?.node;
-        let former = former.node;
-        Some(if !members.has(new) {
-            Succession::Admit(new)
-        } else if members.learners.contains(&former) {
-            Succession::Dismiss(former)
-        } else {
-            Succession::Replace { former, new }
-        })
-    });
-    steps.collect()
+impl Succession {
+    pub(super) fn new(replaces_lost: bool, regrow: Option<Vec<String>>) -> Self {
+        Self {
+            replaces_lost,
+            regrow,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the step to attempt now, and adds the unfinished changes to `conditions`.
+    pub(super) fn next_step(
+        &mut self,
+        contacts: &Contacts,
+        conditions: &mut Vec<Report>,
+    ) -> Option<Step> {
+        let status = self.status.as_ref()?;
+        let mut steps = Vec::new();
+        if let Some(names) = &self.regrow {
+            let text =
+                "has recovered the cluster, and is its only voter until these nodes have caught up";
+            conditions.push(Report::Warning(format!("{text}: {}", names.join(", "))));
+            steps.extend(regrow(status, names, &contacts.roster()));
+        }
+        if status.role == Role::Leader && contacts.own().own.name.is_some() {
+            steps.extend(self.replacements(&View::of(status), contacts, conditions));
+        }
+        if self.is_under_way || steps.is_empty() {
+            return None;
+        }
+
+        // The steps take turns, or a learner that cannot catch up would block the others.
+        self.attempts += 1;
+        self.is_under_way = true;
+        let step = steps.swap_remove(self.attempts % steps.len());
+        self.regrow.take_if(|_| step == Step::EndRecovery);
+        Some(step)
+    }
+
+    pub(super) const fn end_step(&mut self) {
+        self.is_under_way = false;
+    }
+
+    /// Returns a step for each member that does not run while another node with its name does.
+    fn replacements(
+        &self,
+        members: &View,
+        contacts: &Contacts,
+        conditions: &mut Vec<Report>,
+    ) -> Vec<Step> {
+        let (running, mut lost): (Vec<_>, _) =
+            contacts.roster().into_iter().partition(|it| it.is_running);
+        lost.retain(|it| members.has(it.node) && it.name.is_some());
+        let steps = lost.iter().filter_map(|lost| {
+            let namesakes = running.iter().filter(|it| it.name == lost.name);
+            let new = namesakes.max_by_key(|it| members.has(it.node))?.node;
+            let former = lost.node;
+            if !members.has(new) {
+                return Some(Step::Admit(new));
+            }
+            if members.learners.contains(&former) {
+                return Some(Step::Dismiss(former));
+            }
+
+            let (step, how) = match (self.replaces_lost, members.voters.contains(&new)) {
+                (false, _) => (None, "at `synod-ctl members replace`"),
+                (true, false) => (Some(Step::Replace { former, new }), "when it has caught up"),
+                (true, true) => return Some(Step::Demote(former)),
+            };
+            conditions.push(Report::Warning(format!(
+                "{} has lost its volume and is a learner: it replaces node {} {how}",
+                contacts.label(new),
+                former.0
+            )));
+            step
+        });
+        steps.collect()
+    }
+}
+
+/// Returns the next step after a recovery. The emptied nodes become voters together, because only
+/// the survivor has the order, and it may lose the leadership afterwards.
+fn regrow(status: &Status, names: &[String], roster: &[RosterEntry]) -> Option<Step> {
+    if names.is_empty() || status.voters.len() > 1 {
+        return (names.is_empty() || status.committed == status.last).then_some(Step::EndRecovery);
+    }
+
+    let mut voters = vec![status.node];
+    for new in names.iter().filter_map(|name| running(roster, name)) {
+        if !View::of(status).has(new) {
+            return (status.role == Role::Leader).then_some(Step::Admit(new));
+        }
+        let peer = status.peers.iter().find(|peer| peer.node == new);
+        voters.extend(peer.filter(|it| it.matched >= status.snapshot).map(|_| new));
+    }
+    (voters.len() > names.len()).then_some(Step::Regrow(voters))
+}
+
+/// Returns the names of all other voters. They must have returned empty, so that neither a
+/// partition nor a second order can split the cluster, and no better log is passed over.
+pub(super) fn check_recovery(status: &Status, contacts: &Contacts) -> Result<Vec<String>, String> {
+    let members = View::of(status);
+    // A learner still names a leader that is gone, so other nodes are judged by the roster.
+    if status.role == Role::Leader {
+        return Err("this node leads, so the cluster needs no recovery".into());
+    }
+    if status.last == LogIndex::START {
+        return Err(
+            "this node has no data to recover; if no node has any, empty all volumes".into(),
+        );
+    }
+    if contacts.is_outside() || !members.has(status.node) {
+        return Err("this node is not a member, so its log may be far behind".into());
+    }
+
+    let is_empty = |node| contacts.waiting.contains(&node);
+    let rule = "a recovery needs all other voters to have returned empty under their names, and no other learner with data";
+    emptied_voters(&members, &contacts.roster(), status.node, is_empty)
+        .map_err(|node| format!("{rule}; node {} is in the way", node.0))
 }
 
 /// Returns the names of the voters that empty nodes have succeeded, or else a node that may have other data.
 /// The `survivor` may be a voter, or the learner that succeeds one.
-pub(crate) fn emptied_voters(
+fn emptied_voters(
     members: &View,
     roster: &[RosterEntry],
     survivor: NodeId,
@@ -69,7 +168,7 @@ pub(crate) fn emptied_voters(
 }
 
 /// Returns a running node with this name.
-pub(crate) fn running(roster: &[RosterEntry], name: &str) -> Option<NodeId> {
+fn running(roster: &[RosterEntry], name: &str) -> Option<NodeId> {
     let found = roster
         .iter()
         .find(|entry| entry.is_running && entry.name.as_deref() == Some(name));

@@ -4,12 +4,15 @@ use std::fs;
 use std::io;
 use std::sync::Arc;
 
+use synod_core::replication::StoredNode;
 use synod_node::wal::{OpenReport, Wal, WalConfig};
 
+use crate::address_book::AddressBook;
 use crate::cluster::Cluster;
 use crate::error::StartError;
 use crate::files::DataDirectory;
-use crate::membership::Card;
+use crate::membership::{Card, Volume};
+use crate::recovery_order::Step;
 
 /// The file with the name of the cluster. The log has the node and the protocol.
 const NAME: &str = "cluster";
@@ -67,9 +70,19 @@ pub(super) fn record_name(path: &DataDirectory, cluster: &Cluster) -> Result<(),
     }
 }
 
-/// Returns the stored card. A node learns the content of a missing or damaged one again from its peers.
-pub(super) fn read_card(path: &DataDirectory) -> Option<Card> {
-    Card::open(path.read(MEMBERS).ok()?.into())
+/// Reads the files beside the log. Peers tell a node the content of a missing or damaged card.
+pub(super) fn read(
+    path: &DataDirectory,
+    log: Option<StoredNode>,
+) -> Result<(AddressBook, Volume), StartError> {
+    let book = AddressBook::open(path)?;
+    let volume = Volume {
+        log,
+        card: path.read(MEMBERS).ok().and_then(|it| Card::open(it.into())),
+        addresses: book.entries(),
+        regrow: Step::Regrow.order(path).map(|order| order.emptied),
+    };
+    Ok((book, volume))
 }
 
 pub(super) fn store_card(path: &DataDirectory, card: &Card) -> io::Result<()> {

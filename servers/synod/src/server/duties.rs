@@ -10,9 +10,10 @@ use synod_node::SnapshotError;
 use synod_time::timeout;
 
 use super::event::{Event, Observer};
-use crate::endpoint::Endpoint;
+use crate::endpoint::{Endpoint, Unready};
 use crate::engine::{Control, News, State};
 use crate::runtime::lock;
+use crate::wire::ATTEMPT;
 
 /// The pause after a failure, and between two looks at the versions of the members during an upgrade.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -25,11 +26,14 @@ const TIMERS: usize = 1024;
 
 /// Does all of this work until the node ends.
 pub(super) async fn run(endpoint: &Endpoint, observer: &Observer) {
+    let mut why = Unready::Unconfirmed;
     futures::join!(
         act_on_news(endpoint, observer),
         announce_release(endpoint),
         raise_version(endpoint),
         fire_timers(endpoint),
+        leave_full_disk(endpoint),
+        endpoint.operations.readiness.catch_up(&mut why),
     );
 }
 
@@ -133,7 +137,8 @@ async fn announce_release(endpoint: &Endpoint) {
         endpoint.runtime.sleep(SNAPSHOT_PAUSE).await;
     }
     if node.status().await.is_ok() {
-        lock(&gate.contacts).run_release(gate.rules.release.clone());
+        let contacts = &mut lock(&gate.life).contacts;
+        contacts.announce(|own| own.release = gate.rules.release.clone());
     }
 }
 
@@ -190,5 +195,20 @@ async fn fire_timers(endpoint: &Endpoint) {
         if earliest(&mut gate.engine.lock()).is_none_or(|due| due > now) {
             task.idle();
         }
+    }
+}
+
+/// Hands over when this node has led on a full disk for a while, because other voters may have room. The pause keeps
+/// the leadership from circling quickly if none has.
+async fn leave_full_disk(endpoint: &Endpoint) {
+    let (node, mut full_seconds) = (&endpoint.node, 0_u64);
+    while endpoint.outcome.get().is_none() {
+        let is_full = node.metrics().disk_full == 1;
+        full_seconds = if is_full { full_seconds + 1 } else { 0 };
+        if full_seconds % 60 == 5 && node.leader() == Some(node.node()) {
+            // Without a successor, the node keeps refusing commands and has reported why.
+            node.step_down(ATTEMPT).await.ok();
+        }
+        endpoint.runtime.sleep(Duration::from_secs(1)).await;
     }
 }

@@ -76,7 +76,7 @@ impl Members<'_> {
             );
             return Ok(own.expect("a node knows its own questions"));
         }
-        let address = lock(&gate.contacts).peers().remove(&node);
+        let address = lock(&gate.life).contacts.peers().remove(&node);
         let address = address.ok_or("its address is unknown")?;
         match self.links.inquire(node, &address, question).await {
             Ok((from, answer)) if from == node => Ok(answer),

@@ -15,6 +15,7 @@ use crate::endpoint::Reachability;
 pub(super) trait Links: Send + Sync {
     fn set(&self, peer: NodeId, address: String) -> Result<(), Refusal>;
     fn remove(&self, peer: NodeId);
+    fn close(&self);
     fn linked(&self) -> BTreeMap<NodeId, LinkId>;
     async fn inquire(
         &self,
@@ -37,6 +38,10 @@ impl<M: Send> Links for (StreamTransport<M>, Arc<Reachability>) {
     fn remove(&self, peer: NodeId) {
         self.1.forget(peer);
         self.0.remove_peer(peer);
+    }
+
+    fn close(&self) {
+        self.0.close();
     }
 
     fn linked(&self) -> BTreeMap<NodeId, LinkId> {

@@ -7,29 +7,27 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::channel::oneshot;
-use futures::future::{OptionFuture, RemoteHandle, abortable};
-use synod_core::replicated_log::{LogConfig, Restored};
-use synod_core::{Clock as _, Decode, Encode, LogIndex, LogStorage, ReplicatedLog};
+use futures::future::{OptionFuture, RemoteHandle, abortable, join, lazy};
+use synod_core::replicated_log::{FailStop, LogConfig, Restored};
+use synod_core::{Clock as _, Decode, Encode, LogStorage, ReplicatedLog};
 use synod_node::stream::{
     InsecurePlaintext, Network, PROTOCOL, Security, StreamConfigBuilder, StreamTransport,
 };
-use synod_node::{Environment, Node};
+use synod_node::{Environment, Node, NodeError};
 
-use super::arrival::{self, Numbered};
 use super::builder::Settings;
+use super::driver::{self, Driver};
 use super::event::{self, Event};
-use super::gossip::{self, Gossip};
-use super::identity::Peers;
 use super::links::{self, Links};
 use super::protocol::Builders;
 use super::running::Running;
-use super::{directory, inquiries, upkeep};
+use super::{comparison, directory, duties, inquiries};
 use crate::address_book::AddressBook;
 use crate::client::{RawClient, Route};
 use crate::endpoint::{self, Endpoint, Gate, Operations, Reachability, Readiness, Rules};
 use crate::engine::Engine;
 use crate::error::StartError;
-use crate::membership::{Contacts, View};
+use crate::membership::{Contacts, Input, Life, Stop};
 use crate::rights::{Access, NodesOnly, UNRESTRICTED};
 use crate::runtime::{Runtime, lock};
 
@@ -40,13 +38,12 @@ const PROTOCOL_WITH_UPGRADES: u16 = 3;
 pub(super) struct Start {
     pub(super) runtime: Runtime,
     pub(super) settings: Settings,
-    pub(super) peers: Peers,
     pub(super) builders: Builders,
     pub(super) transport: StreamConfigBuilder,
     pub(super) storage: Box<dyn LogStorage>,
     pub(super) restored: Restored,
     pub(super) book: AddressBook,
-    pub(super) contacts: Contacts,
+    pub(super) life: Life,
     pub(super) state: Engine,
     pub(super) rules: Rules,
 }
@@ -61,7 +58,7 @@ impl Start {
         P::Log:
             ReplicatedLog<Detail: Send + Sync, Message: Encode + Decode + Send> + Send + 'static,
     {
-        let (runtime, settings, peers) = (self.runtime, self.settings, self.peers);
+        let (runtime, settings) = (self.runtime, self.settings);
         let start_log = |builders| {
             let log = build(builders)?.start(self.restored.clone(), runtime.now());
             log.map_err(|error| StartError::directory(&settings.data, error))
@@ -82,21 +79,18 @@ impl Start {
         let protection = Protection::new(&settings)?;
         drop(listen_for_clients(&runtime, &settings).await?);
 
-        let own_address = self.contacts.own().own.address.clone();
-        let contacts = Arc::new(Mutex::new(self.contacts));
-        if let Some(log) = &continued {
-            // The file has no members after an upgrade or an early crash, and a further node would
-            // then take its own list for the voters. The members in the log may be uncommitted, so
-            // they get the lowest index.
-            lock(&contacts).adopt(&View {
-                index: LogIndex::START,
-                ..View::of(&log.status())
-            });
-        }
-        let reachability = Arc::new(Reachability::new(&Default::default()));
+        let own_address = self.life.contacts.own().own.address.clone();
+        let reachability = Arc::new(Reachability::new(&self.life.contacts.peers()));
+        let life = Arc::new(Mutex::new(self.life));
+        let observe = |log: &P::Log| {
+            lock(&life).handle(Input::Log(Box::new(log.status()), None), runtime.now());
+        };
+        // Before any peer asks, or a further node could take this one for a founder that waits.
+        continued.iter().for_each(observe);
+
         let (observer, hints) = (settings.observer(), Arc::clone(&reachability));
         let engine = Arc::clone(&self.state.shared);
-        let cards = gossip::respond(Arc::clone(&contacts), runtime.clone());
+        let cards = driver::respond(Arc::clone(&life), runtime.clone());
         let (shared, version) = (Arc::clone(&engine), self.rules.release.version);
         let stream = self.transport.on_inquiry(move |from, question| {
             inquiries::answer(&shared, version, from, question.clone())
@@ -108,17 +102,15 @@ impl Start {
             0 => PROTOCOL,
             _ => PROTOCOL_WITH_UPGRADES,
         });
+        let note_refusal = driver::note_refusal(Arc::clone(&life), runtime.clone());
         let stream = stream.on_event(move |event| {
+            note_refusal(event);
             links::note(&hints, event);
             observer(&Event::Transport(event.clone()));
         });
         let stream = stream
             .build()
             .map_err(|error| StartError::setting("transport", error))?;
-        if continued.is_none() && settings.name.is_some() {
-            // The id must be durable before a peer makes it that of a founder.
-            store_card(&runtime, &settings, &contacts).await?;
-        }
         let address = settings.listen.as_ref().unwrap_or(&own_address);
         let network = match &settings.peer_network {
             Some(network) => Box::new(Arc::clone(network)),
@@ -127,32 +119,36 @@ impl Start {
         let (transport, connections) =
             StreamTransport::new(stream, Arc::new(runtime.clone()), network, protection.peers);
         let links: Arc<dyn Links> = Arc::new((transport.clone(), Arc::clone(&reachability)));
-        let mut gossip = Gossip::new(Arc::clone(&contacts), Arc::clone(&links), runtime.clone());
-        if settings.name.is_none() && !settings.join {
-            gossip.guard_founding();
-        }
-        if continued.is_some() || settings.join {
-            gossip.connect();
-        }
-        let connections = spawn(&runtime, connections);
+        let (end, ended) = oneshot::channel();
+        let end = Arc::new(end);
+        let mut driver = Driver::new(&life, &links, &runtime, &settings, &end);
 
         let arrived = async {
+            let voters = driver.run(None).await;
+            let voters = voters.map_err(|why| start_error(why, &settings, &reachability))?;
             let log = match continued {
                 Some(log) => log,
-                None => start_log(
-                    arrive(&mut gossip, &settings, &peers, self.builders, &reachability).await?,
-                )?,
+                // These voters are the list, unless the application has adjusted them.
+                None if settings.name.is_none() && (settings.join || !voters.is_empty()) => {
+                    start_log(self.builders)?
+                }
+                None => start_log(self.builders.voters(&voters))?,
             };
+            observe(&log);
             let (path, cluster) = (settings.data.clone(), settings.cluster.clone());
             runtime
                 .unblock(move || directory::record_name(&path, &cluster))
                 .await?;
             Ok((log, listen_for_clients(&runtime, &settings).await?))
         };
-        let (log, clients) = match arrived.await {
+        // In this order, so that a restarted node knows its peers before it accepts their links.
+        let connections = lazy(|_| spawn(&runtime, connections));
+        let (arrived, connections) = join(arrived, connections).await;
+        let (log, clients) = match arrived {
             Ok(arrived) => arrived,
             Err(error) => {
                 // Frees the port for the next attempt.
+                drop(driver);
                 transport.close();
                 connections.await;
                 return Err(error);
@@ -160,9 +156,7 @@ impl Start {
         };
         let (port, client_address) = clients.unzip();
         let clients = port.or_else(|| Some(Box::new(settings.client_network.clone()?)));
-        announce_clients(&mut lock(&contacts), &settings, client_address);
-        // Before the log runs, or a further node could take this one for a founder that waits.
-        lock(&contacts).observe_members(&log.status());
+        announce_clients(&mut lock(&life).contacts, &settings, client_address);
 
         let environment = Environment {
             storage: self.storage,
@@ -175,28 +169,29 @@ impl Start {
             time_deadline: OnceLock::new(),
             has_time: self.restored.state.is_none().into(),
             engine,
-            contacts: Arc::clone(&contacts),
+            life: Arc::clone(&life),
             node: handle.clone(),
             runtime: runtime.clone(),
         };
         let observer = settings.observer();
         runtime.spawn(event::report(handle.events(), Arc::clone(&observer)));
+        let peers = Arc::clone(&links);
         let operations = Operations {
             cluster: settings.cluster.clone(),
             node: handle.clone(),
             readiness: Readiness::new(
                 handle.clone(),
                 runtime.clone(),
-                Arc::clone(&contacts),
+                Arc::clone(&life),
                 Arc::clone(&gate.engine),
             ),
-            contacts,
+            life,
             runtime: runtime.clone(),
             protocol: settings.protocol.as_str(),
             book: Arc::new(self.book),
             directory: settings.data.clone(),
             peers: reachability,
-            set_peer: Box::new(move |peer, address| links.set(peer, address)),
+            set_peer: Box::new(move |peer, address| peers.set(peer, address)),
         };
         let endpoint = Arc::new(Endpoint {
             operations,
@@ -210,11 +205,8 @@ impl Start {
         let mut accept = accept.map(Box::pin);
         // A tunnel refuses clients until the first poll, which must not be later than the start.
         _ = futures::poll!(OptionFuture::from(accept.as_mut()));
-        let (end, ended) = oneshot::channel();
-        let end = Arc::new(end);
-        let upkeep = upkeep::run(gossip, Arc::clone(&endpoint), &settings, Arc::clone(&end));
-        let (background, stop_background) =
-            abortable(futures::future::join(OptionFuture::from(accept), upkeep));
+        let upkeep = upkeep(driver, Arc::clone(&endpoint), links, &settings);
+        let (background, stop_background) = abortable(join(OptionFuture::from(accept), upkeep));
         let background = spawn(&runtime, background.map(drop));
         let running = Running {
             client: RawClient::new(Route::Local(Arc::clone(&endpoint), None)),
@@ -245,45 +237,41 @@ impl Start {
     }
 }
 
-/// Waits until an empty node may start, and returns the settings of its protocol.
-async fn arrive(
-    gossip: &mut Gossip,
+/// Returns the background work of a running server.
+fn upkeep(
+    mut driver: Driver,
+    endpoint: Arc<Endpoint>,
+    links: Arc<dyn Links>,
     settings: &Settings,
-    peers: &Peers,
-    builders: Builders,
-    reachability: &Reachability,
-) -> Result<Builders, StartError> {
-    let peers = match peers {
-        Peers::Named(..) => {
-            let voters = arrival::of_named(gossip, settings).await;
-            // A founder that restarts must still name the others, which may have missed the founding.
-            store_card(&gossip.runtime, settings, &gossip.contacts).await?;
-            if !voters.is_empty() {
-                settings.report(&Event::Notice(
-                    "founds a new, empty cluster, because all listed nodes were empty".into(),
-                ));
-            }
-            return Ok(builders.voters(&voters));
-        }
-        Peers::Numbered(_) if settings.join => return Ok(builders),
-        Peers::Numbered(peers) => peers,
-    };
-    for (peer, address) in peers.iter().filter(|(peer, _)| **peer != settings.id) {
-        reachability.set_address(*peer, address.clone());
+) -> impl Future<Output = ()> + use<> {
+    let observer = settings.observer();
+    let options = settings.engine.clone();
+    async move {
+        let live = async {
+            let why = driver.run(Some(&endpoint)).await;
+            let rule = "a node runs once, with the protocol of its cluster";
+            let evidence = why.expect_err("the log starts once").to_string();
+            let error = NodeError::FailStop(FailStop { rule, evidence });
+            endpoint.outcome.get_or_init(|| Err(error));
+            // A clone must not complete the requests under way.
+            links.close();
+            endpoint.node.shutdown().await;
+        };
+        let members = inquiries::Members {
+            endpoint: &endpoint,
+            links: &*links,
+        };
+        let compare = comparison::run(members, &options, &observer);
+        futures::join!(live, duties::run(&endpoint, &observer), compare);
     }
-    match arrival::of_numbered(gossip, settings, peers).await {
-        Numbered::Founder => Ok(builders),
-        Numbered::Without(_) if settings.is_founder_optional => Ok(builders),
-        Numbered::Without(first) => Err(StartError::Unreachable(format!(
-            "node {} founds the cluster and has not answered within {:?}: {}",
-            first.0,
-            settings.founder_timeout,
-            reachability.hint()
-        ))),
-        Numbered::Joiner => {
-            let text = "is empty, and its peers have a cluster in which it does not vote: it joins once it is added";
-            settings.report(&Event::Notice(text.into()));
-            Ok(builders.voters(&[]))
+}
+
+fn start_error(why: Stop, settings: &Settings, peers: &Reachability) -> StartError {
+    match why {
+        Stop::NoFounder(..) => StartError::Unreachable(format!("{why}: {}", peers.hint())),
+        Stop::Protocol(_) => StartError::setting("protocol", why),
+        Stop::Duplicate(_) | Stop::Outdated | Stop::Unwritable(_) => {
+            StartError::directory(&settings.data, why)
         }
     }
 }
@@ -382,19 +370,7 @@ fn announce_clients(contacts: &mut Contacts, settings: &Settings, bound: Option<
         None => bound.map(|bound| bound.port()),
     };
     let address = port.and_then(|port| own.address_for_clients(setting, port));
-    contacts.serve_clients(address);
-}
-
-async fn store_card(
-    runtime: &Runtime,
-    settings: &Settings,
-    contacts: &Mutex<Contacts>,
-) -> Result<(), StartError> {
-    let (path, card) = (settings.data.clone(), lock(contacts).card());
-    let stored = runtime
-        .unblock(move || directory::store_card(&path, &card))
-        .await;
-    stored.map_err(|error| StartError::directory(&settings.data, error))
+    contacts.announce(|own| own.client_address = address);
 }
 
 /// Spawns a task. Its handle resolves after the future was dropped, with the sockets in it.

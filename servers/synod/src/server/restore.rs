@@ -6,14 +6,13 @@ use synod_core::StateMachine;
 use synod_node::backup::{RestoreOptions, RestoreReport};
 
 use super::builder::{ServerBuilder, adjusted};
-use super::directory;
 use super::event::Event;
-use super::identity::{Peers, restored_card};
 use super::protocol::Builders;
+use super::{directory, setup};
 use crate::durable::Durable;
 use crate::engine::{App, Engine, OnDisk};
 use crate::error::StartError;
-use crate::membership::Card;
+use crate::membership::{Card, Release};
 use crate::replicated::{Replicated, Typed};
 use crate::runtime::Runtime;
 
@@ -76,8 +75,8 @@ impl ServerBuilder {
         file: PathBuf,
         options: RestoreOptions,
     ) -> Result<RestoreReport, StartError> {
-        let (peers, mut settings) = (Peers::check(&self.settings)?, self.settings);
-        let card = restored_card(&peers, &settings);
+        let mut settings = self.settings;
+        let card = setup::check(&settings, Release::default())?.restored_card();
         settings.id = card.own.node;
         let (id, data, voters) = (settings.id, &settings.data, &card.view.voters);
         if settings.join {

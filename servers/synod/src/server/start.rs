@@ -11,21 +11,20 @@ use synod_node::stream::StreamConfig;
 
 use super::builder::{ServerBuilder, Settings, adjusted};
 use super::event::Event;
-use super::identity::{Peers, first_contacts};
 use super::open::Start;
 use super::protocol::{Builders, Protocol, examine};
 use super::running::{Running, Server};
-use super::{directory, recovery};
-use crate::address_book::AddressBook;
+use super::{directory, recovery, setup};
 use crate::api::unix_ms;
 use crate::durable::Durable;
 use crate::encoding::{decode_state, encode_state};
 use crate::endpoint::Rules;
 use crate::engine::{App, Engine, OnDisk, Raw};
 use crate::error::StartError;
+use crate::membership::{Life, Peers};
 use crate::recovery_order::Step;
 use crate::replicated::{Replicated, Typed};
-use crate::runtime::Runtime;
+use crate::runtime::{Runtime, fresh_seed};
 use crate::verification::Divergence;
 
 impl ServerBuilder {
@@ -103,14 +102,18 @@ impl ServerBuilder {
     ) -> BoxFuture<'static, Result<Running, StartError>> {
         Box::pin(async move {
             let (runtime, mut settings) = (Runtime::current()?, self.settings);
-            let peers = Peers::check(&settings)?;
+            let mut release = rules.release.clone();
+            if rules.awaits_all_members {
+                release.version = 1;
+            }
+            let setup = setup::check(&settings, release)?;
             let mut adjust = Some(self.adjust_protocols);
             let mut builders = |id, voters: &[NodeId]| {
                 adjusted(Builders::new(id, voters), adjust.take().unwrap_or_default())
             };
             // A bad setting creates no directory, unless the directory must first name the id.
             let mut known = None;
-            if let Peers::Numbered(peers) = &peers {
+            if let Peers::Numbered(_, peers) = &setup.peers {
                 let voters = Vec::from_iter(peers.keys().copied().filter(|_| !settings.join));
                 known
                     .insert(builders(settings.id, &voters))
@@ -151,22 +154,16 @@ impl ServerBuilder {
             let (storage, restored) = open_log(&runtime, &settings, self.wrap_storage).await?;
             check_database(&state, &restored, &settings)?;
             let path = settings.data.clone();
-            let (book, card) = runtime
-                .unblock(move || (AddressBook::open(&path), directory::read_card(&path)))
-                .await;
-            let log = examine(settings.protocol, &restored)
-                .map_err(|error| StartError::directory(&settings.data, error))?;
-            let book = book?;
-            let mut contacts =
-                first_contacts(&peers, &settings, log.as_ref(), card, book.entries())?;
-            settings.id = contacts.own().own.node;
-            let mut release = rules.release.clone();
-            if rules.awaits_all_members {
-                release.version = 1;
-            }
-            contacts.run_release(release);
+            let unusable = |why: String| StartError::directory(&settings.data, why);
+            let log =
+                examine(settings.protocol, &restored).map_err(|it| unusable(it.to_string()))?;
+            let (book, volume) = runtime.unblock(move || directory::read(&path, log)).await?;
+            let mut life =
+                Life::new(setup, volume, fresh_seed(), runtime.now()).map_err(unusable)?;
+            settings.id = life.id();
             // Read once, so that a later jump of the clock cannot move the time of a cluster with one voter.
-            contacts.read_clock(settings.id, unix_ms(SystemTime::now()), runtime.now());
+            life.contacts
+                .read_clock(settings.id, unix_ms(SystemTime::now()), runtime.now());
             let builders = known.unwrap_or_else(|| builders(settings.id, &[]));
             let transport = adjusted(
                 StreamConfig::builder(settings.id, settings.cluster.id),
@@ -176,13 +173,12 @@ impl ServerBuilder {
             let start = Start {
                 runtime,
                 settings,
-                peers,
                 builders,
                 transport,
                 storage,
                 restored,
                 book,
-                contacts,
+                life,
                 state,
                 rules,
             };

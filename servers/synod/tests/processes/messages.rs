@@ -36,6 +36,8 @@ async fn a_server_prints_every_message_of_its_page() {
         directories::backups,
         peers::missing_founder,
         peers::wrong_lists,
+        peers::other_protocol,
+        peers::clones,
         peers::lost_volume,
         peers::lost_volume_replaced,
         peers::lost_majority,
@@ -128,7 +130,8 @@ async fn stops<S>(log: &Log, server: Server<S>) {
 async fn cluster(log: &Log, site: &Site) -> Vec<Server<Counters>> {
     let servers = site.found(|builder| log.of(builder, "event")).await;
     for server in &servers {
-        server.ready(PATIENCE).await.unwrap();
+        let ready = server.ready(PATIENCE).await;
+        ready.unwrap_or_else(|error| panic!("{error}: {}", log.text()));
         eventually(async || server.node().report().await.unwrap().cluster.is_some()).await;
     }
     servers

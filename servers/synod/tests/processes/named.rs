@@ -94,6 +94,37 @@ async fn two_pods_that_have_moved_find_each_other_with_outdated_lists() {
     assert_eq!(pods.ready(1).await.client().submit("a".into()).await, Ok(2));
 }
 
+#[cfg(unix)]
+#[tokio::test]
+async fn a_pod_links_to_a_new_member_while_the_write_of_its_card_hangs() {
+    /// Lets the write end, or the runtime would wait for it after a failure of the test.
+    struct Pipe(std::path::PathBuf);
+    impl Drop for Pipe {
+        fn drop(&mut self) {
+            let _reader = std::fs::File::options()
+                .read(true)
+                .write(true)
+                .open(&self.0);
+            std::fs::remove_file(&self.0).ok();
+        }
+    }
+
+    let mut pods = Pods::with_data(Protocol::Raft).await;
+    pods.stop(0).await;
+    std::fs::remove_file(pods.data(0).join("members")).unwrap();
+    let pipe = Pipe(pods.data(0).join("members.new"));
+    let made = std::process::Command::new("mkfifo").arg(&pipe.0).status();
+    assert!(made.unwrap().success());
+    pods.start(0);
+    pods.ready(0).await;
+
+    pods.empty(1).await;
+    pods.start(1);
+    pods.votes(1, 3).await;
+    pods.stop(2).await;
+    pods.ready(0).await;
+}
+
 #[tokio::test]
 async fn bad_names_and_the_directory_of_another_pod_are_refused() {
     let mut pods = Pods::with_data(Protocol::Raft).await;

@@ -1,7 +1,5 @@
-use synod_core::LogIndex;
-
 use super::*;
-use crate::membership::is_left_out;
+use crate::membership::card::is_left_out;
 
 const NOW: Instant = Instant::START;
 
@@ -114,6 +112,9 @@ fn a_card_keeps_its_bytes_and_refuses_damage_and_control_characters() {
     );
     assert_eq!(Card::open(sealed.clone()), Some(said.clone()));
     assert!((0..sealed.len()).all(|end| Card::open(sealed.slice(..end)).is_none()));
+    said.protocol.0 = Some("zab".into());
+    assert_eq!(said.seal()[8..], [&sealed[8..], b"\x03\0\0\0zab"].concat());
+    assert_eq!(Card::open(said.seal()), Some(said.clone()));
     said.own.name = Some("a\u{1b}[2J".into());
     assert_eq!(Card::open(said.seal()), None);
 }
@@ -155,7 +156,7 @@ fn data_counts_on_an_unlisted_node_that_answers_or_knows_this_one() {
         let (mut contacts, mut said) = (node_1(), card(contact(4, "d:1"), Some(8)));
         (said.has_data, said.view.voters) = (true, vec![NodeId(voter)]);
         contacts.meet(&said, source, NOW);
-        assert_eq!(contacts.with_data().contains(&NodeId(4)), counts);
+        assert_eq!(contacts.with_data.contains(&NodeId(4)), counts);
     }
 }
 

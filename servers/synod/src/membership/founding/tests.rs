@@ -62,7 +62,7 @@ impl World {
             card: Card {
                 own,
                 waits_with,
-                has_listened: true,
+                may_found: true,
                 ..Card::default()
             },
             unasked: listed.values().cloned().collect(),
@@ -182,7 +182,7 @@ fn no_node_founds_while_a_listed_one_has_just_started() {
         .ok()
         .unwrap();
     let young = Card {
-        has_listened: false,
+        may_found: false,
         ..b.card
     };
     let (mut founding, answers) = (a.founding, [("1".into(), young)].into());

@@ -67,6 +67,35 @@ pub(super) async fn wrong_lists(log: Log) {
     }
 }
 
+pub(super) async fn other_protocol(log: Log) {
+    let mut pods = Pods::with_data(Protocol::Raft).await;
+    pods.empty(2).await;
+    refused(&log, pods.builder(2).protocol(Protocol::Zab)).await;
+    pods.start(2);
+    pods.votes(2, 3).await;
+}
+
+pub(super) async fn clones(log: Log) {
+    let site = Site::new(2);
+    let servers = cluster(&log, &site).await;
+    let card = site.data(2).join("members");
+    synod_testkit::wait::eventually(async || card.exists()).await;
+    servers[1].shutdown().await.unwrap();
+    copy(&site.data(2), &site.data(3));
+    let original = start(&log, site.node(2)).await;
+    original.ready(PATIENCE).await.unwrap();
+
+    let list = format!("1={}, 2={}", site.address(1), free_address());
+    let clone = || Server::builder("orders", 2).peers(&list).data(site.data(3));
+    refused(&log, clone()).await;
+
+    // Without its former address, only a peer can tell the clone.
+    fs::remove_file(site.data(3).join("members")).unwrap();
+    stops(&log, start(&log, clone()).await).await;
+    assert!(log.has(&["stopped: ", "node 1 follows the other process"]));
+    original.ready(PATIENCE).await.unwrap();
+}
+
 /// Empties the third of three pods, and waits for the leader's warning.
 async fn empty_a_pod(replaces_lost: bool) -> Pods {
     let mut pods = Pods::new(Protocol::Raft);

@@ -1,0 +1,197 @@
+//! The exchange of cards: which addresses a node asks, when, and what they have replied.
+//!
+//! A node asks a peer when their link is new, when its own card has changed, and every second while
+//! they have no link or the peer has an outdated contact. So a healthy cluster exchanges nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use synod_core::machine::LinkId;
+use synod_core::{Instant, NodeId};
+
+use super::contacts::Source;
+use super::{Card, Contact, Contacts, Output, Reply};
+
+/// The time between two inquiries to a peer without a link.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// The inquiries of a node.
+#[derive(Default)]
+pub(super) struct Gossip {
+    /// The links that are up.
+    pub(super) links: BTreeMap<NodeId, LinkId>,
+    asked: BTreeMap<String, Asked>,
+    under_way: BTreeSet<String>,
+}
+
+/// The last inquiry to an address.
+#[derive(Default)]
+struct Asked {
+    /// The age of this process at that time.
+    at: Duration,
+    link: Option<LinkId>,
+    news: Card,
+    /// The latest reply, perhaps to an earlier inquiry.
+    reply: Option<Reply>,
+    /// The link during which the inquiry of that reply began.
+    replied_during: Option<LinkId>,
+}
+
+impl Gossip {
+    /// Returns the inquiries that are due at this age of the process.
+    pub(super) fn ask(&mut self, contacts: &Contacts, age: Duration) -> Vec<Output> {
+        let card = contacts.card();
+        let news = card.news();
+        let targets = self.targets(contacts);
+        self.asked.retain(|it, _| targets.contains_key(it));
+
+        let mut inquiries = Vec::new();
+        for (address, peer) in targets {
+            let is_in_use = |peer: &NodeId| contacts.address(*peer).as_ref() == Some(&address);
+            let linked = peer.filter(is_in_use);
+            let link = linked.and_then(|peer| self.links.get(&peer).copied());
+            let is_named = card.own.name.is_some();
+            let is_due = match self.asked.get(&address) {
+                Some(last) => last.is_due(link, &news, age),
+                // A link shows whether a numbered peer has a release with inquiries.
+                None => link.is_some() || is_named || !card.has_data || age >= RETRY,
+            };
+            if !is_due || !self.under_way.insert(address.clone()) {
+                continue;
+            }
+
+            let asked = self.asked.entry(address.clone()).or_default();
+            asked.at = age;
+            asked.link = link;
+            asked.news = news.clone();
+            inquiries.push(Output::Ask {
+                address,
+                // The address of a name may have a new node by now.
+                expected: peer.filter(|_| !is_named || link.is_some()),
+                card: Box::new(card.clone()),
+            });
+        }
+        inquiries
+    }
+
+    /// Learns from the reply of an address.
+    pub(super) fn record(&mut self, contacts: &mut Contacts, at: &str, reply: Reply, now: Instant) {
+        if let Reply::Card(card) = &reply {
+            let node = card.own.node;
+            let is_in_use = contacts.address(node).as_deref() == Some(at);
+            if is_in_use {
+                contacts.pinned.remove(&node);
+            }
+            // Another address must answer twice while the one in use fails. After one answer, the
+            // node may just have started between the two inquiries.
+            let is_better = self.is_at(node, at)
+                && contacts.addresses(node).iter().any(|it| it == at)
+                && !contacts
+                    .address(node)
+                    .is_some_and(|it| self.is_at(node, &it));
+            if contacts.meet(card, Source::Answer, now) && (is_in_use || is_better) {
+                contacts.reached.insert(node, at.into());
+            }
+        }
+
+        self.under_way.remove(at);
+        if let Some(asked) = self.asked.get_mut(at) {
+            asked.reply = Some(reply);
+            asked.replied_during = asked.link;
+        }
+        self.pin(contacts);
+    }
+
+    /// Pins each peer to the address at which it has answered during its present link.
+    pub(super) fn pin(&self, contacts: &mut Contacts) {
+        let reached = contacts.reached.iter();
+        let pinned =
+            reached.filter(|(peer, at)| self.is_at(**peer, at) && self.is_fresh(**peer, at));
+        contacts.pinned = pinned.map(|(peer, _)| *peer).collect();
+    }
+
+    /// Makes an inquiry to this address due.
+    pub(super) fn repeat(&mut self, address: &str) {
+        if let Some(asked) = self.asked.get_mut(address) {
+            asked.news = Card::default();
+        }
+    }
+
+    /// Discards all replies, also those to the inquiries under way.
+    pub(super) fn begin_survey(&mut self) {
+        self.asked.clear();
+    }
+
+    /// Returns whether all addresses have replied, or failed.
+    pub(super) fn is_complete(&self, contacts: &Contacts) -> bool {
+        let targets = self.targets(contacts);
+        targets.keys().all(|it| self.reply(it).is_some())
+    }
+
+    pub(super) fn reply(&self, address: &str) -> Option<&Reply> {
+        self.asked.get(address)?.reply.as_ref()
+    }
+
+    /// Returns whether the reply of an address dates from the present link to a peer.
+    pub(super) fn is_fresh(&self, peer: NodeId, address: &str) -> bool {
+        let during = self.asked.get(address).and_then(|it| it.replied_during);
+        during.is_some() && during.as_ref() == self.links.get(&peer)
+    }
+
+    /// Returns the latest cards by address, and a text with the failures of the other addresses.
+    pub(super) fn survey(&self) -> (BTreeMap<String, Card>, String) {
+        let mut cards = BTreeMap::new();
+        let mut failures = String::new();
+        for (address, asked) in &self.asked {
+            match &asked.reply {
+                Some(Reply::Card(card)) => _ = cards.insert(address.clone(), Card::clone(card)),
+                Some(Reply::Closed) => {
+                    let hint = "is it a port for peers, of this version?";
+                    failures += &format!("; {address} closes the connection: {hint}");
+                }
+                Some(Reply::Failed(why)) => failures += &format!("; {address}: {why}"),
+                None => {}
+            }
+        }
+        (cards, failures)
+    }
+
+    fn is_at(&self, node: NodeId, address: &str) -> bool {
+        matches!(self.reply(address), Some(Reply::Card(card)) if card.own.node == node)
+    }
+
+    /// Returns the addresses to ask, with the node that is expected there.
+    fn targets(&self, contacts: &Contacts) -> BTreeMap<String, Option<NodeId>> {
+        let mut targets =
+            BTreeMap::from_iter(contacts.listed.values().map(|it| (it.clone(), None)));
+        for (peer, address) in contacts.peers() {
+            if self.reply(&address).is_some() && !self.is_at(peer, &address) {
+                for other in contacts.addresses(peer) {
+                    targets.entry(other).or_insert(Some(peer));
+                }
+            }
+            targets.insert(address, Some(peer));
+        }
+        targets.remove(&contacts.own().own.address);
+        targets
+    }
+}
+
+impl Asked {
+    fn is_due(&self, link: Option<LinkId>, news: &Card, age: Duration) -> bool {
+        let own = &news.own;
+        let is_outdated =
+            |it: &Contact| it.node == own.node && (1..own.edition).contains(&it.edition);
+        let is_settled = link.is_some()
+            && matches!(&self.reply, Some(Reply::Card(card)) if !card.others.iter().any(is_outdated));
+        let pause = if news.has_data {
+            RETRY
+        } else if age < 2 * RETRY {
+            // The nodes of a new cluster start at about the same time.
+            RETRY / 20
+        } else {
+            RETRY / 3
+        };
+        self.link != link || self.news != *news || !is_settled && age >= self.at + pause
+    }
+}

@@ -1,0 +1,159 @@
+//! Who a node is: its id and its first card, from its settings and its directory.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use synod_core::NodeId;
+use synod_core::replication::StoredNode;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::card::ProtocolName;
+use super::{Card, Contact, Contacts, Release};
+use crate::addresses::Names;
+
+/// The checked settings that concern the members.
+#[derive(Clone, Debug)]
+pub(crate) struct Setup {
+    pub(crate) peers: Peers,
+    /// The listed names that found a new cluster, in ascending order.
+    pub(crate) founders: Vec<String>,
+    /// Whether an empty numbered node joins a cluster. Otherwise it may found one.
+    pub(crate) joins: bool,
+    pub(crate) replaces_lost: bool,
+    pub(crate) founder_timeout: Duration,
+    pub(crate) is_founder_optional: bool,
+    pub(crate) protocol: &'static str,
+    pub(crate) release: Release,
+}
+
+/// The number or the name of this node, and a list that includes it.
+#[derive(Clone, Debug)]
+pub(crate) enum Peers {
+    Numbered(NodeId, BTreeMap<NodeId, String>),
+    Named(String, Names),
+}
+
+/// The content of the data directory at a start.
+#[derive(Default)]
+pub(crate) struct Volume {
+    pub(crate) log: Option<StoredNode>,
+    pub(crate) card: Option<Card>,
+    /// The addresses from operators.
+    pub(crate) addresses: BTreeMap<NodeId, String>,
+    /// The names that become voters of the cluster which this node has recovered.
+    pub(crate) regrow: Option<Vec<String>>,
+}
+
+impl Setup {
+    /// Returns the stored card, unless the log has been lost or exchanged since it was written.
+    pub(super) fn valid_card<'a>(&self, volume: &'a Volume) -> Option<&'a Card> {
+        let card = volume.card.as_ref()?;
+        let is_valid = match &volume.log {
+            Some(log) => {
+                let key = log.cluster.map(|key| key.0);
+                card.own.node == log.node && (card.key.is_none() || card.key == key)
+            }
+            // The node has offered its id, so its peers may have made it a founder.
+            None => card.is_waiting() && card.may_found && card.own.name == self.name(),
+        };
+        is_valid.then_some(card)
+    }
+
+    /// Returns the knowledge with which a node starts, or the reason why it cannot use the volume.
+    pub(super) fn first_contacts(&self, volume: &Volume, seed: u64) -> Result<Contacts, String> {
+        let log = volume.log.as_ref();
+        let stored = self.valid_card(volume);
+        let mut card = stored.cloned().unwrap_or_default();
+        if let (Some(owner), Some(name)) = (&card.own.name, self.name())
+            && *owner != name
+        {
+            return Err(format!(
+                "it belongs to the node {owner}, not {name}; correct the path or the name"
+            ));
+        }
+        if card.key.is_none() && card.founders.is_empty() {
+            // A wrong list may have led to another cluster, whose members would displace those of
+            // the right one.
+            (card.view, card.others) = Default::default();
+        }
+
+        let id = log.map(|log| log.node);
+        let id = id.or_else(|| stored.map(|card| card.own.node));
+        card.own = Contact {
+            client_address: card.own.client_address,
+            edition: card.own.edition.max(1),
+            former: card.own.former,
+            ..self.contact(id.unwrap_or_else(|| nine_digits(seed)))
+        };
+        if let Some(stored) = stored {
+            card.own.supersede(&stored.own);
+        }
+
+        card.waits_with = log.map_or_else(|| self.founders.clone(), |_| Vec::new());
+        card.may_found = false;
+        card.key = log.and_then(|log| log.cluster).map(|key| key.0);
+        card.has_data = card.key.is_some() || log.is_some_and(|log| log.rank.1.0 > 0);
+        card.protocol = ProtocolName(Some(self.protocol.into()));
+
+        let mut contacts = Contacts::new(card, volume.addresses.clone(), Names::new());
+        match &self.peers {
+            Peers::Numbered(_, list) => contacts.given.extend(list.clone()),
+            Peers::Named(_, list) => contacts.listed.clone_from(list),
+        }
+        Ok(contacts)
+    }
+
+    /// Returns the card of a voter in a cluster that starts from a backup. All voters derive the
+    /// same ids from their names.
+    pub(crate) fn restored_card(&self) -> Card {
+        let id_of = |name: &str| nine_digits(xxh3_64(name.as_bytes()));
+        let mut card = Card {
+            own: self.contact(id_of(&self.name().unwrap_or_default())),
+            has_data: true,
+            ..Card::default()
+        };
+        match &self.peers {
+            Peers::Numbered(_, list) => card.view.voters.extend(list.keys()),
+            Peers::Named(own, list) => {
+                card.view.voters.extend(list.keys().map(|name| id_of(name)));
+                let others = list.iter().filter(|(name, _)| *name != own);
+                card.others.extend(others.map(|(name, address)| Contact {
+                    node: id_of(name),
+                    name: Some(name.clone()),
+                    address: address.clone(),
+                    ..Contact::default()
+                }));
+            }
+        }
+        card.view.voters.sort_unstable();
+        card
+    }
+
+    pub(super) fn name(&self) -> Option<String> {
+        match &self.peers {
+            Peers::Numbered(..) => None,
+            Peers::Named(name, _) => Some(name.clone()),
+        }
+    }
+
+    /// Returns the contact of this node as the settings have it.
+    fn contact(&self, id_if_named: NodeId) -> Contact {
+        let (node, address) = match &self.peers {
+            Peers::Numbered(id, list) => (*id, &list[id]),
+            Peers::Named(name, list) => (id_if_named, &list[name]),
+        };
+        Contact {
+            node,
+            name: self.name(),
+            address: address.clone(),
+            edition: 1,
+            release: self.release.clone(),
+            ..Contact::default()
+        }
+    }
+}
+
+/// Returns an id that people can read out. Two nodes share it with a chance of one in 900 million.
+const fn nine_digits(random: u64) -> NodeId {
+    NodeId(100_000_000 + random % 900_000_000)
+}

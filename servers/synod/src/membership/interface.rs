@@ -1,0 +1,118 @@
+//! The inputs and outputs of the machine.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use synod_core::machine::{ClusterKey, LinkId};
+use synod_core::{NodeId, Status};
+
+use super::Card;
+
+/// An event that the driver passes to the machine.
+#[derive(Clone, Debug)]
+pub(crate) enum Input {
+    /// Time has passed, and these links are up.
+    Tick(BTreeMap<NodeId, LinkId>),
+    /// The inquiry to this address has ended.
+    Reply(String, Reply),
+    /// The state of the log, from its start on.
+    Log(Box<Status>, Option<ClusterKey>),
+    /// The write of the card has ended.
+    Stored(Result<(), String>),
+    /// The attempt at a step has ended. The log shows its effect.
+    Changed,
+    /// This peer refuses a link, because another process with the id of this node answers it.
+    Duplicate(NodeId),
+}
+
+/// The result of an inquiry.
+#[derive(Clone, Debug)]
+pub(crate) enum Reply {
+    Card(Box<Card>),
+    /// The connection was closed, as by a node of `4cfb0ae`.
+    Closed,
+    Failed(String),
+}
+
+/// An action of the driver. None of them may delay another one.
+#[derive(Clone, Debug)]
+pub(crate) enum Output {
+    /// Exchanges cards with the node at an address. Fails if that is not the expected node.
+    Ask {
+        address: String,
+        expected: Option<NodeId>,
+        card: Box<Card>,
+    },
+    /// Accepts links of a peer, and dials it at this address.
+    Link(NodeId, String),
+    Unlink(NodeId),
+    /// Replaces the file `members`. At most one write is under way.
+    Store(Box<Card>),
+    /// Starts the log with these first voters. A node that joins or continues has none.
+    Start(Vec<NodeId>),
+    /// Attempts a step. At most one is under way.
+    Change(Step),
+    Report(Report),
+    Stop(Stop),
+}
+
+/// A step of a replacement or a recovery.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Step {
+    /// Adds a new node as a learner.
+    Admit(NodeId),
+    /// Removes a former self that does not vote.
+    Dismiss(NodeId),
+    /// Makes a former self a learner, after an operator has promoted the new node.
+    Demote(NodeId),
+    /// Exchanges a former self that votes for the new node, once that has caught up.
+    Replace { former: NodeId, new: NodeId },
+    /// Makes these nodes the voters of a recovered cluster.
+    Regrow(Vec<NodeId>),
+    /// Deletes the order to recover.
+    EndRecovery,
+}
+
+/// A message for the operator. Each variant becomes the [`Event`](crate::Event) of its name.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Report {
+    Notice(String),
+    Warning(String),
+    WaitsForFounder(NodeId, String),
+    MissingAddress(NodeId),
+}
+
+/// The reason why a node ends.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(crate) enum Stop {
+    #[error(
+        "this node runs twice, on copies of one directory: {0}. Leave this copy stopped, or \
+         start it as a new node, with an empty directory and a name or number of its own"
+    )]
+    Duplicate(String),
+    #[error(
+        "it dates from the founding of a cluster that has run since; start the node again, and \
+         it joins under a new id"
+    )]
+    Outdated,
+    #[error("node {} founds the cluster and has not answered within {:?}", .0.0, .1)]
+    NoFounder(NodeId, Duration),
+    #[error("{0}; start this node with the protocol of its cluster, on an empty directory")]
+    Protocol(String),
+    #[error("{0}")]
+    Unwritable(String),
+}
+
+/// A fault that the simulation must find.
+#[cfg(test)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Bug {
+    /// Every waiting node stores its id, and a restarted founder links to any other founder.
+    FoundsAgain,
+    /// A listed address is never tried again after its node has left it.
+    ShunsFormerAddress,
+    /// A listed address is used even if its node has never been there.
+    TrustsList,
+    /// A second process with the id of a node keeps running, and peers take its address.
+    FollowsClone,
+}

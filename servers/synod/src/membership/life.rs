@@ -1,0 +1,338 @@
+//! The machine: its phases, and the rules of a running node.
+
+mod arrival;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use synod_core::{Instant, NodeId, Status};
+
+#[cfg(test)]
+use super::Bug;
+use super::contacts::Source;
+use super::founding::Founding;
+use super::gossip::Gossip;
+use super::reports::Reports;
+use super::succession::{self, Succession};
+use super::{Card, Contacts, Input, Output, Reply, Report, Setup, Stop, Volume};
+
+/// The time between two ticks of a running node.
+const TICK: Duration = Duration::from_millis(100);
+
+/// The time after its start in which an empty node expects calls of nodes with data.
+const LISTEN: Duration = Duration::from_millis(1500);
+
+/// The time after its start in which a process takes itself for the later one of two.
+const RECENT: Duration = Duration::from_secs(30);
+
+/// The time after which a write is reported. It has two syncs.
+const HUNG: Duration = Duration::from_secs(15);
+
+/// The machine that decides who a node is, and with whom it runs, from one start to its end.
+pub(crate) struct Life {
+    pub(crate) contacts: Contacts,
+    setup: Setup,
+    phase: Phase,
+    began: Instant,
+    /// The time from the start to the latest input.
+    age: Duration,
+    /// Whether this process has drawn its id. Any other id may have voted with data that is lost.
+    has_new_id: bool,
+    founding: Founding,
+    gossip: Gossip,
+    succession: Succession,
+    reports: Reports,
+    /// The addresses that the transport has.
+    dialled: BTreeMap<NodeId, String>,
+    /// The peers that have had a link to this process.
+    met: BTreeSet<NodeId>,
+    /// The peers that follow another process with this id.
+    refused_by: BTreeSet<NodeId>,
+    /// The news in the file `members`, after the write under way.
+    stored: Option<Card>,
+    /// The age at which the write under way began.
+    storing_since: Option<Duration>,
+    outputs: VecDeque<Output>,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+enum Phase {
+    /// The node has a log and a new address, and asks whether it still runs at the former one.
+    Moved,
+    /// The node is empty, and asks its peers whether to found or to join.
+    Waiting,
+    /// The node stores its id, to offer it for a founding.
+    Offering,
+    /// The node stores that it has given up its id, to stop afterwards.
+    Withdrawing,
+    /// The node starts its log with these first voters, after the write under way.
+    Starting(Vec<NodeId>),
+    Running,
+    Stopped,
+}
+
+impl Life {
+    /// Returns the machine for one start, or the reason why the node cannot use the volume.
+    pub(crate) fn new(
+        setup: Setup,
+        volume: Volume,
+        seed: u64,
+        now: Instant,
+    ) -> Result<Self, String> {
+        let contacts = setup.first_contacts(&volume, seed)?;
+        let stored = setup.valid_card(&volume);
+        let card = contacts.card();
+        let former =
+            stored.filter(|it| it.own.is_reachable() && it.own.address != card.own.address);
+
+        let mut outputs = VecDeque::new();
+        let phase = if volume.log.is_none() && !setup.joins {
+            Phase::Waiting
+        } else if let Some(former) = former {
+            outputs.push_back(Output::Ask {
+                address: former.own.address.clone(),
+                expected: Some(card.own.node),
+                card: Box::new(card),
+            });
+            Phase::Moved
+        } else {
+            Phase::Starting(Vec::new())
+        };
+
+        Ok(Self {
+            has_new_id: contacts.own().is_waiting() && stored.is_none(),
+            stored: stored.map(Card::news),
+            succession: Succession::new(setup.replaces_lost, volume.regrow),
+            contacts,
+            setup,
+            phase,
+            began: now,
+            age: Duration::ZERO,
+            founding: Founding::default(),
+            gossip: Gossip::default(),
+            reports: Reports::default(),
+            dialled: BTreeMap::new(),
+            met: BTreeSet::new(),
+            refused_by: BTreeSet::new(),
+            storing_since: None,
+            outputs,
+        })
+    }
+
+    pub(crate) const fn id(&self) -> NodeId {
+        self.contacts.own().own.node
+    }
+
+    pub(crate) fn handle(&mut self, input: Input, now: Instant) {
+        if self.phase == Phase::Stopped {
+            return;
+        }
+        self.age = now.since(self.began);
+        self.contacts.expire(now);
+
+        // A running node acts only at ticks, which limits the rate of its writes and retries.
+        let acts = self.phase != Phase::Running || matches!(input, Input::Tick(_));
+        match input {
+            Input::Tick(links) => {
+                self.met.extend(links.keys());
+                self.refused_by.retain(|peer| !links.contains_key(peer));
+                self.contacts.observe_links(links.keys().copied().collect());
+                self.gossip.links = links;
+                self.gossip.pin(&mut self.contacts);
+            }
+            Input::Reply(address, reply) => self.on_reply(&address, reply, now),
+            Input::Log(status, key) => {
+                self.contacts.observe(&status, key);
+                self.succession.status = Some(status);
+            }
+            Input::Stored(outcome) => self.on_stored(outcome),
+            Input::Changed => self.succession.end_step(),
+            Input::Duplicate(peer) => self.on_duplicate(peer),
+        }
+        if acts {
+            self.act(now);
+        }
+    }
+
+    /// Learns from the card of a caller, and returns the card of this node.
+    pub(crate) fn answer(&mut self, call: &Card, now: Instant) -> Card {
+        if self.contacts.is_contested(&call.own) {
+            // The caller is a clone only for as long as the original answers.
+            let address = self.contacts.address(call.own.node);
+            self.gossip.repeat(&address.unwrap_or_default());
+        } else if call.has_data || self.contacts.own().other_protocol(call).is_none() {
+            self.contacts.meet(call, Source::Call, now);
+        }
+        self.contacts.card()
+    }
+
+    pub(crate) fn poll(&mut self) -> Option<Output> {
+        self.outputs.pop_front()
+    }
+
+    /// Returns the time until the next tick.
+    pub(crate) fn pause(&self) -> Duration {
+        if self.phase == Phase::Running {
+            TICK
+        } else {
+            TICK / 4
+        }
+    }
+
+    /// Judges an order to recover from this node. Returns the names of the emptied voters.
+    pub(crate) fn recovery(&self, status: &Status) -> Result<Vec<String>, String> {
+        succession::check_recovery(status, &self.contacts)
+    }
+
+    #[cfg(test)]
+    pub(crate) fn plant(&mut self, bug: Bug) {
+        self.contacts.bug = Some(bug);
+        self.has_new_id |= bug == Bug::FoundsAgain && self.setup.name().is_some();
+    }
+
+    fn on_reply(&mut self, address: &str, mut reply: Reply, now: Instant) {
+        let is_from_former_address = self.phase == Phase::Moved;
+        if is_from_former_address {
+            self.phase = Phase::Starting(Vec::new());
+        }
+
+        let own = self.contacts.own();
+        if let Reply::Card(card) = &reply {
+            if card.own.node == self.id() {
+                // The former address may also lead to this process, or to another cluster.
+                let is_original = card.own.address != own.own.address && card.key == own.key;
+                if is_from_former_address && is_original {
+                    return self.stop(Stop::Duplicate(format!(
+                        "the original answers at {address}"
+                    )));
+                }
+                reply = Reply::Failed("it has the id of this node".into());
+            } else if let Some(why) = own.other_protocol(card) {
+                // A node that has started is not stopped by an empty one.
+                let has_started = !card.view.voters.is_empty() && !card.is_waiting();
+                if !own.has_data && (card.has_data || has_started && self.phase == Phase::Waiting) {
+                    return self.stop(Stop::Protocol(format!("at {address}, {why}")));
+                }
+                reply = Reply::Failed(why);
+            }
+        }
+        self.gossip.record(&mut self.contacts, address, reply, now);
+    }
+
+    fn on_stored(&mut self, outcome: Result<(), String>) {
+        self.storing_since = None;
+        match (&self.phase, outcome) {
+            (Phase::Running, Err(_)) => self.stored = None,
+            (_, Err(why)) => self.stop(Stop::Unwritable(why)),
+            (Phase::Offering, Ok(())) => {
+                self.contacts.allow_founding();
+                self.phase = Phase::Waiting;
+            }
+            (Phase::Withdrawing, Ok(())) => self.stop(Stop::Outdated),
+            (_, Ok(())) => {}
+        }
+    }
+
+    /// Stops the later one of two processes. A peer that restarts may meet the clone first, so one
+    /// refusal does not stop a process that the others follow.
+    fn on_duplicate(&mut self, peer: NodeId) {
+        // A wrong address may lead to another cluster with the same ids. The peer refuses again
+        // after its card has arrived.
+        let own = self.contacts.own();
+        let reply = self.dialled.get(&peer).and_then(|it| self.gossip.reply(it));
+        let has_our_key = matches!(reply, Some(Reply::Card(card)) if card.key == own.key);
+        if !has_our_key && (own.key.is_some() || own.own.name.is_none()) {
+            return;
+        }
+
+        self.refused_by.insert(peer);
+        self.gossip.links.remove(&peer);
+        let is_later = self.age < RECENT && !self.met.contains(&peer);
+        if is_later || self.refused_by.len() > self.gossip.links.len() {
+            let peer = self.contacts.label(peer);
+            self.stop(Stop::Duplicate(format!("{peer} follows the other process")));
+        }
+    }
+
+    fn act(&mut self, now: Instant) {
+        match self.phase {
+            // A host that is gone may never reply.
+            Phase::Moved if self.age >= LISTEN => self.phase = Phase::Starting(Vec::new()),
+            Phase::Waiting => self.arrive(now),
+            Phase::Running => self.maintain(),
+            Phase::Moved | Phase::Stopped => return,
+            Phase::Offering | Phase::Withdrawing | Phase::Starting(_) => self.report(Vec::new()),
+        }
+
+        if let Phase::Starting(voters) = self.phase.clone()
+            && self.storing_since.is_none()
+        {
+            self.phase = Phase::Running;
+            self.connect();
+            self.outputs.push_back(Output::Start(voters));
+        } else if self.phase != Phase::Stopped {
+            let inquiries = self.gossip.ask(&self.contacts, self.age);
+            self.outputs.extend(inquiries);
+        }
+    }
+
+    /// Keeps the links, the file and the members in line with what this running node knows.
+    fn maintain(&mut self) {
+        self.connect();
+
+        let card = self.contacts.card();
+        if self.storing_since.is_none() && self.stored != Some(card.news()) {
+            self.store(card);
+        }
+
+        let mut conditions = self.reports.conditions(&self.contacts, self.age);
+        let step = self.succession.next_step(&self.contacts, &mut conditions);
+        conditions.extend(self.unfinished_founding());
+        self.report(conditions);
+        self.outputs.extend(step.map(Output::Change));
+    }
+
+    /// Gives the present addresses to the transport.
+    fn connect(&mut self) {
+        let peers = self.contacts.peers();
+        for (peer, _) in self.dialled.extract_if(.., |it, _| !peers.contains_key(it)) {
+            self.outputs.push_back(Output::Unlink(peer));
+        }
+        for (peer, address) in peers {
+            if self.may_link(peer, &address) {
+                self.link(peer, address);
+            }
+        }
+    }
+
+    fn link(&mut self, peer: NodeId, address: String) {
+        if self.dialled.insert(peer, address.clone()).as_ref() != Some(&address) {
+            self.outputs.push_back(Output::Link(peer, address));
+        }
+    }
+
+    fn store(&mut self, card: Card) {
+        self.storing_since = Some(self.age);
+        self.stored = Some(card.news());
+        self.outputs.push_back(Output::Store(Box::new(card)));
+    }
+
+    /// Reports each of the present conditions, unless it held at the last call.
+    fn report(&mut self, mut conditions: Vec<Report>) {
+        if self.storing_since.is_some_and(|it| self.age >= it + HUNG) {
+            let text = format!("has waited {HUNG:?} to write its file `members`: check its disk");
+            conditions.push(Report::Warning(text));
+        }
+        let begun = self.reports.begun(conditions);
+        self.outputs.extend(begun.into_iter().map(Output::Report));
+    }
+
+    fn stop(&mut self, why: Stop) {
+        #[cfg(test)]
+        if self.contacts.bug == Some(Bug::FollowsClone) && matches!(why, Stop::Duplicate(_)) {
+            return;
+        }
+        self.phase = Phase::Stopped;
+        self.outputs.push_back(Output::Stop(why));
+    }
+}

@@ -1,0 +1,172 @@
+//! The rules of a node without data, which must found no cluster beside one that has some.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use synod_core::{Instant, NodeId};
+
+use super::{LISTEN, Life, Phase};
+use crate::membership::card::is_left_out;
+use crate::membership::founding::Arrival;
+use crate::membership::{Card, Peers, Reply, Report, Stop};
+
+/// How long a numbered node waits for the replies of all peers.
+const SURVEY: Duration = Duration::from_secs(1);
+
+impl Life {
+    /// Ends the wait of an empty node, if the replies allow that.
+    pub(super) fn arrive(&mut self, now: Instant) {
+        match &self.setup.peers {
+            Peers::Numbered(_, list) => self.arrive_numbered(&list.clone()),
+            Peers::Named(..) if self.gossip.is_complete(&self.contacts) => self.arrive_named(now),
+            Peers::Named(..) => {}
+        }
+    }
+
+    /// Returns whether this node may link to a peer. Two of three voters that were emptied, or
+    /// restored to the time of the founding, would otherwise elect each other beside the third one.
+    pub(super) fn may_link(&self, peer: NodeId, address: &str) -> bool {
+        let with_data = &self.contacts.with_data;
+        // A node of `4cfb0ae` cannot say whether it has data.
+        let has_no_cards = matches!(self.gossip.reply(address), Some(Reply::Closed));
+        !self.may_have_lost_data()
+            || with_data.contains(&peer)
+            || has_no_cards && self.setup.name().is_none()
+            || with_data.is_empty() && self.silent_peer().is_none()
+    }
+
+    /// Returns the reason why a founder without data has no links.
+    pub(super) fn unfinished_founding(&self) -> Option<Report> {
+        if !self.may_have_lost_data() || !self.dialled.is_empty() || self.age < LISTEN {
+            return None;
+        }
+        let (peer, advice) = match self.contacts.with_data.first() {
+            Some(peer) => (*peer, "has some: correct the peers of one of the two"),
+            None => (self.silent_peer()?, "may have some: start that node"),
+        };
+        let peer = self.contacts.label(peer);
+        let text = format!("has no data, and waits for {peer}, which {advice}");
+        Some(Report::Notice(text))
+    }
+
+    fn arrive_named(&mut self, now: Instant) {
+        let (answers, failures) = self.gossip.survey();
+        let own = self.contacts.own().clone();
+        if !self.has_new_id && answers.values().any(|card| card.has_data) {
+            // The volume may be a copy from before this id has voted.
+            self.phase = Phase::Withdrawing;
+            return self.store(Card {
+                may_found: false,
+                ..own
+            });
+        }
+
+        let arrival = self.founding.decide(&own, &self.contacts.listed, &answers);
+        match &arrival {
+            Arrival::Found(founders) => {
+                self.notice("founds a new, empty cluster, because all listed nodes were empty");
+                self.phase = Phase::Starting(founders.clone());
+                return self.enter(founders, &answers, now);
+            }
+            Arrival::Join(founders) => {
+                self.phase = Phase::Starting(Vec::new());
+                return self.enter(founders, &answers, now);
+            }
+            Arrival::Listen => {}
+            Arrival::Confirm => self.gossip.begin_survey(),
+            Arrival::Wait(why) => self.notice(&format!("{why}{failures}")),
+        }
+
+        // The id must be durable before a peer makes it that of a founder. It is stored no earlier,
+        // so that a copy of a waiting volume is as good as an empty one.
+        let has_offered = |card: &Card| card.may_found && card.is_listed_founder();
+        let are_all_present = arrival == Arrival::Listen
+            || answers.values().any(has_offered) && answers.values().all(Card::is_waiting);
+        #[cfg(test)]
+        let are_all_present =
+            are_all_present || self.contacts.bug == Some(crate::membership::Bug::FoundsAgain);
+        if own.may_found || self.age < LISTEN {
+            return;
+        }
+        if !own.is_listed_founder() {
+            self.contacts.allow_founding();
+        } else if are_all_present {
+            self.phase = Phase::Offering;
+            self.store(Card {
+                may_found: true,
+                ..own
+            });
+        }
+    }
+
+    fn enter(&mut self, founders: &[NodeId], answers: &BTreeMap<String, Card>, now: Instant) {
+        let id = self.id();
+        let is_kin = |card: &&Card| founders.contains(&card.own.node) || card.view.has(id);
+        let cards = answers.values().filter(is_kin);
+        self.contacts.enter(founders.to_vec(), cards, now);
+        // A founder that restarts must still name the others, which may have missed the founding.
+        self.store(self.contacts.card());
+    }
+
+    /// Waits until a peer has data, or the node with the lowest id has answered. Otherwise two new
+    /// nodes could found a second cluster while the third node, with the data, is still starting.
+    fn arrive_numbered(&mut self, list: &BTreeMap<NodeId, String>) {
+        let (answers, _) = self.gossip.survey();
+        let is_late = self.age >= self.setup.founder_timeout;
+        let first = list.first_key_value().filter(|it| *it.0 != self.id());
+        let absent = first.filter(|(first, address)| !self.look_for_founder(**first, address));
+
+        let has_data = answers.values().any(|card| card.has_data);
+        let has_asked_all = self.age >= SURVEY || self.gossip.is_complete(&self.contacts);
+        if !(has_data || is_late || absent.is_none() && has_asked_all) {
+            return;
+        }
+
+        if is_left_out(self.id(), answers.values()) {
+            self.notice("is empty, and its peers have a cluster in which it does not vote: it joins once it is added");
+            self.phase = Phase::Starting(Vec::new());
+        } else if let Some((first, _)) = absent
+            && !(has_data || self.setup.is_founder_optional || self.met.contains(first))
+        {
+            self.stop(Stop::NoFounder(*first, self.setup.founder_timeout));
+        } else {
+            self.phase = Phase::Starting(list.keys().copied().collect());
+        }
+    }
+
+    /// Returns whether the node with the lowest id has shown itself.
+    fn look_for_founder(&mut self, first: NodeId, address: &str) -> bool {
+        self.report(vec![Report::WaitsForFounder(first, address.into())]);
+        // A node of `4cfb0ae` shows itself by a link, and so does one that this node cannot dial.
+        // An inquiry from before the link proves neither: the node may have started since.
+        match self.gossip.reply(address) {
+            Some(Reply::Card(_)) => return true,
+            Some(Reply::Failed(_)) | None if self.age < SURVEY => {}
+            Some(Reply::Closed | Reply::Failed(_)) | None => self.link(first, address.into()),
+        }
+        self.gossip.is_fresh(first, address)
+    }
+
+    const fn may_have_lost_data(&self) -> bool {
+        !(self.contacts.own().has_data || self.has_new_id || self.setup.joins)
+    }
+
+    /// Returns a peer that may yet show data. Named nodes found only if all are present, and
+    /// numbered ones by a majority.
+    fn silent_peer(&self) -> Option<NodeId> {
+        let is_named = self.setup.name().is_some();
+        let mut peers = self.contacts.peers();
+        peers.retain(|_, address| match self.gossip.reply(address) {
+            Some(Reply::Card(_)) => false,
+            Some(Reply::Closed) => is_named,
+            // The peer may be able to call, although it cannot be called.
+            Some(Reply::Failed(_)) => is_named || self.age < LISTEN,
+            None => true,
+        });
+        peers.into_keys().next()
+    }
+
+    fn notice(&mut self, text: &str) {
+        self.report(vec![Report::Notice(text.into())]);
+    }
+}

@@ -1,0 +1,82 @@
+//! What a node tells its operator about the members.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use synod_core::NodeId;
+
+use super::{Contacts, Report, View};
+
+/// How long a node may lack an address before it says so. Its peers usually send it at once.
+const ADDRESS_DELAY: Duration = Duration::from_secs(3);
+
+/// The facts that a node has reported.
+#[derive(Default)]
+pub(super) struct Reports {
+    conditions: Vec<Report>,
+    view: View,
+    /// The names of these members, which the contacts forget at a removal.
+    labels: BTreeMap<NodeId, String>,
+    /// The age of the process when it began to lack an address.
+    lacks_since: Option<Duration>,
+}
+
+impl Reports {
+    /// Takes the conditions that hold now, and returns those that have begun.
+    pub(super) fn begun(&mut self, mut conditions: Vec<Report>) -> Vec<Report> {
+        let earlier = std::mem::replace(&mut self.conditions, conditions.clone());
+        conditions.retain(|it| !earlier.contains(it));
+        conditions
+    }
+
+    /// Returns the conditions that the contacts of a running node show.
+    pub(super) fn conditions(&mut self, contacts: &Contacts, age: Duration) -> Vec<Report> {
+        let mut all = Vec::from_iter(self.change_of_members(contacts));
+        if contacts.is_outside() {
+            let text = "is not a member, and answers no queries: it was removed, or is not added yet. Add it, or stop it";
+            all.push(Report::Warning(text.into()));
+        }
+
+        // The log reports this, too, unless the peer stops before it has introduced itself.
+        for node in &contacts.emptied {
+            let cause = "it has lost its disk, or a new cluster has a wrong address";
+            all.push(Report::Warning(format!(
+                "{node} came back with storage that is empty instead of its own: {cause}"
+            )));
+        }
+
+        let missing = contacts.missing();
+        if missing.is_empty() {
+            self.lacks_since = None;
+        } else if age >= *self.lacks_since.get_or_insert(age) + ADDRESS_DELAY {
+            all.extend(missing.into_iter().map(Report::MissingAddress));
+        }
+        all
+    }
+
+    fn change_of_members(&mut self, contacts: &Contacts) -> Option<Report> {
+        let view = &contacts.own().view;
+        if view.has_members_of(&self.view) {
+            return None;
+        }
+
+        let removed = Vec::from_iter(self.view.members().filter(|it| !view.has(*it)));
+        let labels = view.members().map(|it| (it, contacts.label(it)));
+        self.labels.extend(labels);
+        let mut text = String::from("knows these members");
+        for (what, nodes) in [
+            ("voters", &view.voters),
+            ("learners", &view.learners),
+            ("removed", &removed),
+        ] {
+            let labels = Vec::from_iter(nodes.iter().map(|it| &*self.labels[it]));
+            if !labels.is_empty() {
+                text += &format!("; {what}: {}", labels.join(", "));
+            }
+        }
+
+        self.labels.retain(|node, _| view.has(*node));
+        self.view = view.clone();
+        Some(Report::Notice(text))
+    }
+}

@@ -1,0 +1,229 @@
+//! The loop that carries out the outputs of [`Life`]. It decides nothing, and waits for no write.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use futures::channel::oneshot;
+use futures::future::{BoxFuture, pending};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
+use synod_core::{Change, Clock as _, NodeId};
+use synod_monitor::Task;
+use synod_node::stream::{ANY_NODE, HandshakeError, Refusal, TransportEvent};
+use synod_time::timeout_at;
+
+use super::builder::Settings;
+use super::directory;
+use super::event::{Event, Observer};
+use super::links::Links;
+use crate::api::unix_ms;
+use crate::endpoint::Endpoint;
+use crate::files::DataDirectory;
+use crate::membership::{Card, Input, Life, Output, Reply, Report, Step, Stop};
+use crate::runtime::{Runtime, lock};
+use crate::wire::ATTEMPT;
+use crate::{durable, recovery_order};
+
+/// The driver of a node's [`Life`].
+pub(super) struct Driver {
+    life: Arc<Mutex<Life>>,
+    io: Arc<Io>,
+    observer: Observer,
+    tasks: BTreeMap<&'static str, Arc<Task>>,
+    under_way: FuturesUnordered<BoxFuture<'static, Input>>,
+}
+
+/// The network and the directory.
+struct Io {
+    links: Arc<dyn Links>,
+    runtime: Runtime,
+    data: DataDirectory,
+    /// Keeps the server from counting as stopped while a write outlasts the driver.
+    _in_use: Arc<oneshot::Sender<()>>,
+}
+
+impl Driver {
+    pub(super) fn new(
+        life: &Arc<Mutex<Life>>,
+        links: &Arc<dyn Links>,
+        runtime: &Runtime,
+        settings: &Settings,
+        in_use: &Arc<oneshot::Sender<()>>,
+    ) -> Self {
+        Self {
+            life: Arc::clone(life),
+            io: Arc::new(Io {
+                links: Arc::clone(links),
+                runtime: runtime.clone(),
+                data: settings.data.clone(),
+                _in_use: Arc::clone(in_use),
+            }),
+            observer: settings.observer(),
+            tasks: BTreeMap::new(),
+            // An empty set would end instead of waiting.
+            under_way: FuturesUnordered::from_iter([pending().boxed()]),
+        }
+    }
+
+    /// Runs until the log must start, and returns its first voters. With the `server` of that log,
+    /// it runs until the node must stop.
+    pub(super) async fn run(
+        &mut self,
+        server: Option<&Arc<Endpoint>>,
+    ) -> Result<Vec<NodeId>, Stop> {
+        let runtime = self.io.runtime.clone();
+        let life = Arc::clone(&self.life);
+        let handle = |input| lock(&life).handle(input, runtime.now());
+        let poll = || lock(&life).poll();
+        let mut tick = runtime.now();
+        loop {
+            if runtime.now() >= tick {
+                if let Some(server) = server
+                    && let Ok(report) = server.node.report().await
+                {
+                    handle(Input::Log(Box::new(report.status), report.cluster));
+                    server.gate.confirm_time();
+                }
+                handle(Input::Tick(self.io.links.linked()));
+                tick = runtime.now() + lock(&life).pause();
+            }
+
+            while let Some(output) = poll() {
+                let io = Arc::clone(&self.io);
+                match output {
+                    Output::Ask {
+                        address,
+                        expected,
+                        card,
+                    } => self.under_way.push(io.ask(address, expected, card).boxed()),
+                    Output::Link(peer, address) => _ = io.links.set(peer, address),
+                    Output::Unlink(peer) => io.links.remove(peer),
+                    Output::Store(card) => {
+                        let write = io.write(move |data| directory::store_card(data, &card));
+                        self.attempt("members_file", write, Input::Stored);
+                    }
+                    Output::Change(step) => {
+                        let is_recovery = matches!(step, Step::Regrow(_) | Step::EndRecovery);
+                        let task = if is_recovery {
+                            "recovery"
+                        } else {
+                            "replacement"
+                        };
+                        let server = Arc::clone(server.expect("a step follows the start"));
+                        self.attempt(task, io.change(server, step), |_| Input::Changed);
+                    }
+                    Output::Report(report) => (self.observer)(&event(report)),
+                    Output::Start(voters) => return Ok(voters),
+                    Output::Stop(why) => return Err(why),
+                }
+            }
+
+            if let Some(Some(input)) = timeout_at(&runtime, tick, self.under_way.next()).await {
+                handle(input);
+            }
+        }
+    }
+
+    /// Begins work whose outcome goes to the monitoring and to the machine.
+    fn attempt(
+        &mut self,
+        name: &'static str,
+        work: impl Future<Output = durable::Result<()>> + Send + 'static,
+        input: fn(Result<(), String>) -> Input,
+    ) {
+        let NodeId(id) = lock(&self.life).id();
+        let start = || Arc::new(Task::start(name, id));
+        let task = Arc::clone(self.tasks.entry(name).or_insert_with(start));
+        let runtime = self.io.runtime.clone();
+        self.under_way.push(Box::pin(work.map(move |outcome| {
+            task.attempted(runtime.now(), &outcome);
+            input(outcome.map_err(|error| error.to_string()))
+        })));
+    }
+}
+
+impl Io {
+    async fn ask(self: Arc<Self>, address: String, peer: Option<NodeId>, card: Box<Card>) -> Input {
+        let peer = peer.unwrap_or(ANY_NODE);
+        let reply = match self.links.inquire(peer, &address, stamped(*card)).await {
+            Ok((from, _)) if ![from, ANY_NODE].contains(&peer) => {
+                Reply::Failed(format!("it is node {}", from.0))
+            }
+            Ok((from, answer)) => match open(from, answer) {
+                Some(card) => Reply::Card(Box::new(card)),
+                None => Reply::Failed("its answer is unreadable".into()),
+            },
+            Err(HandshakeError::Broken(_)) => Reply::Closed,
+            Err(why) => Reply::Failed(why.to_string()),
+        };
+        Input::Reply(address, reply)
+    }
+
+    async fn change(self: Arc<Self>, server: Arc<Endpoint>, step: Step) -> durable::Result<()> {
+        let node = &server.node;
+        match step {
+            Step::Admit(new) => _ = node.reconfigure(Change::AddLearner(new)).await?,
+            Step::Dismiss(former) => _ = node.reconfigure(Change::RemoveLearner(former)).await?,
+            Step::Regrow(voters) => _ = node.reconfigure(Change::Voters(voters)).await?,
+            Step::Demote(former) => node.demote(former, ATTEMPT).await?,
+            Step::Replace { former, new } => node.replace_voter(former, new, ATTEMPT).await?,
+            Step::EndRecovery => {
+                self.write(|data| recovery_order::Step::Regrow.finish(data))
+                    .await?
+            }
+        }
+        Ok(())
+    }
+
+    async fn write(
+        self: Arc<Self>,
+        write: impl FnOnce(&DataDirectory) -> std::io::Result<()> + Send + 'static,
+    ) -> durable::Result<()> {
+        let runtime = self.runtime.clone();
+        Ok(runtime.unblock(move || write(&self.data)).await?)
+    }
+}
+
+/// Returns the function that answers the inquiries of other nodes.
+pub(super) fn respond(
+    life: Arc<Mutex<Life>>,
+    runtime: Runtime,
+) -> impl Fn(NodeId, Bytes) -> Option<Bytes> {
+    move |from, question| {
+        let call = open(from, question)?;
+        Some(stamped(lock(&life).answer(&call, runtime.now())))
+    }
+}
+
+/// Returns the function that tells the machine when a peer follows another process with its id.
+pub(super) fn note_refusal(life: Arc<Mutex<Life>>, runtime: Runtime) -> impl Fn(&TransportEvent) {
+    move |event| {
+        if let TransportEvent::RefusedBy { peer, why, .. } = event
+            && let (Some(peer), Refusal::Duplicate(_)) = (peer, why)
+        {
+            lock(&life).handle(Input::Duplicate(*peer), runtime.now());
+        }
+    }
+}
+
+/// Seals a card with the present time.
+fn stamped(mut card: Card) -> Bytes {
+    card.unix_ms = unix_ms(SystemTime::now());
+    card.seal()
+}
+
+/// Reads a card, which must be that of the node that the transport has checked.
+fn open(from: NodeId, sealed: Bytes) -> Option<Card> {
+    Card::open(sealed).filter(|card| card.own.node == from)
+}
+
+fn event(report: Report) -> Event {
+    match report {
+        Report::Notice(text) => Event::Notice(text),
+        Report::Warning(text) => Event::Warning(text),
+        Report::WaitsForFounder(node, address) => Event::WaitsForFounder(node, address),
+        Report::MissingAddress(node) => Event::MissingAddress(node),
+    }
+}

@@ -1,0 +1,108 @@
+//! The checks of the settings that say who a node is.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::builder::Settings;
+use super::protocol::Protocol;
+use crate::addresses::{Addresses, Names, parse_name, parse_names};
+use crate::error::StartError;
+use crate::membership::{Peers, Release, Setup};
+
+/// Checks the settings of this crate, and returns those that concern the members.
+pub(super) fn check(settings: &Settings, release: Release) -> Result<Setup, StartError> {
+    settings.cluster.check()?;
+    let (founders, peers) = match &settings.name {
+        Some(name) => named(name, settings)?,
+        None => (Vec::new(), numbered(settings)?),
+    };
+    if settings.data.as_os_str().is_empty() {
+        return Err(StartError::setting(
+            "data",
+            "is not set; give each node a directory of its own",
+        ));
+    }
+    #[cfg(feature = "tls")]
+    if settings.tls.is_some() && settings.security.is_some() {
+        return Err(StartError::setting(
+            "tls",
+            "excludes security(); set one of them",
+        ));
+    }
+
+    Ok(Setup {
+        peers,
+        founders,
+        joins: settings.join,
+        replaces_lost: settings.replaces_lost,
+        founder_timeout: settings.founder_timeout,
+        is_founder_optional: settings.is_founder_optional,
+        protocol: match settings.protocol {
+            // These two have the same log and messages.
+            Protocol::MultiPaxos | Protocol::FastPaxos => "paxos",
+            Protocol::Raft | Protocol::Zab => settings.protocol.as_str(),
+        },
+        release,
+    })
+}
+
+/// Returns the founders and the peers.
+fn named(name: &str, settings: &Settings) -> Result<(Vec<String>, Peers), StartError> {
+    let name = parse_name(name).map_err(|error| StartError::setting("name", error))?;
+    let names =
+        parse_names(&settings.peers).map_err(|error| StartError::setting("peers", error))?;
+    if !names.contains_key(&name) {
+        let why = format!("{:?} lacks this node; add {name}=HOST:PORT", settings.peers);
+        return Err(StartError::setting("peers", why));
+    }
+    if settings.found || settings.join {
+        let why = "excludes found(true) and join(true): a named node decides by itself";
+        return Err(StartError::setting("name", why));
+    }
+    Ok((founders(settings, &names)?, Peers::Named(name, names)))
+}
+
+fn numbered(settings: &Settings) -> Result<Peers, StartError> {
+    let peers: Addresses = settings
+        .peers
+        .parse()
+        .map_err(|error| StartError::setting("peers", error))?;
+    if !peers.contains_key(&settings.id) {
+        let why = format!(
+            "\"{peers}\" lacks this node; add {}=HOST:PORT",
+            settings.id.0
+        );
+        return Err(StartError::setting("peers", why));
+    }
+    if settings.found && settings.join {
+        return Err(StartError::setting(
+            "join",
+            "excludes found(true), which is for a new cluster",
+        ));
+    }
+    let needs_names = "needs nodes with names; see Server::named";
+    if settings.replaces_lost {
+        return Err(StartError::setting("replace_lost", needs_names));
+    }
+    if settings.founders.is_some() {
+        return Err(StartError::setting("founders", needs_names));
+    }
+    #[cfg(feature = "tls")]
+    if settings.tls.is_some() && peers.contains_key(&crate::tls::CLIENT) {
+        let why = "with TLS, node 0 is the name of clients; number the nodes from 1";
+        return Err(StartError::setting("peers", why));
+    }
+    Ok(Peers::Numbered(settings.id, BTreeMap::clone(&peers)))
+}
+
+/// Returns the listed names that found a new cluster, in ascending order.
+fn founders(settings: &Settings, listed: &Names) -> Result<Vec<String>, StartError> {
+    let Some(list) = &settings.founders else {
+        return Ok(listed.keys().cloned().collect());
+    };
+    let checked = list.split(',').map(|name| {
+        let known = parse_name(name).ok().filter(|it| listed.contains_key(it));
+        let why = || format!("{:?} must be a name among the peers", name.trim());
+        known.ok_or_else(|| StartError::setting("founders", why()))
+    });
+    Ok(Vec::from_iter(checked.collect::<Result<BTreeSet<_>, _>>()?))
+}
