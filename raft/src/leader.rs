@@ -45,7 +45,7 @@ pub(crate) struct Leader {
     pub(crate) reads: Reads,
     pub(crate) changes: Changes,
     pub(crate) quiescence: Quiescence,
-    lease: Lease,
+    pub(crate) lease: Lease,
     snapshots: SnapshotBudget,
     heartbeat_at: Instant,
     /// Whether a heartbeat is due to each peer that was sent nothing lately.

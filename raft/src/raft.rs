@@ -175,6 +175,23 @@ impl Raft {
         node.report_role(StatusRole::Leader, "won the election");
     }
 
+    /// Changes the role if an older copy of a storage requires it.
+    #[inline]
+    fn review_standing(&mut self) {
+        let heartbeat = self.node.config.timing.heartbeat;
+        match self.node.review_standing(heartbeat) {
+            Some(RoleDemand::Withdraw(why)) => self.become_follower(self.node.term, None, why),
+            Some(RoleDemand::Reelect(why)) => {
+                if let Role::Leader(leader) = &mut self.role {
+                    leader.lease.release(&mut self.node, &mut leader.peers);
+                }
+                self.become_follower(self.node.term, None, why);
+                self.take_over();
+            }
+            None => {}
+        }
+    }
+
     fn count_votes(&mut self, verdict: Verdict) {
         let Role::Candidate(candidate) = &self.role else {
             return;
@@ -327,14 +344,7 @@ impl Raft {
     #[inline(never)]
     fn flush(&mut self) {
         let heartbeat = self.node.config.timing.heartbeat;
-        match self.node.review_standing(heartbeat) {
-            Some(RoleDemand::Withdraw(why)) => self.become_follower(self.node.term, None, why),
-            Some(RoleDemand::Reelect(why)) => {
-                self.become_follower(self.node.term, None, why);
-                self.take_over();
-            }
-            None => {}
-        }
+        self.review_standing();
         self.node.report_applied(heartbeat, |node, applied| {
             node.message(Body::applied_report(applied))
         });

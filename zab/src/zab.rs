@@ -162,6 +162,17 @@ impl Zab {
         }
     }
 
+    /// Changes the role if an older copy of a storage requires it.
+    #[inline]
+    fn review_standing(&mut self) {
+        let heartbeat = self.node.config.timing.heartbeat;
+        if let Some(RoleDemand::Withdraw(why) | RoleDemand::Reelect(why)) =
+            self.node.review_standing(heartbeat)
+        {
+            self.become_looking(why);
+        }
+    }
+
     /// Looks for another leader if the role has failed.
     fn look_unless(&mut self, stays: Stays) {
         if let Err(why) = stays
@@ -239,11 +250,7 @@ impl Zab {
     #[inline(never)]
     fn flush(&mut self) {
         let heartbeat = self.node.config.timing.heartbeat;
-        if let Some(RoleDemand::Withdraw(why) | RoleDemand::Reelect(why)) =
-            self.node.review_standing(heartbeat)
-        {
-            self.become_looking(why);
-        }
+        self.review_standing();
         self.node.report_applied(heartbeat, |node, applied| {
             node.message(Body::applied_report(applied))
         });
@@ -336,7 +343,8 @@ impl Machine for Zab {
         } = &message.body
             && *first == Standing::TICKET
         {
-            return self.node.on_standing(from, commands);
+            self.node.on_standing(from, commands);
+            return self.review_standing();
         }
         if !message.is_plausible() {
             return self.node.replica.drop_message();

@@ -366,6 +366,7 @@ impl Machine for MultiPaxos {
             && *first == Standing::TICKET
         {
             self.node.on_standing(from, commands);
+            self.review_standing();
             return self.restart_replaced_peer();
         }
         if !message.is_plausible() {

@@ -67,7 +67,7 @@ impl Lease {
     }
 
     /// Gives up the lease, so that the voters can elect a successor at once.
-    pub(super) fn release(&mut self, node: &mut Node, peers: &mut [Peer]) {
+    pub(crate) fn release(&mut self, node: &mut Node, peers: &mut [Peer]) {
         if node.config.lease.is_none() {
             return;
         }

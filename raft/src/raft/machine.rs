@@ -43,6 +43,7 @@ impl Machine for Raft {
             && *first == Standing::TICKET
         {
             self.node.on_standing(from, commands);
+            self.review_standing();
             return self.reset_replaced_peer();
         }
         if !message.is_plausible() {

@@ -403,6 +403,8 @@ impl Identity {
             // draws another one.
             let token = mix(self.entropy, now.as_nanos());
             self.stored.starts.begin(token);
+            // The cluster follows this process, so a clone that appears later must not stop it.
+            self.witnesses.clear();
         }
         due
     }

@@ -5,7 +5,7 @@
 pub(crate) mod cluster;
 mod founding;
 
-use synod_core::replicated_log::MemoryLog;
+use synod_core::replicated_log::{LogEvent, MemoryLog};
 use synod_core::{Change, ReplicatedLog, Role};
 use synod_testkit::cluster::{Log, n};
 
@@ -30,6 +30,7 @@ stories! {
     a_copy_of_any_age_and_role_catches_up_and_votes_again
     a_copy_that_lacks_one_entry_does_not_count
     a_copy_that_lacks_nothing_is_welcome
+    a_node_without_a_leader_gives_up_its_votes_when_it_hears_of_a_copy
     a_learner_catches_up_from_an_older_copy
     a_clone_that_takes_turns_with_its_original_stops
     a_write_that_a_copy_has_voted_away_is_reported
@@ -191,6 +192,22 @@ fn a_copy_that_lacks_one_entry_does_not_count<L: Log>() {
     cluster.restart(c);
     cluster.run(3_000);
     assert_eq!(cluster.leader(), None, "the write would be lost");
+}
+
+/// The node never meets the copy, whose forgotten vote it may still count.
+fn a_node_without_a_leader_gives_up_its_votes_when_it_hears_of_a_copy<L: Log>() {
+    let mut cluster = Cluster::<L>::new(4, 5, 24);
+    let leader = cluster.elect();
+    let back = leader % 4 + 1;
+    let copy = cluster.image(back);
+    cluster.write(leader);
+    cluster.restore(back, copy);
+    cluster.crash(back);
+
+    cluster.start(5, MemoryLog::new());
+    assert!(cluster.0.events().any(|(at, event)| {
+        at == n(5) && matches!(event, LogEvent::Role(it) if it.why.contains("earlier state"))
+    }));
 }
 
 fn a_copy_that_lacks_nothing_is_welcome<L: Log>() {

@@ -11,6 +11,9 @@ use crate::machine::{ClusterKey, NodeId, StorageId};
 /// The most clusters under one id that a node records. The first ones stay.
 const MAX_SIGHTINGS: usize = 8;
 
+/// The end of the state of an older copy. Earlier releases refuse such a state: they would vote with it.
+const OLDER_COPY: &[u8] = b"copy";
+
 /// The durable part of an identity, apart from the storage ids.
 #[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
@@ -23,6 +26,8 @@ pub struct StoredIdentity {
     pub peers: Vec<(NodeId, StorageStart)>,
     /// The peers that had a cluster key before this node had one, oldest first.
     pub(crate) sightings: Vec<Sighting>,
+    /// Whether the storage is an older copy that has not caught up.
+    pub(crate) is_older_copy: bool,
 }
 
 /// The storage of a peer that had a final cluster key when this node had none.
@@ -118,6 +123,9 @@ impl Encode for StoredIdentity {
         self.peers.encode(out);
         // The state ends here, so the sightings need neither a count nor a version.
         self.sightings.iter().for_each(|one| one.encode(out));
+        if self.is_older_copy {
+            out.extend_from_slice(OLDER_COPY);
+        }
     }
 }
 
@@ -128,10 +136,12 @@ impl Decode for StoredIdentity {
             cluster: Decode::decode(input)?,
             peers: Vec::decode(input)?,
             sightings: Vec::new(),
+            is_older_copy: false,
         };
-        while !input.is_empty() {
+        while !input.is_empty() && input != OLDER_COPY {
             stored.sightings.push(Decode::decode(input)?);
         }
+        stored.is_older_copy = core::mem::take(input) == OLDER_COPY;
         if !stored.peers.is_sorted_by(|a, b| a.0 < b.0) {
             return Err(DecodeError::Invalid {
                 what: "identity",

@@ -132,8 +132,8 @@ pub trait ReplicaNode: IdentityRules + Sized {
             return true;
         }
         let Err(known) = self.is_recognised(from, storage) else {
-            let is_inviter = self.replica().standings.inviter() == Some(from);
-            let counts = !self.abstains() || is_inviter || stranger(self, storage).is_none();
+            let is_heard = self.replica().standings.hears(from, self.votes());
+            let counts = !self.abstains() || is_heard || stranger(self, storage).is_none();
             if !counts {
                 self.replica_mut().drop_message();
             }

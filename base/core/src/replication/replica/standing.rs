@@ -6,62 +6,34 @@
 //!    stores that fact, and is down to the protocol.
 //! 3. The other voters elect a leader after they have heard of the copy. The votes and entries that
 //!    the copy has forgotten belong to earlier terms, and this leader has all that were committed.
+//!    Nodes pass the news on before they vote, and a candidate that hears it gives up, because it
+//!    may count a forgotten vote (Michael et al., *Recovering Shared Objects Without Stable
+//!    Storage*: crash vectors).
 //! 4. That leader *invites* the copy, which then hears no other node.
 //! 5. The copy votes again once it has committed the log that the leader had at the invitation.
 //!
 //! A copy may vote before it meets a peer that knows better. Nodes therefore compare their last
 //! committed entries on each new link and in each new term, so that a loss does not stay unseen.
 
+mod message;
 mod sample;
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
-use core::mem::replace;
+use core::mem::{replace, take};
 use core::time::Duration;
 
 use bytes::Bytes;
 
 use super::ReplicaNode;
 use crate::codec::{Decode, Encode};
-use crate::machine::{Instant, LogIndex, NodeId, StorageId, Ticket};
+use crate::machine::{Instant, LogIndex, NodeId};
 use crate::replicated_log::{LogPosition, Stamp};
 use crate::replication::{Identified as _, IdentityEvent, LocalLog, StorageRule, StorageStart};
+use message::Holding;
+pub use message::Standing;
 use sample::Sample;
-
-/// What a node tells a peer about the storages of both. It travels as a forwarded proposal with a
-/// reserved ticket, like an [`Introduction`](crate::replication::Introduction).
-#[doc(hidden)]
-#[derive(Debug)]
-pub struct Standing {
-    /// The sender's storage and start, with what it has stored if it leads.
-    sender: Holding,
-    /// The most that the receiver has acknowledged to the sender.
-    receiver: Option<Holding>,
-    /// An entry that the sender has committed.
-    sample: Option<Sample>,
-    /// The request of an older copy for an invitation.
-    request: Option<u64>,
-    /// The request that the leader answers, and the end of its log.
-    invitation: Option<(u64, LogIndex)>,
-}
-
-/// A term that a node has promised, and an index up to which it has stored the log in that term.
-/// This position only rises on a storage, even if the log is truncated.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-struct Holding {
-    storage: StorageId,
-    /// The start in which the node had this position.
-    life: u64,
-    position: LogPosition,
-}
-
-impl Standing {
-    /// The reserved ticket.
-    pub const TICKET: Ticket = Ticket(u64::MAX - 3);
-
-    /// The [`since_protocol`](crate::Encode::since_protocol) of the message.
-    pub const PROTOCOL: u16 = 4;
-}
 
 /// The knowledge of a replica for these rules. None of it is durable.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
@@ -73,7 +45,10 @@ pub(super) struct Standings {
     request: Option<u64>,
     /// The leader that has invited this node, and the entry that this node must commit.
     invitation: Option<(NodeId, LogIndex)>,
-    /// Whether the request or the inviting leader has changed since the last review.
+    /// The latest start in which each member was an older copy.
+    copies: BTreeMap<NodeId, u64>,
+    /// Whether the next review tells all peers, and whether it ends the role of this node.
+    has_news: bool,
     must_withdraw: bool,
     /// The term, the leader and the commit index at the last flush.
     term: Stamp,
@@ -97,8 +72,14 @@ struct Peer {
 }
 
 impl Standings {
-    /// Returns the leader that has invited this node.
-    pub(super) fn inviter(&self) -> Option<NodeId> {
+    /// Returns whether this older copy takes the messages of `from`. A leader of an earlier release
+    /// invites no node, and a learner may follow it anyway.
+    pub(super) fn hears(&self, from: NodeId, votes: bool) -> bool {
+        let is_earlier = |peer: &Peer| peer.node == from && peer.life.is_none();
+        self.inviter() == Some(from) || !votes && self.peers.iter().any(is_earlier)
+    }
+
+    fn inviter(&self) -> Option<NodeId> {
         self.invitation.map(|(leader, _)| leader)
     }
 
@@ -162,6 +143,7 @@ pub trait StandingNode: ReplicaNode {
         }
         let is_needed = |node| linked.contains(&node) || identity.storage_of(node).is_some();
         standings.peers.retain(|known| is_needed(known.node));
+        standings.copies.retain(|node, _| is_needed(*node));
 
         let sample = Sample::of(&replica.log, replica.pipeline.commit());
         send(self, peer, sample);
@@ -176,7 +158,7 @@ pub trait StandingNode: ReplicaNode {
         }
     }
 
-    /// Handles the standing of a peer.
+    /// Handles the standing of a peer. The protocol must [review](Self::review_standing) next.
     #[cold]
     fn on_standing(&mut self, from: NodeId, commands: &[Bytes]) {
         // A later release may add fields at the end.
@@ -201,6 +183,7 @@ pub trait StandingNode: ReplicaNode {
         }
 
         let term = self.promised_term();
+        let is_member = self.storage_rule(from) != StorageRule::Ignore;
         let replica = self.replica_mut();
         let known = replica.identity.storage_of(from);
         let is_recognised = known.is_none_or(|known| known == said.sender.storage);
@@ -212,10 +195,14 @@ pub trait StandingNode: ReplicaNode {
             peer.request = said.request.map(|request| (request, term));
             replica.identity.replaced = said.request.map(|_| from);
         }
-        if said.sample.is_some() && replica.identity.is_of_same_cluster(from) {
-            peer.sample = said.sample;
+        if is_member
+            && replica.identity.has_accepted(from)
+            && replica.identity.is_of_same_cluster(from)
+        {
+            peer.sample = said.sample.or(peer.sample);
             compare_samples(self);
         }
+        learn_of_copies(self, &said.copies);
     }
 
     /// Sends the standings that are due. The protocol calls this first in each flush, in every
@@ -229,6 +216,7 @@ pub trait StandingNode: ReplicaNode {
 
         let is_due = replica.now >= standings.due
             || (term, replica.leader) != (standings.term, standings.leader)
+            || standings.has_news
             || replica.identity.is_older_copy();
         let demand = is_due.then(|| review(self, heartbeat)).flatten();
 
@@ -263,11 +251,12 @@ impl Peer {
 #[cold]
 fn review(node: &mut impl StandingNode, heartbeat: Duration) -> Option<RoleDemand> {
     compare_samples(node);
-    let has_news = follow_own_storage(node);
+    follow_own_storage(node);
 
     let (term, leads) = (node.promised_term(), leads(node));
     let replica = node.replica_mut();
     let (standings, durable) = (&mut replica.standings, replica.log.durable());
+    let has_news = take(&mut standings.has_news);
     let is_new_term = replace(&mut standings.term, term) != term;
     let is_new_leader = replace(&mut standings.leader, replica.leader) != replica.leader;
     if has_news || is_new_term || is_new_leader || replica.now >= standings.due {
@@ -288,23 +277,25 @@ fn review(node: &mut impl StandingNode, heartbeat: Duration) -> Option<RoleDeman
         }
     }
 
-    if core::mem::take(&mut node.replica_mut().standings.must_withdraw) {
-        return Some(RoleDemand::Withdraw("its storage is an older copy"));
+    let why = "a member has returned with an earlier state of its storage";
+    if take(&mut node.replica_mut().standings.must_withdraw) {
+        return Some(RoleDemand::Withdraw(why));
     }
-    let why = "a voter has returned with an older copy of its storage";
     (leads && needs_election(node)).then_some(RoleDemand::Reelect(why))
 }
 
-/// Begins or ends the request of an older copy. Returns whether it did.
-fn follow_own_storage(node: &mut impl StandingNode) -> bool {
+/// Begins or ends the request of an older copy.
+fn follow_own_storage(node: &mut impl StandingNode) {
     let position = position(node);
     let replica = node.replica_mut();
     let standings = &mut replica.standings;
     if replica.identity.is_older_copy() && standings.request.is_none() {
-        standings.request = Some(replica.identity.stored().starts.latest().token);
+        let start = replica.identity.stored().starts.latest();
+        standings.request = Some(start.token);
+        standings.copies.insert(replica.id, start.number);
+        standings.has_news = true;
         standings.must_withdraw = true;
-        node.report(IdentityEvent::Abstains);
-        return true;
+        return node.report(IdentityEvent::Abstains);
     }
 
     let has_caught_up = standings.invitation.is_some_and(|(leader, through)| {
@@ -314,13 +305,27 @@ fn follow_own_storage(node: &mut impl StandingNode) -> bool {
         standings.request = None;
         standings.invitation = None;
         standings.began = Some(position);
+        standings.has_news = true;
         replica.identity.become_whole();
         // This record follows the entries, and every later vote waits for it.
         node.write_state();
         node.report(IdentityEvent::CaughtUp);
         node.agree_on_cluster();
     }
-    has_caught_up
+}
+
+/// Records the members that a peer knows to have been older copies.
+fn learn_of_copies(node: &mut impl StandingNode, copies: &[(NodeId, u64)]) {
+    for &(copy, start) in copies {
+        let is_member = node.storage_rule(copy) != StorageRule::Ignore;
+        let replica = node.replica_mut();
+        let standings = &mut replica.standings;
+        if is_member && standings.copies.get(&copy) < Some(&start) {
+            standings.copies.insert(copy, start);
+            standings.has_news = true;
+            standings.must_withdraw |= replica.leader.is_none();
+        }
+    }
 }
 
 /// Returns whether a copy waits for a later term, and the other voters can elect a leader.
@@ -411,6 +416,7 @@ fn send(node: &mut impl StandingNode, to: NodeId, sample: Option<Sample>) {
         receiver: peer.acknowledged,
         sample,
         request: standings.request,
+        copies: Vec::from_iter(standings.copies.clone()),
         invitation: request.map(|(request, _)| (request, replica.log.last())),
     };
     let message = node.standing_message(alloc::vec![standing.to_bytes()]);
@@ -426,37 +432,5 @@ fn position(node: &impl StandingNode) -> LogPosition {
     LogPosition {
         stamp: node.promised_term(),
         index: node.replica().log.last(),
-    }
-}
-
-crate::codec! {
-    struct Standing { sender, receiver, sample, request, invitation };
-    struct Holding { storage, life, position };
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_standing_keeps_its_bytes() {
-        let words = |words: &[u64]| Vec::from_iter(words.iter().flat_map(|it| it.to_le_bytes()));
-        let parts = [
-            words(&[1, 2, 3, 0, 4]),
-            words(&[5, 6, 7, 0, 8]),
-            words(&[9, 0, 10]),
-            b"\xff\0\0\0".into(),
-            words(&[11]),
-            words(&[12, 13]),
-        ];
-        let bytes = Bytes::from(parts.join(&1));
-
-        let said = Standing::decode_all(bytes.clone()).unwrap();
-        assert_eq!(said.sender.position.index, LogIndex(4));
-        assert_eq!(said.receiver.unwrap().life, 6);
-        assert_eq!(said.sample.unwrap().position.index, LogIndex(10));
-        assert_eq!(said.request, Some(11));
-        assert_eq!(said.invitation, Some((12, LogIndex(13))));
-        assert_eq!(said.to_bytes(), bytes);
     }
 }
