@@ -1,10 +1,16 @@
 //! Elections (Raft §5.2, §5.4.1) with pre-votes (dissertation §9.6).
+//!
+//! An election takes two syncs, which may be far longer than the election time-out. A node that
+//! waits for one of them neither starts nor answers a pre-vote, so that no quorum abandons the
+//! election. A candidate cannot measure the disks of its voters, and counts their late votes.
+
+use core::time::Duration;
 
 use synod_core::replication::ReplicaNode as _;
 use synod_core::{Instant, NodeId};
 use synod_quorum::{Quorum, Tally, Verdict};
 
-use crate::node::{Node, Note};
+use crate::node::Node;
 use crate::planted::planted;
 use crate::{Body, Position, RaftEvent, Term};
 
@@ -14,6 +20,9 @@ pub(crate) struct Candidate {
     /// Whether this is a pre-vote.
     pub(crate) pre: bool,
     tally: Tally,
+    /// During a pre-vote, the votes of this node's undecided election in the current term.
+    undecided: Option<Tally>,
+    began: Instant,
     /// The quorums that a leader needs to commit.
     replication: Quorum,
     /// When this node tries again.
@@ -24,17 +33,18 @@ pub(crate) struct Candidate {
 
 impl Candidate {
     /// Starts a pre-vote: asks whether this node would win an election in the next term. No node changes its term.
-    pub(crate) fn pre_vote(node: &mut Node, attempt: u64) -> Option<Self> {
+    pub(crate) fn pre_vote(
+        node: &mut Node,
+        attempt: u64,
+        undecided: Option<Tally>,
+    ) -> Option<Self> {
         let mut candidate = Self::new(node, true, attempt)?;
+        candidate.undecided = undecided;
         node.replica.report_event(RaftEvent::Election {
             term: node.term.next(),
             pre: true,
         });
-        // With a hanging disk, this node could not make its own vote durable. If it counted itself, a single-node
-        // cluster would start an election at every time-out, and each would add a write.
-        candidate
-            .tally
-            .record(node.replica.id(), !node.is_hanging());
+        candidate.tally.record(node.replica.id(), true);
         candidate.request(node);
         Some(candidate)
     }
@@ -63,18 +73,13 @@ impl Candidate {
     }
 
     fn open_term(node: &mut Node) -> Option<Self> {
-        node.term = node.term.next();
-        node.vote = Some(node.replica.id());
-        if !planted!(node, TermNotPersisted) {
-            node.write_state();
-        }
+        // The node's own vote counts once it is durable.
+        node.enter_term(node.term.next(), Some(node.replica.id()));
         let candidate = Self::new(node, false, 0)?;
         node.replica.report_event(RaftEvent::Election {
             term: node.term,
             pre: false,
         });
-        // The node's own vote counts once it is durable.
-        node.replica.outbox.note_after(Note::Voted(node.term));
         Some(candidate)
     }
 
@@ -85,6 +90,8 @@ impl Candidate {
         Some(Self {
             pre,
             tally,
+            undecided: None,
+            began: node.replica.now,
             replication: phases.replication().clone(),
             deadline,
             attempt,
@@ -101,13 +108,26 @@ impl Candidate {
     pub(crate) fn request_from(&self, node: &mut Node, voter: NodeId) {
         if voter != node.replica.id() && self.tally.quorum().position(voter).is_some() {
             let last = node.last_position();
-            node.send(
-                voter,
-                Body::Vote {
-                    pre: self.pre,
-                    last,
-                },
-            );
+            let send = if self.pre { send_pre_vote } else { Node::send };
+            let pre = self.pre;
+            send(node, voter, Body::Vote { pre, last });
+        }
+    }
+
+    /// Whether a voter whose disk is like this node's may still be writing its vote.
+    pub(crate) fn awaits_disks(&self, node: &Node) -> bool {
+        let linked = node.replica.links().iter().map(|(peer, _)| *peer);
+        let silent = self.tally.quorum().set(linked) - self.tally.answered();
+        let until = self.began + node.replica.disk.allow(Duration::ZERO);
+        !self.pre && !silent.is_empty() && node.replica.now < until
+    }
+
+    /// Returns the votes of this node's election in the current term.
+    pub(crate) const fn votes(&mut self) -> Option<&mut Tally> {
+        if self.pre {
+            self.undecided.as_mut()
+        } else {
+            Some(&mut self.tally)
         }
     }
 
@@ -149,14 +169,23 @@ pub(crate) fn may_follow(node: &Node, last: Position) -> bool {
 pub(crate) fn on_pre_vote(node: &mut Node, from: NodeId, term: Term, last: Position, led: bool) {
     let candidacy = term.next();
     let granted = candidacy > node.term && !led && may_follow(node, last);
-    node.send(
-        from,
-        Body::Voted {
-            pre: true,
-            candidacy,
-            granted,
-        },
-    );
+    let answer = Body::Voted {
+        pre: true,
+        candidacy,
+        granted,
+    };
+    send_pre_vote(node, from, answer);
+}
+
+/// Sends a request or an answer of a pre-vote, unless this node could not write a vote.
+///
+/// Safe while entries are written: the term is durable, and a pre-vote promises nothing. If these
+/// messages waited, disks that end their writes together would release them together, and several
+/// nodes would win their pre-votes.
+fn send_pre_vote(node: &mut Node, to: NodeId, body: Body) {
+    if node.is_state_durable() && !node.is_hanging() {
+        node.send_now(to, body);
+    }
 }
 
 /// Answers a vote request in this node's term. Returns whether this node has voted for the candidate. Learners vote,
@@ -172,6 +201,7 @@ pub(crate) fn on_vote(node: &mut Node, from: NodeId, last: Position) -> bool {
         if !planted!(node, VoteNotPersisted) {
             node.write_state();
         }
+        node.note_vote();
     }
     // Sent once the record above is durable.
     let candidacy = node.term;

@@ -67,7 +67,7 @@ impl Follower {
             scheduled_ack: None,
             chunk_ack: None,
             answer_wanted: false,
-            is_term_durable: false,
+            is_term_durable: node.is_state_durable(),
             is_quiescent: false,
             introduce_at: node.replica.now + INTRODUCTION_INTERVAL,
             profile_at: node.config.has_profile().then_some(Instant::START),
@@ -404,7 +404,11 @@ impl Follower {
         self.send_appended(node, matched);
     }
 
-    fn send_appended(&self, node: &mut Node, matched: LogIndex) {
+    fn send_appended(&mut self, node: &mut Node, matched: LogIndex) {
+        if self.profile_at == Some(Instant::START) {
+            // The first profile precedes the first answer, also one that leaves during a write.
+            self.send_profile(node);
+        }
         let Some(leader) = node.replica.leader else {
             return;
         };

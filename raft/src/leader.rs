@@ -172,9 +172,15 @@ impl Leader {
             };
             return Err((refusal, entry));
         }
-        self.uncommitted += weight;
+        Ok(self.append(node, entry))
+    }
+
+    /// Appends an entry, whatever the limits are.
+    #[inline(always)]
+    fn append(&mut self, node: &mut Node, entry: Entry) -> LogIndex {
+        self.uncommitted += entry.weight();
         self.replication_due = true;
-        Ok(node.replica.log.open(node.term.stamp(), entry))
+        node.replica.log.open(node.term.stamp(), entry)
     }
 
     /// Appends the commands that a follower has forwarded: all of them or none.
@@ -247,13 +253,9 @@ impl Leader {
             });
         }
         spend_forwarded(&mut node.replica.allowance, &commands)?;
-        self.uncommitted += weight;
-        self.replication_due = true;
         let index = node.replica.log.last().next();
         for command in commands {
-            node.replica
-                .log
-                .open(node.term.stamp(), Entry::command(command));
+            self.append(node, Entry::command(command));
         }
         Ok(index)
     }
@@ -265,9 +267,7 @@ impl Leader {
             kind: EntryKind::Config,
             payload: membership.to_bytes(),
         };
-        self.uncommitted += entry.weight();
-        self.replication_due = true;
-        let index = node.replica.log.open(node.term.stamp(), entry);
+        let index = self.append(node, entry);
         node.replica.configs.push(index, membership);
         node.config_changed();
         self.update_peers(node, index);
@@ -446,8 +446,12 @@ impl Leader {
     pub(crate) fn has_quorum(&self, node: &Node) -> bool {
         let now = node.replica.now.as_nanos();
         let heard = Instant::from_nanos(self.held_by_quorum(node, now, |p| p.heard.as_nanos()));
-        node.replica.now.since(heard) <= node.config.timing.election_max
-            || node.config.timing.election_max.is_zero()
+        let mut limit = node.config.timing.election_max;
+        if node.replica.pipeline.commit() < self.opened {
+            // A follower that has not voted answers only after it has written the term.
+            limit = node.replica.disk.allow(limit);
+        }
+        node.replica.now.since(heard) <= limit || limit.is_zero()
     }
 
     /// Marks the heartbeat and the announcement of a commit as due when their time has come.

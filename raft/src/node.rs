@@ -13,6 +13,7 @@ use synod_core::replication::{
 use synod_core::{Instant, LogIndex, NodeId, Role};
 
 use crate::lease::Grants;
+use crate::planted::planted;
 use crate::record::HardState;
 use crate::{Body, Config, Membership, Message, Position, Profile, RaftEvent, Term};
 
@@ -21,7 +22,7 @@ pub(crate) type Replica = synod_core::replication::Replica<Membership, Message, 
 /// An action of a node on itself, once a write is durable.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum Note {
-    /// Counts the node's own vote in this term.
+    /// This term is durable, with the vote that was written in it. A candidate counts its own.
     Voted(Term),
     /// Its log is durable up to `stored`. The leader of the term in `ack` may be told that the log matches its own up to
     /// the index there.
@@ -60,6 +61,8 @@ pub(crate) struct Node {
     /// The latest term that this node has seen: durable, as the vote (Raft figure 2).
     pub(crate) term: Term,
     pub(crate) vote: Option<NodeId>,
+    /// The number of changes of the term or the vote that are not durable yet.
+    pub(crate) unsynced_votes: usize,
     pub(crate) grants: Grants,
     /// The target of the last hand-over by priority, until that voter leads, and the number of attempts in a row.
     pub(crate) failed_hand_overs: Option<(NodeId, u32)>,
@@ -190,10 +193,31 @@ impl Node {
 
     // The disk.
 
-    /// Whether the disk has ended no write for two election time-outs.
+    /// Whether the disk has ended no write for two election time-outs beyond its usual time.
     pub(crate) fn is_hanging(&self) -> bool {
         let limit = self.config.timing.election_max.saturating_mul(2);
-        self.replica.is_hanging(limit)
+        self.replica.is_hanging(self.replica.disk.allow(limit))
+    }
+
+    /// Enters a later term.
+    pub(crate) fn enter_term(&mut self, term: Term, vote: Option<NodeId>) {
+        self.term = term;
+        self.vote = vote;
+        if !planted!(self, TermNotPersisted) {
+            self.write_state();
+        }
+        self.note_vote();
+    }
+
+    /// Notes that the term or the vote was written.
+    pub(crate) fn note_vote(&mut self) {
+        self.unsynced_votes += 1;
+        self.replica.outbox.note_after(Note::Voted(self.term));
+    }
+
+    /// Whether the identity, the term and the vote are durable.
+    pub(crate) const fn is_state_durable(&self) -> bool {
+        self.replica.is_founded && self.unsynced_votes == 0
     }
 
     /// Notes what is to be done once everything written so far is durable: one note for all writes since the last.
@@ -216,7 +240,11 @@ impl Node {
     /// and attempt (Raft §5.2).
     pub(crate) fn election_timeout(&self, attempt: u64) -> Duration {
         let timing = &self.config.timing;
-        let spread = timing.election_max.saturating_sub(timing.election_min);
+        let mut spread = timing.election_max.saturating_sub(timing.election_min);
+        if !self.config.pre_vote && self.replica.leader.is_none() {
+            // Only chance keeps another node from campaigning while a candidate writes its term.
+            spread = self.replica.disk.allow(spread);
+        }
         let spread = u64::try_from(spread.as_nanos()).unwrap_or(u64::MAX);
         let draw = mix(self.config.seed, mix(self.term.0, attempt));
         let extra = if spread == 0 { 0 } else { draw % spread };

@@ -14,7 +14,6 @@ use crate::election::Candidate;
 use crate::follower::Follower;
 use crate::leader::{Leader, quiescence};
 use crate::node::{Node, Note, Replica};
-use crate::planted::planted;
 use crate::{Body, Term, relay, snapshot, witness};
 
 mod dispatch;
@@ -105,11 +104,7 @@ impl Raft {
         }
         let node = &mut self.node;
         if term > node.term {
-            node.term = term;
-            node.vote = None;
-            if !planted!(node, TermNotPersisted) {
-                node.write_state();
-            }
+            node.enter_term(term, None);
         }
         node.replica.leader = leader;
         node.failed_hand_overs
@@ -123,12 +118,27 @@ impl Raft {
         node.report_role(node.following_role(), why);
     }
 
-    /// Starts a pre-vote, or an election if pre-votes are disabled.
+    /// Starts a pre-vote, or an election if pre-votes are disabled. Waits for another time-out
+    /// instead while the last election waits for a disk.
     fn campaign(&mut self, attempt: u64, why: &'static str) {
-        if !self.node.config.pre_vote {
+        let waits = self.awaits_disks();
+        let node = &mut self.node;
+        let undecided = match &mut self.role {
+            Role::Candidate(candidate) if waits => {
+                candidate.deadline = node.replica.now + node.election_timeout(attempt);
+                return;
+            }
+            Role::Follower(follower) if waits && node.replica.leader.is_none() => {
+                return follower.restart_timeout(node);
+            }
+            Role::Candidate(candidate) => candidate.votes().cloned(),
+            Role::Follower(_) | Role::Leader(_) => None,
+        };
+
+        if !node.config.pre_vote {
             return self.start_election(why);
         }
-        if let Some(candidate) = Candidate::pre_vote(&mut self.node, attempt) {
+        if let Some(candidate) = Candidate::pre_vote(node, attempt, undecided) {
             self.become_candidate(candidate, why);
         }
     }
@@ -217,6 +227,12 @@ impl Raft {
         }
     }
 
+    /// Whether the election of the current term waits for a sync of this node or of its voters.
+    fn awaits_disks(&self) -> bool {
+        self.node.unsynced_votes > 0
+            || matches!(&self.role, Role::Candidate(it) if it.awaits_disks(&self.node))
+    }
+
     // Notes and loads.
 
     /// Carries out the notes whose writes are durable.
@@ -245,11 +261,15 @@ impl Raft {
                 (Note::Installed(index), _) => {
                     self.node.replica.pipeline.installed(index);
                 }
-                (Note::Voted(term), Role::Candidate(candidate))
-                    if term == self.node.term && !candidate.pre =>
-                {
-                    let verdict = candidate.record(self.node.config.id, true);
-                    self.count_votes(verdict);
+                (Note::Voted(term), role) => {
+                    self.node.unsynced_votes -= 1;
+                    if let Role::Candidate(candidate) = role
+                        && term == self.node.term
+                        && !candidate.pre
+                    {
+                        let verdict = candidate.record(self.node.config.id, true);
+                        self.count_votes(verdict);
+                    }
                 }
                 (Note::Deposed { term, leader }, _) if term == self.node.term => {
                     // Safe while other writes run: this note has waited for the write of the term.
@@ -265,7 +285,7 @@ impl Raft {
                     snapshot::compact(&mut self.node, *meta);
                 }
                 // The role or the term that these notes are for has ended.
-                (Note::Voted(_) | Note::Refused { .. } | Note::Deposed { .. }, _) => {}
+                (Note::Refused { .. } | Note::Deposed { .. }, _) => {}
             }
         }
         if stored > Some(self.node.replica.pipeline.commit())
@@ -303,12 +323,14 @@ impl Raft {
                 leader.tick(&self.node);
                 if !leader.has_quorum(&self.node) {
                     self.become_follower(self.node.term, None, "lost touch with a quorum");
-                } else if self.node.is_hanging()
-                    && self.node.replica.pipeline.commit() > self.node.replica.log.durable()
-                {
+                } else if leader.is_outpaced(&mut self.node) {
                     // This node holds unwritten entries in memory, and by default does not deliver those
                     // that the followers have committed without this disk.
-                    self.become_follower(self.node.term, None, "its disk hangs");
+                    self.become_follower(
+                        self.node.term,
+                        None,
+                        "its disk is much slower than a quorum's",
+                    );
                 }
             }
             Role::Candidate(_) if self.node.abstains() => {

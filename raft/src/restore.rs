@@ -35,6 +35,7 @@ impl Raft {
             replica,
             term,
             vote,
+            unsynced_votes: 0,
             grants: Grants::new(Instant::START),
             failed_hand_overs: None,
             relays: BTreeMap::new(),

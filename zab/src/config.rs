@@ -187,8 +187,8 @@ impl ConfigBuilder {
     /// this long, and a follower leaves a leader that it has not heard from. Followers notice the crash of a leader at
     /// once, because their links to it go down. Default: 1 s.
     ///
-    /// A node whose disk has completed no write for twice this time does not lead. Set more than half of the time that
-    /// the slowest disk may need for a write, or the cluster may have no leader.
+    /// A slow disk needs no higher limit. A leader whose write takes twice this time resigns if a
+    /// quorum of the others is much faster.
     #[must_use]
     pub const fn sync_limit(mut self, limit: Duration) -> Self {
         self.config.timing.sync_limit = limit;

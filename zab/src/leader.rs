@@ -425,7 +425,7 @@ impl Leader {
     }
 
     /// Schedules heartbeats and commit messages that are due. Returns an error if the leader must resign.
-    pub(crate) fn tick(&mut self, node: &Node) -> Stays {
+    pub(crate) fn tick(&mut self, node: &mut Node) -> Stays {
         let timing = &node.config.timing;
         let now = node.replica.now;
         if now >= self.next_heartbeat {
@@ -447,22 +447,8 @@ impl Leader {
         if timing.sync_limit.is_zero() {
             return Ok(());
         }
-        if node.is_hanging() {
-            // This node delivers no entries. Another leader could complete the requests that wait.
-            return Err("its disk hangs");
-        }
-        let heard = |learner: &Learner| learner.heard.as_nanos();
-        let heard = self.learners.reached_by_quorum(node, now.as_nanos(), heard);
-        // Voters that have not joined yet have the same time, from the election on.
-        let heard = Instant::from_nanos(heard).max(self.since);
-        if now.since(heard) > timing.sync_limit {
-            return Err("lost touch with a quorum");
-        }
-        let is_discovering = self.phase == Phase::Discovery;
-        if is_discovering && now.since(self.since) > timing.sync_limit.saturating_mul(2) {
-            return Err("no quorum accepts the epoch");
-        }
-        Ok(())
+        self.check_quorum(node)?;
+        self.check_disk(node)
     }
 
     /// Ends the leadership. The proposals stay in the log, and the learners look for another leader.

@@ -182,8 +182,8 @@ impl Node {
         self.write_state();
     }
 
-    /// Whether the disk has completed no write for as long as a leader waits for a quorum to accept its epoch. Such a
-    /// node must not lead: with the best vote it would be elected again and again, and never accept its own epoch.
+    /// Whether the disk has completed no write for twice the sync limit. Such a node waits for the
+    /// write: with the best vote it would be elected again and again, and accept no epoch.
     pub(crate) fn is_hanging(&self) -> bool {
         let limit = self.config.timing.sync_limit.saturating_mul(2);
         self.replica.is_hanging(limit)

@@ -19,7 +19,7 @@
 // | `SnapshotSender` | keeps a window of snapshot chunks in flight |
 // | `StandingNode` | judges a copy of a disk by what it holds, and lets it catch up |
 // | `LinkWindow` | fits the bytes in flight to the speed of a link |
-// | `DiskWatch` | detects a disk that hangs |
+// | `DiskWatch` | measures the time of a sync, and detects a disk that hangs |
 
 mod applied_reports;
 mod apply_pipeline;

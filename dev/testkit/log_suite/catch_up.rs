@@ -81,7 +81,8 @@ fn a_snapshot_needs_no_sync_or_round_trip_for_each_chunk() {
 
 #[test]
 fn entries_need_no_sync_or_round_trip_for_each_message() {
-    for pace in [[ms(1_500), ms(2), ms(18_000)], [ms(0), ms(100), ms(2_800)]] {
+    // A window of eight messages takes two syncs if its first message begins a write alone.
+    for pace in [[ms(1_500), ms(2), ms(27_000)], [ms(0), ms(100), ms(2_800)]] {
         let mut cluster = led_with(3, scaled);
         cluster.is_thorough = false;
         cluster.crash(3);

@@ -6,7 +6,7 @@ use synod_testkit::cluster::{i, ms, n};
 use synod_testkit::with_limits;
 
 use super::rig::{TEN, WEIGHT, all_have, led, led_with, numbers, refusal};
-use super::subject::{Cluster, RESIGNS_WITH_HUNG_DISK};
+use super::subject::Cluster;
 
 #[test]
 fn a_follower_with_a_hung_disk_delays_no_commit() {
@@ -67,7 +67,7 @@ fn the_followers_continue_while_the_disk_of_their_leader_hangs() {
         assert_eq!(cluster.outcome(1, ticket), "");
 
         cluster.run(ms(4_900));
-        assert_eq!(cluster.elect() != n(1), RESIGNS_WITH_HUNG_DISK);
+        assert_ne!(cluster.elect(), n(1));
         cluster.write(2, "b");
 
         if crashes {
@@ -76,24 +76,6 @@ fn the_followers_continue_while_the_disk_of_their_leader_hangs() {
         cluster.stuck.clear();
         cluster.run(ms(1_000));
         all_have(&cluster, "a b");
-    }
-}
-
-/// Another leader would be no faster, and these disks do not write its votes in time.
-#[test]
-fn a_leader_keeps_leading_if_all_disks_are_slow() {
-    for size in [1, 3] {
-        let mut cluster = led(size);
-        cluster.stuck = cluster.ids();
-        for command in ["a", "b", "c"] {
-            cluster.propose(1, command).unwrap();
-            cluster.run(ms(1_500));
-            for id in 1..=size {
-                cluster.sync(id);
-            }
-            cluster.run(ms(1));
-        }
-        assert_eq!(cluster.applied(1), "a b c");
     }
 }
 

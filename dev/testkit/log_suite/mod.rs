@@ -11,7 +11,7 @@
 //! | `NEEDS_ORDERED_LINKS` | whether a link must end if it loses or repeats a message |
 //! | `TRUNCATES` | whether a follower drops the entries beyond the end of its leader's log |
 //! | `ASKS_ALL_AT_START` | whether a voter that starts contacts all peers, even without introductions |
-//! | `RESIGNS_WITH_HUNG_DISK` | whether a leader steps down if only its own disk hangs |
+//! | `FAILS_OVER_WITHIN` | the longest time from the crash of a leader to the next leader |
 //! | `RESIGNS_WITHIN` | the longest time for which a leader without a quorum leads |
 //! | `kind`, `life` | the [`Kind`] of a message, and the start or session that a request names |
 //! | `proposed`, `read_at` | a leader's answers to forwarded requests |
@@ -25,6 +25,7 @@ mod membership;
 mod operation;
 pub(crate) mod reads;
 mod rig;
+mod slow_disks;
 mod snapshots;
 mod starts;
 mod tickets;

@@ -82,7 +82,7 @@ fn own_ticket(fast: &mut FastRounds, life: u64, entry: &Entry) -> Option<Ticket>
 
 /// Limits how long proposals of lower ballots wait, after a leader was found.
 pub(crate) fn limit_pending(node: &mut Node) {
-    let until = node.replica.now + node.config.timing.request_timeout;
+    let until = node.request_deadline();
     let proposals = &mut node.replica.pipeline.proposals;
     proposals.expire_earlier_terms(node.promised.stamp(), until);
 }

@@ -39,7 +39,7 @@ pub(crate) fn on_proposed(
         if !node.replica.forwards.proposed(tickets) {
             return node.replica.drop_message();
         }
-        let until = node.replica.now + node.config.timing.request_timeout;
+        let until = node.request_deadline();
         return node.fast.offers.delegate(tickets, until);
     }
     let is_pending = node.replica.on_proposed(ballot.stamp(), tickets, outcome);

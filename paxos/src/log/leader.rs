@@ -357,7 +357,8 @@ impl Leader {
     pub(crate) fn hand_over(&mut self, node: &mut Node, to: NodeId) {
         self.lease.give_up(node);
         node.has_handed_over = true;
-        node.send(to, Body::TakeOver);
+        // Safe before any write: the successor asks for durable promises.
+        node.send_now(to, Body::TakeOver);
     }
 
     // Time.

@@ -188,7 +188,7 @@ impl LeaderLease {
         self.asked.clear();
         self.grants.clear();
         self.round.0 += 1;
-        self.quiet = Some(node.replica.now + node.config.timing.round.saturating_mul(2));
+        self.quiet = Some(node.replica.now + node.rounds_with_syncs(2));
         let (round, nanos) = (self.round, 0);
         Some(Body::Lease { round, nanos })
     }

@@ -314,6 +314,7 @@ impl MultiPaxos {
             Role::Follower(follower) => follower.tick(node),
             Role::Candidate(_) => {}
         }
+        self.hand_over_if_outpaced();
         offers::resend(&mut self.node, &mut self.role);
         if self.node.is_voter() && self.node.replica.now >= self.election.ends {
             self.end_round();

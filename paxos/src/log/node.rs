@@ -1,6 +1,7 @@
 //! The state that a node has in every role: a [`Replica`], the promise, and the slots that it holds.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use synod_core::machine::{Ticket, TicketRange};
 use synod_core::replicated_log::{Entries, LogEvent, LogRecord};
@@ -133,6 +134,17 @@ impl Node {
             None => self.config.founding.phases().is_none(),
         };
         other && membership.is_voter(self.id())
+    }
+
+    /// Returns when a request that begins now is given up.
+    pub(crate) fn request_deadline(&self) -> Instant {
+        self.replica.now + self.replica.disk.allow(self.config.timing.request_timeout)
+    }
+
+    /// Returns the time of `count` election rounds, for a step that also waits for syncs.
+    pub(crate) fn rounds_with_syncs(&self, count: u32) -> Duration {
+        let rounds = self.config.timing.round.saturating_mul(count);
+        self.replica.disk.allow(rounds)
     }
 
     // Messages.

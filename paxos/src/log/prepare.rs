@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use synod_core::machine::LoadId;
 use synod_core::replicated_log::{Entries, Entry, LogLoaded};
-use synod_core::replication::has_room_to_catch_up;
+use synod_core::replication::{Identified as _, IdentityRules as _, has_room_to_catch_up};
 use synod_core::{LogIndex, NodeId};
 use synod_quorum::{NodeSet, Tally, Verdict};
 
@@ -157,7 +157,11 @@ impl Candidate {
         } else {
             self.waited += 1;
         }
+
+        let waited = node.config.timing.round.saturating_mul(self.waited);
         self.waited > MAX_ROUNDS
+            && waited >= node.rounds_with_syncs(MAX_ROUNDS)
+            && node.can_elect(&node.linked())
     }
 
     /// Asks all acceptors that have not answered.
@@ -176,7 +180,8 @@ impl Candidate {
             }
             if acceptor.promised {
                 self.request_more(node, position);
-            } else {
+            } else if self.waited == 0 || node.promise_durable {
+                // Otherwise the first request still waits for the disk, and copies would gather.
                 let body = Body::Prepare {
                     after: node.chosen(),
                 };

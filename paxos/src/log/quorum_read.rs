@@ -85,7 +85,7 @@ impl QuorumReads {
             return Err(Refusal::NoLeader);
         }
         let ticket = node.replica.pipeline.begin_read();
-        let until = node.replica.now + node.config.timing.request_timeout;
+        let until = node.request_deadline();
         self.expires = Some(self.expires.map_or(until, |by| by.min(until)));
         if let Some(group) = self.gathering.last_mut()
             && group.until == until

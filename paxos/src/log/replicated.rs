@@ -84,9 +84,8 @@ impl ReplicatedLog for MultiPaxos {
                     let deferred = DeferredChange::new(node, change);
                     let ticket = deferred.ticket();
                     self.deferred = Some(deferred);
-                    node.fast
-                        .pause
-                        .begin(node.replica.now, node.config.timing.round);
+                    let round = node.rounds_with_syncs(1);
+                    node.fast.pause.begin(node.replica.now, round);
                     self.take_over("a change of the configuration needs classic rounds");
                     return Ok(ticket);
                 }

@@ -1,7 +1,8 @@
 //! The changes of the members and of the leadership that a leader has begun. One is under way at a time.
 
 use synod_core::machine::{Ghost, Ticket};
-use synod_core::replicated_log::LogEvent;
+use synod_core::replicated_log::{Entry, LogEvent};
+use synod_core::replication::ReplicaNode as _;
 use synod_core::{Change, LogIndex, NodeId, Refusal};
 use synod_quorum::RaftQuorums;
 
@@ -108,6 +109,15 @@ impl Leader {
         self.changes.transfer = Some(Transfer::to(node, &self.peers, to)?);
         self.lease.release(node, &mut self.peers);
         Ok(())
+    }
+
+    /// Whether this node should resign because of its disk. A transfer allows no further entry.
+    pub(crate) fn is_outpaced(&mut self, node: &mut Node) -> bool {
+        let limit = node.config.timing.election_max.saturating_mul(2);
+        self.changes.transfer.is_none()
+            && node.is_outpaced(limit, |node| {
+                self.append(node, Entry::blank());
+            })
     }
 
     /// Returns the best target of a transfer.

@@ -38,7 +38,7 @@ impl Transfer {
         node.replica.identity.check_version(to)?;
         Ok(Self {
             to,
-            until: node.replica.now + node.config.timing.election_min,
+            until: node.replica.now + node.replica.disk.allow(node.config.timing.election_min),
             is_requested: false,
         })
     }
@@ -81,5 +81,6 @@ pub(crate) fn best_successor<'a>(
 /// Whether a peer answers and stores entries in time, so that it could also store a vote.
 pub(super) fn keeps_up(node: &Node, peer: &Peer) -> bool {
     let (now, timeout) = (node.replica.now, node.config.timing.election_min);
-    peer.has_caught_up(node.replica.pipeline.commit(), now, timeout) && !peer.is_stuck(now, timeout)
+    peer.has_caught_up(node.replica.pipeline.commit(), now, timeout)
+        && !peer.is_stuck(now, node.replica.disk.allow(timeout))
 }

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use synod_core::NodeId;
 use synod_core::machine::{Ticket, TicketRange};
 use synod_core::replication::{Identified as _, Introduction, StandingNode as _};
+use synod_quorum::Verdict;
 
 use super::{Raft, Role};
 use crate::follower::Follower;
@@ -35,6 +36,7 @@ impl Raft {
                 }
                 Ok(_) | Err(_) => self.node.replica.drop_message(),
             },
+            Body::Vote { pre: true, .. } if self.awaits_disks() => {}
             Body::Vote { pre: true, last } => {
                 self.wake();
                 let led = self.is_led();
@@ -324,6 +326,17 @@ impl Raft {
         let Role::Candidate(candidate) = &mut self.role else {
             return;
         };
+        if candidate.pre
+            && !pre
+            && candidacy == self.node.term
+            && let Some(votes) = candidate.votes()
+        {
+            // The pre-vote has changed neither the term, nor the vote, nor the log.
+            if votes.record(from, granted) == Verdict::Won {
+                self.become_leader();
+            }
+            return;
+        }
         if candidate.pre != pre || candidacy != election::candidacy(self.node.term, pre) {
             return self.node.replica.drop_message();
         }

@@ -282,6 +282,7 @@ fn a_late_vote_for_itself_does_not_count_in_a_later_term() {
     solo.wake();
     solo.say(2, 0, voted(true, 1, true));
     assert_eq!((solo.term(), solo.writing.len()), (1, 1));
+    solo.say(2, 1, append(at(0, 0), 1, 0, 0));
     solo.wake();
     solo.say(2, 1, voted(true, 2, true));
     assert_eq!(solo.term(), 2, "while the first vote is being written");

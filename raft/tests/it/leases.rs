@@ -64,7 +64,7 @@ fn grantor() -> Solo {
 
 /// Whether a node votes for node 3, after it has learnt that the term of its leader is over.
 fn votes(solo: &mut Solo) -> bool {
-    solo.say(3, 2, appended(0, 0));
+    solo.tell(3, 2, appended(0, 0));
     solo.say(3, 2, vote(true, at(1, 1)));
     solo.tell(3, 2, vote(false, at(1, 1)));
     let answers = solo.take_to(3);

@@ -13,7 +13,7 @@ use super::suite::Kind;
 pub(crate) const NEEDS_ORDERED_LINKS: bool = false;
 pub(crate) const TRUNCATES: bool = true;
 pub(crate) const ASKS_ALL_AT_START: bool = false;
-pub(crate) const RESIGNS_WITH_HUNG_DISK: bool = true;
+pub(crate) const FAILS_OVER_WITHIN: Duration = Duration::from_millis(150);
 pub(crate) const RESIGNS_WITHIN: Duration = Duration::from_millis(700);
 
 pub(crate) fn kind(body: &Body) -> Kind {

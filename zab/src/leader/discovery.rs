@@ -1,6 +1,9 @@
 //! Discovery (Zab §III, phase 1): the leader proposes an epoch and waits until a quorum has accepted it.
+//! The rules by which it gives up the epoch are here, too.
 
-use synod_core::{LogIndex, NodeId, Role};
+use synod_core::replicated_log::Entry;
+use synod_core::replication::{DiskWatch, ReplicaNode as _};
+use synod_core::{Instant, LogIndex, NodeId, Role};
 
 use super::{Leader, Phase, Reads};
 use crate::follower::Stays;
@@ -167,6 +170,72 @@ impl Leader {
         next.transfer = self.transfer;
         *self = next;
         self.discover(node)
+    }
+
+    /// Resigns if no quorum answers, or none accepts the epoch.
+    pub(super) fn check_quorum(&self, node: &Node) -> Stays {
+        let now = node.replica.now;
+        let mut silence = node.config.timing.sync_limit;
+        if self.transfer.is_some() || self.predecessor.is_some() {
+            // A successor neither follows nor is followed until it has completed a write.
+            silence = node.replica.disk.allow(silence);
+        }
+
+        let heard = |learner: &Learner| learner.heard.as_nanos();
+        let heard = self.learners.reached_by_quorum(node, now.as_nanos(), heard);
+        // Voters that have not joined yet have the same time, from the election on.
+        let heard = Instant::from_nanos(heard).max(self.since);
+        if now.since(heard) > silence {
+            return Err("lost touch with a quorum");
+        }
+        if self.phase != Phase::Discovery {
+            return Ok(());
+        }
+
+        // Links lose no message, so a learner that answers heartbeats and has not sent its history
+        // waits for a disk. Another election would only add writes.
+        let may_promise = |it: &Learner| {
+            it.promised || it.phase == LearnerPhase::Joined && now.since(it.heard) <= silence
+        };
+        let mut limit = silence.saturating_mul(2);
+        if self.learners.elect(node, may_promise, true) {
+            limit = DiskWatch::allow_any(limit);
+        }
+        if now.since(self.since) > limit {
+            return Err("no quorum accepts the epoch");
+        }
+        Ok(())
+    }
+
+    /// Resigns if another leader could complete the requests that wait for this node's disk.
+    pub(super) fn check_disk(&mut self, node: &mut Node) -> Stays {
+        let limit = node.config.timing.sync_limit.saturating_mul(2);
+        let append_blank = |node: &mut Node| {
+            if self.proposals.room(node) > 0 {
+                self.proposals.append(node, Entry::blank());
+                self.flush_due = true;
+            }
+        };
+        let is_broadcasting = self.phase == Phase::Broadcast;
+        // A transfer allows no further entry.
+        if is_broadcasting && self.transfer.is_none() && node.is_outpaced(limit, append_blank) {
+            return Err("its disk is much slower than a quorum's");
+        }
+        if !node.is_hanging() {
+            return Ok(());
+        }
+
+        // Learners that wait for this disk before they may follow cannot show that they are faster.
+        let has_followers = is_broadcasting && self.learners.elect(node, Learner::counts, false);
+        let limit = if !has_followers && self.learners.elect(node, |_| true, false) {
+            node.replica.disk.allow(limit)
+        } else {
+            DiskWatch::allow_any(limit)
+        };
+        if node.replica.is_hanging(limit) {
+            return Err("its disk hangs");
+        }
+        Ok(())
     }
 }
 

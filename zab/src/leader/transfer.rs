@@ -54,7 +54,7 @@ impl Transfer {
         Ok(Self {
             to,
             session: successor.session,
-            until: now + timeout,
+            until: now + node.replica.disk.allow(timeout),
             has_expired: false,
             is_nominated: false,
         })

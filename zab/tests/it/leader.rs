@@ -274,12 +274,12 @@ fn a_leader_resigns_after_the_sync_limit_without_a_quorum() {
 
 /// The peer stays in contact, but accepts no epoch.
 #[test]
-fn a_discovery_ends_after_twice_the_sync_limit() {
+fn a_discovery_waits_for_the_slowest_disk_and_no_longer() {
     let mut solo = Solo::new(3, 3);
     solo.win();
     solo.tell(2, join(1, 0));
     solo.take();
-    for _ in 0..4 {
+    for _ in 0..84 {
         solo.wait(ms(500));
         solo.say(2, ack(1, 0, 0));
     }
@@ -288,13 +288,13 @@ fn a_discovery_ends_after_twice_the_sync_limit() {
     assert!(left(&solo.take(), 2));
 }
 
-/// The followers commit without the leader's disk, and the leader's own state machine receives nothing.
+/// No quorum is faster, but a follower may need entries that this disk does not return.
 #[test]
-fn a_leader_with_a_hung_disk_resigns_after_twice_the_sync_limit() {
+fn a_leader_resigns_when_its_write_takes_longer_than_on_any_slow_disk() {
     let mut solo = Solo::leading(|builder| builder);
     solo.propose("a");
     assert_eq!(solo.writing.len(), 1);
-    for _ in 0..4 {
+    for _ in 0..84 {
         solo.wait(ms(500));
         solo.say(2, ack(1, 0, 0));
     }

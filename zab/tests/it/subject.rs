@@ -14,7 +14,7 @@ use super::suite::Kind;
 pub(crate) const NEEDS_ORDERED_LINKS: bool = true;
 pub(crate) const TRUNCATES: bool = true;
 pub(crate) const ASKS_ALL_AT_START: bool = true;
-pub(crate) const RESIGNS_WITH_HUNG_DISK: bool = true;
+pub(crate) const FAILS_OVER_WITHIN: Duration = Duration::from_millis(1);
 pub(crate) const RESIGNS_WITHIN: Duration = Duration::from_millis(1_100);
 
 pub(crate) fn kind(body: &Body) -> Kind {

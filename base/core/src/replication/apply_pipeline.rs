@@ -38,7 +38,7 @@ pub type Unwrapped = Vec<(Entries, Option<Ticket>)>;
 #[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct ApplyPipeline {
-    settings: ApplyPipelineSettings,
+    pub(super) settings: ApplyPipelineSettings,
     commit: LogIndex,
     snapshot: Option<SnapshotMeta>,
     /// The proposals of this node that have an index.

@@ -52,7 +52,7 @@ pub struct Replica<C, M, D, N, L = LeaderLog> {
     pub limits: LogLimits,
     /// The commands that the storage has room for.
     pub allowance: Allowance,
-    /// How long a forwarded request may remain unanswered.
+    /// How long a forwarded request may remain unanswered, apart from syncs.
     request_timeout: Duration,
 
     // Durable.
@@ -78,7 +78,8 @@ pub struct Replica<C, M, D, N, L = LeaderLog> {
     introductions: Vec<Envelope<M>>,
     /// The outputs, and those that wait for a write.
     pub outbox: LogOutbox<M, D, N>,
-    disk: DiskWatch,
+    /// The speed of the disk.
+    pub disk: DiskWatch,
     /// The last entry that was written since the last note about writes.
     unnoted: Option<LogIndex>,
     /// The way from the log to the application.
@@ -246,6 +247,7 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
         self.outbox.persisted(write);
         self.is_founded = true;
         self.disk.ends(self.now, self.outbox.is_writing());
+        self.pipeline.settings.patience = self.disk.allow(self.request_timeout);
     }
 
     /// Whether the disk has ended no write for longer than `limit`.

@@ -265,7 +265,10 @@ impl Coordinator {
             return None;
         }
         self.stuck.1 += 1;
-        (self.stuck.1 > Self::STUCK_HEARTBEATS).then_some("a slot is stuck")
+        let heartbeat = node.config.timing.heartbeat;
+        let waited = heartbeat.saturating_mul(self.stuck.1);
+        let is_late = waited >= node.replica.disk.allow(heartbeat);
+        (self.stuck.1 > Self::STUCK_HEARTBEATS && is_late).then_some("a slot is stuck")
     }
 }
 

@@ -25,7 +25,7 @@ impl DeferredChange {
         Self {
             change,
             ticket: Ghost(ticket.0),
-            until: node.replica.now + node.config.timing.round.saturating_mul(4),
+            until: node.replica.now + node.rounds_with_syncs(4),
         }
     }
 

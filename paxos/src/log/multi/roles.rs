@@ -2,7 +2,10 @@
 
 use alloc::boxed::Box;
 
-use synod_core::replication::{Identified as _, LocalLog as _, RoleDemand, StandingNode as _};
+use synod_core::replicated_log::Entry;
+use synod_core::replication::{
+    Identified as _, LocalLog as _, ReplicaNode as _, RoleDemand, StandingNode as _,
+};
 use synod_core::{NodeId, ReplicatedLog as _, Role as Part};
 
 use super::{MultiPaxos, Role};
@@ -196,6 +199,31 @@ impl MultiPaxos {
         };
         if let Some(to) = self.election.preferred_leader(node, phase, is_ready) {
             leader.hand_over(node, to);
+        }
+    }
+
+    /// Hands the leadership over if a quorum is much faster than this node's disk. The leader
+    /// holds unwritten entries in memory, and does not deliver them.
+    pub(super) fn hand_over_if_outpaced(&mut self) {
+        const LIMIT_ROUNDS: u32 = 12;
+        let Role::Leader(leader) = &mut self.role else {
+            return;
+        };
+        let limit = self.node.config.timing.round.saturating_mul(LIMIT_ROUNDS);
+        let is_outpaced = self.node.is_outpaced(limit, |node| {
+            let next = node.replica.log.last().next();
+            if node.fast.is_open() {
+                leader.fill(node, next);
+            } else {
+                leader.fill_with(node, next, &Entry::blank());
+            }
+        });
+
+        if is_outpaced
+            && let Some(to) = self.successor()
+            && let Role::Leader(leader) = &mut self.role
+        {
+            leader.hand_over(&mut self.node, to);
         }
     }
 

@@ -110,6 +110,29 @@ pub trait ReplicaNode: IdentityRules + Sized {
         }
     }
 
+    /// Returns whether this leader should resign: a write has taken longer than `limit`, and a
+    /// quorum without this node is clearly faster. The leader calls this with each heartbeat.
+    ///
+    /// A commit without this disk proves too little, because all disks may have become slow just
+    /// after the followers' syncs. So the leader times a new entry, which `append_blank` appends.
+    fn is_outpaced(&mut self, limit: Duration, append_blank: impl FnOnce(&mut Self)) -> bool {
+        let replica = self.replica_mut();
+        let now = replica.now;
+        let commit = replica.pipeline.commit();
+        if !replica.is_hanging(limit / 2) || commit <= replica.log.durable() {
+            return false;
+        }
+
+        let next = replica.log.last().next();
+        if replica.disk.begin_race(now, commit, next) {
+            append_blank(self);
+            return false;
+        }
+        replica.disk.has_lost_race(now, commit)
+            && replica.is_hanging(limit)
+            && self.can_elect(&self.linked())
+    }
+
     /// Implements [`ReplicatedLog::applied_by`](crate::ReplicatedLog::applied_by).
     fn reported_by(&self, peer: NodeId) -> Option<LogIndex> {
         let replica = self.replica();

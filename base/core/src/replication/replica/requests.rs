@@ -128,7 +128,7 @@ impl<C: Members, M, D, N, L: LocalLog> Replica<C, M, D, N, L> {
 
     /// Returns the next requests to send to the leader in one message.
     pub fn next_forward(&mut self) -> Option<Forward> {
-        let until = self.now + self.request_timeout;
+        let until = self.now + self.pipeline.settings.patience;
         self.forwards.next(until, self.limits.message_bytes)
     }
 
