@@ -8,8 +8,8 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use synod::NodeId;
 use synod::core::session::SessionCommand;
-use synod::core::{Encode as _, Instant};
-use synod::node::handle::Proposal;
+use synod::core::{Encode as _, Instant, ReadLevel};
+use synod::node::handle::{Proposal, Reading};
 use synod::node::{EventOrGap, Handle, NodeEvent, ProposeError};
 use synod_monitor::Task;
 use synod_time::Clock as _;
@@ -39,6 +39,8 @@ pub(crate) async fn run(shared: &Shared, node: &Handle) -> ! {
         node,
         task: Task::start("keeper_proposals", shared.config.id.0),
         under_way: FuturesUnordered::new(),
+        read: FuturesUnordered::new(),
+        read_began: shared.now(),
         next_tick: shared.now(),
         next_notice: shared.now(),
     };
@@ -58,6 +60,9 @@ pub(crate) async fn run(shared: &Shared, node: &Handle) -> ! {
                 }
                 Some(event) = events.next() => proposer.on_event(&event),
                 Some(outcome) = proposer.under_way.next() => proposer.on_outcome(outcome.err()),
+                Some(Ok(_)) = proposer.read.next() => {
+                    shared.input(|it, _| it.caught_up(proposer.read_began));
+                }
                 () = shared.has_output.notified() => {}
             }
         }
@@ -70,6 +75,9 @@ struct Proposer<'a> {
     task: Task,
     /// The proposals to the present leader.
     under_way: FuturesUnordered<Proposal>,
+    /// At most one linearizable read, which shows that these were not committed when it began.
+    read: FuturesUnordered<Reading>,
+    read_began: Instant,
     next_tick: Instant,
     /// The earliest time of the next notice of a full disk.
     next_notice: Instant,
@@ -121,6 +129,12 @@ impl Proposer<'_> {
     }
 
     fn on_tick(&mut self) {
+        if self.read.is_empty() && !self.under_way.is_empty() {
+            self.read_began = self.shared.now();
+            let read = self.node.read(Bytes::new(), ReadLevel::Linearizable);
+            self.read.push(read);
+        }
+
         self.on_disk(self.node.metrics().disk_full == 1);
         self.shared.input(Server::tick);
         self.schedule_tick(self.shared.now() + TICK);

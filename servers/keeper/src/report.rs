@@ -116,26 +116,35 @@ pub(crate) async fn announce_service(shared: &Shared, server: &Server) -> ! {
     let mut announced = None;
     loop {
         shared.clock.sleep_until(shared.now() + INTERVAL).await;
-        let leader = server.node().leader().filter(|_| shared.is_serving());
-        if leader == announced {
-            continue;
-        }
-        announced = leader;
         let names = |is_wanted: &dyn Fn(&RosterEntry) -> bool| {
             let nodes = server.roster().into_iter().filter(is_wanted);
             Vec::from_iter(nodes.filter_map(|node| node.name))
         };
-        if leader.is_none() {
-            let silent = names(&|node| !node.is_running);
-            // After a handover, the roster may not show yet that a server has stopped.
-            let silent = (!silent.is_empty()).then(|| silent.join(", "));
-            warn!(
-                silent,
-                "does not serve clients, because it reaches no quorum"
-            );
-        } else {
-            let leader = names(&|node| Some(node.node) == leader).pop();
-            info!(leader, "serves clients");
+        let silent = names(&|node| !node.is_running);
+        let voters = Vec::from_iter(list::participants(&shared.members()).map(list::name));
+        let missing = voters.iter().filter(|name| silent.contains(name)).count();
+
+        let service = match server.node().leader() {
+            Some(leader) if shared.is_serving() => Ok(leader),
+            Some(_) => Err("its writes are overdue: a disk may need more than syncLimit"),
+            None if 2 * missing >= voters.len() => Err("it reaches no quorum"),
+            None => Err("no leader is elected yet"),
+        };
+        // A server that starts has not ceased to serve.
+        if announced.map_or(service.is_err(), |it| it == service) {
+            continue;
+        }
+        announced = Some(service);
+
+        match service {
+            Ok(leader) => {
+                let leader = names(&|node| node.node == leader).pop();
+                info!(leader, "serves clients");
+            }
+            Err(why) => {
+                let silent = (!silent.is_empty()).then(|| silent.join(", "));
+                warn!(silent, "does not serve clients, because {why}");
+            }
         }
     }
 }

@@ -37,6 +37,8 @@ pub(crate) fn machine(config: &Config) -> Result<synod_zookeeper::Config, Error>
         .session_timeouts(config.min_session_timeout, config.max_session_timeout)
         .max_connections_per_address(config.max_connections_per_address.unwrap_or(usize::MAX))
         .max_frame_bytes(config.max_frame_bytes.min(REQUEST_BYTES))
+        // An entry waits for the sync in flight, and then for its own.
+        .commit_timeout(2 * config.tick * config.sync_limit)
         .sweep_interval(config.container_check_interval)
         .ttl_nodes(config.has_ttl_nodes)
         .skip_acl(config.skips_acl)

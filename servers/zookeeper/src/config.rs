@@ -18,6 +18,7 @@ pub struct Config {
     pub(crate) min_session_timeout: Duration,
     pub(crate) max_session_timeout: Duration,
     pub(crate) handshake_timeout: Duration,
+    pub(crate) commit_timeout: Duration,
     pub(crate) sweep_interval: Duration,
     pub(crate) max_connections: usize,
     pub(crate) max_connections_per_address: usize,
@@ -149,6 +150,7 @@ impl Default for Config {
             min_session_timeout: Duration::from_secs(4),
             max_session_timeout: Duration::from_secs(40),
             handshake_timeout: Duration::from_secs(10),
+            commit_timeout: Duration::ZERO,
             sweep_interval: Duration::from_secs(60),
             max_connections: 65_536,
             max_connections_per_address: 60,
@@ -181,7 +183,7 @@ impl ConfigBuilder {
     /// Sets the range into which the time-out of a session is clamped. Default: 4 s to 40 s.
     ///
     /// A node serves a session only if the log commits an entry in well under a third of its
-    /// time-out.
+    /// time-out, or two thirds with [`Server::caught_up`](crate::Server::caught_up).
     pub const fn session_timeouts(mut self, min: Duration, max: Duration) -> Self {
         self.0.min_session_timeout = min;
         self.0.max_session_timeout = max;
@@ -191,6 +193,13 @@ impl ConfigBuilder {
     /// Sets how long a new connection may take to send its first frame. Default: 10 s.
     pub const fn handshake_timeout(mut self, timeout: Duration) -> Self {
         self.0.handshake_timeout = timeout;
+        self
+    }
+
+    /// Sets how long an entry may take while the log has a leader, as on slow disks, before it is
+    /// overdue. It always has a third of a session's time-out. Default: zero.
+    pub const fn commit_timeout(mut self, timeout: Duration) -> Self {
+        self.0.commit_timeout = timeout;
         self
     }
 

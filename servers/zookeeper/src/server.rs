@@ -13,6 +13,7 @@ mod timers;
 mod watches;
 
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use synod_core::{DecodeError, Instant, LogIndex, NodeId};
@@ -206,6 +207,8 @@ impl Server {
     pub fn leader_changed(&mut self, leader: Option<NodeId>, now: Instant) {
         let leads = leader == Some(self.proposer.node);
         self.leader = leads.then(|| Leader::new(&self.config, now));
+        self.proposer.commit_timeout =
+            leader.map_or(Duration::ZERO, |_| self.config.commit_timeout);
         if leader.is_some() {
             self.proposer.leader_changed();
         } else if self.config.has_read_only_mode {
@@ -218,6 +221,15 @@ impl Server {
     /// proposes all unapplied entries again after 10 ms, and does not wait for its own time-out.
     pub fn proposal_failed(&mut self, now: Instant) {
         self.proposer.failed(now);
+    }
+
+    /// Tells the server that it has applied every entry that was committed at the time `at`, as a
+    /// linearizable read proves that began then.
+    ///
+    /// This is optional. Without it, the time that an entry waits for slow disks is lost from the
+    /// third of a time-out for which the entry allows the node to answer a session.
+    pub fn caught_up(&mut self, at: Instant) {
+        self.proposer.uncommitted_at = self.proposer.uncommitted_at.max(at);
     }
 
     /// Sets whether the node refuses creates, setData and setACL, with

@@ -10,7 +10,6 @@ use synod_core::Instant;
 
 use super::connection::{Connection, Context};
 use super::connections::Connections;
-use super::lease;
 use super::proposer::Proposer;
 use super::report::CloseReason;
 use super::timers::{Timer, Timers};
@@ -59,8 +58,8 @@ pub(super) fn begin(
             return Ok(());
         }
     };
-    // A handshake that takes longer grants no lease. By then clients also try the next node.
-    let timer = Timer::new(None, lease::term(timeout.duration()), cx.now);
+    // The client of a handshake that takes longer should try the next node.
+    let timer = Timer::new(None, proposer.time_limit(timeout.duration()), cx.now);
     timers.set(connection.id(), timer);
     let handshake = Handshake {
         connection: connection.id(),

@@ -3,8 +3,9 @@
 //! Reads and pings are not logged, so 10,000 idle sessions cost the log as much as one. The owner's
 //! node logs the expiry of a silent client, and the leader that of the sessions of a silent node.
 //!
-//! Let T be the time-out of a session, and p the time at which its node first proposed the last
-//! batch that this node has applied. The leader cannot have applied that batch before p.
+//! Let T be the time-out of a session. Its node knows a time p at which the last batch that it has
+//! applied was not committed yet: that of the first proposal, or the start of a later linearizable
+//! read that did not show the batch. The leader cannot have applied that batch before p.
 //!
 //! | from | |
 //! |---|---|
@@ -31,14 +32,14 @@ use synod_core::Instant;
 /// The last proof that the cluster hears this node: a batch of its own that it has applied.
 #[derive(Clone, Copy, Default, Debug)]
 pub(super) struct Lease {
-    first_proposed: Option<Instant>,
+    uncommitted: Option<Instant>,
     applied: Option<Instant>,
 }
 
 impl Lease {
-    pub(super) const fn of_batch(first_proposed: Instant, applied: Instant) -> Self {
+    pub(super) const fn of_batch(uncommitted: Instant, applied: Instant) -> Self {
         Self {
-            first_proposed: Some(first_proposed),
+            uncommitted: Some(uncommitted),
             applied: Some(applied),
         }
     }
@@ -63,7 +64,7 @@ impl Lease {
     }
 
     fn age(self, now: Instant) -> Duration {
-        elapsed(self.first_proposed, now)
+        elapsed(self.uncommitted, now)
     }
 }
 

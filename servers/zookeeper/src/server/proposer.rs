@@ -25,6 +25,12 @@ pub(super) struct Proposer {
     nonce: u64,
     window: usize,
     backoff: Backoff,
+    /// How long an entry may wait for disks: zero without a leader.
+    pub(super) commit_timeout: Duration,
+    /// The time that the last batch has taken.
+    latency: Duration,
+    /// A time at which no entry in flight was committed.
+    pub(super) uncommitted_at: Instant,
     /// The origin of this node's batches, once its registration is applied.
     origin: Option<Origin>,
     lease: Lease,
@@ -54,6 +60,9 @@ impl Proposer {
             nonce,
             window: config.batches_in_flight,
             backoff: Backoff::up_to_times(2 * config.tick_interval(), 5),
+            commit_timeout: Duration::ZERO,
+            latency: Duration::ZERO,
+            uncommitted_at: Instant::START,
             origin: None,
             lease: Lease::default(),
             waiting: VecDeque::new(),
@@ -69,7 +78,10 @@ impl Proposer {
     /// Forgets the origin and all batches, like a new start. The next registration fences the
     /// batches in flight.
     pub(super) fn reset(&mut self, config: &Config) {
-        *self = Self::new(config, self.node, self.nonce.wrapping_add(1));
+        *self = Self {
+            commit_timeout: self.commit_timeout,
+            ..Self::new(config, self.node, self.nonce.wrapping_add(1))
+        };
     }
 
     pub(super) const fn origin(&self) -> Option<Origin> {
@@ -98,10 +110,15 @@ impl Proposer {
         self.waiting_bytes + in_flight.sum::<usize>()
     }
 
-    /// Returns whether the oldest entry has taken too long to grant a lease for `timeout`.
+    /// Returns how long an entry may take for a session with this time-out.
+    pub(super) fn time_limit(&self, timeout: Duration) -> Duration {
+        lease::term(timeout).max(self.commit_timeout)
+    }
+
+    /// Returns whether the oldest entry has taken too long for a session with this time-out.
     pub(super) fn is_overdue(&self, timeout: Duration, now: Instant) -> bool {
         let oldest = self.in_flight.front();
-        oldest.is_some_and(|it| now.since(it.first_proposed) >= lease::term(timeout))
+        oldest.is_some_and(|it| now.since(it.first_proposed) >= self.time_limit(timeout))
     }
 
     pub(super) fn push(&mut self, operation: &Operation) {
@@ -159,10 +176,16 @@ impl Proposer {
             });
         }
         if self.retry_at.is_none() {
-            self.retry_at = Some(now + self.backoff.ceiling(self.retries));
+            self.retry_at = Some(now + self.pause());
         }
         self.taken += 1;
         Some(self.in_flight[self.taken - 1].entry.clone())
+    }
+
+    /// Returns the time until the next retry. Copies of entries would make slow disks slower.
+    fn pause(&self) -> Duration {
+        let expected = Backoff::new(self.latency, self.commit_timeout).ceiling(1);
+        self.backoff.ceiling(self.retries).max(expected)
     }
 
     fn seal(&mut self, origin: Origin, unix_ms: i64) -> Option<Bytes> {
@@ -199,7 +222,8 @@ impl Proposer {
     /// Takes note that the oldest batch is applied.
     pub(super) fn applied(&mut self, now: Instant) {
         if let Some(proposal) = self.pop(now) {
-            self.lease = Lease::of_batch(proposal.first_proposed, now);
+            self.latency = now.since(proposal.first_proposed);
+            self.lease = Lease::of_batch(proposal.first_proposed.max(self.uncommitted_at), now);
         }
     }
 
@@ -207,7 +231,7 @@ impl Proposer {
         let proposal = self.in_flight.pop_front();
         self.taken = self.taken.saturating_sub(1);
         self.retries = 0;
-        self.retry_at = (self.taken > 0).then(|| now + self.backoff.ceiling(0));
+        self.retry_at = (self.taken > 0).then(|| now + self.pause());
         proposal
     }
 

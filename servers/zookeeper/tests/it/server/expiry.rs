@@ -111,6 +111,29 @@ fn a_batch_that_is_applied_late_grants_no_lease() {
 }
 
 #[test]
+fn a_node_serves_while_its_entries_wait_for_slow_disks() {
+    let mut cluster = Cluster::with(Config::builder().commit_timeout(TIMEOUT));
+    let client = cluster.hold(1, "/held");
+    cluster.nodes[1].is_cut_off = true;
+    for path in ["/a", "/b", "/c", "/d"] {
+        cluster.send(client, [put(path, "")]);
+        cluster.run(TIMEOUT / 2);
+        assert!(cluster.nodes[1].server.is_serving(cluster.now));
+
+        cluster.nodes[1].server.caught_up(cluster.now);
+        cluster.log.append(&mut cluster.nodes[1].lost);
+        cluster.deliver(1);
+        cluster.settle();
+        assert_eq!(cluster[client].take().len(), 1);
+    }
+    assert!(cluster.has("/held"));
+
+    cluster.run(TIMEOUT / 2);
+    cluster.nodes[1].server.leader_changed(None, cluster.now);
+    assert!(!cluster.nodes[1].server.is_serving(cluster.now));
+}
+
+#[test]
 fn the_time_out_counts_from_a_reply_that_is_later_than_its_request() {
     let mut cluster = Cluster::new();
     let client = cluster.hold(1, "/held");
