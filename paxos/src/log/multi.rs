@@ -286,41 +286,6 @@ impl MultiPaxos {
         }
     }
 
-    // Time.
-
-    /// Fires the timers that are due.
-    fn on_tick(&mut self) {
-        let node = &mut self.node;
-        delivery::tick(node);
-        self.quorum_reads.tick(node);
-        self.removal.tick(node);
-        if !matches!(self.role, Role::Leader(_)) {
-            delivery::expire_orphaned_proposals(node);
-        }
-        match &mut self.role {
-            Role::Leader(leader) => {
-                if leader.tick(node)
-                    && let Some(why) = leader.reason_to_end_fast(node)
-                {
-                    // Open slots stay open until the leadership ends, so classic rounds need another ballot.
-                    node.fast
-                        .pause
-                        .begin(node.replica.now, node.config.timing.round);
-                    self.take_over(why);
-                } else {
-                    leader.decide_late(node);
-                }
-            }
-            Role::Follower(follower) => follower.tick(node),
-            Role::Candidate(_) => {}
-        }
-        self.hand_over_if_outpaced();
-        offers::resend(&mut self.node, &mut self.role);
-        if self.node.is_voter() && self.node.replica.now >= self.election.ends {
-            self.end_round();
-        }
-    }
-
     /// Checks the invariants of this node alone.
     ///
     /// # Panics

@@ -1,4 +1,4 @@
-//! The transitions between roles, one method each, and what leads to them: elections and epochs.
+//! The transitions between roles, one method each, and what leads to them: timers, elections and epochs.
 
 use alloc::boxed::Box;
 
@@ -8,7 +8,7 @@ use synod_core::replication::{
 };
 use synod_core::{NodeId, ReplicatedLog as _, Role as Part};
 
-use super::{MultiPaxos, Role};
+use super::{MultiPaxos, Role, offers};
 use crate::Ballot;
 use crate::log::elect::Phase;
 use crate::log::follower::Follower;
@@ -132,10 +132,45 @@ impl MultiPaxos {
         }
     }
 
+    // Time.
+
+    /// Fires the timers that are due.
+    pub(super) fn on_tick(&mut self) {
+        let node = &mut self.node;
+        delivery::tick(node);
+        self.quorum_reads.tick(node);
+        self.removal.tick(node);
+        if !matches!(self.role, Role::Leader(_)) {
+            delivery::expire_orphaned_proposals(node);
+        }
+        match &mut self.role {
+            Role::Leader(leader) => {
+                if leader.tick(node)
+                    && let Some(why) = leader.reason_to_end_fast(node)
+                {
+                    // Open slots stay open until the leadership ends, so classic rounds need another ballot.
+                    node.fast
+                        .pause
+                        .begin(node.replica.now, node.config.timing.round);
+                    self.take_over(why);
+                } else {
+                    leader.decide_late(node);
+                }
+            }
+            Role::Follower(follower) => follower.tick(node),
+            Role::Candidate(_) => {}
+        }
+        self.hand_over_if_outpaced();
+        offers::resend(&mut self.node, &mut self.role);
+        if self.node.is_voter() && self.node.replica.now >= self.election.ends {
+            self.end_round();
+        }
+    }
+
     // Elections.
 
     /// Ends an election round: this node takes over, stops leading or following, or keeps its role.
-    pub(super) fn end_round(&mut self) {
+    fn end_round(&mut self) {
         let stuck = match &mut self.role {
             Role::Candidate(candidate) => candidate.is_stuck(&self.node),
             Role::Follower(_) | Role::Leader(_) => false,
@@ -204,7 +239,7 @@ impl MultiPaxos {
 
     /// Hands the leadership over if a quorum is much faster than this node's disk. The leader
     /// holds unwritten entries in memory, and does not deliver them.
-    pub(super) fn hand_over_if_outpaced(&mut self) {
+    fn hand_over_if_outpaced(&mut self) {
         const LIMIT_ROUNDS: u32 = 12;
         let Role::Leader(leader) = &mut self.role else {
             return;
