@@ -146,10 +146,10 @@ async fn old_empty_and_differently_restored_nodes_are_refused<P: Protocol>() {
     // A second restore has the same storage id, and has forgotten the promises of the first.
     site.kill(&[3]).await;
     site.restore("file", "again", 3, THREE).unwrap();
-    site.start("again", 3, THREE).await;
-    let ended = timeout(SOON, site.nodes.remove(&3).unwrap().1).await;
-    let error = ended.unwrap().unwrap().unwrap_err().to_string();
-    assert!(error.contains("older copy"), "{error}");
+    let events = site.start("again", 3, THREE).await.events();
+    let healed = events.any(async |event| format!("{event:?}").contains("CaughtUp"));
+    assert_eq!(timeout(SOON, healed).await, Ok(true));
+    assert_eq!(site.read(3).await, "a b c d");
 }
 
 /// Returns a site without running nodes, on which node 1 of three is restored.

@@ -1,4 +1,4 @@
-//! Trials with disks that are lost or restored from a copy, with changed lists of nodes, and with
+//! Trials with disks that are lost, restored or cloned, with changed lists of nodes, and with
 //! addresses of another cluster. No acknowledged write is lost, and a node that cannot take part
 //! reports the reason.
 
@@ -8,26 +8,36 @@ use std::process::Command;
 
 use libtest_mimic::Trial;
 use synod_core::NodeId;
+use synod_testkit::net::free_address;
 use synod_testkit::process::Outcome;
 use synod_testkit::wait::retry;
 
 use crate::cluster::Cluster;
-use crate::operator::{Operator, list, named};
+use crate::load;
+use crate::operator::{self, Operator, list, named};
 use crate::trial::Settings;
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
-pub(crate) fn trials(settings: Settings) -> [Trial; 4] {
-    [
+/// The number for the directory of a copy, and for the process and the log of a clone.
+const COPY: NodeId = NodeId(4);
+
+pub(crate) fn trials(settings: Settings) -> impl Iterator<Item = Trial> {
+    let single = [
         named(
             "a_node_that_lost_its_disk_stops_and_nothing_is_lost",
             settings,
             lost_disk,
         ),
         named(
-            "a_node_with_an_older_copy_of_its_disk_stops",
+            "a_follower_with_a_copy_of_an_earlier_start_catches_up",
             settings,
-            older_copy,
+            old_copy,
+        ),
+        named(
+            "a_clone_of_the_leader_stops_and_nothing_is_lost",
+            settings,
+            cloned_leader,
         ),
         named(
             "a_longer_list_of_nodes_founds_no_second_cluster",
@@ -39,7 +49,11 @@ pub(crate) fn trials(settings: Settings) -> [Trial; 4] {
             settings,
             other_cluster,
         ),
-    ]
+    ];
+    let name = "a_follower_with_a_young_copy_catches_up";
+    single
+        .into_iter()
+        .chain(operator::trials(name, settings, young_copy))
 }
 
 /// Waits until only `node` has ended by itself, and checks its last log line.
@@ -73,25 +87,80 @@ async fn lost_disk(settings: Settings, dir: &Path) -> Result<(), String> {
     operator.cluster.stop()
 }
 
-async fn older_copy(settings: Settings, dir: &Path) -> Result<(), String> {
+/// Copies the directory of a running node at one instant.
+fn take_copy(cluster: &mut Cluster, node: NodeId) {
+    let directories = [node, COPY].map(|it| cluster.layout.data(it));
+    cluster.pause(node);
+    Outcome::of(Command::new("cp").arg("-a").args(directories)).says(0, "");
+    cluster.resume(node);
+}
+
+async fn young_copy(settings: Settings, dir: &Path) -> Result<(), String> {
+    restored_follower(settings, dir, 0).await
+}
+
+async fn old_copy(settings: Settings, dir: &Path) -> Result<(), String> {
+    restored_follower(settings, dir, 2).await
+}
+
+/// A follower goes back to a copy that lacks some starts, and a write that only the leader has
+/// besides. It must catch up, and then count again.
+async fn restored_follower(settings: Settings, dir: &Path, starts: u32) -> Result<(), String> {
     let mut operator = Operator::new(settings, dir, 3);
     operator.start_all().await?;
     operator.put("first", "1").await?;
-    let back = NODES[2];
-    operator.cluster.kill(back);
-    let (disk, backup) = (operator.cluster.layout.data(back), dir.join("backup"));
-    Outcome::of(Command::new("cp").arg("-a").args([&disk, &backup])).says(0, "");
-    operator.cluster.start(back);
-    // Without the first node, a write needs this one.
-    operator.cluster.kill(NODES[0]);
+    let leader = operator.settled().await?;
+    let [back, other] = [0, 1].map(|k| NodeId((leader.0 + k) % 3 + 1));
+
+    take_copy(&mut operator.cluster, back);
+    for _ in 0..starts {
+        operator.cluster.kill(back);
+        operator.cluster.start(back);
+        operator.settled().await?;
+    }
+    operator.cluster.kill(other);
     operator.put("acknowledged", "yes").await?;
+
     operator.cluster.kill(back);
+    let [disk, copy] = [back, COPY].map(|it| operator.cluster.layout.data(it));
     fs::remove_dir_all(&disk).unwrap();
-    fs::rename(backup, disk).unwrap();
+    fs::rename(copy, disk).unwrap();
     operator.cluster.start(back);
-    operator.cluster.start(NODES[0]);
-    ends_with(&mut operator.cluster, back, "an older copy")?;
-    operator.reads("acknowledged", "yes").await;
+    operator
+        .logs(back, &["older copy", "does not vote"])
+        .await?;
+    operator.cluster.start(other);
+    operator.logs(back, &["has caught up from"]).await?;
+
+    operator.cluster.kill(leader);
+    operator.put("later", "1").await?;
+    operator.holds(back, "acknowledged", "yes").await?;
+    operator.cluster.stop()
+}
+
+/// Under load, a copy of the leader starts at other addresses.
+async fn cloned_leader(settings: Settings, dir: &Path) -> Result<(), String> {
+    let mut operator = Operator::new(settings, dir, 3);
+    let leader = operator.start_all().await?;
+    let clients = load::start(&operator.shared, settings.seed, false);
+    operator.wait_for_writes().await?;
+
+    take_copy(&mut operator.cluster, leader);
+    let mut peers = operator.layout().peers.clone();
+    peers.insert(leader, free_address());
+    let arguments = [
+        "serve".into(),
+        format!("--id={}", leader.0),
+        format!("--peers={}", list(&peers)),
+        format!("--client-addr={}", free_address()),
+        format!("--data={}", operator.layout().data(COPY).display()),
+    ];
+    operator.cluster.start_with(COPY, &[], &arguments);
+    operator.logs(COPY, &["runs twice"]).await?;
+    ends_with(&mut operator.cluster, COPY, "runs twice")?;
+
+    operator.wait_for_writes().await?;
+    operator.judge(clients).await?;
     operator.cluster.stop()
 }
 
