@@ -23,7 +23,6 @@ use crate::endpoint::Endpoint;
 use crate::files::DataDirectory;
 use crate::membership::{Card, Input, Life, Output, Reply, Report, Step, Stop};
 use crate::runtime::{Runtime, lock};
-use crate::wire::ATTEMPT;
 use crate::{durable, recovery_order};
 
 /// The driver of a node's [`Life`].
@@ -79,7 +78,8 @@ impl Driver {
         let poll = || lock(&life).poll();
         let mut tick = runtime.now();
         loop {
-            if runtime.now() >= tick {
+            let is_tick = runtime.now() >= tick;
+            if is_tick {
                 if let Some(server) = server
                     && let Ok(report) = server.node.report().await
                 {
@@ -119,6 +119,13 @@ impl Driver {
                     Output::Stop(why) => return Err(why),
                 }
             }
+
+            // A tick repeats each failed attempt that is still needed, and an attempt holds its task.
+            let unused = self
+                .tasks
+                .values()
+                .filter(|it| is_tick && Arc::strong_count(it) == 1);
+            unused.for_each(|task| task.idle());
 
             if let Some(Some(input)) = timeout_at(&runtime, tick, self.under_way.next()).await {
                 handle(input);
@@ -163,12 +170,13 @@ impl Io {
 
     async fn change(self: Arc<Self>, server: Arc<Endpoint>, step: Step) -> durable::Result<()> {
         let node = &server.node;
+        let within = server.operations.attempt();
         match step {
             Step::Admit(new) => _ = node.reconfigure(Change::AddLearner(new)).await?,
             Step::Dismiss(former) => _ = node.reconfigure(Change::RemoveLearner(former)).await?,
             Step::Regrow(voters) => _ = node.reconfigure(Change::Voters(voters)).await?,
-            Step::Demote(former) => node.demote(former, ATTEMPT).await?,
-            Step::Replace { former, new } => node.replace_voter(former, new, ATTEMPT).await?,
+            Step::Demote(former) => node.demote(former, within).await?,
+            Step::Replace { former, new } => node.replace_voter(former, new, within).await?,
             Step::EndRecovery => {
                 self.write(|data| recovery_order::Step::Regrow.finish(data))
                     .await?

@@ -13,7 +13,6 @@ use super::event::{Event, Observer};
 use crate::endpoint::{Endpoint, Unready};
 use crate::engine::{Control, News, State};
 use crate::runtime::lock;
-use crate::wire::ATTEMPT;
 
 /// The pause after a failure, and between two looks at the versions of the members during an upgrade.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -207,7 +206,7 @@ async fn leave_full_disk(endpoint: &Endpoint) {
         full_seconds = if is_full { full_seconds + 1 } else { 0 };
         if full_seconds % 60 == 5 && node.leader() == Some(node.node()) {
             // Without a successor, the node keeps refusing commands and has reported why.
-            node.step_down(ATTEMPT).await.ok();
+            node.step_down(endpoint.operations.attempt()).await.ok();
         }
         endpoint.runtime.sleep(Duration::from_secs(1)).await;
     }

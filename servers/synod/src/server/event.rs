@@ -47,7 +47,7 @@ pub(super) fn to_tracing(NodeId(node): NodeId) -> Observer {
         | Event::Transport(_)
         | Event::WaitsForFounder(..)
         | Event::Notice(_)
-        | Event::Identity(IdentityEvent::ClusterFounded(_)) => {
+        | Event::Identity(IdentityEvent::ClusterFounded(_) | IdentityEvent::CaughtUp) => {
             tracing::info!(target: "synod", node, "{event}")
         }
         Event::Identity(_) | Event::MissingAddress(_) | Event::Warning(_) => {

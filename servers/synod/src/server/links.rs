@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_core::NodeId;
 use synod_core::machine::LinkId;
-use synod_node::stream::{HandshakeError, Refusal, StreamTransport, TransportEvent};
+use synod_node::stream::{HandshakeError, Refusal, StreamTransport};
 
 use crate::endpoint::Reachability;
 
@@ -29,9 +29,7 @@ pub(super) trait Links: Send + Sync {
 impl<M: Send> Links for (StreamTransport<M>, Arc<Reachability>) {
     fn set(&self, peer: NodeId, address: String) -> Result<(), Refusal> {
         self.1.set_address(peer, address.clone());
-        if !self.linked().contains_key(&peer) {
-            self.1.failed(peer, "no answer yet");
-        }
+        self.1.failed(peer, "no answer yet");
         self.0.set_peer(peer, address)
     }
 
@@ -55,16 +53,9 @@ impl<M: Send> Links for (StreamTransport<M>, Arc<Reachability>) {
         question: Bytes,
     ) -> Result<(NodeId, Bytes), HandshakeError> {
         let answer = self.0.inquire(peer, address, question).await;
-        if let Err(why) = &answer
-            && !self.linked().contains_key(&peer)
-        {
+        if let Err(why) = &answer {
             self.1.failed(peer, why);
         }
         answer
     }
-}
-
-/// Records the outcome of a connection.
-pub(super) fn note(reachability: &Reachability, event: &TransportEvent) {
-    reachability.note(event);
 }

@@ -18,7 +18,7 @@ use synod_node::{Environment, Node, NodeError};
 use super::builder::Settings;
 use super::driver::{self, Driver};
 use super::event::{self, Event};
-use super::links::{self, Links};
+use super::links::Links;
 use super::protocol::Builders;
 use super::running::Running;
 use super::{comparison, directory, duties, inquiries};
@@ -105,7 +105,7 @@ impl Start {
         let note_refusal = driver::note_refusal(Arc::clone(&life), runtime.clone());
         let stream = stream.on_event(move |event| {
             note_refusal(event);
-            links::note(&hints, event);
+            hints.note(event);
             observer(&Event::Transport(event.clone()));
         });
         let stream = stream
