@@ -8,7 +8,7 @@
 //!    the copy has forgotten belong to earlier terms, and this leader has all that were committed.
 //!    Nodes pass the news on before they vote, and a candidate that hears it gives up, because it
 //!    may count a forgotten vote (Michael et al., *Recovering Shared Objects Without Stable
-//!    Storage*: crash vectors).
+//!    Storage*: crash vectors). Unlike there, a voter forgets the news when it restarts.
 //! 4. That leader *invites* the copy, which then hears no other node.
 //! 5. The copy votes again once it has committed the log that the leader had at the invitation.
 //!
@@ -34,6 +34,9 @@ use crate::replication::{Identified as _, IdentityEvent, LocalLog, StorageRule, 
 use message::Holding;
 pub use message::Standing;
 use sample::Sample;
+
+/// The most nodes that are recorded as former copies.
+const MAX_COPIES: usize = 256;
 
 /// The knowledge of a replica for these rules. None of it is durable.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
@@ -75,7 +78,7 @@ impl Standings {
     /// Returns whether this older copy takes the messages of `from`. A leader of an earlier release
     /// invites no node, and a learner may follow it anyway.
     pub(super) fn hears(&self, from: NodeId, votes: bool) -> bool {
-        let is_earlier = |peer: &Peer| peer.node == from && peer.life.is_none();
+        let is_earlier = |peer: &Peer| peer.node == from && peer.acknowledged.is_none();
         self.inviter() == Some(from) || !votes && self.peers.iter().any(is_earlier)
     }
 
@@ -143,7 +146,6 @@ pub trait StandingNode: ReplicaNode {
         }
         let is_needed = |node| linked.contains(&node) || identity.storage_of(node).is_some();
         standings.peers.retain(|known| is_needed(known.node));
-        standings.copies.retain(|node, _| is_needed(*node));
 
         let sample = Sample::of(&replica.log, replica.pipeline.commit());
         send(self, peer, sample);
@@ -286,7 +288,7 @@ fn review(node: &mut impl StandingNode, heartbeat: Duration) -> Option<RoleDeman
 
 /// Begins or ends the request of an older copy.
 fn follow_own_storage(node: &mut impl StandingNode) {
-    let position = position(node);
+    let (position, votes) = (position(node), node.votes());
     let replica = node.replica_mut();
     let standings = &mut replica.standings;
     if replica.identity.is_older_copy() && standings.request.is_none() {
@@ -298,9 +300,13 @@ fn follow_own_storage(node: &mut impl StandingNode) {
         return node.report(IdentityEvent::Abstains);
     }
 
-    let has_caught_up = standings.invitation.is_some_and(|(leader, through)| {
-        replica.leader == Some(leader) && replica.pipeline.commit() >= through
-    });
+    // A learner without an invitation has no goal. Its leader promotes it only with the whole log.
+    let goal = standings.invitation.map(|(_, through)| through);
+    let has_caught_up = standings.request.is_some()
+        && replica
+            .leader
+            .is_some_and(|leader| standings.hears(leader, votes))
+        && goal <= Some(replica.pipeline.commit());
     if has_caught_up {
         standings.request = None;
         standings.invitation = None;
@@ -316,11 +322,16 @@ fn follow_own_storage(node: &mut impl StandingNode) {
 
 /// Records the members that a peer knows to have been older copies.
 fn learn_of_copies(node: &mut impl StandingNode, copies: &[(NodeId, u64)]) {
+    let replica = node.replica_mut();
+    let standings = &mut replica.standings;
     for &(copy, start) in copies {
-        let is_member = node.storage_rule(copy) != StorageRule::Ignore;
-        let replica = node.replica_mut();
-        let standings = &mut replica.standings;
-        if is_member && standings.copies.get(&copy) < Some(&start) {
+        // Also of nodes that this one does not know as members: its configuration may be outdated.
+        let has_room = standings.copies.len() < MAX_COPIES;
+        if standings
+            .copies
+            .get(&copy)
+            .map_or(has_room, |known| *known < start)
+        {
             standings.copies.insert(copy, start);
             standings.has_news = true;
             standings.must_withdraw |= replica.leader.is_none();
