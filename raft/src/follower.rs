@@ -213,19 +213,12 @@ impl Follower {
 
     /// Tells the leader that this log has no matching entry at `asked`.
     pub(crate) fn send_conflict(&self, node: &mut Node, asked: LogIndex, hint: Position) {
-        let Some(leader) = node.replica.leader else {
-            return;
-        };
-        // Safe while writes run: the term is durable, and the hint promises nothing. The leader only uses it to find
-        // out where the two logs differ.
-        node.send_now(
-            leader,
-            Body::Conflict {
-                asked,
-                hint,
-                round: self.round,
-            },
-        );
+        if let Some(leader) = node.replica.leader {
+            let round = self.round;
+            // Safe while writes run: the term is durable, and the hint promises nothing. The leader
+            // only uses it to find out where the two logs differ.
+            node.send_now(leader, Body::Conflict { asked, hint, round });
+        }
     }
 
     /// Appends the new entries. Truncates the log only where an entry really differs: a shorter or repeated append must

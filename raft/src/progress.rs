@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use synod_core::machine::{LoadId, ShortQueue};
+use synod_core::replicated_log::PeerStatus;
 use synod_core::replication::{LinkWindow, SnapshotSender};
 use synod_core::{Instant, LogIndex, NodeId};
 
@@ -329,7 +330,9 @@ impl Peer {
     #[inline]
     pub(crate) fn bytes_ahead(&self) -> usize {
         match &self.mode {
-            Mode::Snapshot(own) if own.source == Source::Leader => own.sender.in_flight(),
+            Mode::Snapshot(own) if own.source == Source::Leader => {
+                own.sender.used(self.window.bytes())
+            }
             Mode::Probe { .. } | Mode::Replicate | Mode::Snapshot { .. } => {
                 self.in_flight_bytes + self.copy.as_ref().map_or(0, SnapshotSender::in_flight)
             }
@@ -347,9 +350,7 @@ impl Peer {
     pub(crate) const fn mode_name(&self) -> &'static str {
         match self.mode {
             Mode::Probe { .. } => "probe",
-            Mode::Replicate if self.is_quiescent => {
-                synod_core::replicated_log::PeerStatus::QUIESCENT
-            }
+            Mode::Replicate if self.is_quiescent => PeerStatus::QUIESCENT,
             Mode::Replicate => "replicate",
             Mode::Snapshot { .. } => "snapshot",
         }

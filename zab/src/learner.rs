@@ -165,7 +165,8 @@ impl Learner {
 
     /// Returns how many bytes a heartbeat sent now would have to wait for on the link.
     pub(crate) fn bytes_on_link(&self) -> usize {
-        self.in_flight_bytes + self.snapshot.as_ref().map_or(0, SnapshotSender::in_flight)
+        let used = |sender: &SnapshotSender| sender.used(self.window.bytes());
+        self.in_flight_bytes + self.snapshot.as_ref().map_or(0, used)
     }
 
     /// Returns the name of the learner's phase, for [`PeerStatus`](synod_core::replicated_log::PeerStatus).

@@ -123,6 +123,19 @@ fn chunks_fill_a_narrow_link_and_hardly_delay_other_messages() {
     }
 }
 
+/// Each load takes 20 ms, so hardly any bytes are in flight. Chunks of 16 KiB would take 2.5 s.
+#[test]
+fn chunks_grow_on_a_link_that_is_faster_than_the_loads() {
+    let (mut cluster, _) =
+        needing_snapshot(led_with(3, with_limits!(retained_entries: 0)), 2 << 20);
+    cluster.stuck = vec![n(1)];
+    for _ in 0..40 {
+        cluster.run(ms(20));
+        cluster.sync(1);
+    }
+    assert!(has_snapshot(&cluster));
+}
+
 /// A crash loses chunks that the follower has acknowledged.
 #[test]
 fn a_transfer_ends_despite_crashes_and_lost_repeated_or_late_messages() {

@@ -139,11 +139,11 @@ pub(crate) fn on_snapshot_chunk(node: &mut Node, from: NodeId, chunk: SnapshotCh
     }
     let timeout = node.config.timing.round.saturating_mul(4);
     node.staging = Some((from, node.replica.now + timeout));
-    if staged != StagedChunk::Completely {
-        return false;
+    let is_complete = staged == StagedChunk::Completely;
+    if is_complete {
+        install(node, meta);
     }
-    install(node, meta);
-    true
+    is_complete
 }
 
 /// Replaces the entries that a snapshot covers. Votes beyond it stay: a quorum may have chosen them.
@@ -202,9 +202,6 @@ fn install(node: &mut Node, mut meta: SnapshotMeta) {
     let unknown = node.fast.offers.abandon_through(index, node.life);
     node.lose_tickets(unknown);
     node.settle_fast();
-    node.replica
-        .outbox
-        .event_after(LogEvent::Detail(PaxosEvent::SnapshotInstalled {
-            id: meta.id,
-        }));
+    let installed = LogEvent::Detail(PaxosEvent::SnapshotInstalled { id: meta.id });
+    node.replica.outbox.event_after(installed);
 }

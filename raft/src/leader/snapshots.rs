@@ -148,10 +148,9 @@ fn choose_source(node: &mut Node, peers: &mut [Peer], slot: usize) {
         node.replica
             .report_event(RaftEvent::SnapshotDelegated { from, to, id });
     } else if let Some(own) = node.replica.pipeline.snapshot() {
-        let id = own.id;
-        peers[slot].become_snapshot(SnapshotSender::new(id, own.size, 0), Source::Leader);
+        peers[slot].become_snapshot(SnapshotSender::new(own.id, own.size, 0), Source::Leader);
         node.replica
-            .report_event(RaftEvent::SnapshotOffered { to, id });
+            .report_event(RaftEvent::SnapshotOffered { to, id: own.id });
     }
 }
 

@@ -12,6 +12,9 @@ use crate::replicated_log::{
 };
 use crate::replication::Replica;
 
+/// With several chunks in a window, the link stays busy while an answer returns.
+const CHUNKS_PER_WINDOW: usize = 4;
+
 /// The sender's view of a snapshot transfer.
 ///
 /// It starts with the bytes of one chunk in flight, because the receiver may have a part of the
@@ -30,6 +33,8 @@ pub struct SnapshotSender {
     /// The offset from which the window grows. Earlier bytes may have been sent twice, so a
     /// repeated answer to them shows no loss (RFC 6582: `recover`).
     recover: u64,
+    /// The length of the last chunk that was loaded.
+    chunk_bytes: usize,
 }
 
 impl SnapshotSender {
@@ -42,6 +47,7 @@ impl SnapshotSender {
             acked: offset,
             sent: None,
             recover: offset,
+            chunk_bytes: 0,
         }
     }
 
@@ -84,6 +90,15 @@ impl SnapshotSender {
         usize::try_from(self.offset() - self.acked).unwrap_or(usize::MAX)
     }
 
+    /// Returns the part of `window` that is in use, by which the link is measured. A link that is
+    /// faster than the loads has few bytes in flight. Its window must still grow, or the chunks
+    /// would stay short.
+    #[must_use]
+    pub fn used(&self, window: usize) -> usize {
+        let by_chunks = self.chunk_bytes.saturating_mul(CHUNKS_PER_WINDOW);
+        by_chunks.min(window).max(self.in_flight())
+    }
+
     /// Returns how many more bytes may be sent on a link that allows `window` bytes in flight.
     #[must_use]
     pub fn room(&self, limits: &LogLimits, window: usize) -> usize {
@@ -107,8 +122,7 @@ impl SnapshotSender {
         window: usize,
         grant: impl FnOnce(usize) -> usize,
     ) -> Option<LogLoad> {
-        // With several chunks in a window, the link stays busy while an answer returns.
-        let longest = limits.snapshot_chunk_bytes.min(window.div_ceil(4));
+        let longest = limits.snapshot_chunk_bytes.min(window / CHUNKS_PER_WINDOW);
         let max_bytes = grant(self.room(limits, window).min(longest));
         (max_bytes > 0).then_some(LogLoad::Snapshot {
             id: self.id,
@@ -125,6 +139,7 @@ impl SnapshotSender {
                 offset,
                 chunk,
             } if meta.id == self.id && offset == self.offset() => {
+                self.chunk_bytes = chunk.len();
                 self.sent(chunk.len());
                 Some((meta, offset, chunk))
             }
@@ -166,6 +181,7 @@ impl SnapshotSender {
     pub fn rewind(&mut self) {
         self.recover = self.recover.max(self.offset());
         self.sent = None;
+        self.chunk_bytes = 0;
     }
 }
 

@@ -174,11 +174,8 @@ impl Snapshots {
 
     /// Returns the error for requests that cannot have a snapshot now.
     pub(super) fn obstacle(&self, applied: LogIndex) -> Option<SnapshotError> {
-        match self.phase {
-            Phase::Idle if self.promises.is_empty() => None,
-            Phase::Idle if applied == LogIndex::START => Some(SnapshotError::Nothing),
-            _ => None,
-        }
+        let is_requested = matches!(self.phase, Phase::Idle) && !self.promises.is_empty();
+        (is_requested && applied == LogIndex::START).then_some(SnapshotError::Nothing)
     }
 
     /// Starts to write the frozen state. `meta` is its description by the log.
