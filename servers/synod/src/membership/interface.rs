@@ -15,6 +15,8 @@ pub(crate) enum Input {
     Tick(BTreeMap<NodeId, LinkId>),
     /// The inquiry to this address has ended.
     Reply(String, Reply),
+    /// The inquiry to this address was refused by a process of `d84831b1` with the id of this node.
+    Twin(String),
     /// The state of the log, from its start on.
     Log(Box<Status>, Option<ClusterKey>),
     /// The write of the card has ended.

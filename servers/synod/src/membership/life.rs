@@ -22,8 +22,8 @@ const TICK: Duration = Duration::from_millis(100);
 /// The time after its start in which an empty node expects calls of nodes with data.
 const LISTEN: Duration = Duration::from_millis(1500);
 
-/// The time after its start in which a process takes itself for the later one of two.
-const RECENT: Duration = Duration::from_secs(30);
+/// How long a process counts as a part of its cluster after it has last had a leader.
+const LED: Duration = Duration::from_secs(10);
 
 /// The time after which a write is reported. It has two syncs.
 const HUNG: Duration = Duration::from_secs(15);
@@ -44,8 +44,9 @@ pub(crate) struct Life {
     reports: Reports,
     /// The addresses that the transport has.
     dialled: BTreeMap<NodeId, String>,
-    /// The peers that have had a link to this process.
-    met: BTreeSet<NodeId>,
+    has_had_link: bool,
+    /// The age at which this process has last had a leader that does not refuse it.
+    led_at: Option<Duration>,
     /// The peers that follow another process with this id.
     refused_by: BTreeSet<NodeId>,
     /// The news in the file `members`, after the write under way.
@@ -112,7 +113,8 @@ impl Life {
             gossip: Gossip::default(),
             reports: Reports::default(),
             dialled: BTreeMap::new(),
-            met: BTreeSet::new(),
+            has_had_link: false,
+            led_at: None,
             refused_by: BTreeSet::new(),
             storing_since: None,
             outputs,
@@ -134,14 +136,21 @@ impl Life {
         let acts = self.phase != Phase::Running || matches!(input, Input::Tick(_));
         match input {
             Input::Tick(links) => {
-                self.met.extend(links.keys());
+                self.has_had_link |= !links.is_empty();
                 self.refused_by.retain(|peer| !links.contains_key(peer));
                 self.contacts.observe_links(links.keys().copied().collect());
                 self.gossip.links = links;
                 self.gossip.pin(&mut self.contacts);
             }
             Input::Reply(address, reply) => self.on_reply(&address, reply, now),
+            Input::Twin(address) => self.on_twin(&address, now),
             Input::Log(status, key) => {
+                if status
+                    .leader
+                    .is_some_and(|it| !self.refused_by.contains(&it))
+                {
+                    self.led_at = Some(self.age);
+                }
                 self.contacts.observe(&status, key);
                 self.succession.status = Some(status);
             }
@@ -191,20 +200,12 @@ impl Life {
     }
 
     fn on_reply(&mut self, address: &str, mut reply: Reply, now: Instant) {
-        let is_from_former_address = self.phase == Phase::Moved;
-        if is_from_former_address {
-            self.phase = Phase::Starting(Vec::new());
-        }
-
         let own = self.contacts.own();
         if let Reply::Card(card) = &reply {
             if card.own.node == self.id() {
                 // The former address may also lead to this process, or to another cluster.
-                let is_original = card.own.address != own.own.address && card.key == own.key;
-                if is_from_former_address && is_original {
-                    return self.stop(Stop::Duplicate(format!(
-                        "the original answers at {address}"
-                    )));
+                if card.own.address != own.own.address && card.key == own.key {
+                    return self.on_twin(address, now);
                 }
                 reply = Reply::Failed("it has the id of this node".into());
             } else if let Some(why) = own.other_protocol(card) {
@@ -216,7 +217,20 @@ impl Life {
                 reply = Reply::Failed(why);
             }
         }
+
+        if self.phase == Phase::Moved {
+            self.phase = Phase::Starting(Vec::new());
+        }
         self.gossip.record(&mut self.contacts, address, reply, now);
+    }
+
+    fn on_twin(&mut self, address: &str, now: Instant) {
+        let why = format!("another process with its id answers at {address}");
+        if self.phase == Phase::Moved {
+            self.stop(Stop::Duplicate(why));
+        } else {
+            self.on_reply(address, Reply::Failed(why), now);
+        }
     }
 
     fn on_stored(&mut self, outcome: Result<(), String>) {
@@ -233,8 +247,8 @@ impl Life {
         }
     }
 
-    /// Stops the later one of two processes. A peer that restarts may meet the clone first, so one
-    /// refusal does not stop a process that the others follow.
+    /// Stops the one of two processes that the cluster does not follow. A peer that restarts may
+    /// meet the clone first, so one refusal does not decide that.
     fn on_duplicate(&mut self, peer: NodeId) {
         // A wrong address may lead to another cluster with the same ids. The peer refuses again
         // after its card has arrived.
@@ -247,8 +261,13 @@ impl Life {
 
         self.refused_by.insert(peer);
         self.gossip.links.remove(&peer);
-        let is_later = self.age < RECENT && !self.met.contains(&peer);
-        if is_later || self.refused_by.len() > self.gossip.links.len() {
+        let others = own.view.voters.iter().filter(|it| **it != own.own.node);
+        let refusals = others.clone().filter(|it| self.refused_by.contains(it));
+        let is_outvoted = 2 * refusals.count() > others.count();
+        // If the peers are divided, the process without a leader yields.
+        let yields =
+            !self.gossip.links.is_empty() && self.led_at.is_none_or(|it| self.age > it + LED);
+        if !self.has_had_link || is_outvoted || yields {
             let peer = self.contacts.label(peer);
             self.stop(Stop::Duplicate(format!("{peer} follows the other process")));
         }

@@ -133,8 +133,11 @@ pub(super) fn check_recovery(status: &Status, contacts: &Contacts) -> Result<Vec
 
     let is_empty = |node| contacts.waiting.contains(&node);
     let rule = "a recovery needs all other voters to have returned empty under their names, and no other learner with data";
-    emptied_voters(&members, &contacts.roster(), status.node, is_empty)
-        .map_err(|node| format!("{rule}; node {} is in the way", node.0))
+    let advice = "start it with an empty directory, unless it has later data to recover from";
+    emptied_voters(&members, &contacts.roster(), status.node, is_empty).map_err(|node| {
+        let node = contacts.label(node);
+        format!("{rule}; {node} is in the way: {advice}")
+    })
 }
 
 /// Returns the names of the voters that empty nodes have succeeded, or else a node that may have other data.

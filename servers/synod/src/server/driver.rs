@@ -162,6 +162,7 @@ impl Io {
                 Some(card) => Reply::Card(Box::new(card)),
                 None => Reply::Failed("its answer is unreadable".into()),
             },
+            Err(HandshakeError::Refused(Refusal::OwnId(_))) => return Input::Twin(address),
             Err(HandshakeError::Broken(_)) => Reply::Closed,
             Err(why) => Reply::Failed(why.to_string()),
         };

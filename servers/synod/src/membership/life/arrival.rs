@@ -13,6 +13,9 @@ use crate::membership::{Card, Peers, Reply, Report, Stop};
 /// How long a numbered node waits for the replies of all peers.
 const SURVEY: Duration = Duration::from_secs(1);
 
+/// How long a founder may be without data before it says why.
+const FOUNDING: Duration = Duration::from_secs(10);
+
 impl Life {
     /// Ends the wait of an empty node, if the replies allow that.
     pub(super) fn arrive(&mut self, now: Instant) {
@@ -35,18 +38,21 @@ impl Life {
             || with_data.is_empty() && self.silent_peer().is_none()
     }
 
-    /// Returns the reason why a founder without data has no links.
+    /// Returns the reason why a founder still has no data.
     pub(super) fn unfinished_founding(&self) -> Option<Report> {
-        if !self.may_have_lost_data() || !self.dialled.is_empty() || self.age < LISTEN {
+        if !self.may_have_lost_data() || self.contacts.is_outside() || self.age < FOUNDING {
             return None;
         }
         let (peer, advice) = match self.contacts.with_data.first() {
-            Some(peer) => (*peer, "has some: correct the peers of one of the two"),
+            Some(peer) => (
+                *peer,
+                "has some: check the peers. If this volume was restored, replace the node by one with an empty directory",
+            ),
             None => (self.silent_peer()?, "may have some: start that node"),
         };
         let peer = self.contacts.label(peer);
         let text = format!("has no data, and waits for {peer}, which {advice}");
-        Some(Report::Notice(text))
+        Some(Report::Warning(text))
     }
 
     fn arrive_named(&mut self, now: Instant) {
@@ -126,7 +132,7 @@ impl Life {
             self.notice("is empty, and its peers have a cluster in which it does not vote: it joins once it is added");
             self.phase = Phase::Starting(Vec::new());
         } else if let Some((first, _)) = absent
-            && !(has_data || self.setup.is_founder_optional || self.met.contains(first))
+            && !(has_data || self.setup.is_founder_optional || self.has_had_link)
         {
             self.stop(Stop::NoFounder(*first, self.setup.founder_timeout));
         } else {
