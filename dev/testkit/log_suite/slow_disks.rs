@@ -33,7 +33,10 @@ impl Slow {
     }
 
     fn led(size: u64, sync: u64, slow: &[u64]) -> Self {
-        Self::new(led_with(size, identified), sync, slow)
+        let mut cluster = led_with(size, identified);
+        // Until the nodes have recorded the start that follows their first entry.
+        cluster.run(ms(1_200));
+        Self::new(cluster, sync, slow)
     }
 
     fn step(&mut self) {
@@ -151,7 +154,7 @@ fn a_leader_stays_if_the_other_disks_become_slow_one_sync_later() {
     slow.within(1, |it| it.is_committed(1, ticket));
     assert_eq!(slow.cluster.leader(), Some(n(1)));
 
-    slow.within(1, |it| it.node(1).writing.is_empty());
+    slow.within(2, |it| it.node(1).writing.is_empty());
     slow.serve();
 }
 

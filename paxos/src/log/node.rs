@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use synod_core::machine::{Ticket, TicketRange};
 use synod_core::replicated_log::{Entries, LogEvent, LogRecord};
-use synod_core::replication::{Identified as _, Introduction, LocalLog as _, ReplicaNode};
+use synod_core::replication::{Introduction, LocalLog as _, ReplicaNode};
 use synod_core::{Instant, LogIndex, NodeId, Refusal};
 
 use super::fast::FastRounds;
@@ -313,7 +313,6 @@ impl Node {
     pub(crate) fn hold(&mut self, first: LogIndex, last: LogIndex) {
         self.held.add(first, last);
         self.unnoted = true;
-        self.renew_start(self.replica.now);
     }
 
     /// Marks what is held as durable when everything written so far is: one note for all writes since the last.

@@ -37,9 +37,12 @@ use source::{draw, name_storage};
 pub use starts::{StorageStart, StorageStarts};
 pub use stored::StoredIdentity;
 
-/// How long a node writes entries before it records another start. Peers remember each
+/// How long after it has stored an entry a node records another start. Peers remember each
 /// acknowledgement only while they run, and a start also after a restart.
-const RENEWAL: Duration = Duration::from_secs(10);
+pub(crate) const RENEWAL: Duration = Duration::from_secs(1);
+
+/// The renewals after which a former copy no longer stops for a second process.
+const PROBATION: usize = 10;
 
 /// The rule that applies to the storage of a node.
 #[doc(hidden)]
@@ -393,9 +396,6 @@ impl Identity {
     /// Records another start if the node has run for long enough. Returns whether it did.
     #[inline]
     fn renew(&mut self, now: Instant) -> bool {
-        if self.renewed == Instant::START {
-            self.renewed = now;
-        }
         let due = self.source != IdentitySource::Silent && now.since(self.renewed) >= RENEWAL;
         if due {
             self.renewed = now;
@@ -403,8 +403,9 @@ impl Identity {
             // draws another one.
             let token = mix(self.entropy, now.as_nanos());
             self.stored.starts.begin(token);
-            // The cluster follows this process, so a clone that appears later must not stop it.
-            self.witnesses.clear();
+            if self.stored.starts.tokens.len() > PROBATION {
+                self.witnesses.clear();
+            }
         }
         due
     }

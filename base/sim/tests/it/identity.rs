@@ -30,6 +30,7 @@ stories! {
     a_copy_of_any_age_and_role_catches_up_and_votes_again
     a_copy_that_lacks_one_entry_does_not_count
     a_copy_that_lacks_nothing_is_welcome
+    young_copies_are_noticed_after_a_restart_of_all_nodes
     a_node_without_a_leader_gives_up_its_votes_when_it_hears_of_a_copy
     a_learner_catches_up_from_an_older_copy
     a_clone_that_takes_turns_with_its_original_stops
@@ -210,9 +211,26 @@ fn a_node_without_a_leader_gives_up_its_votes_when_it_hears_of_a_copy<L: Log>() 
     }));
 }
 
+fn young_copies_are_noticed_after_a_restart_of_all_nodes<L: Log>() {
+    let (mut cluster, [a, b, c]) = formed::<L>(25);
+    cluster.run(2_000);
+    let copies = [a, b].map(|id| (id, cluster.image(id)));
+    cluster.write(a);
+    cluster.run(700);
+
+    [a, b, c].into_iter().for_each(|id| cluster.crash(id));
+    cluster.restart(c);
+    for (id, copy) in copies {
+        cluster.start(id, copy);
+    }
+    cluster.run(3_000);
+    assert_eq!(cluster.leader(), None, "the write would be lost");
+}
+
 fn a_copy_that_lacks_nothing_is_welcome<L: Log>() {
     let (mut cluster, [a, b, c]) = formed::<L>(21);
     cluster.write(a);
+    cluster.run(1_000);
     let copy = cluster.image(b);
     cluster.run(11_000);
 
@@ -473,15 +491,15 @@ fn a_restarted_node_introduces_itself_first<L: Log>() {
 /// B gets new links while it writes another start, and loses that write in a crash.
 fn a_start_is_not_announced_before_it_is_durable<L: Log>() {
     let (mut cluster, [a, b, _]) = formed::<L>(17);
+    cluster.run(2_000);
     cluster.write(a);
-    cluster.run(11_000);
     cluster.0.stuck.push(n(b));
-    cluster.write(a);
+    cluster.run(1_000);
     let server = cluster.take(b);
     cluster.adopt(b, server);
     cluster.crash(b);
     cluster.0.stuck.clear();
     cluster.restart(b);
     cluster.run(1_000);
-    assert_eq!(cluster.stopped(b), None);
+    assert!(!cluster.told(b, "Abstains"));
 }

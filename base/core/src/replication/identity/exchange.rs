@@ -313,8 +313,8 @@ pub trait Identified: IdentityRules {
         news
     }
 
-    /// Records another start if this node has run for long enough. A log calls this when it writes
-    /// entries.
+    /// Records another start if this node has run for long enough. A log calls this after it has
+    /// written entries.
     #[inline]
     fn renew_start(&mut self, now: Instant) {
         if self.identity_mut().renew(now) {

@@ -10,7 +10,7 @@ const LAST: u64 = 1 << 62;
 
 /// A start of a node on its storage.
 ///
-/// A node that runs for a long time records further starts, so that any copy of its storage soon
+/// A node that stores entries records further starts, so that any copy of its storage soon
 /// lacks a start that the peers know.
 #[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
@@ -29,7 +29,7 @@ pub struct StorageStart {
 pub struct StorageStarts {
     number: u64,
     /// The tokens, oldest first.
-    tokens: Vec<u64>,
+    pub(super) tokens: Vec<u64>,
 }
 
 impl StorageStarts {

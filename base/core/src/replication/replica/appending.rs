@@ -9,7 +9,7 @@ use crate::replicated_log::{
     Entries, Entry, LogDisposition, LogEvent, LogPosition, LogRecord, SnapshotId, SnapshotMeta,
     Stamp,
 };
-use crate::replication::{ConfigHistory, Identified, LeaderLog};
+use crate::replication::{ConfigHistory, LeaderLog};
 
 /// A node whose replica has a [`LeaderLog`]. The protocol implements the methods without a body, and calls the others.
 #[doc(hidden)]
@@ -36,8 +36,6 @@ pub trait LeaderLogNode: ReplicaNode<Log = LeaderLog> {
         };
         replica.unnoted = Some(run.last());
         replica.outbox.write_with(|| LogRecord::Put(run.clone()));
-        let now = replica.now;
-        self.renew_start(now);
         true
     }
 
@@ -56,8 +54,6 @@ pub trait LeaderLogNode: ReplicaNode<Log = LeaderLog> {
             .outbox
             .write_with(|| LogRecord::Put(entries.clone()));
         replica.log.append(entries);
-        let now = replica.now;
-        self.renew_start(now);
         let Some(configs) = configs else { return };
         // After the entries: a configuration makes this node forget the storages of removed members, and a crash must not
         // leave them as voters with unknown storages.

@@ -30,6 +30,7 @@ use super::ReplicaNode;
 use crate::codec::{Decode, Encode};
 use crate::machine::{Instant, LogIndex, NodeId};
 use crate::replicated_log::{LogPosition, Stamp};
+use crate::replication::identity::RENEWAL;
 use crate::replication::{Identified as _, IdentityEvent, LocalLog, StorageRule, StorageStart};
 use message::Holding;
 pub use message::Standing;
@@ -60,6 +61,8 @@ pub(super) struct Standings {
     /// The durable index that this node has last announced, and the earliest time of the next review.
     announced: LogIndex,
     due: Instant,
+    /// When this node has first stored an entry since it recorded a start.
+    stored_at: Option<Instant>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
@@ -202,6 +205,14 @@ pub trait StandingNode: ReplicaNode {
             && replica.identity.is_of_same_cluster(from)
         {
             peer.sample = said.sample.or(peer.sample);
+            // Of two such entries, the one that is committed later stops its node.
+            match said.last.filter(|last| last.has_twin(&replica.log)) {
+                Some(twin) if twin.position.index <= replica.pipeline.commit() => {
+                    let ours = twin.rival(&replica.log);
+                    send(self, from, ours);
+                }
+                twin => peer.sample = twin.or(peer.sample),
+            }
             compare_samples(self);
         }
         learn_of_copies(self, &said.copies);
@@ -254,6 +265,7 @@ impl Peer {
 fn review(node: &mut impl StandingNode, heartbeat: Duration) -> Option<RoleDemand> {
     compare_samples(node);
     follow_own_storage(node);
+    renew(node);
 
     let (term, leads) = (node.promised_term(), leads(node));
     let replica = node.replica_mut();
@@ -284,6 +296,27 @@ fn review(node: &mut impl StandingNode, heartbeat: Duration) -> Option<RoleDeman
         return Some(RoleDemand::Withdraw(why));
     }
     (leads && needs_election(node)).then_some(RoleDemand::Reelect(why))
+}
+
+/// Records another start after this node has stored entries, so that each copy without them lacks it.
+fn renew(node: &mut impl StandingNode) {
+    let replica = node.replica_mut();
+    let (standings, now) = (&mut replica.standings, replica.now);
+    if replica.log.durable() > standings.announced {
+        standings.stored_at.get_or_insert(now);
+    }
+
+    // A start costs every member a write, which must delay neither an election nor a slow disk much.
+    let pause = RENEWAL + 5 * replica.disk.allow(Duration::ZERO);
+    let has_time = replica.leader.is_some() && !replica.disk.hangs(now, RENEWAL / 4);
+    if has_time
+        && standings
+            .stored_at
+            .take_if(|at| *at + pause <= now)
+            .is_some()
+    {
+        node.renew_start(now);
+    }
 }
 
 /// Begins or ends the request of an older copy.
@@ -385,7 +418,7 @@ fn compare_samples(node: &mut impl StandingNode) {
         };
 
         let (peer, index) = (peer.node, theirs.position.index);
-        match Sample::of(&replica.log, index).filter(|ours| ours.differs_from(theirs)) {
+        match theirs.rival(&replica.log) {
             Some(ours) if ours.position > theirs.position => send(node, peer, Some(ours)),
             Some(_) => {
                 let evidence = format!(
@@ -426,6 +459,11 @@ fn send(node: &mut impl StandingNode, to: NodeId, sample: Option<Sample>) {
         },
         receiver: peer.acknowledged,
         sample,
+        last: peer
+            .life
+            .is_none()
+            .then(|| Sample::of(&replica.log, index))
+            .flatten(),
         request: standings.request,
         copies: Vec::from_iter(standings.copies.clone()),
         invitation: request.map(|(request, _)| (request, replica.log.last())),

@@ -1,4 +1,4 @@
-//! The comparison of a committed entry on two nodes.
+//! The comparison of an entry on two nodes.
 
 use crate::machine::LogIndex;
 use crate::replicated_log::LogPosition;
@@ -7,35 +7,40 @@ use crate::replication::{LocalLog, Recovery};
 /// The most bytes of an entry that its checksum covers.
 const COVERED: usize = 4096;
 
-/// A committed entry, as far as another node needs it to compare its own.
+/// An entry, as far as another node needs it to compare its own.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Sample {
     pub(super) position: LogPosition,
-    /// The checksum of the content, in a protocol whose nodes may store one entry with different terms.
+    /// The checksum of the content, unless that is only on the disk.
     checksum: Option<u32>,
 }
 
 impl Sample {
-    /// Returns the sample of an entry, unless it is compacted or only on the disk.
+    /// Returns the sample of an entry, unless it is compacted.
     pub(super) fn of<L: LocalLog>(log: &L, index: LogIndex) -> Option<Self> {
-        let checksum = match L::RECOVERY {
-            Recovery::KeepsTerms => None,
-            Recovery::Reproposes => {
-                let payload = &log.chunk_at(index)?.get(index)?.payload;
-                Some(crc32fast::hash(&payload[..payload.len().min(COVERED)]))
-            }
-        };
+        let entry = log.chunk_at(index).and_then(|run| run.get(index));
+        let checksum =
+            entry.map(|it| crc32fast::hash(&it.payload[..it.payload.len().min(COVERED)]));
         let stamp = log.stamp_at(index)?;
         let position = LogPosition { stamp, index };
         Some(Self { position, checksum })
     }
 
-    pub(super) fn differs_from(self, other: Self) -> bool {
-        match self.checksum {
-            Some(_) => self.checksum != other.checksum,
-            // Logs with one term at an index are equal up to there (Raft §5.3).
-            None => self.position != other.position,
-        }
+    /// Returns the entry of `log` at this index, if it is known to be another one.
+    pub(super) fn rival<L: LocalLog>(self, log: &L) -> Option<Self> {
+        let own = Self::of(log, self.position.index)?;
+        let has_other_content = own.checksum.zip(self.checksum).is_some_and(|(a, b)| a != b);
+        let has_other_term = L::RECOVERY == Recovery::KeepsTerms && own.position != self.position;
+        (has_other_content || has_other_term).then_some(own)
+    }
+
+    /// Returns whether `log` has other content at this position, so that its term had two leaders.
+    /// The protocol would take the logs for equal (Raft §5.3). Fast Paxos allows such votes.
+    pub(super) fn has_twin<L: LocalLog>(self, log: &L) -> bool {
+        L::RECOVERY == Recovery::KeepsTerms
+            && self
+                .rival(log)
+                .is_some_and(|own| own.position == self.position)
     }
 }
 
