@@ -14,6 +14,7 @@ use crate::log::elect::Phase;
 use crate::log::follower::Follower;
 use crate::log::leader::Leader;
 use crate::log::message::Body;
+use crate::log::node::Node;
 use crate::log::prepare::Candidate;
 use crate::log::removal::Removal;
 use crate::log::{Epoch, PaxosEvent, delivery};
@@ -160,7 +161,15 @@ impl MultiPaxos {
             Role::Follower(follower) => follower.tick(node),
             Role::Candidate(_) => {}
         }
-        self.hand_over_if_outpaced();
+
+        if let Role::Leader(leader) = &mut self.role
+            && is_outpaced(leader, &mut self.node)
+            && let Some(to) = self.successor()
+        {
+            // A refusal changes nothing, and the next heartbeat tries again.
+            _ = self.transfer(self.node.replica.now, to);
+        }
+
         offers::resend(&mut self.node, &mut self.role);
         if self.node.is_voter() && self.node.replica.now >= self.election.ends {
             self.end_round();
@@ -237,31 +246,6 @@ impl MultiPaxos {
         }
     }
 
-    /// Hands the leadership over if a quorum is much faster than this node's disk. The leader
-    /// holds unwritten entries in memory, and does not deliver them.
-    fn hand_over_if_outpaced(&mut self) {
-        const LIMIT_ROUNDS: u32 = 12;
-        let Role::Leader(leader) = &mut self.role else {
-            return;
-        };
-        let limit = self.node.config.timing.round.saturating_mul(LIMIT_ROUNDS);
-        let is_outpaced = self.node.is_outpaced(limit, |node| {
-            let next = node.replica.log.last().next();
-            if node.fast.is_open() {
-                leader.fill(node, next);
-            } else {
-                leader.fill_with(node, next, &Entry::blank());
-            }
-        });
-
-        if is_outpaced
-            && let Some(to) = self.successor()
-            && let Role::Leader(leader) = &mut self.role
-        {
-            leader.hand_over(&mut self.node, to);
-        }
-    }
-
     // Epochs.
 
     /// Fetches what is chosen, after a message from a later epoch: the stop-sign of this epoch is chosen. No node can
@@ -328,4 +312,19 @@ impl MultiPaxos {
             self.node.send_now(to, Body::TakeOver);
         }
     }
+}
+
+/// Returns whether a quorum is much faster than the disk of this leader, which holds unwritten
+/// entries in memory and does not deliver them.
+fn is_outpaced(leader: &mut Leader, node: &mut Node) -> bool {
+    const LIMIT_ROUNDS: u32 = 12;
+    let limit = node.config.timing.round.saturating_mul(LIMIT_ROUNDS);
+    node.is_outpaced(limit, |node| {
+        let next = node.replica.log.last().next();
+        if node.fast.is_open() {
+            leader.fill(node, next);
+        } else {
+            leader.fill_with(node, next, &Entry::blank());
+        }
+    })
 }
