@@ -74,7 +74,10 @@ pub(crate) fn log(event: &Event) {
     match event {
         Event::Role(_) | Event::Transport(_) | Event::Failed(_) => debug!("{event}"),
         Event::Notice(text) if text.starts_with("is empty") => warn!("{}", reword(text)),
-        Event::Notice(_) | Event::Identity(IdentityEvent::ClusterFounded(_)) => info!("{event}"),
+        Event::Notice(_)
+        | Event::Identity(IdentityEvent::ClusterFounded(_) | IdentityEvent::CaughtUp) => {
+            info!("{event}")
+        }
         Event::Diverged(_) => error!("{event}"),
         _ => warn!("{}", reword(event)),
     }
