@@ -25,27 +25,6 @@ const SILENCE: Duration = Duration::from_millis(500);
 /// this process from passing for the silence of its peer.
 const LOOKS: u32 = 25;
 
-/// The signs of life on a link.
-#[derive(Default, Debug)]
-pub(super) struct Liveness {
-    /// The number of reads that have brought bytes.
-    pub(super) reads: u64,
-    /// Whether reading waits until the driver has taken earlier messages.
-    pub(super) is_paused: bool,
-    pings: u64,
-    /// The number of answers. A link has no gaps, so they belong to the pings in their order.
-    pub(super) pongs: u64,
-    /// The value of `reads` during the last silence.
-    silent_at: Option<u64>,
-}
-
-impl Liveness {
-    /// Returns whether a test has found the link silent, and nothing has arrived since.
-    pub(super) fn is_silent(&self) -> bool {
-        self.silent_at == Some(self.reads)
-    }
-}
-
 /// Waits until no other process with the id of `hello` has a live link. The caller limits the time.
 pub(super) async fn await_vacancy<M>(shared: &Shared<M>, hello: &Hello) -> Result<(), Refusal> {
     let current = || lock(&shared.table).link(hello.from).cloned();

@@ -11,7 +11,6 @@ use synod_core::machine::LinkId;
 use synod_core::{Instant, NodeId};
 
 use super::Refusal;
-use super::liveness::Liveness;
 use super::outbound::Outbound;
 use super::pending_handshakes::host;
 use super::successor::Successor;
@@ -32,6 +31,27 @@ pub(crate) struct LinkState {
     pub(crate) out: Outbound,
     pub(crate) successor: Successor,
     pub(super) liveness: Mutex<Liveness>,
+}
+
+/// The signs of life on a link.
+#[derive(Default, Debug)]
+pub(super) struct Liveness {
+    /// The number of reads that have brought bytes.
+    pub(super) reads: u64,
+    /// Whether reading waits until the driver has taken earlier messages.
+    pub(super) is_paused: bool,
+    pub(super) pings: u64,
+    /// The number of answers. A link has no gaps, so they belong to the pings in their order.
+    pub(super) pongs: u64,
+    /// The value of `reads` during the last silence.
+    pub(super) silent_at: Option<u64>,
+}
+
+impl Liveness {
+    /// Returns whether a test has found the link silent, and nothing has arrived since.
+    pub(super) fn is_silent(&self) -> bool {
+        self.silent_at == Some(self.reads)
+    }
 }
 
 /// The peers in the address book, and others that have a link.
