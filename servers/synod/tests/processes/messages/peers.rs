@@ -200,14 +200,10 @@ pub(super) async fn older_copy(log: Log) {
     let third = start(&log, site.node(3)).await;
     third.ready(PATIENCE).await.unwrap();
     third.shutdown().await.unwrap();
-    // The copy may stop before it has introduced itself.
-    for _ in 0..20 {
-        stops(&log, start(&log, site.node(3).data(site.data(4))).await).await;
-        if log.has(&["n3 has a copy of its storage"]) {
-            return;
-        }
-    }
+
+    let _copy = start(&log, site.node(3).data(site.data(4))).await;
     log.says(&["n3 has a copy of its storage"]).await;
+    log.says(&["has caught up from an older copy"]).await;
 }
 
 pub(super) async fn other_clusters(log: Log) {
