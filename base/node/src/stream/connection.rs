@@ -41,6 +41,10 @@ const PARTIAL_INTERVAL: Duration = Duration::from_millis(20);
 /// probably heartbeats after a damaged length.
 const MIN_RATE: u128 = 16 << 10;
 
+/// The interval of keepalives while reading waits for the driver. The node sees no ping then, and
+/// its silence would let a clone take the link.
+const PAUSE_INTERVAL: Duration = Duration::from_millis(100);
+
 /// A link with its connection.
 pub(crate) struct Connection<M> {
     guard: LinkGuard<M>,
@@ -60,6 +64,7 @@ pub(crate) struct Connection<M> {
     /// Whether anything was written since the timer was set.
     has_written: bool,
     timer: BoxFuture<'static, ()>,
+    pause_timer: BoxFuture<'static, ()>,
 }
 
 /// A frame that takes several reads.
@@ -75,7 +80,8 @@ impl<M: Decode> Connection<M> {
         Self {
             reader: FrameReader::new(shared.config.limits.frame + 1),
             last_received: shared.clock.now(),
-            timer: shared.keepalive(),
+            timer: shared.timer(shared.config.timing.keepalive),
+            pause_timer: shared.timer(PAUSE_INTERVAL),
             guard,
             stream,
             writing: VecDeque::new(),
@@ -176,6 +182,12 @@ impl<M: Decode> Connection<M> {
             let LinkGuard { shared, link, .. } = &self.guard;
             let room = shared.inbound.poll_room(link.peer, cx);
             let was_paused = mem::replace(&mut lock(&link.liveness).is_paused, room.is_pending());
+            while room.is_pending() && self.pause_timer.poll_unpin(cx).is_ready() {
+                self.pause_timer = shared.timer(PAUSE_INTERVAL);
+                if self.writing.is_empty() {
+                    link.out.push_signal(KIND_KEEPALIVE);
+                }
+            }
             ready!(room);
             // The peer may have sent frames during the pause, which are still in the stream.
             if was_paused {
@@ -293,7 +305,7 @@ impl<M: Decode> Connection<M> {
         loop {
             ready!(self.timer.poll_unpin(cx));
             let shared = &self.guard.shared;
-            self.timer = shared.keepalive();
+            self.timer = shared.timer(shared.config.timing.keepalive);
             let limit = shared.config.timing.silence();
             let is_paused = lock(&self.guard.link.liveness).is_paused;
             if !is_paused && shared.clock.now().since(self.last_received) >= limit {

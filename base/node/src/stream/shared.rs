@@ -88,10 +88,10 @@ impl<M> Shared<M> {
         self.clock.sleep_until(self.clock.now() + time).await;
     }
 
-    /// Returns a timer that ends after one keepalive interval.
-    pub(crate) fn keepalive(&self) -> BoxFuture<'static, ()> {
+    /// Returns a timer that ends after `time`.
+    pub(crate) fn timer(&self, time: Duration) -> BoxFuture<'static, ()> {
         let clock: Arc<dyn Clock> = Arc::clone(&self.clock);
-        let at = clock.now() + self.config.timing.keepalive;
+        let at = clock.now() + time;
         Box::pin(async move { clock.sleep_until(at).await })
     }
 

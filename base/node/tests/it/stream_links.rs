@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::stream_pipe::Hub;
 use crate::stream_support::{
-    ByHand, LONG, Node, config, end_of_link, hello, host, pair, refused, refused_by,
+    ByHand, LONG, Node, config, end_of_link, hello, host, pair, pair_of, refused, refused_by,
 };
 
 fn ends(node: &Node) -> Vec<LinkEnd> {
@@ -168,6 +168,17 @@ async fn frames_without_an_answer_keep_the_link_and_prove_no_duplicate() {
         _ = first.end.read_to_end(&mut sent).await;
         assert_eq!(sent.starts_with(&ping), version == 4);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_process_that_is_too_busy_to_read_keeps_its_link() {
+    let hub = Hub::default();
+    let busy = config(2, &[1]).max_inbound_messages(1);
+    let (mut one, _two, link, _) = pair_of(&hub, config(1, &[2]), busy).await;
+    one.send(2, link, &[b"never taken"]).await;
+    sleep(Duration::from_secs(1)).await;
+    let _second = Node::with_network(config(2, &[1]), hub.host("clone"));
+    one.silent_for(LONG).await;
 }
 
 #[tokio::test(start_paused = true)]
