@@ -75,6 +75,8 @@ struct Peer {
     request: Option<(u64, Stamp)>,
     /// Its committed entry, until this node has committed that index, too.
     sample: Option<Sample>,
+    /// Its entry that differs, until it is told. It may have compacted the entry by then.
+    differs: Option<LogIndex>,
 }
 
 impl Standings {
@@ -205,13 +207,13 @@ pub trait StandingNode: ReplicaNode {
             && replica.identity.is_of_same_cluster(from)
         {
             peer.sample = said.sample.or(peer.sample);
-            // Of two such entries, the one that is committed later stops its node.
-            match said.last.filter(|last| last.has_twin(&replica.log)) {
-                Some(twin) if twin.position.index <= replica.pipeline.commit() => {
-                    let ours = twin.rival(&replica.log);
-                    send(self, from, ours);
-                }
-                twin => peer.sample = twin.or(peer.sample),
+            let twin = said.last.filter(|last| last.has_twin(&replica.log));
+            match twin.map(|twin| twin.position.index) {
+                Some(index) if index <= replica.pipeline.commit() => peer.differs = Some(index),
+                Some(_) | None => peer.sample = twin.or(peer.sample),
+            }
+            if let Some(index) = said.differs {
+                return stop_differing(self, from, index);
             }
             compare_samples(self);
         }
@@ -413,24 +415,31 @@ fn compare_samples(node: &mut impl StandingNode) {
         let replica = node.replica_mut();
         let peer = &mut replica.standings.peers[place];
         let is_committed = |it: &mut Sample| it.position.index <= replica.pipeline.commit();
-        let Some(theirs) = peer.sample.take_if(is_committed) else {
-            continue;
-        };
+        let theirs = peer.sample.take_if(is_committed);
+        let id = peer.node;
 
-        let (peer, index) = (peer.node, theirs.position.index);
-        match theirs.rival(&replica.log) {
-            Some(ours) if ours.position > theirs.position => send(node, peer, Some(ours)),
-            Some(_) => {
-                let evidence = format!(
-                    "the committed entries of this node and of {peer} differ at or before {index}: voters have \
-                     returned with older copies of their storages, or have run twice. This node may have acknowledged \
-                     writes that the cluster has lost. Move its data aside, and replace it with an empty directory"
-                );
-                replica.fail_stop("committed entries never change", evidence);
+        if let Some(theirs) = theirs
+            && let Some(ours) = theirs.rival(&replica.log)
+        {
+            if ours.position <= theirs.position {
+                return stop_differing(node, id, ours.position.index);
             }
-            None => {}
+            peer.differs = Some(ours.position.index);
+        }
+        if peer.differs.is_some() {
+            send(node, id, None);
+            node.replica_mut().standings.peers[place].differs = None;
         }
     }
+}
+
+fn stop_differing(node: &mut impl StandingNode, peer: NodeId, index: LogIndex) {
+    let evidence = format!(
+        "the committed entries of this node and of {peer} differ at or before {index}: voters have \
+         returned with older copies of their storages, or have run twice. This node may have acknowledged \
+         writes that the cluster has lost. Move its data aside, and replace it with an empty directory"
+    );
+    node.stop("committed entries never change", evidence);
 }
 
 fn send(node: &mut impl StandingNode, to: NodeId, sample: Option<Sample>) {
@@ -464,6 +473,7 @@ fn send(node: &mut impl StandingNode, to: NodeId, sample: Option<Sample>) {
             .is_none()
             .then(|| Sample::of(&replica.log, index))
             .flatten(),
+        differs: peer.differs,
         request: standings.request,
         copies: Vec::from_iter(standings.copies.clone()),
         invitation: request.map(|(request, _)| (request, replica.log.last())),

@@ -19,6 +19,8 @@ pub struct Standing {
     pub(super) sample: Option<Sample>,
     /// On a new link, the last durable entry of the sender.
     pub(super) last: Option<Sample>,
+    /// An entry of the receiver that differs from one that the cluster has committed.
+    pub(super) differs: Option<LogIndex>,
     /// The request of an older copy for an invitation.
     pub(super) request: Option<u64>,
     /// The request that the leader answers, and the end of its log.
@@ -46,7 +48,7 @@ impl Standing {
 }
 
 crate::codec! {
-    struct Standing { sender, receiver, sample, last, request, invitation, copies };
+    struct Standing { sender, receiver, sample, last, differs, request, invitation, copies };
     struct Holding { storage, life, position };
 }
 
@@ -64,7 +66,7 @@ mod tests {
             words(&[1, 2, 3, 0, 4]),
             words(&[5, 6, 7, 0, 8]),
             words(&[9, 0, 10]),
-            b"\xff\0\0\0\0".into(),
+            b"\xff\0\0\0\0\0".into(),
             words(&[11]),
             words(&[12, 13]),
         ];
