@@ -206,11 +206,12 @@ pub trait StandingNode: ReplicaNode {
             && replica.identity.has_accepted(from)
             && replica.identity.is_of_same_cluster(from)
         {
-            peer.sample = said.sample.or(peer.sample);
-            let twin = said.last.filter(|last| last.has_twin(&replica.log));
-            match twin.map(|twin| twin.position.index) {
-                Some(index) if index <= replica.pipeline.commit() => peer.differs = Some(index),
-                Some(_) | None => peer.sample = twin.or(peer.sample),
+            // If a term had two leaders, the node that has committed more stays.
+            let mut entries = said.sample.into_iter().chain(said.last);
+            let is_passed = |it: &Sample| it.position.index < replica.pipeline.commit();
+            match entries.find(|it| is_passed(it) && it.has_twin(&replica.log)) {
+                Some(twin) => peer.differs = Some(twin.position.index),
+                None => peer.sample = said.sample.or(peer.sample),
             }
             if let Some(index) = said.differs {
                 return stop_differing(self, from, index);
@@ -323,7 +324,7 @@ fn renew(node: &mut impl StandingNode) {
 
 /// Begins or ends the request of an older copy.
 fn follow_own_storage(node: &mut impl StandingNode) {
-    let (position, votes) = (position(node), node.votes());
+    let position = position(node);
     let replica = node.replica_mut();
     let standings = &mut replica.standings;
     if replica.identity.is_older_copy() && standings.request.is_none() {
@@ -335,13 +336,10 @@ fn follow_own_storage(node: &mut impl StandingNode) {
         return node.report(IdentityEvent::Abstains);
     }
 
-    // A learner without an invitation has no goal. Its leader promotes it only with the whole log.
-    let goal = standings.invitation.map(|(_, through)| through);
-    let has_caught_up = standings.request.is_some()
-        && replica
-            .leader
-            .is_some_and(|leader| standings.hears(leader, votes))
-        && goal <= Some(replica.pipeline.commit());
+    // A learner without an invitation keeps its mark: it may have been promoted since the copy.
+    let has_caught_up = standings.invitation.is_some_and(|(leader, through)| {
+        replica.leader == Some(leader) && replica.pipeline.commit() >= through
+    });
     if has_caught_up {
         standings.request = None;
         standings.invitation = None;
