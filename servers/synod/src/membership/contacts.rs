@@ -114,7 +114,9 @@ impl Contacts {
         }
         let is_known = self.others.get(&node).is_some_and(|it| it.edition > 0);
         let had_key = is_known && self.card.key.is_some() && self.card.view.voters.contains(&node);
-        if had_key && !card.has_data && card.own.name.is_none() {
+        // At a founding, a card with data may overtake an earlier one of the same process.
+        let may_be_late = self.linked.contains(&node) && !card.view.voters.is_empty();
+        if had_key && !card.has_data && !may_be_late && card.own.name.is_none() {
             self.emptied.insert(node);
         }
 

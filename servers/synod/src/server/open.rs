@@ -80,7 +80,11 @@ impl Start {
         drop(listen_for_clients(&runtime, &settings).await?);
 
         let own_address = self.life.contacts.own().own.address.clone();
-        let reachability = Arc::new(Reachability::new(&self.life.contacts.peers()));
+        let known = self.life.contacts.peers();
+        let reachability = Arc::new(Reachability::new(&known));
+        for peer in known.into_keys() {
+            reachability.failed(peer, "no answer yet");
+        }
         let life = Arc::new(Mutex::new(self.life));
         let observe = |log: &P::Log| {
             lock(&life).handle(Input::Log(Box::new(log.status()), None), runtime.now());
