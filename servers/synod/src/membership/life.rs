@@ -2,7 +2,7 @@
 
 mod arrival;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use synod_core::{Instant, NodeId, Status};
@@ -47,8 +47,8 @@ pub(crate) struct Life {
     has_had_link: bool,
     /// The age at which this process has last had a leader that does not refuse it.
     led_at: Option<Duration>,
-    /// The peers that follow another process with this id.
-    refused_by: BTreeSet<NodeId>,
+    /// The peers that follow another process with this id, with the age at their first refusal.
+    refused_by: BTreeMap<NodeId, Duration>,
     /// The news in the file `members`, after the write under way.
     stored: Option<Card>,
     /// The age at which the write under way began.
@@ -115,7 +115,7 @@ impl Life {
             dialled: BTreeMap::new(),
             has_had_link: false,
             led_at: None,
-            refused_by: BTreeSet::new(),
+            refused_by: BTreeMap::new(),
             storing_since: None,
             outputs,
         })
@@ -137,7 +137,7 @@ impl Life {
         match input {
             Input::Tick(links) => {
                 self.has_had_link |= !links.is_empty();
-                self.refused_by.retain(|peer| !links.contains_key(peer));
+                self.refused_by.retain(|peer, _| !links.contains_key(peer));
                 self.contacts.observe_links(links.keys().copied().collect());
                 self.gossip.links = links;
                 self.gossip.pin(&mut self.contacts);
@@ -147,7 +147,7 @@ impl Life {
             Input::Log(status, key) => {
                 if status
                     .leader
-                    .is_some_and(|it| !self.refused_by.contains(&it))
+                    .is_some_and(|it| !self.refused_by.contains_key(&it))
                 {
                     self.led_at = Some(self.age);
                 }
@@ -259,14 +259,20 @@ impl Life {
             return;
         }
 
-        self.refused_by.insert(peer);
+        let since = *self.refused_by.entry(peer).or_insert(self.age);
         self.gossip.links.remove(&peer);
         let others = own.view.voters.iter().filter(|it| **it != own.own.node);
-        let refusals = others.clone().filter(|it| self.refused_by.contains(it));
-        let is_outvoted = 2 * refusals.count() > others.count();
-        // If the peers are divided, the process without a leader yields.
-        let yields =
-            !self.gossip.links.is_empty() && self.led_at.is_none_or(|it| self.age > it + LED);
+        let (against, rest): (Vec<&NodeId>, Vec<_>) =
+            others.partition(|it| self.refused_by.contains_key(it));
+        let is_outvoted = against.len() > rest.len();
+
+        // If the peers are divided, the process without a leader yields. If the refusals go on,
+        // each process leads one half, and the lowest id decides.
+        let lacks_leader = self.led_at.is_none_or(|it| self.age > it + LED);
+        let loses_tie = against.len() == rest.len()
+            && against.iter().min() < rest.iter().min()
+            && self.age > since + LED / 2;
+        let yields = !self.gossip.links.is_empty() && (lacks_leader || loses_tie);
         if !self.has_had_link || is_outvoted || yields {
             let peer = self.contacts.label(peer);
             self.stop(Stop::Duplicate(format!("{peer} follows the other process")));

@@ -109,7 +109,7 @@ impl fmt::Display for Event {
             ),
             Self::MissingAddress(NodeId(id)) => write!(
                 f,
-                "has no address of node {id}: if that is still a member, add it to the peers"
+                "has no address of node {id}: if that is still a member, add it to the peers, or remove it with `synod-ctl members`"
             ),
             Self::Notice(text) | Self::Warning(text) => f.write_str(text),
             Self::Failed(error) => write!(f, "has ended: {error}"),
