@@ -6,7 +6,7 @@ use core::cmp::Reverse;
 /// A queue of events in the order of virtual time. Events at the same time keep the order in which
 /// they were added. The heap moves small keys only.
 #[derive(Debug)]
-pub(crate) struct Agenda<T> {
+pub struct Agenda<T> {
     heap: BinaryHeap<Reverse<(u64, u64, usize)>>,
     slots: Vec<Option<T>>,
     free: Vec<usize>,
@@ -14,7 +14,9 @@ pub(crate) struct Agenda<T> {
 }
 
 impl<T> Agenda<T> {
-    pub(crate) const fn new() -> Self {
+    /// Creates an empty queue.
+    #[allow(clippy::new_without_default, reason = "no caller needs it")]
+    pub const fn new() -> Self {
         Self {
             heap: BinaryHeap::new(),
             slots: Vec::new(),
@@ -24,7 +26,7 @@ impl<T> Agenda<T> {
     }
 
     /// Adds an event at the virtual time `at`, in nanoseconds.
-    pub(crate) fn push(&mut self, at: u64, what: T) {
+    pub fn push(&mut self, at: u64, what: T) {
         let slot = if let Some(slot) = self.free.pop() {
             self.slots[slot] = Some(what);
             slot
@@ -37,7 +39,7 @@ impl<T> Agenda<T> {
     }
 
     /// Removes and returns the next event and its time.
-    pub(crate) fn pop(&mut self) -> Option<(u64, T)> {
+    pub fn pop(&mut self) -> Option<(u64, T)> {
         let Reverse((at, _, slot)) = self.heap.pop()?;
         self.free.push(slot);
         Some((at, self.slots[slot].take()?))

@@ -74,6 +74,8 @@ pub use subject::{
 pub use world::{Scenario, ScenarioFactory, SimContext};
 
 #[doc(hidden)]
+pub use agenda::Agenda;
+#[doc(hidden)]
 pub use erased::{AnyDetail, AnyLog, AnySubject};
 #[doc(hidden)]
 pub use payload::{AnyMessage, Payload};

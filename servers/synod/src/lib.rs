@@ -55,6 +55,8 @@ mod replicated;
 mod rights;
 mod runtime;
 mod server;
+#[cfg(test)]
+mod simulation;
 mod status;
 #[cfg(feature = "store")]
 pub mod store;

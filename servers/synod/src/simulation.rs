@@ -1,0 +1,79 @@
+//! A deterministic simulation of servers under an operator who copies, moves and loses volumes.
+//!
+//! The machine of a node's life and the three logs are real. Their driver, the stream transport,
+//! the disks and `Admin` are models. The world of `synod-sim` does not fit, because it has one disk
+//! and one process for each id.
+//!
+//! ```sh
+//! SYNOD_SEEDS=10000 cargo test --profile long -p synod --lib simulation -- --nocapture
+//! ```
+//!
+//! A failure is reduced to the steps that it needs. `SYNOD_SEED` repeats it, `SYNOD_TRACE` sets the
+//! lines of its trace, and `SYNOD_MESSAGES=1` adds the messages of the logs.
+
+mod disk;
+mod history;
+mod host;
+mod kernel;
+mod log;
+mod operator;
+mod process;
+mod rows;
+mod rules;
+mod run;
+mod schedule;
+mod world;
+
+use synod_sim::Summary;
+use synod_testkit::seeds;
+
+use log::Consensus;
+use schedule::Script;
+
+/// The events without which a campaign proves little, with their least numbers in a thousand seeds.
+const RARE: &[(&str, u64)] = &[
+    ("advice: an empty volume", 20),
+    ("advice: members add or replace", 20),
+    ("advice: recover", 20),
+    ("commits with all disks slow", 20),
+    ("links refused to a second process", 20),
+    ("losses reported", 2),
+    ("nodes removed", 10),
+];
+
+fn campaign(protocol: Consensus) {
+    let began = std::time::Instant::now();
+    let mut summary = Summary::default();
+    for seed in seeds::fresh(0).chain([1, 2]) {
+        let kernel = run::assert_passes(&Script::draw(protocol, seed));
+        summary.seeds += 1;
+        summary.time += kernel.now.since(synod_core::Instant::START);
+        summary.events += kernel.events;
+        summary.operations += kernel.operations;
+        summary.marks.merge(&kernel.marks);
+    }
+    summary.wall = began.elapsed();
+    seeds::assert_passed(&summary, RARE);
+}
+
+#[test]
+fn no_seed_breaks_a_rule_on_raft() {
+    campaign(Consensus::Raft);
+}
+
+#[test]
+fn no_seed_breaks_a_rule_on_paxos() {
+    campaign(Consensus::Paxos);
+}
+
+#[test]
+fn no_seed_breaks_a_rule_on_zab() {
+    campaign(Consensus::Zab);
+}
+
+#[test]
+fn a_seed_repeats_its_run() {
+    let script = Script::draw(Consensus::Raft, 1);
+    let [one, other] = [(); 2].map(|()| run::traced(&script).trace.unwrap().steps);
+    assert_eq!(one, other);
+}

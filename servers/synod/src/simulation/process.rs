@@ -1,0 +1,471 @@
+//! A running server: the driver of the machine of its life, and of its log.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Buf as _;
+use synod_core::machine::{ClusterKey, Link, LinkId};
+use synod_core::replicated_log::{Committed, EntryKind, LogCommand, LogDisposition, LogEvent};
+use synod_core::replication::IdentityEvent;
+use synod_core::{Change, Instant, LogIndex, NodeId, Role, Status};
+use synod_time::Backoff;
+
+use super::disk::{self, Drive, Write};
+use super::history::Version;
+use super::kernel::{Effect, Event, Inquiry, Kernel, Pid};
+use super::log::{Log, LogInput, LogOutput};
+use crate::membership::{Input, Life, Output, Reply, Report, Setup, Step, Volume};
+
+/// The transport's pauses between two attempts to dial.
+const REDIAL: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
+
+/// The transport's time-out for an inquiry.
+const HANDSHAKE: Duration = Duration::from_secs(5);
+
+pub(super) struct Process {
+    pub(super) pid: Pid,
+    pub(super) label: String,
+    pub(super) began: Instant,
+    pub(super) life: Life,
+    pub(super) state: Version,
+    pub(super) leads: bool,
+    /// Whether it has found that it is an older copy, and has not caught up.
+    pub(super) abstains: bool,
+    /// Its messages for the operator.
+    pub(super) said: Vec<String>,
+    /// The address book of its transport.
+    pub(super) peers: BTreeMap<NodeId, Dialler>,
+    pub(super) links: BTreeMap<NodeId, Socket>,
+    /// The address and the expected node of each open inquiry.
+    inquiries: BTreeMap<Inquiry, (String, Option<NodeId>)>,
+    log: Option<Box<dyn Log>>,
+    /// The inputs from the transport before the start of the log.
+    early: Vec<LogInput>,
+    /// The earliest timer of the log that is on the agenda.
+    timer: Option<Instant>,
+    snapshot: LogIndex,
+    /// The ticks since the last output of `life`.
+    idle_ticks: u32,
+}
+
+pub(super) struct Dialler {
+    pub(super) address: String,
+    pub(super) failures: u32,
+    next_attempt: Instant,
+}
+
+/// One end of a link.
+#[derive(Clone, Copy)]
+pub(super) struct Socket {
+    pub(super) id: LinkId,
+    pub(super) remote: Pid,
+    pub(super) since: Instant,
+    /// When the remote process could last have sent a keepalive.
+    pub(super) heard: Instant,
+}
+
+impl Process {
+    pub(super) fn start(
+        kernel: &mut Kernel,
+        drive: &mut Drive,
+        pid: Pid,
+        label: String,
+        setup: Setup,
+    ) -> Self {
+        drive.image.log.restart();
+        let volume = Volume {
+            log: kernel.script.protocol.examine(&drive.image.log),
+            card: drive.image.card.clone(),
+            addresses: drive.image.addresses.clone(),
+            regrow: drive.image.regrow.clone(),
+        };
+        let mut life = Life::new(setup, volume, kernel.rng.next_u64(), kernel.now).unwrap();
+        if let Some(bug) = kernel.script.bug {
+            life.plant(bug);
+        }
+
+        let last = drive.image.log.last();
+        kernel.note(format_args!(
+            "{label} starts as {}, with a log up to {last}",
+            life.id()
+        ));
+        kernel.later(Duration::ZERO, pid, Event::Tick);
+        Self {
+            pid,
+            label,
+            began: kernel.now,
+            life,
+            state: Version::default(),
+            leads: false,
+            abstains: false,
+            said: Vec::new(),
+            peers: BTreeMap::new(),
+            links: BTreeMap::new(),
+            inquiries: BTreeMap::new(),
+            log: None,
+            early: Vec::new(),
+            timer: None,
+            snapshot: LogIndex::START,
+            idle_ticks: 0,
+        }
+    }
+
+    pub(super) fn id(&self) -> NodeId {
+        self.life.id()
+    }
+
+    pub(super) fn key(&self) -> Option<ClusterKey> {
+        self.log.as_ref()?.key()
+    }
+
+    pub(super) fn status(&self) -> Option<Status> {
+        self.log.as_ref().map(|log| log.state())
+    }
+
+    pub(super) fn handle(&mut self, kernel: &mut Kernel, drive: &mut Drive, event: Event) {
+        let now = kernel.now;
+        match event {
+            Event::Tick => self.tick(kernel),
+            Event::LogTimer => {
+                if self.timer.take_if(|at| *at <= now).is_some() {
+                    self.tell_log(now, LogInput::Tick);
+                }
+            }
+            Event::Message(envelope) if self.has_link(envelope.from, envelope.link) => {
+                if kernel.traces_messages {
+                    kernel.note(format_args!(
+                        "{} <- {} {:?}",
+                        self.label, envelope.from, envelope.message
+                    ));
+                }
+                self.tell_log(now, LogInput::Step(envelope));
+            }
+            Event::Closed(peer, link) if self.has_link(peer, link) => self.close(kernel, peer),
+            Event::Message(_) | Event::Closed(..) => {}
+            Event::Dial(peer) => {
+                let is_due = self
+                    .peers
+                    .get(&peer)
+                    .is_some_and(|it| it.next_attempt <= now);
+                if is_due && !self.links.contains_key(&peer) {
+                    kernel.effects.push(Effect::Dials(peer));
+                }
+            }
+            Event::Call(caller, inquiry, card) => {
+                let reply = Reply::Card(Box::new(self.life.answer(&card, now)));
+                kernel.send(self.pid.host, caller, Event::Reply(inquiry, reply));
+            }
+            Event::Reply(inquiry, reply) => self.on_reply(now, inquiry, reply),
+            Event::Synced => {
+                for input in drive.end_sync() {
+                    self.tell_log(now, input);
+                }
+            }
+            Event::Load(id, load) => {
+                self.tell_log(now, LogInput::Loaded(id, drive.image.log.load(&load)))
+            }
+            Event::CardStored(card) => {
+                drive.image.card = Some(*card);
+                self.life.handle(Input::Stored(Ok(())), now);
+            }
+            Event::Changed => self.life.handle(Input::Changed, now),
+            Event::Duplicate(peer) => self.life.handle(Input::Duplicate(peer), now),
+        }
+    }
+
+    /// Carries out the outputs of both machines.
+    pub(super) fn flush(&mut self, kernel: &mut Kernel, drive: &mut Drive) {
+        while let Some(output) = self.life.poll() {
+            self.idle_ticks = 0;
+            self.serve_life(kernel, drive, output);
+        }
+        while let Some(output) = self.log.as_mut().and_then(|log| log.output()) {
+            self.serve_log(kernel, drive, output);
+        }
+        drive.begin_sync(kernel, self.pid);
+
+        if let Some(at) = self.log.as_ref().and_then(|log| log.wakes_at())
+            && self.timer.is_none_or(|timer| at < timer)
+        {
+            self.timer = Some(at);
+            kernel.later(at.since(kernel.now), self.pid, Event::LogTimer);
+        }
+    }
+
+    pub(super) fn command(&mut self, now: Instant, command: LogCommand) {
+        if let Some(log) = &mut self.log {
+            log.input(now, LogInput::Call(command));
+        }
+    }
+
+    /// Takes the next step to remove `old` and to let `new` vote, as `Handle::replace_voter` does.
+    pub(super) fn exchange(&mut self, now: Instant, old: Option<NodeId>, new: Option<NodeId>) {
+        let status = self.status().unwrap();
+        let new = new.filter(|new| !status.voters.contains(new));
+        let kept = status.voters.iter().copied().filter(|it| Some(*it) != old);
+        let voters = Vec::from_iter(kept.chain(new));
+
+        let is_ready = |node: &NodeId| {
+            let mut peers = status
+                .peers
+                .iter()
+                .filter(|it| it.node == *node && it.linked);
+            let lately = Some(now - Duration::from_millis(200));
+            *node == status.node
+                || peers.any(|it| it.heard > lately && it.matched >= status.committed)
+        };
+        let has_quorum = voters.iter().copied().filter(is_ready).count() > voters.len() / 2;
+        let change = match (old, new) {
+            (Some(old), _) if status.learners.contains(&old) => Change::RemoveLearner(old),
+            (_, Some(new)) if !status.learners.contains(&new) => Change::AddLearner(new),
+            _ if voters != status.voters && has_quorum && new.iter().all(is_ready) => {
+                Change::Voters(voters)
+            }
+            _ => return,
+        };
+        self.command(now, LogCommand::Reconfigure(change));
+    }
+
+    pub(super) fn open(&mut self, kernel: &mut Kernel, peer: NodeId, id: LinkId, remote: Pid) {
+        self.close(kernel, peer);
+        let socket = Socket {
+            id,
+            remote,
+            since: kernel.now,
+            heard: kernel.now,
+        };
+        self.links.insert(peer, socket);
+        self.tell_log(kernel.now, LogInput::Link(peer, Link::Up(id)));
+    }
+
+    pub(super) fn close(&mut self, kernel: &mut Kernel, peer: NodeId) {
+        if let Some(socket) = self.links.remove(&peer) {
+            kernel.send(
+                self.pid.host,
+                socket.remote,
+                Event::Closed(self.id(), socket.id),
+            );
+            self.tell_log(kernel.now, LogInput::Link(peer, Link::Down));
+            self.peers.entry(peer).and_modify(|it| it.failures = 0);
+            self.redial(kernel, peer);
+        }
+    }
+
+    /// Schedules the next attempt to dial. The node with the greater id has a head start.
+    pub(super) fn redial(&mut self, kernel: &mut Kernel, peer: NodeId) {
+        let head_start = if self.id() > peer { 0 } else { 50 };
+        let Some(dialler) = self.peers.get_mut(&peer) else {
+            return;
+        };
+        let handshake = kernel.rng.within(1, 4 * kernel.script.delay_ms);
+        let mut pause = Duration::from_millis(head_start + handshake);
+        if let Some(doublings) = dialler.failures.checked_sub(1) {
+            pause += REDIAL.delay(doublings, kernel.rng.next_u64());
+        }
+        dialler.failures += 1;
+        dialler.next_attempt = kernel.now + pause;
+        kernel.later(pause, self.pid, Event::Dial(peer));
+    }
+
+    pub(super) fn say(&mut self, kernel: &mut Kernel, text: String) {
+        if !self.said.contains(&text) {
+            kernel.note(format_args!("{} says: {text}", self.label));
+            self.said.push(text);
+        }
+    }
+
+    fn has_link(&self, peer: NodeId, id: LinkId) -> bool {
+        self.links.get(&peer).is_some_and(|it| it.id == id)
+    }
+
+    fn tick(&mut self, kernel: &mut Kernel) {
+        self.show_log(kernel.now);
+        let links = self.links.iter().map(|(peer, it)| (*peer, it.id));
+        self.life.handle(Input::Tick(links.collect()), kernel.now);
+
+        let mut pause = kernel.about(self.life.pause());
+        if self.log.is_none() || self.idle_ticks > 0 {
+            pause *= kernel.script.lateness;
+        }
+        self.idle_ticks += 1;
+        kernel.later(pause, self.pid, Event::Tick);
+    }
+
+    fn show_log(&mut self, now: Instant) {
+        if let Some(log) = &self.log {
+            self.life
+                .handle(Input::Log(Box::new(log.state()), log.key()), now);
+        }
+    }
+
+    fn tell_log(&mut self, now: Instant, input: LogInput) {
+        match &mut self.log {
+            Some(log) => log.input(now, input),
+            None => self.early.push(input),
+        }
+    }
+
+    fn on_reply(&mut self, now: Instant, inquiry: Inquiry, mut reply: Reply) {
+        let Some((address, expected)) = self.inquiries.remove(&inquiry) else {
+            return;
+        };
+        if matches!(&reply, Reply::Card(card) if expected.is_some_and(|it| it != card.own.node)) {
+            reply = Reply::Failed("it is another node".into());
+        }
+        self.life.handle(Input::Reply(address, reply), now);
+    }
+
+    fn serve_life(&mut self, kernel: &mut Kernel, drive: &mut Drive, output: Output) {
+        match output {
+            Output::Ask {
+                address,
+                expected,
+                card,
+            } => {
+                let inquiry = Inquiry(kernel.rng.next_u64());
+                self.inquiries.insert(inquiry, (address.clone(), expected));
+                kernel.effects.push(Effect::Asks(address, inquiry, card));
+                let failure = Reply::Failed("timed out".into());
+                kernel.later(HANDSHAKE, self.pid, Event::Reply(inquiry, failure));
+            }
+            Output::Link(peer, address) => {
+                let dialler = Dialler {
+                    address,
+                    failures: 0,
+                    next_attempt: kernel.now,
+                };
+                self.peers.insert(peer, dialler);
+                self.redial(kernel, peer);
+            }
+            Output::Unlink(peer) => {
+                kernel.note(format_args!("{} drops {peer}", self.label));
+                self.peers.remove(&peer);
+                self.close(kernel, peer);
+            }
+            Output::Store(card) => {
+                // The file and its directory need a sync each.
+                let time = drive.sync_time(kernel) * 2;
+                kernel.later(time, self.pid, Event::CardStored(card));
+            }
+            Output::Start(voters) => self.start_log(kernel, drive, &voters),
+            Output::Change(step) => {
+                self.take_step(kernel.now, drive, step);
+                kernel.later(Duration::from_millis(20), self.pid, Event::Changed);
+            }
+            Output::Report(Report::Notice(text) | Report::Warning(text)) => self.say(kernel, text),
+            Output::Report(other) => self.say(kernel, format!("{other:?}")),
+            Output::Stop(why) => kernel.effects.push(Effect::Stops(why.to_string())),
+        }
+    }
+
+    fn start_log(&mut self, kernel: &Kernel, drive: &Drive, voters: &[NodeId]) {
+        let protocol = kernel.script.protocol;
+        self.log = Some(protocol.start(
+            self.id(),
+            voters,
+            &drive.image.log,
+            self.pid.boot,
+            kernel.now,
+        ));
+        self.show_log(kernel.now);
+
+        self.command(kernel.now, LogCommand::Applied(LogIndex::START));
+        for input in std::mem::take(&mut self.early) {
+            self.tell_log(kernel.now, input);
+        }
+    }
+
+    fn take_step(&mut self, now: Instant, drive: &mut Drive, step: Step) {
+        let change = match step {
+            Step::Admit(new) => Change::AddLearner(new),
+            Step::Dismiss(former) => Change::RemoveLearner(former),
+            Step::Regrow(voters) => Change::Voters(voters),
+            Step::Demote(former) => return self.exchange(now, Some(former), None),
+            Step::Replace { former, new } => return self.exchange(now, Some(former), Some(new)),
+            Step::EndRecovery => return drive.image.regrow = None,
+        };
+        self.command(now, LogCommand::Reconfigure(change));
+    }
+
+    fn serve_log(&mut self, kernel: &mut Kernel, drive: &mut Drive, output: LogOutput) {
+        match output {
+            LogOutput::Send(envelope) => {
+                if let Some(socket) = self.links.get(&envelope.to) {
+                    kernel.send(self.pid.host, socket.remote, Event::Message(envelope));
+                }
+            }
+            LogOutput::Persist(id, records) => drive.write(Write {
+                records: Vec::from_iter(records),
+                then: LogInput::Persisted(id),
+            }),
+            LogOutput::Load(id, load) => {
+                kernel.later(Duration::from_micros(200), self.pid, Event::Load(id, load))
+            }
+            LogOutput::Event(LogEvent::Committed(committed)) => {
+                self.apply(kernel, &committed);
+                self.take_snapshot(kernel, drive);
+            }
+            LogOutput::Event(LogEvent::Restore(_)) => {
+                self.state = Version::in_snapshot(&drive.image.log);
+                self.snapshot = kernel.history.index(self.state);
+                self.command(kernel.now, LogCommand::Applied(self.snapshot));
+            }
+            LogOutput::Event(LogEvent::Role(it)) => {
+                let applied = kernel.history.index(self.state);
+                kernel.note(format_args!(
+                    "{} is {} in term {} at {applied}: {}",
+                    self.label, it.role, it.era, it.why
+                ));
+                self.leads = it.role == Role::Leader;
+                kernel
+                    .effects
+                    .extend(self.leads.then_some(Effect::Leads(it.era)));
+            }
+            LogOutput::Event(LogEvent::Detail(event)) => {
+                self.say(kernel, event.to_string());
+                self.abstains |= event == IdentityEvent::Abstains;
+                self.abstains &= event != IdentityEvent::CaughtUp;
+                kernel.effects.push(match event {
+                    IdentityEvent::ClusterFounded(key) => Effect::Founds(key),
+                    _ => Effect::Warns,
+                });
+            }
+            LogOutput::Event(LogEvent::Stopped(why)) => {
+                kernel.effects.push(Effect::Stops(why.to_string()))
+            }
+            LogOutput::Event(other) => unreachable!("{other:?} is of no interest"),
+        }
+    }
+
+    fn apply(&mut self, kernel: &mut Kernel, committed: &Committed) {
+        for (index, entry) in committed.entries.iter() {
+            if kernel.history.apply(&mut self.state, entry) {
+                kernel.effects.push(Effect::Forks(index));
+            }
+            assert_eq!(
+                kernel.history.index(self.state),
+                index,
+                "entries come in order"
+            );
+
+            if committed.ticket.is_some() && entry.kind == EntryKind::Command {
+                kernel.operations += 1;
+                kernel.acknowledged = kernel.acknowledged.max(entry.payload.clone().get_u64());
+            }
+        }
+        self.command(kernel.now, LogCommand::Applied(committed.last()));
+    }
+
+    fn take_snapshot(&mut self, kernel: &Kernel, drive: &mut Drive) {
+        let applied = kernel.history.index(self.state);
+        if applied.since(self.snapshot) >= kernel.script.snapshot_every
+            && let Some(mut meta) = self.log.as_ref().and_then(|log| log.snapshot_at(applied))
+        {
+            self.snapshot = applied;
+            drive.write(Write {
+                records: disk::snapshot(&mut meta, self.state, LogDisposition::Keep),
+                then: LogInput::Call(LogCommand::Compact(meta)),
+            });
+        }
+    }
+}

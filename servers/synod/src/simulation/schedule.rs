@@ -1,0 +1,234 @@
+//! The settings and the steps of a run, and how a seed draws them.
+
+use synod_core::machine::Rng;
+
+use super::log::Consensus;
+use crate::membership::Bug;
+
+/// All that decides a run. Every list of steps is valid, so any step can be left out.
+#[derive(Clone, Debug)]
+pub(super) struct Script {
+    pub(super) seed: u64,
+    pub(super) protocol: Consensus,
+    pub(super) naming: Naming,
+    pub(super) founders: usize,
+    /// The longest delay of a path in the network.
+    pub(super) delay_ms: u64,
+    pub(super) snapshot_every: u64,
+    /// The factor by which the ticks of a waiting or idle node are late. They cost most of a run.
+    pub(super) lateness: u32,
+    pub(super) bug: Option<Bug>,
+    /// The founders start before the first step, and [`Act::Heal`] follows the last.
+    pub(super) steps: Vec<Act>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Naming {
+    /// Numbered nodes, whose founders keep `found(true)`.
+    Numbers,
+    Names,
+    /// Named nodes with `replace_lost(true)`.
+    ReplaceLost,
+}
+
+/// A step of the operator. Times are in milliseconds.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Act {
+    Wait(u64),
+    /// Takes a copy of each volume.
+    Backup,
+    On(Target, Fault),
+    /// Separates the hosts whose bits are set from the others.
+    Partition(u16),
+    /// Gives this time to each sync on all disks.
+    SlowDisks(u64),
+    /// Moves all nodes, and gives them the new list.
+    MoveAll(Place),
+    Add,
+    Remove(Target),
+    /// Ends partitions, pauses and faults of disks.
+    Mend,
+    /// Demands commits, unless the faults have hit more than a minority.
+    Serve,
+    /// Ends all faults, and demands that the cluster becomes whole.
+    Heal,
+}
+
+/// A node. Positions wrap around.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Target {
+    Leader,
+    Follower(usize),
+    Node(usize),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Fault {
+    Kill,
+    /// The process ends without closing its connections.
+    PowerOff,
+    Restart,
+    Pause,
+    Isolate,
+    Slow(u64),
+    Hang,
+    Wipe,
+    /// Restarts from a backup. 0 is the latest, and the numbers wrap around.
+    Restore(usize),
+    /// A planted bug, which no seed draws: the disk has ignored all syncs since the latest backup.
+    FalseSyncs,
+    /// Starts a copy of the running node at a new address.
+    Twin,
+    /// The same, on a host that cannot reach the original.
+    HiddenTwin,
+    /// Changes only the node's own entry in its own list.
+    Move(Place),
+    /// Exchanges the machine for an empty one at a new address, with the same outdated list.
+    Replace,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Place {
+    New,
+    First,
+}
+
+impl Script {
+    pub(super) fn draw(protocol: Consensus, seed: u64) -> Self {
+        use Naming::{Names, Numbers, ReplaceLost};
+        let rng = &mut Rng::new(seed);
+        let founders = one_of(rng, &[3, 3, 3, 4, 5, 5]);
+        let naming = one_of(rng, &[Numbers, Names, ReplaceLost, ReplaceLost]);
+
+        // Numbered nodes found at once, and named ones after 1.5 s.
+        let founding = if naming == Numbers { 0 } else { 1450 };
+        let mut steps = vec![Act::Wait(founding)];
+        for _ in 0..rng.below(3) {
+            steps.extend([Act::Wait(rng.below(400)), Act::Backup]);
+        }
+        if rng.below(6) > 0 {
+            steps.push(Act::Heal);
+        }
+        for _ in 0..rng.within(1, 4) {
+            steps.extend(episode(rng, founders));
+            steps.push(Act::Heal);
+        }
+
+        Self {
+            seed,
+            protocol,
+            naming,
+            founders,
+            delay_ms: one_of(rng, &[1, 1, 5, 20]),
+            snapshot_every: one_of(rng, &[10, 40, 10_000]),
+            lateness: one_of(rng, &[1, 4, 4, 4]),
+            bug: None,
+            steps,
+        }
+    }
+}
+
+/// Draws the steps between two times at which the cluster is whole.
+fn episode(rng: &mut Rng, nodes: usize) -> Vec<Act> {
+    let mut steps = vec![Act::Backup, pause(rng)];
+    match rng.below(24) {
+        0 => {
+            steps.extend([Act::SlowDisks(one_of(rng, &[1500, 1500, 5000])), pause(rng)]);
+            steps.extend([Act::On(target(rng), fault(rng)), Act::Serve]);
+        }
+        1 => steps.extend([
+            Act::MoveAll(Place::New),
+            pause(rng),
+            Act::MoveAll(Place::First),
+        ]),
+        // A majority goes back in time, or loses its volumes.
+        2..=4 => {
+            let restore = Fault::Restore(rng.below(6) as usize);
+            let loss = one_of(rng, &[restore, restore, Fault::Wipe]);
+            let first = rng.below(5) as usize;
+            let majority = first..=first + nodes / 2;
+            steps.extend(majority.map(|it| Act::On(Target::Node(it), loss)));
+            steps.extend([any_step(rng), pause(rng)]);
+        }
+        // A copy runs while the only node that knows better is away.
+        5 | 6 => {
+            let away = [Fault::Isolate, Fault::Isolate, Fault::Pause, Fault::Kill];
+            let laggards =
+                |fault| (0..(nodes - 1) / 2).map(move |it| Act::On(Target::Follower(it), fault));
+            steps.extend(
+                laggards(Fault::Kill)
+                    .chain([pause(rng)])
+                    .chain(laggards(Fault::Restart)),
+            );
+            let copy = one_of(rng, &[Fault::Restore(0), Fault::Restore(0), Fault::Twin]);
+            steps.push(Act::On(target(rng), copy));
+            steps.extend([
+                Act::On(Target::Leader, one_of(rng, &away)),
+                Act::Wait(rng.below(4000)),
+            ]);
+        }
+        7..=14 => {
+            for _ in 0..(nodes - 1) / 2 {
+                steps.extend([Act::On(target(rng), fault(rng)), pause(rng)]);
+            }
+            steps.push(one_of(rng, &[Act::Serve, Act::Backup]));
+        }
+        _ => {
+            for _ in 0..rng.within(1, 6) {
+                steps.extend([any_step(rng), pause(rng)]);
+            }
+        }
+    }
+    steps
+}
+
+fn any_step(rng: &mut Rng) -> Act {
+    match rng.below(16) {
+        0 => Act::Add,
+        1 => Act::Remove(target(rng)),
+        2 => Act::Partition(rng.next_u64() as u16),
+        3 => Act::Mend,
+        4 => Act::Backup,
+        _ => Act::On(target(rng), fault(rng)),
+    }
+}
+
+fn fault(rng: &mut Rng) -> Fault {
+    let all = [
+        Fault::Kill,
+        Fault::PowerOff,
+        Fault::Restart,
+        Fault::Pause,
+        Fault::Isolate,
+        Fault::Slow(one_of(rng, &[1500, 5000])),
+        Fault::Hang,
+        Fault::Wipe,
+        Fault::Restore(0),
+        Fault::Restore(rng.below(3) as usize),
+        Fault::Restore(rng.below(8) as usize),
+        Fault::Twin,
+        Fault::HiddenTwin,
+        Fault::Move(Place::New),
+        Fault::Move(Place::First),
+        Fault::Replace,
+    ];
+    one_of(rng, &all)
+}
+
+const fn target(rng: &mut Rng) -> Target {
+    match rng.below(7) {
+        0 | 1 => Target::Leader,
+        position => Target::Node(position as usize - 2),
+    }
+}
+
+fn pause(rng: &mut Rng) -> Act {
+    let longest = one_of(rng, &[10, 100, 300, 300, 1000, 1000, 2000, 3000]);
+    // Few pauses outlast a silent link, because they take most of the time of a run.
+    let longest = if rng.below(40) == 0 { 25_000 } else { longest };
+    Act::Wait(rng.below(longest))
+}
+
+fn one_of<T: Copy>(rng: &mut Rng, all: &[T]) -> T {
+    *rng.pick(all).unwrap()
+}
