@@ -89,49 +89,26 @@ struct Probe<'a> {
 
 impl Probe<'_> {
     async fn ownership(&self) -> Checked {
-        let token = self
-            .grant("a free lock is granted", 1, Mode::Exclusive)
-            .await?;
+        let token = self.grant_free(1, Mode::Exclusive).await?;
         let rule = "a repeated acquisition has the same token";
         equal(rule, self.grant(rule, 1, Mode::Exclusive).await?, token)?;
-        equal(
-            "only the owner releases",
-            self.release(2, Duration::ZERO).await?,
-            Outcome::NotHeld,
-        )?;
-        equal(
-            "only the owner renews",
-            self.renew(2, token, LONG).await?,
-            Outcome::NotHeld,
-        )?;
-        equal(
-            "a renewal needs the token",
-            self.renew(1, Token(token.0 + 1), LONG).await?,
-            Outcome::NotHeld,
-        )?;
-        equal(
-            "a renewal keeps the token",
-            self.renew(1, token, LONG).await?,
-            Outcome::Granted(token),
-        )?;
+
+        let foreign = self.release(2, Duration::ZERO).await?;
+        equal("only the owner releases", foreign, Outcome::NotHeld)?;
+        let foreign = self.renew(2, token, LONG).await?;
+        equal("only the owner renews", foreign, Outcome::NotHeld)?;
+        let mistaken = self.renew(1, Token(token.0 + 1), LONG).await?;
+        equal("a renewal needs the token", mistaken, Outcome::NotHeld)?;
+        let own = self.renew(1, token, LONG).await?;
+        equal("a renewal keeps the token", own, Outcome::Granted(token))?;
         self.refuse("a lock has one holder", 2, Mode::Exclusive)
             .await?;
-        equal(
-            "the owner releases",
-            self.release(1, Duration::ZERO).await?,
-            Outcome::Ended,
-        )?;
-        equal(
-            "a late renewal revives no lease",
-            self.renew(1, token, LONG).await?,
-            Outcome::NotHeld,
-        )?;
-        ensure(
-            "tokens grow",
-            self.grant("a released lock is free", 2, Mode::Exclusive)
-                .await?,
-            |next| *next > token,
-        )
+
+        let release = self.release(1, Duration::ZERO).await?;
+        equal("the owner releases", release, Outcome::Ended)?;
+        let late = self.renew(1, token, LONG).await?;
+        equal("a late renewal revives no lease", late, Outcome::NotHeld)?;
+        self.grant_after("a released lock is free", token).await
     }
 
     async fn names(&self) -> Checked {
@@ -155,7 +132,7 @@ impl Probe<'_> {
             (Mode::Shared, 10, Mode::Permit(9)),
             (Mode::Permit(2), 20, Mode::Shared),
         ] {
-            self.grant("a free lock is granted", first, mode).await?;
+            self.grant_free(first, mode).await?;
             self.grant("holders share a lock", first + 1, mode).await?;
             self.refuse(
                 "the smallest limit of a semaphore applies",
@@ -177,16 +154,12 @@ impl Probe<'_> {
     }
 
     async fn recall(&self) -> Checked {
-        let token = self
-            .grant("a free lock is granted", 1, Mode::ReadLease)
-            .await?;
+        let token = self.grant_free(1, Mode::ReadLease).await?;
         let writer = self.acquire(2, Mode::Exclusive, Waiting::InQueue).await?;
         ensure("a writer waits for a read lease", writer, is_blocked)?;
-        equal(
-            "a waiter recalls read leases",
-            self.renew(1, token, LONG).await?,
-            Outcome::Recalled,
-        )?;
+        let renewal = self.renew(1, token, LONG).await?;
+        equal("a waiter recalls read leases", renewal, Outcome::Recalled)?;
+
         self.refuse(
             "a recalled lease lasts until its release",
             2,
@@ -202,45 +175,31 @@ impl Probe<'_> {
     }
 
     async fn breaking(&self) -> Checked {
-        let token = self
-            .grant("a free lock is granted", 1, Mode::Exclusive)
-            .await?;
+        let token = self.grant_free(1, Mode::Exclusive).await?;
         let reason = Arc::<str>::from("it \"hangs\"");
         self.shows(LeaseState::Holding(token)).await?;
         for (owner, expected) in [(2, Outcome::NotHeld), (1, Outcome::Ended)] {
-            equal(
-                "a break ends the lease that it names",
-                self.execute(owner, Operation::Break(reason.clone()))
-                    .await?,
-                expected,
-            )?;
+            let answer = self
+                .execute(owner, Operation::Break(reason.clone()))
+                .await?;
+            equal("a break ends the lease that it names", answer, expected)?;
         }
-        equal(
-            "the holder learns the reason",
-            self.renew(1, token, LONG).await?,
-            Outcome::Broken(reason.clone()),
-        )?;
+
+        let renewal = self.renew(1, token, LONG).await?;
+        let broken = Outcome::Broken(reason.clone());
+        equal("the holder learns the reason", renewal, broken)?;
         self.release(1, Duration::ZERO).await?;
         self.shows(LeaseState::Broken(reason)).await?;
-        ensure(
-            "tokens grow",
-            self.grant("a broken lock is free", 2, Mode::Exclusive)
-                .await?,
-            |next| *next > token,
-        )
+        self.grant_after("a broken lock is free", token).await
     }
 
     async fn expiry(&self) -> Checked {
-        let token = self
-            .grant("a free lock is granted", 1, Mode::Exclusive)
-            .await?;
+        let token = self.grant_free(1, Mode::Exclusive).await?;
         let next = self.take_over(2, self.renew(1, token, SHORT)).await?;
         ensure("tokens grow after an expiry", next, |next| *next > token)?;
-        equal(
-            "an expired lease is not renewed",
-            self.renew(1, token, LONG).await?,
-            Outcome::NotHeld,
-        )?;
+        let late = self.renew(1, token, LONG).await?;
+        equal("an expired lease is not renewed", late, Outcome::NotHeld)?;
+
         let linger = async {
             self.release(2, SHORT).await?;
             self.release(2, Duration::ZERO).await
@@ -260,10 +219,9 @@ impl Probe<'_> {
             let outcome = self.acquire(owner, Mode::Exclusive, Waiting::No).await?;
             let waited = self.clock.now().since(began);
             if let Outcome::Granted(token) = outcome {
-                return ensure("a lease lasts for its time", outcome, |_| {
-                    waited >= SHORT - SHORT / 50
-                })
-                .map(|()| token);
+                let has_lasted = waited >= SHORT - SHORT / 50;
+                ensure("a lease lasts for its time", outcome, |_| has_lasted)?;
+                return Ok(token);
             }
             ensure("a lease expires", outcome, |_| waited < LONG / 4)?;
             self.clock.sleep_until(self.clock.now() + SHORT / 10).await;
@@ -288,26 +246,29 @@ impl Probe<'_> {
         }
     }
 
+    async fn grant_free(&self, owner: u8, mode: Mode) -> Checked<Token> {
+        self.grant("a free lock is granted", owner, mode).await
+    }
+
+    /// Gives the lock to owner 2, whose token must exceed the `earlier` one.
+    async fn grant_after(&self, rule: &'static str, earlier: Token) -> Checked {
+        let next = self.grant(rule, 2, Mode::Exclusive).await?;
+        ensure("tokens grow", next, |next| *next > earlier)
+    }
+
     async fn refuse(&self, rule: &'static str, owner: u8, mode: Mode) -> Checked {
-        ensure(
-            rule,
-            self.acquire(owner, mode, Waiting::No).await?,
-            is_blocked,
-        )
+        let outcome = self.acquire(owner, mode, Waiting::No).await?;
+        ensure(rule, outcome, is_blocked)
     }
 
     async fn acquire(&self, owner: u8, mode: Mode, waiting: Waiting) -> Checked<Outcome> {
-        let label = format!("owner {owner}").into();
-        self.execute(
-            owner,
-            Operation::Acquire(Terms {
-                mode,
-                ttl: LONG,
-                label,
-                waiting,
-            }),
-        )
-        .await
+        let terms = Terms {
+            mode,
+            ttl: LONG,
+            label: format!("owner {owner}").into(),
+            waiting,
+        };
+        self.execute(owner, Operation::Acquire(terms)).await
     }
 
     async fn renew(&self, owner: u8, token: Token, ttl: Duration) -> Checked<Outcome> {
@@ -315,14 +276,11 @@ impl Probe<'_> {
     }
 
     async fn release(&self, owner: u8, linger: Duration) -> Checked<Outcome> {
-        self.execute(
-            owner,
-            Operation::Release(Release {
-                linger,
-                ..Release::default()
-            }),
-        )
-        .await
+        let how = Release {
+            linger,
+            ..Release::default()
+        };
+        self.execute(owner, Operation::Release(how)).await
     }
 
     async fn execute(&self, owner: u8, operation: Operation) -> Checked<Outcome> {
@@ -330,22 +288,18 @@ impl Probe<'_> {
             client: ClientId(owner.into()),
             ..Owner::default()
         };
-        Ok(self
-            .server
-            .execute(&Request {
-                name: self.name.as_str().into(),
-                owner,
-                operation,
-            })
-            .await?)
+        let request = Request {
+            name: self.name.as_str().into(),
+            owner,
+            operation,
+        };
+        Ok(self.server.execute(&request).await?)
     }
 }
 
 fn fresh_name() -> String {
-    format!(
-        "conform/{:016x}/",
-        entropy().expect("tests have an operating system")
-    )
+    let random = entropy().expect("tests have an operating system");
+    format!("conform/{random:016x}/")
 }
 
 const fn is_blocked(outcome: &Outcome) -> bool {

@@ -214,15 +214,8 @@ impl FromStr for Owner {
 
 impl fmt::Display for LeaseInfo {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            owner,
-            label,
-            mode,
-            state,
-            age,
-            remaining,
-        } = self;
-        match state {
+        let label = &self.label;
+        match &self.state {
             LeaseState::Waiting => write!(f, "{label:?} waits"),
             LeaseState::Holding(token) => write!(f, "{label:?} holds token {token}"),
             LeaseState::Lingering => write!(f, "{label:?} has finished"),
@@ -230,7 +223,8 @@ impl fmt::Display for LeaseInfo {
         }?;
         write!(
             f,
-            " ({mode:?}, age {age:.1?}, {remaining:.1?} left, owner {owner})"
+            " ({:?}, age {:.1?}, {:.1?} left, owner {})",
+            self.mode, self.age, self.remaining, self.owner
         )
     }
 }

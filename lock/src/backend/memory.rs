@@ -67,12 +67,9 @@ impl LockServer for MemoryLocks {
     }
 
     async fn names(&self, after: &str, limit: usize) -> Result<Vec<Arc<str>>, ServerError> {
-        Ok(lock(&self.table)
-            .0
-            .after(after)
-            .take(limit)
-            .map(|(name, _)| name.clone())
-            .collect())
+        let (table, _) = &*lock(&self.table);
+        let page = table.after(after).take(limit);
+        Ok(page.map(|(name, _)| name.clone()).collect())
     }
 
     fn wakeups(&self, client: ClientId) -> BoxStream<'static, Owner> {

@@ -261,7 +261,7 @@ impl Claim {
                 is_retry: !context.has_one_server() && self.request.waits(),
                 ..Release::default()
             };
-            releases.begin(context, self.owner, self.releasing(context, how));
+            self.begin_release(context, releases, how);
             for server in attempt.unreached() {
                 releases.on_unreached(context, self.owner, server);
             }
@@ -315,11 +315,7 @@ impl Claim {
             && !self.request.waits()
             && matches!(error, Error::Held { .. });
         if !was_only_refused && !matches!(self.phase, Phase::Queued) {
-            releases.begin(
-                context,
-                self.owner,
-                self.releasing(context, Release::default()),
-            );
+            self.begin_release(context, releases, Release::default());
         }
         context.emit(Event::Acquired(self.ticket, Err(error)));
         self.become_ended(context);
@@ -366,7 +362,7 @@ impl Claim {
             used: holding.token,
             is_retry: false,
         };
-        releases.begin(context, self.owner, self.releasing(context, how));
+        self.begin_release(context, releases, how);
         self.phase = Phase::Lost(lost);
     }
 
@@ -377,10 +373,10 @@ impl Claim {
         self.phase = Phase::Ended;
     }
 
-    fn releasing(&self, context: &Context, how: Release) -> Releasing {
+    fn begin_release(&self, context: &mut Context, releases: &mut Releases, how: Release) {
         let mut releasing = Releasing::new(context, &self.request.name, self.request.ttl, how);
         let has_renewed = matches!(&self.phase, Phase::Holding(holding) if holding.has_renewed);
         releasing.has_asked_once = !context.has_one_server() && !has_renewed;
-        releasing
+        releases.begin(context, self.owner, releasing);
     }
 }

@@ -71,6 +71,11 @@ impl Context {
         self.servers.len() / 2 + 1
     }
 
+    /// Returns the position of a node among the servers.
+    pub(super) fn position(&self, node: NodeId) -> Option<usize> {
+        self.servers.iter().position(|peer| peer.node == node)
+    }
+
     /// Whether the other servers are not a majority.
     pub(super) const fn is_blocked_by(&self, servers: usize) -> bool {
         servers + self.majority() > self.servers.len()

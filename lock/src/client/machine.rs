@@ -143,26 +143,19 @@ impl LockClient {
     }
 
     fn await_loss(&mut self, id: ClaimId, ticket: Ticket) -> Result<(), Error> {
-        let lost = match self.claims.get_mut(&id) {
-            None => Lost::Released,
-            Some(Claim {
-                phase: Phase::Lost(lost),
-                ..
-            }) => lost.clone(),
-            Some(Claim {
-                loss_ticket: Some(_),
-                ..
-            }) => {
-                return Err(Error::Invalid(format!(
-                    "the loss of {id:?} is already awaited"
-                )));
-            }
-            Some(claim) => {
-                claim.loss_ticket = Some(ticket);
-                return Ok(());
-            }
+        let Some(claim) = self.claims.get_mut(&id) else {
+            self.context.emit(Event::Lost(ticket, Lost::Released));
+            return Ok(());
         };
-        self.context.emit(Event::Lost(ticket, lost));
+
+        if let Phase::Lost(lost) = &claim.phase {
+            self.context.emit(Event::Lost(ticket, lost.clone()));
+        } else if claim.loss_ticket.is_some() {
+            let rule = format!("the loss of {id:?} is already awaited");
+            return Err(Error::Invalid(rule));
+        } else {
+            claim.loss_ticket = Some(ticket);
+        }
         Ok(())
     }
 
@@ -284,13 +277,8 @@ impl Machine for LockClient {
 
     fn step(&mut self, now: Instant, envelope: Envelope<Message>) {
         self.see(now);
-        let Context {
-            client,
-            servers,
-            now,
-            ..
-        } = &self.context;
-        let Some(server) = servers.iter().position(|peer| peer.node == envelope.from) else {
+        let Context { client, now, .. } = &self.context;
+        let Some(server) = self.context.position(envelope.from) else {
             return;
         };
         // Messages for an earlier start of this client concern other owners.
@@ -311,13 +299,8 @@ impl Machine for LockClient {
 
     fn link(&mut self, now: Instant, peer: NodeId, link: Link) {
         self.see(now);
-        if let Some(server) = self
-            .context
-            .servers
-            .iter_mut()
-            .find(|server| server.node == peer)
-        {
-            server.link = match link {
+        if let Some(server) = self.context.position(peer) {
+            self.context.servers[server].link = match link {
                 Link::Up(id) => Some(id),
                 Link::Down => None,
             };

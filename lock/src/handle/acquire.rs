@@ -66,11 +66,8 @@ impl<S: Strength> IntoFuture for Acquire<S> {
         Box::pin(async move {
             let (name, mode) = (self.request.name.clone(), self.request.mode);
             let claim = Arc::new(ClaimGuard::new(self.session));
-            match claim
-                .session
-                .call(Command::Acquire(claim.id, self.request))
-                .await
-            {
+            let command = Command::Acquire(claim.id, self.request);
+            match claim.session.call(command).await {
                 Ok(Event::Acquired(_, token)) => Ok(Held {
                     claim,
                     fence: Fence::new(name, token?, mode == Mode::Exclusive),

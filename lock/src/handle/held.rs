@@ -85,17 +85,12 @@ impl<S: Strength> Held<S> {
     pub async fn lost(&self) -> Lost {
         let ClaimGuard { session, id, loss } = &*self.claim;
         let loss = loss.get_or_init(|| {
+            let cause = |event| match event {
+                Ok(Event::Lost(_, lost)) => lost,
+                Ok(_) | Err(_) => Lost::Stopped,
+            };
             let event = session.call(Command::AwaitLoss(*id));
-            event
-                .map(|event| {
-                    if let Ok(Event::Lost(_, lost)) = event {
-                        lost
-                    } else {
-                        Lost::Stopped
-                    }
-                })
-                .boxed()
-                .shared()
+            event.map(cause).boxed().shared()
         });
         let clock = &*session.shared.clock;
         loop {

@@ -114,14 +114,12 @@ pub fn open_with<B: Backend>(
     });
     let handles = Arc::downgrade(&session);
     let task = Task::start("lock_renewals", "").needed_while(move || handles.strong_count() > 0);
-    Ok((
-        Locks {
-            session,
-            label: process_label(),
-            strength: PhantomData,
-        },
-        Renewals { shared, jobs, task },
-    ))
+    let locks = Locks {
+        session,
+        label: process_label(),
+        strength: PhantomData,
+    };
+    Ok((locks, Renewals { shared, jobs, task }))
 }
 
 impl<S: Strength> Locks<S> {
@@ -197,25 +195,20 @@ impl<S: Strength> Locks<S> {
     ) -> Result<HeldAll<S>, Error> {
         let mut by_name = BTreeMap::new();
         for (position, acquire) in requests.into_iter().enumerate() {
-            acquire
-                .request
-                .check(acquire.session.shared.servers.len())?;
-            if let Some((_, twin)) =
-                by_name.insert(acquire.request.name.clone(), (position, acquire))
-            {
-                return Err(Error::Invalid(format!(
-                    "the lock {:?} must be requested only once",
-                    twin.request.name
-                )));
+            let name = acquire.request.name.clone();
+            let servers = acquire.session.shared.servers.len();
+            acquire.request.check(servers)?;
+            if by_name.insert(name.clone(), (position, acquire)).is_some() {
+                let rule = format!("the lock {name:?} must be requested only once");
+                return Err(Error::Invalid(rule));
             }
         }
         let clock = &self.session.shared.clock;
         let (began, mut guards) = (clock.now(), BTreeMap::new());
         for (position, mut acquire) in by_name.into_values() {
-            acquire.request.wait = acquire
-                .request
-                .wait
-                .map(|wait| wait.saturating_sub(clock.now().since(began)));
+            if let Some(wait) = &mut acquire.request.wait {
+                *wait = wait.saturating_sub(clock.now().since(began));
+            }
             guards.insert(position, acquire.await?);
         }
         let all = HeldAll(guards.into_values().collect());

@@ -56,24 +56,19 @@ impl Renewals {
     /// is repeated for just as long.
     pub async fn run(mut self) {
         let shared = Arc::clone(&self.shared);
+        let servers = &shared.servers;
+        let notices = servers.iter().map(|server| server.notices(shared.client));
         let mut driver = Driver {
             shared: &shared,
             task: &self.task,
-            servers: (1..=shared.servers.len())
+            servers: (1..=servers.len())
                 .map(|number| Task::start("lock_server", number))
                 .collect(),
-            refused_at: alloc::vec![None; shared.servers.len()],
+            refused_at: alloc::vec![None; servers.len()],
             attempts: Vec::new(),
             losses: Vec::new(),
-            notices: stream::select_all(
-                shared
-                    .servers
-                    .iter()
-                    .map(|server| server.notices(shared.client)),
-            ),
-            lanes: (0..2 * shared.servers.len())
-                .map(|_| Lane::default())
-                .collect(),
+            notices: stream::select_all(notices),
+            lanes: (0..2 * servers.len()).map(|_| Lane::default()).collect(),
             requests: FuturesUnordered::new(),
             replies: Vec::new(),
             noticed: Vec::new(),
@@ -186,15 +181,13 @@ impl Driver<'_> {
             let attempt = attempt(&replies, &mut self.refused_at[server], now);
             self.attempts.extend(attempt.map(|result| (server, result)));
             for (call, result) in replies {
-                machine.step(
-                    now,
-                    Envelope {
-                        from: NodeId(server as u64),
-                        to: CLIENT,
-                        link: LINK,
-                        message: Message::Reply(call, result),
-                    },
-                );
+                let reply = Envelope {
+                    from: NodeId(server as u64),
+                    to: CLIENT,
+                    link: LINK,
+                    message: Message::Reply(call, result),
+                };
+                machine.step(now, reply);
             }
         }
         for notice in self.noticed.drain(..) {
@@ -210,15 +203,14 @@ impl Driver<'_> {
                     ..
                 }) => {
                     let is_renewal = matches!(call.request.operation, Operation::Renew { .. });
-                    self.lanes[2 * to.0 as usize + usize::from(!is_renewal)]
-                        .backlog
-                        .push_back(call);
+                    let lane = 2 * to.0 as usize + usize::from(!is_renewal);
+                    self.lanes[lane].backlog.push_back(call);
                 }
-                Output::Event(event) => ended.extend(
-                    LockClient::ends(&event)
-                        .and_then(|ticket| callers.remove(&ticket))
-                        .zip(Some(event)),
-                ),
+                Output::Event(event) => {
+                    let caller =
+                        LockClient::ends(&event).and_then(|ticket| callers.remove(&ticket));
+                    ended.extend(caller.zip(Some(event)));
+                }
                 Output::Send(_) | Output::Persist(..) | Output::Load(..) => {
                     unreachable!("a client only calls its servers")
                 }

@@ -59,11 +59,8 @@ impl Session {
     pub(super) fn valid_until(&self, claim: ClaimId) -> Result<Instant, Lost> {
         // Every reading of the clock is under the mutex, so no renewal revives a lease that was reported as expired.
         let running = lock(&self.shared.running);
-        running
-            .as_ref()
-            .ok_or(Lost::Stopped)?
-            .machine
-            .valid_until(self.shared.clock.now(), claim)
+        let Running { machine, .. } = running.as_ref().ok_or(Lost::Stopped)?;
+        machine.valid_until(self.shared.clock.now(), claim)
     }
 }
 

@@ -152,13 +152,10 @@ impl LockMachine {
 }
 
 /// Applies the client's limits again, because any program can write to a log.
-fn check(
-    Request {
-        name, operation, ..
-    }: &Request,
-) -> Result<(), Error> {
+fn check(request: &Request) -> Result<(), Error> {
+    let name = &request.name;
     let lease = |ttl| LockRequest::new(name.clone(), ttl, name.clone());
-    match operation {
+    match &request.operation {
         Operation::Acquire(terms) => {
             let mut request = LockRequest::new(name.clone(), terms.ttl, terms.label.clone());
             request.mode = terms.mode;
@@ -239,13 +236,9 @@ impl StateMachine for LockMachine {
         let input = snapshot.collect_bytes()?;
         let is_upgraded = input.starts_with(&[UPGRADED]);
         let mut input = input.slice(usize::from(is_upgraded)..);
-        (self.position, (self.seen, self.table)) = decode_version(
-            &mut input,
-            "lock snapshot",
-            FORMAT,
-        )
-        .and_then(|()| Decode::decode_all(input))
-        .map_err(|error| {
+        let decoded = decode_version(&mut input, "lock snapshot", FORMAT)
+            .and_then(|()| Decode::decode_all(input));
+        (self.position, (self.seen, self.table)) = decoded.map_err(|error| {
             StateMachineError::new(format!(
                 "{error}; start this node with the program and release that wrote the snapshot"
             ))

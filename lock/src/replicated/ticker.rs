@@ -47,11 +47,8 @@ impl<L: LockLog, C: Clock> Ticker<L, C> {
         let by = reading
             .since(since)
             .clamp(Duration::from_nanos(1), MAX_TICK);
-        if parse(
-            self.log
-                .submit(Command::Tick { from, by }.to_bytes())
-                .await?,
-        )? {
+        let tick = Command::Tick { from, by }.to_bytes();
+        if parse(self.log.submit(tick).await?)? {
             self.base = Some((from.now + by, reading.max(since + by)));
         }
         Ok(())
