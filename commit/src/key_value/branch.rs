@@ -45,11 +45,8 @@ impl KeyValueBranch {
     /// Returns the value of a key, with the writes of this transaction.
     pub fn get(&mut self, key: impl Into<Bytes>) -> Result<Option<Bytes>, ResourceError> {
         let key = self.lock(key.into(), 0)?;
-        Ok(self
-            .writes
-            .get(&key)
-            .cloned()
-            .unwrap_or_else(|| lock(&self.shared.inner).state.values.get(&key).cloned()))
+        let stored = || lock(&self.shared.inner).state.values.get(&key).cloned();
+        Ok(self.writes.get(&key).cloned().unwrap_or_else(stored))
     }
 
     /// Sets the value of a key.
@@ -72,14 +69,11 @@ impl KeyValueBranch {
     }
 
     fn lock(&mut self, key: Bytes, value_bytes: usize) -> Result<Bytes, ResourceError> {
-        self.bytes = self.bytes.saturating_add(
-            value_bytes
-                + if self.locked.contains(&key) {
-                    0
-                } else {
-                    key.len()
-                },
-        );
+        self.bytes = self.bytes.saturating_add(value_bytes);
+        if !self.locked.contains(&key) {
+            self.bytes = self.bytes.saturating_add(key.len());
+        }
+
         let rule = if self.bytes > MAX_BYTES {
             format!(
                 "the keys and values of a branch ({} bytes) must have at most {MAX_BYTES}",
@@ -96,23 +90,20 @@ impl KeyValueBranch {
                 self.locked.insert(key.clone());
                 return Ok(key);
             }
-            format!(
-                "the key {:?} is locked by {holder}",
-                String::from_utf8_lossy(&key[..key.len().min(100)])
-            )
+            let start = String::from_utf8_lossy(&key[..key.len().min(100)]);
+            format!("the key {start:?} is locked by {holder}")
         };
         Err(self.failure.insert(ResourceError::Failed(rule)).clone())
     }
 
     /// Releases the locks and appends the record for the writes, in one step. Returns whether there were any writes.
     fn close(&mut self, record: impl FnOnce(Writes) -> Option<Record>) -> bool {
-        let (mut inner, writes) = (
-            lock(&self.shared.inner),
-            Writes::from_iter(core::mem::take(&mut self.writes)),
-        );
-        core::mem::take(&mut self.locked)
-            .iter()
-            .for_each(|key| _ = inner.state.locks.remove(key));
+        let mut inner = lock(&self.shared.inner);
+        for key in core::mem::take(&mut self.locked) {
+            inner.state.locks.remove(&key);
+        }
+
+        let writes = Writes::from_iter(core::mem::take(&mut self.writes));
         let record = Some(writes)
             .filter(|writes| !writes.is_empty())
             .and_then(record);

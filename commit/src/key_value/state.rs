@@ -24,6 +24,13 @@ pub(super) struct State {
     pub(super) locks: BTreeMap<Bytes, Xid>,
 }
 
+impl State {
+    /// Returns the version and the value of a register. An absent one is empty, and has version 0.
+    pub(super) fn register(&self, name: &str) -> (u64, Bytes) {
+        self.registers.get(name).cloned().unwrap_or_default()
+    }
+}
+
 #[derive(Clone)]
 pub(super) enum Record {
     Written(Writes),

@@ -59,26 +59,14 @@ impl ResourceManager for KeyValue {
     }
 
     async fn start(&self, xid: &Xid) -> Result<KeyValueBranch, ResourceError> {
-        self.0
-            .check()
-            .map_err(|error| ResourceError::Unusable(error.to_string()))?;
+        self.0.check().map_err(unusable_party)?;
         Ok(KeyValueBranch::new(Arc::clone(&self.0), xid.clone()))
     }
 
     async fn recover(&self) -> Result<Vec<PreparedBranch>, ResourceError> {
-        let list = |state: &State| {
-            state
-                .prepared
-                .keys()
-                .map(|xid| PreparedBranch {
-                    xid: xid.clone(),
-                    age: None,
-                })
-                .collect()
-        };
-        self.durable(list)
-            .await
-            .map_err(|error| ResourceError::Unusable(error.to_string()))
+        let branch = |xid| PreparedBranch { xid, age: None };
+        let list = |state: &State| state.prepared.keys().cloned().map(branch).collect();
+        self.durable(list).await.map_err(unusable_party)
     }
 
     async fn finish(&self, xid: &Xid, decision: Decision) -> Completion {
@@ -91,9 +79,7 @@ impl Store for KeyValue {
     type Strength = Linearizable;
 
     async fn read(&self, name: &str) -> Result<synod_store::Record, StoreError> {
-        let read = self
-            .durable(|state| state.registers.get(name).cloned().unwrap_or_default())
-            .await;
+        let read = self.durable(|state| state.register(name)).await;
         let (version, value) = read.map_err(|error| StoreError::Unusable(error.to_string()))?;
         Ok(synod_store::Record {
             version,
@@ -108,16 +94,11 @@ impl Store for KeyValue {
             .map_err(|error| StoreError::Unusable(error.to_string()))?;
         let is_expected = {
             let mut inner = lock(&self.0.inner);
-            let is_expected = inner
-                .state
-                .registers
-                .get(name)
-                .map_or(0, |(version, _)| *version)
-                == expected;
-            if is_expected {
+            let (version, _) = inner.state.register(name);
+            if version == expected {
                 inner.append(Record::Register(name.into(), expected + 1, value));
             }
-            is_expected
+            version == expected
         };
         self.0
             .sync()
@@ -125,6 +106,10 @@ impl Store for KeyValue {
             .map(|()| is_expected)
             .map_err(|error| StoreError::Unknown(error.to_string()))
     }
+}
+
+fn unusable_party(error: StorageError) -> ResourceError {
+    ResourceError::Unusable(error.to_string())
 }
 
 impl fmt::Debug for KeyValue {

@@ -59,12 +59,8 @@ impl Acceptor {
             .all(|node| votes.contains(node))
         {
             votes.clear();
-            cx.write(Record::Accepted(
-                id,
-                parties,
-                Ballot::VOTES,
-                Some((Ballot::VOTES, Decision::Commit)),
-            ));
+            let accepted = Some((Ballot::VOTES, Decision::Commit));
+            cx.write(Record::Accepted(id, parties, Ballot::VOTES, accepted));
             answer(cx, id.coordinator, Message::Accepted(id, Ballot::VOTES));
         }
     }
@@ -82,13 +78,7 @@ impl Acceptor {
         if ballot.leader != from || ballot.round == 0 || self.admit(cx, id, &parties).is_none() {
             return;
         }
-        let (promised, earlier) = cx
-            .saved
-            .accepted
-            .get(&id)
-            .map_or((Ballot::VOTES, None), |known| {
-                (known.promised, known.accepted)
-            });
+        let (promised, earlier) = cx.saved.promise(id);
         if ballot < promised && !(proposal.is_some() && planted!(cx.config, AcceptsBelowPromise)) {
             // This only makes a leader wait, so it need not be durable.
             return cx.send_now(from, Message::Preempted(id, promised));
@@ -97,24 +87,14 @@ impl Acceptor {
         if (ballot, accepted) != (promised, earlier) {
             cx.write(Record::Accepted(id, parties, ballot, accepted));
         }
-        answer(
-            cx,
-            from,
-            if proposal.is_some() {
-                Message::Accepted(id, ballot)
-            } else {
-                Message::Promise(id, ballot, accepted)
-            },
-        );
+        match proposal {
+            Some(_) => answer(cx, from, Message::Accepted(id, ballot)),
+            None => answer(cx, from, Message::Promise(id, ballot, accepted)),
+        }
     }
 
     pub(super) fn on_all_done(&mut self, cx: &mut Context, id: TransactionId) {
-        if cx
-            .saved
-            .accepted
-            .get(&id)
-            .is_some_and(|known| !known.is_all_done)
-        {
+        if cx.saved.unfinished(id).is_some() {
             cx.write_lazily(Record::AllDone(id));
         }
         self.0.remove(&id);
@@ -144,13 +124,8 @@ impl Acceptor {
             return self.on_all_done(cx, id);
         }
         self.0.remove(&id);
-        if let Some(parties) = cx
-            .saved
-            .accepted
-            .get(&id)
-            .filter(|known| !known.is_all_done)
-            .map(|known| known.parties.clone())
-        {
+        if let Some(known) = cx.saved.unfinished(id) {
+            let parties = known.parties.clone();
             leader.recover(cx, id, &parties);
         }
     }

@@ -55,19 +55,9 @@ impl Coordinator {
     pub(super) fn restore(cx: &mut Context, leader: &mut Leader, next: TransactionId) -> Self {
         let mut open = BTreeMap::new();
         for (id, participants) in cx.saved.committed.clone() {
-            let parties = Parties {
-                participants,
-                acceptors: Arc::new([]),
-            };
+            let parties = Parties::without_acceptors(participants);
             leader.announce(cx, id, &parties, Decision::Commit);
-            open.insert(
-                id,
-                Open {
-                    since: cx.now,
-                    parties,
-                    state: State::Decided(Decision::Commit),
-                },
-            );
+            open.insert(id, Open::new(cx, parties, State::Decided(Decision::Commit)));
         }
         Self {
             next,
@@ -91,14 +81,7 @@ impl Coordinator {
             participants: Arc::default(),
             acceptors: Arc::clone(&cx.config.acceptors),
         };
-        self.open.insert(
-            id,
-            Open {
-                since: cx.now,
-                parties,
-                state: State::Working,
-            },
-        );
+        self.open.insert(id, Open::new(cx, parties, State::Working));
         cx.set_timer(Timer::Coordinator(id), cx.config.transaction_timeout);
         Ok(id)
     }
@@ -134,10 +117,8 @@ impl Coordinator {
         participants: &[NodeId],
     ) -> Result<(), Rejected> {
         // No vote was asked for, so no node can commit.
-        cx.broadcast(
-            &*self.end_work(id, participants)?.parties.participants,
-            &Message::Abort(id),
-        );
+        let open = self.end_work(id, participants)?;
+        cx.broadcast(&*open.parties.participants, &Message::Abort(id));
         self.close(cx, id);
         Ok(())
     }
@@ -198,11 +179,8 @@ impl Coordinator {
         from: NodeId,
         id: TransactionId,
     ) {
-        if let Some(Open {
-            parties,
-            state: State::Voting(round),
-            ..
-        }) = self.open.get_mut(&id)
+        if let Some(Open { parties, state, .. }) = self.open.get_mut(&id)
+            && let State::Voting(round) = state
             && parties.acceptors.contains(&from)
         {
             round.answers.insert(from, true);
@@ -220,10 +198,8 @@ impl Coordinator {
         id: TransactionId,
         decision: Decision,
     ) {
-        if let Some(open) = self
-            .open
-            .get_mut(&id)
-            .filter(|open| open.parties.has_acceptors())
+        if let Some(open) = self.open.get_mut(&id)
+            && open.parties.has_acceptors()
             && open.become_decided(cx, id, decision)
         {
             leader.announce(cx, id, &open.parties, decision);
@@ -241,15 +217,8 @@ impl Coordinator {
             (self.open.get_mut(&id), cx.saved.committed.get(&id).cloned())
         {
             open.become_decided(cx, id, Decision::Commit);
-            leader.announce(
-                cx,
-                id,
-                &Parties {
-                    participants: writers,
-                    acceptors: Arc::default(),
-                },
-                Decision::Commit,
-            );
+            let parties = Parties::without_acceptors(writers);
+            leader.announce(cx, id, &parties, Decision::Commit);
         }
     }
 
@@ -414,14 +383,8 @@ impl Coordinator {
     fn close(&mut self, cx: &mut Context, id: TransactionId) {
         cx.clear_timer(Timer::Coordinator(id));
         if let Some(Open { parties, .. }) = self.open.remove(&id) {
-            self.inform(
-                cx,
-                parties
-                    .participants
-                    .iter()
-                    .chain(&*parties.acceptors)
-                    .copied(),
-            );
+            let nodes = parties.participants.iter().chain(&*parties.acceptors);
+            self.inform(cx, nodes.copied());
         }
     }
 
@@ -434,6 +397,14 @@ impl Coordinator {
 }
 
 impl Open {
+    const fn new(cx: &Context, parties: Parties, state: State) -> Self {
+        Self {
+            since: cx.now,
+            parties,
+            state,
+        }
+    }
+
     /// Sends the request for votes, or repeats it. A request promises nothing, so it waits for no write.
     fn ask(&mut self, cx: &mut Context, id: TransactionId) {
         let nodes = self.unanswered();
@@ -444,10 +415,8 @@ impl Open {
         };
         cx.broadcast(&nodes, &message);
         let wait = cx.backoff(id, &mut round.attempts);
-        cx.set_timer(
-            Timer::Coordinator(id),
-            wait.min(round.deadline.since(cx.now)),
-        );
+        let left = round.deadline.since(cx.now);
+        cx.set_timer(Timer::Coordinator(id), wait.min(left));
     }
 
     /// Returns the participants whose votes this node has not seen. In Paxos Commit it sees none.
@@ -473,12 +442,9 @@ impl Open {
     fn become_decided(&mut self, cx: &mut Context, id: TransactionId, decision: Decision) -> bool {
         let event = match (&self.state, decision) {
             (State::Working | State::Alone(_) | State::Decided(_), _) => return false,
-            (
-                State::Deciding {
-                    is_in_doubt: true, ..
-                },
-                _,
-            ) => Event::Decided(id, decision),
+            (State::Deciding { is_in_doubt, .. }, _) if *is_in_doubt => {
+                Event::Decided(id, decision)
+            }
             (State::Voting(_) | State::Deciding { .. }, Decision::Commit) => {
                 Event::Resolved(id, Outcome::Committed)
             }

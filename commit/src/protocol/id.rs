@@ -70,27 +70,20 @@ impl FromStr for TransactionId {
     type Err = InvalidId;
 
     fn from_str(text: &str) -> Result<Self, InvalidId> {
-        let mut numbers = unquoted(text)
-            .split('-')
-            .map(|number| u64::from_str_radix(number, 16).ok());
-        match [(); 5].map(|()| numbers.next()) {
-            [
-                Some(Some(log)),
-                Some(Some(node)),
-                Some(Some(start)),
-                Some(Some(sequence)),
-                None,
-            ] => Ok(Self {
-                log,
-                coordinator: NodeId(node),
-                start,
-                sequence,
-            }),
-            _ => Err(InvalidId::new(
-                text,
-                "four hexadecimal numbers with hyphens, such as 1f3a9c0b7d2e4f60-2-1-9c",
-            )),
-        }
+        let parse = || {
+            // A fifth part stays in the fourth, which is then no number.
+            let mut parts = unquoted(text).splitn(4, '-');
+            let mut number = || u64::from_str_radix(parts.next()?, 16).ok();
+            Some(Self {
+                log: number()?,
+                coordinator: NodeId(number()?),
+                start: number()?,
+                sequence: number()?,
+            })
+        };
+
+        let form = "four hexadecimal numbers with hyphens, such as 1f3a9c0b7d2e4f60-2-1-9c";
+        parse().ok_or_else(|| InvalidId::new(text, form))
     }
 }
 

@@ -40,17 +40,9 @@ impl Leader {
         if !self.0.contains_key(&id) {
             // A ballot of an earlier leadership in this start may be used again only if it cannot get another decision. A
             // leadership ends when all participants are done, so the decision no longer matters.
-            let promised = cx
-                .saved
-                .accepted
-                .get(&id)
-                .map_or(Ballot::VOTES, |known| known.promised);
-            self.lead(
-                cx,
-                id,
-                parties,
-                Phase::Recovering(ballot_after(cx, promised), None),
-            );
+            let (promised, _) = cx.saved.promise(id);
+            let ballot = ballot_after(cx, promised);
+            self.lead(cx, id, parties, Phase::Recovering(ballot, None));
         }
     }
 
@@ -69,17 +61,9 @@ impl Leader {
 
     /// Returns the participants that have not answered an announcement.
     pub(super) fn unanswered(&self, id: TransactionId) -> Option<impl Iterator<Item = NodeId>> {
-        let led = self
-            .0
-            .get(&id)
-            .filter(|led| matches!(led.phase, Phase::Announcing(_)))?;
-        Some(
-            led.parties
-                .participants
-                .iter()
-                .copied()
-                .filter(|node| !led.answered.contains(node)),
-        )
+        let led = self.0.get(&id)?;
+        let silent = led.silent(&led.parties.participants);
+        matches!(led.phase, Phase::Announcing(_)).then_some(silent.copied())
     }
 
     pub(super) fn on_promise(
@@ -102,14 +86,8 @@ impl Leader {
             if led.answered.len() >= led.parties.majority() {
                 // If no acceptor of a majority has accepted anything, no commit was chosen, and this ballot is free.
                 let latest = latest.filter(|_| !planted!(cx.config, IgnoresAcceptedDecision));
-                led.become_phase(
-                    cx,
-                    id,
-                    Phase::Proposing(
-                        ballot,
-                        latest.map_or(Decision::Abort, |(_, decision)| decision),
-                    ),
-                );
+                let decision = latest.map_or(Decision::Abort, |(_, decision)| decision);
+                led.become_phase(cx, id, Phase::Proposing(ballot, decision));
             }
         }
     }
@@ -219,6 +197,11 @@ impl Leader {
 }
 
 impl Led {
+    /// Returns those of `nodes` that have not answered in this phase.
+    fn silent<'a>(&self, nodes: &'a [NodeId]) -> impl Iterator<Item = &'a NodeId> {
+        nodes.iter().filter(|node| !self.answered.contains(node))
+    }
+
     fn become_preempted(&mut self, cx: &mut Context, id: TransactionId, promised: Ballot) {
         if !matches!(self.phase, Phase::Preempted(_)) {
             // The wait must outgrow a whole ballot, or leaders on a slow network would preempt each other forever.
@@ -261,10 +244,7 @@ impl Led {
             Phase::Announcing(decision) => (participants, Message::Decision(id, decision)),
             Phase::Preempted(_) => return,
         };
-        cx.broadcast(
-            nodes.iter().filter(|node| !self.answered.contains(node)),
-            &message,
-        );
+        cx.broadcast(self.silent(nodes), &message);
         let wait = cx.backoff(id, &mut self.attempts);
         cx.set_timer(Timer::Leader(id), wait);
     }

@@ -73,6 +73,14 @@ pub struct Parties {
 }
 
 impl Parties {
+    /// Returns the parties of two-phase commit.
+    pub(super) fn without_acceptors(participants: Arc<[NodeId]>) -> Self {
+        Self {
+            participants,
+            acceptors: Arc::default(),
+        }
+    }
+
     pub(super) fn has_acceptors(&self) -> bool {
         !self.acceptors.is_empty()
     }

@@ -160,15 +160,12 @@ impl Node {
     /// Returns the unfinished transactions, with their ages and reasons.
     #[must_use]
     pub fn status(&self, now: Instant) -> Vec<OpenTransaction> {
-        let open = self
-            .coordinator
-            .status(&self.cx, &self.leader)
-            .chain(self.participant.status(&self.cx));
-        open.map(|open| OpenTransaction {
-            age: open.age + now.since(self.cx.now),
-            ..open
-        })
-        .collect()
+        let mut all = Vec::from_iter(self.coordinator.status(&self.cx, &self.leader));
+        all.extend(self.participant.status(&self.cx));
+        for open in &mut all {
+            open.age += now.since(self.cx.now);
+        }
+        all
     }
 
     fn start(
@@ -178,10 +175,8 @@ impl Node {
         prepared: impl IntoIterator<Item = TransactionId>,
         now: Instant,
     ) -> Self {
-        let (mut cx, mut leader) = (
-            Context::new(config, first.start, saved, now),
-            Leader::default(),
-        );
+        let mut cx = Context::new(config, first.start, saved, now);
+        let mut leader = Leader::default();
         cx.write(Record::Started(first));
         cx.outbox.note_after(Note::Ready);
         Self {
@@ -265,19 +260,13 @@ impl Node {
     }
 
     pub(super) fn on_timer(&mut self, timer: Timer) {
-        let Self {
-            cx,
-            coordinator,
-            participant,
-            acceptor,
-            leader,
-        } = self;
+        let Self { cx, leader, .. } = self;
         match timer {
-            Timer::Coordinator(id) => coordinator.on_timer(cx, leader, id),
-            Timer::Participant(id) => participant.on_timer(cx, leader, id),
-            Timer::Acceptor(id) => acceptor.on_timer(cx, leader, id),
+            Timer::Coordinator(id) => self.coordinator.on_timer(cx, leader, id),
+            Timer::Participant(id) => self.participant.on_timer(cx, leader, id),
+            Timer::Acceptor(id) => self.acceptor.on_timer(cx, leader, id),
             Timer::Leader(id) => leader.on_timer(cx, id),
-            Timer::Horizon => coordinator.send_horizon(cx),
+            Timer::Horizon => self.coordinator.send_horizon(cx),
             Timer::Flush => cx.flush(),
         }
     }

@@ -67,16 +67,9 @@ impl Participant {
         for id in unfinished {
             if !participant.open.contains_key(&id) {
                 // Without a record, no vote has left this node, so the transaction cannot commit.
-                let decision = cx
-                    .saved
-                    .finished
-                    .get(&id)
-                    .and_then(|finished| finished.decision());
-                participant.insert(cx, id, State::Working).become_finishing(
-                    cx,
-                    id,
-                    decision.unwrap_or(Decision::Abort),
-                );
+                let decision = cx.saved.ending(id).flatten().unwrap_or(Decision::Abort);
+                let open = participant.insert(cx, id, State::Working);
+                open.become_finishing(cx, id, decision);
             }
         }
         participant
@@ -191,12 +184,7 @@ impl Participant {
 
     pub(super) fn on_commit_alone(&mut self, cx: &mut Context, id: TransactionId) {
         match self.open.get_mut(&id) {
-            Some(
-                open @ Open {
-                    state: State::Working,
-                    ..
-                },
-            ) => {
+            Some(open) if matches!(open.state, State::Working) => {
                 open.state = State::DecidingAlone;
                 cx.clear_timer(Timer::Participant(id));
                 // After a crash during the commit, a repeated request must not be told that the work was lost.
@@ -209,12 +197,7 @@ impl Participant {
             Some(_) => {}
             None if cx.saved.is_covered(id) => {}
             None => {
-                let answer = match cx
-                    .saved
-                    .finished
-                    .get(&id)
-                    .map(|finished| finished.decision())
-                {
+                let answer = match cx.saved.ending(id) {
                     Some(Some(Decision::Commit)) => OnePhase::Committed,
                     Some(None) => OnePhase::Unknown,
                     Some(Some(Decision::Abort)) | None => OnePhase::RolledBack(NO_WORK.into()),
@@ -286,12 +269,7 @@ impl Participant {
             (State::Preparing { is_aborted, .. }, _) => *is_aborted = true,
             // The same work, after a yes. If a crash lost its record, a further copy would be committed, too. The leader repeats
             // its message.
-            (
-                State::Prepared {
-                    is_durable: false, ..
-                },
-                Decision::Commit,
-            ) => {}
+            (State::Prepared { is_durable, .. }, Decision::Commit) if !*is_durable => {}
             (State::Prepared { .. }, _) => open.become_finishing(cx, id, decision),
             (State::DecidingAlone | State::Finishing(_), _) => {}
         }
@@ -311,13 +289,8 @@ impl Participant {
         id: TransactionId,
         decision: Decision,
     ) -> Result<(), Rejected> {
-        let Some(
-            open @ Open {
-                state: State::Prepared { .. },
-                ..
-            },
-        ) = self.open.get_mut(&id)
-        else {
+        let open = self.open.get_mut(&id).ok_or(Rejected::WrongState(id))?;
+        let State::Prepared { .. } = open.state else {
             return Err(Rejected::WrongState(id));
         };
         cx.write(Record::Resolved(id, decision));

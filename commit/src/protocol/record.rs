@@ -86,22 +86,19 @@ impl Saved {
             }
             Record::Resolved(id, decision) => self.finish(id, Finished::Manually(decision)),
             Record::Accepted(id, parties, promised, accepted) => {
-                self.accepted.insert(
-                    id,
-                    Acceptance {
-                        parties,
-                        promised,
-                        accepted,
-                        is_all_done: false,
-                    },
-                );
+                let known = Acceptance {
+                    parties,
+                    promised,
+                    accepted,
+                    is_all_done: false,
+                };
+                self.accepted.insert(id, known);
             }
             Record::AllDone(id) if self.is_covered(id) => _ = self.accepted.remove(&id),
             Record::AllDone(id) => {
-                _ = self
-                    .accepted
-                    .entry(id)
-                    .and_modify(|known| known.is_all_done = true)
+                if let Some(known) = self.accepted.get_mut(&id) {
+                    known.is_all_done = true;
+                }
             }
             Record::Forget(horizon) => {
                 // A restart needs a manual decision to finish the work, and a later announcement needs it to find a conflict.
@@ -163,6 +160,24 @@ impl Saved {
         self.horizons
             .get(&id.origin())
             .is_some_and(|horizon| horizon.closes(id))
+    }
+
+    /// Returns the ballot that this acceptor has promised, and what it has accepted.
+    pub(super) fn promise(&self, id: TransactionId) -> (Ballot, Option<(Ballot, Decision)>) {
+        match self.accepted.get(&id) {
+            Some(known) => (known.promised, known.accepted),
+            None => (Ballot::VOTES, None),
+        }
+    }
+
+    /// Returns the record of this acceptor, unless all participants are done.
+    pub(super) fn unfinished(&self, id: TransactionId) -> Option<&Acceptance> {
+        self.accepted.get(&id).filter(|known| !known.is_all_done)
+    }
+
+    /// Returns how this participant has finished, if it remembers the transaction.
+    pub(super) fn ending(&self, id: TransactionId) -> Option<Option<Decision>> {
+        self.finished.get(&id).map(|finished| finished.decision())
     }
 
     fn finish(&mut self, id: TransactionId, finished: Finished) {

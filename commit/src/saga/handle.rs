@@ -249,15 +249,13 @@ impl Sagas {
         let (shared, mut total) = (&self.shared, 0);
         loop {
             let request = shared.store.purge(older_than, PURGE_ROWS);
-            let removed = shared
-                .write(&shared.queue, request)
-                .await
-                .map_err(|error| {
-                    if total == 0 || error.may_have_effect() {
-                        return error;
-                    }
-                    Error::Unknown(format!("after the removal of {total} sagas: {error}"))
-                })?;
+            let removed = match shared.write(&shared.queue, request).await {
+                Err(error) if total > 0 && !error.may_have_effect() => {
+                    let cause = format!("after the removal of {total} sagas: {error}");
+                    return Err(Error::Unknown(cause));
+                }
+                result => result?,
+            };
             total += removed;
             if removed < PURGE_ROWS {
                 return Ok(total);

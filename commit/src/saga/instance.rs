@@ -307,11 +307,9 @@ impl Instance {
                 None => call + ")",
             }
         }));
-        parts.extend(
-            self.abort_reason
-                .iter()
-                .map(|why| format!("aborted ({why})")),
-        );
+        if let Some(why) = &self.abort_reason {
+            parts.push(format!("aborted ({why})"));
+        }
         parts.join("; ")
     }
 

@@ -214,16 +214,10 @@ impl Builder {
     }
 
     fn check(&self, label: &str) -> Result<(), InvalidSetting> {
-        let mut names = Vec::from_iter(
-            self.parties
-                .iter()
-                .map(|party| &party.name)
-                .chain(&self.retired),
-        );
-        names
-            .iter()
-            .chain([&&self.name])
-            .try_for_each(|name| check_name(name))?;
+        let mut names = Vec::from_iter(self.parties.iter().map(|party| &party.name));
+        names.extend(&self.retired);
+        names.iter().try_for_each(|name| check_name(name))?;
+        check_name(&self.name)?;
         names.sort_unstable();
         let (stores, parties, lease) = (self.stores.len(), self.parties.len(), self.lease);
         let rule = if let Some(twins) = names.windows(2).find(|pair| pair[0] == pair[1]) {
@@ -251,13 +245,9 @@ impl Builder {
 
 fn process_label() -> String {
     let host = std::env::var("HOSTNAME").or_else(|_| std::fs::read_to_string("/etc/hostname"));
-    let host = String::from_iter(
-        host.unwrap_or_default()
-            .chars()
-            .filter(char::is_ascii_graphic)
-            .take(100),
-    );
-    format!("process {} on {host}", std::process::id())
+    let mut host = host.unwrap_or_default();
+    host.retain(|c| c.is_ascii_graphic());
+    format!("process {} on {host:.100}", std::process::id())
 }
 
 impl fmt::Debug for Builder {

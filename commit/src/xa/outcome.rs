@@ -93,12 +93,8 @@ impl DoubtId {
 
 impl fmt::Display for DoubtId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "doubt{}-{}",
-            if self.is_one_phase { 1 } else { 2 },
-            self.transaction
-        )
+        let phases = if self.is_one_phase { 1 } else { 2 };
+        write!(f, "doubt{phases}-{}", self.transaction)
     }
 }
 

@@ -127,10 +127,9 @@ impl Tenure {
             Some(_) => Node::restore(config, seat.saved.clone(), [], now)
                 .map_err(|error| Failure::Unavailable(error.to_string()))?,
         };
-        seat.parties
-            .iter()
-            .filter_map(|name| seat.node_of(name))
-            .for_each(|party| node.link(now, party, Link::Up(LINK)));
+        for party in seat.parties.iter().filter_map(|name| seat.node_of(name)) {
+            node.link(now, party, Link::Up(LINK));
+        }
         let state = State {
             node,
             now,
@@ -233,12 +232,8 @@ impl Tenure {
                 state.seat.forget_history();
             }
             let incidents = state.unwritten.clone();
-            (
-                state.seat.to_bytes(),
-                state.write,
-                state.syncs.len(),
-                incidents,
-            )
+            let value = state.seat.to_bytes();
+            (value, state.write, state.syncs.len(), incidents)
         });
         let written = self.setup.log.run(holder, Command::Accept(value)).await;
         if let Err(Failure::Unavailable(error)) = &written {
@@ -253,10 +248,9 @@ impl Tenure {
             state
                 .obstacle
                 .take_if(|obstacle| matches!(obstacle, Error::Log(_)));
-            state
-                .syncs
-                .drain(..syncs)
-                .for_each(|sync| _ = sync.send(()));
+            for sync in state.syncs.drain(..syncs) {
+                _ = sync.send(());
+            }
             if let Some(write) = write {
                 state.write = None;
                 state.node.persisted(state.now, write);
@@ -327,15 +321,13 @@ impl State {
     /// Gives the machine the message of a branch's party.
     pub(super) fn step(&mut self, xid: &Xid, message: Message) {
         if let Some(from) = self.seat.node_of(&xid.party) {
-            self.node.step(
-                self.now,
-                Envelope {
-                    from,
-                    to: xid.transaction.coordinator,
-                    link: LINK,
-                    message,
-                },
-            );
+            let envelope = Envelope {
+                from,
+                to: xid.transaction.coordinator,
+                link: LINK,
+                message,
+            };
+            self.node.step(self.now, envelope);
         }
     }
 

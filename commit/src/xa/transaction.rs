@@ -177,16 +177,11 @@ impl Transaction {
             begun.map_err(|_| Cause::Expired)?;
             let is_one_phase = setup.config.one_phase && nodes.len() == 1;
             let (outcome, resolved) = oneshot::channel();
-            state.callers.insert(
-                id,
-                (
-                    outcome,
-                    DoubtId {
-                        transaction: id,
-                        is_one_phase,
-                    },
-                ),
-            );
+            let doubt = DoubtId {
+                transaction: id,
+                is_one_phase,
+            };
+            state.callers.insert(id, (outcome, doubt));
             let (attempt, attempted) = oneshot::channel();
             let attempt = Arc::new((attempt, self.permit.take().map(Permit::end_work)));
             for (party, branch) in self.branches.drain(..) {

@@ -85,12 +85,8 @@ impl FromStr for Xid {
         let xid = unquoted(text)
             .split_once(':')
             .and_then(|(global, branch)| Self::from_parts(global, branch));
-        xid.ok_or_else(|| {
-            InvalidId::new(
-                text,
-                "a branch of synod, such as synod-1f3a9c0b7d2e4f60-2-1-9c:orders/ledger",
-            )
-        })
+        let form = "a branch of synod, such as synod-1f3a9c0b7d2e4f60-2-1-9c:orders/ledger";
+        xid.ok_or_else(|| InvalidId::new(text, form))
     }
 }
 
