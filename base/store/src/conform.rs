@@ -72,19 +72,13 @@ async fn versions(store: &impl Store, name: &str) -> Result<(), Violation> {
         let rule = "a store tells the time always or never";
         equal(rule, record.now.is_some(), first.now.is_some())?;
         let expected = (version + 1, value(winners[0]));
-        equal(
-            "a read returns the last write",
-            (record.version, record.value),
-            expected,
-        )?;
+        let rule = "a read returns the last write";
+        equal(rule, (record.version, record.value), expected)?;
     }
     store.write(name, 3, Bytes::new()).await?;
     let record = store.read(name).await?;
-    equal(
-        "an empty value keeps its version",
-        (record.version, record.value.len()),
-        (4, 0),
-    )
+    let rule = "an empty value keeps its version";
+    equal(rule, (record.version, record.value.len()), (4, 0))
 }
 
 async fn names(store: &impl Store, prefix: &str) -> Result<(), Violation> {

@@ -22,22 +22,15 @@ impl Table {
         let Some(version) = expected.checked_add(1).filter(|_| is_unchanged) else {
             return false;
         };
-        let now = None;
-        self.0.insert(
-            name.into(),
-            Record {
-                version,
-                value,
-                now,
-            },
-        );
+        let record = self.0.entry(name.into()).or_default();
+        record.version = version;
+        record.value = value;
         true
     }
 
     pub(crate) fn names(&self, after: &str, limit: usize) -> Vec<Arc<str>> {
-        let later = self
-            .0
-            .range::<str, _>((Bound::Excluded(after), Bound::Unbounded));
-        later.take(limit).map(|(name, _)| name.clone()).collect()
+        let later = (Bound::Excluded(after), Bound::Unbounded);
+        let page = self.0.range::<str, _>(later).take(limit);
+        page.map(|(name, _)| name.clone()).collect()
     }
 }
