@@ -84,17 +84,13 @@ impl FromStr for Network {
         let Some(prefix) = parts.next() else {
             return Ok(single);
         };
-        let prefix = prefix
-            .parse()
-            .ok()
-            .filter(|prefix| *prefix <= single.prefix);
-        let prefix = prefix.ok_or_else(|| {
-            invalid(&format!(
-                "have a prefix length between 0 and {}",
-                single.prefix
-            ))
-        })?;
-        Ok(Self::masked(single.first, prefix))
+        let longest = single.prefix;
+        match prefix.parse() {
+            Ok(prefix) if prefix <= longest => Ok(Self::masked(single.first, prefix)),
+            _ => Err(invalid(&format!(
+                "have a prefix length between 0 and {longest}"
+            ))),
+        }
     }
 }
 
@@ -180,19 +176,16 @@ impl FromStr for Proxies {
     fn from_str(list: &str) -> Result<Self, InvalidSetting> {
         let entries = list
             .split(|c: char| c.is_whitespace() || matches!(c, ',' | ';' | '"' | '\'' | '\u{feff}'));
-        let networks: Vec<Network> =
-            match &Vec::from_iter(entries.filter(|entry| !entry.is_empty()))[..] {
-                [] => {
-                    return Err(InvalidSetting(format!(
-                        "the proxies ({list:?}) must be a list of networks, or \"none\""
-                    )));
-                }
-                [word] if word.eq_ignore_ascii_case("none") => return Ok(Self::NONE),
-                entries => entries
-                    .iter()
-                    .map(|entry| entry.parse())
-                    .collect::<Result<_, _>>()?,
-            };
+        let entries = Vec::from_iter(entries.filter(|entry| !entry.is_empty()));
+        let networks: Vec<Network> = match entries[..] {
+            [] => {
+                let rule =
+                    format!("the proxies ({list:?}) must be a list of networks, or \"none\"");
+                return Err(InvalidSetting(rule));
+            }
+            [word] if word.eq_ignore_ascii_case("none") => return Ok(Self::NONE),
+            _ => Result::from_iter(entries.into_iter().map(Network::from_str))?,
+        };
         if let Some(all) = networks.iter().find(|network| network.prefix == 0) {
             return Err(InvalidSetting(format!(
                 "the proxies must not include {all}, or each client could choose its key: name their networks, or use `Proxies::hops`"

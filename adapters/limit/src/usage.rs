@@ -7,7 +7,7 @@ use core::time::Duration;
 use crate::decision::{Allowance, Basis, Decision, Operation, Refused, unless_dry_run};
 use crate::meter::{Grant, Meter, Step};
 
-use crate::quota::Quota;
+use crate::quota::{Bandwidth, Quota};
 
 /// A meter for each bandwidth of a quota. The owner keeps the quota, and passes times in nanoseconds that never go back.
 #[derive(Clone, Debug)]
@@ -46,11 +46,8 @@ impl Usage {
     pub(crate) fn change_quota(&mut self, old: &Quota, new: &Quota) {
         let mut usage = Self::new(new);
         for (meter, bandwidth) in usage.meters_mut().iter_mut().zip(new.bandwidths()) {
-            if let Some(kept) = old
-                .bandwidths()
-                .iter()
-                .position(|one| one.shares_usage_with(bandwidth))
-            {
+            let shares_usage = |one: &Bandwidth| one.shares_usage_with(bandwidth);
+            if let Some(kept) = old.bandwidths().iter().position(shares_usage) {
                 core::mem::swap(meter, &mut self.meters_mut()[kept]);
             }
         }

@@ -92,11 +92,8 @@ impl Distributed {
         outage: Outage,
         clock: impl Clock + 'static,
     ) -> Result<Self, InvalidSetting> {
-        if !(1..=64).contains(&name.len())
-            || !name
-                .bytes()
-                .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
-        {
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+        if !(1..=64).contains(&name.len()) || !name.bytes().all(is_plain) {
             return Err(InvalidSetting(format!(
                 "the name {name:?} must have 1 to 64 ASCII letters, digits, '-', '_' and '.'"
             )));
@@ -273,10 +270,8 @@ impl Distributed {
             }
             answer => answer,
         };
-        state.stats.decisions.record(
-            operation,
-            decision.as_ref().ok().map(|allowance| allowance.basis),
-        );
+        let basis = decision.as_ref().ok().map(|allowance| allowance.basis);
+        state.stats.decisions.record(operation, basis);
         decision
     }
 }

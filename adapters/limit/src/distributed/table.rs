@@ -83,25 +83,17 @@ impl Table {
         let key = Arc::<str>::from(request.key());
         let bandwidths = Vec::from_iter(request.bandwidths().iter().map(|one| one.in_micros()));
         let id = |one: &Bandwidth| (Arc::clone(&key), one.algorithm, one.period);
-        let missing = bandwidths
-            .iter()
-            .filter(|one| !self.records.contains_key(&id(one)))
-            .count();
+        let is_missing = |one: &&Bandwidth| !self.records.contains_key(&id(one));
+        let missing = bandwidths.iter().filter(is_missing).count();
         // A full table still refuses. Otherwise a flood would hand a key that is over its limit to the policy for outages.
         let is_full = self.records.len() + missing > self.max_records;
-        let step = Step {
-            action: if is_full {
-                Action::Peek
-            } else {
-                request.action()
-            },
-            ..request.step
-        };
-        let mut meters = Vec::from_iter(
-            bandwidths
-                .iter()
-                .map(|one| self.remove(id(one)).unwrap_or_else(|| Meter::new(one))),
-        );
+        let mut step = request.step;
+        if is_full {
+            step.action = Action::Peek;
+        }
+
+        let take_meter = |one| self.remove(id(one)).unwrap_or_else(|| Meter::new(one));
+        let mut meters = Vec::from_iter(bandwidths.iter().map(take_meter));
         let grant = apply(step, &bandwidths, &mut meters, now);
         for (meter, one) in meters.into_iter().zip(&bandwidths) {
             let idle_at = meter.idle_at(one);

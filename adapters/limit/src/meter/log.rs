@@ -22,9 +22,7 @@ impl Log {
     pub(super) fn earliest(&self, bandwidth: &Bandwidth, units: u32) -> u64 {
         // All units with a number below `kept` must have expired.
         let kept = self.end.saturating_sub((bandwidth.count - units).into());
-        let expiring = self
-            .entries
-            .partition_point(|Entry(_, first)| *first < kept);
+        let expiring = self.entries_below(kept);
         let room_at = expiring
             .checked_sub(1)
             .map_or(0, |last| self.entries[last].expiry(bandwidth));
@@ -42,10 +40,7 @@ impl Log {
 
     pub(super) fn give_back(&mut self, units: u32) {
         self.end = self.end.saturating_sub(units.into());
-        self.entries.truncate(
-            self.entries
-                .partition_point(|Entry(_, first)| *first < self.end),
-        );
+        self.entries.truncate(self.entries_below(self.end));
     }
 
     pub(super) fn remaining(&self, bandwidth: &Bandwidth, now: u64) -> u32 {
@@ -63,6 +58,12 @@ impl Log {
     fn expired(&self, bandwidth: &Bandwidth, now: u64) -> usize {
         self.entries
             .partition_point(|entry| entry.expiry(bandwidth) <= now)
+    }
+
+    /// Counts the entries that begin with a unit whose number is below `unit`.
+    fn entries_below(&self, unit: u64) -> usize {
+        self.entries
+            .partition_point(|Entry(_, first)| *first < unit)
     }
 }
 

@@ -104,10 +104,8 @@ fn bandwidth(words: &[&str]) -> Result<Quota, String> {
         ));
     };
     let units = |word| number(word, u32::MAX);
-    let (count, period) = (
-        units(count)?,
-        Duration::from_micros(micros.saturating_mul(length)),
-    );
+    let count = units(count)?;
+    let period = Duration::from_micros(micros.saturating_mul(length));
     Ok(match rest {
         [] => Quota::token_bucket(count, period),
         ["burst", burst] | ["burst", "=" | ":", burst] => {
@@ -136,22 +134,17 @@ fn number<T: FromStr + fmt::Display>(word: &str, max: T) -> Result<T, String> {
 
 impl fmt::Display for Bandwidth {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            algorithm,
-            count,
-            burst,
-            period,
-        } = *self;
-        let unit = UNITS
+        let Self { count, burst, .. } = *self;
+        let mut units = UNITS
             .iter()
-            .find(|(micros, _)| period % (micros * 1_000) == 0);
-        match unit.map_or((period, "ns"), |(micros, names)| {
-            (period / (micros * 1_000), names[0])
-        }) {
-            (1, unit) => write!(f, "{count}/{unit}")?,
-            (length, unit) => write!(f, "{count}/{length}{unit}")?,
+            .map(|(micros, names)| (micros * 1_000, names[0]));
+        let whole = units.find(|(nanos, _)| self.period.is_multiple_of(*nanos));
+        let (nanos, unit) = whole.unwrap_or((1, "ns"));
+        match self.period / nanos {
+            1 => write!(f, "{count}/{unit}")?,
+            length => write!(f, "{count}/{length}{unit}")?,
         }
-        match algorithm {
+        match self.algorithm {
             Algorithm::TokenBucket => {}
             Algorithm::LeakyQueue => return write!(f, " queue {burst}"),
             Algorithm::FixedWindow => f.write_str(" fixed-window")?,
