@@ -13,7 +13,7 @@
 //! 5. The copy votes again once it has committed the log that the leader had at the invitation.
 //!
 //! A copy may vote before it meets a peer that knows better. Nodes therefore compare their last
-//! committed entries on each new link and in each new term, so that a loss does not stay unseen.
+//! committed entries with each new link, term and start, so that a loss does not stay unseen.
 
 mod message;
 mod sample;
@@ -280,7 +280,7 @@ fn review(node: &mut impl StandingNode, heartbeat: Duration) -> Option<RoleDeman
         standings.due = replica.now + heartbeat;
         let has_stored = replace(&mut standings.announced, durable) != durable;
         // From before this flush, in which the node may have taken over entries of the new term.
-        let sample = is_new_term
+        let sample = (has_news || is_new_term)
             .then(|| Sample::of(&replica.log, standings.commit))
             .flatten();
 
@@ -318,6 +318,8 @@ fn renew(node: &mut impl StandingNode) {
             .take_if(|at| *at + pause <= now)
             .is_some()
     {
+        // Followers of a clone and of its original keep their link and their term, and must compare anyway.
+        standings.has_news = true;
         node.renew_start(now);
     }
 }
