@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::availability::Availability;
 use crate::choice::Choice;
-use crate::error::PlacementError;
+use crate::error::{PlacementError, check_size};
 use crate::hash::KeyHash;
 use crate::load_limit::LoadLimit;
 use crate::node_id::NodeId;
@@ -88,14 +88,7 @@ impl<P: Placement> Bounded<P> {
     ) -> Result<Self, PlacementError> {
         let mut restored = Self::new(placement, excess_percent);
         for (id, load) in loads {
-            if load > MAX_LOAD {
-                return Err(PlacementError::Size {
-                    what: "the load of a node",
-                    count: load,
-                    least: 0,
-                    most: MAX_LOAD,
-                });
-            }
+            check_size("the load of a node", load, 0..=MAX_LOAD)?;
             *restored.load(id)? = load;
         }
         restored.total = restored.loads.iter().map(|load| u128::from(*load)).sum();

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::iter::repeat_n;
 use core::num::NonZeroU32;
 
-use crate::error::PlacementError;
+use crate::error::{PlacementError, check_size};
 use crate::hash::KeyHash;
 use crate::node::{Node, Nodes};
 use crate::node_id::NodeId;
@@ -84,14 +84,7 @@ impl Buckets {
     pub(crate) fn reserve(&mut self, count: u64) -> Result<(), PlacementError> {
         debug_assert!(self.free.is_empty(), "reserved buckets become free first");
         let least = self.len().into();
-        if !(least..=MAX_BUCKETS).contains(&count) {
-            return Err(PlacementError::Size {
-                what: "the capacity",
-                count,
-                least,
-                most: MAX_BUCKETS,
-            });
-        }
+        check_size("the capacity", count, least..=MAX_BUCKETS)?;
         self.free = (self.len()..count as u32).rev().collect();
         let free = |number| Bucket::Free {
             left: NonZeroU32::new(number).expect("a node has an earlier bucket"),

@@ -1,5 +1,7 @@
 //! The errors of placements. A constructor or a change that fails has no effect.
 
+use core::ops::RangeInclusive;
+
 use crate::hash::KeyHash;
 use crate::limits::{MAX_NODES, MAX_WEIGHT};
 use crate::node_id::NodeId;
@@ -66,4 +68,21 @@ pub enum PlacementError {
         /// The maximum.
         most: u64,
     },
+}
+
+/// Checks that the number with the name `what` is in `range`.
+pub(crate) fn check_size(
+    what: &'static str,
+    count: u64,
+    range: RangeInclusive<u64>,
+) -> Result<(), PlacementError> {
+    if range.contains(&count) {
+        return Ok(());
+    }
+    Err(PlacementError::Size {
+        what,
+        count,
+        least: *range.start(),
+        most: *range.end(),
+    })
 }

@@ -7,7 +7,7 @@ use core::cmp::Reverse;
 use core::fmt;
 
 use crate::choice::Choice;
-use crate::error::PlacementError;
+use crate::error::{PlacementError, check_size};
 use crate::hash::{KeyHash, mix};
 use crate::node::{Node, Nodes};
 use crate::node_id::NodeId;
@@ -68,14 +68,7 @@ impl Maglev {
     /// [`PlacementError::Size`] unless `size` is at least the number of nodes and at most 2²⁶.
     pub fn with_size(nodes: Nodes, size: u32) -> Result<Self, PlacementError> {
         let least = nodes.len() as u64;
-        if !(least..=MAX_SIZE).contains(&size.into()) {
-            return Err(PlacementError::Size {
-                what: "the entries of a table",
-                count: size.into(),
-                least,
-                most: MAX_SIZE,
-            });
-        }
+        check_size("the entries of a table", size.into(), least..=MAX_SIZE)?;
         let size = (size.max(2)..).find(|size| is_prime(*size));
         let table = fill(&nodes, size.expect("there is always a greater prime"));
         Ok(Self { nodes, table })

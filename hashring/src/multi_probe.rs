@@ -2,7 +2,7 @@
 
 use crate::best::Best;
 use crate::choice::Choice;
-use crate::error::PlacementError;
+use crate::error::{PlacementError, check_size};
 use crate::hash::KeyHash;
 use crate::node::{Node, Nodes};
 use crate::node_id::NodeId;
@@ -61,14 +61,11 @@ impl MultiProbe {
     /// [`PlacementError::Size`] unless `probes` is 1 to 1024, or if the sum of the weights exceeds
     /// 2²⁶.
     pub fn with_probes(nodes: Nodes, probes: u32) -> Result<Self, PlacementError> {
-        if !(1..=Self::MAX_PROBES).contains(&probes) {
-            return Err(PlacementError::Size {
-                what: "the number of probes",
-                count: probes.into(),
-                least: 1,
-                most: Self::MAX_PROBES.into(),
-            });
-        }
+        check_size(
+            "the number of probes",
+            probes.into(),
+            1..=Self::MAX_PROBES.into(),
+        )?;
         let ring = Ring::with_points(nodes, 1)?;
         Ok(Self { ring, probes })
     }

@@ -5,7 +5,7 @@ use core::fmt;
 use core::ops::ControlFlow;
 
 use crate::choice::Choice;
-use crate::error::PlacementError;
+use crate::error::{PlacementError, check_size};
 use crate::hash::{KeyHash, mix};
 use crate::layout::Layout;
 use crate::limits::MAX_WEIGHT;
@@ -107,14 +107,7 @@ impl Ring {
     /// [`PlacementError::Size`] unless `unit` is 1 to [`MAX_WEIGHT`], or if the ring would have
     /// more than 2²⁶ points.
     pub fn with_unit(nodes: Nodes, unit: u32) -> Result<Self, PlacementError> {
-        if !(1..=MAX_WEIGHT).contains(&unit) {
-            return Err(PlacementError::Size {
-                what: "the unit of weights",
-                count: unit.into(),
-                least: 1,
-                most: MAX_WEIGHT.into(),
-            });
-        }
+        check_size("the unit of weights", unit.into(), 1..=MAX_WEIGHT.into())?;
         let density = Density {
             points: Self::POINTS,
             unit,
@@ -317,15 +310,7 @@ impl Layout for (&Ring, usize) {
 
 /// Checks the number of points of a ring.
 pub(crate) fn check_points(count: u64) -> Result<(), PlacementError> {
-    if (1..=MAX_POINTS).contains(&count) {
-        return Ok(());
-    }
-    Err(PlacementError::Size {
-        what: "the points of a ring",
-        count,
-        least: 1,
-        most: MAX_POINTS,
-    })
+    check_size("the points of a ring", count, 1..=MAX_POINTS)
 }
 
 /// The number of points for each `unit` of weight.

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::ops::RangeInclusive;
 
-use crate::error::PlacementError;
+use crate::error::{PlacementError, check_size};
 use crate::hash::{KeyHash, mix};
 use crate::layout::Layout;
 use crate::limits::MAX_REPLICAS;
@@ -204,13 +204,5 @@ impl fmt::Debug for Slots {
 }
 
 fn check(copies: usize, most: usize) -> Result<(), PlacementError> {
-    if (1..=most).contains(&copies) {
-        return Ok(());
-    }
-    Err(PlacementError::Size {
-        what: "the copies of a slot",
-        count: copies as u64,
-        least: 1,
-        most: most as u64,
-    })
+    check_size("the copies of a slot", copies as u64, 1..=most as u64)
 }
