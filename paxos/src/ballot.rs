@@ -124,11 +124,7 @@ impl fmt::Display for Ballot {
     }
 }
 
-impl fmt::Debug for Ballot {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
+synod_core::debug_as_display!(Ballot);
 
 synod_core::codec! {
     /// 16 bytes: round and proposer.

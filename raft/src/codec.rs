@@ -30,7 +30,7 @@ synod_core::codec! {
 }
 
 fn since_protocol(body: &Body) -> u16 {
-    if matches!(body, Body::Propose { first, .. } if *first == Standing::TICKET) {
+    if body.to_reserved(Standing::TICKET).is_some() {
         Standing::PROTOCOL
     } else if body.to_applied_report().is_some() {
         AppliedReports::PROTOCOL

@@ -6,8 +6,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entry, EntryKind};
-use synod_core::replication::LeaderLogNode as _;
-use synod_core::replication::spend_forwarded;
+use synod_core::replication::{LeaderLogNode as _, ReadRounds, ServingNode as _, spend_forwarded};
 use synod_core::{Instant, LogIndex, NodeId, Refusal};
 
 use crate::message::{Body, ForwardOutcome, ForwardRefusal};
@@ -18,7 +17,7 @@ use crate::{Membership, Round};
 use changes::Changes;
 use lease::Lease;
 use quiescence::Quiescence;
-use read::Reads;
+pub(crate) use read::read_index;
 use snapshots::SnapshotBudget;
 
 mod changes;
@@ -42,7 +41,7 @@ pub(crate) struct Leader {
     /// The last proposal that each node has forwarded, and the start of the node that sent it. Kept after the node is
     /// removed: a repeated message may arrive after the removal, or after the node has returned.
     forwarded: BTreeMap<NodeId, (u64, Ticket)>,
-    pub(crate) reads: Reads,
+    pub(crate) reads: ReadRounds,
     pub(crate) changes: Changes,
     pub(crate) quiescence: Quiescence,
     pub(crate) lease: Lease,
@@ -74,7 +73,7 @@ impl Leader {
             peers: Vec::new(),
             slots: Vec::new(),
             forwarded: BTreeMap::new(),
-            reads: Reads::new(opened),
+            reads: ReadRounds::default(),
             changes: Changes::default(),
             quiescence: Quiescence::Busy,
             lease: Lease::default(),
@@ -156,20 +155,7 @@ impl Leader {
         if self.changes.transfer.is_some() {
             return Err((Refusal::NoLeader, entry));
         }
-        let limit = node.replica.limits.uncommitted_bytes;
-        let weight = entry.weight();
-        if self.uncommitted > 0 && self.uncommitted + weight > limit {
-            let refusal = Refusal::Busy {
-                what: "the bytes of uncommitted proposals",
-                limit,
-            };
-            return Err((refusal, entry));
-        }
-        if node.replica.limits.is_memory_full(node.replica.log.bytes()) {
-            let refusal = Refusal::Busy {
-                what: "the bytes that this node's disk has not written",
-                limit,
-            };
+        if let Err(refusal) = node.check_room(self.uncommitted, entry.weight()) {
             return Err((refusal, entry));
         }
         Ok(self.append(node, entry))
@@ -233,25 +219,7 @@ impl Leader {
         if self.changes.transfer.is_some() {
             return Err(ForwardRefusal::NotLeader);
         }
-        let limits = &node.replica.limits;
-        let clip = |value: usize| u32::try_from(value).unwrap_or(u32::MAX);
-        if let Some(long) = commands
-            .iter()
-            .find(|command| command.len() > limits.command_bytes)
-        {
-            let (len, limit) = (clip(long.len()), clip(limits.command_bytes));
-            return Err(ForwardRefusal::TooLarge { len, limit });
-        }
-        let weight: usize = commands
-            .iter()
-            .map(|command| command.len() + Entry::OVERHEAD)
-            .sum();
-        let full = self.uncommitted > 0 && self.uncommitted + weight > limits.uncommitted_bytes;
-        if full || node.replica.limits.is_memory_full(node.replica.log.bytes()) {
-            return Err(ForwardRefusal::Busy {
-                limit: clip(limits.uncommitted_bytes),
-            });
-        }
+        node.check_forwarded(self.uncommitted, &commands)?;
         spend_forwarded(&mut node.replica.allowance, &commands)?;
         let index = node.replica.log.last().next();
         for command in commands {

@@ -11,6 +11,7 @@ use synod_core::{
     Role as StatusRole, SessionToken, Status,
 };
 
+use crate::leader::read_index;
 use crate::progress::Peer;
 use crate::raft::{Raft, Role};
 use crate::{RaftEvent, relay, snapshot, witness};
@@ -65,7 +66,7 @@ impl ReplicatedLog for Raft {
         match &mut self.role {
             Role::Leader(leader) => {
                 let ticket = node.replica.pipeline.begin_read();
-                leader.reads.add(node, ticket);
+                leader.reads.add(ticket, read_index(node, leader.opened));
                 Ok(ticket)
             }
             Role::Follower(follower) => {

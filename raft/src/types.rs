@@ -38,11 +38,7 @@ impl fmt::Display for Term {
     }
 }
 
-impl fmt::Debug for Term {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
+synod_core::debug_as_display!(Term);
 
 synod_core::codec! {
     struct Term(number);

@@ -6,7 +6,9 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entry, EntryKind, LogPosition};
-use synod_core::replication::{LeaderLogNode as _, Round, StandingNode as _, spend_forwarded};
+use synod_core::replication::{
+    LeaderLogNode as _, ReadRounds, Round, ServingNode as _, StandingNode as _, spend_forwarded,
+};
 use synod_core::{Instant, LogIndex, NodeId, Refusal};
 
 use crate::follower::Stays;
@@ -26,7 +28,6 @@ mod transfer;
 
 use learners::Learners;
 use proposals::{Proposals, VoterChange};
-use reads::Reads;
 use replicate::Update;
 pub(crate) use transfer::Transfer;
 
@@ -44,7 +45,7 @@ pub(crate) struct Leader {
     has_entered: bool,
     pub(crate) learners: Learners,
     pub(crate) proposals: Proposals,
-    reads: Reads,
+    reads: ReadRounds,
     /// The time of the election, or of the last aborted transfer.
     since: Instant,
     next_heartbeat: Instant,
@@ -82,7 +83,7 @@ impl Leader {
             has_entered: false,
             learners: Learners::new(node, joins),
             proposals: Proposals::new(),
-            reads: Reads::new(Round(0)),
+            reads: ReadRounds::default(),
             since: now,
             next_heartbeat: now + node.config.timing.heartbeat,
             heartbeat_due: false,
@@ -102,7 +103,7 @@ impl Leader {
 
     /// Removes a learner that has left or whose link has changed. The learner joins again if it still follows.
     pub(crate) fn remove_learner(&mut self, node: &Node, id: NodeId) {
-        self.reads.forget(id);
+        self.reads.queue.forget(id);
         self.learners.remove(node, id);
     }
 
@@ -230,7 +231,7 @@ impl Leader {
         if last > node.replica.pipeline.commit() {
             self.advance_commit(node);
         } else {
-            self.reads.confirm(node, &self.learners);
+            reads::confirm(&mut self.reads, node, &self.learners);
         }
     }
 
@@ -270,7 +271,7 @@ impl Leader {
             }
             self.flush_due |= self.learners.has_observers();
         }
-        self.reads.confirm(node, &self.learners);
+        reads::confirm(&mut self.reads, node, &self.learners);
     }
 
     /// Returns the index up to which this node may commit, if a quorum holds everything up to `index`.
@@ -332,9 +333,13 @@ impl Leader {
         if self.learners.hear(node, from, session).is_none() {
             return;
         }
-        let commit = self.is_established().then(|| self.read_index(node));
-        let reader = (from, session);
-        self.flush_due |= self.reads.add_forwarded(node, reader, ticket, commit);
+        if !self.is_established() {
+            return node.refuse_read(from, session.0, ticket, ForwardRefusal::NotLeader);
+        }
+
+        let read = (from, session.0, ticket);
+        let index = self.read_index(node);
+        self.flush_due |= self.reads.add_forwarded(node, read, index);
     }
 
     // Replication.
@@ -352,11 +357,11 @@ impl Leader {
         self.flush_due = false;
         node.write_open(self.proposals.stamp);
         let measures = |learner: &Learner| learner.window.wants_round(learner.bytes_on_link());
-        if self.reads.needs_round() || self.heartbeat_due && self.learners.iter().any(measures) {
+        if self.reads.round_wanted || self.heartbeat_due && self.learners.iter().any(measures) {
             // While bytes are in flight, a round also measures how late heartbeats arrive.
             self.reads.begin_round();
             // A leader that is a quorum by itself needs no answers.
-            self.reads.confirm(node, &self.learners);
+            reads::confirm(&mut self.reads, node, &self.learners);
         }
         let update = self.update(node);
         for learner in self.learners.iter_mut() {
@@ -399,8 +404,8 @@ impl Leader {
         Update {
             stamp: self.proposals.stamp,
             commit: self.announced_commit(node),
-            round: self.reads.round(),
-            has_reads: !self.reads.is_empty(),
+            round: self.reads.round,
+            has_reads: !self.reads.queue.is_empty(),
             is_heartbeat: self.heartbeat_due,
             announces_commit: self.commit_due || self.transfer.is_some(),
             holds_voter_change: self.voter_change.is_some(),

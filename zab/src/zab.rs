@@ -338,11 +338,7 @@ impl Machine for Zab {
         if let Some(applied) = message.body.to_applied_report() {
             return self.node.replica.reports.record(from, applied);
         }
-        if let Body::Request {
-            first, commands, ..
-        } = &message.body
-            && *first == Standing::TICKET
-        {
+        if let Some(commands) = message.body.to_reserved(Standing::TICKET) {
             self.node.on_standing(from, commands);
             return self.review_standing();
         }

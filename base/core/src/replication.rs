@@ -12,6 +12,8 @@
 // | `PendingProposals` | knows which proposal waits for which log index |
 // | `ForwardQueue` | forwards proposals and reads to the leader |
 // | `ReadIndexQueue` | confirms the leadership before a read is answered |
+// | `ReadRounds` | counts the rounds of that queue, and answers its reads |
+// | `ServingNode` | keeps the proposals of a leader within the limits |
 // | `LocalLog` | what a replica needs of a log |
 // | `LeaderLog` | the log of a protocol in which one leader at a time appends |
 // | `ConfigHistory` | which configuration is in force at which index |
@@ -34,6 +36,7 @@ mod local_log;
 mod peer_storages;
 mod pending_proposals;
 mod read_index;
+mod read_rounds;
 mod replica;
 mod restore;
 mod snapshot_transfer;
@@ -57,10 +60,11 @@ pub use local_log::{LocalLog, Recovery};
 pub use peer_storages::{PeerStorages, StorageCheck};
 pub use pending_proposals::{PendingProposals, ProposalOutcome};
 pub use read_index::{PendingRead, ReadIndexQueue, ReadOrigin, Round};
+pub use read_rounds::ReadRounds;
 pub use replica::{
     Genesis, LeaderLogNode, Members, ProtocolState, Recoverable, Replica, ReplicaNode,
-    ReplicaSettings, RoleDemand, Standing, StandingNode, StoredNode, StoredState, drain_replica,
-    limit_replica, spend_forwarded,
+    ReplicaSettings, RoleDemand, ServingNode, Standing, StandingNode, StoredNode, StoredState,
+    drain_replica, limit_replica, spend_forwarded,
 };
 pub use restore::{RestoreError, STATE_MACHINE_RULE, check_voters, state_machine_ahead};
 pub use snapshot_transfer::{SnapshotSender, StagedChunk, has_room_to_catch_up, stage_chunk};

@@ -48,7 +48,7 @@ synod_core::codec! {
 type ReadAnswer = Result<LogIndex, ForwardRefusal>;
 
 fn since_protocol(body: &Body) -> u16 {
-    if matches!(body, Body::Propose { first, .. } if *first == Standing::TICKET) {
+    if body.to_reserved(Standing::TICKET).is_some() {
         Standing::PROTOCOL
     } else if body.to_applied_report().is_some() {
         AppliedReports::PROTOCOL

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entries, Entry};
-use synod_core::replication::{ForwardRefusal, LocalLog as _, Round};
+use synod_core::replication::{ForwardRefusal, LocalLog as _, ReadRounds, Round, ServingNode as _};
 use synod_core::{Instant, LogIndex, NodeId};
 
 use super::lease::LeaderLease;
@@ -30,7 +30,6 @@ mod thrifty;
 use changes::Changes;
 use fast::{Coordinator, Recovered};
 use peers::Peers;
-use reads::Reads;
 use thrifty::Thrifty;
 
 /// The leader of one ballot.
@@ -44,7 +43,7 @@ pub(crate) struct Leader {
     /// For each node, the last proposals that it has forwarded, and in which start of its machine. An entry stays
     /// when its node is removed: a repeated message may arrive later, or after the node's return.
     forwarded: BTreeMap<NodeId, (u64, Ticket)>,
-    reads: Reads,
+    reads: ReadRounds,
     thrifty: Thrifty,
     pub(crate) lease: LeaderLease,
     heartbeat_due: Instant,
@@ -83,7 +82,7 @@ impl Leader {
             },
             opened,
             forwarded: BTreeMap::new(),
-            reads: Reads::default(),
+            reads: ReadRounds::default(),
             thrifty: Thrifty::default(),
             lease: LeaderLease::default(),
             heartbeat_due: node.replica.now + node.config.timing.heartbeat,
@@ -200,7 +199,7 @@ impl Leader {
         if node.chosen() > before && self.commit_due.is_none() {
             self.commit_due = Some(node.replica.now + node.config.timing.commit_delay);
         }
-        self.reads.confirm(node, &self.peers);
+        reads::confirm(&mut self.reads, node, &self.peers);
     }
 
     /// Chooses the slots for which a fast quorum has voted.
@@ -251,7 +250,7 @@ impl Leader {
         if news {
             self.advance(node);
         } else {
-            self.reads.confirm(node, &self.peers);
+            reads::confirm(&mut self.reads, node, &self.peers);
         }
         self.peers.get(from).is_some_and(Peer::is_busy)
     }
@@ -260,23 +259,22 @@ impl Leader {
 
     /// Accepts a linearizable read of this node.
     pub(crate) fn read(&mut self, node: &Node, ticket: Ticket) {
-        self.reads.add_own(ticket, self.read_index(node));
+        self.reads.add(ticket, self.read_index(node));
         self.due = true;
     }
 
     /// Accepts a linearizable read that a follower has forwarded.
     pub(crate) fn on_read(&mut self, node: &mut Node, from: NodeId, life: u64, ticket: Ticket) {
-        let read = (from, life, ticket);
         if node.fast.is_open() {
             // Other nodes may know more slots to be chosen than the leader. The follower learns at once that slots
             // are open, and then asks the voters.
-            return reads::refuse(node, read, Err(ForwardRefusal::NotLeader));
+            return node.refuse_read(from, life, ticket, ForwardRefusal::NotLeader);
         }
         if let Some(peer) = self.peers.get_mut(from) {
             peer.asked = node.config.thrifty.then_some(node.replica.now);
         }
         let index = self.read_index(node);
-        self.due |= self.reads.add_forwarded(node, read, index);
+        self.due |= self.reads.add_forwarded(node, (from, life, ticket), index);
     }
 
     /// Returns whether this node knows by itself everything that is chosen: it holds a lease, the slots of earlier
@@ -296,7 +294,7 @@ impl Leader {
 
     /// Refuses all reads at the end of the leadership.
     pub(crate) fn end_reads(&mut self, node: &mut Node) {
-        self.reads.end(node);
+        self.reads.refuse_all(node);
     }
 
     // Fast rounds.

@@ -178,30 +178,39 @@ pub enum Body {
 }
 
 impl Body {
+    /// Returns a proposal whose reserved `ticket` says that `commands` encode another message.
+    pub(crate) const fn reserved(ticket: Ticket, commands: Vec<Bytes>) -> Self {
+        Self::Propose {
+            life: 0,
+            first: ticket,
+            commands,
+        }
+    }
+
+    /// Returns the commands of this message, if it is a proposal with the reserved `ticket`.
+    #[inline]
+    pub(crate) fn to_reserved(&self, ticket: Ticket) -> Option<&[Bytes]> {
+        let Self::Propose {
+            first, commands, ..
+        } = self
+        else {
+            return None;
+        };
+        (*first == ticket).then_some(commands)
+    }
+
     /// Returns the message in which a node introduces itself, the first on every link: a [`Propose`](Self::Propose) with
     /// [`Introduction::TICKET`].
     #[must_use]
     pub fn introduction(said: &Introduction) -> Self {
-        Self::Propose {
-            life: 0,
-            first: Introduction::TICKET,
-            commands: said.to_commands(),
-        }
+        Self::reserved(Introduction::TICKET, said.to_commands())
     }
 
     /// Returns the introduction in this message, if it is one.
     #[inline]
     #[must_use]
     pub fn to_introduction(&self) -> Option<Introduction> {
-        let Self::Propose {
-            first: Introduction::TICKET,
-            commands,
-            ..
-        } = self
-        else {
-            return None;
-        };
-        Introduction::from_commands(commands)
+        Introduction::from_commands(self.to_reserved(Introduction::TICKET)?)
     }
 
     /// Returns the message in which a follower reports its applied index: a [`Propose`](Self::Propose) with

@@ -41,11 +41,7 @@ impl fmt::Display for Version {
     }
 }
 
-impl fmt::Debug for Version {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
+synod_core::debug_as_display!(Version);
 
 /// The content of an existing register.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

@@ -24,11 +24,7 @@ impl fmt::Display for ValueId {
     }
 }
 
-impl fmt::Debug for ValueId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
+synod_core::debug_as_display!(ValueId);
 
 /// A value: its identity and its bytes.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

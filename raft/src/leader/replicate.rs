@@ -37,8 +37,7 @@ impl Leader {
         let measures = |peer: &Peer| peer.window.wants_round(peer.bytes_ahead());
         if self.reads.round_wanted || self.heartbeat_due && self.peers.iter().any(measures) {
             // While messages are in flight, a round also measures how late heartbeats arrive.
-            self.reads.round_wanted = false;
-            self.reads.round.0 += 1;
+            self.reads.begin_round();
             // A leader whose own weight is a quorum needs no answer.
             self.confirm_reads(node);
         }

@@ -5,12 +5,12 @@ use alloc::vec::Vec;
 
 use synod_core::NodeId;
 use synod_core::machine::{Ticket, TicketRange};
-use synod_core::replication::{Identified as _, Introduction, StandingNode as _};
+use synod_core::replication::{Identified as _, Introduction, ServingNode as _, StandingNode as _};
 use synod_quorum::Verdict;
 
 use super::{Raft, Role};
 use crate::follower::Follower;
-use crate::leader::quiescence;
+use crate::leader::{quiescence, read_index};
 use crate::message::{ForwardOutcome, ForwardRefusal};
 use crate::node::Node;
 use crate::{Body, Extension, Message, Round, Term, election};
@@ -372,20 +372,16 @@ impl Raft {
     }
 
     fn on_read(&mut self, from: NodeId, life: u64, ticket: Ticket) {
+        let node = &mut self.node;
         match &mut self.role {
-            Role::Leader(leader) => leader
-                .reads
-                .add_forwarded(&mut self.node, from, life, ticket),
+            Role::Leader(leader) => {
+                let index = read_index(node, leader.opened);
+                leader
+                    .reads
+                    .add_forwarded(node, (from, life, ticket), index);
+            }
             Role::Follower(_) | Role::Candidate(_) => {
-                let index = Err(ForwardRefusal::NotLeader);
-                self.node.send(
-                    from,
-                    Body::ReadAt {
-                        life,
-                        ticket,
-                        index,
-                    },
-                );
+                node.refuse_read(from, life, ticket, ForwardRefusal::NotLeader);
             }
         }
     }

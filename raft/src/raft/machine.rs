@@ -37,11 +37,7 @@ impl Machine for Raft {
         if let Some(applied) = message.body.to_applied_report() {
             return self.node.replica.reports.record(from, applied);
         }
-        if let Body::Propose {
-            first, commands, ..
-        } = &message.body
-            && *first == Standing::TICKET
-        {
+        if let Some(commands) = message.body.to_reserved(Standing::TICKET) {
             self.node.on_standing(from, commands);
             self.review_standing();
             return self.reset_replaced_peer();

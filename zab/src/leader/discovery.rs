@@ -5,7 +5,7 @@ use synod_core::replicated_log::Entry;
 use synod_core::replication::{DiskWatch, ReplicaNode as _};
 use synod_core::{Instant, LogIndex, NodeId, Role};
 
-use super::{Leader, Phase, Reads};
+use super::{Leader, Phase};
 use crate::follower::Stays;
 use crate::learner::{Join, Learner, Phase as LearnerPhase};
 use crate::message::{Body, History};
@@ -160,8 +160,8 @@ impl Leader {
         });
         let mut next = Self::new(node, joins.collect());
         // Learners answer with the latest round that they have seen, so rounds continue.
-        let round = self.reads.round();
-        next.reads = Reads::new(round);
+        let round = self.reads.round;
+        next.reads.round = round;
         for learner in next.learners.iter_mut() {
             learner.round_sent = round;
         }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use synod_core::replicated_log::{Entry, Stamp};
+use synod_core::replication::ServingNode as _;
 use synod_core::{LogIndex, Refusal};
 
 use crate::Epoch;
@@ -58,18 +59,12 @@ impl Proposals {
 
     /// Checks whether an established leader may append an entry.
     pub(super) fn admit(&mut self, node: &Node, entry: &Entry) -> Result<(), Refusal> {
-        let limit = node.replica.limits.uncommitted_bytes;
-        let (what, limit) = if self.room(node) == 0 {
-            let entries = usize::try_from(node.config.epoch_entries).unwrap_or(usize::MAX);
-            ("the entries of this epoch", entries)
-        } else if self.uncommitted > 0 && self.uncommitted + entry.weight() > limit {
-            ("the bytes of uncommitted proposals", limit)
-        } else if node.replica.limits.is_memory_full(node.replica.log.bytes()) {
-            ("the bytes that this node's disk has not written", limit)
-        } else {
-            return Ok(());
-        };
-        Err(Refusal::Busy { what, limit })
+        if self.room(node) == 0 {
+            let what = "the entries of this epoch";
+            let limit = usize::try_from(node.config.epoch_entries).unwrap_or(usize::MAX);
+            return Err(Refusal::Busy { what, limit });
+        }
+        node.check_room(self.uncommitted, entry.weight())
     }
 
     /// Checks whether an established leader may append all the commands that a follower has forwarded in one message.
@@ -78,28 +73,15 @@ impl Proposals {
         node: &Node,
         commands: &[Bytes],
     ) -> Result<(), ForwardRefusal> {
-        let limits = &node.replica.limits;
-        let clip = |value: usize| u32::try_from(value).unwrap_or(u32::MAX);
-        let busy = |limit| Err(ForwardRefusal::Busy { limit: clip(limit) });
-        let is_long = |command: &&Bytes| command.len() > limits.command_bytes;
-        if let Some(long) = commands.iter().find(is_long) {
-            let (len, limit) = (clip(long.len()), clip(limits.command_bytes));
-            return Err(ForwardRefusal::TooLarge { len, limit });
-        }
-        let weights = commands
-            .iter()
-            .map(|command| command.len() + Entry::OVERHEAD);
-        let weight: usize = weights.sum();
-        let is_full = self.uncommitted > 0 && self.uncommitted + weight > limits.uncommitted_bytes;
-        if is_full || node.replica.limits.is_memory_full(node.replica.log.bytes()) {
-            return busy(limits.uncommitted_bytes);
-        }
+        node.check_forwarded(self.uncommitted, commands)?;
+
         let count = commands.len() as u64;
         if self.room(node) < count {
             // The next epoch has room for them. Without a new epoch the leader would refuse every message with so many
             // commands, while the epoch never fills up.
             self.epoch_too_short = count <= node.config.epoch_entries;
-            return busy(usize::try_from(node.config.epoch_entries).unwrap_or(usize::MAX));
+            let limit = usize::try_from(node.config.epoch_entries).unwrap_or(usize::MAX);
+            return Err(ForwardRefusal::busy(limit));
         }
         Ok(())
     }

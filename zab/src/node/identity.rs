@@ -9,7 +9,7 @@ use synod_core::replication::{IdentityRules, Standing, StandingNode, StorageRule
 use synod_quorum::RaftQuorums;
 
 use super::Node;
-use crate::{Body, Message, Session};
+use crate::{Body, Message};
 
 impl IdentityRules for Node {
     fn storage_rule(&self, peer: NodeId) -> StorageRule {
@@ -68,10 +68,6 @@ impl StandingNode for Node {
     }
 
     fn standing_message(&self, commands: Vec<Bytes>) -> Message {
-        self.message(Body::Request {
-            session: Session(0),
-            first: Standing::TICKET,
-            commands,
-        })
+        self.message(Body::reserved(Standing::TICKET, commands))
     }
 }

@@ -24,11 +24,7 @@ impl fmt::Display for RequestId {
     }
 }
 
-impl fmt::Debug for RequestId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
+crate::debug_as_display!(RequestId);
 
 /// An attempt at a request, as sent to a node.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

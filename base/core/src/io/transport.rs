@@ -58,59 +58,39 @@ pub trait Transport<M: Send>: Send + Sync {
     }
 }
 
-#[async_trait::async_trait]
-impl<M: Send + 'static, T: Transport<M> + ?Sized> Transport<M> for Box<T> {
-    async fn send(&self, batch: &mut Vec<Envelope<M>>) {
-        (**self).send(batch).await;
-    }
+macro_rules! forward_transport {
+    ($pointer:ident) => {
+        #[async_trait::async_trait]
+        impl<M: Send + 'static, T: Transport<M> + ?Sized> Transport<M> for $pointer<T> {
+            async fn send(&self, batch: &mut Vec<Envelope<M>>) {
+                (**self).send(batch).await;
+            }
 
-    async fn recv(&self, into: &mut Vec<Delivery<M>>) -> Result<(), TransportError> {
-        (**self).recv(into).await
-    }
+            async fn recv(&self, into: &mut Vec<Delivery<M>>) -> Result<(), TransportError> {
+                (**self).recv(into).await
+            }
 
-    fn attach(&self) {
-        (**self).attach();
-    }
+            fn attach(&self) {
+                (**self).attach();
+            }
 
-    fn enter_cluster(&self, key: ClusterKey) {
-        (**self).enter_cluster(key);
-    }
+            fn enter_cluster(&self, key: ClusterKey) {
+                (**self).enter_cluster(key);
+            }
 
-    fn max_message_bytes(&self) -> Option<usize> {
-        (**self).max_message_bytes()
-    }
+            fn max_message_bytes(&self) -> Option<usize> {
+                (**self).max_message_bytes()
+            }
 
-    async fn receiving(&self) -> (NodeId, LinkId) {
-        (**self).receiving().await
-    }
+            async fn receiving(&self) -> (NodeId, LinkId) {
+                (**self).receiving().await
+            }
+        }
+    };
 }
 
-#[async_trait::async_trait]
-impl<M: Send + 'static, T: Transport<M> + ?Sized> Transport<M> for Arc<T> {
-    async fn send(&self, batch: &mut Vec<Envelope<M>>) {
-        (**self).send(batch).await;
-    }
-
-    async fn recv(&self, into: &mut Vec<Delivery<M>>) -> Result<(), TransportError> {
-        (**self).recv(into).await
-    }
-
-    fn attach(&self) {
-        (**self).attach();
-    }
-
-    fn enter_cluster(&self, key: ClusterKey) {
-        (**self).enter_cluster(key);
-    }
-
-    fn max_message_bytes(&self) -> Option<usize> {
-        (**self).max_message_bytes()
-    }
-
-    async fn receiving(&self) -> (NodeId, LinkId) {
-        (**self).receiving().await
-    }
-}
+forward_transport!(Box);
+forward_transport!(Arc);
 
 /// An item that a transport has received.
 #[derive(Clone, PartialEq, Eq, Debug)]

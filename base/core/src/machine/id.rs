@@ -2,6 +2,19 @@
 
 use core::fmt;
 
+/// Implements `Debug` with the text of `Display`. It is not a stable interface.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! debug_as_display {
+    ($name:ty) => {
+        impl ::core::fmt::Debug for $name {
+            fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+                ::core::fmt::Display::fmt(self, f)
+            }
+        }
+    };
+}
+
 macro_rules! newtype {
     ($(#[$doc:meta])* $name:ident, $prefix:literal) => {
         $(#[$doc])*
@@ -16,11 +29,7 @@ macro_rules! newtype {
             }
         }
 
-        impl fmt::Debug for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                fmt::Display::fmt(self, f)
-            }
-        }
+        crate::debug_as_display!($name);
     };
 }
 
@@ -153,11 +162,7 @@ impl fmt::Display for ClusterKey {
     }
 }
 
-impl fmt::Debug for ClusterKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
+crate::debug_as_display!(ClusterKey);
 
 /// A protocol of a replicated log, as the tag in its durable state. A tag is never reused for
 /// another protocol.

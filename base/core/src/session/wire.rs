@@ -23,11 +23,7 @@ impl fmt::Display for ClientId {
     }
 }
 
-impl fmt::Debug for ClientId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
+crate::debug_as_display!(ClientId);
 
 /// A command for a state machine that is wrapped in [`Sessions`](crate::Sessions).
 ///

@@ -5,7 +5,9 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entries, Entry, EntryKind};
-use synod_core::replication::{ForwardOutcome, ForwardRefusal, LocalLog as _, spend_forwarded};
+use synod_core::replication::{
+    ForwardOutcome, ForwardRefusal, LocalLog as _, ServingNode as _, spend_forwarded,
+};
 use synod_core::{Change, LogIndex, NodeId, Refusal};
 
 use super::Leader;
@@ -28,15 +30,9 @@ impl Leader {
         if let Some(stop) = self.stop_sign(node) {
             return Err((Refusal::ChangeUnderWay(stop), entry));
         }
-        let limit = node.replica.limits.uncommitted_bytes;
         let weight = entry.weight();
-        if self.uncommitted > 0 && self.uncommitted + weight > limit {
-            let what = "the bytes of uncommitted proposals";
-            return Err((Refusal::Busy { what, limit }, entry));
-        }
-        if node.is_memory_full() {
-            let what = "the bytes that this node's disk has not written";
-            return Err((Refusal::Busy { what, limit }, entry));
+        if let Err(refusal) = node.check_room(self.uncommitted, weight) {
+            return Err((refusal, entry));
         }
         self.uncommitted += weight;
         self.due = true;
@@ -100,15 +96,7 @@ impl Leader {
         if let Some(stop) = self.stop_sign(node) {
             return Err(ForwardRefusal::ChangeUnderWay(stop));
         }
-        check_lengths(node, &commands)?;
-        let limits = &node.replica.limits;
-        let weight = weight(&commands);
-        let full = self.uncommitted > 0 && self.uncommitted + weight > limits.uncommitted_bytes;
-        if full || node.is_memory_full() {
-            return Err(ForwardRefusal::Busy {
-                limit: clip(limits.uncommitted_bytes),
-            });
-        }
+        let weight = node.check_forwarded(self.uncommitted, &commands)?;
         spend_forwarded(&mut node.replica.allowance, &commands)?;
         self.uncommitted += weight;
         self.due = true;
@@ -200,39 +188,15 @@ fn offer_for(
     (life, first): (u64, Ticket),
     commands: Vec<Bytes>,
 ) -> Result<LogIndex, ForwardRefusal> {
-    check_lengths(node, &commands)?;
+    let weight = node.weigh_forwarded(&commands)?;
     let limit = node.replica.limits.uncommitted_bytes;
     let known = life != node.life && first.0 > 0;
-    if !known || !node.fast.offers.fits(weight(&commands), limit) {
-        return Err(ForwardRefusal::Busy { limit: clip(limit) });
+    if !known || !node.fast.offers.fits(weight, limit) {
+        return Err(ForwardRefusal::busy(limit));
     }
     spend_forwarded(&mut node.replica.allowance, &commands)?;
     for (number, command) in (first.0..).zip(commands) {
         node.fast.offers.add(ProposalId { life, number }, &command);
     }
     Ok(LogIndex::START)
-}
-
-fn weight(commands: &[Bytes]) -> usize {
-    let weights = commands
-        .iter()
-        .map(|command| command.len() + Entry::OVERHEAD);
-    weights.sum()
-}
-
-fn clip(value: usize) -> u32 {
-    u32::try_from(value).unwrap_or(u32::MAX)
-}
-
-/// Refuses commands of which one is too long.
-fn check_lengths(node: &Node, commands: &[Bytes]) -> Result<(), ForwardRefusal> {
-    let limit = node.replica.limits.command_bytes;
-    let mut lengths = commands.iter().map(Bytes::len);
-    match lengths.find(|len| *len > limit) {
-        Some(len) => Err(ForwardRefusal::TooLarge {
-            len: clip(len),
-            limit: clip(limit),
-        }),
-        None => Ok(()),
-    }
 }

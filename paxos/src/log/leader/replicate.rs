@@ -4,7 +4,7 @@ use synod_core::replicated_log::Entries;
 use synod_core::replication::{LocalLog as _, Round};
 use synod_core::{LogIndex, NodeId};
 
-use super::Leader;
+use super::{Leader, reads};
 use crate::log::message::{Accept, Body};
 use crate::log::node::Node;
 use crate::log::peer::Peer;
@@ -38,11 +38,11 @@ impl Leader {
             self.advance(node);
         }
         let measures = |peer: &Peer| peer.window.wants_round(peer.in_flight_bytes());
-        if self.reads.wants_round() || self.beat && self.peers.iter().any(measures) {
+        if self.reads.round_wanted || self.beat && self.peers.iter().any(measures) {
             // While entries are under way, a round also measures how late heartbeats are.
             self.reads.begin_round();
             // A leader that is a quorum by itself needs no answer.
-            self.reads.confirm(node, &self.peers);
+            reads::confirm(&mut self.reads, node, &self.peers);
         }
         if self.beat {
             self.lease.ask(node);
@@ -67,7 +67,7 @@ impl Leader {
         if !peer.linked {
             return;
         }
-        let round = self.reads.round();
+        let round = self.reads.round;
         let overdue = self.commit_overdue && self.thrifty.is_prompt(node, peer);
         let end = peer.end(node.replica.log.sealed());
         let end = self.thrifty.end_for(node, peer, end, self.beat || overdue);
@@ -109,7 +109,7 @@ impl Leader {
             peer.sent((first, last), bytes, node.replica.now);
         }
         let wanted = self.announce
-            || (!self.reads.is_empty() && peer.round_sent < round)
+            || (!self.reads.queue.is_empty() && peer.round_sent < round)
             // A peer should not wait for much longer than one interval: a message that was sent just after a
             // heartbeat does not replace the next one.
             || (self.beat && node.replica.now.since(peer.sent_at) >= node.config.timing.heartbeat / 2)
@@ -174,7 +174,7 @@ impl Leader {
                 entries: Entries::empty(node.replica.log.sealed().next(), self.ballot.stamp()),
                 chosen: node.chosen(),
                 pushed,
-                round: self.reads.round(),
+                round: self.reads.round,
                 fast: None,
             };
             // Safe before any write: a quorum holds the chosen slots durably.

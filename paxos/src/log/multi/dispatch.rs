@@ -6,7 +6,8 @@ use bytes::Bytes;
 use synod_core::machine::{Ticket, TicketRange};
 use synod_core::replicated_log::{Entries, SnapshotId};
 use synod_core::replication::{
-    ForwardOutcome, ForwardRefusal, Identified as _, LocalLog as _, Round, StandingNode as _,
+    ForwardOutcome, ForwardRefusal, Identified as _, LocalLog as _, Round, ServingNode as _,
+    StandingNode as _,
 };
 use synod_core::{LogIndex, NodeId};
 
@@ -459,15 +460,8 @@ impl MultiPaxos {
         match &mut self.role {
             Role::Leader(leader) => leader.on_read(&mut self.node, from, life, ticket),
             Role::Follower(_) | Role::Candidate(_) => {
-                let index = Err(ForwardRefusal::NotLeader);
-                self.node.send(
-                    from,
-                    Body::ReadAt {
-                        life,
-                        ticket,
-                        index,
-                    },
-                );
+                self.node
+                    .refuse_read(from, life, ticket, ForwardRefusal::NotLeader);
             }
         }
     }

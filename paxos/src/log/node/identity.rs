@@ -70,10 +70,6 @@ impl StandingNode for Node {
     }
 
     fn standing_message(&self, commands: Vec<Bytes>) -> Message {
-        self.message(Body::Propose {
-            life: 0,
-            first: Standing::TICKET,
-            commands,
-        })
+        self.message(Body::reserved(Standing::TICKET, commands))
     }
 }

@@ -3,10 +3,9 @@
 use bytes::Bytes;
 
 use super::Replica;
+use super::serving::weight;
 use crate::machine::LogIndex;
-use crate::replicated_log::{
-    Allowance, Entry, LogLimits, LogRecord, Refusal, Retention, StorageLimit,
-};
+use crate::replicated_log::{Allowance, LogLimits, LogRecord, Refusal, Retention, StorageLimit};
 use crate::replication::{ForwardRefusal, LocalLog};
 
 /// Implements [`ReplicatedLog::limit_storage`](crate::ReplicatedLog::limit_storage). Returns the
@@ -70,10 +69,7 @@ pub fn spend_forwarded(
     allowance: &mut Allowance,
     commands: &[Bytes],
 ) -> Result<(), ForwardRefusal> {
-    let weights = commands
-        .iter()
-        .map(|command| command.len() + Entry::OVERHEAD);
-    allowance.spend(weights.sum()).map_err(|refusal| {
+    allowance.spend(weight(commands)).map_err(|refusal| {
         if refusal == Refusal::StorageFull {
             ForwardRefusal::STORAGE_FULL
         } else {
