@@ -1,6 +1,7 @@
 //! Locks that remain usable after a panic, and tasks to wake together.
 
 use alloc::vec::Vec;
+use core::mem;
 use core::task::Waker;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -8,6 +9,32 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// are consistent at every point where other code, such as the encoder of a message, could panic.
 pub(crate) fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Wakes a task after releasing a lock, because the task may need that lock at once.
+pub(crate) fn wake_unlocked<T>(waker: Option<Waker>, guard: MutexGuard<'_, T>) {
+    drop(guard);
+    if let Some(waker) = waker {
+        waker.wake();
+    }
+}
+
+/// Stores a waker. It is not cloned if the slot already wakes the same task.
+#[inline]
+pub(crate) fn store_waker(slot: &mut Option<Waker>, waker: &Waker) {
+    match slot {
+        Some(stored) => stored.clone_from(waker),
+        None => *slot = Some(waker.clone()),
+    }
+}
+
+/// Moves all items to the end of a queue. An empty queue swaps buffers, so nothing is copied.
+pub(crate) fn move_all<T>(items: &mut Vec<T>, queue: &mut Vec<T>) {
+    if queue.is_empty() {
+        mem::swap(queue, items);
+    } else {
+        queue.append(items);
+    }
 }
 
 /// The tasks to wake at the end of a turn of the driver. If they were woken during the turn, they

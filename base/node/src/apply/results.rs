@@ -1,12 +1,11 @@
 //! The queue of results from the worker to the driver.
 
 use alloc::vec::Vec;
-use core::mem;
 use core::task::{Context, Waker};
 use std::sync::Mutex;
 
 use super::worker::Done;
-use crate::sync::lock;
+use crate::sync::{lock, move_all, store_waker, wake_unlocked};
 
 #[derive(Default)]
 struct State {
@@ -24,11 +23,7 @@ impl Results {
     pub(super) fn push(&self, done: Done) {
         let mut state = lock(&self.0);
         state.done.push(done);
-        let waker = state.waker.take();
-        drop(state);
-        if let Some(waker) = waker {
-            waker.wake();
-        }
+        wake_unlocked(state.waker.take(), state);
     }
 
     /// Moves all results in `done` to the queue and wakes the driver.
@@ -37,16 +32,8 @@ impl Results {
             return;
         }
         let mut state = lock(&self.0);
-        if state.done.is_empty() {
-            mem::swap(&mut state.done, done);
-        } else {
-            state.done.append(done);
-        }
-        let waker = state.waker.take();
-        drop(state);
-        if let Some(waker) = waker {
-            waker.wake();
-        }
+        move_all(done, &mut state.done);
+        wake_unlocked(state.waker.take(), state);
     }
 
     /// Takes all results. If there are none, the next result wakes the caller.
@@ -56,9 +43,6 @@ impl Results {
             into.append(&mut state.done);
             return;
         }
-        match &mut state.waker {
-            Some(waker) => waker.clone_from(cx.waker()),
-            None => state.waker = Some(cx.waker().clone()),
-        }
+        store_waker(&mut state.waker, cx.waker());
     }
 }

@@ -13,7 +13,7 @@ use synod_core::Instant as NodeInstant;
 use super::results::Results;
 use super::worker::{Done, Job, Worker};
 use crate::NodeError;
-use crate::sync::lock;
+use crate::sync::{lock, move_all};
 
 #[derive(Default)]
 struct State {
@@ -78,11 +78,7 @@ impl Gathered {
 
     /// Moves all jobs to `jobs`.
     fn drain_into(&mut self, jobs: &mut Vec<Job>) {
-        if jobs.is_empty() {
-            mem::swap(jobs, &mut self.jobs);
-        } else {
-            jobs.append(&mut self.jobs);
-        }
+        move_all(&mut self.jobs, jobs);
         (self.entries, self.since, self.urgent) = (0, None, false);
     }
 }

@@ -68,17 +68,10 @@ pub(super) fn random() -> u64 {
 
 impl fmt::Display for BackupInfo {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            id,
-            kind,
-            node,
-            index,
-            size_bytes,
-            ..
-        } = self;
         write!(
             f,
-            "{kind} backup {id:016x} of {node} at {index}, {size_bytes} bytes"
+            "{} backup {:016x} of {} at {}, {} bytes",
+            self.kind, self.id, self.node, self.index, self.size_bytes
         )?;
         if let Some(cluster) = &self.cluster {
             write!(f, ", from the cluster {}", cluster.escape_debug())?;
@@ -86,7 +79,7 @@ impl fmt::Display for BackupInfo {
         if let Some(key) = &self.cluster_key {
             write!(f, " with the key {}", key.escape_debug())?;
         }
-        if *kind == BackupKind::Local && self.log_end > *index {
+        if self.kind == BackupKind::Local && self.log_end > self.index {
             write!(
                 f,
                 " (the node had not applied its entries up to {})",

@@ -134,17 +134,11 @@ pub fn restore<L: Recoverable>(
         return Err(BackupError::Damaged { offset: 0, what });
     }
     log.finish()?;
-    let Genesis {
-        node,
-        voters,
-        cluster,
-        ..
-    } = genesis;
     Ok(RestoreReport {
         backup,
-        node,
-        voters,
-        cluster,
+        node: genesis.node,
+        voters: genesis.voters,
+        cluster: genesis.cluster,
         index,
     })
 }

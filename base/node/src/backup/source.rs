@@ -2,7 +2,6 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::fmt;
 use std::io::{self, Read};
 
 use bytes::{Buf as _, Bytes, BytesMut};
@@ -88,13 +87,7 @@ impl Read for Backup {
     }
 }
 
-impl fmt::Debug for Backup {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Backup")
-            .field("index", &self.index)
-            .finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(Backup, index);
 
 #[cfg(test)]
 mod tests {

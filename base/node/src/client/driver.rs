@@ -2,7 +2,6 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
-use core::fmt;
 use core::future::poll_fn;
 use core::pin::Pin;
 use core::task::{Context, Poll, ready};
@@ -286,8 +285,4 @@ impl Future for Attempt<'_> {
     }
 }
 
-impl<T, C> fmt::Debug for ClientDriver<T, C> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClientDriver").finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(ClientDriver<T, C>);

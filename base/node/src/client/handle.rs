@@ -1,7 +1,6 @@
 //! The handle to a client.
 
 use alloc::sync::Arc;
-use core::fmt;
 use core::future::Future;
 use core::pin::Pin;
 use core::task::{Context, Poll};
@@ -130,10 +129,7 @@ impl ClientHandle {
             held: bytes + Entry::OVERHEAD,
             ..Cost::ONE
         };
-        let sent = inbox.push(cost, |permit| {
-            let (promise, answer) = Promise::new(permit);
-            (request(promise), answer)
-        });
+        let sent = inbox.ask(cost, request);
         Requested(sent.map_err(|full| match full {
             Full::Closed => ClientCallError::Closed,
             Full::Requests => ClientCallError::Full(inbox.limits().requests),
@@ -142,11 +138,7 @@ impl ClientHandle {
     }
 }
 
-impl fmt::Debug for ClientHandle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClientHandle").finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(ClientHandle);
 
 /// The future reply to a request of a client.
 #[must_use = "the request is under way, its result is here"]
@@ -167,8 +159,4 @@ impl Future for Requested {
     }
 }
 
-impl fmt::Debug for Requested {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Requested").finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(Requested);

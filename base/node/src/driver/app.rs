@@ -31,7 +31,9 @@ impl Flow {
 /// and the plain handle of [`Driver`](crate::Driver), for any machine.
 pub(crate) trait App<M: Machine>: Send {
     /// Called once, before anything else.
-    fn on_start(&mut self, machine: &mut M, now: Instant) -> Result<(), NodeError>;
+    fn on_start(&mut self, _machine: &mut M, _now: Instant) -> Result<(), NodeError> {
+        Ok(())
+    }
 
     /// Gives the machine all inputs that wait for it, and registers the task to be woken for more.
     ///
@@ -55,31 +57,39 @@ pub(crate) trait App<M: Machine>: Send {
 
     /// Inspects the next write of the machine (empty if it has none), and adds records of its own,
     /// so that both cost one sync. Returns whether it added any.
-    fn add_records(&mut self, records: &mut Batch<M::Record>) -> bool;
+    fn add_records(&mut self, _records: &mut Batch<M::Record>) -> bool {
+        false
+    }
 
     /// Called when the added records are durable.
-    fn on_written(&mut self, machine: &mut M, now: Instant);
+    fn on_written(&mut self, _machine: &mut M, _now: Instant) {}
 
     /// Called when any write is durable, with its duration.
     fn on_synced(&mut self, _took: Duration) {}
 
     /// Returns the next load that this layer needs, with a key for the answer.
-    fn next_load(&mut self) -> Option<(u64, M::Load)>;
+    fn next_load(&mut self) -> Option<(u64, M::Load)> {
+        None
+    }
 
     /// Takes the answer to one of its loads.
     fn on_loaded(
         &mut self,
-        machine: &mut M,
-        now: Instant,
-        key: u64,
-        answer: Option<M::Loaded>,
-    ) -> Result<(), NodeError>;
+        _machine: &mut M,
+        _now: Instant,
+        _key: u64,
+        _answer: Option<M::Loaded>,
+    ) -> Result<(), NodeError> {
+        Ok(())
+    }
 
     /// Called when a link has changed.
-    fn on_link(&mut self, peer: NodeId, link: Link);
+    fn on_link(&mut self, _peer: NodeId, _link: Link) {}
 
     /// Returns the latest time for the next [`poll_inputs`](Self::poll_inputs).
-    fn deadline(&self) -> Option<Instant>;
+    fn deadline(&self) -> Option<Instant> {
+        None
+    }
 
     /// Called at the end of every turn, to wake the tasks whose requests were answered in it.
     fn end_turn(&mut self, machine: &M, now: Instant, traffic: &Traffic);

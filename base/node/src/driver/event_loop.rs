@@ -289,14 +289,8 @@ where
             self.machine.tick(self.now);
             return true;
         }
-        let at = match (wake, self.app.deadline()) {
-            (Some(a), Some(b)) => a.min(b),
-            (a, b) => match a.or(b) {
-                Some(at) => at,
-                None => return false,
-            },
-        };
-        self.timer.poll(cx, self.clock, at)
+        let earliest = wake.into_iter().chain(self.app.deadline()).min();
+        earliest.is_some_and(|at| self.timer.poll(cx, self.clock, at))
     }
 
     /// Completes the write under way, unless the storage has failed, and tells the app that the

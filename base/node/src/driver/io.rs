@@ -14,7 +14,7 @@ use synod_core::io::{Delivery, StorageError, TransportError};
 use synod_core::machine::{Envelope, LinkId, LoadId};
 use synod_core::{Clock, Instant, Machine, NodeId, Storage, Transport};
 
-use crate::sync::lock;
+use crate::sync::{lock, move_all};
 
 /// The messages that the receiving future has taken from the transport. They are shared because
 /// that future borrows the transport for the life of the driver, and so cannot return its buffer.
@@ -78,16 +78,9 @@ async fn receive<M: Send, T: Transport<M>>(transport: &T, arrived: &Arrived<M>) 
         if let Err(error) = transport.recv(&mut buffer).await {
             return error;
         }
-        {
-            let mut arrived = lock(arrived);
-            if arrived.is_empty() {
-                mem::swap(&mut buffer, &mut arrived);
-            } else {
-                arrived.append(&mut buffer);
-            }
-        }
+        move_all(&mut buffer, &mut lock(arrived));
         // The driver reads `arrived` after every poll, so there is no task to wake.
-        pause().await;
+        futures::pending!();
     }
 }
 
@@ -96,18 +89,8 @@ async fn listen<M: Send, T: Transport<M>>(transport: &T, partial: &Partial) {
         let link = transport.receiving().await;
         lock(partial).push(link);
         // As above.
-        pause().await;
+        futures::pending!();
     }
-}
-
-/// Returns control to the event loop once.
-async fn pause() {
-    let mut paused = false;
-    poll_fn(|_| match mem::replace(&mut paused, true) {
-        false => Poll::Pending,
-        true => Poll::Ready(()),
-    })
-    .await;
 }
 
 /// The messages for the sending future, and whether it is busy with some.

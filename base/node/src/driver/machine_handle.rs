@@ -12,13 +12,12 @@ use std::sync::Mutex;
 use futures::Stream;
 use futures::channel::oneshot;
 use synod_core::io::{Calls, Completion, NoEvent, Ticketed};
-use synod_core::machine::{Batch, Link};
-use synod_core::{Instant, Machine, NodeId};
+use synod_core::{Instant, Machine};
 
 use super::tickets::{Caller, Tickets};
 use super::{App, Flow, Limits, NodeError, Traffic};
 use crate::mailbox::{Answer, Cost, Full, Inbox, InboxLimits, Permit, Promise};
-use crate::sync::{Wakers, lock};
+use crate::sync::{Wakers, lock, wake_unlocked};
 
 /// The most commands that one round takes.
 const COMMANDS: usize = 4096;
@@ -69,7 +68,7 @@ impl<M: Machine> Shared<M> {
 }
 
 /// A handle to a machine that a [`Driver`](super::Driver) runs. Clones are cheap and equal.
-pub struct MachineHandle<M: Machine>(Arc<Shared<M>>);
+pub struct MachineHandle<M: Machine>(pub(super) Arc<Shared<M>>);
 
 impl<M: Machine> Clone for MachineHandle<M> {
     fn clone(&self) -> Self {
@@ -77,11 +76,7 @@ impl<M: Machine> Clone for MachineHandle<M> {
     }
 }
 
-impl<M: Machine> core::fmt::Debug for MachineHandle<M> {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.debug_struct("MachineHandle").finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(MachineHandle<M: Machine>);
 
 /// The error of a command without a reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -110,18 +105,11 @@ impl CallError {
 }
 
 impl<M: Machine> MachineHandle<M> {
-    pub(super) const fn new(shared: Arc<Shared<M>>) -> Self {
-        Self(shared)
-    }
-
     /// Sends a command to the machine and returns the future of its reply. The command is queued at
     /// once, even if the future is never polled, and dropping the future does not cancel it.
     pub fn call(&self, command: M::Command) -> Call<M::Reply> {
         let inbox = &self.0.inbox;
-        let sent = inbox.push(Cost::ONE, |permit| {
-            let (promise, answer) = Promise::new(permit);
-            (Request::Call(command, promise), answer)
-        });
+        let sent = inbox.ask(Cost::ONE, |promise| Request::Call(command, promise));
         Call(sent.map_err(|full| match full {
             Full::Closed => CallError::Stopped,
             Full::Requests | Full::Bytes | Full::Held => CallError::Busy(inbox.limits().requests),
@@ -190,11 +178,7 @@ impl<R> Future for Call<R> {
     }
 }
 
-impl<R> core::fmt::Debug for Call<R> {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.debug_struct("Call").finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(Call<R>);
 
 /// A bounded queue of events. None is lost: while it is full, the driver takes no outputs from the
 /// machine.
@@ -230,13 +214,7 @@ impl<E> Queue<E> {
 ///
 /// While its queue is full, the driver takes no outputs from the machine, and so sends no messages.
 /// Take events promptly, or drop the stream to discard them.
-pub struct MachineEvents<E>(Arc<Queue<E>>);
-
-impl<E> MachineEvents<E> {
-    pub(super) const fn new(queue: Arc<Queue<E>>) -> Self {
-        Self(queue)
-    }
-}
+pub struct MachineEvents<E>(pub(super) Arc<Queue<E>>);
 
 impl<E> Stream for MachineEvents<E> {
     type Item = E;
@@ -250,11 +228,7 @@ impl<E> Stream for MachineEvents<E> {
             state.consumer = Some(cx.waker().clone());
             return Poll::Pending;
         };
-        let driver = state.driver.take();
-        drop(state);
-        if let Some(driver) = driver {
-            driver.wake();
-        }
+        wake_unlocked(state.driver.take(), state);
         Poll::Ready(Some(event))
     }
 }
@@ -273,11 +247,7 @@ impl<E> Drop for MachineEvents<E> {
     }
 }
 
-impl<E> core::fmt::Debug for MachineEvents<E> {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.debug_struct("MachineEvents").finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(MachineEvents<E>);
 
 /// The layer that connects a machine with its handles and its stream of events.
 pub(super) struct HandleApp<M: Machine> {
@@ -340,10 +310,6 @@ where
     M::Reply: Send,
     M::Event: Send,
 {
-    fn on_start(&mut self, _: &mut M, _: Instant) -> Result<(), NodeError> {
-        Ok(())
-    }
-
     fn poll_inputs(
         &mut self,
         cx: &mut Context<'_>,
@@ -403,32 +369,6 @@ where
             self.wakers.push(state.consumer.take());
         }
         Ok(())
-    }
-
-    fn add_records(&mut self, _: &mut Batch<M::Record>) -> bool {
-        false
-    }
-
-    fn on_written(&mut self, _: &mut M, _: Instant) {}
-
-    fn next_load(&mut self) -> Option<(u64, M::Load)> {
-        None
-    }
-
-    fn on_loaded(
-        &mut self,
-        _: &mut M,
-        _: Instant,
-        _: u64,
-        _: Option<M::Loaded>,
-    ) -> Result<(), NodeError> {
-        Ok(())
-    }
-
-    fn on_link(&mut self, _: NodeId, _: Link) {}
-
-    fn deadline(&self) -> Option<Instant> {
-        None
     }
 
     fn end_turn(&mut self, _: &M, _: Instant, _: &Traffic) {

@@ -168,13 +168,13 @@ where
     ) -> (Self, MachineHandle<M>, MachineEvents<M::Event>) {
         let shared = Arc::new(machine_handle::Shared::new(limits));
         let app = machine_handle::HandleApp::new(Arc::clone(&shared));
-        let events = MachineEvents::new(Arc::clone(&shared.events));
+        let events = MachineEvents(Arc::clone(&shared.events));
         let driver = Self {
             machine,
             app,
             environment,
         };
-        (driver, MachineHandle::new(shared), events)
+        (driver, MachineHandle(shared), events)
     }
 
     /// Runs the machine until [`MachineHandle::shutdown`] or a failure. Dropping the future stops
@@ -200,8 +200,4 @@ where
     }
 }
 
-impl<M: Machine, S, T, C> core::fmt::Debug for Driver<M, S, T, C> {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.debug_struct("Driver").finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(Driver<M: Machine, S, T, C>);

@@ -2,10 +2,9 @@
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
-use core::fmt;
 use core::future::Future;
 use core::pin::Pin;
-use core::task::{Context, Poll};
+use core::task::{Context, Poll, ready};
 use std::sync::Mutex;
 
 use bytes::Bytes;
@@ -13,8 +12,8 @@ use futures::Stream;
 use synod_core::LogIndex;
 use synod_core::replicated_log::{Entries, EntryKind};
 
-use super::request::{FetchResult, Request};
-use super::{CommittedError, Shared};
+use super::request::{Compacted, FetchResult, Request};
+use super::{CommittedError, Shared, acquire};
 use crate::mailbox::{Answer, Cost};
 
 /// A committed entry of the log.
@@ -52,7 +51,7 @@ pub struct CommittedStream {
 impl CommittedStream {
     pub(super) fn new(shared: Arc<Shared>, from: LogIndex) -> Self {
         Self {
-            permit: shared.acquire_stream(),
+            permit: acquire(&shared.streams, shared.max_streams),
             shared,
             after: from.previous(),
             runs: VecDeque::new(),
@@ -83,6 +82,25 @@ impl CommittedStream {
         self.permit = None;
         Poll::Ready(Some(Err(error)))
     }
+
+    /// Asks the node for the next entries.
+    fn start_fetch(&self) -> Result<Answer<FetchResult>, CommittedError> {
+        let busy = |(what, limit)| CommittedError::Busy {
+            wanted: self.after.next(),
+            what,
+            limit,
+        };
+        if self.permit.is_none() {
+            let limit = self.shared.max_streams;
+            return Err(busy(("streams of committed entries", limit)));
+        }
+
+        let request = |promise| Request::Fetch(self.after, promise);
+        self.shared.inbox.ask(Cost::ONE, request).map_err(|full| {
+            let exceeded = self.shared.exceeded_limit(full);
+            exceeded.map_or(CommittedError::Stopped, busy)
+        })
+    }
 }
 
 impl Stream for CommittedStream {
@@ -97,47 +115,19 @@ impl Stream for CommittedStream {
                 return Poll::Ready(Some(Ok(entry)));
             }
             let Some(fetch) = &mut self.fetch else {
-                let after = self.after;
-                let max_streams = self.shared.max_streams;
-                if self.permit.is_none() {
-                    return self.fail(CommittedError::Busy {
-                        wanted: after.next(),
-                        what: "streams of committed entries",
-                        limit: max_streams,
-                    });
-                }
-                let asked = self
-                    .shared
-                    .send(Cost::ONE, |promise| Request::Fetch(after, promise));
-                match asked {
-                    Ok(answer) => self.fetch = Some(answer),
-                    Err(full) => {
-                        let limit = self.shared.exceeded_limit(full);
-                        let wanted = after.next();
-                        return self.fail(match limit {
-                            Some((what, limit)) => CommittedError::Busy {
-                                wanted,
-                                what,
-                                limit,
-                            },
-                            None => CommittedError::Stopped,
-                        });
-                    }
+                match self.start_fetch() {
+                    Ok(fetch) => self.fetch = Some(fetch),
+                    Err(error) => return self.fail(error),
                 }
                 continue;
             };
-            let Poll::Ready(answer) = Pin::new(fetch).poll(cx) else {
-                return Poll::Pending;
-            };
+            let answer = ready!(Pin::new(fetch).poll(cx));
             self.fetch = None;
             match answer {
                 Some(Ok(runs)) => self.runs = runs.into(),
-                Some(Err(compacted)) => {
+                Some(Err(Compacted { first })) => {
                     let wanted = self.after.next();
-                    return self.fail(CommittedError::Compacted {
-                        wanted,
-                        first: compacted.first,
-                    });
+                    return self.fail(CommittedError::Compacted { wanted, first });
                 }
                 None => return self.fail(CommittedError::Stopped),
             }
@@ -153,10 +143,4 @@ impl Drop for CommittedStream {
     }
 }
 
-impl fmt::Debug for CommittedStream {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CommittedStream")
-            .field("after", &self.after)
-            .finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(CommittedStream, after);

@@ -236,11 +236,7 @@ impl Stream for Events {
     }
 }
 
-impl fmt::Debug for Events {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Events").finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(Events);
 
 #[cfg(test)]
 mod tests {

@@ -15,7 +15,6 @@ pub(crate) mod successor;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::fmt;
 use core::task::Poll;
 use core::time::Duration;
 use std::path::PathBuf;
@@ -46,7 +45,7 @@ pub use request::{ProposeResponse, ReadResponse};
 pub(crate) use sessions::SessionSupport;
 
 use crate::backup::{self, Backup, BackupError, BackupInfo, BackupKind};
-use crate::mailbox::{Answer, Cost, Full, Inbox, Promise};
+use crate::mailbox::{Cost, Full, Inbox, Promise};
 use crate::sync::lock;
 use request::{ProposeResult, Request};
 use status_watch::StatusWatch;
@@ -107,7 +106,7 @@ impl Handle {
     /// ([`Refusal::NotASessionCommand`]).
     pub fn propose(&self, command: Bytes) -> Proposal {
         if !self.shared.sessions.accepts(&command) {
-            return Proposal::failed(self.not_a_session_command(command));
+            return Proposal::new(Err(self.not_a_session_command(command)));
         }
         self.propose_accepted(command, Request::Propose)
     }
@@ -122,13 +121,10 @@ impl Handle {
             ..Cost::ONE
         };
         let mut command = Some(command);
-        let sent = self.shared.send(cost, |promise| {
+        let sent = self.shared.inbox.ask(cost, |promise| {
             request(command.take().unwrap_or_default(), promise)
         });
-        match sent {
-            Ok(answer) => Proposal::waiting(answer),
-            Err(full) => Proposal::failed(self.not_proposed(full, command)),
-        }
+        Proposal::new(sent.map_err(|full| self.not_proposed(full, command)))
     }
 
     /// Proposes several commands in order. The future returns their results, in the same order,
@@ -149,7 +145,7 @@ impl Handle {
             bytes: commands.iter().map(|c| c.len() + Entry::OVERHEAD).sum(),
             held: 0,
         };
-        let sent = self.shared.send(cost, |promise| {
+        let sent = self.shared.inbox.ask(cost, |promise| {
             Request::ProposeMany(core::mem::take(&mut commands), promise)
         });
         match sent {
@@ -189,11 +185,9 @@ impl Handle {
             held: query.len() + Entry::OVERHEAD,
             ..Cost::ONE
         };
-        let sent = self.shared.send(cost, |promise| request(query, promise));
-        match sent {
-            Ok(answer) => Reading::waiting(answer),
-            Err(full) => Reading::failed(self.not_read(full)),
-        }
+        let request = |promise| request(query, promise);
+        let sent = self.shared.inbox.ask(cost, request);
+        Reading::new(sent.map_err(|full| self.not_read(full)))
     }
 
     /// Changes the membership. Returns the index of the change once it is committed.
@@ -214,7 +208,7 @@ impl Handle {
             bytes: Entry::OVERHEAD,
             ..Cost::ONE
         };
-        let sent = self.shared.send(cost, request);
+        let sent = self.shared.inbox.ask(cost, request);
         let answer = sent.map_err(|full| self.not_proposed(full, None))?;
         let outcome = answer.await.unwrap_or(Err(ProposeError::Unknown));
         outcome.map(|applied| applied.index)
@@ -236,7 +230,7 @@ impl Handle {
         &self,
         request: impl FnOnce(Promise<T>) -> Request,
     ) -> Result<T, TransferError> {
-        match self.shared.send(Cost::ONE, request) {
+        match self.shared.inbox.ask(Cost::ONE, request) {
             Ok(answer) => answer.await.ok_or(TransferError::Stopped),
             Err(full) => Err(match self.rejected(full, None) {
                 Some(rejected) => TransferError::Rejected(rejected),
@@ -275,9 +269,8 @@ impl Handle {
         within: Duration,
     ) -> Result<Status, WaitError> {
         let mut watcher = self.shared.status.watch();
-        self.shared
-            .request_status()
-            .map_err(|Stopped| WaitError::Stopped)?;
+        self.shared.status.request();
+        self.shared.inbox.nudge().map_err(|_| WaitError::Stopped)?;
         let found = core::future::poll_fn(|cx| {
             while let Poll::Ready(news) = watcher.poll(cx) {
                 match news {
@@ -316,7 +309,7 @@ impl Handle {
     ///
     /// [`SnapshotError`]: the node continues without the snapshot.
     pub async fn snapshot(&self) -> Result<SnapshotMeta, SnapshotError> {
-        match self.shared.send(Cost::ONE, Request::Snapshot) {
+        match self.shared.inbox.ask(Cost::ONE, Request::Snapshot) {
             Ok(answer) => answer.await.unwrap_or(Err(SnapshotError::Stopped)),
             Err(full) => Err(match self.shared.exceeded_limit(full) {
                 Some((what, limit)) => SnapshotError::Busy { what, limit },
@@ -346,9 +339,8 @@ impl Handle {
     pub async fn backup(&self, level: ReadLevel) -> Result<Backup, BackupError> {
         let permit = acquire(&self.shared.backups, MAX_BACKUPS);
         let permit = permit.ok_or(BackupError::Busy { limit: MAX_BACKUPS })?;
-        let sent = self
-            .shared
-            .send(Cost::ONE, |promise| Request::Backup(level, promise));
+        let request = |promise| Request::Backup(level, promise);
+        let sent = self.shared.inbox.ask(Cost::ONE, request);
         let answer = sent.map_err(|full| self.not_read(full))?;
         let (index, chunks) = answer.await.ok_or(ReadError::Stopped)??;
         let kind = match level {
@@ -416,18 +408,6 @@ impl Handle {
 }
 
 impl Shared {
-    /// Queues a request for the driver and returns the future of its answer.
-    fn send<T>(
-        &self,
-        cost: Cost,
-        request: impl FnOnce(Promise<T>) -> Request,
-    ) -> Result<Answer<T>, Full> {
-        self.inbox.push(cost, |permit| {
-            let (promise, answer) = Promise::new(permit);
-            (request(promise), answer)
-        })
-    }
-
     /// Makes the driver publish to `watch`, and returns the value.
     async fn present<T: PartialEq + Clone>(&self, watch: &StatusWatch<T>) -> Result<T, Stopped> {
         let mut watcher = watch.watch();
@@ -435,17 +415,6 @@ impl Shared {
         self.inbox.nudge().map_err(|_| Stopped)?;
         let news = core::future::poll_fn(|cx| watcher.poll(cx)).await;
         news.map(Arc::unwrap_or_clone).ok_or(Stopped)
-    }
-
-    /// Makes the driver publish the present status.
-    fn request_status(&self) -> Result<(), Stopped> {
-        self.status.request();
-        self.inbox.nudge().map_err(|_| Stopped)
-    }
-
-    /// Returns a permit for a stream of committed entries, unless the limit is reached.
-    fn acquire_stream(&self) -> Option<Arc<Mutex<()>>> {
-        acquire(&self.streams, self.max_streams)
     }
 
     /// Names the limit that was reached, with its value; `None` if the node has stopped.
@@ -469,10 +438,4 @@ fn acquire(permits: &Arc<Mutex<()>>, limit: usize) -> Option<Arc<Mutex<()>>> {
 /// The name in errors of the resource that `max_response_bytes` limits.
 pub(crate) const HELD: &str = "bytes of queries and answers";
 
-impl fmt::Debug for Handle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Handle")
-            .field("node", &self.node)
-            .finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(Handle, node);

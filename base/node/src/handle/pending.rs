@@ -1,13 +1,13 @@
 //! The futures of requests under way.
 
 use alloc::vec::Vec;
-use core::fmt;
 use core::future::Future;
 use core::pin::Pin;
-use core::task::{Context, Poll};
+use core::task::{Context, Poll, ready};
 
 use super::request::{ProposeResult, ReadResult};
 use super::{ProposeError, ReadError};
+use crate::debug::opaque;
 use crate::mailbox::Answer;
 
 /// A future answer, or the error of a request that was not queued.
@@ -26,27 +26,13 @@ impl<T: Unpin> Pending<T> {
     }
 }
 
-macro_rules! opaque {
-    ($name:ident) => {
-        impl fmt::Debug for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.debug_struct(stringify!($name)).finish_non_exhaustive()
-            }
-        }
-    };
-}
-
 /// The future result of [`Handle::propose`](super::Handle::propose).
 #[must_use = "the proposal is under way, its result is here"]
 pub struct Proposal(Pending<ProposeResult>);
 
 impl Proposal {
-    pub(super) const fn waiting(answer: Answer<ProposeResult>) -> Self {
-        Self(Pending::Waiting(answer))
-    }
-
-    pub(super) const fn failed(error: ProposeError) -> Self {
-        Self(Pending::Failed(Some(Err(error))))
+    pub(super) fn new(sent: Result<Answer<ProposeResult>, ProposeError>) -> Self {
+        Self(sent.map_or_else(|error| Pending::Failed(Some(Err(error))), Pending::Waiting))
     }
 }
 
@@ -89,14 +75,8 @@ impl Future for Proposals {
     type Output = Vec<ProposeResult>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Vec<ProposeResult>> {
-        let count = self.count;
-        self.pending.poll(cx).map(|outcomes| {
-            outcomes.unwrap_or_else(|| {
-                core::iter::repeat_with(|| Err(ProposeError::Unknown))
-                    .take(count)
-                    .collect()
-            })
-        })
+        let outcomes = ready!(self.pending.poll(cx));
+        Poll::Ready(outcomes.unwrap_or_else(|| vec![Err(ProposeError::Unknown); self.count]))
     }
 }
 
@@ -107,12 +87,8 @@ opaque!(Proposals);
 pub struct Reading(Pending<ReadResult>);
 
 impl Reading {
-    pub(super) const fn waiting(answer: Answer<ReadResult>) -> Self {
-        Self(Pending::Waiting(answer))
-    }
-
-    pub(super) const fn failed(error: ReadError) -> Self {
-        Self(Pending::Failed(Some(Err(error))))
+    pub(super) fn new(sent: Result<Answer<ReadResult>, ReadError>) -> Self {
+        Self(sent.map_or_else(|error| Pending::Failed(Some(Err(error))), Pending::Waiting))
     }
 }
 

@@ -109,9 +109,8 @@ impl Handle {
     ///
     /// As for [`read`](Self::read).
     pub async fn read_index(&self, level: ReadLevel) -> Result<LogIndex, ReadError> {
-        let answer = self
-            .shared
-            .send(Cost::ONE, |promise| Request::ReadIndex(level, promise));
+        let request = |promise| Request::ReadIndex(level, promise);
+        let answer = self.shared.inbox.ask(Cost::ONE, request);
         let answer = answer.map_err(|full| self.not_read(full))?;
         answer.await.ok_or(ReadError::Stopped)?
     }

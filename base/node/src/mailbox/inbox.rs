@@ -5,9 +5,9 @@ use alloc::sync::Arc;
 use core::mem;
 use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use core::task::{Context, Waker};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::Mutex;
 
-use crate::sync::lock;
+use crate::sync::{lock, store_waker, wake_unlocked};
 
 /// The cost of a request while it is under way.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -222,7 +222,7 @@ impl<R> Inbox<R> {
         });
         state.bytes += bytes;
         state.queue.push_back((request, bytes));
-        Self::wake(state);
+        wake_unlocked(state.waker.take(), state);
         Ok(answer)
     }
 
@@ -238,26 +238,18 @@ impl<R> Inbox<R> {
             return Err(Full::Closed);
         }
         state.queue.push_back((request, 0));
-        Self::wake(state);
+        wake_unlocked(state.waker.take(), state);
         Ok(())
     }
 
     /// Wakes the driver without a request.
     pub(crate) fn nudge(&self) -> Result<(), Full> {
-        let state = lock(&self.state);
+        let mut state = lock(&self.state);
         if state.closed {
             return Err(Full::Closed);
         }
-        Self::wake(state);
+        wake_unlocked(state.waker.take(), state);
         Ok(())
-    }
-
-    fn wake(mut state: MutexGuard<'_, State<R>>) {
-        let waker = state.waker.take();
-        drop(state);
-        if let Some(waker) = waker {
-            waker.wake();
-        }
     }
 
     /// Moves up to `limit` requests to `into`. If that empties the queue, the next request wakes
@@ -275,10 +267,7 @@ impl<R> Inbox<R> {
             state.bytes -= into.iter().rev().take(count).map(|(_, b)| b).sum::<usize>();
         }
         if state.queue.is_empty() {
-            match &mut state.waker {
-                Some(waker) => waker.clone_from(cx.waker()),
-                None => state.waker = Some(cx.waker().clone()),
-            }
+            store_waker(&mut state.waker, cx.waker());
         }
     }
 

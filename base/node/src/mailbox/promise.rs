@@ -8,8 +8,8 @@ use core::pin::Pin;
 use core::task::{Context, Poll, Waker};
 use std::sync::{Mutex, PoisonError};
 
-use super::inbox::Permit;
-use crate::sync::{Wakers, lock};
+use super::inbox::{Cost, Full, Inbox, Permit};
+use crate::sync::{Wakers, lock, store_waker};
 
 enum State<T> {
     Waiting(Option<Waker>),
@@ -84,6 +84,20 @@ impl<T> Drop for Promise<T> {
     }
 }
 
+impl<R> Inbox<R> {
+    /// Queues a request with a new promise, and returns the future of its answer.
+    pub(crate) fn ask<T>(
+        &self,
+        cost: Cost,
+        request: impl FnOnce(Promise<T>) -> R,
+    ) -> Result<Answer<T>, Full> {
+        self.push(cost, |permit| {
+            let (promise, answer) = Promise::new(permit);
+            (request(promise), answer)
+        })
+    }
+}
+
 /// The application's side: a future of the answer, or of `None` if the promise was dropped.
 ///
 /// Dropping it does not cancel the request, which keeps its permit until it is decided.
@@ -114,10 +128,7 @@ impl<T> Future for Answer<T> {
             Err(shared) => {
                 let mut slot = lock(&shared);
                 if let State::Waiting(waker) = &mut slot.state {
-                    match waker {
-                        Some(waker) => waker.clone_from(cx.waker()),
-                        None => *waker = Some(cx.waker().clone()),
-                    }
+                    store_waker(waker, cx.waker());
                     drop(slot);
                     self.0 = Some(shared);
                     return Poll::Pending;

@@ -1,7 +1,6 @@
 //! The settings of a multiplexer.
 
 use alloc::sync::Arc;
-use core::fmt;
 
 use synod_core::NodeId;
 
@@ -121,11 +120,4 @@ impl MultiplexConfigBuilder {
     }
 }
 
-impl fmt::Debug for MultiplexConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("MultiplexConfig")
-            .field("node", &self.node)
-            .field("limits", &self.limits)
-            .finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(MultiplexConfig, node, limits);

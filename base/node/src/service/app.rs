@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use synod_core::machine::{Batch, Link};
 use synod_core::replicated_log::{LogEvent, LogLoad, LogLoaded, LogRecord};
-use synod_core::{Instant, NodeId, ReplicatedLog};
+use synod_core::{Instant, NodeId, Refusal, ReplicatedLog, Role};
 
 #[cfg(feature = "metrics")]
 use super::export::Exporter;
@@ -258,11 +258,10 @@ impl<L: ReplicatedLog> Service<'_, L> {
             }
             Request::ProposeIn(term, command, promise) => {
                 let status = log.status();
-                if status.role == synod_core::Role::Leader && status.era == term {
+                if status.role == Role::Leader && status.era == term {
                     requests.add_command(log.propose(now, command), promise, wakers);
                 } else {
-                    let refusal = synod_core::Refusal::NotLeader;
-                    promise.resolve(Err(ProposeError::Refused(refusal)), wakers);
+                    promise.resolve(Err(ProposeError::Refused(Refusal::NotLeader)), wakers);
                 }
             }
             Request::ProposeMany(commands, promise) => {
@@ -285,16 +284,13 @@ impl<L: ReplicatedLog> Service<'_, L> {
             Request::ReconfigureFrom(seen, change, promise) => {
                 let status = log.status();
                 // Another node may not know the latest members. The log refers to the leader there.
-                if status.role != synod_core::Role::Leader
+                if status.role != Role::Leader
                     || (status.voters, status.learners) == (seen.voters, seen.learners)
                         && log.joint_since() <= Some(seen.committed)
                 {
                     requests.add_proposal(log.reconfigure(now, change), promise, wakers);
                 } else {
-                    promise.resolve(
-                        Err(ProposeError::Refused(synod_core::Refusal::MembersChanged)),
-                        wakers,
-                    );
+                    promise.resolve(Err(ProposeError::Refused(Refusal::MembersChanged)), wakers);
                 }
             }
             Request::Transfer(to, promise) => promise.resolve(log.transfer(now, to), wakers),

@@ -45,9 +45,10 @@ pub(super) fn default_interval(snapshot_bytes: u64) -> u64 {
 }
 
 /// How close a node is to the end of its room.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) enum Pressure {
     /// The policy for snapshots leaves enough room.
+    #[default]
     Low,
     /// The entries since the last snapshot have taken half of the slack.
     Short,
@@ -58,6 +59,7 @@ pub(super) enum Pressure {
 }
 
 /// The space on the disk, and the part of it that the next snapshot needs.
+#[derive(Default)]
 pub(super) struct Budget {
     margin_bytes: Option<u64>,
     /// Whether the node takes snapshots by itself.
@@ -96,20 +98,7 @@ impl Budget {
             is_automatic: config.snapshot_every_entries.is_some()
                 || config.snapshot_every_bytes.is_some(),
             accepts_on_full_disk: config.accepts_on_full_disk,
-            reviewed: Instant::START,
-            began: Instant::START,
-            space: StorageSpace::default(),
-            pressure: Pressure::Low,
-            uncovered: 0,
-            frozen: 0,
-            lacked: None,
-            failed: None,
-            failures: 0,
-            marks: VecDeque::new(),
-            unmarked: 0,
-            retention: Retention::Configured,
-            next: Instant::START,
-            is_writing: false,
+            ..Self::default()
         }
     }
 

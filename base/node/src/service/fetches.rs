@@ -75,11 +75,8 @@ impl Fetches {
 
     /// Takes note that a snapshot has committed everything up to `through`.
     pub(super) fn skip_to(&mut self, through: LogIndex) {
-        let (reached, parked) = core::mem::take(&mut self.parked)
-            .into_iter()
-            .partition(|fetch| fetch.after < through);
-        self.parked = parked;
-        self.queued.extend::<Vec<Fetch>>(reached);
+        let reached = self.parked.extract_if(.., |fetch| fetch.after < through);
+        self.queued.extend(reached);
     }
 
     /// Returns the next load, with a key for its answer. The storage may still have replaced entries after `durable`.

@@ -26,7 +26,6 @@ mod state;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
-use core::fmt;
 use std::sync::Mutex;
 
 use synod_core::io::StorageError;
@@ -183,10 +182,4 @@ pub enum OpenError<E> {
     Protocol(E),
 }
 
-impl<L, S, T, C> fmt::Debug for Node<L, S, T, C> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Node")
-            .field("id", &self.id)
-            .finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(Node<L, S, T, C>, id);

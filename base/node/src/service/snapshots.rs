@@ -19,7 +19,9 @@ use crate::handle::SnapshotError;
 use crate::mailbox::Promise;
 
 /// The phase of the snapshot under way.
+#[derive(Default)]
 enum Phase {
+    #[default]
     Idle,
     /// The state machine has a job to freeze its state.
     Freezing,
@@ -42,6 +44,7 @@ struct Storing {
 pub(super) type SnapshotPromise = Promise<Result<SnapshotMeta, SnapshotError>>;
 
 /// The policy for snapshots, and the one under way.
+#[derive(Default)]
 pub(super) struct Snapshots {
     every_entries: Option<u64>,
     every_bytes: Option<ByteInterval>,
@@ -86,14 +89,7 @@ impl Snapshots {
             every_bytes: config.snapshot_every_bytes,
             snapshot_chunk_bytes: config.snapshot_chunk_bytes,
             name: alloc::format!("{}-snapshot", config.name),
-            sync: Duration::ZERO,
-            size: 0,
-            phase: Phase::Idle,
-            discard: None,
-            promises: Vec::new(),
-            entries: 0,
-            bytes: 0,
-            retry_at: (0, 0),
+            ..Self::default()
         }
     }
 

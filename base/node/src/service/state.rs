@@ -8,7 +8,7 @@ use core::mem;
 
 use synod_core::io::StorageSpace;
 use synod_core::replicated_log::BoundedReads;
-use synod_core::{Instant, LogIndex};
+use synod_core::{Chunks, Instant, LogIndex, StateMachineError};
 
 use super::Config;
 use super::budget::Budget;
@@ -70,10 +70,7 @@ pub(super) struct Service<'a, L> {
     /// The last delivered entry that is durable on this node.
     pub(super) durable: LogIndex,
     /// A frozen state and its index, until that entry is durable.
-    pub(super) frozen: Option<(
-        LogIndex,
-        Result<synod_core::Chunks, synod_core::StateMachineError>,
-    )>,
+    pub(super) frozen: Option<(LogIndex, Result<Chunks, StateMachineError>)>,
     pub(super) shutdown: Shutdown,
     /// Whether all requests were answered because the node has ended.
     ended: bool,

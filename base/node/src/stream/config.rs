@@ -374,22 +374,14 @@ impl StreamConfigBuilder {
 
 /// The error of settings that contradict each other or cannot work.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{}", List(rules))]
+#[error("{}", list(rules))]
 pub struct StreamConfigError {
     /// All invalid settings; at least one.
     pub rules: Vec<InvalidSetting>,
 }
 
-struct List<'a>(&'a [InvalidSetting]);
-
-impl fmt::Display for List<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (position, rule) in self.0.iter().enumerate() {
-            let separator = if position == 0 { "" } else { "; " };
-            write!(f, "{separator}{rule}")?;
-        }
-        Ok(())
-    }
+fn list(rules: &[InvalidSetting]) -> String {
+    Vec::from_iter(rules.iter().map(ToString::to_string)).join("; ")
 }
 
 /// An invalid setting of a [`StreamConfig`].

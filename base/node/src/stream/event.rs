@@ -196,10 +196,10 @@ impl fmt::Display for TransportEvent {
             Self::Down { peer, link, why } => write!(f, "{link} to {peer} is down: {why}"),
             Self::Refused { peer, remote, why } => write!(f, "refused {peer} at {remote}: {why}"),
             Self::RefusedBy { peer, remote, why } => {
-                write!(f, "refused by {} at {remote}: {why}", Name(*peer))
+                write!(f, "refused by {} at {remote}: {why}", name(*peer))
             }
             Self::Failed { peer, remote, why } => {
-                write!(f, "no link to {} at {remote}: {why}", Name(*peer))
+                write!(f, "no link to {} at {remote}: {why}", name(*peer))
             }
             Self::Renewed { peer, remote } => {
                 write!(
@@ -212,15 +212,8 @@ impl fmt::Display for TransportEvent {
     }
 }
 
-struct Name(Option<NodeId>);
-
-impl fmt::Display for Name {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0 {
-            Some(node) => node.fmt(f),
-            None => f.write_str("an unidentified peer"),
-        }
-    }
+fn name(peer: Option<NodeId>) -> String {
+    peer.map_or_else(|| "an unidentified peer".into(), |peer| peer.to_string())
 }
 
 #[cfg(feature = "tracing")]

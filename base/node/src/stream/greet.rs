@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 use futures::io::{AsyncReadExt, AsyncWriteExt};
-use synod_core::{Decode, DecodeError, Encode};
+use synod_core::{Decode, Encode};
 
 use super::hello::{self, Opening};
 use super::{BoxStream, HandshakeError};
@@ -11,9 +11,7 @@ pub(crate) async fn send(
     stream: &mut BoxStream,
     greeting: &impl Encode,
 ) -> Result<(), HandshakeError> {
-    let mut bytes = BytesMut::new();
-    greeting.encode(&mut bytes);
-    stream.write_all(&bytes).await?;
+    stream.write_all(&greeting.to_bytes()).await?;
     Ok(stream.flush().await?)
 }
 
@@ -31,6 +29,5 @@ pub(crate) async fn receive(stream: &mut BoxStream) -> Result<Opening, Handshake
     let mut whole = BytesMut::zeroed(hello::HEADER + len);
     whole[..hello::HEADER].copy_from_slice(&header);
     stream.read_exact(&mut whole[hello::HEADER..]).await?;
-    let opening: Result<_, DecodeError> = Opening::decode(&mut whole.freeze());
-    Ok(opening?)
+    Ok(Opening::decode(&mut whole.freeze())?)
 }

@@ -115,16 +115,11 @@ const INQUIRY: u8 = 5;
 
 impl Encode for Greeting {
     fn encode(&self, out: &mut BytesMut) {
-        let tag = match self {
-            Self::Hello(_) => 1,
-            Self::Refuse(_) => 2,
-            Self::Confirm(_) => 3,
-        };
-        seal(out, tag, |out| match self {
-            Self::Hello(hello) => hello.encode(out),
-            Self::Refuse(refusal) => refusal.encode(out),
-            Self::Confirm(number) => number.encode(out),
-        });
+        match self {
+            Self::Hello(hello) => seal(out, 1, |out| hello.encode(out)),
+            Self::Refuse(refusal) => seal(out, 2, |out| refusal.encode(out)),
+            Self::Confirm(number) => seal(out, 3, |out| number.encode(out)),
+        }
     }
 }
 
@@ -139,11 +134,7 @@ impl Encode for KeyedHello {
 
 impl Encode for Renewal {
     fn encode(&self, out: &mut BytesMut) {
-        seal(out, RENEWAL, |out| {
-            self.number.encode(out);
-            self.boot.encode(out);
-            self.hello.encode(out);
-        });
+        seal(out, RENEWAL, |out| RenewalBody::encode(self, out));
     }
 }
 
@@ -243,11 +234,7 @@ impl Decode for Opening {
         if tag != RENEWAL {
             return Greeting::read(tag, body).map(Self::Greeting);
         }
-        Ok(Self::Renewal(Renewal {
-            number: u64::decode(&mut body)?,
-            boot: u64::decode(&mut body)?,
-            hello: Hello::decode(&mut body)?,
-        }))
+        RenewalBody::decode(&mut body).map(Self::Renewal)
     }
 }
 
@@ -274,6 +261,7 @@ fn unseal(input: &mut Bytes) -> Result<(u8, Bytes), DecodeError> {
 
 synod_core::codec! {
     struct Hello { oldest, newest, cluster, groups, from, to, boot, max_frame };
+    struct Renewal as RenewalBody { number, boot, hello };
 }
 
 fn checksum(tag: u8, body: &[u8]) -> u32 {

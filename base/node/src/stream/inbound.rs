@@ -11,7 +11,7 @@ use synod_core::NodeId;
 use synod_core::io::{Delivery, TransportError};
 use synod_core::machine::{Envelope, Link, LinkId};
 
-use crate::sync::lock;
+use crate::sync::{lock, move_all};
 
 /// The most changes of the link to one peer that wait for the driver. Beyond it, all that waits
 /// from this peer is dropped, or a peer that reconnects all the time would fill the queue of a busy
@@ -47,7 +47,7 @@ struct State<M> {
 }
 
 /// The contents of the queue from one peer.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Pending {
     link: Option<LinkId>,
     round: u64,
@@ -176,11 +176,7 @@ impl<M> Inbound<M> {
             self.driver.register(cx.waker());
             return Poll::Pending;
         }
-        if into.is_empty() {
-            mem::swap(&mut state.queue, into);
-        } else {
-            into.append(&mut state.queue);
-        }
+        move_all(&mut state.queue, into);
         state.next_round();
         state.has_served = true;
         Poll::Ready(Ok(()))
@@ -203,14 +199,7 @@ impl<M> Inbound<M> {
 impl<M> State<M> {
     fn change(&mut self, peer: NodeId, link: Link) -> &mut Pending {
         let round = self.round;
-        let pending = self.peers.entry(peer).or_insert(Pending {
-            link: None,
-            round,
-            bytes: 0,
-            frames: 0,
-            changes: 0,
-            reader: None,
-        });
+        let pending = self.peers.entry(peer).or_default();
         pending.refresh(round);
         if pending.changes == CHANGES {
             pending.clear();

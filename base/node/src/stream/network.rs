@@ -5,7 +5,6 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
-use core::fmt;
 use std::io;
 
 use async_trait::async_trait;
@@ -97,10 +96,4 @@ pub struct Incoming {
     pub remote: String,
 }
 
-impl fmt::Debug for Incoming {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Incoming")
-            .field("remote", &self.remote)
-            .finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(Incoming, remote);

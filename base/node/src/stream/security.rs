@@ -4,7 +4,6 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::fmt;
 use core::time::Duration;
 use std::io;
 
@@ -80,11 +79,7 @@ pub struct Secured {
     pub identity: Box<dyn Identity>,
 }
 
-impl fmt::Debug for Secured {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Secured").finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(Secured);
 
 /// The identity of a peer.
 pub trait Identity: Send + Sync {

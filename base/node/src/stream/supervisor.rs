@@ -10,7 +10,7 @@ use core::time::Duration;
 
 use futures::future::{AbortHandle, Abortable, BoxFuture};
 use futures::stream::{self, FuturesUnordered, Stream, StreamExt};
-use synod_core::{Decode, Encode, NodeId};
+use synod_core::{Decode, NodeId};
 use synod_time::timeout;
 
 use super::connection::Connection;
@@ -33,10 +33,10 @@ type Tasks = FuturesUnordered<BoxFuture<'static, ()>>;
 
 /// Drives the connections until the transport is closed. The caller makes `end`, because the end
 /// must also be announced if this future is dropped before its first poll.
-pub(crate) async fn supervise<M>(shared: Arc<Shared<M>>, end: EndGuard<M>)
-where
-    M: Encode + Decode + Send + 'static,
-{
+pub(crate) async fn supervise<M: Decode + Send + 'static>(
+    shared: Arc<Shared<M>>,
+    end: EndGuard<M>,
+) {
     let mut tasks = Tasks::new();
     let network = lock(&shared.network).clone();
     if let Some(network) = network {
@@ -121,10 +121,11 @@ fn accepting<M>(
 }
 
 /// Dials `peer` whenever it has no link, as long as it is in the address book.
-async fn keep_linked<M>(shared: Arc<Shared<M>>, peer: NodeId, entry: Entry)
-where
-    M: Encode + Decode + Send + 'static,
-{
+async fn keep_linked<M: Decode + Send + 'static>(
+    shared: Arc<Shared<M>>,
+    peer: NodeId,
+    entry: Entry,
+) {
     while let Some(target) = shared.target(peer, entry).await {
         if !Dialler::new(&shared, &target).wait().await {
             continue;
@@ -145,14 +146,11 @@ where
 
 /// Answers a connection and runs its link. If too many handshakes are pending, one of them is
 /// aborted.
-fn accept<M>(
+fn accept<M: Decode + Send + 'static>(
     shared: &Arc<Shared<M>>,
     handshakes: &Arc<PendingHandshakes>,
     incoming: Incoming,
-) -> BoxFuture<'static, ()>
-where
-    M: Encode + Decode + Send + 'static,
-{
+) -> BoxFuture<'static, ()> {
     let (shared, handshakes) = (Arc::clone(shared), Arc::clone(handshakes));
     let (most, max_peers) = (
         shared.config.limits.pending_handshakes,

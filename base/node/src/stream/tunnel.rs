@@ -5,8 +5,8 @@ use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::sync::Arc;
 use core::future::poll_fn;
+use core::mem;
 use core::task::{Poll, Waker};
-use core::{fmt, mem};
 use std::io;
 use std::sync::Mutex;
 
@@ -107,8 +107,4 @@ impl Drop for Closer<'_> {
     }
 }
 
-impl fmt::Debug for Tunnel {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tunnel").finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(Tunnel);

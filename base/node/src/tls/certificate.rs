@@ -10,7 +10,7 @@ use std::time::SystemTime;
 use futures_rustls::pki_types::CertificateDer;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
-use x509_parser::prelude::FromDer;
+use x509_parser::prelude::{FromDer, X509Error};
 use x509_parser::time::ASN1Time;
 
 /// Subject, serial number, issuer and validity of a certificate, for messages and alerts.
@@ -65,22 +65,17 @@ impl Facts {
     /// A description of the malformed part.
     pub(super) fn of(der: &CertificateDer<'_>) -> Result<Self, String> {
         let (_, certificate) = X509Certificate::from_der(der).map_err(|e| e.to_string())?;
-        let constraints = certificate.basic_constraints();
-        let is_ca = constraints
-            .map_err(|e| e.to_string())?
-            .is_some_and(|found| found.value.ca);
-        let usage = certificate.key_usage().map_err(|e| e.to_string())?;
-        let extended = certificate.extended_key_usage();
-        let extended = extended
-            .map_err(|e| e.to_string())?
-            .map(|found| found.value);
+        Self::of_parsed(&certificate).map_err(|e| e.to_string())
+    }
+
+    fn of_parsed(certificate: &X509Certificate<'_>) -> Result<Self, X509Error> {
+        let constraints = certificate.basic_constraints()?;
+        let is_ca = constraints.is_some_and(|found| found.value.ca);
+        let usage = certificate.key_usage()?;
+        let extended = certificate.extended_key_usage()?.map(|found| found.value);
         let (mut dns_names, mut uris) = (Vec::new(), Vec::new());
-        let names = certificate.subject_alternative_name();
-        for name in names
-            .map_err(|e| e.to_string())?
-            .iter()
-            .flat_map(|found| &found.value.general_names)
-        {
+        let names = certificate.subject_alternative_name()?;
+        for name in names.iter().flat_map(|found| &found.value.general_names) {
             match name {
                 GeneralName::DNSName(name) => dns_names.push(name.to_ascii_lowercase()),
                 GeneralName::URI(uri) => uris.push((*uri).to_owned()),
@@ -107,12 +102,7 @@ impl Facts {
 
     /// Returns the subject alternative names, for messages.
     pub(super) fn names(&self) -> String {
-        let names: Vec<&str> = self
-            .dns_names
-            .iter()
-            .chain(&self.uris)
-            .map(|n| &**n)
-            .collect();
+        let names = [&self.dns_names[..], &self.uris].concat();
         match &names[..] {
             [] => "no DNS name or URI".into(),
             names => names.join(", "),

@@ -34,7 +34,6 @@ use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::fmt;
 use core::time::Duration;
 use std::io;
 use std::time::SystemTime;
@@ -244,14 +243,7 @@ impl Security for Tls {
     }
 }
 
-impl fmt::Debug for Tls {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tls")
-            .field("node", &self.node)
-            .field("cluster", &self.cluster)
-            .finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(Tls, node, cluster);
 
 /// A certificate whose signatures are verified, and whose key the other end has.
 struct Certificate {

@@ -4,7 +4,6 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::fmt;
 use std::sync::OnceLock;
 
 use futures_rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -154,10 +153,4 @@ impl ClientCertVerifier for Verifier {
     }
 }
 
-impl fmt::Debug for Verifier {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Verifier")
-            .field("peer", &self.peer)
-            .finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(Verifier, peer);

@@ -259,14 +259,8 @@ impl Catalog {
                 });
             }
         }
-        let gone: Vec<LogIndex> = self
-            .configs
-            .range(first..=last)
-            .map(|(at, _)| *at)
-            .collect();
-        gone.iter().for_each(|index| {
-            self.configs.remove(index);
-        });
+        let gone = self.configs.extract_if(first..=last, |_, _| true);
+        gone.for_each(drop);
     }
 
     /// Returns the extent of the entry at `index`.

@@ -14,9 +14,9 @@ use alloc::format;
 use bytes::Buf;
 use synod_core::frame::{VERSION, read_frame};
 use synod_core::io::StorageError;
-use synod_core::{DecodeError, GroupId};
+use synod_core::{Decode, DecodeError, GroupId};
 
-use super::format::{Number, RECORD_HEADER, RecordHead, advise, read_head};
+use super::format::{Number, RECORD_HEADER, RecordHead, advise};
 use super::log_files::LogFile;
 use super::scan::Scan;
 
@@ -136,6 +136,6 @@ impl BadRecord {
         let Ok((_, mut body)) = read_frame(&mut input, total) else {
             return Ok(None);
         };
-        Ok(read_head(&mut body).ok())
+        Ok(RecordHead::decode(&mut body).ok())
     }
 }

@@ -13,7 +13,6 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use synod_core::codec::formats::decode_version;
 use synod_core::codec::{Decode, DecodeError, Encode};
 use synod_core::frame::{self, write_frame};
 use synod_core::replicated_log::{
@@ -38,7 +37,7 @@ pub(super) const RECORD_MAX: usize = 1 << 30;
 const NUMBER_MAX: u64 = 1 << 62;
 
 macro_rules! number {
-    ($(#[$doc:meta])* $name:ident, $prefix:literal) => {
+    ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
         pub(super) struct $name(pub(super) u64);
@@ -51,7 +50,7 @@ macro_rules! number {
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, concat!($prefix, "{}"), self.0)
+                write!(f, "{}", self.0)
             }
         }
     };
@@ -59,15 +58,15 @@ macro_rules! number {
 
 number! {
     /// The sequence number of a record since the start of the log, from 1 on without a gap.
-    Number, ""
+    Number
 }
 number! {
     /// The sequence number of a segment.
-    Seq, ""
+    Seq
 }
 number! {
     /// The sequence number of a snapshot file.
-    Serial, ""
+    Serial
 }
 
 impl Number {
@@ -143,6 +142,9 @@ synod_core::codec! {
     struct Seq(number);
     struct Serial(number);
     struct Staged { lane as LaneFormat, serial, id, len };
+    struct Checkpoint { state, compacted, snapshot, staged as BothLanes, live };
+    struct SegmentHeader: "segment", version LAYOUT { log, seq, first, kept, salt, checkpoint };
+    struct RecordHead { number, back, salt };
 
     enum SnapshotSource as LaneFormat: "snapshot lane" { 0 => Taken, 1 => Received };
 }
@@ -167,25 +169,16 @@ pub(super) struct Checkpoint {
     pub(super) live: Vec<(LogIndex, LogIndex)>,
 }
 
-impl Encode for Checkpoint {
-    fn encode(&self, out: &mut BytesMut) {
-        self.state.encode(out);
-        self.compacted.encode(out);
-        self.snapshot.encode(out);
-        self.staged.iter().for_each(|staged| staged.encode(out));
-        self.live.encode(out);
-    }
-}
+/// The format of the staged snapshots of both lanes, without a count.
+struct BothLanes;
 
-impl Decode for Checkpoint {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            state: Decode::decode(input)?,
-            compacted: Decode::decode(input)?,
-            snapshot: Decode::decode(input)?,
-            staged: [Decode::decode(input)?, Decode::decode(input)?],
-            live: Decode::decode(input)?,
-        })
+impl BothLanes {
+    fn encode(lanes: &[Option<Staged>; 2], out: &mut BytesMut) {
+        lanes.iter().for_each(|staged| staged.encode(out));
+    }
+
+    fn decode(input: &mut Bytes) -> Result<[Option<Staged>; 2], DecodeError> {
+        Ok([Decode::decode(input)?, Decode::decode(input)?])
     }
 }
 
@@ -210,30 +203,13 @@ impl SegmentHeader {
     /// Returns the first bytes of the file.
     pub(super) fn to_bytes(&self, group: GroupId) -> BytesMut {
         let mut out = BytesMut::from(&SEGMENT_MAGIC[..]);
-        write_frame(group, &mut out, |out| {
-            out.put_u8(LAYOUT);
-            self.log.encode(out);
-            self.seq.encode(out);
-            self.first.encode(out);
-            self.kept.encode(out);
-            self.salt.encode(out);
-            self.checkpoint.encode(out);
-        });
+        write_frame(group, &mut out, |out| self.encode(out));
         out
     }
 
     /// Reads the body of the header's frame.
-    pub(super) fn from_body(mut body: Bytes) -> Result<Self, DecodeError> {
-        decode_version(&mut body, "segment", LAYOUT)?;
-        let header = Self {
-            log: Decode::decode(&mut body)?,
-            seq: Decode::decode(&mut body)?,
-            first: Decode::decode(&mut body)?,
-            kept: Decode::decode(&mut body)?,
-            salt: Decode::decode(&mut body)?,
-            checkpoint: Decode::decode(&mut body)?,
-        };
-        done(&body)?;
+    pub(super) fn from_body(body: Bytes) -> Result<Self, DecodeError> {
+        let header = Self::decode_all(body)?;
         // Records count from 1.
         if header.first == Number(0)
             || header.kept < header.first.previous()
@@ -246,13 +222,6 @@ impl SegmentHeader {
             });
         }
         Ok(header)
-    }
-}
-
-const fn done(rest: &Bytes) -> Result<(), DecodeError> {
-    match rest.len() {
-        0 => Ok(()),
-        left => Err(DecodeError::Trailing { left }),
     }
 }
 
@@ -289,14 +258,6 @@ impl RecordHead {
     /// Returns the last record that was durable when this one was written.
     pub(super) const fn durable(&self) -> Number {
         Number(self.number.0.saturating_sub(self.back as u64))
-    }
-
-    fn decode(body: &mut Bytes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            number: Decode::decode(body)?,
-            back: Decode::decode(body)?,
-            salt: Decode::decode(body)?,
-        })
     }
 }
 
@@ -384,16 +345,9 @@ impl Decode for Stored {
 /// Appends a record.
 pub(super) fn write_record(group: GroupId, head: RecordHead, what: &Stored, out: &mut BytesMut) {
     write_frame(group, out, |out| {
-        head.number.encode(out);
-        head.back.encode(out);
-        head.salt.encode(out);
+        head.encode(out);
         what.encode(out);
     });
-}
-
-/// Reads the head of a record from the body of its frame.
-pub(super) fn read_head(body: &mut Bytes) -> Result<RecordHead, DecodeError> {
-    RecordHead::decode(body)
 }
 
 /// The advice for the operator at the end of every message about damage.

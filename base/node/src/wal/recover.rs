@@ -384,19 +384,16 @@ fn check_complete(
 
 /// Checks that a directory without segments never had any.
 fn check_new(dir: &LogDirectory, inventory: &Inventory, mark: Mark) -> Result<(), StorageError> {
-    let trace = match (mark, inventory.snapshots.first()) {
-        (Mark::At { number, .. }, _) if number > Number(0) => Some((
+    let (name, why) = match (mark, inventory.snapshots.first()) {
+        (Mark::At { number, .. }, _) if number > Number(0) => (
             WATERMARK.to_string(),
             format!("says that record {number} was durable"),
-        )),
-        (_, Some(serial)) => Some((
+        ),
+        (_, Some(serial)) => (
             FileName::Snapshot(*serial).to_string(),
             "belongs to a log".to_string(),
-        )),
-        _ => None,
-    };
-    let Some((name, why)) = trace else {
-        return Ok(());
+        ),
+        _ => return Ok(()),
     };
     Err(StorageError::Corrupt {
         place: dir.place(&name),

@@ -12,7 +12,7 @@ use super::PlantedBug;
 use super::config::WalConfig;
 use super::direct::DirectWriter;
 use super::format::{
-    FileName, NEW_SEGMENT, RecordHead, SEGMENT_MAGIC, SegmentHeader, Seq, Stored, advise, read_head,
+    FileName, NEW_SEGMENT, RecordHead, SEGMENT_MAGIC, SegmentHeader, Seq, Stored, advise,
 };
 use super::log_files::{Counters, LogDirectory, LogFile};
 use super::scan::{Found, Scan};
@@ -99,9 +99,8 @@ pub(super) fn unreadable(file: &LogFile, at: u64, what: &str, error: DecodeError
 }
 
 /// Reads the body of a record.
-pub(super) fn read_record(mut body: Bytes) -> Result<(RecordHead, Stored), DecodeError> {
-    let head = read_head(&mut body)?;
-    Ok((head, Stored::decode_all(body)?))
+pub(super) fn read_record(body: Bytes) -> Result<(RecordHead, Stored), DecodeError> {
+    Decode::decode_all(body)
 }
 
 /// The segment to which records are appended.

@@ -2,13 +2,16 @@
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use futures::channel::oneshot;
+
+use crate::sync::lock;
 
 /// A semaphore that serves its callers in order.
 #[derive(Clone, Debug)]
 pub(super) struct Semaphore {
+    /// The state is consistent at every point where a panic could occur.
     state: Arc<Mutex<State>>,
 }
 
@@ -48,7 +51,7 @@ impl Semaphore {
     /// position in the queue.
     pub(super) async fn acquire(&self, bytes: usize) -> Permit {
         let permit = {
-            let mut state = self.lock();
+            let mut state = lock(&self.state);
             if state.waiting.is_empty() && state.has_room(bytes) {
                 return self.permit(&mut state, bytes);
             }
@@ -70,14 +73,9 @@ impl Semaphore {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // The state is consistent at every point where a panic could occur.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Makes a permit for the first caller that waits, if there is room for its job.
     fn next(&self) -> Option<(oneshot::Sender<Permit>, Permit)> {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         let (bytes, _) = state.waiting.front()?;
         if !state.has_room(*bytes) {
             return None;
@@ -103,7 +101,7 @@ impl Permit {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let mut state = self.semaphore.lock();
+        let mut state = lock(&self.semaphore.state);
         state.jobs -= 1;
         state.bytes -= self.bytes;
         // Callers whose future was dropped need no permit.
@@ -165,7 +163,7 @@ mod tests {
         for _ in 0..10 {
             assert!(semaphore.acquire(1).now_or_never().is_some());
         }
-        let state = semaphore.lock();
+        let state = lock(&semaphore.state);
         assert_eq!((state.jobs, state.bytes, state.waiting.len()), (0, 0, 0));
     }
 }

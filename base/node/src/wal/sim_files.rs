@@ -30,7 +30,7 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use synod_core::machine::Rng;
 
@@ -95,33 +95,30 @@ impl SimFiles {
     /// Returns an independent copy, for example to try several continuations.
     #[must_use]
     pub fn fork(&self) -> Self {
-        Self {
-            world: Arc::new(Mutex::new(self.lock().clone())),
-            life: self.life,
-        }
+        self.with(self.lock().clone())
     }
 
     /// Plans a fault for an operation, counted from 0 over all processes, if this process gets to
     /// it.
     pub fn fault_at(&self, operation: u64, fault: Fault) {
-        self.lock().plan(operation, fault);
+        self.lock().faults.insert(operation, fault);
     }
 
     /// Returns the number of operations so far.
     #[must_use]
     pub fn operations(&self) -> u64 {
-        self.lock().trace().len() as u64
+        self.lock().trace.len() as u64
     }
 
     /// Returns all operations so far.
     #[must_use]
     pub fn trace(&self) -> Vec<Operation> {
-        self.lock().trace().to_vec()
+        self.lock().trace.clone()
     }
 
     /// Sets the most bytes of all files together.
     pub fn set_capacity(&self, bytes: u64) {
-        self.lock().set_capacity(bytes);
+        self.lock().capacity = bytes;
     }
 
     /// Returns all files with their lengths in bytes.
@@ -137,7 +134,7 @@ impl SimFiles {
     /// If there is no such file.
     #[must_use]
     pub fn contents(&self, name: &str) -> Vec<u8> {
-        self.lock().contents(name)
+        self.lock().file(name, "a file to read").seen().to_vec()
     }
 
     /// Flips a bit, on the disk and for programs.
@@ -146,12 +143,21 @@ impl SimFiles {
     ///
     /// If there is no such file or it is shorter.
     pub fn flip(&self, name: &str, offset: u64, bit: u8) {
-        self.lock().flip(name, offset, bit);
+        let mut world = self.lock();
+        let inode = world.file(name, "a file to flip a bit of");
+        inode.flip(offset, bit);
     }
 
     /// Sets the contents of a file, on the disk and for programs, as an operator might.
     pub fn put(&self, name: &str, contents: &[u8]) {
-        self.lock().put(name, contents);
+        let mut world = self.lock();
+        let inode = world.create(name);
+        world.sync_dir();
+
+        let inode = world.inode(inode);
+        inode.set_len(0);
+        inode.write(contents, 0);
+        inode.sync();
     }
 
     /// Truncates a file, on the disk and for programs, as a broken file system might.
@@ -160,7 +166,10 @@ impl SimFiles {
     ///
     /// If there is no such file.
     pub fn cut(&self, name: &str, len: u64) {
-        self.lock().cut(name, len);
+        let mut world = self.lock();
+        let inode = world.file(name, "a file to cut");
+        inode.set_len(len);
+        inode.sync();
     }
 
     /// Removes a file, as an operator might.
@@ -169,11 +178,20 @@ impl SimFiles {
     ///
     /// If there is no such file.
     pub fn lose(&self, name: &str) {
-        self.lock().lose(name);
+        let mut world = self.lock();
+        world.remove(name).expect("a file to lose");
+        world.sync_dir();
     }
 
     fn lock(&self) -> MutexGuard<'_, World> {
-        self.world.lock().unwrap_or_else(PoisonError::into_inner)
+        crate::sync::lock(&self.world)
+    }
+
+    /// Records an operation on the directory, and returns the state unless a fault is planned.
+    fn attempt(&self, kind: &'static str, name: &str) -> io::Result<MutexGuard<'_, World>> {
+        let mut world = self.lock();
+        world.attempt(self.life, kind, name)?;
+        Ok(world)
     }
 
     fn file(&self, inode: InodeId) -> Arc<dyn File> {
@@ -190,24 +208,17 @@ impl Directory for SimFiles {
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
-        let mut world = self.lock();
-        world.attempt(self.life, "list", "")?;
+        let world = self.attempt("list", "")?;
         Ok(world.files().into_iter().map(|(name, _)| name).collect())
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn File>> {
-        let mut world = self.lock();
-        world.attempt(self.life, "create", name)?;
-        let inode = world.create(name);
-        drop(world);
+        let inode = self.attempt("create", name)?.create(name);
         Ok(self.file(inode))
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn File>> {
-        let mut world = self.lock();
-        world.attempt(self.life, "open", name)?;
-        let inode = world.find(name)?;
-        drop(world);
+        let inode = self.attempt("open", name)?.find(name)?;
         Ok(self.file(inode))
     }
 
@@ -217,28 +228,21 @@ impl Directory for SimFiles {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        let mut world = self.lock();
-        world.attempt(self.life, "rename", to)?;
-        world.rename(from, to)
+        self.attempt("rename", to)?.rename(from, to)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        let mut world = self.lock();
-        world.attempt(self.life, "remove", name)?;
-        world.remove(name)
+        self.attempt("remove", name)?.remove(name)
     }
 
     fn sync_dir(&self) -> io::Result<()> {
-        let mut world = self.lock();
-        world.attempt(self.life, "sync_dir", "")?;
-        world.sync_dir();
+        self.attempt("sync_dir", "")?.sync_dir();
         Ok(())
     }
 
     fn lock(&self, name: &str) -> io::Result<Option<DirectoryLock>> {
-        let mut world = Self::lock(self);
-        world.attempt(self.life, "lock", name)?;
-        if !world.take_lock(name) {
+        let mut world = self.attempt("lock", name)?;
+        if !world.locks.insert(name.to_string()) {
             return Ok(None);
         }
         Ok(Some(Box::new(SimLock {
@@ -248,7 +252,7 @@ impl Directory for SimFiles {
     }
 
     fn random(&self) -> u64 {
-        Self::lock(self).random()
+        Self::lock(self).rng.next_u64()
     }
 }
 
@@ -270,27 +274,21 @@ struct SimFile {
     inode: InodeId,
 }
 
-impl SimFile {
-    fn world(&self) -> MutexGuard<'_, World> {
-        SimFiles::lock(&self.files)
-    }
-}
-
 impl File for SimFile {
     fn size(&self) -> io::Result<u64> {
-        let mut world = self.world();
+        let mut world = self.files.lock();
         world.attempt_on(self.files.life, "size", self.inode)?;
         Ok(world.inode(self.inode).size())
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        let mut world = self.world();
+        let mut world = self.files.lock();
         world.attempt_on(self.files.life, "read", self.inode)?;
         Ok(world.inode(self.inode).read(buffer, offset))
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        let mut world = self.world();
+        let mut world = self.files.lock();
         let failed = world.attempt_on(self.files.life, "write", self.inode);
         let room = world.room(self.inode, offset);
         // A failed write has written a part of its bytes.
@@ -314,14 +312,14 @@ impl File for SimFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let mut world = self.world();
+        let mut world = self.files.lock();
         world.attempt_on(self.files.life, "set_len", self.inode)?;
         world.inode(self.inode).set_len(len);
         Ok(())
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let mut world = self.world();
+        let mut world = self.files.lock();
         let attempted = world.attempt_on(self.files.life, "sync", self.inode);
         match attempted {
             Ok(()) => world.inode(self.inode).sync(),

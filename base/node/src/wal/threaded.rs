@@ -2,7 +2,6 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::fmt;
 use std::path::Path;
 use std::sync::Mutex;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
@@ -276,13 +275,7 @@ fn read_loop(reader: &Reader, queue: &Receiver<(Permit, Read)>) {
     }
 }
 
-impl fmt::Debug for Threads {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Threads")
-            .field("reader", &self.reader)
-            .finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(Threads, reader);
 
 impl Drop for Threads {
     fn drop(&mut self) {

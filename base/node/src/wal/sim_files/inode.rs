@@ -149,6 +149,11 @@ impl Inode {
         &self.stored
     }
 
+    /// Returns the contents that programs see.
+    pub(super) fn seen(&self) -> &[u8] {
+        &self.seen
+    }
+
     /// Returns each possible state after a loss of power once.
     pub(super) fn power_losses(&self, parts: usize) -> Vec<Self> {
         let left = self.left(parts).into_iter();

@@ -19,14 +19,15 @@ pub struct Moment {
 impl SimFiles {
     /// Starts to keep a [`Moment`] for each operation that changes something.
     pub fn keep_moments(&self) {
-        self.lock().keep_moments();
+        self.lock().moments = Some(Vec::new());
     }
 
     /// Returns the kept moments in order, and stops keeping them.
     #[must_use]
     pub fn take_moments(&self) -> Vec<Moment> {
-        let moments = self.lock().take_moments().into_iter();
+        let moments = self.lock().moments.take().unwrap_or_default();
         moments
+            .into_iter()
             .map(|(next, world)| Moment {
                 next,
                 files: self.with(world),
@@ -43,10 +44,7 @@ impl SimFiles {
     #[must_use]
     pub fn power_losses(&self, parts: usize) -> Vec<Self> {
         let worlds = self.lock().power_losses(parts);
-        worlds
-            .into_iter()
-            .map(|world| self.next_process(world))
-            .collect()
+        worlds.into_iter().map(Self::next_process).collect()
     }
 
     /// Returns each possible state after a failed sync of a file once, for the next process.
@@ -58,10 +56,7 @@ impl SimFiles {
     #[must_use]
     pub fn failed_syncs(&self, name: &str, parts: usize) -> Vec<Self> {
         let worlds = self.lock().failed_syncs(name, parts);
-        worlds
-            .into_iter()
-            .map(|world| self.next_process(world))
-            .collect()
+        worlds.into_iter().map(Self::next_process).collect()
     }
 
     /// Returns the contents of a file on the disk.
@@ -71,7 +66,7 @@ impl SimFiles {
     /// If there is no such file.
     #[must_use]
     pub fn stored(&self, name: &str) -> Vec<u8> {
-        self.lock().stored_contents(name)
+        self.lock().file(name, "a file to read").stored().to_vec()
     }
 
     /// Returns a hash of 64 bits of all data that can be read or can survive.
@@ -80,18 +75,17 @@ impl SimFiles {
         self.lock().fingerprint()
     }
 
-    fn with(&self, world: World) -> Self {
+    pub(super) fn with(&self, world: World) -> Self {
         Self {
             world: Arc::new(Mutex::new(world)),
             life: self.life,
         }
     }
 
-    fn next_process(&self, mut world: World) -> Self {
-        let life = world.next_life();
+    fn next_process(mut world: World) -> Self {
         Self {
-            life,
-            ..self.with(world)
+            life: world.next_life(),
+            world: Arc::new(Mutex::new(world)),
         }
     }
 }

@@ -54,16 +54,16 @@ pub(super) struct World {
     /// The changes of names since the last sync of the directory.
     pending: Vec<DirOp>,
     inodes: BTreeMap<InodeId, Inode>,
-    locks: BTreeSet<String>,
+    pub(super) locks: BTreeSet<String>,
     life: u64,
-    capacity: u64,
+    pub(super) capacity: u64,
     pub(super) has_direct_writes: bool,
-    trace: Vec<Operation>,
-    faults: BTreeMap<u64, Fault>,
+    pub(super) trace: Vec<Operation>,
+    pub(super) faults: BTreeMap<u64, Fault>,
     crashed: bool,
-    rng: Rng,
+    pub(super) rng: Rng,
     /// The state before each operation that changes something, if it is kept.
-    moments: Option<Vec<(Operation, Self)>>,
+    pub(super) moments: Option<Vec<(Operation, Self)>>,
 }
 
 impl World {
@@ -136,22 +136,6 @@ impl World {
         self.life
     }
 
-    pub(super) fn plan(&mut self, operation: u64, fault: Fault) {
-        self.faults.insert(operation, fault);
-    }
-
-    pub(super) fn trace(&self) -> &[Operation] {
-        &self.trace
-    }
-
-    pub(super) const fn set_capacity(&mut self, bytes: u64) {
-        self.capacity = bytes;
-    }
-
-    pub(super) const fn random(&mut self) -> u64 {
-        self.rng.next_u64()
-    }
-
     pub(super) fn below(&mut self, bound: u64) -> usize {
         usize::try_from(self.rng.below(bound)).unwrap_or(0)
     }
@@ -207,6 +191,11 @@ impl World {
         self.inodes.entry(id).or_default()
     }
 
+    /// Returns the file with a name, or panics with the message `expected`.
+    pub(super) fn file(&mut self, name: &str, expected: &str) -> &mut Inode {
+        self.inode(self.find(name).expect(expected))
+    }
+
     /// Returns how many bytes can be written to a file from `offset` on.
     pub(super) fn room(&self, id: InodeId, offset: u64) -> u64 {
         let used: u64 = self
@@ -225,47 +214,10 @@ impl World {
         self.inode(id).fail_sync(&mut rng);
     }
 
-    pub(super) fn take_lock(&mut self, name: &str) -> bool {
-        self.locks.insert(name.to_string())
-    }
-
     pub(super) fn drop_lock(&mut self, life: u64, name: &str) {
         if self.life == life {
             self.locks.remove(name);
         }
-    }
-
-    pub(super) fn contents(&mut self, name: &str) -> Vec<u8> {
-        let inode = self.find(name).expect("a file to read");
-        let inode = self.inode(inode);
-        let mut bytes = alloc::vec![0; usize::try_from(inode.size()).unwrap_or(0)];
-        inode.read(&mut bytes, 0);
-        bytes
-    }
-
-    pub(super) fn flip(&mut self, name: &str, offset: u64, bit: u8) {
-        let inode = self.find(name).expect("a file to flip a bit of");
-        self.inode(inode).flip(offset, bit);
-    }
-
-    pub(super) fn put(&mut self, name: &str, contents: &[u8]) {
-        let inode = self.create(name);
-        self.sync_dir();
-        let inode = self.inode(inode);
-        inode.set_len(0);
-        inode.write(contents, 0);
-        inode.sync();
-    }
-
-    pub(super) fn cut(&mut self, name: &str, len: u64) {
-        let inode = self.find(name).expect("a file to cut");
-        self.inode(inode).set_len(len);
-        self.inode(inode).sync();
-    }
-
-    pub(super) fn lose(&mut self, name: &str) {
-        self.remove(name).expect("a file to lose");
-        self.sync_dir();
     }
 
     /// Applies a loss of power. `rng` chooses the unsynced data that survive.
@@ -305,14 +257,6 @@ const READS: [&str; 5] = ["list", "open", "lock", "size", "read"];
 
 /// The enumeration of all possible outcomes, where the other methods choose one at random.
 impl World {
-    pub(super) fn keep_moments(&mut self) {
-        self.moments = Some(Vec::new());
-    }
-
-    pub(super) fn take_moments(&mut self) -> Vec<(Operation, Self)> {
-        self.moments.take().unwrap_or_default()
-    }
-
     fn without_past(&self) -> Self {
         Self {
             names: self.names.clone(),
@@ -386,11 +330,6 @@ impl World {
             world
         })
         .collect()
-    }
-
-    pub(super) fn stored_contents(&self, name: &str) -> Vec<u8> {
-        let id = self.find(name).expect("a file to read");
-        self.inodes[&id].stored().to_vec()
     }
 
     /// Returns a hash of all data that can be read or can survive.
