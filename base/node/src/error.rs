@@ -2,7 +2,6 @@
 
 use core::time::Duration;
 
-use alloc::boxed::Box;
 use synod_core::{LogIndex, NodeId, Refusal, Rejected, StateMachineError, Status};
 
 /// The error of a proposal or a membership change.

@@ -1,6 +1,5 @@
 //! Locks that remain usable after a panic, and tasks to wake together.
 
-use alloc::vec::Vec;
 use core::mem;
 use core::task::Waker;
 use std::sync::{Mutex, MutexGuard, PoisonError};

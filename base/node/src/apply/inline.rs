@@ -1,9 +1,7 @@
 //! The state machine on the thread of the driver, for fast state machines in memory.
 
-use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use std::thread;
 
 use super::results::Results;
@@ -50,11 +48,11 @@ impl Inline {
         let results = Arc::clone(&self.results);
         let task = move || {
             let done = worker.run(job);
-            results.append(&mut alloc::vec![done, Done::Returned(worker)]);
+            results.append(&mut vec![done, Done::Returned(worker)]);
         };
         let started = thread::Builder::new().name((*self.name).into()).spawn(task);
         if let Err(error) = started {
-            let error = NodeError::Thread(alloc::format!("{}: {error}", self.name));
+            let error = NodeError::Thread(format!("{}: {error}", self.name));
             self.done.push(Done::Failed(error));
         }
     }

@@ -12,7 +12,6 @@ mod thread;
 mod worker;
 
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::task::Context;
 
 use inline::Inline;

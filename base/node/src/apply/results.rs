@@ -1,6 +1,5 @@
 //! The queue of results from the worker to the driver.
 
-use alloc::vec::Vec;
 use core::task::{Context, Waker};
 use std::sync::Mutex;
 

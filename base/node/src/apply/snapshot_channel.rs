@@ -1,7 +1,6 @@
 //! The channel for the chunks of a snapshot that is restored: the driver reads them from the
 //! storage, and the state machine takes them.
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
 use core::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};

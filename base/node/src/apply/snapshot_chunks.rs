@@ -49,14 +49,14 @@ impl SnapshotChunks {
                 let end = match taken {
                     Ok(Ok(())) => Ok(None),
                     Ok(Err(error)) => Err(error),
-                    Err(panic) => Err(StateMachineError::new(alloc::format!(
+                    Err(panic) => Err(StateMachineError::new(format!(
                         "panicked: {}",
                         panic_message(&*panic)
                     ))),
                 };
                 push(end);
             })
-            .map_err(|error| StateMachineError::new(alloc::format!("no thread for it: {error}")))?;
+            .map_err(|error| StateMachineError::new(format!("no thread for it: {error}")))?;
         Ok(Self { ready, driver })
     }
 
@@ -108,7 +108,7 @@ mod tests {
     fn sizes(chunks: &[usize], size: usize) -> Vec<usize> {
         let chunks: Vec<_> = chunks
             .iter()
-            .map(|n| Ok(Bytes::from(alloc::vec![7; *n])))
+            .map(|n| Ok(Bytes::from(vec![7; *n])))
             .collect();
         let source = SnapshotChunks::start("test", Chunks::new(chunks.into_iter()), size).unwrap();
         let mut sizes = Vec::new();

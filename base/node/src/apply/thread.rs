@@ -1,7 +1,6 @@
 //! The state machine on a thread of its own.
 
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::mem;
 use core::time::Duration;
 use std::sync::{Condvar, Mutex, PoisonError};
@@ -99,7 +98,7 @@ impl Thread {
                 queue,
                 gathered: Gathered::default(),
             }),
-            Err(error) => Err(NodeError::Thread(alloc::format!("{name}: {error}"))),
+            Err(error) => Err(NodeError::Thread(format!("{name}: {error}"))),
         }
     }
 
@@ -188,7 +187,7 @@ fn work(mut worker: Worker, queue: &Queue, results: &Results) {
                 Job::Apply(first) if worker.is_transactional() => {
                     results.append(&mut answers);
                     // A query may see later entries, so it need not end the batch.
-                    let (mut runs, mut queries) = (alloc::vec![first], Vec::new());
+                    let (mut runs, mut queries) = (vec![first], Vec::new());
                     let joins = |job: &Job| matches!(job, Job::Apply(_) | Job::Query(..));
                     while let Some(job) = waiting.next_if(joins) {
                         match job {

@@ -1,8 +1,5 @@
 //! The worker, which owns the state machine and does its jobs in order, on any thread.
 
-use alloc::boxed::Box;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::any::Any;
 use core::panic::AssertUnwindSafe;
 use std::panic::catch_unwind;
@@ -147,7 +144,7 @@ impl Worker {
         if first > self.applied.next() {
             return Done::Failed(NodeError::FailStop(FailStop {
                 rule: "committed entries come without a gap",
-                evidence: alloc::format!("{first} came after {}", self.applied),
+                evidence: format!("{first} came after {}", self.applied),
             }));
         }
         let mut responses = Vec::with_capacity(if ticket.is_some() { count } else { 0 });

@@ -1,6 +1,5 @@
 //! The errors of backups.
 
-use alloc::string::String;
 use std::io;
 use std::path::{Path, PathBuf};
 

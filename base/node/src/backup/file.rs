@@ -1,6 +1,5 @@
 //! Verifying a backup, and storing it in a file.
 
-use alloc::format;
 use std::fs::{self, File};
 use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};

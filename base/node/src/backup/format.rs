@@ -10,8 +10,6 @@
 //! The checksum of a frame locates damage. The checksum at the end covers the header and all
 //! contents, so it also detects whole frames that are missing, swapped or from another backup.
 
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::time::Duration;
 use std::io::Read;
 use std::time::UNIX_EPOCH;

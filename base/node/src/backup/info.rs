@@ -1,6 +1,5 @@
 //! The description of a backup.
 
-use alloc::string::String;
 use core::fmt;
 use core::hash::BuildHasher as _;
 use std::hash::RandomState;

@@ -1,8 +1,6 @@
 //! The restoration of a backup as the log of a node of a new cluster.
 
-use alloc::string::String;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::fmt;
 use std::fs::File;
 use std::io::{Read, Seek as _};

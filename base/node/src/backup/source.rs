@@ -1,7 +1,5 @@
 //! A frozen state as the bytes of a backup.
 
-use alloc::boxed::Box;
-use alloc::vec::Vec;
 use std::io::{self, Read};
 
 use bytes::{Buf as _, Bytes, BytesMut};
@@ -162,7 +160,7 @@ mod tests {
 
     #[test]
     fn swapped_frames_are_found() {
-        let mut bytes = bytes_of(["a".into(), alloc::vec![0; 2 * CHUNK_MAX].into()]);
+        let mut bytes = bytes_of(["a".into(), vec![0; 2 * CHUNK_MAX].into()]);
         assert_eq!(
             verify(&bytes[..]).unwrap().size_bytes,
             2 * CHUNK_MAX as u64 + 1

@@ -105,7 +105,7 @@ impl Survivor {
             return Err(BackupError::StateMachineNotEmpty(state_machine.applied()));
         }
         if snapshot > LogIndex::START {
-            let unreadable = |error| StateMachineError::new(alloc::format!("{error}"));
+            let unreadable = |error| StateMachineError::new(format!("{error}"));
             let chunks = self
                 .log
                 .snapshot()

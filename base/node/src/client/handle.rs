@@ -1,7 +1,6 @@
 //! The handle to a client.
 
 use alloc::sync::Arc;
-use core::future::Future;
 use core::pin::Pin;
 use core::task::{Context, Poll};
 use core::time::Duration;

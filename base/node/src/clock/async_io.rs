@@ -1,4 +1,3 @@
-use alloc::boxed::Box;
 use std::time;
 
 use async_io::Timer;

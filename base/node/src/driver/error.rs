@@ -1,7 +1,5 @@
 //! The error that ends a driver.
 
-use alloc::string::String;
-
 use synod_core::io::{StorageError, TransportError};
 use synod_core::replicated_log::{FailStop, SnapshotMeta};
 use synod_core::{LogIndex, StateMachineError};

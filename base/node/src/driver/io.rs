@@ -1,9 +1,7 @@
 //! The operations of the event loop that are under way: messages in both directions, loads and the
 //! timer. The event loop polls each of them. They cost nothing while nothing happens.
 
-use alloc::boxed::Box;
 use alloc::collections::VecDeque;
-use alloc::vec::Vec;
 use core::future::poll_fn;
 use core::mem;
 use core::task::{Context, Poll};

@@ -1,9 +1,7 @@
 //! The handle to a machine of any kind: commands in, replies and events out.
 
-use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
-use core::future::Future;
 use core::pin::Pin;
 use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use core::task::{Context, Poll, Waker};

@@ -1,9 +1,7 @@
 //! The events of a node, and the subscriptions to them.
 
 use alloc::collections::VecDeque;
-use alloc::string::String;
 use alloc::sync::{Arc, Weak};
-use alloc::vec::Vec;
 use core::any::Any;
 use core::fmt;
 use core::pin::Pin;

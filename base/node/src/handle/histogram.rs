@@ -1,7 +1,5 @@
 //! A histogram of durations with a fixed size.
 
-use alloc::boxed::Box;
-use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 

@@ -3,7 +3,6 @@
 //! Each step follows from the committed membership alone. So a repeated call continues a change, on
 //! any leader.
 
-use alloc::vec::Vec;
 use core::time::Duration;
 
 use synod_core::replicated_log::PeerStatus;

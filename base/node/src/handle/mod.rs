@@ -14,7 +14,6 @@ pub(crate) mod status_watch;
 pub(crate) mod successor;
 
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::task::Poll;
 use core::time::Duration;
 use std::path::PathBuf;

@@ -1,7 +1,5 @@
 //! The futures of requests under way.
 
-use alloc::vec::Vec;
-use core::future::Future;
 use core::pin::Pin;
 use core::task::{Context, Poll, ready};
 

@@ -1,7 +1,5 @@
 //! The report of a node for its operator.
 
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 

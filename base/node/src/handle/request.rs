@@ -1,6 +1,5 @@
 //! The requests of handles to the driver of a replicated log, and the results.
 
-use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;

@@ -63,9 +63,10 @@ impl Handle {
         let propose = |command, promise| Request::ProposeIn(term, command, promise);
         let answer = match self.propose_accepted(command, propose).await {
             Ok(ProposeResponse { index, response }) => ClientAnswer::Applied { index, response },
-            Err(ProposeError::Refused(Refusal::NotLeader)) => ClientAnswer::Refused(
-                alloc::format!("node {} no longer leads in term {term}", self.node.0),
-            ),
+            Err(ProposeError::Refused(Refusal::NotLeader)) => ClientAnswer::Refused(format!(
+                "node {} no longer leads in term {term}",
+                self.node.0
+            )),
             Err(error) => write_failed(error),
         };
         self.respond(request.id, request.attempt, answer)

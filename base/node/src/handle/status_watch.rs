@@ -1,7 +1,6 @@
 //! The status that the driver last published, for [`Handle::status`](super::Handle::status) and
 //! [`Handle::wait_for_status`](super::Handle::wait_for_status).
 
-use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use core::future::poll_fn;

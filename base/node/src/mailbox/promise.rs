@@ -2,7 +2,6 @@
 //! Both share one small allocation.
 
 use alloc::sync::Arc;
-use core::future::Future;
 use core::mem;
 use core::pin::Pin;
 use core::task::{Context, Poll, Waker};

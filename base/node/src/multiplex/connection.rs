@@ -1,7 +1,6 @@
 //! The sending side of a connection: its window, and the order in which groups send.
 
 use alloc::collections::BTreeSet;
-use alloc::vec::Vec;
 use core::ops::Bound;
 
 use synod_core::machine::{Envelope, LinkId};

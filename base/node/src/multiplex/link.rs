@@ -1,7 +1,6 @@
 //! One end of the link between two nodes of a group, with its queues.
 
 use alloc::collections::VecDeque;
-use alloc::vec::Vec;
 use core::mem;
 
 use bytes::Bytes;

@@ -1,7 +1,6 @@
 //! The state of a multiplexer, without I/O: it moves packets between connections and groups.
 
 use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
 use core::mem;
 use core::task::{Context, Poll, Waker};
 

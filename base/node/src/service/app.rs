@@ -38,7 +38,7 @@ where
         }
         let phase = mem::replace(&mut self.state_machine, StateMachinePhase::Ended);
         if let StateMachinePhase::NotStarted(worker) = phase {
-            let name = alloc::format!("{}-apply", self.config.name);
+            let name = format!("{}-apply", self.config.name);
             let applier = Applier::start(self.config.apply_on, &name, worker)?;
             self.state_machine = StateMachinePhase::Running(applier);
         }

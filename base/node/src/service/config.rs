@@ -1,6 +1,5 @@
 //! The settings of a node. A [`Config`] is always valid.
 
-use alloc::string::String;
 use core::time::Duration;
 
 use crate::apply::ApplyOn;

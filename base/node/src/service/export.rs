@@ -1,8 +1,5 @@
 //! The export of reports to the `metrics` crate. `docs/operating/monitoring.md` lists the names.
 
-use alloc::format;
-use alloc::string::ToString;
-use alloc::vec::Vec;
 use core::time::Duration;
 
 use metrics::{Counter, Gauge, Label, Unit};

@@ -1,7 +1,6 @@
 //! Fetches of committed entries, by which their streams continue.
 
 use alloc::collections::{BTreeMap, VecDeque};
-use alloc::vec::Vec;
 
 use synod_core::LogIndex;
 use synod_core::replicated_log::{Entries, LogLoad};
@@ -66,7 +65,7 @@ impl Fetches {
                 self.parked.push(fetch);
             } else if next >= entries.first() && entries.weight() <= max_bytes {
                 let rest = entries.after(fetch.after);
-                fetch.promise.resolve(Ok(alloc::vec![rest]), wakers);
+                fetch.promise.resolve(Ok(vec![rest]), wakers);
             } else {
                 self.queued.push_back(fetch);
             }

@@ -1,7 +1,6 @@
 //! The service and its state machine: jobs for committed entries, reads and snapshots, and their
 //! results.
 
-use alloc::string::ToString;
 use core::mem;
 use core::task::Context;
 
@@ -102,7 +101,7 @@ impl<L: ReplicatedLog> Service<'_, L> {
         self.metrics.disk_free_bytes = free;
         self.metrics.disk_full = u64::from(is_full);
         if is_full && !was_full {
-            let why = alloc::format!(
+            let why = format!(
                 "the disk is full: the node uses {used} bytes and has {free} left, too few for its \
                  next snapshot and its margin; it refuses commands while it leads"
             );

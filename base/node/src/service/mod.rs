@@ -24,7 +24,6 @@ mod slow_disk;
 mod snapshots;
 mod state;
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
 use std::sync::Mutex;
 

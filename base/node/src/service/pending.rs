@@ -1,7 +1,6 @@
 //! The promises of requests that the log has accepted, by ticket.
 
 use alloc::collections::{BTreeMap, VecDeque};
-use alloc::vec::Vec;
 
 use bytes::Bytes;
 use synod_core::machine::Ticket;

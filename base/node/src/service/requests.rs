@@ -1,7 +1,6 @@
 //! Proposals and reads of handles, from their submission to the log until their answers.
 
 use alloc::collections::VecDeque;
-use alloc::vec::Vec;
 
 use bytes::Bytes;
 use synod_core::machine::Ticket;

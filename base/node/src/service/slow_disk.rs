@@ -1,6 +1,5 @@
 //! The duration of writes, and the events at the start and the end of a slow period.
 
-use alloc::format;
 use core::time::Duration;
 
 use synod_core::Instant;

@@ -1,7 +1,5 @@
 //! Snapshots of the state machine: the policy, and the writes of the one under way.
 
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::mem;
 use core::task::{Context, Poll};
 use core::time::Duration;
@@ -88,7 +86,7 @@ impl Snapshots {
             every_entries: config.snapshot_every_entries,
             every_bytes: config.snapshot_every_bytes,
             snapshot_chunk_bytes: config.snapshot_chunk_bytes,
-            name: alloc::format!("{}-snapshot", config.name),
+            name: format!("{}-snapshot", config.name),
             ..Self::default()
         }
     }
@@ -402,7 +400,7 @@ mod tests {
         {
             let mut snapshots = snapshots();
             snapshots.on_synced(Duration::from_millis(before));
-            let chunk = Bytes::from(alloc::vec![0; CHUNK]);
+            let chunk = Bytes::from(vec![0; CHUNK]);
             let endless = core::iter::repeat_with(move || Ok(chunk.clone()));
             let meta = SnapshotMeta {
                 id: synod_testkit::records::snapshot_id(1, 1),

@@ -1,6 +1,5 @@
 //! A byte stream over a medium that carries messages.
 
-use alloc::boxed::Box;
 use core::pin::Pin;
 use core::task::{Context, Poll, ready};
 use std::io;

@@ -1,9 +1,6 @@
 //! Dialling a peer: the backoff, and the race between its addresses.
 
-use alloc::format;
-use alloc::string::String;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::future::poll_fn;
 use core::pin::pin;
 use core::task::Poll;

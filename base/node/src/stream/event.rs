@@ -1,6 +1,5 @@
 //! Events and counters of the connections, for operators.
 
-use alloc::string::{String, ToString};
 use core::fmt;
 use core::sync::atomic::{AtomicU64, Ordering};
 use core::time::Duration;

@@ -9,10 +9,7 @@
 //! dead. They still agree, because only one of them confirms connections and numbers its
 //! confirmations.
 
-use alloc::string::{String, ToString};
 use alloc::sync::Arc;
-use alloc::vec::Vec;
-use core::future::Future;
 use core::time::Duration;
 
 use futures::io::{AsyncReadExt, AsyncWriteExt};

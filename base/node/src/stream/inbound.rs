@@ -1,7 +1,6 @@
 //! The queue of received messages for the driver, with a limit for each peer.
 
 use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
 use core::mem;
 use core::task::{Context, Poll, Waker};
 use std::sync::Mutex;

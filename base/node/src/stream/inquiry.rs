@@ -1,8 +1,6 @@
 //! Inquiries: one question and one answer on a connection of their own, between nodes that need
 //! not know each other.
 
-use alloc::string::ToString;
-
 use bytes::Bytes;
 use futures::io::AsyncWriteExt;
 use synod_core::{DecodeError, NodeId};

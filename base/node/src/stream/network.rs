@@ -1,10 +1,6 @@
 //! Networks: sources of byte streams.
 
-use alloc::boxed::Box;
-use alloc::string::String;
 use alloc::sync::Arc;
-use alloc::vec;
-use alloc::vec::Vec;
 use std::io;
 
 use async_trait::async_trait;

@@ -7,7 +7,6 @@
 //! oldest.
 
 use alloc::collections::{BTreeMap, VecDeque};
-use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use core::cmp::Reverse;
 use core::pin::Pin;

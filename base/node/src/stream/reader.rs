@@ -1,9 +1,6 @@
 //! A reader that splits a stream of bytes into frames. Its memory depends on the bytes that have
 //! arrived, not on the length that a header claims.
 
-use alloc::boxed::Box;
-use alloc::vec;
-use alloc::vec::Vec;
 use core::mem;
 
 use bytes::Bytes;

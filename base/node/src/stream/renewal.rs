@@ -6,7 +6,6 @@
 //! its end before it reads the new one. No byte is lost, repeated or reordered. The link keeps its
 //! incarnation, and the machines of both nodes notice nothing.
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
 use core::pin::Pin;
 use core::task::{Context, Poll, ready};

@@ -1,9 +1,6 @@
 //! The security layer, which identifies the peer before the handshake of the transport.
 
-use alloc::boxed::Box;
-use alloc::string::String;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::time::Duration;
 use std::io;
 

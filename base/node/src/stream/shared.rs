@@ -1,7 +1,5 @@
 //! The state that the transport's handles and its connections share.
 
-use alloc::boxed::Box;
-use alloc::string::String;
 use alloc::sync::Arc;
 use core::future::poll_fn;
 use core::hash::BuildHasher;

@@ -1,7 +1,5 @@
 //! The future that drives all connections: it dials peers, accepts connections and runs the links.
 
-use alloc::boxed::Box;
-use alloc::string::ToString;
 use alloc::sync::Arc;
 use core::future::poll_fn;
 use core::pin::pin;

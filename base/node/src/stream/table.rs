@@ -1,9 +1,7 @@
 //! The table of peers: their addresses and their current links.
 
 use alloc::collections::BTreeMap;
-use alloc::string::String;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::task::Waker;
 use std::sync::Mutex;
 

@@ -1,8 +1,6 @@
 //! A network inside a server of the application.
 
-use alloc::boxed::Box;
 use alloc::collections::VecDeque;
-use alloc::string::String;
 use alloc::sync::Arc;
 use core::future::poll_fn;
 use core::mem;

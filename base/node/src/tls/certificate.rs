@@ -1,8 +1,5 @@
 //! The fields of a certificate that operators and the verification need.
 
-use alloc::borrow::ToOwned;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 use std::time::SystemTime;

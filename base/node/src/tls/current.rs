@@ -1,7 +1,5 @@
 //! The certificates in use, and their replacement.
 
-use alloc::format;
-use alloc::string::ToString;
 use alloc::sync::Arc;
 use core::fmt;
 use core::sync::atomic::{AtomicU64, Ordering};

@@ -1,6 +1,5 @@
 //! The error of certificates, keys or settings that cannot be used.
 
-use alloc::string::String;
 use std::io;
 
 use super::{CertificateFault, CertificateInfo};

@@ -1,6 +1,5 @@
 //! The reasons for the rejection of a certificate.
 
-use alloc::string::String;
 use std::time::SystemTime;
 
 use futures_rustls::rustls::{AlertDescription, CertificateError};

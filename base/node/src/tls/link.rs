@@ -1,7 +1,6 @@
 //! A connection with TLS, which explains its errors and ends when its certificate is revoked.
 
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::pin::Pin;
 use core::task::{Context, Poll};
 use std::io::{self, IoSlice};

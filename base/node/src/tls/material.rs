@@ -1,8 +1,5 @@
 //! Certificates and keys from PEM files.
 
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::fmt;
 use std::fs;
 use std::path::Path;

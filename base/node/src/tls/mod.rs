@@ -29,11 +29,7 @@ mod names;
 mod trust;
 mod verifier;
 
-use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::String;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::time::Duration;
 use std::io;
 use std::time::SystemTime;

@@ -1,10 +1,5 @@
 //! The names of nodes in certificates.
 
-use alloc::borrow::ToOwned;
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
-
 use synod_core::{ClusterId, NodeId};
 
 use super::TlsError;

@@ -1,7 +1,5 @@
 //! The verification of certificates: path validation, pinned certificates and revocation lists.
 
-use alloc::string::ToString;
-use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 use std::time::SystemTime;

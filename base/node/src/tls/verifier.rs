@@ -1,9 +1,6 @@
 //! The verifier of a connection.
 
-use alloc::format;
-use alloc::string::{String, ToString};
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use std::sync::OnceLock;
 
 use futures_rustls::pki_types::{CertificateDer, ServerName, UnixTime};

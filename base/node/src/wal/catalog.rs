@@ -3,7 +3,6 @@
 //! update it with [`Catalog::apply`].
 
 use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
 
 use bytes::Bytes;
 use synod_core::LogIndex;

@@ -9,8 +9,6 @@
 //! With a proof, the disk is damaged and an acknowledged record is lost, so the start fails.
 //! Without one, the record was never acknowledged, and it is cut.
 
-use alloc::format;
-
 use bytes::Buf;
 use synod_core::frame::{VERSION, read_frame};
 use synod_core::io::StorageError;

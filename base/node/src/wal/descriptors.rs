@@ -5,7 +5,6 @@
 //! So while a log is open, a few descriptors are reserved for all logs of the process.
 
 use alloc::sync::{Arc, Weak};
-use alloc::vec::Vec;
 use std::fs::File;
 use std::io;
 use std::sync::Mutex;

@@ -4,8 +4,6 @@
 //! the dirty page and writing it out. A direct write consists of whole blocks, and so repeats the
 //! earlier records in its first block. The cache would write these again, too.
 
-use alloc::vec::Vec;
-
 use synod_core::io::StorageError;
 
 use super::directory::DIRECT_BLOCK;

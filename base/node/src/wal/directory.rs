@@ -1,10 +1,7 @@
 //! The file layer: two small traits with all that the log needs of an operating system. A simulator
 //! can implement them, and fail or crash at any operation.
 
-use alloc::boxed::Box;
-use alloc::string::String;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::fmt;
 use std::io;
 

@@ -1,9 +1,7 @@
 //! The log without threads: a call writes a batch and returns when it is durable.
 
 use alloc::collections::BTreeSet;
-use alloc::string::{String, ToString};
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::mem;
 use std::sync::Mutex;
 

@@ -8,8 +8,6 @@
 //! checkpoint: state, compacted, current snapshot and its file, staged, live ranges
 //! ```
 
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -356,7 +354,7 @@ pub(super) const ADVICE: &str = "take this node out of the cluster and let it jo
 
 /// Returns a message about damage with advice.
 pub(super) fn advise(what: impl fmt::Display) -> String {
-    alloc::format!("{what}; {ADVICE}")
+    format!("{what}; {ADVICE}")
 }
 
 #[cfg(test)]

@@ -4,9 +4,7 @@
 //! interrupted restore would look like the storage of a new node. Building the log elsewhere and
 //! renaming its directory would not work on a mount point.
 
-use alloc::string::String;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 
 use synod_core::io::StorageError;
 use synod_core::replicated_log::LogRecord;

@@ -1,8 +1,6 @@
 //! Offline inspection: the checks of a start, without its repairs.
 
-use alloc::string::ToString;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::iter;
 use core::ops::{Bound, RangeBounds};
 use std::path::Path;
@@ -155,7 +153,7 @@ impl Inspection {
                 Ok(LogLoaded::Snapshot { .. }) => unreachable!("entries were requested"),
                 Err(error) => {
                     after = self.contents.last();
-                    Some(alloc::vec![Err(error)])
+                    Some(vec![Err(error)])
                 }
             }
         });

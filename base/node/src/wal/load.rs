@@ -1,8 +1,6 @@
 //! Reads of durable entries and snapshots, concurrent with the writer.
 
-use alloc::format;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;

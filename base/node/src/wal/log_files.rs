@@ -1,8 +1,6 @@
 //! The files of a log, with counters and with errors that name the operation and the file.
 
-use alloc::string::{String, ToString};
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::sync::atomic::{AtomicU64, Ordering};
 use std::io;
 

@@ -1,9 +1,6 @@
 //! The file layer on the operating system.
 
-use alloc::boxed::Box;
-use alloc::string::String;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::hash::{BuildHasher, Hasher};
 use std::fs::{self, OpenOptions, TryLockError};
 use std::hash::RandomState;

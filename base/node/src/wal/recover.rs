@@ -17,10 +17,7 @@
 //! Obsolete files are deleted before anything is written, which makes room on a full disk.
 
 use alloc::collections::BTreeSet;
-use alloc::format;
-use alloc::string::{String, ToString};
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::mem;
 use std::sync::Mutex;
 

@@ -1,9 +1,5 @@
 //! The replay of a log: a start reads its segments from the oldest to the newest.
 
-use alloc::format;
-use alloc::string::ToString;
-use alloc::vec::Vec;
-
 use bytes::Bytes;
 use synod_core::DecodeError;
 use synod_core::io::StorageError;

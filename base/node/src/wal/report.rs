@@ -1,6 +1,5 @@
 //! The report of opening a log.
 
-use alloc::string::String;
 use core::fmt;
 
 /// A report of what was found and done when a log was opened.

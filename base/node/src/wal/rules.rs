@@ -1,9 +1,6 @@
 //! The rules for the order of records. Only a defective machine breaks them, and storing such a
 //! record would only delay the failure until the next start.
 
-use alloc::format;
-use alloc::string::String;
-
 use synod_core::LogIndex;
 use synod_core::replicated_log::{LogDisposition, LogRecord, SnapshotId, SnapshotMeta, Stamp};
 

@@ -1,8 +1,5 @@
 //! A segment: its header, and the writing and reading of its records.
 
-use alloc::format;
-use alloc::string::ToString;
-
 use bytes::Bytes;
 use synod_core::codec::Decode;
 use synod_core::io::StorageError;
@@ -159,7 +156,7 @@ impl Tail {
         }
         Counters::add(&dir.counters.segments, 1);
         let direct = match config.planted(PlantedBug::ZeroedPrefix) {
-            true => DirectWriter::open(dir, &name, &alloc::vec![0; bytes.len()]),
+            true => DirectWriter::open(dir, &name, &vec![0; bytes.len()]),
             false => DirectWriter::open(dir, &name, bytes),
         };
         Ok(Self {
@@ -205,7 +202,7 @@ impl Tail {
             return self.file.write(records, self.end);
         }
         // A buffer of its own, so that an idle log does not keep the zeros in memory.
-        let mut padded = alloc::vec![0; len];
+        let mut padded = vec![0; len];
         padded[..records.len()].copy_from_slice(records);
         self.file.write(&padded, self.end)
     }

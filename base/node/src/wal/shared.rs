@@ -1,8 +1,6 @@
 //! The state that the writer and the readers of a log share.
 
-use alloc::string::{String, ToString};
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use std::sync::{Mutex, MutexGuard};
 
 use synod_core::io::StorageError;

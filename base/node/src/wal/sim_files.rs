@@ -25,10 +25,7 @@ mod outcomes;
 mod survival;
 mod world;
 
-use alloc::boxed::Box;
-use alloc::string::{String, ToString};
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use std::io;
 use std::sync::{Mutex, MutexGuard};
 
@@ -204,7 +201,7 @@ impl SimFiles {
 
 impl Directory for SimFiles {
     fn place(&self, name: &str) -> String {
-        alloc::format!("sim/{name}")
+        format!("sim/{name}")
     }
 
     fn list(&self) -> io::Result<Vec<String>> {

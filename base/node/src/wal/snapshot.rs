@@ -7,10 +7,6 @@
 //! "synodsnp" | frame(layout, log, file, snapshot) | frame(offset, bytes) ...
 //! ```
 
-use alloc::format;
-use alloc::string::ToString;
-use alloc::vec::Vec;
-
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_core::codec::formats::decode_version;
 use synod_core::codec::{Decode, Encode};

@@ -100,7 +100,7 @@ fn adjust_reserve(directory: &dyn Directory, space: &StorageSpace) -> io::Result
     let len = file.size()?;
     if has_plenty && len < RESERVE_BYTES {
         // Written, because a file that is only extended takes no space.
-        let zeros = alloc::vec![0; 64 << 10];
+        let zeros = vec![0; 64 << 10];
         for offset in (0..RESERVE_BYTES).step_by(zeros.len()) {
             file.write_at(&zeros, offset)?;
         }

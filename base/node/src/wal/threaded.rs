@@ -1,7 +1,6 @@
 //! The log on two threads, one for writes and one for reads, so that no task blocks on the disk.
 
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use std::path::Path;
 use std::sync::Mutex;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};

@@ -10,8 +10,6 @@
 //! The file has two slots, each in a block of its own, which are written alternately. A torn write
 //! damages only one.
 
-use alloc::string::String;
-
 use bytes::BytesMut;
 use synod_core::codec::{Decode, Encode};
 use synod_core::frame::{read_frame, write_frame};

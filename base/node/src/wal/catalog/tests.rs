@@ -1,7 +1,5 @@
 //! How sparse the index is: what a read must search and what a checkpoint must say.
 
-use alloc::vec;
-
 use synod_core::replicated_log::Entry;
 
 use super::*;

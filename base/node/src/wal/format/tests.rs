@@ -26,7 +26,7 @@ fn checkpoint() -> Checkpoint {
                 len: 3,
             }),
         ],
-        live: alloc::vec![(LogIndex(5), LogIndex(7))],
+        live: vec![(LogIndex(5), LogIndex(7))],
     }
 }
 
@@ -41,7 +41,7 @@ fn a_segment_header_has_golden_bytes() {
         checkpoint: checkpoint(),
     };
     let bytes = header.to_bytes(GroupId(6));
-    let hex: String = bytes.iter().map(|b| alloc::format!("{b:02x}")).collect();
+    let hex: String = bytes.iter().map(|b| format!("{b:02x}")).collect();
     assert_eq!(
         hex,
         concat!(
@@ -95,7 +95,7 @@ fn a_record_has_golden_bytes() {
     let mut out = BytesMut::new();
     let what = Stored::Log(LogRecord::Truncate { from: LogIndex(5) });
     write_record(GroupId(6), head, &what, &mut out);
-    let hex: String = out.iter().map(|b| alloc::format!("{b:02x}")).collect();
+    let hex: String = out.iter().map(|b| format!("{b:02x}")).collect();
     assert_eq!(
         hex,
         concat!(
@@ -118,7 +118,7 @@ fn a_part_of_a_put_has_golden_bytes() {
     let entry = synod_core::replicated_log::Entry::command("x".into());
     let part = Stored::Part(Entries::new(LogIndex(3), Stamp::of(2), [entry]));
     let bytes = part.to_bytes();
-    let hex: String = bytes.iter().map(|b| alloc::format!("{b:02x}")).collect();
+    let hex: String = bytes.iter().map(|b| format!("{b:02x}")).collect();
     // As a put of core, but for the tag.
     let put = Stored::Log(LogRecord::Put(part.clone().into_entries().unwrap()));
     assert_eq!(hex[..2], *"82");

@@ -1,7 +1,6 @@
 //! A simulated file: its contents for programs, its contents on the disk, and the differences.
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::vec::Vec;
 use core::mem;
 use core::ops::Range;
 

@@ -1,7 +1,6 @@
 //! All possible outcomes of faults, for exhaustive exploration.
 
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use std::sync::Mutex;
 
 use super::SimFiles;

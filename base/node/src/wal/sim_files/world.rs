@@ -1,8 +1,6 @@
 //! The state of a simulated directory.
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 use core::mem;
 use std::hash::DefaultHasher;
@@ -279,7 +277,7 @@ impl World {
     pub(super) fn power_losses(&self, parts: usize) -> Vec<Self> {
         let mut worlds = Vec::new();
         for names in self.names_left(parts) {
-            let mut lost = alloc::vec![BTreeMap::new()];
+            let mut lost = vec![BTreeMap::new()];
             let named: BTreeSet<InodeId> = names.values().copied().collect();
             for id in named {
                 let left = self.inodes[&id].power_losses(parts);
