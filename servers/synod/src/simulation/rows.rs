@@ -180,3 +180,18 @@ fn disks_that_ignore_syncs_get_no_exemption() {
     let script = row(Consensus::Raft, 0, Numbers, 3, &steps);
     assert_eq!(broken_rule(&script), Some(rules::NO_LOSS));
 }
+
+#[test]
+fn one_twin_stops_if_each_leads_one_peer() {
+    // The clone, on host 3, reaches only node 0. The original later meets only node 1.
+    let steps = [
+        Heal,
+        On(Node(2), Isolate),
+        Act::Partition(0b1001),
+        On(Node(2), Twin),
+        Wait(4000),
+    ];
+    for protocol in PROTOCOLS {
+        assert_passes(&row(protocol, 0, Numbers, 3, &steps));
+    }
+}

@@ -305,6 +305,10 @@ impl Referee {
             kernel.fail(NOT_MIXED, site.describe());
         } else if self.is_warned {
             kernel.mark("losses reported");
+        } else if site.processes().any(|it| it.life.contacts.is_outside()) {
+            kernel.mark(
+                "exempt: a loss among restored former members, which report only their removal",
+            );
         } else if was_evident || is_evident(kernel, site) {
             kernel.fail(NOT_SILENT, site.describe());
         } else if self.lost > self.stored_through {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use synod_core::{NodeId, Role};
 
-use super::{Command, Harm, Operator};
+use super::{Command, Harm, Member, Operator};
 use crate::membership::View;
 use crate::simulation::disk::Image;
 use crate::simulation::host::name;
@@ -194,15 +194,20 @@ impl Operator {
                 let twins = site
                     .on(node.host)
                     .zip(node.clone.and_then(|it| site.on(it)));
-                // Only a common peer can notice the two.
+
                 twins.is_some_and(|(one, other)| one.id() == other.id() && one.key() == other.key())
             })
         };
-        if runs_twice(self)
-            && !self.wait(MEETING, |it| !runs_twice(it))
-            && self.is_minority(Harm::Moved)
-        {
-            return self.fail(rules::CLONE_STOPS);
+        if runs_twice(self) && !self.wait(MEETING, |it| !runs_twice(it)) {
+            // A twin that only half of its peers refuse may be the one that the others follow.
+            let is_intact =
+                |it: &Member| it.harm < Harm::Volume && self.world.site.on(it.host).is_some();
+            if self.is_minority(Harm::Moved) && self.nodes.iter().all(is_intact) {
+                return self.fail(rules::CLONE_STOPS);
+            }
+            self.world
+                .kernel
+                .mark("exempt: two twins run while peers are stopped, moved or on other volumes");
         }
 
         for node in 0..self.nodes.len() {
@@ -338,7 +343,7 @@ impl Operator {
         // `members replace` says so itself if it finds no leader.
         let has_order = self.nodes.iter().any(|it| it.order.is_some());
         let is_told = has_order
-            || ["recover", "new id", "lost its disk"]
+            || ["recover", "new id", "lost its disk", "has no data"]
                 .iter()
                 .any(|it| self.is_said(it));
         let written = self.world.written;
