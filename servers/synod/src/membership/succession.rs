@@ -155,7 +155,8 @@ fn emptied_voters(
             .find(|entry| entry.node == voter && !entry.is_running);
         let name = lost.and_then(|lost| lost.name.clone()).ok_or(voter)?;
         match running(roster, &name).ok_or(voter)? {
-            new if new == survivor => {}
+            // A joint configuration may have two voters with one name.
+            new if new == survivor || names.contains(&name) => {}
             new if is_empty(new) => names.push(name),
             new => return Err(new),
         }

@@ -195,3 +195,13 @@ fn one_twin_stops_if_each_leads_one_peer() {
         assert_passes(&row(protocol, 0, Numbers, 3, &steps));
     }
 }
+
+#[test]
+fn a_restored_founder_waits_for_a_founder_without_a_contact() {
+    assert_passes(&Script::draw(Consensus::Zab, 30474));
+}
+
+#[test]
+fn a_recovery_during_a_replacement_regrows() {
+    assert_passes(&Script::draw(Consensus::Raft, 11269));
+}

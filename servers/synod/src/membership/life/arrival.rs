@@ -169,7 +169,13 @@ impl Life {
             Some(Reply::Failed(_)) => is_named || self.age < LISTEN,
             None => true,
         });
-        peers.into_keys().next()
+
+        // A card from the founding has no contacts, so a founder may be at any listed address.
+        let own = &self.contacts.own().own.address;
+        let mut listed = self.contacts.listed.values().filter(|it| *it != own);
+        let lacks_card = listed.any(|it| !matches!(self.gossip.reply(it), Some(Reply::Card(_))));
+        let unknown = self.contacts.missing().into_iter().filter(|_| lacks_card);
+        peers.into_keys().chain(unknown).next()
     }
 
     fn notice(&mut self, text: &str) {
