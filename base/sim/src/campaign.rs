@@ -22,6 +22,11 @@ pub(crate) fn number(base: &str) -> u64 {
     base.parse().unwrap_or_else(|_| base.bytes().fold(0, text))
 }
 
+/// Returns the value of an environment variable, if it is set and valid.
+fn env<T: core::str::FromStr>(name: &str) -> Option<T> {
+    std::env::var(name).ok()?.parse().ok()
+}
+
 /// A run of many seeds, which ends at the first failure.
 #[derive(Clone, Debug)]
 pub struct Campaign {
@@ -52,17 +57,11 @@ impl Campaign {
     /// `seeds`). `SYNOD_SEED` selects a single seed instead.
     #[must_use]
     pub fn from_env(base: &str, seeds: u64) -> Self {
-        let env = |name| std::env::var(name).ok();
-        if let Some(seed) = env("SYNOD_SEED").and_then(|seed| seed.parse().ok()) {
+        if let Some(seed) = env("SYNOD_SEED") {
             return Self::new("0", 0).keep([seed]);
         }
-        let seeds = env("SYNOD_SEEDS")
-            .and_then(|seeds| seeds.parse().ok())
-            .unwrap_or(seeds);
-        Self::new(
-            &env("SYNOD_SEED_BASE").unwrap_or_else(|| base.into()),
-            seeds,
-        )
+        let base: String = env("SYNOD_SEED_BASE").unwrap_or_else(|| base.into());
+        Self::new(&base, env("SYNOD_SEEDS").unwrap_or(seeds))
     }
 
     /// Adds seeds that run first, such as those that have found a bug earlier.
@@ -184,10 +183,8 @@ fn recorded(
     schedule: &Schedule,
     failure: Box<Failure>,
 ) -> Box<Failure> {
-    let steps = std::env::var("SYNOD_TRACE")
-        .ok()
-        .and_then(|steps| steps.parse().ok());
-    match simulation::replay(player, seed, schedule, steps.unwrap_or(60)) {
+    let steps = env("SYNOD_TRACE").unwrap_or(60);
+    match simulation::replay(player, seed, schedule, steps) {
         Err(again) => again,
         Ok(_) => failure,
     }
@@ -261,11 +258,8 @@ impl Summary {
                 self.marks.merge(&report.marks);
             }
             Err(failure) => {
-                if self
-                    .failure
-                    .as_ref()
-                    .is_none_or(|(first, ..)| place < *first)
-                {
+                let known = self.failure.as_ref();
+                if known.is_none_or(|(first, ..)| place < *first) {
                     let command = command.replace("{seed}", &failure.plan.seed.to_string());
                     self.failure = Some((place, failure, command));
                 }
@@ -284,13 +278,10 @@ impl Summary {
     pub fn assert_reached(&self, events: &[&'static str]) {
         println!("{self}");
         assert!(self.failure.is_none(), "a seed has failed, see above");
+        let seeds = self.seeds;
         for event in events {
-            let is_reached = self.seeds == 1 || self.marks.get(event) > 0;
-            assert!(
-                is_reached,
-                "none of {} seeds has reached: {event}",
-                self.seeds
-            );
+            let is_reached = seeds == 1 || self.marks.get(event) > 0;
+            assert!(is_reached, "none of {seeds} seeds has reached: {event}");
         }
     }
 
@@ -298,17 +289,13 @@ impl Summary {
     /// seeds.
     #[must_use]
     pub fn missed(&self, wanted: &[(&'static str, u64)]) -> Vec<String> {
-        let scarce = wanted
-            .iter()
-            .filter(|(mark, per_thousand)| self.marks.get(mark) * 1000 < per_thousand * self.seeds);
-        let tell = |(mark, least): &(&str, u64)| {
-            format!(
-                "{mark}: {} in {} seeds, wanted {least} in 1000",
-                self.marks.get(mark),
-                self.seeds
-            )
+        let seeds = self.seeds;
+        let shortfall = |(mark, least): &(&str, u64)| {
+            let count = self.marks.get(mark);
+            let is_scarce = count * 1000 < least * seeds;
+            is_scarce.then(|| format!("{mark}: {count} in {seeds} seeds, wanted {least} in 1000"))
         };
-        scarce.map(tell).collect()
+        wanted.iter().filter_map(shortfall).collect()
     }
 }
 

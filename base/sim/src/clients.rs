@@ -230,10 +230,8 @@ impl<S: SystemUnderTest, T: Service<S>> ClientScenario<'_, S, T> {
         let verdict = checker.check(&self.history);
         if let Verdict::NotLinearizable(violation) = &verdict {
             let evidence = violation.render(&self.history);
-            stage.fail(InvariantViolation::new(
-                "histories are linearizable",
-                evidence,
-            ));
+            let rule = "histories are linearizable";
+            stage.fail(InvariantViolation::new(rule, evidence));
         }
         verdict
     }
@@ -339,10 +337,8 @@ impl<S: SystemUnderTest, T: Service<S>> ClientScenario<'_, S, T> {
 
     fn answer(&mut self, stage: &mut SimContext<'_, S>, client: usize, ret: Ret<S, T>) {
         self.clients[client].answers += 1;
-        let (nth, chance) = (
-            self.clients[client].answers,
-            stage.plan().lost_answers_per_million,
-        );
+        let nth = self.clients[client].answers;
+        let chance = stage.plan().lost_answers_per_million;
         let lost = stage.strikes(Kind::AnswerLost, (client, 0), nth, chance);
         if lost.is_some() {
             stage.mark("answers lost");
@@ -351,12 +347,8 @@ impl<S: SystemUnderTest, T: Service<S>> ClientScenario<'_, S, T> {
         let Some((id, op, _)) = self.clients[client].pending.take() else {
             return;
         };
-        note!(
-            stage,
-            Who::Client(client),
-            What::Client,
-            "is told of {op:?}: {ret:?}"
-        );
+        let who = Who::Client(client);
+        note!(stage, who, What::Client, "is told of {op:?}: {ret:?}");
         self.history.complete(id, ret, stage.moment());
         stage.answered();
         self.judge_early(stage);

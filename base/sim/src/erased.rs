@@ -144,17 +144,11 @@ impl<'a, S: LogUnderTest> Node<'a> for TypedNode<'a, S> {
 
 /// Replaces the message of an envelope.
 fn with<M, N>(envelope: Envelope<M>, change: impl FnOnce(M) -> N) -> Envelope<N> {
-    let Envelope {
-        from,
-        to,
-        link,
-        message,
-    } = envelope;
     Envelope {
-        from,
-        to,
-        link,
-        message: change(message),
+        from: envelope.from,
+        to: envelope.to,
+        link: envelope.link,
+        message: change(envelope.message),
     }
 }
 

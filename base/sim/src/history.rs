@@ -45,11 +45,7 @@ impl fmt::Display for Instant {
     }
 }
 
-impl fmt::Debug for Instant {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
+synod_core::debug_as_display!(Instant);
 
 /// The id of a client. A client may have several concurrent operations.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -61,11 +57,7 @@ impl fmt::Display for ClientId {
     }
 }
 
-impl fmt::Debug for ClientId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
+synod_core::debug_as_display!(ClientId);
 
 /// The id of an operation in a history, in order of invocation.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -85,11 +77,7 @@ impl fmt::Display for OpId {
     }
 }
 
-impl fmt::Debug for OpId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
+synod_core::debug_as_display!(OpId);
 
 /// The position of an event in the total order of events: its time, then its number in order of
 /// recording.

@@ -1,7 +1,6 @@
 //! The results of a run.
 
 use alloc::collections::BTreeMap;
-use core::fmt;
 use core::time::Duration;
 
 use crate::check::InvariantViolation;
@@ -62,7 +61,8 @@ pub struct Report {
 }
 
 /// The result of a run that violates an invariant.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{trace}{plan:#?}\nseed {seed} at {at:?}: {breach}", seed = .plan.seed)]
 pub struct Failure {
     /// The violated invariant and the evidence.
     pub breach: InvariantViolation,
@@ -93,17 +93,3 @@ impl Failure {
         }
     }
 }
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.trace)?;
-        writeln!(f, "{:#?}", self.plan)?;
-        write!(
-            f,
-            "seed {} at {:?}: {}",
-            self.plan.seed, self.at, self.breach
-        )
-    }
-}
-
-impl core::error::Error for Failure {}

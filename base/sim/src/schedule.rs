@@ -95,13 +95,8 @@ impl Incident {
 
 impl fmt::Display for Incident {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            kind,
-            one,
-            other,
-            count,
-        } = self;
-        write!(f, "{}.{one}.{other}.{count}", kind.name())
+        let kind = self.kind.name();
+        write!(f, "{kind}.{}.{}.{}", self.one, self.other, self.count)
     }
 }
 

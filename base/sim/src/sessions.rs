@@ -29,14 +29,10 @@ impl Header {
 
     /// Splits a command in its header and payload; `None` if no client of the simulator wrote it.
     pub(crate) fn unwrap(mut command: Bytes) -> Option<(Self, Bytes)> {
-        if command.len() < Self::LEN {
-            return None;
-        }
-        let (client, seq, attempt) = (command.get_u64(), command.get_u64(), command.get_u64());
         let header = Self {
-            client,
-            seq,
-            attempt,
+            client: command.try_get_u64().ok()?,
+            seq: command.try_get_u64().ok()?,
+            attempt: command.try_get_u64().ok()?,
         };
         Some((header, command))
     }

@@ -20,14 +20,11 @@ use crate::campaign::number;
 pub fn test_shard<T>(parts: usize, all: impl IntoIterator<Item = T>) -> Vec<T> {
     let env = |name| std::env::var(name).ok();
     let shard = env("SYNOD_SHARD").or_else(|| env("SYNOD_TURN"));
+    let base = || env("SYNOD_SEED_BASE").unwrap_or_default();
     match shard.as_deref() {
         Some("all") => all.into_iter().collect(),
         Some(shard) => part(number(shard), parts, all),
-        None => part(
-            number(&env("SYNOD_SEED_BASE").unwrap_or_default()),
-            parts,
-            all,
-        ),
+        None => part(number(&base()), parts, all),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Reduces a failing run to a small one: delta debugging (Zeller and Hildebrandt, 2002) on the
 //! incidents of the run, not on its seed.
 
+use alloc::collections::BTreeSet;
 use core::time::Duration;
 use std::time::Instant;
 
@@ -127,25 +128,15 @@ impl Shrinker<'_> {
     /// Removes whole kinds of incidents, then all incidents of one kind at one client or node. Most
     /// incidents of a run do not contribute to the failure.
     fn classes(&mut self) {
-        let mut groups: Vec<_> = self.best.incidents.iter().map(|one| one.kind).collect();
-        groups.sort_unstable();
-        groups.dedup();
-        for kind in groups {
+        self.without_each(|incident| incident.kind);
+        self.without_each(|incident| (incident.kind, incident.one));
+    }
+
+    /// Tries to leave out each group of incidents, in ascending order.
+    fn without_each<G: Ord>(&mut self, group_of: fn(&Incident) -> G) {
+        for group in BTreeSet::from_iter(self.best.incidents.iter().map(group_of)) {
             if !self.is_spent() {
-                self.without(|one| one.kind == kind);
-            }
-        }
-        let mut groups: Vec<_> = self
-            .best
-            .incidents
-            .iter()
-            .map(|i| (i.kind, i.one))
-            .collect();
-        groups.sort_unstable();
-        groups.dedup();
-        for group in groups {
-            if !self.is_spent() {
-                self.without(|one| (one.kind, one.one) == group);
+                self.without(|incident| group_of(incident) == group);
             }
         }
     }

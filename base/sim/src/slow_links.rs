@@ -180,6 +180,11 @@ where
         log.ok_or_else(|| format!("{id} is down"))
     }
 
+    fn running(&self) -> impl Iterator<Item = (NodeId, &L)> {
+        let nodes = self.nodes.iter();
+        nodes.filter_map(|(id, node)| Some((*id, node.log.as_ref()?)))
+    }
+
     fn propose(&mut self, id: NodeId, command: Bytes) -> Result<(), String> {
         let now = self.now;
         let proposed = self.log(id)?.propose(now, command);
@@ -195,11 +200,7 @@ where
 
     fn elect(&mut self) -> Result<NodeId, String> {
         let leader = |it: &Self| {
-            let logs = it
-                .nodes
-                .iter()
-                .filter_map(|(id, node)| Some((*id, node.log.as_ref()?)));
-            let mut logs = logs.map(|(id, log)| (id, log.status()));
+            let mut logs = it.running().map(|(id, log)| (id, log.status()));
             logs.find(|(_, status)| status.role == Role::Leader)
         };
         self.until(Duration::from_secs(10), "there is a leader", |it| {
@@ -233,18 +234,13 @@ where
         let end = self.now + within;
         while !done(self) {
             if self.now >= end {
-                let states = self.nodes.iter().filter_map(|(id, node)| {
-                    let status = node.log.as_ref()?.status();
-                    Some(format!(
-                        "{id}: {:?} in {}, committed {}",
-                        status.role, status.era, status.committed
-                    ))
+                let states = self.running().map(|(id, log)| {
+                    let status = log.status();
+                    let (role, era, committed) = (status.role, status.era, status.committed);
+                    format!("{id}: {role:?} in {era}, committed {committed}")
                 });
-                let states: Vec<String> = states.collect();
-                return Err(format!(
-                    "not within {within:?}: {what}; {}",
-                    states.join("; ")
-                ));
+                let states = Vec::from_iter(states).join("; ");
+                return Err(format!("not within {within:?}: {what}; {states}"));
             }
             self.run(Duration::from_millis(5));
         }
@@ -255,13 +251,9 @@ where
     fn run(&mut self, time: Duration) {
         let end = self.now + time;
         loop {
-            let logs = self.nodes.values().filter_map(|node| node.log.as_ref());
-            let timer = logs
-                .filter_map(|log| log.deadline())
-                .map(|wake| wake.at)
-                .min();
+            let deadlines = self.running().filter_map(|(_, log)| log.deadline());
             let arrival = self.agenda.keys().next().map(|(at, _)| *at);
-            let next = timer.into_iter().chain(arrival).min();
+            let next = deadlines.map(|wake| wake.at).chain(arrival).min();
             let Some(next) = next.filter(|next| *next <= end) else {
                 break;
             };

@@ -66,25 +66,20 @@ impl Ledger {
             )?;
             return Ok(false);
         }
-        ensure(
-            index == self.last().next(),
-            "what is handed out follows what was handed out before",
-            || format!("{index}, and the last known is {}", self.last()),
-        )?;
+        let rule = "what is handed out follows what was handed out before";
+        let evidence = || format!("{index}, and the last known is {}", self.last());
+        ensure(index == self.last().next(), rule, evidence)?;
         if fact.kind == EntryKind::Command
             && let Some((header, _)) = Header::unwrap(fact.payload.clone())
         {
             let attempt = header.attempt;
-            ensure(
-                self.present.insert(attempt),
-                "one proposal becomes one entry",
-                || format!("attempt {attempt} is in the log a second time, at {index}"),
-            )?;
-            ensure(
-                !self.disowned.contains(&attempt),
-                "what was displaced or refused does not happen",
-                || format!("attempt {attempt} was given up for good and is committed at {index}"),
-            )?;
+            let rule = "one proposal becomes one entry";
+            let evidence = || format!("attempt {attempt} is in the log a second time, at {index}");
+            ensure(self.present.insert(attempt), rule, evidence)?;
+            let rule = "what was displaced or refused does not happen";
+            let evidence =
+                || format!("attempt {attempt} was given up for good and is committed at {index}");
+            ensure(!self.disowned.contains(&attempt), rule, evidence)?;
         }
         self.facts.push(fact);
         Ok(true)
@@ -99,10 +94,8 @@ impl Ledger {
     /// Notes that an attempt was not committed and never will be.
     pub(crate) fn disown(&mut self, attempt: u64) -> Result<(), InvariantViolation> {
         self.disowned.insert(attempt);
-        ensure(
-            !self.present.contains(&attempt),
-            "what was displaced or refused does not happen",
-            || format!("attempt {attempt} is committed and is given up now"),
-        )
+        let rule = "what was displaced or refused does not happen";
+        let evidence = || format!("attempt {attempt} is committed and is given up now");
+        ensure(!self.present.contains(&attempt), rule, evidence)
     }
 }

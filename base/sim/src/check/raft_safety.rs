@@ -42,11 +42,9 @@ impl RaftSafety {
 
     fn put(&mut self, log: &MemoryLog, entries: &Entries) -> Result<(), InvariantViolation> {
         let (mut index, stamp) = (entries.first(), entries.stamp());
-        ensure(
-            index == log.last().next(),
-            "entries are appended (Raft §5.3)",
-            || format!("{entries:?} does not follow {}", log.last()),
-        )?;
+        let rule = "entries are appended (Raft §5.3)";
+        let evidence = || format!("{entries:?} does not follow {}", log.last());
+        ensure(index == log.last().next(), rule, evidence)?;
         let before = log.stamp_at(index.previous());
         let mut before = before.unwrap_or(Stamp::START);
         ensure(before <= stamp, "terms grow along the log", || {
@@ -73,12 +71,8 @@ impl RaftSafety {
         era: u64,
         cluster: Cluster<'_>,
     ) -> Result<(), InvariantViolation> {
-        let mut earlier = cluster
-            .ledger
-            .iter()
-            .rev()
-            .filter(|(_, fact)| fact.era < era);
-        let Some((index, fact)) = earlier.next() else {
+        let last_earlier = cluster.ledger.iter().rfind(|(_, fact)| fact.era < era);
+        let Some((index, fact)) = last_earlier else {
             return Ok(());
         };
         let stored = &cluster.stored[node];
@@ -122,11 +116,9 @@ impl Observer for RaftSafety {
             match record {
                 LogRecord::Put(entries) => self.put(&log, entries)?,
                 LogRecord::Truncate { from } => {
-                    ensure(
-                        status.role != Role::Leader,
-                        "leader append-only (Raft figure 3)",
-                        || format!("{id} leads term {} and drops {from}", status.era),
-                    )?;
+                    let rule = "leader append-only (Raft figure 3)";
+                    let evidence = || format!("{id} leads term {} and drops {from}", status.era);
+                    ensure(status.role != Role::Leader, rule, evidence)?;
                     let dropped = log.stamp_at(*from);
                     let state = |record: &&LogRecord| matches!(record, LogRecord::State(_));
                     let instead = match records[k + 1..].iter().find(|next| !state(next)) {
@@ -146,17 +138,15 @@ impl Observer for RaftSafety {
                     meta,
                     log: LogDisposition::Replace,
                 } => {
-                    ensure(
-                        status.role != Role::Leader,
-                        "leader append-only (Raft figure 3)",
-                        || format!("{id} leads term {} and replaces its log", status.era),
-                    )?;
+                    let rule = "leader append-only (Raft figure 3)";
+                    let evidence =
+                        || format!("{id} leads term {} and replaces its log", status.era);
+                    ensure(status.role != Role::Leader, rule, evidence)?;
                     let agrees = log.stamp_at(meta.index()) == Some(meta.stamp);
-                    ensure(
-                        !agrees || log.last() == meta.index(),
-                        "a snapshot takes the place of no longer log that agrees with it (Raft §7)",
-                        || format!("{id} has {} and installs {}", log.last(), meta.id),
-                    )?;
+                    let rule =
+                        "a snapshot takes the place of no longer log that agrees with it (Raft §7)";
+                    let evidence = || format!("{id} has {} and installs {}", log.last(), meta.id);
+                    ensure(!agrees || log.last() == meta.index(), rule, evidence)?;
                 }
                 LogRecord::State(_)
                 | LogRecord::Stage { .. }
@@ -215,22 +205,13 @@ impl Observer for RaftSafety {
         }
         let newest = stored.image.stamp_at(stored.image.last());
         let newest = newest.unwrap_or_default().number;
-        let led = self
-            .leaders
-            .iter()
-            .rev()
-            .find(|(_, leader)| **leader == node);
+        let led = self.leaders.iter().rfind(|(_, leader)| **leader == node);
         let led = led.map_or(0, |(era, _)| *era);
-        ensure(
-            status.era >= newest.max(led),
-            "terms survive a crash (Raft figure 2)",
-            || {
-                format!(
-                    "{} starts in term {}, it led term {led} and holds an entry of {newest}",
-                    stored.id, status.era
-                )
-            },
-        )
+        let (id, era) = (stored.id, status.era);
+        let rule = "terms survive a crash (Raft figure 2)";
+        ensure(era >= newest.max(led), rule, || {
+            format!("{id} starts in term {era}, it led term {led} and holds an entry of {newest}")
+        })
     }
 
     fn commits(

@@ -144,11 +144,8 @@ impl<S: Eq + Hash> States<S> {
 
     /// Returns the numbers of all states that the object can have been in.
     pub(super) fn all_met(&self) -> Vec<u32> {
-        let numbers = (0..).zip(&self.possible);
-        numbers
-            .filter(|(_, is_met)| **is_met)
-            .map(|(number, _)| number)
-            .collect()
+        let met = (0..).zip(&self.possible).filter(|(_, is_met)| **is_met);
+        met.map(|(number, _)| number).collect()
     }
 }
 

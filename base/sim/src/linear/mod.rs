@@ -176,14 +176,8 @@ impl<M: Model> Checker<M> {
     ) -> (End, u64) {
         let mut steps = 0;
         let start = states.met(self.model.initial(key));
-        let end = search(
-            &self.model,
-            part,
-            states,
-            &[start],
-            &mut steps,
-            self.step_limit,
-        );
+        let limit = self.step_limit;
+        let end = search(&self.model, part, states, &[start], &mut steps, limit);
         (end, steps)
     }
 

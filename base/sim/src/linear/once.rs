@@ -41,16 +41,11 @@ impl<T> Effects<T> {
 /// Prints one line: `acknowledged=… lost=… duplicated=… resurrected=… strangers=…`.
 impl<T> fmt::Display for Effects<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            acknowledged,
-            lost,
-            duplicated,
-            resurrected,
-            strangers,
-            ..
-        } = self;
-        let [lost, duplicated] = [lost, duplicated].map(Vec::len);
-        let [resurrected, strangers] = [resurrected, strangers].map(Vec::len);
+        let acknowledged = self.acknowledged;
+        let lost = self.lost.len();
+        let duplicated = self.duplicated.len();
+        let resurrected = self.resurrected.len();
+        let strangers = self.strangers.len();
         write!(
             f,
             "acknowledged={acknowledged} lost={lost} duplicated={duplicated} \

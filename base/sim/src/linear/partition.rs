@@ -55,21 +55,17 @@ fn part<'h, Op, Ret>(history: &'h History<Op, Ret>, ids: &[OpId]) -> Vec<Entry<'
         events.extend(effect_by(history, id).map(|by| (by, index, false)));
     }
     events.sort_unstable();
-    let mut entries: Vec<_> = ids
-        .iter()
-        .map(|&id| {
-            let record = history.get(id);
-            let ret = record.ret().filter(|_| !planted(Bug::AnswerIgnored));
-            let op = record.op();
-            Entry {
-                id,
-                op,
-                ret,
-                call: 0,
-                by: None,
-            }
-        })
-        .collect();
+    let unplaced = |&id: &OpId| {
+        let record = history.get(id);
+        Entry {
+            id,
+            op: record.op(),
+            ret: record.ret().filter(|_| !planted(Bug::AnswerIgnored)),
+            call: 0,
+            by: None,
+        }
+    };
+    let mut entries: Vec<_> = ids.iter().map(unplaced).collect();
     for (place, (_, index, is_call)) in (0..).zip(events) {
         if is_call {
             entries[index].call = place;

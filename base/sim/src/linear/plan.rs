@@ -196,10 +196,7 @@ fn twin<Op: PartialEq, Ret>(
         let other = &entries[index as usize];
         other.ret.is_none() && entry.ret.is_none() && other.op == entry.op
     };
-    possibles
-        .iter()
-        .rposition(is_twin)
-        .map(|number| number as u32)
+    Some(possibles.iter().rposition(is_twin)? as u32)
 }
 
 /// Assigns a slot to each entry that took effect, and returns the number of slots. Two concurrent

@@ -15,14 +15,9 @@ impl<K: Debug> Violation<K> {
     /// If `history` is not the one that was checked.
     #[must_use]
     pub fn render<Op: Debug, Ret: Debug>(&self, history: &History<Op, Ret>) -> String {
-        let Self {
-            key,
-            ops,
-            stuck,
-            since_start,
-        } = self;
+        let (key, ops, stuck) = (&self.key, &self.ops, self.stuck);
         let (from, to) = self.window(history);
-        let state = if *since_start {
+        let state = if self.since_start {
             "from the initial state on"
         } else {
             "whatever the state was before"
@@ -114,31 +109,23 @@ fn columns<Op, Ret>(
     let lanes: Vec<(ClientId, usize)> = lanes.into_keys().collect();
     let place = |lane| lanes.iter().position(|at| *at == lane).unwrap_or_default();
     let column_of = lane_of.into_iter().map(|(id, lane)| (id, place(lane)));
-    (
-        lanes.iter().map(|&(client, _)| client).collect(),
-        column_of.collect(),
-    )
+    let clients = lanes.iter().map(|&(client, _)| client);
+    (clients.collect(), column_of.collect())
 }
 
 fn draw(columns: &[ClientId], events: &[Event]) -> String {
     let longest = |column: usize| {
         let texts = events.iter().filter(|event| event.column == column);
-        texts
-            .map(|event| event.text.chars().count())
-            .max()
-            .unwrap_or(0)
+        let lengths = texts.map(|event| event.text.chars().count());
+        lengths.max().unwrap_or(0)
     };
     let widths: Vec<usize> = (0..columns.len()).map(longest).collect();
-    let time = |event: &Event| {
-        event
-            .stamp
-            .map_or_else(|| "...".into(), |s| s.at.to_string())
+    let time = |event: &Event| match event.stamp {
+        Some(stamp) => stamp.at.to_string(),
+        None => "...".into(),
     };
-    let margin = events
-        .iter()
-        .map(|event| time(event).chars().count())
-        .max()
-        .unwrap_or(0);
+    let time_widths = events.iter().map(|event| time(event).chars().count());
+    let margin = time_widths.max().unwrap_or(0);
     let line = |left: &str, cells: &[String]| {
         let mut line = format!("{left:>margin$}");
         for (cell, width) in cells.iter().zip(&widths) {

@@ -214,11 +214,8 @@ impl<'a, M: Model, B: Bits> Search<'a, M, B> {
     fn step(&mut self, entry: u32) -> Result<Option<u32>, OutOfSteps> {
         let effect = self.plan.effects[entry as usize];
         let kind = self.plan.kinds[entry as usize];
-        if !self
-            .plan
-            .outlook
-            .may_take(effect, kind.is_certain(), self.state)
-        {
+        let outlook = &self.plan.outlook;
+        if !outlook.may_take(effect, kind.is_certain(), self.state) {
             self.looked_ahead = true;
             return Ok(None);
         }
@@ -391,9 +388,8 @@ impl<'a, M: Model, B: Bits> Search<'a, M, B> {
         while self.taken.len() > frame.taken {
             let Some(entry) = self.taken.pop() else { break };
             let kind = self.plan.kinds[entry as usize];
-            self.plan
-                .outlook
-                .add(self.plan.effects[entry as usize], kind.is_certain());
+            let effect = self.plan.effects[entry as usize];
+            self.plan.outlook.add(effect, kind.is_certain());
             if planted(Bug::OpsNotRestored) {
                 continue;
             }

@@ -93,11 +93,8 @@ impl<K: Ord, V: Ord> Versions<K, V> {
             last < index,
             "{index} is not behind {last}, the last version"
         );
-        versions
-            .by_value
-            .entry(value)
-            .or_default()
-            .push(versions.starts.len());
+        let numbers = versions.by_value.entry(value).or_default();
+        numbers.push(versions.starts.len());
         versions.starts.push(index);
     }
 
@@ -272,16 +269,11 @@ impl One<'_> {
         value: &Option<V>,
     ) -> Option<LogIndex> {
         let Furthest { written, read } = self.before;
-        let marks = written.into_iter().chain(read);
-        let needed = marks
-            .map(|mark| mark.index)
-            .max()
-            .unwrap_or(LogIndex::START);
+        let indexes = written.into_iter().chain(read).map(|mark| mark.index);
+        let needed = indexes.max().unwrap_or(LogIndex::START);
         // The earliest version that violates no guarantee demands the least of later operations.
         let Some(seen) = versions.prefixes(key, value, needed) else {
-            let Self {
-                client, id: read, ..
-            } = *self;
+            let (client, read) = (self.client, self.id);
             self.faults.push(SessionFault::NeverThere { client, read });
             return None;
         };
@@ -341,10 +333,7 @@ impl Session {
     }
 
     fn advance(&mut self, at: Stamp, of: fn(&mut Furthest) -> &mut Option<Mark>, mark: Mark) {
-        let mut furthest = self
-            .after
-            .last()
-            .map_or_else(Furthest::default, |(_, last)| *last);
+        let mut furthest = self.after.last().map(|(_, last)| *last).unwrap_or_default();
         let known = of(&mut furthest);
         if known.is_none_or(|known| known.index < mark.index) {
             *known = Some(mark);

@@ -93,11 +93,8 @@ impl<K: fmt::Debug> fmt::Display for Verdict<K> {
                 write!(f, "yes ({operations} operations, {} keys)", parts.len())
             }
             Self::NotLinearizable(Violation { key, ops, .. }) => {
-                write!(
-                    f,
-                    "no (no order explains {} operations on {key:?})",
-                    ops.len()
-                )
+                let count = ops.len();
+                write!(f, "no (no order explains {count} operations on {key:?})")
             }
             Self::Unknown { keys, steps } => {
                 write!(f, "unknown ({} keys given up, {steps} steps)", keys.len())

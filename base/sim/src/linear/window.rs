@@ -180,17 +180,9 @@ impl<M: Model> Window<'_, '_, M> {
             Start::Initial => &[0],
             Start::Cut(_) => &self.met,
         };
-        let Self {
-            model,
-            states,
-            steps,
-            limit,
-            ..
-        } = self;
-        matches!(
-            search(*model, &entries, states, starts, steps, *limit),
-            End::None(_)
-        )
+        let steps = &mut self.steps;
+        let end = search(self.model, &entries, self.states, starts, steps, self.limit);
+        matches!(end, End::None(_))
     }
 
     /// Returns `entry` as an operation that need not have happened. An operation whose answer came

@@ -13,7 +13,7 @@ use synod_core::{LogIndex, ReadLevel, Refusal, Rejected, ReplicatedLog, SessionT
 
 use super::{Item, Op, Ret, SimContext};
 use crate::application::{Application, Request};
-use crate::history::{ClientId, History, Instant, OpId};
+use crate::history::{ClientId, History, OpId};
 use crate::plan::Plan;
 use crate::schedule::Kind;
 use crate::sessions::Header;
@@ -230,14 +230,10 @@ impl<'a, A: Application> Clients<'a, A> {
             },
         };
         let strict = matches!(asked, Asked::Command | Asked::Linearizable);
-        let (who, at) = (ClientId(client as u64), Instant::from_nanos(stage.now()));
-        let id = strict.then(|| self.history.invoke(who, op.clone(), at));
-        note!(
-            stage,
-            Who::Client(client),
-            What::Client,
-            "asks {op:?} ({asked:?})"
-        );
+        let caller = ClientId(client as u64);
+        let id = strict.then(|| self.history.invoke(caller, op.clone(), stage.moment()));
+        let who = Who::Client(client);
+        note!(stage, who, What::Client, "asks {op:?} ({asked:?})");
         self.asked[client].push(id);
         self.clients[client].pending = Some(Pending {
             op,
@@ -251,17 +247,11 @@ impl<'a, A: Application> Clients<'a, A> {
     }
 
     fn give_up(&mut self, stage: &mut SimContext<'_, impl LogUnderTest>, client: usize) {
-        let Some(pending) = self.clients[client].pending.take() else {
+        let Some(Pending { op, id, .. }) = self.clients[client].pending.take() else {
             return;
         };
-        note!(
-            stage,
-            Who::Client(client),
-            What::Client,
-            "gives up {:?}",
-            pending.op
-        );
-        if let Some(id) = pending.id {
+        note!(stage, Who::Client(client), What::Client, "gives up {op:?}");
+        if let Some(id) = id {
             self.history.unknown(id);
         }
         stage.gave_up();
@@ -332,12 +322,8 @@ impl<'a, A: Application> Clients<'a, A> {
                 Some((node, ticket, waiter))
             }
             Err(rejected) => {
-                note!(
-                    stage,
-                    Who::Node(node),
-                    What::Client,
-                    "rejects c{client}: {rejected}"
-                );
+                let who = Who::Node(node);
+                note!(stage, who, What::Client, "rejects c{client}: {rejected}");
                 if matches!(rejected.refusal, Refusal::Busy { .. }) {
                     stage.mark("requests rejected as too many");
                 }
@@ -422,14 +408,10 @@ impl<'a, A: Application> Clients<'a, A> {
             return stage.mark("answers too late");
         }
         self.clients[client].answers += 1;
-        let (nth, chance) = (
-            self.clients[client].answers,
-            stage.plan().lost_answers_per_million,
-        );
-        if stage
-            .strikes(Kind::AnswerLost, (client, 0), nth, chance)
-            .is_some()
-        {
+        let nth = self.clients[client].answers;
+        let chance = stage.plan().lost_answers_per_million;
+        let lost = stage.strikes(Kind::AnswerLost, (client, 0), nth, chance);
+        if lost.is_some() {
             return stage.mark("answers lost");
         }
         let state = &mut self.clients[client];
@@ -447,8 +429,7 @@ impl<'a, A: Application> Clients<'a, A> {
         stage.answered();
         if let Some(id) = pending.id {
             let ret = self.app.answer(&pending.op, response);
-            let at = Instant::from_nanos(stage.now());
-            self.history.complete(id, ret, at);
+            self.history.complete(id, ret, stage.moment());
             if pending.asked == Asked::Linearizable {
                 self.order.push(((index.0, 1 + id.index() as u64), id));
             }

@@ -49,25 +49,16 @@ impl Operator {
         }
         let now = stage.local(leader);
         stage.stir(leader);
+        let who = Who::Node(leader);
         let ticket = match stage.machine_mut(leader)?.reconfigure(now, change.clone()) {
             Ok(ticket) => ticket,
             Err(rejected) => {
-                note!(
-                    stage,
-                    Who::Node(leader),
-                    What::Detail,
-                    "refuses {change:?}: {rejected}"
-                );
+                note!(stage, who, What::Detail, "refuses {change:?}: {rejected}");
                 stage.mark("learner changes refused");
                 return None;
             }
         };
-        note!(
-            stage,
-            Who::Node(leader),
-            What::Detail,
-            "is asked: {change:?}"
-        );
+        note!(stage, who, What::Detail, "is asked: {change:?}");
         if let Change::Voters(voters) = change {
             stage.strike("voters changed");
             let is_replaced = |id: &NodeId| is_lost(stage, *id) && !voters.contains(id);
@@ -210,15 +201,12 @@ pub(super) fn next_repair(
         return lost(&status.learners).map(Change::RemoveLearner);
     };
     let mut nodes = status.learners.iter().chain(&stage.plan().nodes).copied();
-    Some(
-        match nodes.find(|id| !is_lost(stage, *id) && !status.voters.contains(id)) {
-            Some(new) if !status.learners.contains(&new) => Change::AddLearner(new),
-            new => {
-                let kept = status.voters.iter().copied().filter(|id| *id != old);
-                Change::Voters(kept.chain(new).collect())
-            }
-        },
-    )
+    let new = nodes.find(|id| !is_lost(stage, *id) && !status.voters.contains(id));
+    if let Some(new) = new.filter(|new| !status.learners.contains(new)) {
+        return Some(Change::AddLearner(new));
+    }
+    let kept = status.voters.iter().copied().filter(|id| *id != old);
+    Some(Change::Voters(kept.chain(new).collect()))
 }
 
 /// Sometimes schedules the loss of a voter's disk within the next round trips. Random faults would
@@ -241,12 +229,10 @@ pub(super) fn endanger(
 pub(super) fn transfer(stage: &mut SimContext<'_, impl LogUnderTest>, leader: usize, node: usize) {
     let (now, to) = (stage.local(leader), stage.id(node));
     if let Some(log) = stage.machine_mut(leader) {
-        let asked = log.transfer(now, to).is_ok();
-        stage.mark(if asked {
-            "transfers asked"
-        } else {
-            "transfers refused"
-        });
+        match log.transfer(now, to) {
+            Ok(()) => stage.mark("transfers asked"),
+            Err(_) => stage.mark("transfers refused"),
+        }
         stage.stir(leader);
     }
 }
@@ -263,13 +249,8 @@ fn change_of(status: &Status, id: NodeId, rng: &mut Rng) -> Change {
         return Change::Voters(members);
     }
     if voters.contains(&id) {
-        return Change::Voters(
-            voters
-                .iter()
-                .copied()
-                .filter(|voter| *voter != id)
-                .collect(),
-        );
+        let others = voters.iter().copied().filter(|voter| *voter != id);
+        return Change::Voters(others.collect());
     }
     if !status.learners.contains(&id) {
         return Change::AddLearner(id);

@@ -46,10 +46,8 @@ impl<A: Application> Oracle<A> {
             voters: stage.plan().voters,
             ledger: &self.ledger,
         };
-        let found = self
-            .observers
-            .iter_mut()
-            .try_for_each(|observer| look(observer.as_mut(), cluster));
+        let mut observers = self.observers.iter_mut();
+        let found = observers.try_for_each(|observer| look(observer.as_mut(), cluster));
         stage.must(found);
     }
 
@@ -89,10 +87,8 @@ impl<A: Application> Oracle<A> {
     ) -> LogIndex {
         let slowest = u128::from(1_000_000 - stage.plan().drift_ppm);
         let age = (age.as_nanos() * 1_000_000).div_ceil(slowest);
-        LogIndex(
-            self.times
-                .partition_point(|at| u128::from(stage.now() - at) > age) as u64,
-        )
+        let is_older = |at: &u64| u128::from(stage.now() - at) > age;
+        LogIndex(self.times.partition_point(is_older) as u64)
     }
 
     /// Returns whether the reference state machine gave this response at `index`.

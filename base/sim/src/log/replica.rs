@@ -94,10 +94,9 @@ impl<'a, A: Application> Replica<'a, A> {
         waiter: Waiter,
     ) {
         let twice = self.tickets.insert(ticket, waiter);
-        let once = ensure(twice.is_none(), "a ticket is given out once", || {
+        stage.ensure(twice.is_none(), "a ticket is given out once", || {
             format!("{ticket}, of {twice:?}")
         });
-        stage.must(once);
     }
 
     fn work(
@@ -184,12 +183,9 @@ impl<'a, A: Application> Replica<'a, A> {
             };
             let (_, response) = self.machine.apply(index, header, &command);
             let id = stage.id(self.node);
-            let alike = ensure(
-                oracle.agrees(index, &response),
-                "all state machines answer alike",
-                || format!("{id} answers {header:?} at {index} with {response:?}"),
-            );
-            stage.must(alike);
+            let rule = "all state machines answer alike";
+            let evidence = || format!("{id} answers {header:?} at {index} with {response:?}");
+            stage.ensure(oracle.agrees(index, &response), rule, evidence);
             if answers.front().is_some_and(|(at, _)| *at == index)
                 && let Some((_, waiter)) = answers.pop_front()
             {
@@ -224,10 +220,8 @@ impl<'a, A: Application> Replica<'a, A> {
         let response = self.machine.inner.query(&query);
         if waiter.asked == Asked::Session && applied < waiter.floor {
             let evidence = format!("{} answers {waiter:?} at {applied}", stage.id(self.node));
-            return stage.fail(InvariantViolation::new(
-                "a session never goes back",
-                evidence,
-            ));
+            let rule = "a session never goes back";
+            return stage.fail(InvariantViolation::new(rule, evidence));
         }
         clients.answer(stage, waiter, applied, &response);
     }
@@ -257,19 +251,12 @@ impl<'a, A: Application> Replica<'a, A> {
         let restored = self.machine.restore(contents);
         log.applied(now, meta.index());
         stage.mark("snapshots restored");
-        note!(
-            stage,
-            Who::Node(self.node),
-            What::Apply,
-            "has restored {}",
-            meta.id
-        );
+        let who = Who::Node(self.node);
+        note!(stage, who, What::Apply, "has restored {}", meta.id);
         if let Err(error) = restored {
             let evidence = format!("{id}: {error}");
-            stage.fail(InvariantViolation::new(
-                "the state machine can be restored",
-                evidence,
-            ));
+            let rule = "the state machine can be restored";
+            stage.fail(InvariantViolation::new(rule, evidence));
         }
     }
 }

@@ -67,10 +67,8 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         if let Some(i) = self.core(stage).into_iter().find(differs) {
             let (id, last) = (stage.id(i), self.oracle.ledger.last());
             let evidence = format!("{id} differs at {last}, in `comparable_bytes` or its snapshot");
-            stage.fail(InvariantViolation::new(
-                "all state machines end alike",
-                evidence,
-            ));
+            let rule = "all state machines end alike";
+            stage.fail(InvariantViolation::new(rule, evidence));
         }
     }
 }

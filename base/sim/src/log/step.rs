@@ -5,7 +5,7 @@ use synod_core::{LogIndex, ReplicatedLog, Role, Status};
 
 use super::{Detail, LogScenario, Replica, SimContext};
 use crate::application::Application;
-use crate::check::{InvariantViolation, ensure};
+use crate::check::InvariantViolation;
 use crate::schedule::Kind;
 use crate::subject::LogUnderTest;
 use crate::trace::{What, Who, note};
@@ -85,30 +85,22 @@ impl Seen {
         }
         let within = status.uncommitted_bytes <= bounds.uncommitted_bytes.max(inherited)
             && in_flight <= bounds.in_flight_bytes;
-        let kept = ensure(within, "memory is bounded", || {
+        stage.ensure(within, "memory is bounded", || {
             format!("{id}: {bounds:?}, {status:?}")
         });
-        stage.must(kept);
     }
 
     /// Adds the node's state to the trace, if it has changed.
     fn show(&mut self, stage: &mut SimContext<'_, impl LogUnderTest>, i: usize, status: &Status) {
-        let now = (status.era, status.role, status.committed);
+        let now @ (era, role, committed) = (status.era, status.role, status.committed);
         if core::mem::replace(&mut self.shown, now) != now {
             let what = What::State {
-                era: now.0,
-                role: now.1,
-                committed: now.2.0,
+                era,
+                role,
+                committed: committed.0,
             };
-            note!(
-                stage,
-                Who::Node(i),
-                what,
-                "{} in {}, {} committed",
-                now.1,
-                now.0,
-                now.2
-            );
+            let who = Who::Node(i);
+            note!(stage, who, what, "{role} in {era}, {committed} committed");
         }
     }
 }
@@ -128,12 +120,8 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             log.applied(now, applied);
         }
         let status = log.status();
-        note!(
-            stage,
-            Who::Node(i),
-            What::Start,
-            "starts, has applied {applied}"
-        );
+        let who = Who::Node(i);
+        note!(stage, who, What::Start, "starts, has applied {applied}");
         if again {
             if stage.stored(i).image.snapshot().is_some() {
                 stage.mark("restarts with a snapshot");
@@ -148,14 +136,10 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         let covered = image.snapshot().map(|meta| meta.index());
         let last = image.last().max(covered.unwrap_or_default());
         if applied > last {
-            let evidence = format!(
-                "{} has applied {applied}, its log ends at {last}",
-                stage.id(i)
-            );
-            stage.fail(InvariantViolation::new(
-                "what is applied is in the log",
-                evidence,
-            ));
+            let id = stage.id(i);
+            let evidence = format!("{id} has applied {applied}, its log ends at {last}");
+            let rule = "what is applied is in the log";
+            stage.fail(InvariantViolation::new(rule, evidence));
         }
     }
 
@@ -172,6 +156,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
         let (clients, oracle) = (&mut self.clients, &mut self.oracle);
         let before = clients.bounded[i].clone();
         clients.bounded[i].observe(&event);
+        let who = Who::Node(i);
         match event {
             // `BoundedReads` has started this read for itself.
             LogEvent::Read { ticket, .. }
@@ -190,7 +175,7 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
                 replica.resolved(stage, clients, oracle, ticket, true);
             }
             LogEvent::Refused(ticket, why) => {
-                note!(stage, Who::Node(i), What::Detail, "refuses {ticket}: {why}");
+                note!(stage, who, What::Detail, "refuses {ticket}: {why}");
                 stage.mark("requests refused later");
                 replica.resolved(stage, clients, oracle, ticket, true);
             }
@@ -200,30 +185,23 @@ impl<S: LogUnderTest, A: Application> LogScenario<'_, S, A> {
             }
             LogEvent::Restore(meta) => replica.restore_wanted(stage, clients, oracle, meta),
             LogEvent::Role(change) => {
-                note!(
-                    stage,
-                    Who::Node(i),
-                    What::Detail,
-                    "is {} in {}: {}",
-                    change.role,
-                    change.era,
-                    change.why
-                );
-                match change.role {
+                let (role, era, why) = (change.role, change.era, &change.why);
+                note!(stage, who, What::Detail, "is {role} in {era}: {why}");
+                match role {
                     Role::Leader => stage.mark("elections won"),
                     Role::Candidate => stage.mark("candidacies"),
                     _ => return,
                 }
-                replica.role = change.role;
+                replica.role = role;
                 self.seen[i].campaigns(stage, i);
             }
             LogEvent::Stopped(stop) => {
-                note!(stage, Who::Node(i), What::Detail, "stops for good: {stop}");
+                note!(stage, who, What::Detail, "stops for good: {stop}");
                 let id = stage.id(i);
                 stage.stops(i, || format!("{id}: {stop}"));
             }
             LogEvent::Detail(detail) => {
-                note!(stage, Who::Node(i), What::Detail, "{detail:?}");
+                note!(stage, who, What::Detail, "{detail:?}");
             }
         }
     }

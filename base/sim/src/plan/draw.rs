@@ -68,6 +68,7 @@ impl Plan {
         } else {
             0
         };
+        let fast = DurationRange::micros(10, 300);
         let mut plan = Self {
             seed,
             nodes,
@@ -81,15 +82,7 @@ impl Plan {
             faults,
             machine: MachinePlan {
                 durable: rng.chance(300_000),
-                apply: one_of(
-                    rng,
-                    &[
-                        ms(0, 0),
-                        ms(0, 0),
-                        DurationRange::micros(10, 300),
-                        ms(1, 30),
-                    ],
-                ),
+                apply: one_of(rng, &[ms(0, 0), ms(0, 0), fast, ms(1, 30)]),
                 snapshot_every: one_of(rng, &[3, 10, 30, 100, 1_000, 1_000_000]),
                 chunk: one_of(rng, &[16, 100, 4_096]),
             },
@@ -194,13 +187,9 @@ impl Plan {
 impl NetworkPlan {
     fn draw(rng: &mut Rng, needs_order: bool) -> Self {
         let ms = DurationRange::millis;
-        let delays = [
-            DurationRange::micros(50, 500),
-            DurationRange::micros(50, 500),
-            DurationRange::micros(200, 5_000),
-            ms(1, 20),
-            ms(5, 80),
-        ];
+        let fast = DurationRange::micros(50, 500);
+        let medium = DurationRange::micros(200, 5_000);
+        let delays = [fast, fast, medium, ms(1, 20), ms(5, 80)];
         let bytes = rng.chance(200_000);
         Self {
             delay: one_of(rng, &delays),
@@ -218,18 +207,14 @@ impl NetworkPlan {
 impl DiskPlan {
     fn draw(rng: &mut Rng) -> Self {
         let ms = DurationRange::millis;
-        let writes = [
-            DurationRange::micros(10, 100),
-            DurationRange::micros(10, 100),
-            DurationRange::micros(100, 2_000),
-            ms(1, 15),
-            ms(5, 50),
-        ];
+        let fast = DurationRange::micros(10, 100);
+        let medium = DurationRange::micros(100, 2_000);
+        let writes = [fast, fast, medium, ms(1, 15), ms(5, 50)];
         Self {
             write: one_of(rng, &writes),
             stalls_per_million: sometimes(rng, 10_000),
             stall: ms(100, 1_000),
-            load: one_of(rng, &[DurationRange::micros(10, 100), ms(1, 30)]),
+            load: one_of(rng, &[fast, ms(1, 30)]),
             fails_per_million: seldom(rng, 5, 5_000),
         }
     }

@@ -163,10 +163,8 @@ impl<L: ReplicatedLog<Message = M>, M> Cluster<L, M> {
     /// Advances to the next arrival of a message or the next timer, but not beyond `end`. Returns
     /// whether there was one.
     pub(super) fn advance(&mut self, end: Instant) -> bool {
-        let deadlines = self
-            .members
-            .iter()
-            .filter_map(|member| member.log.deadline());
+        let logs = self.members.iter().map(|member| &member.log);
+        let deadlines = logs.filter_map(L::deadline);
         let arrives = self.network.front().map(|(at, _)| *at);
         let next = deadlines.map(|wake| wake.at).chain(arrives).min();
         let Some(next) = next.filter(|next| *next < end) else {

@@ -39,16 +39,11 @@ impl Situation {
 
 impl fmt::Display for Situation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            topology,
-            silent,
-            ahead,
-        } = self;
-        write!(f, "links {topology}")?;
-        if *silent {
+        write!(f, "links {}", self.topology)?;
+        if self.silent {
             f.write_str(", the others silent")?;
         }
-        if let Some(ahead) = ahead {
+        if let Some(ahead) = self.ahead {
             write!(f, ", {ahead} ahead")?;
         }
         Ok(())
@@ -84,10 +79,8 @@ impl Needs {
             topology, ahead, ..
         } = situation;
         let needed = self.election.max(self.replication);
-        let nodes = topology.nodes();
-        let connected: Vec<NodeId> = nodes
-            .filter(|node| topology.reach(*node).count() >= needed)
-            .collect();
+        let is_connected = |node: &NodeId| topology.reach(*node).count() >= needed;
+        let connected: Vec<NodeId> = topology.nodes().filter(is_connected).collect();
         if connected.is_empty() {
             return Some(Hindrance::Links);
         }
@@ -174,17 +167,13 @@ where
     /// further election follows; `None` if the time exceeds `limit`. The second result is checked
     /// only if the nodes have just started, since that check takes most of the time.
     fn run(&self, situation: Situation, limit: Duration) -> Option<(Duration, bool)> {
-        let Situation {
-            topology,
-            silent,
-            ahead,
-        } = situation;
+        let ahead = situation.ahead;
         let from = ahead.map_or(&self.fresh, |node| &self.ahead[(node.0 - 1) as usize]);
         let mut cluster = from.clone();
-        cluster.connect(topology, silent);
+        cluster.connect(situation.topology, situation.silent);
         let elected = cluster.lead(limit)?;
         let mut leaders = cluster.leaders;
-        if ahead.is_none() && !silent {
+        if ahead.is_none() && !situation.silent {
             // Two nodes without a link between them may both be elected at first. One of them must
             // then step down.
             for _ in 0..2 {
@@ -214,10 +203,8 @@ where
                 }
                 (Some(hindrance), None) => *outcomes.hindered.entry(hindrance).or_default() += 1,
                 (None, None) => {
-                    let limit = self.limit;
-                    outcomes
-                        .wrong
-                        .push(format!("{situation}: no leader within {limit:?}"));
+                    let wrong = format!("{situation}: no leader within {limit:?}");
+                    outcomes.wrong.push(wrong);
                 }
                 (None, Some((time, false))) => {
                     let wrong = format!("{situation}: a leader after {time:?}, and then others");

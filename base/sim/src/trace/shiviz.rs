@@ -36,23 +36,17 @@ impl fmt::Display for ShiViz<'_> {
             }
             let known = hosts.iter().zip(&clocks[place]);
             let known = known.filter(|(_, count)| **count > 0);
-            let clock: Vec<_> = known
-                .map(|(host, count)| format!("\"{host}\":{count}"))
-                .collect();
+            let counts = known.map(|(host, count)| format!("\"{host}\":{count}"));
+            let clock = Vec::from_iter(counts).join(",");
             let peer = match step.what {
-                What::Send { to, .. } => format!(" to {}", hosts[to]),
+                What::Send { to, .. } | What::Lost { to, .. } => format!(" to {}", hosts[to]),
                 What::Receive { from, .. } => format!(" from {}", hosts[from]),
-                What::Lost { to, .. } => format!(" to {}", hosts[to]),
                 _ => String::new(),
             };
             let text = step.text.replace(['\n', '\r'], " ");
             let (host, kind, at) = (&hosts[place], step.what.name(), Moment(step.at));
-            writeln!(
-                f,
-                "{host} {{{}}}\n{}s {kind}{peer} {text}",
-                clock.join(","),
-                at.to_string().trim_start()
-            )?;
+            writeln!(f, "{host} {{{clock}}}")?;
+            writeln!(f, "{}s {kind}{peer} {text}", at.to_string().trim_start())?;
         }
         Ok(())
     }

@@ -239,10 +239,8 @@ impl<'a, S: SystemUnderTest, I> SimContext<'a, S, I> {
     /// invariant.
     pub fn stops(&mut self, node: usize, evidence: impl FnOnce() -> String) -> bool {
         if self.disks.stored[node].lost == 0 {
-            self.fail(InvariantViolation::new(
-                "no node stops for good",
-                evidence(),
-            ));
+            let rule = "no node stops for good";
+            self.fail(InvariantViolation::new(rule, evidence()));
             return false;
         }
         if !self.nodes[node].retired {

@@ -184,10 +184,8 @@ impl<S: SystemUnderTest, I> Disks<S, I> {
         for record in &records {
             if let Err(error) = self.stored[i].shadow.apply(record.clone()) {
                 let evidence = format!("{}: {error}", kernel.id(i));
-                return kernel.fail(InvariantViolation::new(
-                    "records keep the contract",
-                    evidence,
-                ));
+                let rule = "records keep the contract";
+                return kernel.fail(InvariantViolation::new(rule, evidence));
             }
         }
         self.drives[i].jobs.push_back(Job { records, done });
@@ -311,10 +309,8 @@ impl<S: SystemUnderTest, I> Disks<S, I> {
         for record in records {
             if let Err(error) = self.stored[i].image.apply(record) {
                 let evidence = format!("{}: {error}", kernel.id(i));
-                return kernel.fail(InvariantViolation::new(
-                    "every prefix of a write is safe",
-                    evidence,
-                ));
+                let rule = "every prefix of a write is safe";
+                return kernel.fail(InvariantViolation::new(rule, evidence));
             }
         }
     }
@@ -350,10 +346,8 @@ impl<S: SystemUnderTest, I> Disks<S, I> {
             };
             if let Err(error) = grown.apply(record) {
                 let evidence = format!("{}: {error}", stored.id);
-                kernel.fail(InvariantViolation::new(
-                    "every prefix of a write is safe",
-                    evidence,
-                ));
+                let rule = "every prefix of a write is safe";
+                kernel.fail(InvariantViolation::new(rule, evidence));
                 return false;
             }
             expected = restarted(&grown);

@@ -8,7 +8,7 @@ use synod_core::machine::{Batch, LoadId, Output, WriteId};
 use super::disk::{Done, Unreadable};
 use super::happening::Packet;
 use super::{Happening, MILLI, SECOND, Scenario, World};
-use crate::check::{InvariantViolation, ensure};
+use crate::check::InvariantViolation;
 use crate::disk::Disk;
 use crate::schedule::Kind;
 use crate::subject::{Event, Load, Message, Record, SystemUnderTest};
@@ -134,10 +134,8 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
             }
             Ok(message) => {
                 let evidence = format!("{:?} arrives as {message:?}", packet.envelope.message);
-                stage.fail(InvariantViolation::new(
-                    "a message arrives as it was sent or not at all",
-                    evidence,
-                ));
+                let rule = "a message arrives as it was sent or not at all";
+                stage.fail(InvariantViolation::new(rule, evidence));
             }
             Err(error) => {
                 note!(
@@ -172,16 +170,11 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
         };
         let mut envelope = packet.envelope;
         envelope.link = link;
-        note!(
-            stage,
-            Who::Node(to),
-            What::Receive {
-                message: packet.number,
-                from
-            },
-            "{:?}",
-            envelope.message
-        );
+        let what = What::Receive {
+            message: packet.number,
+            from,
+        };
+        note!(stage, Who::Node(to), what, "{:?}", envelope.message);
         let now = stage.local(to);
         if let Some(machine) = stage.machine_mut(to) {
             machine.step(now, envelope);
@@ -262,10 +255,8 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
             count += 1;
             if count > stage.bounds.outputs {
                 let evidence = format!("{} has {count} outputs at once", stage.id(i));
-                stage.fail(InvariantViolation::new(
-                    "what one input leads to has an end",
-                    evidence,
-                ));
+                let rule = "what one input leads to has an end";
+                stage.fail(InvariantViolation::new(rule, evidence));
             }
             match &mut stage.nodes[i].crash_in {
                 Some(0) => {
@@ -314,12 +305,8 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
     fn persist(&mut self, i: usize, write: WriteId, records: Batch<Record<S>>) {
         let stage = &mut self.stage;
         let records: Vec<Record<S>> = records.into_iter().collect();
-        note!(
-            stage,
-            Who::Node(i),
-            What::Disk,
-            "writes {write} {records:?}"
-        );
+        let who = Who::Node(i);
+        note!(stage, who, What::Disk, "writes {write} {records:?}");
         self.scene.writes(stage, i, &records);
         let binds = records.iter().any(S::Disk::binds);
         let chance = stage.kernel.plan.faults.promise_crash_per_million;
@@ -329,10 +316,9 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
         }
         let under_way = stage.disks.writes_under_way(i);
         let (id, most) = (stage.id(i), stage.bounds.writes);
-        let kept = ensure(under_way < most, "writes under way are bounded", || {
+        stage.ensure(under_way < most, "writes under way are bounded", || {
             format!("{id} has {under_way} under way and begins another one, the limit is {most}")
         });
-        stage.must(kept);
         let (life, done) = (stage.life(i), stage.disks.number_write(i, write));
         stage
             .disks

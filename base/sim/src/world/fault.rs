@@ -1,6 +1,6 @@
 //! Faults of the schedule.
 
-use synod_core::machine::Rng;
+use synod_core::machine::{Rng, mix};
 
 use super::{Happening, MILLI, Scenario, World};
 use crate::plan::Fault;
@@ -16,10 +16,7 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
             return;
         }
         let seed = stage.kernel.plan.seed;
-        let mut rhythm = Rng::new(synod_core::machine::mix(
-            synod_core::machine::mix(seed, 3),
-            place,
-        ));
+        let mut rhythm = Rng::new(mix(mix(seed, 3), place));
         let every = stage.kernel.plan.faults.every.draw(&mut rhythm);
         stage.kernel.later(every, Happening::Fault(place + 1));
         let Some(mut rng) = stage.strikes(Kind::Fault, (0, 0), place, 1_000_000) else {

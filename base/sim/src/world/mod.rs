@@ -41,14 +41,9 @@ pub(crate) fn play<S: SystemUnderTest, A: ScenarioFactory<S>>(
     app: &A,
     run: Run<'_>,
 ) -> Outcome {
-    let Run {
-        seed,
-        schedule,
-        steps,
-    } = run;
-    let plan = Plan::draw(seed, subject, |fault| app.plays(fault));
+    let plan = Plan::draw(run.seed, subject, |fault| app.plays(fault));
     let scene = app.scene(subject, &plan);
-    let mut world = World::new(subject, plan, scene, schedule, steps);
+    let mut world = World::new(subject, plan, scene, run.schedule, run.steps);
     let mut breach = None;
     if let Err(panic) = guarded(&mut || breach = world.run()) {
         breach = Some(InvariantViolation::new("nothing panics", panic));
@@ -218,10 +213,8 @@ impl<'a, S: SystemUnderTest, C: Scenario<S>> World<'a, S, C> {
         };
         let stage = &mut self.stage;
         if stage.kernel.now > REST_BY {
-            return stage.fail(InvariantViolation::new(
-                "the cluster recovers once faults are over",
-                unrest,
-            ));
+            let rule = "the cluster recovers once faults are over";
+            return stage.fail(InvariantViolation::new(rule, unrest));
         }
         let at = stage.kernel.now + 100 * MILLI;
         stage.kernel.agenda.push(at, Happening::Rest);

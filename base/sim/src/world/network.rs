@@ -125,11 +125,8 @@ impl<S: SystemUnderTest, I> Network<S, I> {
         if current != incarnation {
             return;
         }
-        let ways = [(one, other), (other, one)];
-        let blocked = ways
-            .iter()
-            .any(|(from, to)| self.blocked[self.way(*from, *to)] > 0);
-        if !blocked {
+        let is_open = |from, to| self.blocked[self.way(from, to)] == 0;
+        if is_open(one, other) && is_open(other, one) {
             return self.connect(kernel, one, other);
         }
         if up {
@@ -186,16 +183,11 @@ impl<S: SystemUnderTest, I> Network<S, I> {
         self.number += 1;
         self.sent[way] += 1;
         let (number, nth) = (self.number, self.sent[way]);
-        note!(
-            kernel,
-            Who::Node(from),
-            What::Send {
-                message: number,
-                to
-            },
-            "{:?}",
-            envelope.message
-        );
+        let what = What::Send {
+            message: number,
+            to,
+        };
+        note!(kernel, Who::Node(from), what, "{:?}", envelope.message);
         let packet = Packet {
             from,
             to,
@@ -205,11 +197,9 @@ impl<S: SystemUnderTest, I> Network<S, I> {
         };
         let ways = (from, to);
         let plan = &kernel.plan.network;
-        let (lost, late, doubled) = (
-            plan.lost_per_million,
-            plan.slow_per_million,
-            plan.doubled_per_million,
-        );
+        let lost = plan.lost_per_million;
+        let late = plan.slow_per_million;
+        let doubled = plan.doubled_per_million;
         let lost = kernel.strikes(Kind::Lost, ways, nth, lost).is_some();
         if lost || self.blocked[way] > 0 {
             return self.lose(kernel, &packet);
@@ -266,16 +256,12 @@ impl<S: SystemUnderTest, I> Network<S, I> {
 
     fn lose(&mut self, kernel: &mut Kernel<'_, S, I>, packet: &Packet<Message<S>>) {
         let (from, to) = (packet.from, packet.to);
-        note!(
-            kernel,
-            Who::Node(from),
-            What::Lost {
-                message: packet.number,
-                to
-            },
-            "{:?}",
-            packet.envelope.message
-        );
+        let what = What::Lost {
+            message: packet.number,
+            to,
+        };
+        let message = &packet.envelope.message;
+        note!(kernel, Who::Node(from), what, "{message:?}");
         kernel.marks.add("messages lost");
         let way = self.way(from, to);
         if kernel.plan.network.ordered && self.broken[way] < packet.incarnation {
@@ -337,24 +323,14 @@ impl<S: SystemUnderTest, I> Network<S, I> {
         }
         kernel.strike("partitions");
         ways.iter().for_each(|(from, to)| self.block(*from, *to));
-        note!(
-            kernel,
-            Who::World,
-            What::Fault,
-            "cut {}",
-            tell(&kernel.plan, &ways)
-        );
+        let plan = &kernel.plan;
+        note!(kernel, Who::World, What::Fault, "cut {}", tell(plan, &ways));
         kernel.later(outage, Happening::Heal { ways });
     }
 
     pub(super) fn heal(&mut self, kernel: &mut Kernel<'_, S, I>, ways: &[(usize, usize)]) {
-        note!(
-            kernel,
-            Who::World,
-            What::Fault,
-            "heal {}",
-            tell(&kernel.plan, ways)
-        );
+        let plan = &kernel.plan;
+        note!(kernel, Who::World, What::Fault, "heal {}", tell(plan, ways));
         ways.iter().for_each(|(from, to)| self.unblock(*from, *to));
     }
 

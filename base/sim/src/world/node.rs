@@ -150,10 +150,8 @@ impl<S: SystemUnderTest, I> Node<S, I> {
         if let Some((era, to)) = kernel.subject.vow(envelope) {
             let first = *self.vows.entry((disk, era)).or_insert(to);
             let kept = ensure(first == to, "a node binds itself once in an era", || {
-                format!(
-                    "{} did to {first} in {era}, and now to {to}",
-                    kernel.id(self.index)
-                )
+                let id = kernel.id(self.index);
+                format!("{id} did to {first} in {era}, and now to {to}")
             });
             kernel.must(kept);
         }
@@ -165,12 +163,8 @@ impl<S: SystemUnderTest, I> Node<S, I> {
             return;
         }
         kernel.strike("pauses");
-        note!(
-            kernel,
-            Who::Node(self.index),
-            What::Pause,
-            "stops for a while"
-        );
+        let who = Who::Node(self.index);
+        note!(kernel, who, What::Pause, "stops for a while");
         self.paused = true;
         let (node, life) = (self.index, self.life);
         kernel.later(outage, Happening::Resume { node, life });
@@ -183,12 +177,8 @@ impl<S: SystemUnderTest, I> Node<S, I> {
         self.tick_at = u64::MAX;
         kernel.strike("clock jumps");
         let far = core::time::Duration::from_nanos(far);
-        note!(
-            kernel,
-            Who::Node(self.index),
-            What::Fault,
-            "finds its clock {far:?} further"
-        );
+        let who = Who::Node(self.index);
+        note!(kernel, who, What::Fault, "finds its clock {far:?} further");
     }
 
     /// Returns how long a node that crashes now stays down. Its disk has no room before

@@ -42,10 +42,8 @@ impl<A: Application> Clients<'_, A> {
         let logged = |op: &_| matches!(app.request(op), Request::Command(_));
         if let Err(contradiction) = self.history.bound_by_log(&log, logged) {
             let evidence = contradiction.to_string();
-            return stage.fail(InvariantViolation::new(
-                "every effect is there exactly once",
-                evidence,
-            ));
+            let rule = "every effect is there exactly once";
+            return stage.fail(InvariantViolation::new(rule, evidence));
         }
         let order: Vec<_> = self.order.iter().map(|(_, op)| *op).collect();
         let model = self.app.model();
@@ -54,20 +52,16 @@ impl<A: Application> Clients<'_, A> {
         match verdict {
             Verdict::NotLinearizable(violation) => {
                 let evidence = violation.render(&self.history);
-                stage.fail(InvariantViolation::new(
-                    "histories are linearizable",
-                    evidence,
-                ));
+                let rule = "histories are linearizable";
+                stage.fail(InvariantViolation::new(rule, evidence));
             }
             Verdict::Unknown { .. } => stage.mark("histories too long to search"),
             Verdict::Linearizable(_) => {}
         }
         if let Err(fault) = in_order {
             let evidence = fault.to_string();
-            stage.fail(InvariantViolation::new(
-                "the order of the log explains every answer",
-                evidence,
-            ));
+            let rule = "the order of the log explains every answer";
+            stage.fail(InvariantViolation::new(rule, evidence));
         }
     }
 }

@@ -9,7 +9,7 @@ use synod_core::replicated_log::{Committed, EntryKind, SnapshotMeta};
 
 use super::{Asked, Clients, Oracle, Replica, SimContext, Waiter, Work};
 use crate::application::Application;
-use crate::check::{InvariantViolation, ensure};
+use crate::check::InvariantViolation;
 use crate::sessions::Header;
 use crate::subject::LogUnderTest;
 use crate::trace::{What, Who, note};
@@ -24,35 +24,26 @@ impl<A: Application> Replica<'_, A> {
         committed: Committed,
     ) {
         let id = stage.id(self.node);
-        note!(
-            stage,
-            Who::Node(self.node),
-            What::Apply,
-            "hands out {:?}",
-            committed.entries
-        );
+        let who = Who::Node(self.node);
+        note!(stage, who, What::Apply, "hands out {:?}", committed.entries);
         let (first, last) = (committed.entries.first(), committed.last());
         let stamp = committed.entries.stamp();
         let handed = self.handed;
         self.handed = last;
-        let in_order = ensure(
-            first == handed.next(),
-            "entries are handed out in order, once and without gaps",
-            || format!("{id} hands out {first} behind {handed}"),
-        );
-        stage.must(in_order);
+        let rule = "entries are handed out in order, once and without gaps";
+        let evidence = || format!("{id} hands out {first} behind {handed}");
+        stage.ensure(first == handed.next(), rule, evidence);
         let is_early = stage
             .machine(self.node)
             .is_some_and(|log| synod_core::ReplicatedLog::durable_through(log, last) < last);
         if is_early {
             stage.mark("entries delivered before their write");
         }
-        let durable = ensure(
+        stage.ensure(
             is_early || stage.stored(self.node).holds(last, stamp),
             "what is handed out is durable",
             || format!("{id} hands out {last} {stamp:?}, its disk ends before or differs"),
         );
-        stage.must(durable);
         oracle.delivered(stage, clients, self.node, &committed);
         let mut answers = VecDeque::new();
         if committed.ticket.is_some() {
@@ -94,30 +85,22 @@ impl<A: Application> Replica<'_, A> {
         ticket: Ticket,
         index: LogIndex,
     ) {
-        note!(
-            stage,
-            Who::Node(self.node),
-            What::Client,
-            "may answer {ticket} at {index}"
-        );
+        let who = Who::Node(self.node);
+        note!(stage, who, What::Client, "may answer {ticket} at {index}");
         let Some(waiter) = self.take(stage, ticket) else {
             return;
         };
         let id = stage.id(self.node);
         let handed = self.handed;
-        let fresh = ensure(index >= waiter.floor, waiter.asked.rule(), || {
+        stage.ensure(index >= waiter.floor, waiter.asked.rule(), || {
             format!("{id} answers {waiter:?} at {index}")
         });
-        stage.must(fresh);
         if matches!(waiter.asked, Asked::Bounded(_)) {
             stage.mark("bounded reads answered");
         }
-        let ready = ensure(
-            handed >= index,
-            "a read is ready once its index is handed out",
-            || format!("{id} has handed out {handed} and answers a read at {index}"),
-        );
-        stage.must(ready);
+        let rule = "a read is ready once its index is handed out";
+        let evidence = || format!("{id} has handed out {handed} and answers a read at {index}");
+        stage.ensure(handed >= index, rule, evidence);
         self.work(stage, clients, oracle, Work::Answer(waiter));
     }
 
@@ -129,21 +112,13 @@ impl<A: Application> Replica<'_, A> {
         meta: SnapshotMeta,
     ) {
         let id = stage.id(self.node);
-        note!(
-            stage,
-            Who::Node(self.node),
-            What::Apply,
-            "wants {} restored",
-            meta.id
-        );
+        let who = Who::Node(self.node);
+        note!(stage, who, What::Apply, "wants {} restored", meta.id);
         let handed = self.handed;
         self.handed = meta.index();
-        let forward = ensure(
-            meta.index() > handed,
-            "a state machine is never set back",
-            || format!("{id} restores {} behind {handed}", meta.index()),
-        );
-        stage.must(forward);
+        let rule = "a state machine is never set back";
+        let evidence = || format!("{id} restores {} behind {handed}", meta.index());
+        stage.ensure(meta.index() > handed, rule, evidence);
         self.work(stage, clients, oracle, Work::Restore(meta));
     }
 
@@ -172,11 +147,9 @@ impl<A: Application> Replica<'_, A> {
         let header = command.and_then(|command| Header::unwrap(command.clone()));
         let found = header.map(|(header, _)| header.attempt);
         let id = stage.id(self.node);
-        let right = ensure(
-            found == waiter.attempt,
-            "a ticket resolves for its own command",
-            || format!("{id} says of {waiter:?} that it is {index}, which holds {found:?}"),
-        );
-        stage.must(right);
+        let rule = "a ticket resolves for its own command";
+        let evidence =
+            || format!("{id} says of {waiter:?} that it is {index}, which holds {found:?}");
+        stage.ensure(found == waiter.attempt, rule, evidence);
     }
 }

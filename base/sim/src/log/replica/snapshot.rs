@@ -32,10 +32,8 @@ impl<A: Application> Replica<'_, A> {
             Ok(contents) => contents,
             Err(error) => {
                 let evidence = format!("{}: {error}", stage.id(self.node));
-                return stage.fail(InvariantViolation::new(
-                    "the state machine can be snapshot",
-                    evidence,
-                ));
+                let rule = "the state machine can be snapshot";
+                return stage.fail(InvariantViolation::new(rule, evidence));
             }
         };
         self.snapshot = meta.index();
@@ -45,13 +43,8 @@ impl<A: Application> Replica<'_, A> {
             contents,
             offset: 0,
         });
-        note!(
-            stage,
-            Who::Node(self.node),
-            What::Disk,
-            "takes a snapshot {}",
-            meta.id
-        );
+        let who = Who::Node(self.node);
+        note!(stage, who, What::Disk, "takes a snapshot {}", meta.id);
         stage.mark("snapshots taken");
         self.stage_next(stage);
     }
@@ -63,20 +56,16 @@ impl<A: Application> Replica<'_, A> {
         let Some(staging) = &mut self.staging else {
             return;
         };
-        let Staging {
-            meta,
-            contents,
-            offset,
-        } = staging;
-        let end = (*offset + most).min(contents.len());
+        let (meta, offset) = (&staging.meta, staging.offset);
+        let end = (offset + most).min(staging.contents.len());
         let mut records = vec![LogRecord::Stage {
             lane: SnapshotSource::Taken,
             id: meta.id,
-            offset: *offset as u64,
-            chunk: contents.slice(*offset..end),
+            offset: offset as u64,
+            chunk: staging.contents.slice(offset..end),
         }];
-        *offset = end;
-        if end < contents.len() {
+        staging.offset = end;
+        if end < staging.contents.len() {
             return stage.store(self.node, records, Item::Piece(self.node));
         }
         let meta = meta.clone();

@@ -77,12 +77,8 @@ impl<S: SystemUnderTest, I> Disks<S, I> {
     ) {
         if copy.is_some() {
             kernel.strike("older copies");
-            note!(
-                kernel,
-                Who::Node(i),
-                What::Fault,
-                "gets an older copy of its disk"
-            );
+            let who = Who::Node(i);
+            note!(kernel, who, What::Fault, "gets an older copy of its disk");
         } else {
             kernel.strike("disks lost");
             note!(kernel, Who::Node(i), What::Fault, "has lost its disk");
