@@ -20,6 +20,7 @@ struct Slow {
 }
 
 impl Slow {
+    #[allow(clippy::print_stdout, reason = "a failure names its row")]
     fn new(mut cluster: Cluster, sync: u64, slow: &[u64]) -> Self {
         println!("{slow:?} of {} take {sync} ms", cluster.nodes.len());
         cluster.is_thorough = false;
@@ -53,7 +54,7 @@ impl Slow {
         for node in cluster.nodes.values().filter(|it| !it.writing.is_empty()) {
             self.ends
                 .entry(node.id)
-                .or_insert(cluster.now + ms(self.sync));
+                .or_insert_with(|| cluster.now + ms(self.sync));
         }
         cluster.run(ms(100));
     }

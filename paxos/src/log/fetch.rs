@@ -113,7 +113,7 @@ impl Server {
         let now = node.replica.now;
         let earlier = self.transfers.get(&to).map(|transfer| transfer.sender);
         let sender = SnapshotSender::requested(earlier, snapshot, staged);
-        let transfer = self.transfers.entry(to).or_insert(Transfer {
+        let transfer = self.transfers.entry(to).or_insert_with(|| Transfer {
             sender,
             link: LinkWindow::new(node.config.heartbeat_delay()),
             load: None,

@@ -134,7 +134,7 @@ pub(crate) async fn announce_service(shared: &Shared, server: &Server) -> ! {
             None => Err("no leader is elected yet"),
         };
         // A server that starts has not ceased to serve.
-        if announced.map_or(service.is_err(), |it| it == service) {
+        if announced.map_or_else(|| service.is_err(), |it| it == service) {
             continue;
         }
         announced = Some(service);
