@@ -169,6 +169,7 @@ fn a_copy_of_any_age_and_role_catches_up_and_votes_again<L: Log>() {
         cluster.restore(back, copy);
         cluster.run(2_000);
         assert!(cluster.told(back, "CaughtUp"), "{place}, {age}");
+        assert!(!cluster.told(back, "NoticedLate"));
         assert!(cluster.committed(back) >= written);
 
         let leader = cluster.elect();
@@ -298,7 +299,7 @@ fn a_write_that_a_copy_has_voted_away_is_reported<L: Log>() {
 
         cluster.adopt(a, witness);
         cluster.run(3_000);
-        assert!(cluster.told(b, "Abstains"));
+        assert!(cluster.told(b, "NoticedLate"));
         // A reports the loss, or has led again in time to keep the write.
         let why = cluster.stopped(a).unwrap_or_default();
         let mut kept = cluster.0.protocol.committed.values();

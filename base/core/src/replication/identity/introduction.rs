@@ -126,6 +126,9 @@ pub enum IdentityEvent {
     Abstains,
     /// This node had an older copy of its storage, has caught up, and takes part again.
     CaughtUp,
+    /// This node has entered a term before it learned that it is an older copy. Its vote may have
+    /// elected a leader that lacks committed entries.
+    NoticedLate,
 }
 
 impl fmt::Display for IdentityEvent {
@@ -164,6 +167,10 @@ impl fmt::Display for IdentityEvent {
                 "has an older copy of its storage, and does not vote until it has caught up with a leader that the \
                  other voters elect: start them, on this release or a later one. If they are no quorum, recover from a \
                  lost majority",
+            ),
+            Self::NoticedLate => f.write_str(
+                "may have voted before it knew that its storage is a copy, so acknowledged writes may be lost: check \
+                 the writes since the copy was made",
             ),
             Self::CaughtUp => f.write_str("has caught up from an older copy, and takes part again"),
             Self::ClusterFounded(key) => write!(f, "the cluster has the key {key}"),

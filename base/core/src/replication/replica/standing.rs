@@ -335,6 +335,9 @@ fn follow_own_storage(node: &mut impl StandingNode) {
         standings.copies.insert(replica.id, start.number);
         standings.has_news = true;
         standings.must_withdraw = true;
+        if standings.began.is_some_and(|it| it.stamp < position.stamp) {
+            node.report(IdentityEvent::NoticedLate);
+        }
         return node.report(IdentityEvent::Abstains);
     }
 
