@@ -407,7 +407,7 @@ impl Contacts {
         all.into_iter().flatten().cloned().collect()
     }
 
-    fn is_running(&self, node: NodeId) -> bool {
+    pub(super) fn is_running(&self, node: NodeId) -> bool {
         node == self.card.own.node || self.linked.contains(&node) || self.heard.contains_key(&node)
     }
 

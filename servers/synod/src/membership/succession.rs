@@ -42,6 +42,8 @@ impl Succession {
         }
         if status.role == Role::Leader && contacts.own().own.name.is_some() {
             steps.extend(self.replacements(&View::of(status), contacts, conditions));
+            let stray = forgotten_learner(status, contacts, conditions);
+            steps.extend(stray.filter(|_| self.replaces_lost).map(Step::Dismiss));
         }
         if self.is_under_way || steps.is_empty() {
             return None;
@@ -94,6 +96,20 @@ impl Succession {
         });
         steps.collect()
     }
+}
+
+/// Returns a learner that is down, and of which no voter has a contact. It has ended before its
+/// admission was committed, and without its name no other node can succeed it.
+fn forgotten_learner(
+    status: &Status,
+    contacts: &Contacts,
+    conditions: &[Report],
+) -> Option<NodeId> {
+    let has_answered = |it: &NodeId| *it == status.node || contacts.pinned.contains(it);
+    let learners = status.learners.iter().copied();
+    let mut down = learners.filter(|it| !contacts.is_running(*it));
+    down.find(|it| conditions.contains(&Report::MissingAddress(*it)))
+        .filter(|_| status.voters.iter().all(has_answered))
 }
 
 /// Returns the next step after a recovery. The emptied nodes become voters together, because only

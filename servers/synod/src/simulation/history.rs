@@ -16,7 +16,7 @@ pub(super) struct History {
     pub(super) latest: Version,
 }
 
-/// The state of a state machine. The default is the empty one.
+/// The state of a state machine. The default is the empty one, which leads to all others.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(super) struct Version(usize);
 
@@ -45,7 +45,7 @@ impl History {
         }
 
         let is_fork = !known.is_empty();
-        *state = self.push(self.index(parent).next(), Some(parent));
+        *state = self.push(self.index(parent).next(), parent);
         self.vertices[parent.0]
             .children
             .push((entry.clone(), *state));
@@ -55,7 +55,7 @@ impl History {
     /// Returns the first state of a recovered cluster, whose operator has accepted all losses.
     pub(super) fn recover(&mut self) -> Version {
         let recoveries = (self.index(self.latest).0 >> INDEX_BITS) + 1;
-        self.push(LogIndex(recoveries << INDEX_BITS), None)
+        self.push(LogIndex(recoveries << INDEX_BITS), Version::default())
     }
 
     pub(super) fn index(&self, state: Version) -> LogIndex {
@@ -83,11 +83,11 @@ impl History {
             .unwrap()
     }
 
-    fn push(&mut self, index: LogIndex, parent: Option<Version>) -> Version {
+    fn push(&mut self, index: LogIndex, parent: Version) -> Version {
         self.latest = Version(self.vertices.len());
         self.vertices.push(Vertex {
             index,
-            parent,
+            parent: Some(parent),
             children: Vec::new(),
         });
         self.latest

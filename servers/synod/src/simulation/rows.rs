@@ -205,3 +205,13 @@ fn a_restored_founder_waits_for_a_founder_without_a_contact() {
 fn a_recovery_during_a_replacement_regrows() {
     assert_passes(&Script::draw(Consensus::Raft, 11269));
 }
+
+#[test]
+fn a_learner_that_ends_during_its_admission_is_removed() {
+    assert_passes(&Script::draw(Consensus::Paxos, 9_851_691_257_452_502_541));
+}
+
+#[test]
+fn an_empty_node_proves_no_loss_after_a_recovery() {
+    assert_passes(&Script::draw(Consensus::Paxos, 3_282_279_809_339_456_645));
+}
