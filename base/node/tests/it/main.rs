@@ -39,9 +39,7 @@ mod tls_messages;
 mod tls_trust;
 mod wal_direct;
 mod wal_disk;
-mod wal_exact;
 mod wal_files;
 mod wal_hooks;
-mod wal_loads;
 #[allow(dead_code, reason = "the slow tests use the rest")]
 mod wal_support;

@@ -2,7 +2,5 @@
 
 mod abd;
 mod cluster;
-mod identity;
-mod successors;
 mod trace;
 mod wal;

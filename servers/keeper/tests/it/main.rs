@@ -4,13 +4,12 @@
 mod admin;
 #[path = "../../../zookeeper/tests/shared/client.rs"]
 mod client;
+#[allow(dead_code, reason = "the slow tests use the rest")]
 mod link;
 mod locks;
 mod process;
 mod program;
-mod recipes;
 mod released;
-mod security;
 mod standalone;
 mod support;
 mod words;

@@ -1,7 +1,6 @@
 //! Servers and clients in one process, on real directories and loopback TCP.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-mod check;
 #[allow(dead_code, reason = "`long_processes` uses the rest")]
 mod fake;
 mod in_memory;
