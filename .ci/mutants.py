@@ -25,7 +25,7 @@ import sys
 
 # The tests in the order in which they are tried; the first that fails decides.
 CRATES = {
-    "quorum": (["--all-features"], ["--lib", "--test", "it"]),
+    "quorum": (["--all-features"], ["--lib", "--test", "it", "--test", "slow"]),
     "raft": ([], ["--test", "it", "--lib"]),
     "zab": ([], ["--lib", "--test", "it"]),
     "paxos": ([], ["--test", "it", "--lib"]),
