@@ -3,7 +3,7 @@
 //! 1. A node remembers the last position that each peer has acknowledged to it, and names that
 //!    position on each new link. A leader acknowledges nothing, so it announces what it has stored.
 //! 2. A node that lacks this position, or a start that a peer has met, is an *older copy*. It
-//!    stores that fact, and is down to the protocol.
+//!    stores that fact, and neither votes nor acknowledges entries.
 //! 3. The other voters elect a leader after they have heard of the copy. The votes and entries that
 //!    the copy has forgotten belong to earlier terms, and this leader has all that were committed.
 //!    Nodes pass the news on before they vote, and a candidate that hears it gives up, because it
@@ -13,7 +13,7 @@
 //! 5. The copy votes again once it has committed the log that the leader had at the invitation.
 //!
 //! A copy may vote before it meets a peer that knows better. Nodes therefore compare their last
-//! committed entries with each new link, term and start, so that a loss does not stay unseen.
+//! committed entries with each new link, term and start. A compacted entry cannot be compared.
 
 mod message;
 mod sample;
