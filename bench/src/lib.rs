@@ -1,25 +1,29 @@
-#![doc = include_str!("../README.md")]
+//! The harness of synod's comparisons: interleaved passes, statistics, tables, JSON and a page with plots.
 //!
-//! # Map of the files
+//! A *part* of `cargo compare` is a program such as this:
 //!
-//! | file | about |
-//! | --- | --- |
-//! | `options.rs` | the command line, and the plan it asks for |
-//! | `work.rs` | one cell of the comparison: how many commands, how large, how many at once |
-//! | `payload.rs` | the commands' contents and the digest that proves they arrived |
-//! | `subject.rs` | what a machine must offer to be measured; messages between nodes in one thread |
-//! | `run.rs` | the loop that drives a subject, and the verification at its end |
-//! | `subjects/` | one file per crate under test, and the roster |
-//! | `driver/` | the same for whole services on an async runtime |
-//! | `passes.rs` | interleaved repetitions and their statistics |
-//! | `report.rs` | the table and the JSON rows |
+//! ```no_run
+//! use synod_bench::{Metric, NoOptions};
+//!
+//! # fn measure(_: usize) -> f64 { 1.0 }
+//! synod_bench::main("sort", |bench, NoOptions {}| {
+//!     let table = bench.table("random", "Sorting random numbers");
+//!     for turn in table.turns("1,000 numbers", ["synod-sort", "std"], bench.passes(9, 3)) {
+//!         turn.record([(Metric::lower("CPU ns"), measure(turn.index))]);
+//!     }
+//!     Ok(())
+//! });
+//! ```
 
-pub mod driver;
-pub mod options;
-pub mod passes;
-pub mod payload;
-pub mod report;
-pub mod run;
-pub mod subject;
-pub mod subjects;
-pub mod work;
+mod conditions;
+pub mod data;
+mod harness;
+mod statistics;
+mod text;
+
+pub use data::{Metric, Subject};
+pub use harness::{Bench, NoOptions, Recorder, Turn, exit_code, main};
+pub use statistics::percentile;
+
+/// The result of anything in a bench: errors are only printed.
+pub type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;

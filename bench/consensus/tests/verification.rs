@@ -1,12 +1,12 @@
 //! A benchmark is only worth something if the work was done: every subject does it, and a subject that does not is
 //! found out.
 
-use synod_bench::driver::{self, Load};
-use synod_bench::payload::Digest;
-use synod_bench::run::{Meter, run};
-use synod_bench::subject::Subject;
-use synod_bench::subjects;
-use synod_bench::work::{Done, Work};
+use synod_bench_consensus::driver::{self, Load};
+use synod_bench_consensus::payload::Digest;
+use synod_bench_consensus::run::{Meter, run};
+use synod_bench_consensus::subject::Subject;
+use synod_bench_consensus::subjects;
+use synod_bench_consensus::work::{Done, Work};
 
 #[test]
 fn every_machine_commits_every_command_everywhere() {

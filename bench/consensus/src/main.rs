@@ -6,9 +6,9 @@ use std::process::{Command, ExitCode, Stdio};
 use std::{env, fs};
 
 use clap::Parser as _;
-use synod_bench::options::{self, Options, Plan};
-use synod_bench::passes::{self, Grid};
-use synod_bench::report::{self, CountGrid};
+use synod_bench_consensus::options::{self, Options, Plan};
+use synod_bench_consensus::passes::{self, Grid};
+use synod_bench_consensus::report::{self, CountGrid};
 
 fn main() -> ExitCode {
     match compare() {
@@ -98,7 +98,7 @@ fn keep_memory() -> io::Result<Option<ExitCode>> {
 /// Runs the same plan in a process with a counting allocator.
 fn count() -> Result<CountGrid, Box<dyn Error>> {
     progress("counting allocations and bytes".to_owned());
-    let output = Command::new(env!("CARGO_BIN_EXE_count"))
+    let output = Command::new(env::current_exe()?.with_file_name("count"))
         .args(env::args_os().skip(1))
         .stderr(Stdio::inherit())
         .output()?;

@@ -9,10 +9,10 @@ use std::io::{self, Write as _};
 
 use clap::Parser as _;
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
-use synod_bench::options::Options;
-use synod_bench::report::{CountGrid, Counts};
-use synod_bench::run::{Heap, Meter, Sample};
-use synod_bench::work::Work;
+use synod_bench_consensus::options::Options;
+use synod_bench_consensus::report::{CountGrid, Counts};
+use synod_bench_consensus::run::{Heap, Meter, Sample};
+use synod_bench_consensus::work::Work;
 
 #[global_allocator]
 static HEAP: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
