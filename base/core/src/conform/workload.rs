@@ -162,6 +162,8 @@ impl Workload {
             SnapshotSource::Received => StorageId(2),
         };
         let index = image.compacted().0.plus(self.rng.below(held + 1) + ahead);
+        // A snapshot covers at least one entry.
+        let index = index.max(LogIndex(1));
         LogRecord::Stage {
             lane,
             id: SnapshotId { origin, index },

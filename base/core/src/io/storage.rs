@@ -10,9 +10,10 @@ use crate::replicated_log::{LogLoad, LogLoaded, LogRecord, Restored};
 /// The durable storage of a driver. One driver at a time uses it. At most one write is in flight,
 /// and loads may run at the same time.
 ///
-/// `write` must not return before the records are durable and must keep their order. If a crash
-/// interrupts it, the storage must hold the first records of the write, each of them complete, and
-/// none of the later ones. Check your implementation with the suite in `conform`.
+/// `write` must not return before the records are synced, so that they survive a power loss, and
+/// must keep their order. If a crash interrupts it, the storage must hold the first records of the
+/// write, each of them complete, and none of the later ones. [`LogRecord`], [`LogLoad`] and
+/// [`Restored`] state the rest of the contract for logs. Check it with `conform::storage`.
 #[async_trait::async_trait]
 pub trait Storage: Send + Sync {
     /// A record to write.

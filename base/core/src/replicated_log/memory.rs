@@ -120,6 +120,7 @@ impl MemoryLog {
                 staged,
             });
         };
+        // No machine writes a snapshot at index 0, so other storages may keep or drop one.
         let current = self
             .snapshot()
             .map(SnapshotMeta::index)

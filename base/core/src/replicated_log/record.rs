@@ -28,7 +28,8 @@ pub enum LogRecord {
     },
     /// A chunk of a snapshot that is being taken or received. The snapshot has no effect until
     /// [`Activate`](Self::Activate). A chunk at offset 0 discards the unfinished snapshot of the
-    /// same source.
+    /// same source. A restart discards a taken snapshot, so its chunks need not be durable before
+    /// it is activated.
     Stage {
         /// The writer of the snapshot. A storage keeps one unfinished snapshot for each.
         lane: SnapshotSource,
@@ -48,8 +49,9 @@ pub enum LogRecord {
         /// Whether the stored log is kept.
         log: LogDisposition,
     },
-    /// Allows the storage to delete entries up to and including `through`. A snapshot that covers
-    /// them is durable.
+    /// Removes the entries up to and including `through`, which may be beyond the end of the log.
+    /// No load or start returns them, but the storage may free their space later. The current
+    /// snapshot covers them, and no later record changes them.
     Compact {
         /// The last entry to delete.
         through: LogIndex,
@@ -87,7 +89,7 @@ pub enum LogDisposition {
 pub struct SnapshotId {
     /// The storage on which the snapshot was taken.
     pub origin: crate::machine::StorageId,
-    /// The last entry that it covers.
+    /// The last entry that it covers. It is at least 1: no storage gets a snapshot of nothing.
     pub index: LogIndex,
 }
 
@@ -127,7 +129,7 @@ pub enum LogLoad {
     /// Entries after `after`, up to and including `through`, or up to the first gap. They weigh at
     /// most `max_bytes` by [`Entry::weight`](crate::replicated_log::Entry::weight), but there is
     /// always at least one. There is no answer if `after` is earlier than the last compacted entry,
-    /// or if the first requested entry is missing.
+    /// if the first requested entry is missing, or if none is requested.
     Entries {
         /// The entry before the first requested one.
         after: LogIndex,
@@ -192,12 +194,12 @@ pub struct Restored {
     pub staged: Option<(SnapshotId, u64)>,
     /// The last compacted entry and its term, or index 0 if there is none.
     pub compacted: (LogIndex, Stamp),
-    /// The stored log as runs, in order.
+    /// The stored log as runs, in order. A run ends only at a gap or where the term changes.
     pub runs: Vec<Run>,
     /// The configuration entries of the stored log, in order.
     pub configs: Vec<(LogIndex, Bytes)>,
-    /// The last entries of the stored log. The storage decides how many to load into memory. They
-    /// have no gap unless the protocol writes gaps.
+    /// The last entries of the stored log. The storage decides how many to load into memory, and
+    /// may load none. They have no gap unless the protocol writes gaps.
     pub tail: Vec<Entries>,
 }
 
