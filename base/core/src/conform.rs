@@ -1,8 +1,9 @@
 //! Conformance suites for your own [`Storage`](crate::io::Storage) or
 //! [`Transport`](crate::io::Transport). They check what machines depend on.
 //!
-//! Implement [`ReopenStorage`] or [`Network`], and run [`storage`] or [`transport`] in a test, with
-//! any executor. A violation names the broken rule and the evidence.
+//! Run [`storage`] or [`transport`] in a test, with any executor. A violation names the broken rule
+//! and the evidence. A storage on files needs only [`OnDisk`] and a closure that opens it. For a
+//! transport, implement [`Network`], and for any other storage [`ReopenStorage`]:
 //!
 //! ```
 //! use synod_core::conform;
@@ -27,13 +28,16 @@
 //! }
 //!
 //! let report = futures::executor::block_on(conform::storage(Memory(MemStorage::new()), 7))?;
-//! assert_eq!(report.skipped, [conform::rule::TORN]);
+//! assert!(report.to_string().contains("durability not checked"));
 //! # Ok::<(), conform::Violation>(())
 //! ```
 
 mod factories;
 mod net_rig;
+mod on_disk;
+mod page_cache;
 mod race;
+mod shrink;
 mod storage;
 mod storage_rig;
 mod storage_rules;
@@ -42,14 +46,18 @@ mod workload;
 
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::fmt;
 
 pub use factories::{Network, ReopenStorage};
+pub use on_disk::OnDisk;
 pub use storage::storage;
 pub use transport::transport;
 pub use workload::Workload;
 
-/// The result of a suite.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+const UNCHECKED: &str = "durability not checked: a storage that never syncs would pass";
+
+/// The result of a suite. Its text says "durability not checked" if a storage lost no power.
+#[derive(Clone, PartialEq, Eq, Default)]
 pub struct Report {
     /// The rules that hold, in the order of the checks.
     pub checked: Vec<&'static str>,
@@ -58,14 +66,50 @@ pub struct Report {
     pub skipped: Vec<&'static str>,
 }
 
+impl Report {
+    fn warning(&self) -> Option<&'static str> {
+        let is_of_storage =
+            self.checked.contains(&rule::TORN) || self.skipped.contains(&rule::TORN);
+        (is_of_storage && !self.checked.contains(&rule::SYNCED)).then_some(UNCHECKED)
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} rules hold", self.checked.len())?;
+        for rule in &self.skipped {
+            write!(f, "; skipped: {rule}")?;
+        }
+        self.warning().map_or(Ok(()), |text| write!(f, "; {text}"))
+    }
+}
+
+impl fmt::Debug for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Report")
+            .field("checked", &self.checked)
+            .field("skipped", &self.skipped)
+            .field("warning", &self.warning())
+            .finish()
+    }
+}
+
 /// A broken rule of the contract.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[error("rule broken: {rule}: {what}")]
 pub struct Violation {
     /// The rule, one of [`rule`](mod@rule).
     pub rule: &'static str,
-    /// The evidence.
+    /// The evidence. For a storage, the seed and the shortest sequence that was found to break the
+    /// rule follow; for a transport, the steps of the check.
     pub what: String,
+}
+
+// `unwrap` and `?` in a test print this form, which must keep the lines of the sequence.
+impl fmt::Debug for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
 }
 
 /// The rules that the suites check.
@@ -79,6 +123,9 @@ pub mod rule {
     /// if the factory has
     /// [`reopen_after_power_loss`](super::ReopenStorage::reopen_after_power_loss).
     pub const SYNCED: &str = "a write that has returned survives a power loss";
+    /// [`OnDisk`](super::OnDisk) can lose unsynced data on this machine. A violation means that
+    /// [`SYNCED`] was not checked, and that all checked rules hold.
+    pub const POWER_LOSS: &str = "the suite can simulate a power loss";
     /// The records of a write take effect in their order.
     pub const ORDER: &str = "records take effect in their order";
     /// A truncation removes every entry from its index on, and nothing else.

@@ -2,14 +2,17 @@
 
 use alloc::boxed::Box;
 use core::time::Duration;
+use std::io::Write;
 
 use bytes::Bytes;
 
+use super::{UNCHECKED, Violation};
 use crate::io::{LogStorage, StorageError, Transport, TransportError};
 use crate::machine::{Batch, NodeId};
 use crate::replicated_log::LogRecord;
 
-/// A factory for the storages that the suite tests.
+/// A factory for the storages that the suite tests. For a storage on files, use
+/// [`OnDisk`](super::OnDisk).
 #[async_trait::async_trait]
 pub trait ReopenStorage: Send {
     /// The storage under test.
@@ -32,17 +35,40 @@ pub trait ReopenStorage: Send {
 
     /// Opens the storage of [`fresh`](Self::fresh) again, as after a power loss: data that was
     /// written and not synced is lost. The suite has dropped the open one. Returns `None` if the
-    /// factory cannot do this. In that case nothing shows that the storage syncs its writes, and
-    /// [`Report::checked`](super::Report::checked) does not list [`rule::SYNCED`](super::rule::SYNCED).
+    /// factory cannot do this. The suite then calls
+    /// [`on_unchecked_durability`](Self::on_unchecked_durability).
     ///
-    /// [`reopen`](Self::reopen) cannot show this, because a file keeps written data when a process
-    /// ends.
+    /// [`reopen`](Self::reopen) cannot show a missing sync, because a file keeps written data
+    /// when a process ends.
     ///
     /// # Errors
     ///
     /// Any failure to do so. The suite ends.
     async fn reopen_after_power_loss(&mut self) -> Result<Option<Self::Storage>, StorageError> {
         Ok(None)
+    }
+
+    /// Notes what a power loss would leave now. While the suite checks syncs, it calls this as soon
+    /// as a start or a write has returned, so that a later sync, as in a `Drop`, need not count.
+    ///
+    /// # Errors
+    ///
+    /// Any failure to do so. The suite ends.
+    fn note_durable_data(&mut self) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    /// Decides the result if all checked rules hold, but the factory cannot lose power. The default
+    /// passes with a warning on the standard error stream. Return `Ok(())` to pass without it.
+    ///
+    /// # Errors
+    ///
+    /// The violation that the suite ends with.
+    fn on_unchecked_durability(&self) -> Result<(), Violation> {
+        // The harness would hide the `eprintln!` of a test that passes.
+        let advice = "use `conform::OnDisk`, or implement `reopen_after_power_loss`";
+        let _ = writeln!(std::io::stderr(), "warning: {UNCHECKED}; {advice}");
+        Ok(())
     }
 
     /// Starts to write `records` and crashes before the write has completed, at another point each

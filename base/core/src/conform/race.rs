@@ -1,6 +1,7 @@
-//! Functions that run two futures at once, without a runtime.
+//! Combinators of futures, without a runtime.
 
 use core::future::{Future, poll_fn};
+use core::panic::AssertUnwindSafe;
 use core::pin::pin;
 use core::task::Poll;
 
@@ -44,6 +45,16 @@ pub(super) async fn both<A: Future, B: Future>(first: A, second: B) -> (A::Outpu
                 Poll::Pending
             }
         }
+    })
+    .await
+}
+
+/// Polls a future until it is ready. Returns `None` if it panics.
+pub(super) async fn catching<A: Future>(future: A) -> Option<A::Output> {
+    let mut future = pin!(future);
+    poll_fn(|context| {
+        let poll = AssertUnwindSafe(|| future.as_mut().poll(context).map(Some));
+        std::panic::catch_unwind(poll).unwrap_or(Poll::Ready(None))
     })
     .await
 }

@@ -1,6 +1,7 @@
 //! The conformance suite for storages.
 
 use super::factories::ReopenStorage;
+use super::shrink::shrink;
 use super::storage_rig::Rig;
 use super::{Report, Violation, rule, storage_rules as rules};
 
@@ -11,60 +12,47 @@ use super::{Report, Violation, rule, storage_rules as rules};
 ///
 /// # Errors
 ///
-/// [`Violation`] for the first rule that does not hold.
+/// [`Violation`] for the first rule that does not hold. The suite repeats the failed check with
+/// fewer and fewer steps, on further storages, and names the shortest sequence that still fails.
 pub async fn storage<F: ReopenStorage>(factory: F, seed: u64) -> Result<Report, Violation> {
     let mut rig = Rig::new(factory);
-    rules::empty(&mut rig).await?;
-    rules::durable(&mut rig).await?;
-    let loses_power = rules::synced(&mut rig).await?;
-    rules::order(&mut rig).await?;
-    rules::truncate(&mut rig).await?;
-    rules::replace(&mut rig).await?;
-    rules::slots(&mut rig).await?;
-    rules::compact(&mut rig).await?;
-    rules::load(&mut rig).await?;
-    rules::beside(&mut rig).await?;
-    rules::stage(&mut rig).await?;
-    rules::activate(&mut rig).await?;
-    rules::configs(&mut rig).await?;
-    rules::tail(&mut rig).await?;
-    rules::large(&mut rig).await?;
-    rules::many(&mut rig).await?;
-    rules::random(&mut rig, seed).await?;
-    if loses_power {
-        rules::all_synced(&mut rig, seed).await?;
+    if let Err(violation) = check(&mut rig, seed).await {
+        return Err(shrink(&mut rig, violation, seed).await);
     }
-    let torn = rules::torn(&mut rig, seed).await?;
-    let mut report = Report {
-        checked: STORAGE_RULES.to_vec(),
-        skipped: alloc::vec::Vec::new(),
-    };
-    if loses_power {
-        report.checked.push(rule::SYNCED);
+
+    if !rig.report.checked.contains(&rule::SYNCED) {
+        rig.factory.on_unchecked_durability()?;
     }
-    if torn {
-        report.checked.push(rule::TORN);
-    } else {
-        report.skipped.push(rule::TORN);
-    }
-    Ok(report)
+    Ok(rig.report)
 }
 
-const STORAGE_RULES: [&str; 16] = [
-    rule::EMPTY,
-    rule::DURABLE,
-    rule::ORDER,
-    rule::TRUNCATE,
-    rule::REPLACE,
-    rule::SLOTS,
-    rule::COMPACT,
-    rule::LOAD,
-    rule::BESIDE,
-    rule::STAGE,
-    rule::ACTIVATE,
-    rule::CONFIGS,
-    rule::TAIL,
-    rule::LARGE,
-    rule::MANY,
-    rule::RANDOM,
-];
+async fn check<F: ReopenStorage>(rig: &mut Rig<F>, seed: u64) -> Result<(), Violation> {
+    rules::empty(rig).await?;
+    rules::durable(rig).await?;
+    let loses_power = rules::synced(rig).await?;
+    rules::order(rig).await?;
+    rules::truncate(rig).await?;
+    rules::replace(rig).await?;
+    rules::slots(rig).await?;
+    rules::compact(rig).await?;
+    rules::load(rig).await?;
+    rules::beside(rig).await?;
+    rules::stage(rig).await?;
+    rules::activate(rig).await?;
+    rules::configs(rig).await?;
+    rules::tail(rig).await?;
+    rules::large(rig).await?;
+    rules::many(rig).await?;
+    rules::random(rig, seed).await?;
+
+    // The first check of syncs was only a sample.
+    rig.report.checked.retain(|rule| *rule != rule::SYNCED);
+    if loses_power {
+        rules::all_synced(rig, seed).await?;
+    }
+    if !rules::torn(rig, seed).await? {
+        rig.report.skipped.extend(rig.report.checked.pop());
+    }
+    rig.report.checked.dedup();
+    Ok(())
+}

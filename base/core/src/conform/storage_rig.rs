@@ -2,24 +2,45 @@
 
 use alloc::format;
 use alloc::vec::Vec;
+use core::fmt::Debug;
+use core::mem;
+use std::sync::Mutex;
 
 use super::factories::ReopenStorage;
-use super::{Violation, rule, violation};
+use super::{Report, Violation, rule, violation};
 use crate::io::{Storage, StorageError};
 use crate::machine::{Batch, LogIndex};
 use crate::replicated_log::{
-    Entries, Entry, LogLoad, LogLoaded, LogRecord, MemoryLog, Restored, Stamp,
+    Entries, Entry, LogLoad, LogLoaded, LogRecord, MemoryLog, Restored, SnapshotId, Stamp,
 };
+use crate::sync::lock;
 
 /// The limit of the loads that read all data, in bytes.
 const CHUNK: usize = 4096;
 
 /// The storage under test and its expected content. Violations name the current rule.
 pub(super) struct Rig<F: ReopenStorage> {
+    /// Dropped before the factory, which may remove its files.
+    storage: Option<F::Storage>,
     pub(super) factory: F,
     pub(super) image: MemoryLog,
-    storage: Option<F::Storage>,
     pub(super) rule: &'static str,
+    /// The rules whose checks have begun.
+    pub(super) report: Report,
+    /// The steps since the storage was empty.
+    steps: Mutex<Vec<Step>>,
+}
+
+/// A step of a check. Records are steps of their own, so that a write can shrink.
+#[derive(Clone)]
+pub(super) enum Step {
+    /// A record of the next `Write` or `Crash`.
+    Record(LogRecord),
+    Write,
+    Crash,
+    Reopen,
+    PowerLoss,
+    Load(LogLoad),
 }
 
 impl<F: ReopenStorage> Rig<F> {
@@ -29,7 +50,17 @@ impl<F: ReopenStorage> Rig<F> {
             image: MemoryLog::new(),
             storage: None,
             rule: rule::EMPTY,
+            report: Report::default(),
+            steps: Mutex::default(),
         }
+    }
+
+    pub(super) fn take_steps(&self) -> Vec<Step> {
+        mem::take(&mut lock(&self.steps))
+    }
+
+    fn trace(&self, step: Step) {
+        lock(&self.steps).push(step);
     }
 
     pub(super) fn broken(&self, what: impl Into<alloc::string::String>) -> Violation {
@@ -43,6 +74,8 @@ impl<F: ReopenStorage> Rig<F> {
     /// Creates an empty storage for the checks of `rule`.
     pub(super) async fn fresh(&mut self, rule: &'static str) -> Result<(), Violation> {
         self.rule = rule;
+        self.report.checked.push(rule);
+        self.take_steps();
         self.storage = None;
         self.image = MemoryLog::new();
         let opened = self.factory.fresh().await;
@@ -53,13 +86,14 @@ impl<F: ReopenStorage> Rig<F> {
 
     /// Opens the storage again and checks its whole content.
     pub(super) async fn reopen(&mut self) -> Result<(), Violation> {
+        self.trace(Step::Reopen);
         let restored = self.open().await?;
         self.image.restart();
         self.check_restored(&restored, &self.image)?;
         self.check_contents(&self.image).await
     }
 
-    pub(super) async fn open(&mut self) -> Result<Restored, Violation> {
+    async fn open(&mut self) -> Result<Restored, Violation> {
         self.storage = None;
         let opened = self.factory.reopen().await;
         self.storage = Some(self.worked("opening again", opened)?);
@@ -69,6 +103,7 @@ impl<F: ReopenStorage> Rig<F> {
     /// Opens the storage again after a power loss and checks its whole content. Returns `false` if
     /// the factory cannot lose power.
     pub(super) async fn lose_power(&mut self) -> Result<bool, Violation> {
+        self.trace(Step::PowerLoss);
         self.storage = None;
         let opened = self.factory.reopen_after_power_loss().await;
         let Some(storage) = self.worked("opening again after a power loss", opened)? else {
@@ -82,17 +117,62 @@ impl<F: ReopenStorage> Rig<F> {
         Ok(true)
     }
 
-    async fn restore(&self) -> Result<Restored, Violation> {
+    /// Crashes during a write, finds the prefix of `batch` that the storage has, and continues with
+    /// it. Returns `false` if the factory cannot crash.
+    pub(super) async fn crash(&mut self, batch: Batch<LogRecord>) -> Result<bool, Violation> {
+        lock(&self.steps).extend(batch.iter().cloned().map(Step::Record));
+        self.trace(Step::Crash);
+        let storage = self.storage.take().expect("opened by fresh or reopen");
+        let crashed = self.factory.crash(storage, batch.clone()).await;
+        if !self.worked("the crash", crashed)? {
+            return Ok(false);
+        }
+
+        let restored = self.open().await?;
+        let mut prefix = self.image.clone();
+        let mut records = batch.iter();
+        loop {
+            let mut found = prefix.clone();
+            found.restart();
+            if self.check_restored(&restored, &found).is_ok()
+                && self.check_contents(&found).await.is_ok()
+            {
+                self.image = found;
+                return Ok(true);
+            }
+            let Some(record) = records.next() else {
+                let what = format!("after a crash in {batch:?} a start finds {restored:?}");
+                return Err(self.broken(what));
+            };
+            prefix
+                .apply(record.clone())
+                .expect("the suite writes valid records");
+        }
+    }
+
+    async fn restore(&mut self) -> Result<Restored, Violation> {
         let restored = self.storage().restore().await;
-        self.worked("restore", restored)
+        self.returned("restore", restored)
+    }
+
+    /// Handles the result of a call that may have changed the durable data.
+    fn returned<T>(&mut self, what: &str, result: Result<T, StorageError>) -> Result<T, Violation> {
+        if self.rule == rule::SYNCED {
+            let noted = self.factory.note_durable_data();
+            self.worked("noting the durable data", noted)?;
+        }
+        self.worked(what, result)
     }
 
     pub(super) fn storage(&self) -> &F::Storage {
         self.storage.as_ref().expect("opened by fresh or reopen")
     }
 
-    pub(super) fn take_storage(&mut self) -> F::Storage {
-        self.storage.take().expect("opened by fresh or reopen")
+    /// Returns whether the contract allows this write now.
+    pub(super) fn may_write(&self, batch: &Batch<LogRecord>) -> bool {
+        let mut image = self.image.clone();
+        let mut records = batch.iter().cloned();
+        !batch.is_empty() && records.all(|record| image.apply(record).is_ok())
     }
 
     pub(super) async fn write(
@@ -102,47 +182,63 @@ impl<F: ReopenStorage> Rig<F> {
         let batch: Batch<LogRecord> = records.into_iter().collect();
         self.note(&batch);
         let written = self.storage().write(batch).await;
-        self.worked("write", written)
+        self.returned("write", written)
     }
 
     /// Applies a write to the expected content.
     pub(super) fn note(&mut self, batch: &Batch<LogRecord>) {
         for record in batch.iter() {
+            self.trace(Step::Record(record.clone()));
             self.image
                 .apply(record.clone())
                 .expect("the suite writes valid records");
         }
+        self.trace(Step::Write);
     }
 
     /// Compares the data of a start with `image`.
-    pub(super) fn check_restored(
-        &self,
-        found: &Restored,
-        image: &MemoryLog,
-    ) -> Result<(), Violation> {
+    fn check_restored(&self, found: &Restored, image: &MemoryLog) -> Result<(), Violation> {
         let expected = image.restored(usize::MAX);
-        let same = |what: &str, same: bool, found: &dyn core::fmt::Debug| {
-            if same {
-                return Ok(());
-            }
-            Err(self.broken(format!("after a start the {what} is {found:?}")))
-        };
-        same("state", found.state == expected.state, &found.state)?;
-        let snapshot = found.snapshot == expected.snapshot;
-        same("snapshot", snapshot, &found.snapshot)?;
-        same(
-            "staged snapshot",
-            found.staged == expected.staged,
-            &found.staged,
-        )?;
-        let compacted = found.compacted == expected.compacted;
-        same("compacted place", compacted, &found.compacted)?;
-        same("list of runs", found.runs == expected.runs, &found.runs)?;
-        let configs = found.configs == expected.configs;
-        same("list of configurations", configs, &found.configs)?;
-        let tail = flat(&found.tail);
-        let all = flat(&expected.tail);
-        same("tail", all.ends_with(&tail), &found.tail)
+        self.same("state", &found.state, &expected.state)?;
+        self.same("snapshot", &found.snapshot, &expected.snapshot)?;
+        self.same("staged", &found.staged, &expected.staged)?;
+        self.same("compacted", &found.compacted, &expected.compacted)?;
+        self.same("runs", &found.runs, &expected.runs)?;
+        self.same("configs", &found.configs, &expected.configs)?;
+        if flat(&expected.tail).ends_with(&flat(&found.tail)) {
+            return Ok(());
+        }
+        let tail = &found.tail;
+        Err(self.broken(format!("the tail {tail:?} differs from the end of the log")))
+    }
+
+    fn same<T: PartialEq + Debug>(&self, field: &str, found: T, due: T) -> Result<(), Violation> {
+        if found == due {
+            return Ok(());
+        }
+        Err(self.broken(format!("`Restored::{field}` is {found:?}, not {due:?}")))
+    }
+
+    async fn load(&self, load: &LogLoad) -> Result<Option<LogLoaded>, Violation> {
+        self.trace(Step::Load(load.clone()));
+        let answer = self.storage().load(load.clone()).await;
+        self.worked("load", answer)
+    }
+
+    /// Repeats the check that a load was part of, if the load is still valid.
+    pub(super) async fn check(&self, load: &LogLoad) -> Result<(), Violation> {
+        let image = &self.image;
+        let size = image.snapshot().map_or(0, |meta| meta.size);
+        match *load {
+            LogLoad::Entries {
+                after,
+                through,
+                max_bytes,
+            } => _ = self.check_load(image, after, through, max_bytes).await?,
+            LogLoad::Snapshot { offset, .. } if offset > size => {}
+            LogLoad::Snapshot { id, offset, .. } => _ = self.check_chunk(image, id, offset).await?,
+        }
+        Ok(())
     }
 
     /// Loads all data and compares it with `image`.
@@ -153,7 +249,14 @@ impl<F: ReopenStorage> Rig<F> {
                 after = self.check_load(image, after, last, CHUNK).await?;
             }
         }
-        self.check_snapshot(image).await
+
+        if let Some(meta) = image.snapshot() {
+            let mut offset = 0;
+            while let len @ 1.. = self.check_chunk(image, meta.id, offset).await? {
+                offset += len;
+            }
+        }
+        Ok(())
     }
 
     /// Loads entries and compares them. Returns the last loaded entry.
@@ -174,8 +277,7 @@ impl<F: ReopenStorage> Rig<F> {
             through,
             max_bytes: usize::MAX,
         });
-        let answer = self.storage().load(load.clone()).await;
-        match (self.worked("load", answer)?, all) {
+        match (self.load(&load).await?, all) {
             (None, None) => Ok(after),
             (
                 Some(LogLoaded::Entries { before, runs }),
@@ -200,45 +302,40 @@ impl<F: ReopenStorage> Rig<F> {
                 }
                 Ok(after.plus(found.len() as u64))
             }
-            (found, _) => Err(self.broken(format!("{load:?} answers with {found:?}"))),
+            (found, all) => Err(self.broken(format!("{load:?} finds {found:?}, not {all:?}"))),
         }
     }
 
-    /// Loads the current snapshot in chunks and compares it.
-    async fn check_snapshot(&self, image: &MemoryLog) -> Result<(), Violation> {
-        let (Some(meta), Some(contents)) = (image.snapshot(), image.snapshot_contents()) else {
-            return Ok(());
+    /// Loads a chunk of a snapshot and compares it. Returns its length, which is 0 at the end and
+    /// for a snapshot that is not current.
+    pub(super) async fn check_chunk(
+        &self,
+        image: &MemoryLog,
+        id: SnapshotId,
+        offset: u64,
+    ) -> Result<u64, Violation> {
+        let load = LogLoad::Snapshot {
+            id,
+            offset,
+            max_bytes: CHUNK,
         };
-        let mut offset = 0;
-        loop {
-            let load = LogLoad::Snapshot {
-                id: meta.id,
-                offset: offset as u64,
-                max_bytes: CHUNK,
-            };
-            let answer = self.storage().load(load.clone()).await;
-            let Some(LogLoaded::Snapshot {
-                meta: found, chunk, ..
-            }) = self.worked("load", answer)?
-            else {
-                return Err(self.broken(format!("{load:?} finds no snapshot")));
-            };
-            if found != *meta || chunk.len() > CHUNK {
+        let current = image.snapshot().filter(|meta| meta.id == id);
+        match (self.load(&load).await?, current) {
+            (None, None) => Ok(0),
+            (Some(LogLoaded::Snapshot { meta, chunk, .. }), Some(due)) if meta == *due => {
+                let contents = image.snapshot_contents().unwrap_or_default();
+                let rest = &contents[offset as usize..];
                 let len = chunk.len();
-                return Err(self.broken(format!("{load:?} answers with {len} bytes of {found:?}")));
+                if len > CHUNK || chunk.is_empty() != rest.is_empty() {
+                    return Err(self.broken(format!("{load:?} finds {len} bytes of {meta:?}")));
+                }
+                if !rest.starts_with(&chunk) {
+                    return Err(self.broken(format!("{load:?} answers with other bytes")));
+                }
+                Ok(len as u64)
             }
-            if !contents[offset..].starts_with(&chunk) {
-                return Err(self.broken(format!("{load:?} answers with other bytes")));
-            }
-            if chunk.is_empty() {
-                break;
-            }
-            offset += chunk.len();
+            (found, due) => Err(self.broken(format!("with {due:?}, {load:?} finds {found:?}"))),
         }
-        if offset < contents.len() {
-            return Err(self.broken(format!("the snapshot ends at {offset}, not at its size")));
-        }
-        Ok(())
     }
 }
 

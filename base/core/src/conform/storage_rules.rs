@@ -14,8 +14,8 @@ use super::{Violation, rule};
 use crate::io::Storage;
 use crate::machine::{Batch, LogIndex, StorageId};
 use crate::replicated_log::{
-    Entries, Entry, EntryKind, LogDisposition, LogLoad, LogRecord, SnapshotId, SnapshotMeta,
-    SnapshotSource, Stamp,
+    Entries, Entry, EntryKind, LogDisposition, LogRecord, SnapshotId, SnapshotMeta, SnapshotSource,
+    Stamp,
 };
 
 type Checked = Result<(), Violation>;
@@ -169,7 +169,7 @@ pub(super) async fn stage<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
     rig.reopen().await?;
     rig.write([received_chunk(&one, 5, b" then")]).await?;
     rig.reopen().await?;
-    no_snapshot(rig, &one).await?;
+    rig.check_chunk(&rig.image, one.id, 0).await?;
     // Another snapshot discards the first, and so does a chunk at offset 0 of the same one.
     rig.write([received_chunk(&other, 0, b"abcdef")]).await?;
     rig.reopen().await?;
@@ -205,26 +205,13 @@ async fn both_sources<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
     rig.write([chunk_from(SnapshotSource::Taken, &again, 0, b"old")])
         .await?;
     rig.reopen().await?;
-    no_snapshot(rig, &again).await?;
+    rig.check_chunk(&rig.image, again.id, 0).await?;
     rig.write([
         chunk_from(SnapshotSource::Taken, &again, 0, b"new"),
         current(again),
     ])
     .await?;
     rig.reopen().await
-}
-
-/// Checks that a snapshot cannot be loaded before it is activated.
-async fn no_snapshot<F: ReopenStorage>(rig: &Rig<F>, meta: &SnapshotMeta) -> Checked {
-    let load = LogLoad::Snapshot {
-        id: meta.id,
-        offset: 0,
-        max_bytes: 10,
-    };
-    match rig.storage().load(load).await {
-        Ok(None) => Ok(()),
-        other => Err(rig.broken(format!("{} is not current, but: {other:?}", meta.id))),
-    }
 }
 
 pub(super) async fn activate<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
@@ -251,7 +238,7 @@ pub(super) async fn activate<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
     .await?;
     // The next snapshot replaces it in one write, and the old one can no longer be loaded.
     rig.write(snapshot(8, b"the next")).await?;
-    no_snapshot(rig, &whole).await?;
+    rig.check_chunk(&rig.image, whole.id, 0).await?;
     rig.check_contents(&rig.image).await?;
     rig.reopen().await?;
     // An empty snapshot is valid, too.
@@ -373,10 +360,21 @@ pub(super) async fn all_synced<F: ReopenStorage>(rig: &mut Rig<F>, seed: u64) ->
         rig.write([record]).await?;
         rig.lose_power().await?;
     }
+
+    // The chunks of a taken snapshot must be durable once a later write activates it.
+    let taken = self::meta(3, 3);
+    let chunk = chunk_from(SnapshotSource::Taken, &taken, 0, b"own");
+    rig.write([chunk]).await?;
+    rig.write([current(taken)]).await?;
+    rig.lose_power().await?;
+
     let mut workload = Workload::new(seed);
-    for _ in 0..20 {
-        let batch = workload.next(&rig.image);
-        rig.write(batch).await?;
+    for round in 0..20 {
+        // A storage that syncs at intervals may sync the first write after each start.
+        for _ in 0..=round % 3 {
+            let batch = workload.next(&rig.image);
+            rig.write(batch).await?;
+        }
         rig.lose_power().await?;
     }
     Ok(())
@@ -390,39 +388,11 @@ pub(super) async fn torn<F: ReopenStorage>(rig: &mut Rig<F>, seed: u64) -> Resul
         let whole = workload.next(&rig.image);
         rig.write(whole).await?;
         let batch = workload.next(&rig.image);
-        let storage = rig.take_storage();
-        let crashed = rig.factory.crash(storage, batch.clone()).await;
-        match crashed {
-            Ok(true) => {}
-            Ok(false) => return Ok(false),
-            Err(error) => return Err(rig.broken(format!("the crash failed: {error}"))),
+        if !rig.crash(batch).await? {
+            return Ok(false);
         }
-        find_prefix(rig, &batch).await?;
     }
     Ok(true)
-}
-
-/// Finds the prefix of `batch` that the storage has, and continues with it.
-async fn find_prefix<F: ReopenStorage>(rig: &mut Rig<F>, batch: &Batch<LogRecord>) -> Checked {
-    let restored = rig.open().await?;
-    let mut prefix = rig.image.clone();
-    let mut records = batch.iter();
-    loop {
-        let mut found = prefix.clone();
-        found.restart();
-        if rig.check_restored(&restored, &found).is_ok() && rig.check_contents(&found).await.is_ok()
-        {
-            rig.image = found;
-            return Ok(());
-        }
-        let Some(record) = records.next() else {
-            let what = format!("after a crash in {batch:?} a start finds {restored:?}");
-            return Err(rig.broken(what));
-        };
-        prefix
-            .apply(record.clone())
-            .expect("the suite writes valid records");
-    }
 }
 
 const fn at(index: u64) -> LogIndex {

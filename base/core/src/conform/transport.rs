@@ -25,9 +25,16 @@ const WINDOW: u64 = 16;
 ///
 /// # Errors
 ///
-/// [`Violation`] for the first rule that does not hold.
+/// [`Violation`] for the first rule that does not hold, with the steps of its check. The
+/// checks are fixed and have no seed.
 pub async fn transport<N: Network>(mut network: N) -> Result<Report, Violation> {
-    let network = &mut network;
+    let mut steps = "start three nodes";
+    let checked = check(&mut network, &mut steps).await;
+    checked.map_err(|found| violation(found.rule, format!("{}\nsteps: {steps}", found.what)))
+}
+
+/// Runs the checks, and keeps a description of the current one in `steps`.
+async fn check<N: Network>(network: &mut N, steps: &mut &'static str) -> Result<Report, Violation> {
     let mut nodes = Nodes {
         a: Peer::start(network, A).await?,
         b: Peer::start(network, B).await?,
@@ -35,13 +42,29 @@ pub async fn transport<N: Network>(mut network: N) -> Result<Report, Violation> 
         next: 0,
     };
     nodes.link_up(network).await?;
+
+    *steps = "node 1 sends 16 messages to each peer, and node 2 as many back; 50 times";
     nodes.windows(network).await?;
+
+    *steps = "node 1 sends node 2 pairs of messages, from 16 bytes to 1 MiB";
     nodes.sizes(network).await?;
+
+    *steps = "node 1 sends to itself, to an unknown node, on an unknown link, and to node 2";
     nodes.misaddressed(network).await?;
+
+    *steps = "node 1 sends, while node 2 drops each receive after 1 ms";
     nodes.cancelled(network).await?;
+
+    *steps = "break the link of nodes 1 and 2; send on the old link, then on the new one";
     let broken = nodes.broken(network).await?;
+
+    *steps = "node 1 sends 10 MB to node 2, which does not receive yet, and then to both peers";
     nodes.flooded(network).await?;
+
+    *steps = "node 2 sends and restarts; node 1 sends on the old link, then on the new one";
     let nodes = nodes.restarted(network).await?;
+
+    *steps = "drop node 2; node 1 sends to it, and then to node 3";
     nodes.gone(network).await?;
 
     let checked = [

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use futures::executor::block_on;
-use synod_core::conform::{self, ReopenStorage, rule};
+use synod_core::conform::{self, ReopenStorage, Violation, Workload, rule};
 use synod_core::io::StorageError;
 use synod_core::machine::Batch;
 use synod_core::replicated_log::LogRecord::{Activate, Compact, Put, Stage, State, Truncate};
@@ -55,6 +55,7 @@ enum Fault {
     TornInTheMiddle,
     TornRecord,
     Refuses,
+    ForgetsTheNodeOfAStamp,
 }
 
 #[derive(Clone, Default)]
@@ -94,6 +95,7 @@ impl Faulty {
             (Fault::TruncatesOneTooFew, Truncate { from }) if *from < last => *from = from.next(),
             (Fault::PutKeepsOld, Put(run)) if run.first() <= last => *run = run.after(last),
             (Fault::PutTruncates, Put(run)) => image.apply(Truncate { from: run.first() }).unwrap(),
+            (Fault::ForgetsTheNodeOfAStamp, Activate { meta, .. }) => meta.stamp.node = 0,
             (Fault::ForgetsTheMark, Compact { stamp, .. }) => *stamp = Stamp::START,
             (Fault::CompactsNothing, Compact { .. }) => return,
             (
@@ -337,10 +339,10 @@ impl ReopenStorage for Factory {
     }
 }
 
-fn caught(fault: Fault) -> &'static str {
+fn caught(fault: Fault) -> Violation {
     match block_on(conform::storage(Factory::new(fault), 7)) {
         Ok(_) => panic!("{fault:?} is not caught"),
-        Err(violation) => violation.rule,
+        Err(violation) => violation,
     }
 }
 
@@ -385,9 +387,17 @@ fn each_fault_breaks_its_rule() {
         (Fault::SyncsTheWriteBefore, rule::SYNCED),
         (Fault::TornInTheMiddle, rule::TORN),
         (Fault::TornRecord, rule::TORN),
+        (Fault::ForgetsTheNodeOfAStamp, rule::RANDOM),
+        // These break several rules, and the first check that fails names one of them.
+        (Fault::SkipsTheFirst, rule::DURABLE),
+        (Fault::NoMarkBefore, rule::SLOTS),
+        (Fault::SnapshotNeverEnds, rule::COMPACT),
+        (Fault::TailHasAHole, rule::ORDER),
+        (Fault::Refuses, rule::TRUNCATE),
     ];
     for (fault, expected) in faults {
-        assert_eq!(caught(fault), expected, "{fault:?}");
+        let violation = caught(fault);
+        assert_eq!(violation.rule, expected, "{fault:?}: {violation}");
     }
 }
 
@@ -399,18 +409,35 @@ fn syncs_are_checked_only_with_power_losses() {
     };
     let report = block_on(conform::storage(factory, 7)).unwrap();
     assert!(!report.checked.contains(&rule::SYNCED));
+    assert_eq!(report.skipped, [rule::TORN]);
+    for text in [format!("{report}"), format!("{report:?}")] {
+        assert!(text.contains("durability not checked"), "{text}");
+    }
 }
 
-/// These faults break several rules, and the first check that fails names one of them.
 #[test]
-fn faults_that_break_several_rules_are_found() {
-    for fault in [
-        Fault::SkipsTheFirst,
-        Fault::NoMarkBefore,
-        Fault::SnapshotNeverEnds,
-        Fault::TailHasAHole,
-        Fault::Refuses,
-    ] {
-        caught(fault);
+fn a_violation_names_the_seed_and_the_shortest_sequence() {
+    let faults: [(Fault, &[&str]); 4] = [
+        (Fault::SyncsEntriesOnly, &["write State", "lose power"]),
+        (Fault::IgnoresTheLimit, &["write Put", "load Entries"]),
+        (Fault::TornRecord, &["crash in Put"]),
+        (Fault::ForgetsTheNodeOfAStamp, &["write Stage", "restart"]),
+    ];
+    for (fault, expected) in faults {
+        let text = format!("{:?}", caught(fault));
+        let (_, sequence) = text.split_once("seed 7;").unwrap();
+        let steps: Vec<&str> = sequence.lines().skip(1).map(str::trim).collect();
+        assert_eq!(steps.len(), expected.len(), "{text}");
+        for (step, start) in steps.iter().zip(expected) {
+            assert!(step.starts_with(start), "{text}");
+        }
+    }
+}
+
+#[test]
+fn no_workload_has_a_snapshot_at_index_zero() {
+    let empty = MemoryLog::new();
+    for record in (0..100).flat_map(|seed| Workload::new(seed).next(&empty)) {
+        assert!(!matches!(record, Stage { id, .. } if id.index == LogIndex::START));
     }
 }

@@ -290,7 +290,10 @@ fn each_fault_breaks_its_rule() {
     for (fault, expected) in faults {
         match block_on(conform::transport(Net::new(fault))) {
             Ok(_) => panic!("{fault:?} is not caught"),
-            Err(violation) => assert_eq!(violation.rule, expected, "{fault:?}: {violation}"),
+            Err(violation) => {
+                assert_eq!(violation.rule, expected, "{fault:?}: {violation}");
+                assert!(violation.what.contains("\nsteps: "), "{violation}");
+            }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of the log with the conformance suite for storages.
+//! Tests of the log with the conformance suite for storages, on simulated files.
 
 use std::sync::Arc;
 
@@ -10,39 +10,8 @@ use synod_core::machine::{Batch, Rng};
 use synod_core::replicated_log::LogRecord;
 use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_node::wal::{PlantedBug, Wal, WalConfig};
-use tempfile::TempDir;
 
 use crate::wal_support::sim_files;
-
-/// Logs on a real disk.
-struct OnDisk(Option<TempDir>);
-
-impl OnDisk {
-    fn open(&self) -> Result<Wal, StorageError> {
-        let directory = self.0.as_ref().unwrap().path();
-        Wal::open(directory, WalConfig::default()).map(|(wal, _)| wal)
-    }
-}
-
-#[async_trait::async_trait]
-impl ReopenStorage for OnDisk {
-    type Storage = Wal;
-
-    async fn fresh(&mut self) -> Result<Wal, StorageError> {
-        self.0 = Some(tempfile::tempdir().unwrap());
-        self.open()
-    }
-
-    async fn reopen(&mut self) -> Result<Wal, StorageError> {
-        self.open()
-    }
-}
-
-#[test]
-fn a_log_on_disk_conforms() {
-    let report = block_on(conform::storage(OnDisk(None), 1)).unwrap();
-    assert_eq!(report.skipped, [conform::rule::TORN]);
-}
 
 /// Logs in a simulated directory, which can lose power.
 struct Simulated {

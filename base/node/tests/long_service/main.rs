@@ -1,0 +1,94 @@
+//! The storage suite on real files: it passes the write-ahead log, and finds missing syncs.
+//!
+//! A target without the standard harness, because the tests named `power_loss::` report themselves
+//! as ignored if no file system shows unwritten pages.
+#![allow(clippy::unwrap_used, reason = "tests fail loudly")]
+
+mod plain_files;
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use futures::executor::block_on;
+use synod_core::conform::{self, OnDisk, ReopenStorage, Report, Violation, rule};
+use synod_node::wal::{Wal, WalConfig};
+use synod_testkit::trials::{self, Trial};
+
+use plain_files::{Fault, PlainFiles};
+
+/// Each fault, and a part of the shortest sequence that shows it.
+const FAULTS: [(Fault, &str); 12] = [
+    (Fault::NeverSyncs, "write State"),
+    (Fault::OverwritesWithoutSync, "write State"),
+    (Fault::SyncsBeforeFlush, "write State"),
+    (Fault::SyncsAnotherFile, "write State"),
+    (Fault::SyncsOnDrop, "write State"),
+    (Fault::FlushesOnDrop, "write State"),
+    (Fault::SyncsInBackground, "write "),
+    (Fault::SyncsEveryOtherWrite, "write "),
+    (Fault::SkipsVotes, "write State"),
+    (Fault::SkipsTruncations, "write Truncate"),
+    (Fault::SkipsChunks, "write Stage"),
+    (Fault::SkipsActivations, "write Activate"),
+];
+
+fn main() -> ExitCode {
+    let passes = |result: Result<Report, Violation>| {
+        let report = result.unwrap();
+        assert!(report.checked.contains(&rule::SYNCED), "{report}");
+        assert_eq!(report.skipped, [rule::TORN]);
+    };
+    let wal = |directory: &Path| Wal::open(directory, WalConfig::default()).map(|(wal, _)| wal);
+    let files = |fault| OnDisk::new(move |directory| PlainFiles::open(directory, fault));
+
+    let mut tests = vec![
+        losing_power("the_log_conforms", move || OnDisk::new(wal), passes),
+        losing_power(
+            "needless_files_may_stay_unsynced",
+            move || files(Fault::None),
+            passes,
+        ),
+        trials::needing(
+            "power_loss::a_disk_in_memory_is_no_plain_pass",
+            || tempfile::tempdir_in("/dev/shm"),
+            |parent| a_disk_in_memory_is_no_plain_pass(parent.path()),
+        ),
+    ];
+    tests.extend(FAULTS.map(|(fault, step)| {
+        losing_power(
+            &format!("finds::{fault:?}"),
+            move || files(fault),
+            move |result| {
+                let violation = result.unwrap_err();
+                assert_eq!(violation.rule, rule::SYNCED, "{violation}");
+                assert!(violation.what.contains(step), "{violation}");
+            },
+        )
+    }));
+    trials::run(tests)
+}
+
+/// Returns a test that judges the result of the suite, unless durability was not checked.
+fn losing_power<F: ReopenStorage>(
+    name: &str,
+    factory: impl FnOnce() -> F + Send + 'static,
+    judge: impl FnOnce(Result<Report, Violation>) + Send + 'static,
+) -> Trial {
+    let run = || match block_on(conform::storage(factory(), 7)) {
+        Err(violation) if violation.rule == rule::POWER_LOSS => Err(violation.what),
+        result => Ok(result),
+    };
+    trials::needing(format!("power_loss::{name}"), run, judge)
+}
+
+fn a_disk_in_memory_is_no_plain_pass(parent: &Path) {
+    let files = || OnDisk::new(|path| PlainFiles::open(path, Fault::NeverSyncs)).under(parent);
+
+    let violation = block_on(conform::storage(files(), 7)).unwrap_err();
+    assert_eq!(violation.rule, rule::POWER_LOSS, "{violation}");
+    assert!(violation.what.contains("durability not checked"));
+
+    let report = block_on(conform::storage(files().allow_unchecked_durability(), 7)).unwrap();
+    assert!(report.to_string().contains("durability not checked"));
+    assert_eq!(parent.read_dir().unwrap().count(), 0);
+}

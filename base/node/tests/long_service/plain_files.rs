@@ -1,0 +1,155 @@
+//! A storage on plain files, with the ordinary ways to miss a sync.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Seek, SeekFrom, Write};
+use std::path::Path;
+use std::sync::Mutex;
+use std::thread;
+use std::time::Duration;
+
+use bytes::{Buf, Bytes};
+use synod_core::io::StorageError;
+use synod_core::machine::Batch;
+use synod_core::replicated_log::LogRecord::{Activate, Stage, State, Truncate};
+use synod_core::replicated_log::{
+    LogLoad, LogLoaded, LogRecord, MemoryLog, Restored, SnapshotSource,
+};
+use synod_core::{Decode, Encode, Storage};
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) enum Fault {
+    None,
+    NeverSyncs,
+    OverwritesWithoutSync,
+    SyncsBeforeFlush,
+    SyncsAnotherFile,
+    SyncsOnDrop,
+    FlushesOnDrop,
+    SyncsInBackground,
+    SyncsEveryOtherWrite,
+    SkipsVotes,
+    SkipsTruncations,
+    SkipsChunks,
+    SkipsActivations,
+}
+
+/// The byte before each record, which tells it from preallocated zeros.
+const MARK: u8 = 1;
+
+pub(crate) struct PlainFiles(Mutex<Files>);
+
+struct Files {
+    fault: Fault,
+    records: BufWriter<File>,
+    /// A log for people, which a start does not need.
+    info: File,
+    image: MemoryLog,
+    writes: u64,
+}
+
+impl PlainFiles {
+    pub(crate) fn open(directory: &Path, fault: Fault) -> io::Result<Self> {
+        let path = directory.join("data/records");
+        if !path.exists() {
+            fs::create_dir(directory.join("data"))?;
+            let mut file = File::create(&path)?;
+            if fault == Fault::OverwritesWithoutSync {
+                file.write_all(&[0; 1 << 14])?;
+            }
+            file.sync_all()?;
+        }
+
+        let mut rest = Bytes::from(fs::read(&path)?);
+        let mut image = MemoryLog::new();
+        while rest.first() == Some(&MARK) {
+            rest.advance(1);
+            let record = LogRecord::decode(&mut rest).map_err(io::Error::other)?;
+            image.apply(record).map_err(io::Error::other)?;
+        }
+        image.restart();
+
+        let mut records = File::options().write(true).open(path)?;
+        records.seek(SeekFrom::End(-(rest.len() as i64)))?;
+        Ok(Self(Mutex::new(Files {
+            fault,
+            records: BufWriter::new(records),
+            info: File::create(directory.join("info"))?,
+            image,
+            writes: 0,
+        })))
+    }
+}
+
+impl Files {
+    fn write(&mut self, batch: &Batch<LogRecord>) -> io::Result<()> {
+        self.writes += 1;
+        writeln!(self.info, "write {}", self.writes)?;
+        for record in batch.iter() {
+            self.records.write_all(&[MARK])?;
+            self.records.write_all(&record.to_bytes())?;
+            self.image.apply(record.clone()).unwrap();
+        }
+
+        if !matches!(self.fault, Fault::SyncsBeforeFlush | Fault::FlushesOnDrop) {
+            self.records.flush()?;
+        }
+        let file = self.records.get_ref().try_clone()?;
+        match self.fault {
+            Fault::SyncsBeforeFlush => file.sync_data().and_then(|()| self.records.flush()),
+            Fault::SyncsAnotherFile => self.info.sync_data(),
+            Fault::SyncsInBackground => {
+                thread::spawn(move || {
+                    thread::sleep(Duration::from_millis(1));
+                    file.sync_data()
+                });
+                Ok(())
+            }
+            _ if batch.iter().any(|record| self.syncs(record)) => file.sync_data(),
+            _ => Ok(()),
+        }
+    }
+
+    fn syncs(&self, record: &LogRecord) -> bool {
+        match (self.fault, record) {
+            (Fault::NeverSyncs | Fault::OverwritesWithoutSync | Fault::SyncsOnDrop, _)
+            | (Fault::SkipsVotes, State(_))
+            | (Fault::SkipsTruncations, Truncate { .. })
+            | (Fault::SkipsChunks, Stage { .. })
+            | (Fault::SkipsActivations, Activate { .. }) => false,
+            (Fault::SyncsEveryOtherWrite, _) => self.writes % 2 == 1,
+            // The contract allows this.
+            (_, Stage { lane, .. }) => *lane != SnapshotSource::Taken,
+            _ => true,
+        }
+    }
+}
+
+impl Drop for Files {
+    fn drop(&mut self) {
+        if matches!(self.fault, Fault::SyncsOnDrop | Fault::FlushesOnDrop) {
+            self.records.flush().unwrap();
+            self.records.get_ref().sync_data().unwrap();
+        }
+    }
+}
+
+#[async_trait::async_trait]
+impl Storage for PlainFiles {
+    type Record = LogRecord;
+    type Load = LogLoad;
+    type Loaded = LogLoaded;
+    type Restored = Restored;
+
+    async fn restore(&self) -> Result<Restored, StorageError> {
+        Ok(self.0.lock().unwrap().image.restored(0))
+    }
+
+    async fn write(&self, batch: Batch<LogRecord>) -> Result<(), StorageError> {
+        let written = self.0.lock().unwrap().write(&batch);
+        written.map_err(|error| StorageError::Failed(error.to_string()))
+    }
+
+    async fn load(&self, load: LogLoad) -> Result<Option<LogLoaded>, StorageError> {
+        Ok(self.0.lock().unwrap().image.load(&load))
+    }
+}
