@@ -1,19 +1,20 @@
-//! Sagas per second of one thread's CPU time, with steps that do nothing: the machine with its encoding, and a runner over the
-//! store in memory.
-#![allow(missing_docs, reason = "criterion's macros make undocumented items")]
+//! Sagas with steps that do nothing, in one thread: the machine with its encoding, and a runner
+//! over the store in memory.
 #![allow(clippy::unwrap_used, reason = "a bench that cannot go on fails")]
+
+#[path = "../../dev/testkit/bench_suite/mod.rs"]
+mod suite;
 
 use core::hint::black_box;
 use core::time::Duration;
 
 use bytes::Bytes;
-use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use rustix::time::{ClockId, clock_gettime};
+use suite::{Suite, scaled};
 use synod_commit::TokioClock;
 use synod_commit::saga::{self, Instance, MemoryStore, Next, Outcome, Policy, Saga, Step};
 use synod_core::Encode as _;
 
-const SAGAS: usize = 1000;
+const SAGAS: u64 = scaled(1000);
 const INPUT: Bytes = Bytes::from_static(&[7; 64]);
 
 fn definition(steps: usize) -> Saga {
@@ -56,30 +57,18 @@ async fn runner(saga: &Saga, ids: &[String]) {
     runner.run_until(all_have_ended).await;
 }
 
-fn cpu_time(times: u64, work: impl Fn()) -> Duration {
-    let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
-    let began = now();
-    (0..times).for_each(|_| work());
-    now() - began
-}
-
-fn sagas(criterion: &mut Criterion) {
+fn main() {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().build().unwrap();
     let ids = Vec::from_iter((0..SAGAS).map(|n| format!("order-{n}")));
-    let mut group = criterion.benchmark_group("saga");
-    group.throughput(Throughput::Elements(SAGAS as u64));
-    group.sample_size(20);
+    let mut suite = Suite::new("commit/saga");
     for steps in [2, 5, 20] {
         let saga = definition(steps);
-        group.bench_function(BenchmarkId::new("machine", steps), |bencher| {
-            bencher.iter_custom(|times| cpu_time(times, || machine(&saga, &ids)));
+        suite.case(format!("machine/{steps}"), SAGAS, || {
+            || machine(&saga, &ids)
         });
-        group.bench_function(BenchmarkId::new("runner", steps), |bencher| {
-            bencher.iter_custom(|times| cpu_time(times, || runtime.block_on(runner(&saga, &ids))));
+        suite.case(format!("runner/{steps}"), SAGAS, || {
+            || runtime.block_on(runner(&saga, &ids))
         });
     }
 }
-
-criterion_group!(benches, sagas);
-criterion_main!(benches);

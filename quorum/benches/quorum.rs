@@ -1,14 +1,14 @@
 //! Benchmarks of the functions that a replicated log calls for each message, and of planning.
-//!
-//! `cargo bench -p synod-quorum`
 
-#![allow(missing_docs)] // criterion's macro makes a public function
+#[path = "../../dev/testkit/bench_suite/mod.rs"]
+mod suite;
 
 use core::hint::black_box;
-use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
+
+use suite::Suite;
 use synod_core::NodeId;
 use synod_quorum::{
-    Demand, Expr, Grid, NodeSet, Quorum, QuorumError, RaftQuorums, ReadWriteQuorums, Tally,
+    Demand, Expr, Grid, NodeSet, Quorum, QuorumError, RaftQuorums, ReadWriteQuorums, Tally, Verdict,
 };
 
 fn nodes(count: u64) -> impl Iterator<Item = NodeId> + Clone {
@@ -51,78 +51,56 @@ fn systems() -> Result<Vec<(&'static str, Quorum)>, QuorumError> {
     ])
 }
 
-/// Returns different values, like the log indexes of members.
-fn values(count: usize) -> Vec<u64> {
-    (0..count as u64).map(|i| 1000 + i * 7919 % 31).collect()
-}
-
-fn highest(c: &mut Criterion) {
-    let mut group = c.benchmark_group("highest");
-    for (name, quorum) in systems().expect("the systems are valid") {
-        let mut values = values(quorum.members().len());
-        let mut member = 0;
-        group.bench_function(BenchmarkId::from_parameter(name), |b| {
-            b.iter(|| {
-                // one member acknowledges more entries, and the leader calculates the commit index
-                member = if member == 0 {
-                    values.len() - 1
-                } else {
-                    member - 1
-                };
-                values[member] += 3;
-                black_box(&quorum).highest(black_box(&values))
-            });
-        });
-    }
-    group.finish();
-}
-
-fn is_quorum(c: &mut Criterion) {
-    let mut group = c.benchmark_group("is_quorum");
-    for (name, quorum) in systems().expect("the systems are valid") {
-        let mut bits = 0;
-        group.bench_function(BenchmarkId::from_parameter(name), |b| {
-            b.iter(|| {
+fn main() -> Result<(), QuorumError> {
+    let mut suite = Suite::new("quorum");
+    for (name, quorum) in &systems()? {
+        suite.case(format!("highest/{name}"), 1, || highest(quorum));
+        suite.case(format!("is_quorum/{name}"), 1, || {
+            let mut bits = 0;
+            move || {
                 bits += 1;
-                black_box(&quorum).is_quorum(NodeSet::from_bits(bits))
-            });
+                black_box(quorum).is_quorum(NodeSet::from_bits(bits))
+            }
+        });
+        suite.case(format!("tally/{name}"), 1, || || tally(quorum));
+
+        // These run once for a configuration, not for each message.
+        suite.case(format!("plan/{name}"), 1, || {
+            let system = ReadWriteQuorums::from_reads(quorum);
+            let demand = Demand::reads(0.5).node(NodeId(1), 3.0, 2.0);
+            move || black_box(&system).plan(&demand).expect("a plan")
+        });
+        suite.case(format!("prove/{name}"), 1, || {
+            let has_disjoint_quorums = ["grid/9", "expression/5"].contains(name);
+            move || {
+                let proof = RaftQuorums::new(black_box(quorum), quorum);
+                assert_eq!(proof.is_err(), has_disjoint_quorums);
+            }
         });
     }
-    group.finish();
+    Ok(())
 }
 
-fn tally(c: &mut Criterion) {
-    let mut group = c.benchmark_group("tally");
-    for (name, quorum) in systems().expect("the systems are valid") {
-        let members = quorum.members().to_vec();
-        group.bench_function(BenchmarkId::from_parameter(name), |b| {
-            b.iter(|| {
-                let mut tally = Tally::new(quorum.clone());
-                for member in &members {
-                    black_box(tally.record(*member, true));
-                }
-                tally
-            });
-        });
+/// In each call one member acknowledges more entries, and the leader calculates the commit index.
+fn highest(quorum: &Quorum) -> impl FnMut() {
+    let members = quorum.members().len();
+    let mut indexes = Vec::from_iter((0..members as u64).map(|at| 1000 + at * 7919 % 31));
+    let mut member = 0;
+    let mut committed = 1000;
+    move || {
+        member = if member == 0 { members } else { member } - 1;
+        indexes[member] += 3;
+        let highest = black_box(quorum).highest(black_box(&indexes));
+        assert!(highest >= committed, "the commit index never falls");
+        committed = highest;
     }
-    group.finish();
 }
 
-/// Functions that run once per configuration, not per message.
-fn planning(c: &mut Criterion) {
-    let mut group = c.benchmark_group("planning");
-    for (name, quorum) in systems().expect("the systems are valid") {
-        let system = ReadWriteQuorums::from_reads(&quorum);
-        let demand = Demand::reads(0.5).node(NodeId(1), 3.0, 2.0);
-        group.bench_function(BenchmarkId::new("plan", name), |b| {
-            b.iter(|| black_box(&system).plan(&demand));
-        });
-        group.bench_function(BenchmarkId::new("prove", name), |b| {
-            b.iter(|| RaftQuorums::new(black_box(&quorum), &quorum));
-        });
+fn tally(quorum: &Quorum) {
+    let mut tally = Tally::new(quorum.clone());
+    let mut verdict = Verdict::Pending;
+    for member in quorum.members() {
+        verdict = black_box(tally.record(*member, true));
     }
-    group.finish();
+    assert_eq!(verdict, Verdict::Won);
 }
-
-criterion_group!(benches, highest, is_quorum, tally, planning);
-criterion_main!(benches);

@@ -1,11 +1,13 @@
 //! The latency and throughput of the byte-stream transport over TCP on loopback.
 
-#![allow(missing_docs, clippy::unwrap_used, reason = "a benchmark")]
+#![allow(clippy::unwrap_used, reason = "a benchmark")]
+
+#[path = "../../../dev/testkit/bench_suite/mod.rs"]
+mod suite;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use synod_core::io::Delivery;
 use synod_core::machine::{Envelope, Link, LinkId};
 use synod_core::{ClusterId, NodeId, Transport};
@@ -71,7 +73,10 @@ impl Node {
         let mut taken = 0;
         while taken < count {
             self.transport.recv(&mut self.arrived).await.unwrap();
-            taken += self.arrived.drain(..).count();
+            for delivery in self.arrived.drain(..) {
+                assert!(!matches!(delivery, Delivery::Link(..)), "the link holds");
+                taken += 1;
+            }
         }
     }
 }
@@ -86,42 +91,34 @@ fn pair(runtime: &Runtime) -> (Node, Node) {
     })
 }
 
-fn round_trip(c: &mut Criterion) {
-    let runtime = Builder::new_current_thread().enable_all().build().unwrap();
-    let (mut one, mut two) = pair(&runtime);
-    let message = Bytes::from(vec![0; 64]);
-    let mut batch = Vec::new();
-    c.bench_function("stream/round_trip/64", |b| {
-        b.iter(|| {
+fn main() {
+    let runtime = &Builder::new_current_thread().enable_all().build().unwrap();
+    let mut suite = suite::Suite::new("node/stream");
+    suite.case("round trip/64 B", 1, || {
+        let (mut one, mut two) = pair(runtime);
+        let message = Bytes::from(vec![0; 64]);
+        let mut batch = Vec::new();
+        move || {
             runtime.block_on(async {
                 one.send(&two, &message, 1, &mut batch).await;
                 two.take(1).await;
                 two.send(&one, &message, 1, &mut batch).await;
                 one.take(1).await;
             });
-        });
+        }
     });
-}
 
-fn throughput(c: &mut Criterion) {
-    let runtime = Builder::new_current_thread().enable_all().build().unwrap();
-    let (one, mut two) = pair(&runtime);
-    let mut batch = Vec::new();
-    let mut group = c.benchmark_group("stream/throughput");
     for (size, count) in [(64, 1000), (4096, 1000), (1 << 20, 8)] {
-        let message = Bytes::from(vec![0; size]);
-        group.throughput(Throughput::Bytes((size * count) as u64));
-        group.bench_function(BenchmarkId::from_parameter(size), |b| {
-            b.iter(|| {
+        suite.case(format!("messages/{size} B"), count as u64, || {
+            let (one, mut two) = pair(runtime);
+            let message = Bytes::from(vec![0; size]);
+            let mut batch = Vec::new();
+            move || {
                 runtime.block_on(async {
                     one.send(&two, &message, count, &mut batch).await;
                     two.take(count).await;
                 });
-            });
+            }
         });
     }
-    group.finish();
 }
-
-criterion_group!(benches, round_trip, throughput);
-criterion_main!(benches);

@@ -46,6 +46,7 @@ pub const RULES: &[Rule] = &[
         manifests::dev_dependencies,
     ),
     rule("default features are small", manifests::default_features),
+    rule("only criterion runs benches", manifests::benches),
     rule("tokio is optional", manifests::tokio),
     rule("published crates carry their files", published::files),
     rule("published crates describe themselves", published::metadata),

@@ -118,3 +118,23 @@ pub(crate) fn tokio(tree: &Tree) -> Vec<String> {
     }
     complaints
 }
+
+/// `cargo bench` also starts libtest for each library and program, which refuses criterion's flags.
+pub(crate) fn benches(tree: &Tree) -> Vec<String> {
+    let opts_out = |target: &Value| target.get("bench").and_then(Value::as_bool) == Some(false);
+    let mut complaints = Vec::new();
+    for package in tree.members() {
+        for (key, source) in [("lib", "src/lib.rs"), ("bin", "src/main.rs")] {
+            let is_left_out = match package.manifest.get(key) {
+                Some(Value::Array(targets)) => targets.iter().all(opts_out),
+                Some(target) => opts_out(target),
+                None => tree.text(&package.path(source)).is_none(),
+            };
+            if !is_left_out {
+                let path = package.path("Cargo.toml");
+                complaints.push(format!("{path}: `{key}` lacks `bench = false`"));
+            }
+        }
+    }
+    complaints
+}

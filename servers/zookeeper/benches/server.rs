@@ -1,25 +1,23 @@
-//! The cost of the machine alone: `cargo bench -p synod-zookeeper --bench server`.
-//!
-//! One server takes the requests, and its log commits at once. A second server applies the same
-//! entries. Each figure is the best of several rounds, so other processes disturb it little.
-
-#![allow(clippy::print_stdout, reason = "the table is the result")]
+//! The cost of the machine alone. One server takes the requests, and its log commits at once.
 #![allow(clippy::unwrap_used, reason = "a bench fails like a test")]
 
 #[path = "../tests/shared/client.rs"]
 mod client;
+#[path = "../../../dev/testkit/bench_suite/mod.rs"]
+mod suite;
 
 use std::hint::black_box;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use suite::{Suite, scaled};
 use synod_core::{Instant, LogIndex, NodeId};
 use synod_zookeeper::wire::{ConnectRequest, CreateFlags, Request, Xid};
 use synod_zookeeper::{Config, ConnectionId, Output, Server};
 
-const ROUNDS: usize = 200;
-const IDLE_ROUNDS: usize = 20;
-const IDLE_SESSIONS: usize = 10_000;
+/// The requests to one server, whose tree and log would otherwise grow with the time of the bench.
+const REQUESTS: u64 = 8000;
+const IDLE_SESSIONS: u64 = scaled(10_000);
 const DATA: [u8; 100] = [7; 100];
 
 /// A server and its driver.
@@ -27,7 +25,7 @@ struct Node {
     server: Server,
     now: Instant,
     index: u64,
-    /// The entries that the replica has not applied.
+    /// The entries for a replica.
     log: Vec<(LogIndex, Bytes)>,
 }
 
@@ -89,65 +87,39 @@ fn packet(requests: impl IntoIterator<Item = Request>) -> BytesMut {
     packet
 }
 
-fn timed(work: impl FnOnce()) -> Duration {
-    let start = std::time::Instant::now();
-    work();
-    start.elapsed()
-}
-
-/// Prints the time for one request, on its node and on a replica.
-fn requests(name: &str, in_flight: u32, request: &dyn Fn(u32) -> Request) {
+/// Starts a server, gives it all requests in copies of this packet, and returns its log.
+fn serve(requests: &[u8], in_flight: u64) -> Vec<(LogIndex, Bytes)> {
     let mut node = Node::new();
-    let mut replica = Server::new(Config::default(), NodeId(1), 0);
     let id = node.connect();
-    node.exchange(
-        id,
-        &packet([client::create("/node", DATA, CreateFlags::PERSISTENT)]),
-    );
-    let packet = packet((0..in_flight).map(request));
-    // A round is shorter than a time slice of the scheduler.
-    let packets = 1000 / in_flight;
-    let mut on_node = Duration::MAX;
-    let mut on_replica = Duration::MAX;
-    for _ in 0..ROUNDS {
-        on_node = on_node.min(timed(|| {
-            for _ in 0..packets {
-                node.exchange(id, &packet);
-            }
-        }));
-        on_replica = on_replica.min(timed(|| {
-            for (index, entry) in node.log.drain(..) {
-                replica.apply(index, &entry, node.now).unwrap();
-            }
-        }));
+    let create = client::create("/node", DATA, CreateFlags::PERSISTENT);
+    node.exchange(id, &packet([create]));
+    for _ in 0..REQUESTS / in_flight {
+        node.exchange(id, requests);
     }
-    let on_node = (on_node / packets / in_flight).as_nanos();
-    let on_replica = (on_replica / packets / in_flight).as_nanos();
-    println!("| {name} | {in_flight} | {on_node} | {on_replica} |");
+    node.log
 }
 
-/// Prints the share of a core that idle sessions take. Each pings every 1.3 s.
-fn idle() {
-    const TICK: Duration = Duration::from_millis(100);
-    const TICKS_BETWEEN_PINGS: usize = 13;
+fn replicate(log: &[(LogIndex, Bytes)]) -> Server {
+    let mut replica = Server::new(Config::default(), NodeId(1), 0);
+    for (index, entry) in log {
+        replica.apply(*index, entry, Instant::START).unwrap();
+    }
+    replica
+}
+
+/// Returns a function that lets 1.3 s pass, in which each session pings once.
+fn idle() -> impl FnMut() {
     let mut node = Node::new();
     let sessions = Vec::from_iter((0..IDLE_SESSIONS).map(|_| node.connect()));
     let ping = packet([Request::Ping]);
-    let shares = sessions.chunks(IDLE_SESSIONS.div_ceil(TICKS_BETWEEN_PINGS));
-    // A round is longer than the time-out, so that every timer fires in it.
-    let ticks = 4 * TICKS_BETWEEN_PINGS;
-    let mut round = || {
-        for share in shares.clone().cycle().take(ticks) {
-            node.now = node.now + TICK;
+    move || {
+        for share in sessions.chunks(sessions.len().div_ceil(13)) {
+            node.now = node.now + Duration::from_millis(100);
             node.server.tick(node.now);
             share.iter().for_each(|&id| node.exchange(id, &ping));
         }
-    };
-    let best = (0..IDLE_ROUNDS).map(|_| timed(&mut round)).min().unwrap();
-    let percent = 100.0 * best.div_duration_f64(TICK * ticks as u32);
-    println!(
-        "\n{IDLE_SESSIONS} idle sessions with a time-out of 4 s take {percent:.2} % of a core."
-    );
+        node.log.clear();
+    }
 }
 
 fn main() {
@@ -155,12 +127,33 @@ fn main() {
     let get = |_| client::get_data("/node", false);
     let create = |_| client::create("/node/child", DATA, CreateFlags::PERSISTENT_SEQUENTIAL);
     let mixed = |number| if number % 10 == 0 { set(0) } else { get(0) };
-    println!("| request | in flight | ns on its node | ns on a replica |\n|---|---|---|---|");
+
+    let mut suite = Suite::new("zookeeper/server");
+    let mut measure = |name: &str, in_flight: u64, request: &dyn Fn(u64) -> Request| {
+        let requests = packet((0..in_flight).map(request));
+        let serve = || serve(&requests, in_flight);
+        suite.case(format!("{name}/{in_flight} in flight"), REQUESTS, || serve);
+        // Reads do not reach a replica.
+        if matches!(request(0), Request::Write(_)) {
+            suite.case(
+                format!("{name}/{in_flight} in flight/replica"),
+                REQUESTS,
+                || {
+                    let log = serve();
+                    move || replicate(&log)
+                },
+            );
+        }
+    };
     for in_flight in [1, 64, 1000] {
-        requests("setData", in_flight, &set);
+        measure("setData", in_flight, &set);
     }
-    requests("create", 1000, &create);
-    requests("getData", 1000, &get);
-    requests("90 % getData", 1000, &mixed);
-    idle();
+    measure("create", 1000, &create);
+    measure("getData", 1000, &get);
+    measure("90 % getData", 1000, &mixed);
+    suite.case(
+        format!("1.3 s of {IDLE_SESSIONS} idle sessions"),
+        IDLE_SESSIONS,
+        idle,
+    );
 }

@@ -1,23 +1,23 @@
 //! Measures the checker on histories of clients that are always busy, mostly on one key.
-//!
-//! `cargo bench -p synod-sim --bench linear`
 
 extern crate alloc;
 
-use core::hint::black_box;
-
-use criterion::{Criterion, criterion_group, criterion_main};
-use synod_sim::linear::{Checker, Register, RegisterOp};
-
+#[path = "../../../../dev/testkit/bench_suite/mod.rs"]
+mod suite;
 mod support;
 
+use core::hint::black_box;
+use core::time::Duration;
+
+use suite::{Suite, scaled};
 use support::{Load, history};
+use synod_sim::linear::{Checker, Register, RegisterOp};
 
 /// Half of the operations are reads. Each write has a different value, and every operation has a
 /// correct answer.
 const BUSY: Load = Load {
     clients: 10,
-    ops_per_client: 4_000,
+    ops_per_client: scaled(4_000),
     keys: 1,
     read_percent: 50,
     cas_percent: 0,
@@ -37,14 +37,14 @@ const FAULTY: Load = Load {
     ..BUSY
 };
 
-fn verdicts(criterion: &mut Criterion) {
+fn main() {
     let bad = |load| Load {
         stale: true,
         ..load
     };
     let of = |clients, ops_per_client| Load {
         clients,
-        ops_per_client,
+        ops_per_client: scaled(ops_per_client),
         ..BUSY
     };
     let of_16_keys = |load| Load { keys: 16, ..load };
@@ -63,38 +63,31 @@ fn verdicts(criterion: &mut Criterion) {
             bad(of_16_keys(FAULTY)),
         ),
     ];
-    let mut group = criterion.benchmark_group("linear");
-    group.sample_size(10);
+
+    let mut suite = Suite::with_time("sim/linear", Duration::from_secs(2));
+    let checker = &Checker::new(Register::new(0));
+    let operations = |load: Load| load.clients * load.ops_per_client;
     for (name, load) in cases {
-        let (history, _) = history(load);
-        let checker = Checker::new(Register::new(0));
-        let is_right = |is_linearizable| is_linearizable != load.stale;
-        assert!(
-            is_right(checker.check(&history).is_linearizable()),
-            "{name}"
-        );
-        group.bench_function(name, |bencher| {
-            bencher.iter(|| checker.check(black_box(&history)))
+        suite.case(name, operations(load), || {
+            let (history, _) = history(load);
+            move || {
+                let verdict = checker.check(black_box(&history));
+                assert_eq!(verdict.is_linearizable(), !load.stale);
+            }
         });
     }
-    group.finish();
-}
 
-/// Measures the bounds that the log adds, and the check with them.
-fn with_log(criterion: &mut Criterion) {
-    let (history, log) = history(FAULTY);
-    let checker = Checker::new(Register::new(0));
-    let is_write = |op: &RegisterOp<u64, u64>| matches!(op, RegisterOp::Write { .. });
-    criterion.bench_function("linear/10 clients x 4000, 1% unknown, log", |bencher| {
-        bencher.iter(|| {
+    // The bounds that the log adds, and the check with them.
+    let name = "10 clients x 4000, 1% unknown, log";
+    suite.case(name, operations(FAULTY), || {
+        let (history, log) = history(FAULTY);
+        let is_write = |op: &RegisterOp<u64, u64>| matches!(op, RegisterOp::Write { .. });
+        move || {
             let mut history = history.clone();
             history
                 .bound_by_log(&log, is_write)
                 .expect("the log is right");
             assert!(checker.check(&history).is_linearizable());
-        });
+        }
     });
 }
-
-criterion_group!(benches, verdicts, with_log);
-criterion_main!(benches);

@@ -76,6 +76,9 @@ keywords = ["consensus", "sans-io"]
 readme = "README.md"
 categories.workspace = true
 {INHERITED}
+[lib]
+bench = false
+
 [package.metadata.docs.rs]
 all-features = true
 

@@ -9,6 +9,11 @@ type Case = (&'static str, fn(&mut Tree), &'static str);
 
 const CASES: &[Case] = &[
     (
+        "only criterion runs benches",
+        |tree| tree.put("raft/src/main.rs", ""),
+        "`bin` lacks `bench = false`",
+    ),
+    (
         "the top level has known folders",
         |tree| tree.put("queue/Cargo.toml", ""),
         "queue/ belongs in",
