@@ -29,9 +29,9 @@ use crate::io::{LogStorage, StorageError};
 ///
 /// When a write returns, the factory asks the kernel which pages of the files are unwritten. It
 /// undoes their changes, and the suite opens the result. Files that the engine can do without may
-/// therefore stay unsynced. This needs no privileges, but Linux and a file system such as ext4. The
-/// factory tries it on a file of its own. If that fails, the suite checks the other rules and ends
-/// with [`rule::POWER_LOSS`].
+/// therefore stay unsynced. This needs no privileges, but Linux and a file system such as ext4: not
+/// tmpfs, and in a container a volume instead of overlayfs. The factory tries it on a file of its
+/// own. If that fails, the suite checks the other rules and ends with [`rule::POWER_LOSS`].
 ///
 /// It does not find:
 ///
@@ -132,7 +132,7 @@ where
         let reason = match self.durable {
             _ if self.may_skip_durability => return Ok(()),
             Some(_) => "the storage keeps no data there",
-            None => "it shows no unwritten pages; name a disk of Linux with `under`",
+            None => "that needs Linux and a file system such as ext4, which `under` selects",
         };
         let what = format!(
             "durability not checked in {}: {reason}. `allow_unchecked_durability` accepts this",

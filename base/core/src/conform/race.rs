@@ -26,27 +26,10 @@ pub(super) async fn race<A: Future, B: Future>(first: A, second: B) -> Race<A::O
 /// Polls both futures until both are ready.
 pub(super) async fn both<A: Future, B: Future>(first: A, second: B) -> (A::Output, B::Output) {
     let (mut first, mut second) = (pin!(first), pin!(second));
-    let (mut one, mut other) = (None, None);
-    poll_fn(|context| {
-        if one.is_none()
-            && let Poll::Ready(value) = first.as_mut().poll(context)
-        {
-            one = Some(value);
-        }
-        if other.is_none()
-            && let Poll::Ready(value) = second.as_mut().poll(context)
-        {
-            other = Some(value);
-        }
-        match (one.take(), other.take()) {
-            (Some(a), Some(b)) => Poll::Ready((a, b)),
-            (a, b) => {
-                (one, other) = (a, b);
-                Poll::Pending
-            }
-        }
-    })
-    .await
+    match race(first.as_mut(), second.as_mut()).await {
+        Race::First(one) => (one, second.await),
+        Race::Second(other) => (first.await, other),
+    }
 }
 
 /// Polls a future until it is ready. Returns `None` if it panics.

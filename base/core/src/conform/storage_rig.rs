@@ -15,6 +15,8 @@ use crate::replicated_log::{
 };
 use crate::sync::lock;
 
+pub(super) type Checked<T = ()> = Result<T, Violation>;
+
 /// The limit of the loads that read all data, in bytes.
 const CHUNK: usize = 4096;
 
@@ -67,12 +69,12 @@ impl<F: ReopenStorage> Rig<F> {
         violation(self.rule, what)
     }
 
-    fn worked<T>(&self, what: &str, result: Result<T, StorageError>) -> Result<T, Violation> {
+    fn worked<T>(&self, what: &str, result: Result<T, StorageError>) -> Checked<T> {
         result.map_err(|error| self.broken(format!("{what} failed: {error}")))
     }
 
     /// Creates an empty storage for the checks of `rule`.
-    pub(super) async fn fresh(&mut self, rule: &'static str) -> Result<(), Violation> {
+    pub(super) async fn fresh(&mut self, rule: &'static str) -> Checked {
         self.rule = rule;
         self.report.checked.push(rule);
         self.take_steps();
@@ -85,7 +87,7 @@ impl<F: ReopenStorage> Rig<F> {
     }
 
     /// Opens the storage again and checks its whole content.
-    pub(super) async fn reopen(&mut self) -> Result<(), Violation> {
+    pub(super) async fn reopen(&mut self) -> Checked {
         self.trace(Step::Reopen);
         let restored = self.open().await?;
         self.image.restart();
@@ -93,7 +95,7 @@ impl<F: ReopenStorage> Rig<F> {
         self.check_contents(&self.image).await
     }
 
-    async fn open(&mut self) -> Result<Restored, Violation> {
+    async fn open(&mut self) -> Checked<Restored> {
         self.storage = None;
         let opened = self.factory.reopen().await;
         self.storage = Some(self.worked("opening again", opened)?);
@@ -102,7 +104,7 @@ impl<F: ReopenStorage> Rig<F> {
 
     /// Opens the storage again after a power loss and checks its whole content. Returns `false` if
     /// the factory cannot lose power.
-    pub(super) async fn lose_power(&mut self) -> Result<bool, Violation> {
+    pub(super) async fn lose_power(&mut self) -> Checked<bool> {
         self.trace(Step::PowerLoss);
         self.storage = None;
         let opened = self.factory.reopen_after_power_loss().await;
@@ -119,7 +121,7 @@ impl<F: ReopenStorage> Rig<F> {
 
     /// Crashes during a write, finds the prefix of `batch` that the storage has, and continues with
     /// it. Returns `false` if the factory cannot crash.
-    pub(super) async fn crash(&mut self, batch: Batch<LogRecord>) -> Result<bool, Violation> {
+    pub(super) async fn crash(&mut self, batch: Batch<LogRecord>) -> Checked<bool> {
         lock(&self.steps).extend(batch.iter().cloned().map(Step::Record));
         self.trace(Step::Crash);
         let storage = self.storage.take().expect("opened by fresh or reopen");
@@ -150,13 +152,13 @@ impl<F: ReopenStorage> Rig<F> {
         }
     }
 
-    async fn restore(&mut self) -> Result<Restored, Violation> {
+    async fn restore(&mut self) -> Checked<Restored> {
         let restored = self.storage().restore().await;
         self.returned("restore", restored)
     }
 
     /// Handles the result of a call that may have changed the durable data.
-    fn returned<T>(&mut self, what: &str, result: Result<T, StorageError>) -> Result<T, Violation> {
+    fn returned<T>(&mut self, what: &str, result: Result<T, StorageError>) -> Checked<T> {
         if self.rule == rule::SYNCED {
             let noted = self.factory.note_durable_data();
             self.worked("noting the durable data", noted)?;
@@ -175,14 +177,21 @@ impl<F: ReopenStorage> Rig<F> {
         !batch.is_empty() && records.all(|record| image.apply(record).is_ok())
     }
 
-    pub(super) async fn write(
-        &mut self,
-        records: impl IntoIterator<Item = LogRecord>,
-    ) -> Result<(), Violation> {
+    pub(super) async fn write(&mut self, records: impl IntoIterator<Item = LogRecord>) -> Checked {
         let batch: Batch<LogRecord> = records.into_iter().collect();
         self.note(&batch);
         let written = self.storage().write(batch).await;
         self.returned("write", written)
+    }
+
+    /// Writes, and checks the whole content before and after a restart.
+    pub(super) async fn round_trip(
+        &mut self,
+        records: impl IntoIterator<Item = LogRecord>,
+    ) -> Checked {
+        self.write(records).await?;
+        self.check_contents(&self.image).await?;
+        self.reopen().await
     }
 
     /// Applies a write to the expected content.
@@ -197,7 +206,7 @@ impl<F: ReopenStorage> Rig<F> {
     }
 
     /// Compares the data of a start with `image`.
-    fn check_restored(&self, found: &Restored, image: &MemoryLog) -> Result<(), Violation> {
+    fn check_restored(&self, found: &Restored, image: &MemoryLog) -> Checked {
         let expected = image.restored(usize::MAX);
         self.same("state", &found.state, &expected.state)?;
         self.same("snapshot", &found.snapshot, &expected.snapshot)?;
@@ -212,21 +221,21 @@ impl<F: ReopenStorage> Rig<F> {
         Err(self.broken(format!("the tail {tail:?} differs from the end of the log")))
     }
 
-    fn same<T: PartialEq + Debug>(&self, field: &str, found: T, due: T) -> Result<(), Violation> {
+    fn same<T: PartialEq + Debug>(&self, field: &str, found: T, due: T) -> Checked {
         if found == due {
             return Ok(());
         }
         Err(self.broken(format!("`Restored::{field}` is {found:?}, not {due:?}")))
     }
 
-    async fn load(&self, load: &LogLoad) -> Result<Option<LogLoaded>, Violation> {
+    async fn load(&self, load: &LogLoad) -> Checked<Option<LogLoaded>> {
         self.trace(Step::Load(load.clone()));
         let answer = self.storage().load(load.clone()).await;
         self.worked("load", answer)
     }
 
     /// Repeats the check that a load was part of, if the load is still valid.
-    pub(super) async fn check(&self, load: &LogLoad) -> Result<(), Violation> {
+    pub(super) async fn check(&self, load: &LogLoad) -> Checked {
         let image = &self.image;
         let size = image.snapshot().map_or(0, |meta| meta.size);
         match *load {
@@ -242,7 +251,7 @@ impl<F: ReopenStorage> Rig<F> {
     }
 
     /// Loads all data and compares it with `image`.
-    pub(super) async fn check_contents(&self, image: &MemoryLog) -> Result<(), Violation> {
+    pub(super) async fn check_contents(&self, image: &MemoryLog) -> Checked {
         for (first, last) in ranges(image) {
             let mut after = first.previous();
             while after < last {
@@ -266,7 +275,7 @@ impl<F: ReopenStorage> Rig<F> {
         after: LogIndex,
         through: LogIndex,
         max_bytes: usize,
-    ) -> Result<LogIndex, Violation> {
+    ) -> Checked<LogIndex> {
         let load = LogLoad::Entries {
             after,
             through,
@@ -313,7 +322,7 @@ impl<F: ReopenStorage> Rig<F> {
         image: &MemoryLog,
         id: SnapshotId,
         offset: u64,
-    ) -> Result<u64, Violation> {
+    ) -> Checked<u64> {
         let load = LogLoad::Snapshot {
             id,
             offset,
@@ -334,7 +343,7 @@ impl<F: ReopenStorage> Rig<F> {
                 }
                 Ok(len as u64)
             }
-            (found, due) => Err(self.broken(format!("with {due:?}, {load:?} finds {found:?}"))),
+            (found, due) => Err(self.broken(format!("{load:?} finds {found:?}, not {due:?}"))),
         }
     }
 }

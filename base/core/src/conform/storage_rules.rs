@@ -8,17 +8,15 @@ use bytes::Bytes;
 
 use super::factories::ReopenStorage;
 use super::race::both;
-use super::storage_rig::Rig;
+use super::rule;
+use super::storage_rig::{Checked, Rig};
 use super::workload::Workload;
-use super::{Violation, rule};
 use crate::io::Storage;
 use crate::machine::{Batch, LogIndex, StorageId};
 use crate::replicated_log::{
     Entries, Entry, EntryKind, LogDisposition, LogRecord, SnapshotId, SnapshotMeta, SnapshotSource,
     Stamp,
 };
-
-type Checked = Result<(), Violation>;
 
 pub(super) async fn empty<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
     rig.fresh(rule::EMPTY).await?;
@@ -28,18 +26,15 @@ pub(super) async fn empty<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
 
 pub(super) async fn durable<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
     rig.fresh(rule::DURABLE).await?;
-    rig.write([state("term 1")]).await?;
-    rig.reopen().await?;
-    rig.write([put(1, 1, 3)]).await?;
-    rig.reopen().await?;
-    rig.write([state("term 2"), put(4, 2, 2)]).await?;
-    rig.reopen().await?;
+    rig.round_trip([state("term 1")]).await?;
+    rig.round_trip([put(1, 1, 3)]).await?;
+    rig.round_trip([state("term 2"), put(4, 2, 2)]).await?;
     // Open it twice without a write in between, because a start must not change the content.
     rig.reopen().await
 }
 
 /// Returns whether the factory can lose power. Most storages that do not sync fail here.
-pub(super) async fn synced<F: ReopenStorage>(rig: &mut Rig<F>) -> Result<bool, Violation> {
+pub(super) async fn synced<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked<bool> {
     rig.fresh(rule::SYNCED).await?;
     for record in [state("term 1"), put(1, 1, 5), state("term 2")] {
         rig.write([record]).await?;
@@ -54,10 +49,8 @@ pub(super) async fn order<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
     rig.fresh(rule::ORDER).await?;
     rig.write([state("one"), state("two"), state("three")])
         .await?;
-    rig.write([put(1, 1, 5), cut(3), put(3, 2, 1), put(4, 3, 2)])
-        .await?;
-    rig.check_contents(&rig.image).await?;
-    rig.reopen().await
+    rig.round_trip([put(1, 1, 5), cut(3), put(3, 2, 1), put(4, 3, 2)])
+        .await
 }
 
 /// Truncates in the middle of a run, at its start, the whole log, and beyond its end.
@@ -65,16 +58,14 @@ pub(super) async fn truncate<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
     rig.fresh(rule::TRUNCATE).await?;
     rig.write([state("kept"), put(1, 1, 10)]).await?;
     rig.write([put(11, 2, 10)]).await?;
-    rig.write([cut(50)]).await?;
-    rig.reopen().await?;
+    rig.round_trip([cut(50)]).await?;
     for from in [15, 11, 4, 1] {
         rig.write([cut(from)]).await?;
         rig.check_contents(&rig.image).await?;
         rig.check_load(&rig.image, at(from - 1), at(from + 9), 1000)
             .await?;
         rig.reopen().await?;
-        rig.write([put(from, from, 2)]).await?;
-        rig.reopen().await?;
+        rig.round_trip([put(from, from, 2)]).await?;
     }
     Ok(())
 }
@@ -82,29 +73,21 @@ pub(super) async fn truncate<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
 pub(super) async fn replace<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
     rig.fresh(rule::REPLACE).await?;
     rig.write([put(1, 1, 10)]).await?;
-    rig.write([put(4, 2, 3)]).await?;
-    rig.check_contents(&rig.image).await?;
-    rig.reopen().await?;
-    rig.write([put(1, 3, 1), put(10, 3, 4), put(5, 4, 1)])
-        .await?;
-    rig.check_contents(&rig.image).await?;
-    rig.reopen().await
+    rig.round_trip([put(4, 2, 3)]).await?;
+    rig.round_trip([put(1, 3, 1), put(10, 3, 4), put(5, 4, 1)])
+        .await
 }
 
 pub(super) async fn slots<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
     rig.fresh(rule::SLOTS).await?;
-    rig.write([put(9, 2, 2)]).await?;
-    rig.reopen().await?;
-    rig.write([put(3, 1, 2), put(1, 1, 1)]).await?;
-    rig.reopen().await?;
+    rig.round_trip([put(9, 2, 2)]).await?;
+    rig.round_trip([put(3, 1, 2), put(1, 1, 1)]).await?;
     // Load the end of the first run, the gap, and the entries after it.
-    rig.check_load(&rig.image, at(0), at(10), 10_000).await?;
-    rig.check_load(&rig.image, at(1), at(10), 10_000).await?;
-    rig.check_load(&rig.image, at(3), at(10), 10_000).await?;
-    rig.check_load(&rig.image, at(6), at(10), 10_000).await?;
-    rig.check_load(&rig.image, at(8), at(10), 10_000).await?;
-    rig.write([put(2, 1, 1), put(5, 1, 4)]).await?;
-    rig.reopen().await
+    for after in [0, 1, 3, 6, 8] {
+        rig.check_load(&rig.image, at(after), at(10), 10_000)
+            .await?;
+    }
+    rig.round_trip([put(2, 1, 1), put(5, 1, 4)]).await
 }
 
 pub(super) async fn compact<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
@@ -121,8 +104,7 @@ pub(super) async fn compact<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
         rig.reopen().await?;
     }
     // Compact beyond the end, as after a snapshot from a leader; the log then continues from there.
-    rig.write([drop_through(25, 7)]).await?;
-    rig.reopen().await?;
+    rig.round_trip([drop_through(25, 7)]).await?;
     rig.write([put(26, 8, 3)]).await?;
     rig.check_load(&rig.image, at(25), at(28), 10_000).await?;
     rig.reopen().await
@@ -165,23 +147,18 @@ pub(super) async fn beside<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
 pub(super) async fn stage<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
     rig.fresh(rule::STAGE).await?;
     let (one, other) = (meta(5, 12), meta(7, 12));
-    rig.write([received_chunk(&one, 0, b"first")]).await?;
-    rig.reopen().await?;
-    rig.write([received_chunk(&one, 5, b" then")]).await?;
-    rig.reopen().await?;
+    rig.round_trip([received_chunk(&one, 0, b"first")]).await?;
+    rig.round_trip([received_chunk(&one, 5, b" then")]).await?;
     rig.check_chunk(&rig.image, one.id, 0).await?;
     // Another snapshot discards the first, and so does a chunk at offset 0 of the same one.
-    rig.write([received_chunk(&other, 0, b"abcdef")]).await?;
-    rig.reopen().await?;
-    rig.write([
+    rig.round_trip([received_chunk(&other, 0, b"abcdef")])
+        .await?;
+    rig.round_trip([
         received_chunk(&other, 0, b"xyz"),
         received_chunk(&other, 3, b"123456789"),
     ])
     .await?;
-    rig.reopen().await?;
-    rig.write([current(other)]).await?;
-    rig.check_contents(&rig.image).await?;
-    rig.reopen().await?;
+    rig.round_trip([current(other)]).await?;
     both_sources(rig).await
 }
 
@@ -189,29 +166,19 @@ pub(super) async fn stage<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
 async fn both_sources<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
     let (received, taken, again) = (meta(20, 6), meta(21, 6), meta(22, 3));
     rig.write([received_chunk(&received, 0, b"abc")]).await?;
-    rig.write([chunk_from(SnapshotSource::Taken, &taken, 0, b"xyz")])
-        .await?;
+    rig.write([taken_chunk(&taken, 0, b"xyz")]).await?;
     rig.write([received_chunk(&received, 3, b"def")]).await?;
-    rig.write([
-        chunk_from(SnapshotSource::Taken, &taken, 3, b"uvw"),
-        current(taken),
-    ])
-    .await?;
+    rig.write([taken_chunk(&taken, 3, b"uvw"), current(taken)])
+        .await?;
     rig.check_contents(&rig.image).await?;
     // The received snapshot covers less than the current one and is dropped. The one that is being
     // taken is not current, and a restart drops it.
     rig.write([current(received)]).await?;
     rig.check_contents(&rig.image).await?;
-    rig.write([chunk_from(SnapshotSource::Taken, &again, 0, b"old")])
-        .await?;
-    rig.reopen().await?;
+    rig.round_trip([taken_chunk(&again, 0, b"old")]).await?;
     rig.check_chunk(&rig.image, again.id, 0).await?;
-    rig.write([
-        chunk_from(SnapshotSource::Taken, &again, 0, b"new"),
-        current(again),
-    ])
-    .await?;
-    rig.reopen().await
+    rig.round_trip([taken_chunk(&again, 0, b"new"), current(again)])
+        .await
 }
 
 pub(super) async fn activate<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
@@ -220,30 +187,18 @@ pub(super) async fn activate<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
     let contents: Vec<u8> = (0..10_000_u32).flat_map(u32::to_le_bytes).collect();
     let whole = meta(5, contents.len() as u64);
     for (k, chunk) in contents.chunks(3000).enumerate() {
-        rig.write([LogRecord::Stage {
-            lane: SnapshotSource::Received,
-            id: whole.id,
-            offset: k as u64 * 3000,
-            chunk: Bytes::copy_from_slice(chunk),
-        }])
-        .await?;
+        rig.write([received_chunk(&whole, k as u64 * 3000, chunk)])
+            .await?;
     }
-    rig.write([current(whole.clone())]).await?;
-    rig.check_contents(&rig.image).await?;
-    rig.reopen().await?;
-    rig.write([LogRecord::Compact {
-        through: at(5),
-        stamp: whole.stamp,
-    }])
-    .await?;
+    rig.round_trip([current(whole.clone())]).await?;
+    rig.write([drop_through(5, 1)]).await?;
     // The next snapshot replaces it in one write, and the old one can no longer be loaded.
     rig.write(snapshot(8, b"the next")).await?;
     rig.check_chunk(&rig.image, whole.id, 0).await?;
     rig.check_contents(&rig.image).await?;
     rig.reopen().await?;
     // An empty snapshot is valid, too.
-    rig.write(snapshot(9, b"")).await?;
-    rig.reopen().await?;
+    rig.round_trip(snapshot(9, b"")).await?;
     // Snapshots that replace the log, one shorter and one longer than the log, and the entries
     // after them.
     for index in [11, 40] {
@@ -261,9 +216,7 @@ pub(super) async fn activate<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
         rig.check_load(&rig.image, at(index), at(index + 9), 10_000)
             .await?;
         rig.reopen().await?;
-        rig.write([put(index + 1, 7, 2)]).await?;
-        rig.check_contents(&rig.image).await?;
-        rig.reopen().await?;
+        rig.round_trip([put(index + 1, 7, 2)]).await?;
     }
     Ok(())
 }
@@ -272,14 +225,11 @@ pub(super) async fn configs<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
     rig.fresh(rule::CONFIGS).await?;
     rig.write([config(1, "one"), put(2, 1, 5), config(7, "two")])
         .await?;
-    rig.write([config(8, "three"), put(9, 1, 400)]).await?;
-    rig.reopen().await?;
-    rig.write([cut(8)]).await?;
-    rig.reopen().await?;
+    rig.round_trip([config(8, "three"), put(9, 1, 400)]).await?;
+    rig.round_trip([cut(8)]).await?;
     rig.write([put(7, 2, 1), config(8, "four")]).await?;
     rig.write(snapshot(3, b"s")).await?;
-    rig.write([drop_through(3, 1)]).await?;
-    rig.reopen().await
+    rig.round_trip([drop_through(3, 1)]).await
 }
 
 pub(super) async fn tail<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
@@ -288,8 +238,7 @@ pub(super) async fn tail<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
         rig.write([put(first * 10 + 1, first / 7 + 1, 10)]).await?;
     }
     rig.reopen().await?;
-    rig.write([cut(444)]).await?;
-    rig.reopen().await
+    rig.round_trip([cut(444)]).await
 }
 
 pub(super) async fn large<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
@@ -303,21 +252,14 @@ pub(super) async fn large<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
     };
     let entry = |seed, len| Entry::command(big(seed, len));
     let entries = [entry(1, 4 << 20), Entry::blank(), entry(2, 1 << 20)];
-    let id = meta(1, 2 << 20).id;
-    rig.write([
+    let taken = meta(1, 2 << 20);
+    rig.round_trip([
         LogRecord::State(big(3, 1 << 16)),
         LogRecord::Put(Entries::new(at(1), Stamp::of(1), entries)),
-        LogRecord::Stage {
-            lane: SnapshotSource::Taken,
-            id,
-            offset: 0,
-            chunk: big(4, 2 << 20),
-        },
-        current(meta(1, 2 << 20)),
+        taken_chunk(&taken, 0, &big(4, 2 << 20)),
+        current(taken),
     ])
-    .await?;
-    rig.check_contents(&rig.image).await?;
-    rig.reopen().await
+    .await
 }
 
 pub(super) async fn many<F: ReopenStorage>(rig: &mut Rig<F>) -> Checked {
@@ -334,8 +276,7 @@ pub(super) async fn random<F: ReopenStorage>(rig: &mut Rig<F>, seed: u64) -> Che
         rig.fresh(rule::RANDOM).await?;
         let mut workload = Workload::new(seed.wrapping_add(round));
         for step in 1..=100 {
-            let batch = workload.next(&rig.image);
-            rig.write(batch).await?;
+            rig.write(workload.next(&rig.image)).await?;
             if step % 10 == 0 {
                 rig.reopen().await?;
             }
@@ -363,7 +304,7 @@ pub(super) async fn all_synced<F: ReopenStorage>(rig: &mut Rig<F>, seed: u64) ->
 
     // The chunks of a taken snapshot must be durable once a later write activates it.
     let taken = self::meta(3, 3);
-    let chunk = chunk_from(SnapshotSource::Taken, &taken, 0, b"own");
+    let chunk = taken_chunk(&taken, 0, b"own");
     rig.write([chunk]).await?;
     rig.write([current(taken)]).await?;
     rig.lose_power().await?;
@@ -372,8 +313,7 @@ pub(super) async fn all_synced<F: ReopenStorage>(rig: &mut Rig<F>, seed: u64) ->
     for round in 0..20 {
         // A storage that syncs at intervals may sync the first write after each start.
         for _ in 0..=round % 3 {
-            let batch = workload.next(&rig.image);
-            rig.write(batch).await?;
+            rig.write(workload.next(&rig.image)).await?;
         }
         rig.lose_power().await?;
     }
@@ -381,7 +321,7 @@ pub(super) async fn all_synced<F: ReopenStorage>(rig: &mut Rig<F>, seed: u64) ->
 }
 
 /// Returns whether the factory can crash during a write.
-pub(super) async fn torn<F: ReopenStorage>(rig: &mut Rig<F>, seed: u64) -> Result<bool, Violation> {
+pub(super) async fn torn<F: ReopenStorage>(rig: &mut Rig<F>, seed: u64) -> Checked<bool> {
     rig.fresh(rule::TORN).await?;
     let mut workload = Workload::new(seed);
     for _ in 0..60 {
@@ -441,21 +381,20 @@ fn meta(index: u64, size: u64) -> SnapshotMeta {
     }
 }
 
-fn received_chunk(meta: &SnapshotMeta, offset: u64, chunk: &'static [u8]) -> LogRecord {
+fn received_chunk(meta: &SnapshotMeta, offset: u64, chunk: &[u8]) -> LogRecord {
     chunk_from(SnapshotSource::Received, meta, offset, chunk)
 }
 
-fn chunk_from(
-    lane: SnapshotSource,
-    meta: &SnapshotMeta,
-    offset: u64,
-    chunk: &'static [u8],
-) -> LogRecord {
+fn taken_chunk(meta: &SnapshotMeta, offset: u64, chunk: &[u8]) -> LogRecord {
+    chunk_from(SnapshotSource::Taken, meta, offset, chunk)
+}
+
+fn chunk_from(lane: SnapshotSource, meta: &SnapshotMeta, offset: u64, chunk: &[u8]) -> LogRecord {
     LogRecord::Stage {
         lane,
         id: meta.id,
         offset,
-        chunk: Bytes::from_static(chunk),
+        chunk: Bytes::copy_from_slice(chunk),
     }
 }
 
@@ -464,7 +403,7 @@ const fn current(meta: SnapshotMeta) -> LogRecord {
     LogRecord::Activate { meta, log }
 }
 
-fn snapshot(index: u64, contents: &'static [u8]) -> [LogRecord; 2] {
+fn snapshot(index: u64, contents: &[u8]) -> [LogRecord; 2] {
     let meta = meta(index, contents.len() as u64);
     [received_chunk(&meta, 0, contents), current(meta)]
 }
