@@ -7,7 +7,7 @@ use std::{fmt, fs, thread};
 use serde::{Deserialize, Serialize};
 
 /// What a reader needs to judge or repeat a run.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Conditions {
     /// The day, in UTC.
     pub date: String,

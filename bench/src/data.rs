@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::Result;
 pub use crate::conditions::Conditions;
 
+const UNOPTIMISED: &str = "Not optimised: only the times of a --release build count.";
+
 /// The results of several parts, possibly from different runs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Report {
@@ -58,6 +60,25 @@ pub struct Part {
     pub failure: Option<String>,
     /// The results.
     pub tables: Vec<Table>,
+}
+
+impl Part {
+    /// Returns why its figures are not fit to be published.
+    pub fn flaw(&self) -> Option<String> {
+        let is_quick = self.conditions.options.iter().any(|word| word == "--quick");
+        match &self.failure {
+            Some(failure) => Some(format!("Failed: {failure}")),
+            None if self.tables.is_empty() => None,
+            None if !self.conditions.is_optimised => Some(UNOPTIMISED.into()),
+            None => is_quick.then(|| "Quick run: the figures are rough.".into()),
+        }
+    }
+
+    /// Returns its flaw, and what it has left out.
+    pub fn warnings(&self) -> Vec<String> {
+        let left_out = self.left_out.iter().map(|what| format!("Left out {what}"));
+        self.flaw().into_iter().chain(left_out).collect()
+    }
 }
 
 /// Several subjects in several cases of one kind of work.

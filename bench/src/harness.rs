@@ -10,24 +10,25 @@ use std::process::ExitCode;
 use clap::{Args, Parser};
 
 use crate::data::{Conditions, Part, Report, Row, Table};
-use crate::{Metric, Result, Subject, text};
+use crate::statistics::distinct;
+use crate::{Metric, Result, Subject, text, write_page};
 
 #[derive(Parser)]
 struct CommandLine<O: Args> {
-    #[command(flatten)]
-    own: O,
     /// Fewer passes and cases; explicit options still apply
     #[arg(long)]
     quick: bool,
     /// Passes over all subjects
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
     passes: Option<u16>,
-    /// Writes the results to FILE
+    /// Writes the results to FILE, and no page: `cargo compare` joins them
     #[arg(long, value_name = "FILE", hide = true)]
     json: Option<PathBuf>,
     /// `cargo bench` adds this.
     #[arg(long, hide = true)]
     bench: bool,
+    #[command(flatten)]
+    own: O,
 }
 
 /// A comparison without options of its own.
@@ -39,10 +40,12 @@ pub fn main<O: Args>(name: &str, measure: impl FnOnce(&Bench, O) -> Result) -> E
     let line = CommandLine::<O>::parse();
     let options = env::args().skip(1);
     let options = options.filter(|word| word != "--bench" && !word.starts_with("--json="));
+    let own_json = PathBuf::from(format!("target/compare/{name}.json"));
+    let is_alone = line.json.is_none();
     let bench = Bench {
         is_quick: line.quick,
         passes: line.passes.map(usize::from),
-        json: line.json,
+        json: line.json.or_else(|| Some(own_json.clone())),
         part: RefCell::new(Part {
             name: name.into(),
             conditions: Conditions::now(options.collect()),
@@ -53,7 +56,17 @@ pub fn main<O: Args>(name: &str, measure: impl FnOnce(&Bench, O) -> Result) -> E
     // A file that cannot be written should be known before the measuring.
     let result = bench.save().and_then(|()| measure(&bench, line.own));
     bench.part.borrow_mut().failure = result.as_ref().err().map(ToString::to_string);
-    exit_code(result.and(bench.save()))
+
+    let mut saved = bench.save();
+    if is_alone {
+        bench
+            .part
+            .borrow()
+            .flaw()
+            .inspect(|flaw| eprintln!("{flaw}"));
+        saved = saved.and_then(|()| write_page(&bench.report(), &own_json));
+    }
+    exit_code(result.and(saved))
 }
 
 /// Prints the error of a program, if it has one.
@@ -145,6 +158,10 @@ impl Recorder<'_> {
             .into_iter()
             .map(|subject| self.row(&case, subject.into()));
         let rows = Vec::from_iter(rows);
+        assert!(
+            distinct(&rows).len() == rows.len(),
+            "two subjects of `{case}` have the same name"
+        );
         let what = format!("{}, {case}", self.table.borrow().id);
 
         Box::new((0..passes * rows.len()).map(move |turn| {

@@ -17,12 +17,17 @@
 
 mod conditions;
 pub mod data;
+mod documents;
 mod harness;
+mod page;
+mod plot;
 mod statistics;
 mod text;
 
 pub use data::{Metric, Subject};
+pub use documents::fill_document;
 pub use harness::{Bench, NoOptions, Recorder, Turn, exit_code, main};
+pub use page::write_page;
 pub use statistics::percentile;
 
 /// The result of anything in a bench: errors are only printed.

@@ -35,8 +35,25 @@ pub(crate) struct Spread {
     pub high: f64,
 }
 
+/// The outcome of a comparison. It is level if the range of the ratio includes 1.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Verdict {
+    Ahead,
+    Level,
+    Behind,
+}
+
 impl Spread {
-    fn of(values: &[f64]) -> Option<Self> {
+    /// Judges a ratio.
+    pub fn verdict(self) -> Verdict {
+        match (self.low > 1.0, self.high < 1.0) {
+            (true, _) => Verdict::Ahead,
+            (_, true) => Verdict::Behind,
+            _ => Verdict::Level,
+        }
+    }
+
+    pub fn of(values: &[f64]) -> Option<Self> {
         let [low, median, high] = [0, 50, 100].map(|at| percentile(values.iter().copied(), at));
         (!values.is_empty()).then_some(Self { low, median, high })
     }
@@ -46,6 +63,11 @@ impl Row {
     fn values(&self, metric: &Metric) -> &[f64] {
         let figure = self.figures.iter().find(|(known, _)| known == metric);
         figure.map_or(&[], |(_, values)| values)
+    }
+
+    /// Returns the median of the first metric.
+    pub(crate) fn median(&self) -> Option<f64> {
+        Some(Spread::of(&self.figures.first()?.1)?.median)
     }
 
     pub(crate) fn spread(&self, metric: &Metric) -> Option<Spread> {
@@ -65,26 +87,46 @@ impl Table {
         distinct(peers.map(|row| &*row.subject.family))
     }
 
+    pub(crate) fn cases(&self) -> Vec<&str> {
+        distinct(self.rows.iter().map(|row| &*row.case))
+    }
+
+    /// Returns the best setting of a peer in a case.
+    pub(crate) fn best(&self, case: &str, peer: &str) -> Option<&Row> {
+        let cost = |row: &Row| match row.median() {
+            Some(rate) if row.figures[0].0.more_is_better => -rate,
+            cost => cost.unwrap_or(f64::INFINITY),
+        };
+        let rows = self.rows.iter().filter(|row| row.case == case);
+        rows.filter(|row| !row.subject.is_ours && row.subject.family == peer)
+            .min_by(|one, other| cost(one).total_cmp(&cost(other)))
+    }
+
     /// Returns how many times better a row of ours is than the best setting of `peer`, pass by pass.
     pub(crate) fn ratio(&self, ours: &Row, peer: &str) -> Option<Spread> {
         let (metric, values) = ours.figures.first().filter(|_| ours.subject.is_ours)?;
-        let against = |theirs: &Row| {
-            let pairs = values.iter().zip(theirs.values(metric));
-            let ratios = pairs.map(|(ours, theirs)| match metric.more_is_better {
-                true => ours / theirs,
-                false => theirs / ours,
-            });
-            // A zero on either side gives no ratio.
-            Spread::of(&Vec::from_iter(ratios.filter(|ratio| ratio.is_normal())))
-        };
+        let theirs = self.best(&ours.case, peer)?.values(metric);
 
-        let rivals = self
-            .rows
+        // Logarithms, so that the middle of 2 and 1/2 is 1. A zero on either side gives no ratio.
+        let sign = if metric.more_is_better { 1.0 } else { -1.0 };
+        let logarithms = values
             .iter()
-            .filter(|row| row.case == ours.case && !row.subject.is_ours);
-        let settings = rivals.filter(|row| row.subject.family == peer);
-        settings
-            .filter_map(against)
-            .min_by(|one, other| one.median.total_cmp(&other.median))
+            .zip(theirs)
+            .map(|(ours, theirs)| sign * (ours / theirs).ln());
+        let mut logarithms = Vec::from_iter(logarithms.filter(|it| it.is_finite()));
+
+        // Among many passes, a single disturbed one should not hide a win or a loss.
+        logarithms.sort_by(f64::total_cmp);
+        let tenth = logarithms.len() / 10;
+        let middle = Spread::of(&logarithms[tenth..logarithms.len() - tenth])?;
+        let [low, median, high] = [middle.low, middle.median, middle.high].map(f64::exp);
+        Some(Spread { low, median, high })
+    }
+
+    /// Returns each row that has a ratio to `peer`.
+    pub(crate) fn ratios(&self, peer: &str) -> impl Iterator<Item = (&Row, Spread)> {
+        self.rows
+            .iter()
+            .filter_map(move |row| Some((row, self.ratio(row, peer)?)))
     }
 }

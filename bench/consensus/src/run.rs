@@ -4,39 +4,19 @@ use core::time::Duration;
 use std::time::Instant;
 
 use cpu_time::ThreadTime;
-use serde::{Deserialize, Serialize};
+use stats_alloc::{INSTRUMENTED_SYSTEM, Region, Stats};
 
 use crate::payload::{self, Digest};
 use crate::subject::{LEADER, Subject};
 use crate::work::{Done, Work};
-
-/// Heap activity since the process started.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Heap {
-    /// Calls that obtained or resized a block.
-    pub allocations: u64,
-    /// Bytes obtained.
-    pub bytes: u64,
-}
 
 /// What a run counts beside messages. Counting costs time, and encoding may allocate: each is a run of its own.
 #[derive(Clone, Copy, Debug)]
 pub enum Meter {
     /// Nothing: only so are the times right.
     Nothing,
-    /// Heap activity, which this reads.
-    Heap(fn() -> Heap),
     /// Bytes on the wire.
     Wire,
-}
-
-impl Meter {
-    fn heap(self) -> Heap {
-        match self {
-            Self::Heap(read) => read(),
-            Self::Nothing | Self::Wire => Heap::default(),
-        }
-    }
 }
 
 /// What one run of one subject measured, warm-up excluded.
@@ -50,8 +30,8 @@ pub struct Sample {
     pub messages: u64,
     /// Messages that were sent, directly or as an answer, only because the cluster was idle.
     pub idle_messages: u64,
-    /// Heap activity, with [`Meter::Heap`].
-    pub heap: Heap,
+    /// Heap activity, if the allocator of the program counts it.
+    pub heap: Stats,
     /// Bytes of all messages, with [`Meter::Wire`] and if the crate itself encodes them.
     pub wire_bytes: Option<u64>,
 }
@@ -82,23 +62,19 @@ pub fn run<S: Subject>(work: &Work, subject: S, meter: Meter) -> Sample {
         run.subject.weigh();
     }
 
-    let heap_before = meter.heap();
+    let heap = Region::new(&INSTRUMENTED_SYSTEM);
     let wall = Instant::now();
     let cpu = ThreadTime::now();
     run.drive(&mut commands, work.entries);
     let cpu = cpu.elapsed();
     let wall = wall.elapsed();
-    let heap_after = meter.heap();
 
     let sample = Sample {
         cpu,
         wall,
         messages: run.messages,
         idle_messages: run.idle_messages,
-        heap: Heap {
-            allocations: heap_after.allocations - heap_before.allocations,
-            bytes: heap_after.bytes - heap_before.bytes,
-        },
+        heap: heap.change(),
         wire_bytes: run.subject.wire_bytes(),
     };
     run.verify(total);
@@ -140,7 +116,7 @@ impl<S: Subject> Run<'_, S> {
             before = done;
             assert!(
                 stalled < Self::PATIENCE,
-                "no progress after {done} of {target} commands: {}",
+                "no progress after {done} of {target} commands: {:?}",
                 self.work
             );
             if done >= target {
@@ -196,7 +172,7 @@ impl<S: Subject> Run<'_, S> {
             turns += 1;
             assert!(
                 turns < Self::PATIENCE,
-                "not all nodes learn of all commits: {}",
+                "not all nodes learn of all commits: {:?}",
                 self.work
             );
             if !self.turn(true) {
@@ -208,13 +184,13 @@ impl<S: Subject> Run<'_, S> {
             let committed = self.subject.committed(node);
             assert_eq!(
                 committed, total,
-                "node {node} committed another number of commands: {}",
+                "node {node} committed another number of commands: {:?}",
                 self.work
             );
             if let Some(digest) = self.subject.digest(node) {
                 assert_eq!(
                     digest, expected,
-                    "node {node} holds other commands than were proposed: {}",
+                    "node {node} holds other commands than were proposed: {:?}",
                     self.work
                 );
             }

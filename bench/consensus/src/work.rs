@@ -40,7 +40,7 @@ pub struct Work {
 
 impl Work {
     /// No run holds more payload than this at each node, so that large commands fit into memory.
-    const PAYLOAD_BYTES: u64 = 64 << 20;
+    const PAYLOAD_BYTES: u64 = 16 << 20;
 
     /// The work for `entries` commands, fewer if their payload would be too much to keep in memory, and rounded
     /// up to whole windows, so that no subject that batches by the window waits for a timer at the end.
@@ -62,22 +62,6 @@ impl Work {
     }
 }
 
-impl fmt::Display for Work {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            nodes,
-            size,
-            window,
-            entries,
-            done,
-        } = self;
-        write!(
-            f,
-            "{nodes} nodes, {size} B, window {window}, {done}, {entries} entries"
-        )
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -86,7 +70,7 @@ mod tests {
     fn whole_windows_and_bounded_memory() {
         assert_eq!(Work::new(3, 16, 64, 100, Done::Leader).entries, 128);
         assert_eq!(Work::new(3, 16, 1, 100, Done::Leader).entries, 100);
-        assert_eq!(Work::new(3, 4096, 1, 1_000_000, Done::All).entries, 16384);
+        assert_eq!(Work::new(3, 4096, 1, 1_000_000, Done::All).entries, 4096);
         assert_eq!(Work::new(3, 16, 1024, 4096, Done::All).warm_up(), 1024);
     }
 }

@@ -1,7 +1,7 @@
 //! A benchmark is only worth something if the work was done: every subject does it, and a subject that does not is
 //! found out.
 
-use synod_bench_consensus::driver::{self, Load};
+use synod_bench_consensus::driver;
 use synod_bench_consensus::payload::Digest;
 use synod_bench_consensus::run::{Meter, run};
 use synod_bench_consensus::subject::Subject;
@@ -21,7 +21,7 @@ fn every_machine_commits_every_command_everywhere() {
                     let all = sample.messages + sample.idle_messages;
                     assert!(
                         all >= least,
-                        "{}: {all} messages cannot replicate {work}",
+                        "{}: {all} messages cannot replicate {work:?}",
                         entrant.name
                     );
                 }
@@ -51,7 +51,7 @@ fn bytes_on_the_wire_are_the_payload_and_a_little_more() {
         let heads = 100 * (sample.messages + sample.idle_messages) + 20 * copies;
         assert!(
             (payload..=payload + heads).contains(&bytes),
-            "{}: {bytes} bytes for {payload} of payload, {work}",
+            "{}: {bytes} bytes for {payload} of payload, {work:?}",
             entrant.name
         );
     }
@@ -61,7 +61,7 @@ fn bytes_on_the_wire_are_the_payload_and_a_little_more() {
 fn every_service_applies_every_command_everywhere() {
     for entrant in driver::ROSTER {
         for clients in [1, 8] {
-            (entrant.run)(&Load::new(3, 16, clients, 200));
+            (entrant.run)(&Work::new(3, 16, clients, 200, Done::Leader));
         }
     }
 }

@@ -1,61 +1,16 @@
 //! Client tasks, each proposing in a loop, and what the whole process paid for it.
 
-use core::fmt;
 use core::time::Duration;
 use std::io;
 use std::time::Instant;
 
 use bytes::Bytes;
 use cpu_time::ProcessTime;
-use serde::{Deserialize, Serialize};
 use tokio::runtime::{Builder, Runtime};
 
 use super::{Service, Tally};
 use crate::payload;
-
-/// What every service is asked to do, exactly the same.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Load {
-    /// Voters in the cluster.
-    pub nodes: usize,
-    /// Bytes in one command.
-    pub size: usize,
-    /// Client tasks; each has one proposal under way.
-    pub clients: u64,
-    /// Proposals in the measured part, by all clients together.
-    pub operations: u64,
-}
-
-impl Load {
-    /// The load of about `operations` proposals, the same number from each client.
-    pub fn new(nodes: usize, size: usize, clients: u64, operations: u64) -> Self {
-        Self {
-            nodes,
-            size,
-            clients,
-            operations: operations.next_multiple_of(clients),
-        }
-    }
-
-    fn warm_up(&self) -> u64 {
-        (self.operations / 10).next_multiple_of(self.clients)
-    }
-}
-
-impl fmt::Display for Load {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            nodes,
-            size,
-            clients,
-            operations,
-        } = self;
-        write!(
-            f,
-            "{nodes} nodes, {size} B, {clients} clients, {operations} operations"
-        )
-    }
-}
+use crate::work::Work;
 
 /// Which threads there are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,38 +23,31 @@ pub enum Shape {
     Split,
 }
 
-/// What one run of one service measured, warm-up excluded.
-#[derive(Clone, Copy, Debug)]
-pub struct Timing {
-    /// CPU time of the whole process, kernel time included.
-    pub cpu: Duration,
-    /// Time on the clock.
-    pub wall: Duration,
-}
-
-/// Runs `load` on the service `S` in the given shape.
+/// Runs `work` on the service `S` in the given shape, with a client for each proposal of the window.
 ///
 /// # Panics
 ///
 /// If the runtimes cannot be built, or if at the end any node has not applied exactly the commands that were
 /// proposed.
-pub(super) fn measure<S: Service>(load: &Load, shape: Shape) -> Timing {
+pub(super) fn measure<S: Service>(work: &Work, shape: Shape) -> (Duration, Duration) {
     let (servers, clients) = runtimes(shape).expect("the system gives a benchmark two threads");
-    let service = servers.block_on(S::start(load.nodes));
+    let service = servers.block_on(S::start(work.nodes));
     let on = clients.as_ref().unwrap_or(&servers);
 
-    let warm_up = commands(load, 0, load.warm_up());
-    let measured = commands(load, load.warm_up(), load.operations);
-    let expected = tally([&warm_up, &measured]);
+    // The commands are made and dealt out to the clients before the clock starts.
+    let mut expected = Tally::default();
+    let mut commands = payload::commands(work.size).inspect(|command| expected.add(command));
+    let [warm_up, measured] = [work.warm_up(), work.entries].map(|count| {
+        let share = (count / work.window) as usize;
+        Vec::from_iter((0..work.window).map(|_| commands.by_ref().take(share).collect()))
+    });
+    drop(commands);
 
     on.block_on(propose_all(service.clone(), warm_up));
     let wall = Instant::now();
     let cpu = ProcessTime::now();
     on.block_on(propose_all(service.clone(), measured));
-    let timing = Timing {
-        cpu: cpu.elapsed(),
-        wall: wall.elapsed(),
-    };
+    let timing = (cpu.elapsed(), wall.elapsed());
 
     for (node, applied) in servers
         .block_on(service.stop(expected.count))
@@ -108,7 +56,7 @@ pub(super) fn measure<S: Service>(load: &Load, shape: Shape) -> Timing {
     {
         assert_eq!(
             applied, expected,
-            "node {node} applied other commands than were proposed: {load}"
+            "node {node} applied other commands than were proposed: {work:?}"
         );
     }
     timing
@@ -126,31 +74,6 @@ fn runtimes(shape: Shape) -> io::Result<(Runtime, Option<Runtime>)> {
         Shape::Pool => (workers(2)?, None),
         Shape::Split => (workers(1)?, Some(workers(1)?)),
     })
-}
-
-/// Commands `first..first + count`, dealt out to the clients. Made before the clock starts.
-fn commands(load: &Load, first: u64, count: u64) -> Vec<Vec<Bytes>> {
-    let mut payload = vec![0; load.size];
-    let share = count / load.clients;
-    let mut command = |index| {
-        payload::fill(index, &mut payload);
-        payload::shared(&payload)
-    };
-    (0..load.clients)
-        .map(|client| {
-            (0..share)
-                .map(|i| command(first + client * share + i))
-                .collect()
-        })
-        .collect()
-}
-
-fn tally<const N: usize>(parts: [&Vec<Vec<Bytes>>; N]) -> Tally {
-    let mut tally = Tally::default();
-    for command in parts.into_iter().flatten().flatten() {
-        tally.add(command);
-    }
-    tally
 }
 
 async fn propose_all<S: Service>(service: S, commands: Vec<Vec<Bytes>>) {

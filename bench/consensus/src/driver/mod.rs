@@ -10,17 +10,17 @@ mod openraft;
 mod openraft_network;
 mod openraft_store;
 mod synod;
-mod synod_parts;
 
-use core::future::Future;
+use core::time::Duration;
 
 use bytes::Bytes;
 
-use self::measure::measure;
-pub use self::measure::{Load, Shape, Timing};
+use self::measure::{Shape, measure};
 use self::openraft::OpenRaft;
 use self::synod::Synod;
-use crate::payload::word;
+use crate::Entrant;
+use crate::payload::Tally;
+use crate::work::Work;
 
 /// A running cluster, node 0 leading, and the handle through which clients propose at it.
 pub trait Service: Clone + Send + Sync + 'static {
@@ -34,78 +34,51 @@ pub trait Service: Clone + Send + Sync + 'static {
     fn stop(self, count: u64) -> impl Future<Output = Vec<Tally>> + Send;
 }
 
-/// Count and checksum of the commands that a node applied. Clients race, so the order does not matter.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Tally {
-    /// How many commands.
-    pub count: u64,
-    /// Over their contents.
-    pub checksum: u64,
-}
-
-impl Tally {
-    /// Takes in one command.
-    pub fn add(&mut self, payload: &[u8]) {
-        self.count += 1;
-        self.checksum = self.checksum.wrapping_add(word(payload));
-    }
-}
-
-/// One service with one runtime shape.
-#[derive(Clone, Copy, Debug)]
-pub struct Entrant {
-    /// The name on the command line and in reports.
-    pub name: &'static str,
-    /// Shapes of one service share a family; ratios are taken against the best of each family.
-    pub family: &'static str,
-    /// What the setting is.
-    pub about: &'static str,
-    /// Starts the service, runs the load on it and verifies it.
-    pub run: fn(&Load) -> Timing,
-}
+/// A service with one shape of the runtime. A run returns the CPU time of the process and the time on the clock.
+pub type Driver = Entrant<fn(&Work) -> (Duration, Duration)>;
 
 /// All services, in the order in which passes interleave them and tables list them.
-pub const ROSTER: &[Entrant] = &[
+pub const ROSTER: &[Driver] = &[
     Entrant {
         name: "synod",
         family: "synod",
         about: "everything on one thread, applying on the driver's path",
-        run: |load| measure::<Synod<true>>(load, Shape::OneThread),
+        run: |work| measure::<Synod<true>>(work, Shape::OneThread),
     },
     Entrant {
         name: "synod-pool",
         family: "synod",
         about: "everything on a pool of two threads, applying on the driver's path",
-        run: |load| measure::<Synod<true>>(load, Shape::Pool),
+        run: |work| measure::<Synod<true>>(work, Shape::Pool),
     },
     Entrant {
         name: "synod-split",
         family: "synod",
         about: "one thread for the cluster, one for the clients, applying on the driver's path",
-        run: |load| measure::<Synod<true>>(load, Shape::Split),
+        run: |work| measure::<Synod<true>>(work, Shape::Split),
     },
     Entrant {
         name: "synod-apart",
         family: "synod",
         about: "everything on one thread but the state machines, which have their own (the default)",
-        run: |load| measure::<Synod<false>>(load, Shape::OneThread),
+        run: |work| measure::<Synod<false>>(work, Shape::OneThread),
     },
     Entrant {
         name: "openraft",
         family: "openraft",
         about: "everything on one thread",
-        run: |load| measure::<OpenRaft>(load, Shape::OneThread),
+        run: |work| measure::<OpenRaft>(work, Shape::OneThread),
     },
     Entrant {
         name: "openraft-pool",
         family: "openraft",
         about: "everything on a pool of two threads",
-        run: |load| measure::<OpenRaft>(load, Shape::Pool),
+        run: |work| measure::<OpenRaft>(work, Shape::Pool),
     },
     Entrant {
         name: "openraft-split",
         family: "openraft",
         about: "one thread for the cluster, one for the clients, as its own benchmark does",
-        run: |load| measure::<OpenRaft>(load, Shape::Split),
+        run: |work| measure::<OpenRaft>(work, Shape::Split),
     },
 ];

@@ -18,21 +18,12 @@ use self::noraft::NoRaft;
 use self::omnipaxos::{Boxed, Omni};
 use self::raft::{Settings, Tikv};
 use self::synod::{Synod, multi_paxos, raft as synod_raft, zab};
+use crate::Entrant;
 use crate::run::{Meter, Sample, run};
 use crate::work::Work;
 
-/// One crate with one setting.
-#[derive(Clone, Copy, Debug)]
-pub struct Entrant {
-    /// The name on the command line and in reports.
-    pub name: &'static str,
-    /// Settings of one crate share a family; ratios are taken against the best of each family.
-    pub family: &'static str,
-    /// What the setting is.
-    pub about: &'static str,
-    /// Builds the cluster and runs the work on it.
-    pub run: fn(&Work, Meter) -> Sample,
-}
+/// A machine with one setting.
+pub type Machine = Entrant<fn(&Work, Meter) -> Sample>;
 
 const DEFAULT: Settings = Settings {
     batch_append: false,
@@ -73,7 +64,7 @@ macro_rules! named {
 }
 
 /// All subjects, in the order in which passes interleave them and tables list them.
-pub const ROSTER: &[Entrant] = &[
+pub const ROSTER: &[Machine] = &[
     Entrant {
         name: "synod",
         family: "synod",

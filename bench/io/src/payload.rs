@@ -1,7 +1,6 @@
 //! What the commands carry, and the digest that proves that they arrived.
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 const MIX: u64 = 0x9e37_79b9_7f4a_7c15;
 
@@ -16,6 +15,15 @@ pub fn fill(index: u64, bytes: &mut [u8]) {
     }
 }
 
+/// Returns the commands 0, 1 and so on, of `size` bytes each.
+pub fn commands(size: usize) -> impl Iterator<Item = Bytes> {
+    let mut payload = vec![0; size];
+    (0..).map(move |index| {
+        fill(index, &mut payload);
+        shared(&payload)
+    })
+}
+
 /// A copy of `payload` whose clones allocate nothing.
 ///
 /// A fresh `Bytes` allocates its reference count at its first clone. That allocation is the payload's own, which is
@@ -27,7 +35,7 @@ pub fn shared(payload: &[u8]) -> Bytes {
 }
 
 /// Count and checksum of a sequence of commands; the order matters.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Digest {
     /// How many commands.
     pub count: u64,
@@ -54,6 +62,23 @@ impl Digest {
     }
 }
 
+/// Count and checksum of the commands that a node applied. Clients race, so the order does not matter.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Tally {
+    /// How many commands.
+    pub count: u64,
+    /// Over their contents.
+    pub checksum: u64,
+}
+
+impl Tally {
+    /// Takes in one command.
+    pub fn add(&mut self, payload: &[u8]) {
+        self.count += 1;
+        self.checksum = self.checksum.wrapping_add(word(payload));
+    }
+}
+
 /// A 64-bit checksum of one command. Every bit of the contents, and the length, change it.
 pub fn word(payload: &[u8]) -> u64 {
     payload.chunks(8).fold(payload.len() as u64, |sum, chunk| {
@@ -61,38 +86,4 @@ pub fn word(payload: &[u8]) -> u64 {
         bytes[..chunk.len()].copy_from_slice(chunk);
         (sum.rotate_left(23) ^ u64::from_le_bytes(bytes)).wrapping_mul(MIX)
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn payload(index: u64, size: usize) -> Vec<u8> {
-        let mut bytes = vec![0; size];
-        fill(index, &mut bytes);
-        bytes
-    }
-
-    #[test]
-    fn contents_differ_by_index() {
-        assert_ne!(payload(1, 16), payload(2, 16));
-        assert_eq!(payload(7, 19), payload(7, 19));
-    }
-
-    #[test]
-    fn digest_sees_order_loss_and_damage() {
-        let of = |indexes: &[u64]| {
-            let mut digest = Digest::default();
-            for &index in indexes {
-                digest.add(&payload(index, 16));
-            }
-            digest
-        };
-        assert_eq!(of(&[0, 1, 2]), Digest::expected(3, 16));
-        assert_ne!(of(&[0, 2, 1]), Digest::expected(3, 16));
-        assert_ne!(of(&[0, 1]), Digest::expected(3, 16));
-        let mut damaged = payload(0, 16);
-        damaged[15] ^= 1;
-        assert_ne!(word(&damaged), word(&payload(0, 16)));
-    }
 }

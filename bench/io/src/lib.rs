@@ -1,0 +1,139 @@
+//! Measures any storage or transport beside the write-ahead log and TCP: alone, and under three nodes of Raft.
+//!
+//! ```no_run
+//! # struct MyStorage;
+//! # impl MyStorage {
+//! #     fn open(_: &std::path::Path) -> Result<synod_node::wal::Wal, String> { Err("".into()) }
+//! # }
+//! synod_bench_io::Subjects::default()
+//!     .storage("mine", async |directory| MyStorage::open(directory))
+//!     .compare();
+//! ```
+
+pub mod cluster;
+pub mod payload;
+mod proposals;
+mod storage;
+mod transport;
+
+use std::any::Any;
+use std::fmt::Display;
+use std::path::Path;
+use std::process::ExitCode;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::LocalBoxFuture;
+use synod_bench::{Bench, NoOptions, Result, Subject};
+use synod_core::conform::Network;
+use synod_core::io::LogStorage;
+use synod_core::{NodeId, Transport};
+use synod_node::wal::{Wal, WalConfig};
+use tempfile::TempDir;
+use tokio::runtime::{Builder, Runtime};
+
+type Open = Box<dyn Fn(&Path) -> LocalBoxFuture<'_, Result<Box<dyn LogStorage>>>>;
+type Wire = Box<dyn Transport<Bytes>>;
+
+/// Starts so many nodes, and returns them after their network, which must outlive them.
+type Connect = Box<dyn Fn(u64) -> LocalBoxFuture<'static, Result<(Box<dyn Any>, Vec<Wire>)>>>;
+
+/// The time after which a pass counts as hung.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The storages and transports to compare. The default has the shipped ones.
+#[allow(missing_debug_implementations, reason = "it consists of closures")]
+pub struct Subjects {
+    storages: Vec<(String, Open)>,
+    transports: Vec<(String, Connect)>,
+}
+
+impl Subjects {
+    /// Adds a storage. `open` creates it in an empty directory, or opens it there again.
+    pub fn storage<S: LogStorage + 'static, E: Display>(
+        mut self,
+        name: &str,
+        open: impl AsyncFn(&Path) -> std::result::Result<S, E> + 'static,
+    ) -> Self {
+        let open = Rc::new(open);
+        let open: Open = Box::new(move |directory| {
+            let open = Rc::clone(&open);
+            Box::pin(async move {
+                let storage = open(directory).await.map_err(|error| error.to_string())?;
+                Ok(Box::new(storage) as _)
+            })
+        });
+        self.storages.push((name.into(), open));
+        self
+    }
+
+    /// Adds a transport. `create` returns a new network, as `synod_core::conform::transport` takes it.
+    pub fn transport<N: Network + 'static>(
+        mut self,
+        name: &str,
+        create: impl AsyncFn() -> N + 'static,
+    ) -> Self {
+        let create = Rc::new(create);
+        let connect: Connect = Box::new(move |nodes| {
+            let create = Rc::clone(&create);
+            Box::pin(async move {
+                let mut network = create().await;
+                let mut wires = Vec::<Wire>::new();
+                for node in 1..=nodes {
+                    wires.push(Box::new(network.start(NodeId(node)).await?));
+                }
+                Ok((Box::new(network) as _, wires))
+            })
+        });
+        self.transports.push((name.into(), connect));
+        self
+    }
+
+    /// Measures all subjects on runtimes of its own, and writes `target/compare/io.html` and `io.json`.
+    pub fn compare(self) -> ExitCode {
+        synod_bench::main("io", |bench, NoOptions {}| self.measure(bench))
+    }
+
+    fn measure(&self, bench: &Bench) -> Result {
+        let one_thread = Builder::new_current_thread().enable_all().build()?;
+        one_thread.block_on(storage::compare(bench, &self.storages))?;
+        one_thread.block_on(transport::compare(bench, &self.transports))?;
+        Runtime::new()?.block_on(proposals::compare(bench, self))
+    }
+}
+
+impl Default for Subjects {
+    fn default() -> Self {
+        let none = Self {
+            storages: Vec::new(),
+            transports: Vec::new(),
+        };
+        let wal =
+            async |directory: &Path| Wal::open(directory, WalConfig::default()).map(|(wal, _)| wal);
+        none.storage("write-ahead log", wal)
+            .transport("TCP", async || transport::Tcp::default())
+    }
+}
+
+/// Returns the subjects of a table. The shipped one comes first, and is the peer of any others.
+fn sides<T>(all: &[(String, T)]) -> Vec<Subject> {
+    let side = |at: usize| Subject::from(&all[at].0).ours(at > 0 || all.len() == 1);
+    (0..all.len()).map(side).collect()
+}
+
+/// Runs a pass, and names its subject if it fails or hangs.
+async fn attempt<T>(subject: &Subject, pass: impl Future<Output = Result<T>>) -> Result<T> {
+    let hung = |_| Err(format!("a pass did not end within {TIMEOUT:?}").into());
+    let result = tokio::time::timeout(TIMEOUT, pass)
+        .await
+        .unwrap_or_else(hung);
+    result.map_err(|error| format!("{}: {error}", subject.name).into())
+}
+
+/// Returns a new directory beside this program. The temporary directory is often in memory, where a sync is free.
+fn directory() -> Result<TempDir> {
+    Ok(TempDir::new_in(
+        std::env::current_exe()?.with_file_name(""),
+    )?)
+}

@@ -1,0 +1,176 @@
+//! Three nodes on each storage and transport, under load and at rest.
+
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use cpu_time::ProcessTime;
+use futures::future::try_join_all;
+use synod_bench::{Bench, Metric, Result, percentile};
+use synod_core::io::{Delivery, TransportError};
+use synod_core::machine::Envelope;
+use synod_core::mem::{MemNetwork, MemStorage};
+use synod_core::{Decode as _, Encode as _, NodeId, Transport};
+use synod_node::{ApplyOn, Handle};
+use synod_raft::Message;
+
+use crate::cluster::{Cluster, start_node};
+use crate::payload::Tally;
+use crate::{Subjects, Wire, attempt, directory, sides};
+
+const RATE: Metric = Metric::higher("commands/s");
+const P99: Metric = Metric::lower("p99, ms");
+const COMMAND: &[u8] = &[7; 16];
+const PASS: Duration = Duration::from_millis(300);
+
+pub(crate) async fn compare(bench: &Bench, all: &Subjects) -> Result {
+    // Each further subject replaces one half of the shipped pair.
+    let on_tcp = all.storages.iter().map(|it| (it, &all.transports[0]));
+    let on_wal = all.transports[1..].iter().map(|it| (&all.storages[0], it));
+    let mut directories = Vec::new();
+    let mut networks = Vec::new();
+    let mut clusters = Vec::new();
+    for ((storage, open), (transport, connect)) in on_tcp.chain(on_wal) {
+        let name = format!("{storage} + {transport}");
+        let start = async {
+            let (network, wires) = connect(3).await?;
+            networks.push(network);
+            let mut nodes = Vec::new();
+            for wire in wires {
+                let directory = directory()?;
+                nodes.push((open(directory.path()).await?, Encoded(wire)));
+                directories.push(directory);
+            }
+            // A long time-out, or a slow storage would cost the leader its quorum.
+            Cluster::start(nodes, Duration::from_secs(1), ApplyOn::Thread).await
+        };
+        let cluster = attempt(&name.as_str().into(), start).await?;
+        clusters.push((name, (cluster, Tally::default())));
+    }
+
+    let subjects = sides(&clusters);
+    let title = "Commands of 16 B on three nodes of Raft, which share a disk";
+    let table = bench.table("cluster", title).curve(RATE, P99);
+    for clients in [1, 64, 1024] {
+        for turn in table.turns(
+            format!("{clients} in flight"),
+            subjects.clone(),
+            bench.passes(5, 2),
+        ) {
+            let (_, (cluster, proposed)) = &mut clusters[turn.index];
+            turn.record(
+                attempt(
+                    &subjects[turn.index],
+                    pass(cluster.leader(), clients, proposed),
+                )
+                .await?,
+            );
+        }
+    }
+    drop(table);
+
+    // The time of the process would include the nodes of all subjects.
+    let three_idle = if clusters.len() == 1 {
+        Some(idle().await)
+    } else {
+        None
+    };
+    for (name, (cluster, proposed)) in clusters {
+        if cluster.stop(proposed.count).await? != [proposed; 3] {
+            return Err(
+                format!("{name}: the nodes applied other commands than were proposed").into(),
+            );
+        }
+    }
+
+    if let Some(figure) = three_idle {
+        let table = bench.table("idle", "Nodes at rest");
+        table.record("three nodes with heartbeats", "synod", figure);
+        let hour = Duration::from_secs(3600);
+        let mut followers = Vec::new();
+        for _ in 0..10_000 {
+            let parts = (MemStorage::new(), MemNetwork::new(16).join(NodeId(1)));
+            followers.push(start_node(1, 2, hour, parts, ApplyOn::Driver).await?);
+        }
+        table.record("10,000 followers between deadlines", "synod", idle().await);
+    }
+    Ok(())
+}
+
+async fn pass(leader: &Handle, clients: usize, proposed: &mut Tally) -> Result<[(Metric, f64); 3]> {
+    let start = Instant::now();
+    let client = |leader: Handle| async move {
+        let mut latencies = Vec::new();
+        while start.elapsed() < PASS {
+            let sent = Instant::now();
+            leader.propose(Bytes::from_static(COMMAND)).await?;
+            latencies.push(sent.elapsed().as_secs_f64() * 1e3);
+        }
+        Result::Ok(latencies)
+    };
+    let results = try_join_all((0..clients).map(|_| tokio::spawn(client(leader.clone())))).await?;
+    let seconds = start.elapsed().as_secs_f64();
+
+    let latencies = results.into_iter().collect::<Result<Vec<_>>>()?.concat();
+    latencies.iter().for_each(|_| proposed.add(COMMAND));
+    Ok([
+        (RATE, latencies.len() as f64 / seconds),
+        (Metric::lower("p50, ms"), percentile(latencies.clone(), 50)),
+        (P99, percentile(latencies, 99)),
+    ])
+}
+
+/// Lets the nodes settle for a second, and measures the next one.
+async fn idle() -> [(Metric, f64); 1] {
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let cpu = ProcessTime::now();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    [(Metric::lower("CPU ms/s"), cpu.elapsed().as_secs_f64() * 1e3)]
+}
+
+/// The messages of Raft on a transport of bytes.
+struct Encoded(Wire);
+
+#[async_trait::async_trait]
+impl Transport<Message> for Encoded {
+    async fn send(&self, batch: &mut Vec<Envelope<Message>>) {
+        let encoded = batch.drain(..).map(|it| with(&it, it.message.to_bytes()));
+        self.0.send(&mut encoded.collect()).await;
+    }
+
+    async fn recv(
+        &self,
+        into: &mut Vec<Delivery<Message>>,
+    ) -> std::result::Result<(), TransportError> {
+        let mut arrived = Vec::new();
+        self.0.recv(&mut arrived).await?;
+        for delivery in arrived {
+            into.push(match delivery {
+                Delivery::Link(peer, link) => Delivery::Link(peer, link),
+                Delivery::Message(envelope) => {
+                    let message = Message::decode_all(envelope.message.clone());
+                    let message = message.map_err(|error| TransportError(error.to_string()))?;
+                    Delivery::Message(with(&envelope, message))
+                }
+            });
+        }
+        Ok(())
+    }
+
+    fn attach(&self) {
+        self.0.attach();
+    }
+
+    fn max_message_bytes(&self) -> Option<usize> {
+        self.0.max_message_bytes()
+    }
+}
+
+fn with<A, B>(envelope: &Envelope<A>, message: B) -> Envelope<B> {
+    let &Envelope { from, to, link, .. } = envelope;
+    Envelope {
+        from,
+        to,
+        link,
+        message,
+    }
+}

@@ -1,0 +1,164 @@
+//! Fills the marked blocks of the documents from a report. README.md has the syntax.
+
+use crate::data::{Report, Row, Table};
+use crate::statistics::distinct;
+use crate::text::{Grid, number};
+use crate::{Result, plot};
+
+const BEGIN: &str = "\n<!-- figures:";
+const END: &str = "<!-- end -->";
+
+/// The plot of the headlines, from the root of the checkout.
+const PLOT: &str = "docs/pictures/ratios.svg";
+
+/// Returns the path and the filled text of a document, and of its plot if it has one.
+pub fn fill_document(report: &Report, path: &str, text: &str) -> Result<Vec<(String, String)>> {
+    let mut files = Vec::new();
+    let mut pieces = text.split(BEGIN);
+    let mut filled = pieces.next().unwrap_or_default().to_owned();
+
+    for piece in pieces {
+        let unclosed = || format!("a block of figures must end with {END}");
+        let (marker, rest) = piece.split_once("-->").ok_or_else(unclosed)?;
+        let (_, after) = rest.split_once(END).ok_or_else(unclosed)?;
+        let block = if let Some(lines) = marker.strip_prefix(" headlines\n") {
+            let (grid, svg) = headlines(report, lines)?;
+            files.push((PLOT.into(), svg));
+            format!("![Ratios of the figures below, with their ranges]({PLOT})\n\n{grid:#}")
+        } else if marker.trim() == "conditions" {
+            conditions(report)
+        } else {
+            format!("{:#}", layout(&select(report, marker)?))
+        };
+        filled += &format!("{BEGIN}{marker}-->\n\n{block}\n{END}{after}");
+    }
+
+    files.push((path.into(), filled));
+    Ok(files)
+}
+
+/// Returns the rows and metrics that a text such as `part/table; cases = a | b` names.
+fn select(report: &Report, selection: &str) -> Result<Table> {
+    let mut clauses = selection.split(';').map(str::trim);
+    let name = clauses.next().unwrap_or_default();
+    let found = name.split_once('/').and_then(|(part, id)| {
+        let part = report.parts.iter().find(|it| it.name == part)?;
+        part.tables.iter().find(|table| table.id == id)
+    });
+    let mut table = found
+        .ok_or_else(|| format!("the results have no table `{name}`"))?
+        .clone();
+
+    for clause in clauses {
+        let (key, wanted) = clause.split_once(" = ").unwrap_or((clause, ""));
+        let wanted = Vec::from_iter(wanted.split('|').map(str::trim));
+        let mut known = Vec::new();
+        let mut keeps = |name: &str| {
+            known.push(name.to_owned());
+            wanted.contains(&name)
+        };
+        match key {
+            "cases" => table.rows.retain(|row| keeps(&row.case)),
+            "subjects" => table.rows.retain(|row| keeps(&row.subject.name)),
+            "metrics" => table.rows.retain_mut(|row| {
+                row.figures.retain(|(metric, _)| keeps(&metric.name));
+                !row.figures.is_empty()
+            }),
+            "best settings" => {
+                table.rows = best_settings(&table);
+                continue;
+            }
+            _ => {
+                return Err(
+                    format!("`{key}` must be cases, subjects, metrics or best settings").into(),
+                );
+            }
+        }
+        if let Some(absent) = wanted
+            .iter()
+            .find(|name| !known.iter().any(|it| it == *name))
+        {
+            let known = distinct(known).join(" | ");
+            return Err(format!("`{absent}` is not among the {key} of {name}: {known}").into());
+        }
+    }
+    Ok(table)
+}
+
+/// Returns our rows, and the best row of each peer under the name of its family.
+fn best_settings(table: &Table) -> Vec<Row> {
+    let mut rows = Vec::from_iter(table.rows.iter().filter(|row| row.subject.is_ours).cloned());
+    for peer in table.peers() {
+        for case in table.cases() {
+            rows.extend(table.best(case, peer).map(|row| Row {
+                subject: crate::Subject::from(peer).ours(false),
+                ..row.clone()
+            }));
+        }
+    }
+    rows
+}
+
+/// Gives each subject a column if each row has one figure, and each metric otherwise.
+fn layout(table: &Table) -> Grid {
+    if table.rows.iter().any(|row| row.figures.len() > 1) {
+        return Grid::of(table);
+    }
+    let names = distinct(table.rows.iter().map(|row| row.subject.name.clone()));
+    let metrics = table.metrics();
+    let corner = if let [only] = metrics[..] {
+        &only.name
+    } else {
+        "case"
+    };
+
+    let mut lines = vec![[&[corner.into()], &names[..]].concat()];
+    for case in table.cases() {
+        let rows = Vec::from_iter(table.rows.iter().filter(|row| row.case == case));
+        let cell = |name: &String| rows.iter().find(|row| row.subject.name == *name)?.median();
+        let mut line = vec![match metrics.len() {
+            1 => case.into(),
+            _ => format!("{case}, {}", rows[0].figures[0].0.name),
+        }];
+        line.extend(
+            names
+                .iter()
+                .map(|name| cell(name).map(number).unwrap_or_default()),
+        );
+        lines.push(line);
+    }
+    Grid { labels: 1, lines }
+}
+
+/// Returns a table and a plot for lines of `label: selection`, each of which selects one case.
+fn headlines(report: &Report, selections: &str) -> Result<(Grid, String)> {
+    let mut lines = vec![["work", "unit", "result"].map(String::from).into()];
+    let mut bars = Vec::new();
+    for line in selections.lines() {
+        let (label, selection) = line.split_once(": ").ok_or("a headline needs a label")?;
+        let table = select(report, selection)?;
+        let figure = |row: &Row| Some(format!("{} {}", row.subject.name, number(row.median()?)));
+        let figures = Vec::from_iter(table.rows.iter().filter_map(figure)).join("; ");
+        lines.push(vec![
+            label.into(),
+            table.metrics()[0].name.to_string(),
+            figures,
+        ]);
+
+        for peer in table.peers() {
+            let name = |row: &Row| format!("{label}: {} against {peer}", row.subject.name);
+            bars.extend(table.ratios(peer).map(|(row, ratio)| (name(row), ratio)));
+        }
+    }
+    Ok((Grid { labels: 3, lines }, plot::ratios(560, &bars)?))
+}
+
+fn conditions(report: &Report) -> String {
+    let runs = distinct(report.parts.iter().map(|part| &part.conditions));
+    let line = |run| {
+        let parts = report.parts.iter().filter(|part| &part.conditions == run);
+        let names = Vec::from_iter(parts.map(|part| &*part.name)).join("`, `");
+        format!("- `{names}`: {run}\n")
+    };
+    runs.into_iter().map(line).collect()
+}

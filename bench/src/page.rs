@@ -1,0 +1,118 @@
+//! The report as one HTML page, without scripts or other files.
+
+use std::path::{self, Path};
+
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+
+use crate::data::{Part, Report, Table, write_file};
+use crate::statistics::{Verdict, distinct};
+use crate::text::Grid;
+use crate::{Result, plot};
+
+/// Writes the page beside the JSON file of a report, and prints both paths.
+pub fn write_page(report: &Report, json: &Path) -> Result {
+    let path = path::absolute(json.with_extension("html"))?;
+    write_file(&path, &page(report)?.into_string())?;
+    println!("\npage: {}\nJSON: {}", path.display(), json.display());
+    Ok(())
+}
+
+fn page(report: &Report) -> Result<Markup> {
+    Ok(html! {
+        (DOCTYPE)
+        html lang="en" {
+            meta charset="utf-8";
+            meta name="viewport" content="width=device-width, initial-scale=1";
+            title { "synod beside its peers" }
+            style { (PreEscaped(include_str!("page.css"))) }
+
+            h1 { "synod beside its peers" }
+            p {
+                "Subjects take turns on the same work. A bar is the median ratio to the best setting of "
+                "a peer. Its whisker is the range of the passes, without the outer tenths if there are "
+                "ten or more. ▲ is ahead and ▼ behind over that whole range, and ≈ is level."
+            }
+            nav { @for part in &report.parts { (overview(part)) } }
+
+            @for part in &report.parts {
+                h2 id=(part.name) { (part.name) }
+                @if !part.tables.is_empty() { p { (part.conditions) } }
+                @for warning in part.warnings() { p.warning { (warning) } }
+                @for table in &part.tables { (section(table)?) }
+            }
+        }
+    })
+}
+
+fn overview(part: &Part) -> Markup {
+    let mut verdicts = Vec::new();
+    for table in &part.tables {
+        for peer in table.peers() {
+            verdicts.extend(table.ratios(peer).map(|(_, ratio)| ratio.verdict()));
+        }
+    }
+    let count = |wanted| verdicts.iter().filter(|&&it| it == wanted).count();
+
+    html! {
+        a href={ "#" (part.name) } {
+            strong { (part.name) }
+            span.ahead { "▲ " (count(Verdict::Ahead)) " ahead" }
+            span { "≈ " (count(Verdict::Level)) " level" }
+            span.behind { "▼ " (count(Verdict::Behind)) " behind" }
+            @for warning in part.warnings() { small { (warning) } }
+        }
+    }
+}
+
+fn section(table: &Table) -> Result<Markup> {
+    let plots = plots(table)?;
+    let Grid { labels, lines } = Grid::of(table);
+
+    Ok(html! {
+        h3 { (table.title) }
+        p { (table.note) }
+        div.plots {
+            @for (caption, svg) in &plots { figure { figcaption { (caption) } (PreEscaped(svg)) } }
+        }
+        details open[plots.is_empty() || lines.len() <= 10] {
+            summary { "All figures: median (range)" }
+            div tabindex="0" { table {
+                tr { @for (at, cell) in lines[0].iter().enumerate() { th.name[at < labels] { (cell) } } }
+                @for line in &lines[1..] {
+                    tr { @for (at, cell) in line.iter().enumerate() { td.name[at < labels] { (cell) } } }
+                }
+            } }
+        }
+    })
+}
+
+/// Returns the plots of a table, each after its caption.
+fn plots(table: &Table) -> Result<Vec<(String, String)>> {
+    let mut plots = Vec::new();
+    for peer in table.peers() {
+        let names = distinct(table.ratios(peer).map(|(row, _)| &*row.subject.name));
+        let bars = Vec::from_iter(table.ratios(peer).map(|(row, ratio)| match names.len() {
+            1 => (row.case.clone(), ratio),
+            _ => (format!("{} · {}", row.case, row.subject.name), ratio),
+        }));
+        let mut caption = match names[..] {
+            [] => continue,
+            [name] => format!("{name} against {peer}"),
+            _ => format!("Against {peer}"),
+        };
+        if let [metric] = distinct(table.ratios(peer).map(|(row, _)| &row.figures[0].0))[..] {
+            caption += &format!(": {}", metric.name);
+        }
+        plots.push((caption, plot::ratios(plot::WIDTH, &bars)?));
+    }
+
+    if let Some(axes) = &table.curve {
+        let caption = "Latency against throughput: lower right is better";
+        plots.push((caption.into(), plot::curve(table, axes)?));
+    }
+    for row in table.rows.iter().filter(|row| row.timeline.len() > 1) {
+        let caption = format!("Timeline of {}: {}", row.subject.name, row.case);
+        plots.push((caption, plot::timeline(table, row)?));
+    }
+    Ok(plots)
+}
