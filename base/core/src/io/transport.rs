@@ -7,13 +7,19 @@ use alloc::vec::Vec;
 
 use crate::machine::{ClusterKey, Envelope, Link, LinkId, NodeId};
 
-/// The network of a driver.
+/// The network of a driver. It must report [`Link::Up`] for each peer, also on a medium without
+/// connections: until then, a log sends nothing to that peer.
 ///
-/// During one incarnation of a link, messages arrive in order, at most once, and without a gap
-/// before the last one that arrives. After [`Delivery::Link`] has announced a new incarnation, no
-/// message of an earlier one arrives. Between incarnations, any message may be lost, so a message
-/// that does not fit into the queue of a peer ends the incarnation. Each end of a link has ids of
-/// its own for the incarnations, and the receiving transport puts its own id into the envelopes.
+/// 1. [`recv`](Self::recv) returns [`Delivery::Link`] with `Link::Up(id)`, at both ends, before the
+///    first message. That begins an *incarnation* of the link. `Link::Down` reports a lost peer.
+/// 2. During one incarnation, messages arrive in order, at most once, and without a gap before the
+///    last one that arrives.
+/// 3. A lost message, a full queue or a restart of the peer therefore ends the incarnation. Both
+///    ends report the next one with a new id, and deliver no message of an earlier one after that.
+/// 4. A delivered envelope has the id that the *receiving* end has reported. The ends may differ
+///    in their ids.
+/// 5. [`send`](Self::send) never waits for a peer, and `recv` waits until it has a delivery.
+///
 /// Check your implementation with the suite in `conform`.
 #[async_trait::async_trait]
 pub trait Transport<M: Send>: Send + Sync {
