@@ -3,10 +3,10 @@
 use core::task::Context;
 use core::time::Duration;
 
-use synod_core::machine::{Batch, Link};
+use synod_core::machine::{Batch, Envelope, Link};
 use synod_core::{Instant, Machine, NodeId};
 
-use super::NodeError;
+use super::{LoadOrigin, NodeError};
 
 /// The result of one round of the event loop, or of a part of it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -83,6 +83,18 @@ pub(crate) trait App<M: Machine>: Send {
         Ok(())
     }
 
+    /// Inspects a load of the machine or of this layer, before the storage gets it.
+    fn on_load(&mut self, _origin: LoadOrigin, _load: &M::Load) {}
+
+    /// Inspects the answer to any load, before its origin gets it.
+    fn on_answer(&mut self, _origin: LoadOrigin, _answer: Option<&M::Loaded>) {}
+
+    /// Inspects a message, before the machine gets it.
+    fn on_message(&mut self, _envelope: &Envelope<M::Message>, _now: Instant) {}
+
+    /// Called in each round after the transport was polled, with the state of its calls.
+    fn on_flushed(&mut self, _traffic: &Traffic, _now: Instant) {}
+
     /// Called when a link has changed.
     fn on_link(&mut self, _peer: NodeId, _link: Link) {}
 
@@ -109,4 +121,8 @@ pub(crate) struct Traffic {
     pub(crate) loads: u64,
     /// The start of the write under way.
     pub(crate) writing_since: Option<Instant>,
+    /// Whether a `send` of the transport is under way.
+    pub(crate) is_sending: bool,
+    /// Whether its last `recv` has returned without a delivery.
+    pub(crate) was_recv_empty: bool,
 }

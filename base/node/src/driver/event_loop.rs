@@ -8,6 +8,7 @@
 use alloc::collections::VecDeque;
 use core::future::poll_fn;
 use core::mem;
+use core::sync::atomic::{AtomicBool, Ordering};
 use core::task::{Context, Poll};
 use std::sync::Mutex;
 
@@ -47,6 +48,7 @@ struct EventLoop<'a, M: Machine, A, S, C> {
     writes: VecDeque<(WriteId, Batch<M::Record>)>,
     loads: Loads<'a, M>,
     incoming: Incoming<'a, M::Message>,
+    was_recv_empty: &'a AtomicBool,
     outgoing: Outgoing<'a, M::Message>,
     timer: Timer<'a>,
     traffic: Traffic,
@@ -70,6 +72,7 @@ where
 {
     transport.attach();
     let (arrived, partial) = (Arrived::default(), Partial::default());
+    let was_recv_empty = &AtomicBool::new(false);
     let queue = Mutex::new(SendQueue::default());
     let enter_cluster = |key| transport.enter_cluster(key);
     let mut driver = EventLoop {
@@ -81,7 +84,8 @@ where
         write: None,
         writes: VecDeque::new(),
         loads: Loads::new(),
-        incoming: Incoming::new(transport, &arrived, &partial),
+        incoming: Incoming::new(transport, &arrived, &partial, was_recv_empty),
+        was_recv_empty,
         outgoing: Outgoing::new(transport, &queue),
         timer: Timer::new(),
         traffic: Traffic::default(),
@@ -152,6 +156,9 @@ where
         let blocked = self.outgoing.is_sending();
         self.outgoing.flush(cx);
         busy |= blocked && !self.outgoing.is_sending();
+        self.traffic.is_sending = self.outgoing.is_sending();
+        self.traffic.was_recv_empty = self.was_recv_empty.load(Ordering::Relaxed);
+        self.app.on_flushed(&self.traffic, self.now);
         busy |= self.poll_timer(cx);
         Ok(Flow::of(busy))
     }
@@ -185,10 +192,12 @@ where
         let mut busy = false;
         while let Some((origin, answer)) = self.loads.poll(cx) {
             busy = true;
+            let answer = answer?;
+            self.app.on_answer(origin, answer.as_ref());
             let (machine, now) = (&mut self.machine, self.now);
             match origin {
-                LoadOrigin::Machine(id) => machine.loaded(now, id, answer?),
-                LoadOrigin::App(key) => self.app.on_loaded(machine, now, key, answer?)?,
+                LoadOrigin::Machine(id) => machine.loaded(now, id, answer),
+                LoadOrigin::App(key) => self.app.on_loaded(machine, now, key, answer)?,
             }
             self.loads.start(self.storage);
         }
@@ -211,6 +220,7 @@ where
             match delivery {
                 Delivery::Message(envelope) => {
                     self.traffic.received += 1;
+                    self.app.on_message(&envelope, self.now);
                     self.machine.step(self.now, envelope);
                 }
                 Delivery::Link(peer, link) => {
@@ -275,6 +285,7 @@ where
             && let Some((key, load)) = self.app.next_load()
         {
             self.traffic.loads += 1;
+            self.app.on_load(LoadOrigin::App(key), &load);
             self.loads.push(LoadOrigin::App(key), load);
             self.loads.start(self.storage);
             started = true;
@@ -351,6 +362,7 @@ impl<M: Machine<Message: Send>, A: App<M>> OutputSink<M> for Sink<'_, '_, '_, M,
 
     fn load(&mut self, _: &mut M, id: LoadId, load: M::Load) {
         self.taken += 1;
+        self.app.on_load(LoadOrigin::Machine(id), &load);
         self.loads.push(LoadOrigin::Machine(id), load);
     }
 

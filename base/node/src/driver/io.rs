@@ -4,6 +4,7 @@
 use alloc::collections::VecDeque;
 use core::future::poll_fn;
 use core::mem;
+use core::sync::atomic::{AtomicBool, Ordering};
 use core::task::{Context, Poll};
 use std::sync::Mutex;
 
@@ -35,9 +36,10 @@ impl<'a, M: Send> Incoming<'a, M> {
         transport: &'a T,
         arrived: &'a Arrived<M>,
         partial: &'a Partial,
+        was_empty: &'a AtomicBool,
     ) -> Self {
         Self {
-            pump: Box::pin(receive(transport, arrived)),
+            pump: Box::pin(receive(transport, arrived, was_empty)),
             arrived,
             batch: Vec::new(),
             listener: Box::pin(listen(transport, partial)),
@@ -70,12 +72,17 @@ impl<'a, M: Send> Incoming<'a, M> {
     }
 }
 
-async fn receive<M: Send, T: Transport<M>>(transport: &T, arrived: &Arrived<M>) -> TransportError {
+async fn receive<M: Send, T: Transport<M>>(
+    transport: &T,
+    arrived: &Arrived<M>,
+    was_empty: &AtomicBool,
+) -> TransportError {
     let mut buffer = Vec::new();
     loop {
         if let Err(error) = transport.recv(&mut buffer).await {
             return error;
         }
+        was_empty.store(buffer.is_empty(), Ordering::Relaxed);
         move_all(&mut buffer, &mut lock(arrived));
         // The driver reads `arrived` after every poll, so there is no task to wake.
         futures::pending!();
@@ -168,8 +175,8 @@ async fn dispatch<M: Send, T: Transport<M>>(transport: &T, shared: &Mutex<SendQu
 }
 
 /// The origin of a load: the machine, or the app with its key.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum LoadOrigin {
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum LoadOrigin {
     Machine(LoadId),
     App(u64),
 }

@@ -49,7 +49,7 @@ use synod_core::{Clock, Machine, Storage, Transport};
 pub(crate) use app::{App, Flow, Traffic};
 pub use error::NodeError;
 pub(crate) use event_loop::run;
-pub(crate) use io::Timer;
+pub(crate) use io::{LoadOrigin, Timer};
 pub use machine_handle::{Call, CallError, MachineEvents, MachineHandle};
 #[doc(hidden)]
 pub use {self::Environment as Parts, machine_handle::MachineHandle as Remote};

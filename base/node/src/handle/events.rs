@@ -50,6 +50,12 @@ pub enum NodeEvent {
     /// No write has been slow for 10 s after [`DiskSlow`](Self::DiskSlow). The text has the time of
     /// the longest one.
     DiskRecovered(String),
+    /// The transport or the storage has broken its contract. The text has the duty and the
+    /// evidence. A node reports each duty once.
+    BrokenDuty(String),
+    /// The node needs peers, and its transport has reported no link, up or down, in the first 10 s.
+    /// The node cannot tell absent peers from a transport that never reports links.
+    NoLinks(String),
 }
 
 impl NodeEvent {
@@ -92,7 +98,9 @@ impl NodeEvent {
             Self::BackupBegun(index) => info!(target: TARGET, %index, "backup begun"),
             Self::DiskFull(why) => warn!(target: TARGET, why, "the disk is full"),
             Self::DiskHasRoom => info!(target: TARGET, "the disk has room again"),
-            Self::DiskSlow(text) => warn!(target: TARGET, "{text}"),
+            Self::DiskSlow(text) | Self::BrokenDuty(text) | Self::NoLinks(text) => {
+                warn!(target: TARGET, "{text}")
+            }
             Self::DiskRecovered(text) => info!(target: TARGET, "{text}"),
             Self::Detail(detail) => debug!(target: TARGET, ?detail, "protocol"),
             Self::Ended(None) => info!(target: TARGET, "ended"),

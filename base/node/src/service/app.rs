@@ -5,7 +5,7 @@ use core::mem;
 use core::task::Context;
 use core::time::Duration;
 
-use synod_core::machine::{Batch, Link};
+use synod_core::machine::{Batch, Envelope, Link};
 use synod_core::replicated_log::{LogEvent, LogLoad, LogLoaded, LogRecord};
 use synod_core::{Instant, NodeId, Refusal, ReplicatedLog, Role};
 
@@ -16,7 +16,7 @@ use super::snapshots::Ended;
 use super::state::{Service, StateMachinePhase};
 use crate::NodeError;
 use crate::apply::Applier;
-use crate::driver::{App, Flow, Traffic};
+use crate::driver::{App, Flow, LoadOrigin, Traffic};
 use crate::handle::request::Request;
 use crate::handle::{
     Latencies, NodeEvent, NodeReport, ProposeError, ReadError, SnapshotActivity, SnapshotReport,
@@ -47,6 +47,7 @@ where
         let snapshot = log.status().snapshot;
         self.snapshots.begin_with(self.applied.since(snapshot));
         self.monitor.started = now;
+        self.monitor.duties.on_start(&log.status(), now);
         #[cfg(feature = "metrics")]
         self.start_exporter(log.status().node);
         Ok(())
@@ -143,6 +144,7 @@ where
             self.on_snapshot_ended(&ended);
         }
         let has_added = self.snapshots.add_record(records);
+        self.monitor.duties.on_write(records);
         self.budget.is_writing = !records.is_empty();
         if self.budget.is_writing {
             self.monitor.disk.on_write(self.requests.now);
@@ -202,6 +204,25 @@ where
         Ok(())
     }
 
+    fn on_load(&mut self, origin: LoadOrigin, load: &LogLoad) {
+        self.monitor.duties.loads.insert(origin, load.clone());
+    }
+
+    fn on_answer(&mut self, origin: LoadOrigin, answer: Option<&LogLoaded>) {
+        self.monitor.duties.on_answer(origin, answer);
+    }
+
+    fn on_message(&mut self, envelope: &Envelope<L::Message>, now: Instant) {
+        self.monitor.duties.on_message(envelope, now);
+    }
+
+    fn on_flushed(&mut self, traffic: &Traffic, now: Instant) {
+        self.monitor.duties.on_flushed(traffic, now);
+        while let Some(warning) = self.monitor.duties.warnings.pop() {
+            self.shared.events.emit(|| warning);
+        }
+    }
+
     fn on_link(&mut self, peer: NodeId, link: Link) {
         self.monitor.on_link(peer, link, &mut self.metrics);
         self.shared.events.emit(|| NodeEvent::Link(peer, link));
@@ -215,6 +236,7 @@ where
         let deadlines = self.shutdown.deadline().into_iter().chain(flush);
         let deadlines = deadlines.chain(self.budget.deadline());
         let deadlines = deadlines.chain(self.monitor.disk.deadline());
+        let deadlines = deadlines.chain(self.monitor.duties.deadline());
         #[cfg(feature = "metrics")]
         let deadlines = deadlines.chain(self.exporter.as_ref().and_then(Exporter::deadline));
         deadlines.min()
@@ -325,7 +347,7 @@ impl<L: ReplicatedLog> Service<'_, L> {
             now,
             uptime: now.since(monitor.started),
             leader_age: status.leader.map(|_| now.since(monitor.leader_since)),
-            links: monitor.links.iter().copied().collect(),
+            links: monitor.duties.links.keys().copied().collect(),
             write_age: traffic.writing_since.map(|since| now.since(since)),
             outstanding_requests: self.shared.inbox.outstanding(),
             snapshot: SnapshotReport {

@@ -6,11 +6,13 @@
 //! | `jobs` | jobs for the state machine, and their results |
 //! | `state` | the service's data, its creation and its end |
 //! | `budget`, `requests`, `fetches`, `snapshots`, `restores`, `shutdown` | parts with their own state, which do not know the service |
+//! | `duties` | warnings about a transport or a storage that breaks its contract |
 //! | `monitor`, `export` | measurements for reports, and their export to the `metrics` crate |
 
 mod app;
 mod budget;
 mod config;
+mod duties;
 #[cfg(feature = "metrics")]
 mod export;
 mod fetches;

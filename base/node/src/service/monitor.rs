@@ -1,12 +1,13 @@
 //! The measurements of a service, which have no effect on its behaviour.
 
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use core::time::Duration;
 
 use synod_core::machine::{Batch, Link};
 use synod_core::replicated_log::{LogRecord, RoleChange, SnapshotSource};
 use synod_core::{Instant, LogIndex, NodeId, Role};
 
+use super::duties::Duties;
 use super::slow_disk::SlowDisk;
 use crate::handle::{Histogram, Metrics, SnapshotReport};
 
@@ -17,7 +18,7 @@ pub(super) struct Monitor {
     pub(super) sync: Latency,
     pub(super) disk: SlowDisk,
     pub(super) apply: Latency,
-    pub(super) links: BTreeSet<NodeId>,
+    pub(super) duties: Duties,
     pub(super) snapshot: SnapshotReport,
     /// The index of the snapshot that is being received, and its bytes so far.
     pub(super) receiving: Option<(LogIndex, u64)>,
@@ -40,11 +41,8 @@ impl Monitor {
     }
 
     pub(super) fn on_link(&mut self, peer: NodeId, link: Link, metrics: &mut Metrics) {
-        let was_up = match link {
-            Link::Up(_) => !self.links.insert(peer),
-            Link::Down => self.links.remove(&peer),
-        };
-        metrics.link_losses += u64::from(was_up);
+        metrics.link_losses += u64::from(self.duties.links.contains_key(&peer));
+        self.duties.on_link(peer, link);
     }
 
     pub(super) fn on_write(&mut self, records: &Batch<LogRecord>) {

@@ -20,6 +20,7 @@ mod driver_shutdown;
 mod driver_snapshots;
 mod driver_streams;
 mod driver_support;
+mod duties;
 mod monitoring;
 mod multiplex_links;
 mod raft_options;
