@@ -7,6 +7,13 @@ use std::path::{Path, PathBuf};
 
 use synod_node::wal::sim_files::SimFiles;
 
+/// The empty file which says that the log is in a storage of the application.
+pub(crate) const OWN_STORAGE: &str = "own-storage";
+
+/// The directory of the write-ahead log that a restore makes and then moves into such a storage.
+/// No node starts while it exists.
+pub(crate) const RESTORED_LOG: &str = "restore.log";
+
 /// The data directory of a node. The path of a directory in memory does not exist, and only names
 /// the directory in messages.
 #[derive(Clone, Debug, Default)]

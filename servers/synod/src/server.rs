@@ -10,6 +10,7 @@ mod inquiries;
 mod leadership;
 mod links;
 mod open;
+mod own_storage;
 mod protocol;
 mod recovery;
 mod repair;

@@ -11,7 +11,7 @@ use super::{Reachability, Readiness};
 use crate::address_book::{AddressBook, Entries};
 use crate::addresses::parse_item;
 use crate::cluster::Cluster;
-use crate::files::DataDirectory;
+use crate::files::{DataDirectory, OWN_STORAGE};
 use crate::membership::Life;
 use crate::recovery_order::{Order, Step};
 use crate::runtime::{Runtime, lock};
@@ -128,6 +128,11 @@ impl Operations {
 
     /// Records the order to recover, and stops the node.
     async fn recover(&self) -> Outcome {
+        let marker = self.directory.join(OWN_STORAGE);
+        if self.runtime.unblock(move || marker.exists()).await {
+            let why = "a recovery needs the write-ahead log; restore a stale backup of this node";
+            return Err(why.into());
+        }
         let status = self.node.status().await?;
         if self.node.read_index(ReadLevel::Stale).await.is_err() {
             return Err("a witness cannot be the survivor; start it as a replica first".into());

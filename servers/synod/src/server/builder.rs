@@ -29,6 +29,7 @@ pub struct ServerBuilder {
     pub(super) settings: Settings,
     pub(super) adjust_protocols: Adjustments<Builders>,
     pub(super) adjust_transport: Adjustments<StreamConfigBuilder>,
+    pub(super) storage: Option<Box<dyn LogStorage>>,
     pub(super) wrap_storage: Box<dyn FnOnce(Wal) -> Box<dyn LogStorage> + Send>,
 }
 
@@ -98,6 +99,7 @@ impl ServerBuilder {
             settings,
             adjust_protocols: Vec::new(),
             adjust_transport: Vec::new(),
+            storage: None,
             wrap_storage: Box::new(|wal| Box::new(wal)),
         }
     }
@@ -173,6 +175,21 @@ impl ServerBuilder {
     /// address among the peers.
     pub fn client_network(mut self, network: impl Network + 'static) -> Self {
         self.settings.client_network = Some(Arc::new(network));
+        self
+    }
+
+    /// Keeps the log and the snapshots in a storage of your own. The node then ignores
+    /// [`wal`](Self::wal) and [`wrap_storage`](Self::wrap_storage). Default: the write-ahead log.
+    ///
+    /// [`data`](Self::data) is still required, for the names and addresses of the members, and may
+    /// hold the files of the storage. A directory of a node on the write-ahead log is refused, and
+    /// so is a later start without this setting. The storage must refuse a second process itself.
+    ///
+    /// Backups and [`restore`](Self::restore) work as usual. The node keeps the disk from filling
+    /// up only if the storage reports its [`space`](synod_core::Storage::space).
+    /// [`Admin::recover`](crate::Admin::recover) is refused: restore a backup of the survivor.
+    pub fn storage(mut self, storage: impl LogStorage + 'static) -> Self {
+        self.storage = Some(Box::new(storage));
         self
     }
 

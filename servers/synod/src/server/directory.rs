@@ -10,7 +10,7 @@ use synod_node::wal::{OpenReport, Wal, WalConfig};
 use crate::address_book::AddressBook;
 use crate::cluster::Cluster;
 use crate::error::StartError;
-use crate::files::DataDirectory;
+use crate::files::{DataDirectory, OWN_STORAGE, RESTORED_LOG};
 use crate::membership::{Card, Volume};
 use crate::recovery_order::Step;
 
@@ -18,15 +18,19 @@ use crate::recovery_order::Step;
 const NAME: &str = "cluster";
 
 /// The file with the card of the node. Earlier releases ignore it.
-const MEMBERS: &str = "members";
+pub(super) const MEMBERS: &str = "members";
 
-/// Opens the log, unless the directory belongs to another cluster. Creates it only if `may_be_new`.
+/// Opens the write-ahead log, unless the node has another storage. Creates it only if `may_be_new`.
 pub(super) fn open(
     path: &DataDirectory,
     cluster: &Cluster,
     may_be_new: bool,
     config: WalConfig,
 ) -> Result<(Wal, OpenReport), StartError> {
+    if path.read(OWN_STORAGE).is_ok() {
+        let why = "its log is in a storage of the application; set storage(), or replace the node";
+        return Err(StartError::directory(path, why));
+    }
     if let Some(files) = &path.memory {
         let opened = Wal::open_on(Arc::new(files.clone()), config);
         return opened.map_err(|error| StartError::directory(path, error));
@@ -38,6 +42,16 @@ pub(super) fn open(
     };
     if is_empty && !may_be_new {
         return Err(StartError::NoData(path.to_path_buf()));
+    }
+    check(path, cluster)?;
+    Wal::open(&path.path, config).map_err(|error| StartError::directory(path, error))
+}
+
+/// Refuses the directory of another cluster, and that of an incomplete restore.
+pub(super) fn check(path: &DataDirectory, cluster: &Cluster) -> Result<(), StartError> {
+    if path.read(OWN_STORAGE).is_ok() && path.join(RESTORED_LOG).exists() {
+        let why = "the restore of a backup was interrupted; run it again on an empty storage";
+        return Err(StartError::directory(path, why));
     }
     match path.read_to_string(NAME) {
         Ok(text) => {
@@ -57,7 +71,7 @@ pub(super) fn open(
             ));
         }
     }
-    Wal::open(&path.path, config).map_err(|error| StartError::directory(path, error))
+    Ok(())
 }
 
 /// Records the name of the cluster, unless the directory has one.

@@ -65,9 +65,9 @@ pub(super) async fn report(mut events: Events, observer: Observer) {
             EventOrGap::Event(NodeEvent::SnapshotFailed(error)) => {
                 Some(Event::Warning(format!("a snapshot has failed: {error}")))
             }
-            EventOrGap::Event(NodeEvent::DiskFull(why) | NodeEvent::DiskSlow(why)) => {
-                Some(Event::Warning(why))
-            }
+            EventOrGap::Event(
+                NodeEvent::DiskFull(why) | NodeEvent::DiskSlow(why) | NodeEvent::BrokenDuty(why),
+            ) => Some(Event::Warning(why)),
             EventOrGap::Event(NodeEvent::DiskRecovered(text)) => Some(Event::Notice(text)),
             EventOrGap::Event(NodeEvent::DiskHasRoom) => {
                 Some(Event::Notice("has room on its disk again".into()))

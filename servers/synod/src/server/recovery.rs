@@ -83,7 +83,7 @@ fn replace_log(
 }
 
 /// Returns the names of the segments, the snapshots and the watermark of a write-ahead log.
-fn log_files(directory: &Path) -> io::Result<Vec<String>> {
+pub(super) fn log_files(directory: &Path) -> io::Result<Vec<String>> {
     let names =
         fs::read_dir(directory)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
     let mut names = names.collect::<io::Result<Vec<_>>>()?;

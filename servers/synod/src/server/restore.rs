@@ -1,17 +1,19 @@
 //! The directory of a new cluster's voter, made from a backup, and the state machine that makes a backup from a log.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use synod_core::StateMachine;
 use synod_node::backup::{RestoreOptions, RestoreReport};
+use synod_node::wal::WalConfig;
 
 use super::builder::{ServerBuilder, adjusted};
 use super::event::Event;
 use super::protocol::Builders;
-use super::{directory, setup};
+use super::{directory, own_storage, setup};
 use crate::durable::Durable;
 use crate::engine::{App, Engine, OnDisk};
 use crate::error::StartError;
+use crate::files::RESTORED_LOG;
 use crate::membership::{Card, Release};
 use crate::replicated::{Replicated, Typed};
 use crate::runtime::Runtime;
@@ -19,6 +21,9 @@ use crate::runtime::Runtime;
 impl ServerBuilder {
     /// Fills the empty data directory from a backup, for a new cluster whose voters are the peers. Start the server
     /// afterwards with the same settings.
+    ///
+    /// A [`storage`](Self::storage) of your own must be empty, too. The state passes through the
+    /// directory, which needs room for it. Failures of that storage are [`StartError::Directory`].
     ///
     /// Call this once for every voter, with copies of one file and the same options. Never call it for a node of a
     /// cluster that has run: replace that node. The new cluster may have other ids, names and another protocol than the old one.
@@ -34,7 +39,7 @@ impl ServerBuilder {
     ) -> Result<RestoreReport, StartError> {
         let file = file.into();
         Runtime::current()?
-            .unblock(move || self.fill_directory(file, options))
+            .unblock(move || fill_directory(self, file, options))
             .await
     }
 
@@ -69,40 +74,52 @@ impl ServerBuilder {
             StartError::setting("state_machine", why)
         })?))
     }
+}
 
-    fn fill_directory(
-        self,
-        file: PathBuf,
-        options: RestoreOptions,
-    ) -> Result<RestoreReport, StartError> {
-        let mut settings = self.settings;
-        let card = setup::check(&settings, Release::default())?.restored_card();
-        settings.id = card.own.node;
-        let (id, data, voters) = (settings.id, &settings.data, &card.view.voters);
-        if settings.join {
-            return Err(StartError::setting(
-                "join",
-                "excludes a restore; a joining node gets the state from the leader",
-            ));
-        }
-        let options = options.wal(settings.wal.clone());
-        let config =
-            adjusted(Builders::new(id, voters), self.adjust_protocols).build(settings.protocol)?;
-        let path = data
-            .on_disk()
-            .map_err(|error| StartError::directory(data, error))?;
-        let report = config.restore(&file, path, &options);
-        let report = report.map_err(StartError::Restore)?;
-        directory::record_name(data, &settings.cluster)?;
-        let card = Card {
-            key: Some(report.cluster.0),
-            ..card
-        };
-        directory::store_card(data, &card).map_err(|error| StartError::directory(data, error))?;
-        settings.report(&Event::Notice(format!(
-            "is restored from {file:?}, as a voter of the new cluster {}",
-            report.cluster
-        )));
-        Ok(report)
+fn fill_directory(
+    builder: ServerBuilder,
+    file: PathBuf,
+    options: RestoreOptions,
+) -> Result<RestoreReport, StartError> {
+    let mut settings = builder.settings;
+    let card = setup::check(&settings, Release::default())?.restored_card();
+    settings.id = card.own.node;
+    let (id, data, voters) = (settings.id, &settings.data, &card.view.voters);
+    if settings.join {
+        return Err(StartError::setting(
+            "join",
+            "excludes a restore; a joining node gets the state from the leader",
+        ));
     }
+    let config =
+        adjusted(Builders::new(id, voters), builder.adjust_protocols).build(settings.protocol)?;
+    let path = data
+        .on_disk()
+        .map_err(|error| StartError::directory(data, error))?;
+
+    let restore = |path: &Path, wal| {
+        let report = config.restore(&file, path, &options.wal(wal));
+        report.map_err(StartError::Restore)
+    };
+    let report = if let Some(storage) = &builder.storage {
+        let failed = |error| StartError::directory(data, error);
+        own_storage::begin_restore(data, storage).map_err(failed)?;
+        let report = restore(&path.join(RESTORED_LOG), WalConfig::default())?;
+        own_storage::finish_restore(data, storage).map_err(failed)?;
+        report
+    } else {
+        restore(path, settings.wal.clone())?
+    };
+
+    directory::record_name(data, &settings.cluster)?;
+    let card = Card {
+        key: Some(report.cluster.0),
+        ..card
+    };
+    directory::store_card(data, &card).map_err(|error| StartError::directory(data, error))?;
+    settings.report(&Event::Notice(format!(
+        "is restored from {file:?}, as a voter of the new cluster {}",
+        report.cluster
+    )));
+    Ok(report)
 }

@@ -14,7 +14,7 @@ use super::event::Event;
 use super::open::Start;
 use super::protocol::{Builders, Protocol, examine};
 use super::running::{Running, Server};
-use super::{directory, recovery, setup};
+use super::{directory, own_storage, recovery, setup};
 use crate::api::unix_ms;
 use crate::durable::Durable;
 use crate::encoding::{decode_state, encode_state};
@@ -151,7 +151,8 @@ impl ServerBuilder {
                 (settings, state) = runtime.unblock(rebuild).await?;
             }
 
-            let (storage, restored) = open_log(&runtime, &settings, self.wrap_storage).await?;
+            let (storage, restored) =
+                open_log(&runtime, &settings, self.storage, self.wrap_storage).await?;
             check_database(&state, &restored, &settings)?;
             let path = settings.data.clone();
             let unusable = |why: String| StartError::directory(&settings.data, why);
@@ -209,6 +210,7 @@ fn check_database(state: &Engine, log: &Restored, settings: &Settings) -> Result
 async fn open_log(
     runtime: &Runtime,
     settings: &Settings,
+    own: Option<Box<dyn LogStorage>>,
     wrap: impl FnOnce(synod_node::wal::Wal) -> Box<dyn LogStorage>,
 ) -> Result<(Box<dyn LogStorage>, Restored), StartError> {
     let may_be_new = settings.found || settings.join || settings.name.is_some();
@@ -217,13 +219,23 @@ async fn open_log(
         settings.cluster.clone(),
         settings.wal.clone(),
     );
-    let (wal, report) = runtime
-        .unblock(move || directory::open(&path, &cluster, may_be_new, wal))
-        .await?;
-    if let Some(repair) = report.repaired {
-        settings.report(&Event::Warning(repair.to_string()));
-    }
-    let storage = wrap(wal);
+    let storage = if let Some(storage) = own {
+        let prepare = move || {
+            directory::check(&path, &cluster)?;
+            own_storage::mark(&path).map_err(|error| StartError::directory(&path, error))
+        };
+        runtime.unblock(prepare).await?;
+        storage
+    } else {
+        let (wal, report) = runtime
+            .unblock(move || directory::open(&path, &cluster, may_be_new, wal))
+            .await?;
+        if let Some(repair) = report.repaired {
+            settings.report(&Event::Warning(repair.to_string()));
+        }
+        wrap(wal)
+    };
+
     let restored = storage
         .restore()
         .await

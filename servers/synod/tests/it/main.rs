@@ -6,6 +6,7 @@ mod fake;
 mod in_memory;
 mod journal;
 mod lock_register;
+mod own_storage;
 mod released;
 mod start;
 mod support;

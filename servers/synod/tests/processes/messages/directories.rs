@@ -8,6 +8,7 @@ use bytes::{Bytes, BytesMut};
 use synod::core::LogIndex;
 use synod::core::frame::{read_frame, write_frame};
 use synod::core::io::StorageError;
+use synod::core::mem::MemStorage;
 use synod::node::wal::WalConfig;
 use synod::{Protocol, RestoreOptions, Server};
 
@@ -31,11 +32,16 @@ pub(super) async fn wrong_directories(log: Log) {
     let server = start(&log, named("p0").data(site.data(3))).await;
     server.shutdown().await.unwrap();
     refused(&log, named("p1").data(site.data(3))).await;
+    let own = || named("p0").data(site.data(4));
+    let server = start(&log, own().storage(MemStorage::new())).await;
+    server.shutdown().await.unwrap();
+    refused(&log, own()).await;
     for builder in [
         Server::builder("billing", 1).peers(&site.peers),
         Server::builder("orders", 2).peers(&site.peers),
         Server::builder("orders", 2).peers(format!("2={address}")),
         site.node(1).protocol(Protocol::Zab),
+        site.node(1).storage(MemStorage::new()),
     ] {
         refused(&log, builder.data(site.data(1))).await;
     }
