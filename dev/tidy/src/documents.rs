@@ -232,6 +232,10 @@ pub(crate) fn quotations(tree: &Tree) -> Vec<String> {
             "docs/using/transport.md",
             "examples/transport/tests/it/page.rs",
         ),
+        (
+            "docs/using/own-io.md",
+            "base/node/examples/own_io/cluster.rs",
+        ),
         ("docs/using/durable.md", "examples/sqlite/src/lib.rs"),
         ("README.md", "servers/synod/README.md"),
     ] {
