@@ -160,20 +160,13 @@ impl Cluster {
         self.network.now = end;
     }
 
-    /// Runs until `done` holds, and returns the time that it took. Returns `None` after `limit`.
-    pub(crate) fn run_until(
-        &mut self,
-        limit: Duration,
-        done: impl Fn(&Self) -> bool,
-    ) -> Option<Duration> {
+    /// Runs until `done` holds, or at most for `limit`, and returns the time that it took.
+    pub(crate) fn run_until(&mut self, limit: Duration, done: impl Fn(&Self) -> bool) -> Duration {
         let start = self.now();
-        while !done(self) {
-            if self.now().since(start) >= limit {
-                return None;
-            }
+        while !done(self) && self.now().since(start) < limit {
             self.run(Duration::from_millis(10));
         }
-        Some(self.now().since(start))
+        self.now().since(start)
     }
 
     /// Returns the number of other nodes that the node has as members.

@@ -1,13 +1,5 @@
 //! Runs one script over simulated clusters of `synod-gossip` and of `foca`, and prints their
-//! behaviour and the cost of their steps. The arguments are the sizes of the clusters.
-//!
-//! `docs/results/gossip.md` has the method and the results.
-
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "tables and progress for people"
-)]
+//! behaviour and the cost of their steps. `docs/results/gossip.md` has the method.
 
 mod cluster;
 mod node;
@@ -16,51 +8,44 @@ mod script;
 mod with_foca;
 mod with_synod;
 
-use std::env;
-use std::error::Error;
-use std::time::Duration;
+use std::process::ExitCode;
 
-use cpu_time::ThreadTime;
-use replay::Phase;
+use node::Create;
+use script::Tables;
+use synod_bench::{Bench, Result};
 
-const SEED: u64 = 1;
+const LIBRARIES: [(&str, Create); 2] = [
+    ("synod-gossip", with_synod::create),
+    ("foca", with_foca::create),
+];
 
-/// The processor time for the replays of both libraries together.
-const REPLAY_TIME: Duration = Duration::from_secs(5);
-
-fn main() -> Result<(), Box<dyn Error>> {
-    let sizes: Result<Vec<usize>, _> = env::args().skip(1).map(|size| size.parse()).collect();
-    let mut sizes = sizes?;
-    if sizes.is_empty() {
-        sizes = vec![10, 1_000];
-    }
-    if let Some(size) = sizes.iter().find(|size| **size < 3) {
-        return Err(format!("a cluster ({size} nodes) needs at least 3 nodes").into());
-    }
-    sizes.into_iter().for_each(compare);
-    Ok(())
+/// Compares gossip in simulated clusters.
+#[derive(clap::Args)]
+struct Options {
+    /// The sizes of the clusters [default: 10,300; with --quick: 10]
+    #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u16).range(3..=10_000))]
+    nodes: Option<Vec<u16>>,
 }
 
-fn compare(size: usize) {
-    let (synod_rows, mut synod) = script::run(with_synod::create, size, SEED);
-    let (foca_rows, mut foca) = script::run(with_foca::create, size, SEED);
-    println!("\n| {size} nodes | synod | foca |\n|---|--:|--:|");
-    for ((name, synod), (_, foca)) in synod_rows.iter().zip(&foca_rows) {
-        println!("| {name} | {synod} | {foca} |");
-    }
+fn main() -> ExitCode {
+    synod_bench::main("gossip", compare)
+}
 
-    let start = ThreadTime::now();
-    while start.elapsed() < REPLAY_TIME {
-        synod.replay();
-        foca.replay();
-    }
-    println!("\n| {size} nodes | synod, ns a packet | foca | synod, µs in all | foca |");
-    println!("|---|--:|--:|--:|--:|");
-    let per_packet = |phase: &Phase| phase.cost.as_nanos() / phase.packet_count().max(1) as u128;
-    for (synod, foca) in synod.phases.iter().zip(&foca.phases) {
-        if let Some(name) = synod.name {
-            print!("| {name} | {} | {} ", per_packet(synod), per_packet(foca));
-            println!("| {} | {} |", synod.cost.as_micros(), foca.cost.as_micros());
+fn compare(bench: &Bench, options: Options) -> Result {
+    let tables = Tables::new(bench);
+    let steps = bench.table("steps", "The processor time of one node");
+    let default = bench.pick(vec![10, 300], vec![10]);
+    for size in options.nodes.unwrap_or(default) {
+        let names = LIBRARIES.map(|(name, _)| name);
+        // One turn covers all scenarios, so it records their rows in place of its own.
+        let turns = |passes| steps.turns(format!("{size} nodes"), names, passes);
+        let recordings = Vec::from_iter(turns(1).map(|turn| {
+            let (name, create) = LIBRARIES[turn.index];
+            script::run(&tables, name, create, size.into())
+        }));
+        for turn in turns(bench.passes(21, 9)) {
+            recordings[turn.index].replay(&steps, names[turn.index]);
         }
     }
+    Ok(())
 }

@@ -1,9 +1,9 @@
 //! Measures the cost of steps, by giving the recorded inputs of one node to a new node.
 
 use std::hint::black_box;
-use std::time::Duration;
 
 use cpu_time::ThreadTime;
+use synod_bench::{Metric, Recorder};
 use synod_core::Instant;
 
 use crate::node::{Create, Host, Input, Setup};
@@ -12,16 +12,14 @@ use crate::node::{Create, Host, Input, Setup};
 #[derive(Default)]
 pub(crate) struct Recording {
     origin: Option<(Create, Setup)>,
-    pub(crate) phases: Vec<Phase>,
+    phases: Vec<Phase>,
 }
 
-pub(crate) struct Phase {
+struct Phase {
     /// `None` for a phase that only prepares the next.
-    pub(crate) name: Option<&'static str>,
+    name: Option<String>,
     inputs: Vec<(Instant, Input)>,
     sent_bytes: u64,
-    /// The least processor time of all replays.
-    pub(crate) cost: Duration,
 }
 
 /// A host that only counts the bytes.
@@ -32,12 +30,11 @@ impl Recording {
         self.origin = Some((create, setup));
     }
 
-    pub(crate) fn begin_phase(&mut self, name: Option<&'static str>) {
+    pub(crate) fn begin_phase(&mut self, name: Option<String>) {
         self.phases.push(Phase {
             name,
             inputs: Vec::new(),
             sent_bytes: 0,
-            cost: Duration::MAX,
         });
     }
 
@@ -47,11 +44,11 @@ impl Recording {
         phase.sent_bytes += sent_bytes;
     }
 
-    /// Replays all phases once, and updates their costs.
-    pub(crate) fn replay(&mut self) {
+    /// Replays all phases once, and records their costs.
+    pub(crate) fn replay(&self, table: &Recorder<'_>, subject: &str) {
         let (create, setup) = self.origin.expect("the recorded node has started");
         let mut node = create(setup);
-        for phase in &mut self.phases {
+        for phase in &self.phases {
             // Both libraries find a packet in the cache, as they would after reading a socket.
             black_box(phase.checksum());
             let mut sink = Sink(0);
@@ -60,18 +57,20 @@ impl Recording {
                 node.handle(*now, input, &mut sink);
                 black_box(node.deadline());
             }
-            phase.cost = phase.cost.min(start.elapsed());
+            let nanos = start.elapsed().as_nanos() as f64;
             assert_eq!(sink.0, phase.sent_bytes, "a replay does the recorded work");
+
+            if let Some(case) = &phase.name {
+                let packets = phase.packets().count() as f64;
+                let each = (Metric::lower("CPU ns a packet"), nanos / packets);
+                let all = (Metric::lower("CPU µs in all"), nanos / 1e3);
+                table.record(case, subject, [each, all]);
+            }
         }
     }
 }
 
 impl Phase {
-    /// Returns the number of packets that the node has received.
-    pub(crate) fn packet_count(&self) -> usize {
-        self.packets().count()
-    }
-
     fn checksum(&self) -> u8 {
         self.packets().flatten().fold(0, |sum, byte| sum ^ byte)
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use synod_bench::{Bench, Metric, Recorder};
 use synod_core::Instant;
 
 use crate::cluster::{Cluster, Counts};
@@ -14,22 +15,41 @@ const TRIALS: usize = 9;
 /// The longest wait for a change to reach all nodes.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// The figures of one cluster, each with its name.
-pub(crate) type Rows = Vec<(String, String)>;
+const SEED: u64 = 1;
 
-struct Script {
+/// The tables of the behaviour in virtual time.
+pub(crate) struct Tables<'a> {
+    times: Recorder<'a>,
+    traffic: Recorder<'a>,
+    errors: Recorder<'a>,
+}
+
+impl<'a> Tables<'a> {
+    pub(crate) fn new(bench: &'a Bench) -> Self {
+        let times = bench.table("times", "The simulated time until nodes know of a change");
+        Self {
+            times: times.note("A wait ends after 60 s, or 600 s in a cold start, and counts so."),
+            traffic: bench.table("traffic", "The payload of UDP that one node sends"),
+            errors: bench.table("errors", "Reports that a member is down, and gaps in views"),
+        }
+    }
+}
+
+struct Script<'a> {
     cluster: Cluster,
     size: usize,
-    rows: Rows,
+    tables: &'a Tables<'a>,
+    subject: &'a str,
     scenario: &'static str,
     scenario_start: Instant,
 }
 
-pub(crate) fn run(create: Create, size: usize, seed: u64) -> (Rows, Recording) {
+pub(crate) fn run(tables: &Tables<'_>, subject: &str, create: Create, size: usize) -> Recording {
     let mut script = Script {
-        cluster: Cluster::new(create, size, seed),
+        cluster: Cluster::new(create, size, SEED),
         size,
-        rows: Rows::new(),
+        tables,
+        subject,
         scenario: "",
         scenario_start: Instant::START,
     };
@@ -40,10 +60,10 @@ pub(crate) fn run(create: Create, size: usize, seed: u64) -> (Rows, Recording) {
     script.loss("20 % loss", 20);
     script.pauses("pauses of 5 s", Duration::from_secs(5));
     script.pauses("pauses of 20 s", Duration::from_secs(20));
-    (script.rows, script.cluster.recording)
+    script.cluster.recording
 }
 
-impl Script {
+impl Script<'_> {
     /// Starts all nodes within one second.
     fn cold_start(&mut self) {
         self.begin("cold start");
@@ -54,17 +74,11 @@ impl Script {
         }
         let most = |cluster: &Cluster| missing_pairs(cluster, size) * 100 <= size * (size - 1);
         let most = self.cluster.run_until(10 * LIMIT, most);
-        self.row(
-            "99 % of all pairs known, s after the last start",
-            seconds(most),
-        );
+        self.time("start, 99 % known", most);
         let rest = self.converge(10 * LIMIT);
-        let all = most.zip(rest).map(|(most, rest)| most + rest);
-        self.row("all pairs known, s", seconds(all));
-        self.row(
-            "kB sent by a node",
-            self.cluster.counts.bytes / size as u64 / 1_000,
-        );
+        self.time("start, all known", most + rest);
+        let sent = self.cluster.counts.bytes as f64 / size as f64;
+        self.figure(&self.tables.traffic, "kB in all", sent / 1e3);
         self.settle();
     }
 
@@ -75,40 +89,24 @@ impl Script {
     }
 
     fn joins_and_crashes(&mut self) {
-        self.begin("one node joins and crashes");
+        self.begin("join and crash");
         let size = self.size;
-        let mut known = Vec::new();
-        let mut knows = Vec::new();
-        let mut members = Vec::new();
-        let mut first_down = Vec::new();
-        let mut all_down = Vec::new();
         for _ in 0..TRIALS {
-            let cluster = &mut self.cluster;
-            let node = cluster.start();
-            let is_known = |cluster: &Cluster| cluster.known_by(node) == size;
-            let knows_all = |cluster: &Cluster| cluster.members(node) == size;
-            let times = first_times(cluster, [&is_known, &knows_all]);
-            known.push(times[0]);
-            knows.push(times[1]);
-            members.push(cluster.members(node));
+            let node = self.cluster.start();
+            self.watch([
+                ("all know a new node", &|it| it.known_by(node) == size),
+                ("a new node knows all", &|it| it.members(node) == size),
+            ]);
+            let unknown = size.saturating_sub(self.cluster.members(node));
+            self.error("unknown to a new node", unknown as u64);
 
-            let known_by = cluster.known_by(node);
-            cluster.crash(node);
-            let one_reports = |cluster: &Cluster| cluster.known_by(node) < known_by;
-            let all_report = |cluster: &Cluster| cluster.known_by(node) == 0;
-            let times = first_times(cluster, [&one_reports, &all_report]);
-            first_down.push(times[0]);
-            all_down.push(times[1]);
+            let known_by = self.cluster.known_by(node);
+            self.cluster.crash(node);
+            self.watch([
+                ("one reports a crash", &|it| it.known_by(node) < known_by),
+                ("all report a crash", &|it| it.known_by(node) == 0),
+            ]);
         }
-        members.sort_unstable();
-        self.row("all know the new node, s", median_and_worst(known));
-        self.row("the new node knows all, s", median_and_worst(knows));
-        self.row("members that it knows after 60 s", members[TRIALS / 2]);
-        self.row(
-            "the first reports the crash, s",
-            median_and_worst(first_down),
-        );
-        self.row("all have reported the crash, s", median_and_worst(all_down));
     }
 
     fn loss(&mut self, name: &'static str, percent: u32) {
@@ -118,7 +116,7 @@ impl Script {
         self.cluster.lose(0);
         self.traffic();
         self.settle();
-        self.row("false reports", self.cluster.counts.healthy_down);
+        self.error("false reports", self.cluster.counts.healthy_down);
     }
 
     /// Pauses 3 % of the nodes again and again, for 40 s. Between its pauses a node runs for
@@ -134,33 +132,29 @@ impl Script {
         }
         self.traffic();
         let healed = self.converge(LIMIT);
-        self.row("all pairs known again, s", seconds(healed));
+        self.time(&format!("after {name}"), healed);
         self.settle();
-        self.row(
-            "false reports of healthy nodes",
-            self.cluster.counts.healthy_down,
-        );
-        self.row("reports of paused nodes", self.cluster.counts.paused_down);
+        self.error("false reports", self.cluster.counts.healthy_down);
+        self.error("reports of paused nodes", self.cluster.counts.paused_down);
     }
 
     fn begin(&mut self, scenario: &'static str) {
         self.scenario = scenario;
         self.scenario_start = self.cluster.now();
         self.cluster.counts = Counts::default();
-        self.cluster.recording.begin_phase(Some(scenario));
+        let case = self.case(scenario);
+        self.cluster.recording.begin_phase(Some(case));
     }
 
     /// Lets the rumours of a scenario die down before the next begins.
     fn settle(&mut self) {
         self.cluster.recording.begin_phase(None);
         self.cluster.run(LIMIT);
-        self.row(
-            "pairs missing a minute later",
-            missing_pairs(&self.cluster, self.size),
-        );
+        let missing = missing_pairs(&self.cluster, self.size);
+        self.error("pairs missing a minute later", missing as u64);
     }
 
-    fn converge(&mut self, limit: Duration) -> Option<Duration> {
+    fn converge(&mut self, limit: Duration) -> Duration {
         let size = self.size;
         self.cluster
             .run_until(limit, |cluster| missing_pairs(cluster, size) == 0)
@@ -171,57 +165,52 @@ impl Script {
         let node_seconds = span.as_secs_f64() * self.size as f64;
         let bytes = self.cluster.counts.bytes as f64 / node_seconds;
         let packets = self.cluster.counts.packets as f64 / node_seconds;
-        self.row(
-            "bytes (packets) per node and second",
-            format!("{bytes:.0} ({packets:.1})"),
-        );
+        self.figure(&self.tables.traffic, "bytes/s", bytes);
+        self.figure(&self.tables.traffic, "packets/s", packets);
     }
 
-    fn row(&mut self, name: &str, value: impl ToString) {
-        let name = format!("{}: {name}", self.scenario);
-        let value = value.to_string();
-        eprintln!("{name}: {value}");
-        self.rows.push((name, value));
+    /// Runs for [`LIMIT`], and records the time after which each condition first held.
+    fn watch(&mut self, conditions: [(&str, Condition<'_>); 2]) {
+        let start = self.cluster.now();
+        let mut times = [LIMIT; 2];
+        while self.cluster.now().since(start) < LIMIT {
+            self.cluster.run(Duration::from_millis(10));
+            for (time, (_, holds)) in times.iter_mut().zip(conditions) {
+                if holds(&self.cluster) {
+                    *time = self.cluster.now().since(start).min(*time);
+                }
+            }
+        }
+        for (time, (event, _)) in times.into_iter().zip(conditions) {
+            self.time(event, time);
+        }
+    }
+
+    fn time(&self, event: &str, time: Duration) {
+        let case = self.case(event);
+        let figure = (Metric::lower("s"), time.as_secs_f64());
+        self.tables.times.record(case, self.subject, [figure]);
+    }
+
+    fn error(&self, metric: &'static str, count: u64) {
+        self.figure(&self.tables.errors, metric, count as f64);
+    }
+
+    fn figure(&self, table: &Recorder<'_>, metric: &'static str, value: f64) {
+        let case = self.case(self.scenario);
+        table.record(case, self.subject, [(Metric::lower(metric), value)]);
+    }
+
+    fn case(&self, name: &str) -> String {
+        format!("{} nodes, {name}", self.size)
     }
 }
+
+type Condition<'a> = &'a dyn Fn(&Cluster) -> bool;
 
 /// Returns the number of ordered pairs of the first `size` nodes in which one lacks the other.
 fn missing_pairs(cluster: &Cluster, size: usize) -> usize {
     (0..size)
         .map(|node| (size - 1).saturating_sub(cluster.known_by(node)))
         .sum()
-}
-
-/// Runs for [`LIMIT`], and returns the time after which each condition first held.
-fn first_times(
-    cluster: &mut Cluster,
-    conditions: [&dyn Fn(&Cluster) -> bool; 2],
-) -> [Option<Duration>; 2] {
-    let start = cluster.now();
-    let mut times = [None; 2];
-    while cluster.now().since(start) < LIMIT {
-        cluster.run(Duration::from_millis(10));
-        for (time, holds) in times.iter_mut().zip(conditions) {
-            if time.is_none() && holds(cluster) {
-                *time = Some(cluster.now().since(start));
-            }
-        }
-    }
-    times
-}
-
-fn median_and_worst(mut times: Vec<Option<Duration>>) -> String {
-    times.sort_by_key(|time| time.unwrap_or(Duration::MAX));
-    format!(
-        "{} ({})",
-        seconds(times[TRIALS / 2]),
-        seconds(times[TRIALS - 1])
-    )
-}
-
-fn seconds(time: Option<Duration>) -> String {
-    time.map_or_else(
-        || "over the limit".into(),
-        |time| format!("{:.2}", time.as_secs_f64()),
-    )
 }

@@ -1,91 +1,99 @@
-//! The same placements by `synod-hashring` and by its peers: see README.md.
-//!
-//! What is in [`cases`] is measured in several ways: criterion takes the time, `instructions` counts what the
-//! processor does.
+//! The peers of `synod-hashring`, set up to hash as it does.
 
-pub mod cases;
-pub mod peers;
+use core::hash::{BuildHasherDefault, Hash, Hasher};
 
-use core::fmt;
-use core::hint::black_box;
-use core::time::Duration;
+use anchorhash::AnchorHash;
+use hashring::HashRing;
+use maglev::Maglev as MaglevPeer;
+use synod_hashring::{KeyHash, Maglev, NodeId, Ring};
 
-use cpu_time::ThreadTime;
+/// Our name in reports.
+pub const OURS: &str = "synod-hashring";
 
-/// One thing that is measured.
-pub struct Case {
-    /// What is done. Cases of the same group do the same.
-    pub group: &'static str,
-    /// Who does it.
-    pub subject: &'static str,
-    run: Box<dyn Fn(u64) -> Duration>,
+/// Returns the first nodes.
+pub fn ids(count: u32) -> impl Iterator<Item = NodeId> {
+    (0..count.into()).map(NodeId)
 }
 
-impl Case {
-    /// Asks for each of the keys in turn, as often as it takes.
-    pub fn look_ups<K: 'static, A>(
-        group: &'static str,
-        subject: &'static str,
-        keys: Vec<K>,
-        look_up: impl Fn(&K) -> A + 'static,
-    ) -> Self {
-        let run = move |times: u64| {
-            let mut left = times as usize;
-            let start = ThreadTime::now();
-            while left > 0 {
-                let turn = &keys[..left.min(keys.len())];
-                for key in turn {
-                    // By reference, since large answers would be copied for it.
-                    black_box(&look_up(black_box(key)));
-                }
-                left -= turn.len();
-            }
-            start.elapsed()
-        };
-        Self {
-            group,
-            subject,
-            run: Box::new(run),
-        }
+/// Returns the virtual nodes of these nodes.
+pub fn points(nodes: impl Iterator<Item = u32>) -> Vec<Point> {
+    let of = |node| (0..Ring::POINTS).map(move |number| Point { node, number });
+    nodes.flat_map(of).collect()
+}
+
+/// Creates a ring of `hashring`.
+pub fn ring_peer(points: Vec<Point>) -> HashRing<Point, BuildKeyHasher> {
+    let mut ring = HashRing::with_hasher(BuildKeyHasher::default());
+    ring.batch_add(points);
+    ring
+}
+
+/// Creates a table of `maglev`, with the size of ours.
+pub fn maglev_peer(nodes: u32) -> MaglevPeer<KeyHash, BuildKeyHasher> {
+    // Names that are hashes already, as all keys here.
+    let names = ids(nodes).map(|id| KeyHash::of(&id.0.to_le_bytes()));
+    MaglevPeer::with_capacity_and_hasher(names, Maglev::SIZE as usize, BuildKeyHasher::default())
+}
+
+/// Creates an `anchorhash` with room for as many more nodes, as ours has.
+pub fn anchor_peer(nodes: u32) -> AnchorHash<KeyHash, NodeId, BuildKeyHasher> {
+    let builder = anchorhash::Builder::with_hasher(BuildKeyHasher::default());
+    builder.with_resources(ids(nodes)).build(2 * nodes as u16)
+}
+
+/// Builds a [`KeyHasher`] for each key.
+pub type BuildKeyHasher = BuildHasherDefault<KeyHasher>;
+
+/// [`KeyHash`] as a hasher: XXH3 for a text, and a `KeyHash` is what it is.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct KeyHasher(u64);
+
+impl Hasher for KeyHasher {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 ^= KeyHash::of(bytes).0;
     }
 
-    /// Works on something new each time. Neither to prepare it nor to drop the result is measured.
-    pub fn works<P, R>(
-        group: &'static str,
-        subject: &'static str,
-        prepare: impl Fn() -> P + 'static,
-        work: impl Fn(P) -> R + 'static,
-    ) -> Self {
-        let run = move |times| {
-            let once = |_| {
-                let prepared = black_box(prepare());
-                let start = ThreadTime::now();
-                let result = black_box(work(prepared));
-                let took = start.elapsed();
-                drop(result);
-                took
-            };
-            (0..times).map(once).sum()
-        };
-        Self {
-            group,
-            subject,
-            run: Box::new(run),
-        }
+    #[inline]
+    fn write_u64(&mut self, hash: u64) {
+        self.0 ^= hash;
     }
 
-    /// Does it so many times and says how much time of the processor that took.
-    ///
-    /// `instructions` counts from here to the end, so this is a function in the program, too.
-    #[inline(never)]
-    pub fn run(&self, times: u64) -> Duration {
-        // Callgrind would not see the end of a function that ends in a jump.
-        black_box((self.run)(times))
+    /// What `maglev` sends ahead, to have two hashes of a node.
+    fn write_u32(&mut self, seed: u32) {
+        self.0 = seed.into();
+    }
+
+    /// What `str` sends after its bytes, so that texts in a row are kept apart. Here is only one.
+    fn write_u8(&mut self, _end: u8) {}
+
+    #[inline]
+    fn finish(&self) -> u64 {
+        self.0
     }
 }
 
-impl fmt::Debug for Case {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.group, self.subject)
+/// A virtual node, as `hashring` wants it: in as few bytes as possible, and at the place that it has in
+/// our ring.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Point {
+    /// The id of the node.
+    pub node: u32,
+    /// Which of its points this is.
+    pub number: u32,
+}
+
+impl Hash for Point {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let salt = scatter(u64::from(self.number) + 1);
+        state.write_u64(scatter(u64::from(self.node) ^ salt));
     }
+}
+
+/// SplitMix64, of which our ring makes its points.
+fn scatter(state: u64) -> u64 {
+    let x = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+    let x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    x ^ (x >> 31)
 }

@@ -9,7 +9,7 @@ use crate::planted::planted;
 /// The most hits whose moves LRU delays.
 ///
 /// A move touches three links that are far apart in memory. In one loop over many known slots, the
-/// processor fetches them in parallel (`bench/cache`). The order is still exact, since each other
+/// processor fetches them in parallel (`bench/adapters`). The order is still exact, since each other
 /// use of the queue applies the batch first.
 const BATCH: usize = 64;
 

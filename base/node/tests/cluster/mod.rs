@@ -1,4 +1,4 @@
-//! Nodes with Raft, write-ahead logs on disk and TCP on loopback, for tests and benchmarks.
+//! Nodes with Raft, write-ahead logs on disk and TCP on loopback.
 #![allow(dead_code, reason = "each user takes what it needs")]
 
 use std::path::PathBuf;

@@ -1,8 +1,8 @@
 //! Measures `synod-id` beside `ferroid`. README.md has the method.
-#![allow(clippy::print_stdout, reason = "a report")]
 
 use std::fmt::Write as _;
 use std::hint::black_box;
+use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
@@ -10,12 +10,11 @@ use ferroid::base32::Base32SnowExt as _;
 use ferroid::generator::{AtomicSnowflakeGenerator, BasicSnowflakeGenerator, Poll};
 use ferroid::id::SnowflakeTwitterId;
 use ferroid::time::{MonotonicClock, TWITTER_EPOCH, TimeSource};
-use synod_bench_adapters::compare;
+use synod_bench::{Bench, NoOptions, Result};
+use synod_bench_adapters::Pair;
 use synod_id::{
     Generator, Id, Layout, MemoryStore, Reservation, Seats, Snowflake, TokioClock, UnixTime, Worker,
 };
-
-type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
 /// The time of the mock clock, in milliseconds since 1970.
 static NOW: AtomicU64 = AtomicU64::new(1_800_000_000_000);
@@ -32,8 +31,16 @@ impl TimeSource<u64> for MockClock {
     }
 }
 
-fn main() -> Outcome {
-    println!("| what | `synod-id` | `ferroid` | times as fast |\n|---|--:|--:|--:|");
+fn main() -> ExitCode {
+    synod_bench::main("id", |bench, NoOptions {}| ids(bench))
+}
+
+fn ids(bench: &Bench) -> Result {
+    let pair = Pair {
+        table: bench.table("ids", "Snowflake ids on one thread"),
+        names: ["synod-id", "ferroid"],
+        passes: bench.passes(15, 5),
+    };
     let next_millisecond = || _ = NOW.fetch_add(1, Relaxed);
 
     let mut ours = Generator::new(Layout::TWITTER);
@@ -51,7 +58,7 @@ fn main() -> Outcome {
     );
     // A generator lives in the memory of an application, not in the registers of this loop.
     let (ours, theirs) = (black_box(&mut ours), black_box(&theirs));
-    compare(
+    pair.compare(
         "one owner, mock clock",
         next_millisecond,
         || number(ours.next(mock_now())),
@@ -62,7 +69,7 @@ fn main() -> Outcome {
     let ours = take(seats.clone().wall_clock(mock_now))?;
     let theirs = AtomicSnowflakeGenerator::new(1, MockClock);
     let (ours, theirs) = (black_box(&ours), black_box(&theirs));
-    compare(
+    pair.compare(
         "shared, mock clock",
         next_millisecond,
         || number(ours.next()),
@@ -73,36 +80,31 @@ fn main() -> Outcome {
     let theirs = AtomicSnowflakeGenerator::new(1, MonotonicClock::<1>::with_epoch(TWITTER_EPOCH));
     let wait = || std::thread::sleep(Duration::from_millis(2));
     let patient = || theirs.next_id(|_| wait());
-    compare(
-        "shared, own clock, after a sleep",
-        wait,
-        || number(ours.next()),
-        || SnowflakeTwitterId::to_raw(&patient()),
-    );
-
     let spin = || {
         let start = Instant::now();
         while start.elapsed() < Duration::from_millis(2) {}
     };
-    compare(
-        "shared, own clock, busy thread",
-        spin,
-        || number(ours.next()),
-        || SnowflakeTwitterId::to_raw(&patient()),
-    );
+    for (pause, between) in [("after a sleep", wait as fn()), ("busy thread", spin)] {
+        pair.compare(
+            &format!("shared, own clock, {pause}"),
+            between,
+            || number(ours.next()),
+            || SnowflakeTwitterId::to_raw(&patient()),
+        );
+    }
 
     let id = ours.next()?;
     let same = SnowflakeTwitterId::from_raw(id.into());
     let text = id.to_string();
     assert_eq!(text, same.encode().to_string(), "the texts are the same");
     let (mut one, mut other) = (String::new(), String::new());
-    compare(
+    pair.compare(
         "print",
         || (),
         || print(&mut one, black_box(id)),
         || print(&mut other, black_box(same).encode()),
     );
-    compare(
+    pair.compare(
         "parse",
         || (),
         || number(Id::parse(black_box(&text))),
@@ -116,7 +118,7 @@ fn main() -> Outcome {
 }
 
 /// Returns a generator whose first reservation outlasts the benchmark.
-fn take(seats: Seats) -> Outcome<Snowflake> {
+fn take(seats: Seats) -> Result<Snowflake> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .build()?;
@@ -124,7 +126,7 @@ fn take(seats: Seats) -> Outcome<Snowflake> {
     Ok(runtime.block_on(seats.take("bench", Layout::TWITTER))?.0)
 }
 
-fn number<E: std::fmt::Debug>(id: Result<Id, E>) -> u64 {
+fn number<E: std::fmt::Debug>(id: std::result::Result<Id, E>) -> u64 {
     id.expect("an id").into()
 }
 

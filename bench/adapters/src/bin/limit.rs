@@ -1,21 +1,22 @@
 //! Measures `synod-limit` beside `governor`. README.md has the method.
-#![allow(clippy::print_stdout, reason = "a report")]
 
 use std::hint::black_box;
 use std::num::NonZeroU32;
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering::Relaxed};
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use foldhash::fast::RandomState;
 use governor::RateLimiter;
 use governor::middleware::StateInformationMiddleware;
 use governor::nanos::Nanos;
-use synod_bench_adapters::compare;
+use synod_bench::{Bench, NoOptions, Result, Subject};
+use synod_bench_adapters::{CPU, Pair, time_calls};
 use synod_limit::{Bucket, Instant, KeyedLimiter, Limiter, Policy, QuantaClock, Quota};
 
-type Outcome = Result<(), Box<dyn std::error::Error>>;
-
 /// A rate that no loop reaches.
-const RATE: u32 = 1_000_000_000;
+const RATE: NonZeroU32 = NonZeroU32::new(1_000_000_000).unwrap();
+const QUOTA: Quota = Quota::per_second(RATE.get());
+const SAME: governor::Quota = governor::Quota::per_second(RATE);
 
 /// The time of the mock clock, in nanoseconds.
 static NOW: AtomicU64 = AtomicU64::new(0);
@@ -30,44 +31,47 @@ impl governor::clock::Clock for MockClock {
     }
 }
 
-fn main() -> Outcome {
-    println!("| what | `synod-limit` | `governor` | times as fast |\n|---|--:|--:|--:|");
-    let (quota, same) = (
-        Quota::per_second(RATE),
-        governor::Quota::per_second(NonZeroU32::try_from(RATE)?),
-    );
+fn main() -> ExitCode {
+    synod_bench::main("limit", |bench, NoOptions {}| {
+        bucket(bench)?;
+        keyed(bench)
+    })
+}
+
+fn bucket(bench: &Bench) -> Result {
+    let pair = Pair {
+        table: bench.table("bucket", "Decisions of one token bucket"),
+        names: ["synod-limit", "governor"],
+        passes: bench.passes(15, 5),
+    };
     let advance = || _ = NOW.fetch_add(1_000_000, Relaxed);
     let now = || Instant::from_nanos(NOW.load(Relaxed));
 
-    let (mut ours, theirs) = (
-        Bucket::new(quota),
-        RateLimiter::direct_with_clock(same, MockClock),
-    );
+    let mut ours = Bucket::new(QUOTA);
+    let theirs = RateLimiter::direct_with_clock(SAME, MockClock);
     // A limiter lives in the memory of an application, not in the registers of this loop.
     let (ours, theirs) = (black_box(&mut ours), black_box(&theirs));
-    compare(
+    pair.compare(
         "time passed in",
         advance,
         || assert!(ours.check(now()).is_ok()),
         || assert!(theirs.check().is_ok()),
     );
 
-    let theirs = RateLimiter::direct_with_clock(same, MockClock)
+    let theirs = RateLimiter::direct_with_clock(SAME, MockClock)
         .with_middleware::<StateInformationMiddleware>();
     let theirs = black_box(&theirs);
-    compare(
-        "the same, with the remaining units",
+    pair.compare(
+        "time passed in, remaining units",
         advance,
         || ours.check(now()).expect("a grant").remaining,
         || theirs.check().expect("a grant").remaining_burst_capacity(),
     );
 
-    let (ours, theirs) = (
-        Limiter::new(quota, QuantaClock::new())?,
-        RateLimiter::direct(same),
-    );
+    let ours = Limiter::new(QUOTA, QuantaClock::new())?;
+    let theirs = RateLimiter::direct(SAME);
     let (ours, theirs) = (black_box(&ours), black_box(&theirs));
-    compare(
+    pair.compare(
         "shared, with a clock",
         || (),
         || assert!(ours.check().is_ok()),
@@ -78,95 +82,77 @@ fn main() -> Outcome {
     let theirs = RateLimiter::direct(governor::Quota::per_hour(NonZeroU32::MIN));
     assert!(ours.check().is_ok() && theirs.check().is_ok());
     let (ours, theirs) = (black_box(&ours), black_box(&theirs));
-    compare(
-        "the same, refused",
+    pair.compare(
+        "shared, refused",
         || (),
         || assert!(ours.check().is_err()),
         || assert!(theirs.check().is_err()),
     );
+    Ok(())
+}
 
+fn keyed(bench: &Bench) -> Result {
+    let table = bench.table("keyed", "Decisions for uniformly random keys");
+    let subjects = [
+        Subject::from("synod-limit"),
+        Subject::from("synod-limit, hash_covers_eq"),
+        Subject::from("governor, DashMap").family("governor"),
+        Subject::from("governor, HashMap").family("governor"),
+    ];
     for keys in [10_000, 1_000_000] {
-        let policy = || Policy::new(quota).max_keys(10 * keys as usize);
+        let policy = || Policy::new(QUOTA).max_keys(10 * keys as usize);
         let ours = KeyedLimiter::new(policy(), QuantaClock::new())?;
         let hashed = KeyedLimiter::new(policy().hash_covers_eq(), QuantaClock::new())?;
-        let sharded = RateLimiter::dashmap_with_hasher(same, RandomState::default());
-        let locked = RateLimiter::hashmap_with_hasher(same, RandomState::default());
-        let ours = |key: &u64| ours.check(key).is_ok();
-        compare_keyed("DashMap", keys, ours, |key| sharded.check_key(key).is_ok());
-        compare_keyed("HashMap", keys, ours, |key| locked.check_key(key).is_ok());
-        compare_keyed(
-            "DashMap, ours with `hash_covers_eq`",
-            keys,
-            |key| hashed.check(key).is_ok(),
-            |key| sharded.check_key(key).is_ok(),
-        );
+        let sharded = RateLimiter::dashmap_with_hasher(SAME, RandomState::default());
+        let locked = RateLimiter::hashmap_with_hasher(SAME, RandomState::default());
+        let sides: [&dyn Fn(u64, u64) -> f64; 4] = [
+            &filled(keys, |key| ours.check(key).is_ok()),
+            &filled(keys, |key| hashed.check(key).is_ok()),
+            &filled(keys, |key| sharded.check_key(key).is_ok()),
+            &filled(keys, |key| locked.check_key(key).is_ok()),
+        ];
+        for (name, threads) in [("one thread", 1), ("two threads", 2)] {
+            let case = format!("{keys} keys, {name}");
+            for turn in table.turns(case, subjects.clone(), bench.passes(15, 3)) {
+                turn.record([(CPU, sides[turn.index](threads, turn.pass as u64))]);
+            }
+        }
     }
     Ok(())
 }
 
-/// Compares on one thread, and then while a second thread calls the limiter that is measured.
-fn compare_keyed(
-    what: &str,
-    keys: u64,
-    ours: impl Fn(&u64) -> bool + Sync,
-    theirs: impl Fn(&u64) -> bool + Sync,
-) {
-    assert!((0..keys).all(|key| ours(&key) && theirs(&key)));
-    let next = |state: &mut u64| {
-        *state = state
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        ((*state >> 32) * keys) >> 32
-    };
-    let measure = |threads: &str| {
-        let (mut one, mut other) = (0, 0);
-        compare(
-            &format!("{keys} keys, {threads}, {what}"),
-            || (),
-            || {
-                TURN.pass_to(Turn::OURS);
-                assert!(ours(&next(&mut one)));
-            },
-            || {
-                TURN.pass_to(Turn::THEIRS);
-                assert!(theirs(&next(&mut other)));
-            },
-        );
-    };
-    measure("one thread");
-    TURN.pass_to(Turn::OURS);
-    std::thread::scope(|scope| {
-        scope.spawn(|| {
-            let mut state = 1 << 40;
-            loop {
-                match TURN.0.load(Relaxed) {
-                    Turn::OURS => assert!(ours(&next(&mut state))),
-                    Turn::THEIRS => assert!(theirs(&next(&mut state))),
-                    _ => return,
-                }
+/// Gives a limiter all keys. The result takes a number of threads and a seed, and times one thread
+/// while the others call the same limiter.
+fn filled(keys: u64, check: impl Fn(&u64) -> bool + Sync) -> impl Fn(u64, u64) -> f64 {
+    assert!((0..keys).all(|key| check(&key)));
+    move |threads, mut seed| {
+        let check = &check;
+        let grants = move |state: &mut u64| {
+            *state = state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1);
+            check(&(((*state >> 32) * keys) >> 32))
+        };
+        let end = &Flag(AtomicBool::new(false));
+        std::thread::scope(|scope| {
+            for other in 1..threads {
+                let mut seed = seed + (other << 40);
+                scope.spawn(move || {
+                    while !end.0.load(Relaxed) {
+                        assert!(grants(&mut seed));
+                    }
+                });
             }
-        });
-        measure("two threads");
-        TURN.pass_to(Turn::END);
-    });
-}
-
-/// The limiter that the second thread calls.
-#[repr(align(128))]
-struct Turn(AtomicU8);
-
-static TURN: Turn = Turn(AtomicU8::new(Turn::END));
-
-impl Turn {
-    const OURS: u8 = 0;
-    const THEIRS: u8 = 1;
-    const END: u8 = 2;
-
-    /// Writes only a change, so that the second thread keeps the line in its cache.
-    #[inline]
-    fn pass_to(&self, turn: u8) {
-        if self.0.load(Relaxed) != turn {
-            self.0.store(turn, Relaxed);
-        }
+            // A panic before the flag is set would wait for the other threads forever.
+            let mut are_granted = true;
+            let nanos = time_calls(|| (), &mut || are_granted &= grants(&mut seed));
+            end.0.store(true, Relaxed);
+            assert!(are_granted);
+            nanos
+        })
     }
 }
+
+/// A flag in a cache line of its own, which the timed thread does not write.
+#[repr(align(128))]
+struct Flag(AtomicBool);

@@ -12,14 +12,14 @@ use synod_cache::{Cache, Instant, LocalCache, Policy, SystemClock};
 const HOUR: Duration = Duration::from_hours(1);
 const VALID: &str = "the settings are valid";
 
-pub(crate) type Contender = (&'static str, Box<dyn Subject>);
+pub(crate) type Contender = (&'static str, Box<dyn Loops>);
 
-pub(crate) trait Subject: Send {
+pub(crate) trait Loops: Send {
     /// Returns the number of keys that were found with the right value.
     fn get(&mut self, keys: &[u64]) -> usize;
     fn insert(&mut self, keys: &[u64]);
     /// Returns a handle for another thread.
-    fn share(&self) -> Option<Box<dyn Subject>>;
+    fn share(&self) -> Option<Box<dyn Loops>>;
 }
 
 #[derive(Clone)]
@@ -27,10 +27,10 @@ struct Calls<T, G, I> {
     cache: T,
     get: G,
     insert: I,
-    share: fn(&Self) -> Option<Box<dyn Subject>>,
+    share: fn(&Self) -> Option<Box<dyn Loops>>,
 }
 
-impl<T: Send, G, I> Subject for Calls<T, G, I>
+impl<T: Send, G, I> Loops for Calls<T, G, I>
 where
     G: Fn(&mut T, u64) -> Option<u64> + Send,
     I: Fn(&mut T, u64) + Send,
@@ -45,7 +45,7 @@ where
             .for_each(|key| (self.insert)(&mut self.cache, *key));
     }
 
-    fn share(&self) -> Option<Box<dyn Subject>> {
+    fn share(&self) -> Option<Box<dyn Loops>> {
         (self.share)(self)
     }
 }
@@ -54,7 +54,7 @@ fn owned<T: Send + 'static>(
     cache: T,
     get: impl Fn(&mut T, u64) -> Option<u64> + Send + 'static,
     insert: impl Fn(&mut T, u64) + Send + 'static,
-) -> Box<dyn Subject> {
+) -> Box<dyn Loops> {
     Box::new(Calls {
         cache,
         get,
@@ -67,7 +67,7 @@ fn shared<T: Clone + Send + 'static>(
     cache: T,
     get: impl Fn(&mut T, u64) -> Option<u64> + Clone + Send + 'static,
     insert: impl Fn(&mut T, u64) + Clone + Send + 'static,
-) -> Box<dyn Subject> {
+) -> Box<dyn Loops> {
     Box::new(Calls {
         cache,
         get,
@@ -90,15 +90,15 @@ pub(crate) fn plain(capacity: u64) -> Vec<Contender> {
     let size = NonZeroUsize::new(capacity as usize).expect(VALID);
     vec![
         ("synod, LRU", ours(builder(Policy::Lru).build())),
-        ("`schnellru`", schnellru(LruMap::new(length))),
+        ("schnellru", schnellru(LruMap::new(length))),
         (
-            "`schnellru`, `foldhash`",
+            "schnellru, foldhash",
             schnellru(LruMap::with_hasher(length, RandomState::default())),
         ),
-        ("`lru`", lru(lru::LruCache::new(size))),
-        ("`lru`, `sparse`", lru(lru::LruCache::sparse(size))),
+        ("lru", lru(lru::LruCache::new(size))),
+        ("lru, sparse", lru(lru::LruCache::sparse(size))),
         (
-            "synod, LRU, time-to-live",
+            "synod, LRU, TTL",
             ours(builder(Policy::Lru).time_to_live(HOUR).build()),
         ),
         ("synod, FIFO", ours(builder(Policy::Fifo).build())),
@@ -107,14 +107,9 @@ pub(crate) fn plain(capacity: u64) -> Vec<Contender> {
     ]
 }
 
-/// Returns the LRU cache and its fastest peer, with both hashers.
-pub(crate) fn lru_and_peer(capacity: u64) -> Vec<Contender> {
-    plain(capacity).into_iter().take(3).collect()
-}
-
 fn schnellru<S: std::hash::BuildHasher + Send + 'static>(
     cache: LruMap<u64, u64, ByLength, S>,
-) -> Box<dyn Subject> {
+) -> Box<dyn Loops> {
     owned(
         cache,
         |cache, key| cache.get(&key).copied(),
@@ -122,7 +117,7 @@ fn schnellru<S: std::hash::BuildHasher + Send + 'static>(
     )
 }
 
-fn lru(cache: lru::LruCache<u64, u64>) -> Box<dyn Subject> {
+fn lru(cache: lru::LruCache<u64, u64>) -> Box<dyn Loops> {
     owned(
         cache,
         |cache, key| cache.get(&key).copied(),
@@ -154,14 +149,11 @@ pub(crate) fn concurrent(capacity: u64) -> Vec<Contender> {
     vec![
         ("synod", ours(Cache::builder(capacity))),
         (
-            "synod, time-to-live",
+            "synod, TTL",
             ours(Cache::builder(capacity).time_to_live(HOUR)),
         ),
-        ("`quick_cache`", quick),
-        ("`moka`", moka(moka_builder())),
-        (
-            "`moka`, time-to-live",
-            moka(moka_builder().time_to_live(HOUR)),
-        ),
+        ("quick_cache", quick),
+        ("moka", moka(moka_builder())),
+        ("moka, TTL", moka(moka_builder().time_to_live(HOUR))),
     ]
 }
