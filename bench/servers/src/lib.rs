@@ -1,48 +1,42 @@
-//! The measuring code that the benches with real servers share.
+//! The clusters and the load of the parts that start real servers. README.md has the method.
 
+mod cluster;
+pub mod etcd;
+pub mod load;
+pub mod postgres;
+mod system;
 mod usage;
 
-use std::io;
+use std::process::ExitCode;
 
-use rustix::time::{ClockId, clock_gettime};
+use rustix::process::{Resource, getrlimit, setrlimit};
+use synod_bench::{Bench, Result};
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::LocalSet;
 
-pub use usage::Usage;
+pub use cluster::{Cluster, in_process};
+pub use system::System;
+pub use usage::{Usage, own_cpu};
 
-/// Runs a bench, and drops it at SIGINT or SIGTERM, which ends its servers and removes their data.
-pub async fn until_signal<E: From<io::Error>>(
-    bench: impl Future<Output = Result<(), E>>,
-) -> Result<(), E> {
+/// Runs a part on one thread.
+pub fn main<O: clap::Args>(name: &str, part: impl AsyncFnOnce(&Bench, O) -> Result) -> ExitCode {
+    // Each session needs a socket. Where the limit cannot be raised, most tables still fit in it.
+    let mut files = getrlimit(Resource::Nofile);
+    files.current = files.maximum;
+    setrlimit(Resource::Nofile, files).ok();
+
+    synod_bench::main(name, |bench, options| until_signal(part(bench, options)))
+}
+
+/// Drops a part at SIGINT or SIGTERM, which ends its servers and removes their data.
+#[tokio::main(flavor = "current_thread")]
+async fn until_signal(part: impl Future<Output = Result>) -> Result {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
+    let tasks = LocalSet::new();
     tokio::select! {
-        result = bench => result,
-        _ = interrupt.recv() => Err(io::Error::other("interrupted").into()),
-        _ = terminate.recv() => Err(io::Error::other("terminated").into()),
+        result = tasks.run_until(part) => result,
+        _ = interrupt.recv() => Err("interrupted".into()),
+        _ = terminate.recv() => Err("terminated".into()),
     }
-}
-
-/// Returns the CPU seconds of this process.
-pub fn own_cpu() -> f64 {
-    let time = clock_gettime(ClockId::ProcessCPUTime);
-    time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
-}
-
-/// Returns the value that `percent` of the values are below, or NaN if there are none.
-pub fn percentile(values: impl IntoIterator<Item = f64>, percent: usize) -> f64 {
-    let mut values = Vec::from_iter(values);
-    values.sort_by(f64::total_cmp);
-    values
-        .get(values.len() * percent / 100)
-        .or(values.last())
-        .copied()
-        .unwrap_or(f64::NAN)
-}
-
-/// Begins a table in Markdown.
-pub fn heading(columns: &str) {
-    println!(
-        "\n| {columns} |\n|---|{}",
-        "--:|".repeat(columns.matches('|').count())
-    );
 }

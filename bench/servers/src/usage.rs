@@ -1,40 +1,50 @@
-//! The CPU time and memory of processes, as Linux reports them.
+//! The CPU time and memory of processes.
 
 use std::fs::read_to_string;
 
-type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+use rustix::time::{ClockId, clock_gettime};
 
-/// The total CPU time of some processes, and the memory of the largest one.
-#[derive(Default)]
+/// The figures of a process as Linux reports them. Elsewhere they are NaN, which a table omits.
+#[derive(Clone, Copy, Debug)]
 pub struct Usage {
-    pub cpu_micros: f64,
-    pub resident_bytes: f64,
-    pub peak_bytes: f64,
+    /// The CPU time of all threads.
+    pub cpu_seconds: f64,
+    /// The resident memory.
+    pub resident_mib: f64,
+    /// The most resident memory so far.
+    pub peak_mib: f64,
 }
 
 impl Usage {
-    /// Fails if a process has ended, so a cluster that has lost a node gives no figures.
-    pub fn of(pids: impl IntoIterator<Item = u32>) -> Result<Self> {
-        let micros_per_tick = 1e6 / rustix::param::clock_ticks_per_second() as f64;
-        let mut usage = Self::default();
-        for pid in pids {
-            let stat = read_to_string(format!("/proc/{pid}/stat"))?;
-            let after_name = stat.rsplit(')').next().unwrap_or_default();
-            // The fields utime and stime.
-            for ticks in after_name.split_whitespace().skip(11).take(2) {
-                usage.cpu_micros += ticks.parse::<f64>()? * micros_per_tick;
-            }
-            let status = read_to_string(format!("/proc/{pid}/status"))?;
-            let bytes = |field| {
-                let kib = status
-                    .split_whitespace()
-                    .skip_while(|word| *word != field)
-                    .nth(1);
-                Result::Ok(kib.ok_or("a server has ended")?.parse::<f64>()? * 1024.0)
-            };
-            usage.resident_bytes = usage.resident_bytes.max(bytes("VmRSS:")?);
-            usage.peak_bytes = usage.peak_bytes.max(bytes("VmHWM:")?);
+    pub(crate) fn of(pid: u32) -> Self {
+        let field = |file, after, position| {
+            let text = read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();
+            let (_, rest) = text.rsplit_once(after).unwrap_or_default();
+            let word = rest.split_whitespace().nth(position).unwrap_or_default();
+            word.parse().unwrap_or(f64::NAN)
+        };
+
+        // The fields utime and stime, counted from the end of the program's name.
+        let ticks = field("stat", ")", 11) + field("stat", ")", 12);
+        Self {
+            cpu_seconds: ticks / rustix::param::clock_ticks_per_second() as f64,
+            resident_mib: field("status", "VmRSS:", 0) / 1024.0,
+            peak_mib: field("status", "VmHWM:", 0) / 1024.0,
         }
-        Ok(usage)
     }
+
+    /// Returns the sum of the CPU times, and the memory of the larger process.
+    pub(crate) fn and(self, other: Self) -> Self {
+        Self {
+            cpu_seconds: self.cpu_seconds + other.cpu_seconds,
+            resident_mib: self.resident_mib.max(other.resident_mib),
+            peak_mib: self.peak_mib.max(other.peak_mib),
+        }
+    }
+}
+
+/// Returns the CPU seconds of this process.
+pub fn own_cpu() -> f64 {
+    let time = clock_gettime(ClockId::ProcessCPUTime);
+    time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }

@@ -1,0 +1,89 @@
+//! The servers of synod beside etcd, ZooKeeper and Redis, each as real processes.
+
+mod client;
+mod failover;
+mod footprint;
+mod nwr;
+mod options;
+mod rates;
+mod session;
+mod side;
+mod typed;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::ValueEnum as _;
+use synod_bench::{Bench, Result, exit_code};
+use synod_bench_servers::System::*;
+
+use options::{Options, Section};
+use side::Side;
+
+fn main() -> ExitCode {
+    let arguments = Vec::from_iter(std::env::args_os().skip(1));
+    let arguments = Vec::from_iter(arguments.iter().map(|text| text.to_str().unwrap_or("?")));
+    match arguments[..] {
+        ["serve", ..] => synod_kv::main(),
+        ["node", id, members, clients, data] => exit_code(nwr::serve(id, members, clients, data)),
+        [config @ "./zoo.cfg"] => exit_code(serve_keeper(config)),
+        _ => synod_bench_servers::main("service", run),
+    }
+}
+
+/// Runs a node on one thread, as the program `synod-keeper` does.
+#[tokio::main(flavor = "current_thread")]
+async fn serve_keeper(config: &str) -> Result {
+    let keeper = synod_keeper::Keeper::start(synod_keeper::Config::load(config)?).await?;
+    Ok(keeper.stopped().await?)
+}
+
+async fn run(bench: &Bench, options: Options) -> Result {
+    let options = &options;
+    let warm_up = Duration::from_secs(bench.pick(60, 30));
+    let keys = options.keys.unwrap_or(Options::KEYS);
+    let mut tried = Vec::new();
+    let mut running = Vec::new();
+
+    for &section in Section::value_variants() {
+        let systems: &[_] = match section {
+            _ if !options.wants(bench, section) => continue,
+            Section::Typed | Section::Memory if !options.includes(Synod) => continue,
+            Section::Typed | Section::Memory => &[],
+            Section::Writes => &[Synod, Nwr, NwrOverwrite, Etcd, ZooKeeper, Redis],
+            Section::Reads => &[Synod, Nwr, Etcd, ZooKeeper, Redis],
+            Section::Keeper | Section::Idle => &[Keeper, ZooKeeper],
+            Section::Failover => &[Synod, Nwr, Keeper, Etcd, EtcdTuned, ZooKeeper],
+        };
+
+        // A system starts with its first table and stays, so it is warmed up only once.
+        for &system in systems {
+            if options.includes(system) && !tried.contains(&system) && system.is_installed(bench) {
+                eprintln!("warming up {}", system.name());
+                let side = Side::start(system, options, keys).await?;
+                let result = side.warm_up(options.warm_up.unwrap_or(warm_up)).await;
+                side.cluster.explain(result)?;
+                running.push(side);
+            }
+            tried.push(system);
+        }
+
+        let find = |&system| running.iter().find(|side| side.cluster.system == system);
+        let sides = &Vec::from_iter(systems.iter().filter_map(find));
+        match section {
+            Section::Typed => typed::run(bench, options).await?,
+            Section::Memory => footprint::memory(bench, options).await?,
+            Section::Writes => rates::writes(bench, options, sides).await?,
+            Section::Reads => rates::reads(bench, options, sides).await?,
+            Section::Keeper => rates::keeper(bench, options, sides).await?,
+            Section::Idle => footprint::idle(bench, sides).await?,
+            Section::Failover => failover::run(bench, options, sides).await?,
+        }
+    }
+
+    let part = &bench.report().parts[0];
+    if part.tables.is_empty() && part.left_out.is_empty() {
+        return Err("these sections measure none of these --systems".into());
+    }
+    Ok(())
+}

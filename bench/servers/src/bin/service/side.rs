@@ -1,0 +1,156 @@
+//! A running system, and the values that it must have.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::try_join_all;
+use synod_bench::Result;
+use synod_bench_servers::load::{self, Pass, Until};
+use synod_bench_servers::{Cluster, System};
+
+use crate::client::{Client, History};
+use crate::options::Options;
+use crate::session::Session;
+
+const VALUE_BYTES: usize = 100;
+
+/// The length of a key and its value.
+pub const PAIR_BYTES: usize = 12 + VALUE_BYTES;
+
+pub struct Side {
+    pub cluster: Cluster,
+    keys: Vec<History>,
+}
+
+/// The requests of a pass.
+#[derive(Clone, Copy, PartialEq)]
+pub struct Work {
+    pub read_percent: u8,
+    pub in_flight: usize,
+    /// The sessions of ZooKeeper's clients, on all nodes from the leader on.
+    pub sessions: usize,
+    pub duration: Duration,
+}
+
+impl Side {
+    /// Starts a system, and writes each key.
+    pub async fn start(system: System, options: &Options, keys: usize) -> Result<Self> {
+        let synod_kv = options.synod_kv.clone().filter(|_| system == System::Synod);
+        let keeper = options.keeper.clone().filter(|_| system == System::Keeper);
+        let side = Self {
+            cluster: Cluster::start(system, &options.data, synod_kv.or(keeper)).await?,
+            keys: (0..keys).map(|_| History::default()).collect(),
+        };
+        side.each_key(side.connect().await?, Self::write).await?;
+        Ok(side)
+    }
+
+    /// Returns a pass, and the CPU seconds of the servers in it.
+    pub async fn pass(&self, work: Work) -> Result<(Pass, f64)> {
+        let clients = if [System::Keeper, System::ZooKeeper].contains(&self.cluster.system) {
+            let sessions = Session::open_many(&self.cluster, work.sessions).await?;
+            Vec::from_iter(sessions.into_iter().map(Client::ZooKeeper))
+        } else {
+            vec![self.connect().await?]
+        };
+        let request = async |worker: usize, round| {
+            let client = &clients[worker % clients.len()];
+            let key = self.key_of(worker, work.in_flight, round);
+            match fastrand::u8(..100) < work.read_percent {
+                true => self.read(client, key).await,
+                false => self.write(client, key).await,
+            }
+        };
+
+        // Some clients connect or open their sessions with the first requests.
+        load::run(work.in_flight, Until::Rounds(1), &request).await?;
+        let before = self.cluster.usage()?.cpu_seconds;
+        let pass = load::run(work.in_flight, Until::Elapsed(work.duration), &request).await?;
+        let cpu = self.cluster.usage()?.cpu_seconds - before;
+
+        try_join_all(clients.into_iter().map(Client::close)).await?;
+        if work.read_percent < 100 {
+            self.each_key(self.connect().await?, Self::read).await?;
+        }
+        Ok((pass, cpu))
+    }
+
+    /// Writes and reads, for as long as `jvm` if the nodes must compile their code.
+    pub async fn warm_up(&self, jvm: Duration) -> Result {
+        let is_jvm = self.cluster.system == System::ZooKeeper;
+        let work = Work {
+            read_percent: 50,
+            in_flight: self.keys.len().min(300),
+            sessions: 30,
+            duration: if is_jvm { jvm } else { jvm / 40 },
+        };
+        self.pass(work).await.map(drop)
+    }
+
+    /// Returns the key of a request. A key has one worker, so its last value is known.
+    pub fn key_of(&self, worker: usize, workers: usize, round: usize) -> usize {
+        worker + round % (self.keys.len() - worker).div_ceil(workers) * workers
+    }
+
+    /// Sends a request for each key, and closes the client.
+    pub async fn each_key(
+        &self,
+        client: Client,
+        call: impl AsyncFn(&Self, &Client, usize) -> Result,
+    ) -> Result {
+        const WORKERS: usize = 1000;
+        let request = async |worker, round| match round * WORKERS + worker {
+            key if key < self.keys.len() => call(self, &client, key).await,
+            _ => Ok(()),
+        };
+        let rounds = self.keys.len().div_ceil(WORKERS);
+        load::run(WORKERS, Until::Rounds(rounds), request).await?;
+        client.close().await
+    }
+
+    pub async fn write(&self, client: &Client, key: usize) -> Result {
+        let history = &self.keys[key];
+        let version = history.acknowledged.get() + 1;
+        client.put(name(key), value(key, version), history).await?;
+        history.acknowledged.set(version);
+        Ok(())
+    }
+
+    /// Checks that a key has the value of its last acknowledged write.
+    pub async fn read(&self, client: &Client, key: usize) -> Result {
+        let version = self.keys[key].acknowledged.get();
+        let found = client.get(name(key)).await?;
+        if found != Some(value(key, version)) {
+            return Err(format!("{} has lost write {version}: it is {found:?}", name(key)).into());
+        }
+        Ok(())
+    }
+
+    pub async fn connect(&self) -> Result<Client> {
+        Client::connect(&self.cluster, self.cluster.leader().await?, &[]).await
+    }
+}
+
+/// The name in tables.
+impl AsRef<str> for Side {
+    fn as_ref(&self) -> &str {
+        self.cluster.system.name()
+    }
+}
+
+/// Returns the note of a table, with the versions of its peers.
+pub fn note(text: &str, sides: &[&Side]) -> String {
+    String::from_iter(sides.iter().map(|side| side.cluster.system.version())) + text
+}
+
+/// Returns the name of a key. The names are scattered, because ascending ones favour ordered maps.
+fn name(key: usize) -> String {
+    format!("/key{:08x}", (key as u32).wrapping_mul(0x9e37_79b9))
+}
+
+fn value(key: usize, version: u64) -> Bytes {
+    let mut value = vec![b'v'; VALUE_BYTES];
+    value[..8].copy_from_slice(&version.to_be_bytes());
+    value[8..16].copy_from_slice(&(key as u64).to_be_bytes());
+    value.into()
+}
