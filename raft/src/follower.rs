@@ -6,7 +6,8 @@ use core::time::Duration;
 use bytes::Bytes;
 use synod_core::replicated_log::{Entries, LogPosition, SnapshotId, SnapshotMeta};
 use synod_core::replication::{
-    Identified as _, LeaderLogNode as _, StagedChunk, has_room_to_catch_up, stage_chunk,
+    Identified as _, LeaderLogNode as _, StagedChunk, StandingNode as _, has_room_to_catch_up,
+    stage_chunk,
 };
 use synod_core::{Instant, LogIndex};
 
@@ -245,7 +246,7 @@ impl Follower {
                     node.replica.log.stamp_at(index).map(Term::from),
                     node.replica.pipeline.commit()
                 );
-                node.replica.fail_stop(COMMITTED_RULE, evidence);
+                node.stop_for_loss(COMMITTED_RULE, &evidence);
                 return false;
             }
             if index <= node.replica.pipeline.commit() {
@@ -298,7 +299,7 @@ impl Follower {
         if let Some(own) = own.filter(|_| !covered && end.index <= node.replica.pipeline.commit()) {
             let evidence =
                 format!("a snapshot ends at {end:?}, the committed entry here has {own:?}");
-            return node.replica.fail_stop(COMMITTED_RULE, evidence);
+            return node.stop_for_loss(COMMITTED_RULE, &evidence);
         }
         if end.index <= node.replica.pipeline.commit()
             || (covered && !planted!(node, SnapshotOverMatchingLog))

@@ -4,7 +4,8 @@ use alloc::boxed::Box;
 
 use synod_core::replicated_log::{LogPosition, SnapshotId, Stamp};
 use synod_core::replication::{
-    Identified as _, LeaderLogNode as _, Round, StagedChunk, has_room_to_catch_up, stage_chunk,
+    Identified as _, LeaderLogNode as _, Round, StagedChunk, StandingNode as _,
+    has_room_to_catch_up, stage_chunk,
 };
 use synod_core::{Instant, LogIndex, NodeId, Role};
 
@@ -179,8 +180,7 @@ impl Follower {
                 self.leader,
                 node.accepted
             );
-            node.replica
-                .fail_stop("what is committed stays (Zab §IV, agreement)", evidence);
+            node.stop_for_loss("what is committed stays (Zab §IV, agreement)", &evidence);
             return Ok(());
         }
         if to.index < node.replica.log.last() && !planted!(node, TruncationSkipped) {

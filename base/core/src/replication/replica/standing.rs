@@ -13,8 +13,9 @@
 //! 5. The copy votes again once it has committed the log that the leader had at the invitation.
 //!
 //! A copy may vote before it meets a peer that knows better. Nodes therefore compare their last
-//! committed entries with each new link, term and start. A compacted entry cannot be compared.
+//! committed entries with each new link, term and start, and the first entries of recent terms.
 
+mod comparison;
 mod message;
 mod sample;
 
@@ -32,6 +33,7 @@ use crate::machine::{Instant, LogIndex, NodeId};
 use crate::replicated_log::{LogPosition, Stamp};
 use crate::replication::identity::RENEWAL;
 use crate::replication::{Identified as _, IdentityEvent, LocalLog, StorageRule, StorageStart};
+use comparison::{compare_samples, compare_with, remember_first_entry};
 use message::Holding;
 pub use message::Standing;
 use sample::Sample;
@@ -63,6 +65,9 @@ pub(super) struct Standings {
     due: Instant,
     /// When this node has first stored an entry since it recorded a start.
     stored_at: Option<Instant>,
+    /// The first committed entries of recent terms, the latest first, and the index of the next one.
+    firsts: Vec<Sample>,
+    next_first: Option<LogIndex>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
@@ -206,19 +211,20 @@ pub trait StandingNode: ReplicaNode {
             && replica.identity.has_accepted(from)
             && replica.identity.is_of_same_cluster(from)
         {
-            // If a term had two leaders, the node that has committed more stays.
-            let mut entries = said.sample.into_iter().chain(said.last);
-            let is_passed = |it: &Sample| it.position.index < replica.pipeline.commit();
-            match entries.find(|it| is_passed(it) && it.has_twin(&replica.log)) {
-                Some(twin) => peer.differs = Some(twin.position.index),
-                None => peer.sample = said.sample.or(peer.sample),
-            }
-            if let Some(index) = said.differs {
-                return stop_differing(self, from, index);
-            }
-            compare_samples(self);
+            compare_with(self, from, &said);
         }
         learn_of_copies(self, &said.copies);
+    }
+
+    /// Stops this node, because the cluster lacks an entry that it has committed.
+    #[cold]
+    fn stop_for_loss(&mut self, rule: &'static str, evidence: &str) {
+        let evidence = format!(
+            "{evidence}: voters have returned with older copies of their storages, or have run twice. This \
+             node may have acknowledged writes that the cluster has lost. Move its data aside, and replace \
+             it with an empty directory"
+        );
+        self.stop(rule, evidence);
     }
 
     /// Sends the standings that are due. The protocol calls this first in each flush, in every
@@ -233,6 +239,9 @@ pub trait StandingNode: ReplicaNode {
         let is_due = replica.now >= standings.due
             || (term, replica.leader) != (standings.term, standings.leader)
             || standings.has_news
+            || standings
+                .next_first
+                .is_some_and(|it| it <= replica.pipeline.commit())
             || replica.identity.is_older_copy();
         let demand = is_due.then(|| review(self, heartbeat)).flatten();
 
@@ -266,6 +275,7 @@ impl Peer {
 
 #[cold]
 fn review(node: &mut impl StandingNode, heartbeat: Duration) -> Option<RoleDemand> {
+    remember_first_entry(node);
     compare_samples(node);
     follow_own_storage(node);
     renew(node);
@@ -411,40 +421,6 @@ fn judge_own_storage(node: &mut impl StandingNode, witness: NodeId, acknowledged
     }
 }
 
-/// Compares the samples whose indexes this node has committed. Of two nodes that differ, the one
-/// with the earlier term stops: the cluster has gone on with the other entry.
-fn compare_samples(node: &mut impl StandingNode) {
-    for place in 0..node.replica().standings.peers.len() {
-        let replica = node.replica_mut();
-        let peer = &mut replica.standings.peers[place];
-        let is_committed = |it: &mut Sample| it.position.index <= replica.pipeline.commit();
-        let theirs = peer.sample.take_if(is_committed);
-        let id = peer.node;
-
-        if let Some(theirs) = theirs
-            && let Some(ours) = theirs.rival(&replica.log)
-        {
-            if ours.position <= theirs.position {
-                return stop_differing(node, id, ours.position.index);
-            }
-            peer.differs = Some(ours.position.index);
-        }
-        if peer.differs.is_some() {
-            send(node, id, None);
-            node.replica_mut().standings.peers[place].differs = None;
-        }
-    }
-}
-
-fn stop_differing(node: &mut impl StandingNode, peer: NodeId, index: LogIndex) {
-    let evidence = format!(
-        "the committed entries of this node and of {peer} differ at or before {index}: voters have \
-         returned with older copies of their storages, or have run twice. This node may have acknowledged \
-         writes that the cluster has lost. Move its data aside, and replace it with an empty directory"
-    );
-    node.stop("committed entries never change", evidence);
-}
-
 fn send(node: &mut impl StandingNode, to: NodeId, sample: Option<Sample>) {
     let (replica, leads) = (node.replica(), leads(node));
     let standings = &replica.standings;
@@ -477,6 +453,7 @@ fn send(node: &mut impl StandingNode, to: NodeId, sample: Option<Sample>) {
             .then(|| Sample::of(&replica.log, index))
             .flatten(),
         differs: peer.differs,
+        firsts: sample.map_or_else(Vec::new, |_| standings.firsts.clone()),
         request: standings.request,
         copies: Vec::from_iter(standings.copies.clone()),
         invitation: request.map(|(request, _)| (request, replica.log.last())),

@@ -27,6 +27,8 @@ pub struct Standing {
     pub(super) invitation: Option<(u64, LogIndex)>,
     /// The members that have been older copies, each with the number of its start at that time.
     pub(super) copies: Vec<(NodeId, u64)>,
+    /// With a sample, the entries that the sender has committed first in recent terms.
+    pub(super) firsts: Vec<Sample>,
 }
 
 /// A term that a node has promised, and an index up to which it has stored the log in that term.
@@ -48,7 +50,7 @@ impl Standing {
 }
 
 crate::codec! {
-    struct Standing { sender, receiver, sample, last, differs, request, invitation, copies };
+    struct Standing { sender, receiver, sample, last, differs, request, invitation, copies, firsts };
     struct Holding { storage, life, position };
 }
 
@@ -70,7 +72,7 @@ mod tests {
             words(&[11]),
             words(&[12, 13]),
         ];
-        let bytes = Bytes::from([parts.join(&1), [0; 4].into()].concat());
+        let bytes = Bytes::from([parts.join(&1), [0; 8].into()].concat());
 
         let said = Standing::decode_all(bytes.clone()).unwrap();
         assert_eq!(said.sender.position.index, LogIndex(4));
