@@ -14,6 +14,7 @@
 //! nodes. Otherwise ballots could outbid each other forever.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use synod_core::machine::mix;
 use synod_core::replication::Round;
@@ -104,7 +105,19 @@ impl Election {
 
     /// Begins a round, and asks all other voters.
     pub(crate) fn begin_round(&mut self, node: &mut Node) {
-        let length = node.config.timing.round;
+        self.begin_round_of(node, node.config.timing.round);
+    }
+
+    /// Begins a short round after the link to the leader has ended. If the leader has crashed, the
+    /// last voter to notice hears no content voter, and takes over. Any content voter prevents that.
+    pub(crate) fn doubt_leader(&mut self, node: &mut Node) {
+        if core::mem::take(&mut self.content) {
+            self.fresh = false;
+            self.begin_round_of(node, node.config.timing.round / 4 * 3);
+        }
+    }
+
+    fn begin_round_of(&mut self, node: &mut Node, length: Duration) {
         self.round.0 += 1;
         self.busy.clear();
         self.before = core::mem::take(&mut self.answers);
@@ -115,7 +128,7 @@ impl Election {
         let spread = u64::try_from(length.as_nanos() / 4).unwrap_or(u64::MAX);
         let draw = mix(node.config.seed, mix(self.round.0, 0x726f_756e));
         let extra = if spread == 0 { 0 } else { draw % spread };
-        self.ends = node.replica.now + length + core::time::Duration::from_nanos(extra);
+        self.ends = node.replica.now + length + Duration::from_nanos(extra);
         let me = node.id();
         for peer in node.membership().voters().to_vec() {
             if peer != me {

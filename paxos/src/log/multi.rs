@@ -403,6 +403,9 @@ impl Machine for MultiPaxos {
         }
         if self.node.replica.leader == Some(peer) {
             self.node.replica.abandon_forwards();
+            if !up && self.node.is_voter() {
+                self.election.doubt_leader(&mut self.node);
+            }
         }
     }
 

@@ -13,7 +13,7 @@ use super::suite::Kind;
 pub(crate) const NEEDS_ORDERED_LINKS: bool = false;
 pub(crate) const TRUNCATES: bool = false;
 pub(crate) const ASKS_ALL_AT_START: bool = true;
-pub(crate) const FAILS_OVER_WITHIN: Duration = Duration::from_millis(400);
+pub(crate) const FAILS_OVER_WITHIN: Duration = Duration::from_millis(150);
 pub(crate) const RESIGNS_WITHIN: Duration = Duration::from_millis(500);
 
 pub(crate) fn kind(body: &Body) -> Kind {
