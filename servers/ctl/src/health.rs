@@ -135,6 +135,12 @@ pub(crate) fn warnings(reports: &Reports) -> Vec<String> {
         if details.counter("disk_full") == Some(1) {
             warn("has almost no room on its disk, and refuses commands while it leads");
         }
+        if details.counter("abstains") == Some(1) {
+            warn("has an older copy of its storage, and does not vote until it has caught up");
+        }
+        if details.counter("voted_as_copy") == Some(1) {
+            warn("may have voted as an older copy: check for lost writes, then restart it");
+        }
         let mut unlinked = Vec::from_iter(answers().map(|report| report.view.node));
         unlinked.retain(|peer| {
             *peer != view.node && members.contains(peer) && !details.links.contains(peer)

@@ -68,7 +68,8 @@ pub struct NodeDetails {
     /// The reason why the last snapshot has failed.
     pub snapshot_error: Option<String>,
     /// The [`Metrics`](synod_node::Metrics) by name. While the node refuses a second process of a
-    /// peer, `duplicate_peer` has the id of that peer.
+    /// peer, `duplicate_peer` has the id of that peer. `abstains` is 1 while its storage is an
+    /// older copy, and `voted_as_copy` if it may have voted with one since its start.
     pub counters: Vec<(String, u64)>,
     /// The latencies of commits.
     pub commit: Histogram,

@@ -141,6 +141,16 @@ fn failures_restarts_and_elections_are_shown() {
 }
 
 #[test]
+fn an_older_copy_is_named() {
+    let mut later = reports(11);
+    details(&mut later, 2).counters = vec![("abstains".into(), 1), ("voted_as_copy".into(), 1)];
+    check(
+        &plain(&after(reports(10), later)),
+        &["node 2 has an older copy", "node 2 may have voted"],
+    );
+}
+
+#[test]
 fn the_troubles_of_nodes_are_named_in_printable_text() {
     let mut later = reports(100);
     node(&mut later, 1).view.learners.push(NodeId(4));

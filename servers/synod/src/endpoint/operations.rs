@@ -64,6 +64,11 @@ impl Operations {
                 if let Some(NodeId(peer)) = self.peers.duplicate() {
                     details.counters.push(("duplicate_peer".into(), peer));
                 }
+                let life = lock(&self.life);
+                details.counters.extend([
+                    ("abstains".into(), life.abstains.into()),
+                    ("voted_as_copy".into(), life.has_voted_as_copy.into()),
+                ]);
                 Ok(Response::Details(Box::new(details)))
             }
             Operation::Introduce(id, address) => {

@@ -156,6 +156,13 @@ impl Gossip {
         (cards, failures)
     }
 
+    /// Returns the addresses that have answered with the key of another cluster.
+    pub(super) fn strangers(&self, key: u64) -> impl Iterator<Item = &String> {
+        self.asked.keys().filter(move |it| {
+            matches!(self.reply(it), Some(Reply::Card(card)) if card.key.is_some_and(|it| it != key))
+        })
+    }
+
     fn is_at(&self, node: NodeId, address: &str) -> bool {
         matches!(self.reply(address), Some(Reply::Card(card)) if card.own.node == node)
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_core::machine::{ClusterKey, LinkId};
+use synod_core::replication::IdentityEvent;
 use synod_core::{NodeId, Status};
 
 use super::Card;
@@ -19,6 +20,8 @@ pub(crate) enum Input {
     Twin(String),
     /// The state of the log, from its start on.
     Log(Box<Status>, Option<ClusterKey>),
+    /// The log has reported this.
+    Identity(IdentityEvent),
     /// The write of the card has ended.
     Stored(Result<(), String>),
     /// The attempt at a step has ended. The log shows its effect.

@@ -5,6 +5,7 @@ mod arrival;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use synod_core::replication::IdentityEvent;
 use synod_core::{Instant, NodeId, Status};
 
 #[cfg(test)]
@@ -31,6 +32,10 @@ const HUNG: Duration = Duration::from_secs(15);
 /// The machine that decides who a node is, and with whom it runs, from one start to its end.
 pub(crate) struct Life {
     pub(crate) contacts: Contacts,
+    /// Whether the log is an older copy that has not caught up.
+    pub(crate) abstains: bool,
+    /// Whether the log may have voted as an older copy since this start.
+    pub(crate) has_voted_as_copy: bool,
     setup: Setup,
     phase: Phase,
     began: Instant,
@@ -105,6 +110,8 @@ impl Life {
             stored: stored.map(Card::news),
             succession: Succession::new(setup.replaces_lost, volume.regrow),
             contacts,
+            abstains: false,
+            has_voted_as_copy: false,
             setup,
             phase,
             began: now,
@@ -154,6 +161,9 @@ impl Life {
                 self.contacts.observe(&status, key);
                 self.succession.status = Some(status);
             }
+            Input::Identity(IdentityEvent::Abstains) => self.abstains = true,
+            Input::Identity(IdentityEvent::CaughtUp) => self.abstains = false,
+            Input::Identity(event) => self.has_voted_as_copy |= event == IdentityEvent::NoticedLate,
             Input::Stored(outcome) => self.on_stored(outcome),
             Input::Changed => self.succession.end_step(),
             Input::Duplicate(peer) => self.on_duplicate(peer),
@@ -310,7 +320,9 @@ impl Life {
             self.store(card);
         }
 
-        let mut conditions = self.reports.conditions(&self.contacts, self.age);
+        let mut conditions = self
+            .reports
+            .conditions(&self.contacts, &self.gossip, self.age);
         let step = self.succession.next_step(&self.contacts, &mut conditions);
         conditions.extend(self.unfinished_founding());
         self.report(conditions);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use synod_core::NodeId;
 
+use super::gossip::Gossip;
 use super::{Contacts, Report, View};
 
 /// How long a node may lack an address before it says so. Its peers usually send it at once.
@@ -30,7 +31,12 @@ impl Reports {
     }
 
     /// Returns the conditions that the contacts of a running node show.
-    pub(super) fn conditions(&mut self, contacts: &Contacts, age: Duration) -> Vec<Report> {
+    pub(super) fn conditions(
+        &mut self,
+        contacts: &Contacts,
+        gossip: &Gossip,
+        age: Duration,
+    ) -> Vec<Report> {
         let mut all = Vec::from_iter(self.change_of_members(contacts));
         if contacts.is_outside() {
             let text = "is not a member, and answers no queries: it was removed, or is not added yet. Add it, or stop it";
@@ -42,6 +48,15 @@ impl Reports {
             let cause = "it has lost its disk, or a new cluster has a wrong address";
             all.push(Report::Warning(format!(
                 "{node} came back with storage that is empty instead of its own: {cause}"
+            )));
+        }
+
+        // The log learns of another key only on a link, which the other cluster may not accept.
+        let key = contacts.own().key;
+        for address in key.into_iter().flat_map(|key| gossip.strangers(key)) {
+            all.push(Report::Warning(format!(
+                "{address} answers for another cluster: correct the address. If emptied members have \
+                 founded a cluster there, stop them, and recover from a node with the earlier data"
             )));
         }
 

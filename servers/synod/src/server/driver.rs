@@ -217,6 +217,16 @@ pub(super) fn note_refusal(life: Arc<Mutex<Life>>, runtime: Runtime) -> impl Fn(
     }
 }
 
+/// Returns an observer that also tells the machine what the log reports about identities.
+pub(super) fn note_identity(life: Arc<Mutex<Life>>, runtime: Runtime, next: Observer) -> Observer {
+    Arc::new(move |event| {
+        if let Event::Identity(event) = event {
+            lock(&life).handle(Input::Identity(event.clone()), runtime.now());
+        }
+        next(event);
+    })
+}
+
 /// Seals a card with the present time.
 fn stamped(mut card: Card) -> Bytes {
     card.unix_ms = unix_ms(SystemTime::now());

@@ -178,7 +178,8 @@ impl Start {
             runtime: runtime.clone(),
         };
         let observer = settings.observer();
-        runtime.spawn(event::report(handle.events(), Arc::clone(&observer)));
+        let of_log = driver::note_identity(Arc::clone(&life), runtime.clone(), settings.observer());
+        runtime.spawn(event::report(handle.events(), of_log));
         let peers = Arc::clone(&links);
         let operations = Operations {
             cluster: settings.cluster.clone(),

@@ -29,8 +29,6 @@ pub(super) struct Process {
     pub(super) life: Life,
     pub(super) state: Version,
     pub(super) leads: bool,
-    /// Whether it has found that it is an older copy, and has not caught up.
-    pub(super) abstains: bool,
     /// Its messages for the operator.
     pub(super) said: Vec<String>,
     /// The address book of its transport.
@@ -97,7 +95,6 @@ impl Process {
             life,
             state: Version::default(),
             leads: false,
-            abstains: false,
             said: Vec::new(),
             peers: BTreeMap::new(),
             links: BTreeMap::new(),
@@ -352,6 +349,10 @@ impl Process {
                 self.take_step(kernel.now, drive, step);
                 kernel.later(Duration::from_millis(20), self.pid, Event::Changed);
             }
+            Output::Report(Report::Warning(text)) if text.contains("another cluster") => {
+                kernel.effects.push(Effect::Warns);
+                self.say(kernel, text);
+            }
             Output::Report(Report::Notice(text) | Report::Warning(text)) => self.say(kernel, text),
             Output::Report(other) => self.say(kernel, format!("{other:?}")),
             Output::Stop(why) => kernel.effects.push(Effect::Stops(why.to_string())),
@@ -423,8 +424,7 @@ impl Process {
             }
             LogOutput::Event(LogEvent::Detail(event)) => {
                 self.say(kernel, event.to_string());
-                self.abstains |= event == IdentityEvent::Abstains;
-                self.abstains &= event != IdentityEvent::CaughtUp;
+                self.life.handle(Input::Identity(event.clone()), kernel.now);
                 kernel.effects.push(match event {
                     IdentityEvent::ClusterFounded(key) => Effect::Founds(key),
                     _ => Effect::Warns,

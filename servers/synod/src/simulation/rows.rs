@@ -212,6 +212,18 @@ fn a_learner_that_ends_during_its_admission_is_removed() {
 }
 
 #[test]
+fn a_second_cluster_is_reported_without_a_link() {
+    let marks = assert_passes(&Script::draw(Consensus::Raft, 10_246_079_710_387_162_524)).marks;
+    assert_eq!(marks.get("losses reported"), 1);
+}
+
+#[test]
+fn a_loss_is_reported_after_the_cluster_has_compacted_its_index() {
+    let marks = assert_passes(&Script::draw(Consensus::Paxos, 1_077_069_315_268_661_510)).marks;
+    assert_eq!(marks.get("losses reported"), 1);
+}
+
+#[test]
 fn an_empty_node_proves_no_loss_after_a_recovery() {
     assert_passes(&Script::draw(Consensus::Paxos, 3_282_279_809_339_456_645));
 }

@@ -262,7 +262,7 @@ impl Referee {
     pub(super) fn on_warning(&mut self, kernel: &mut Kernel, site: &Site, process: &Process) {
         self.is_warned = true;
         let is_copy = self.copied.contains(&site.hosts[process.pid.host].number);
-        if process.abstains && !is_copy && !self.has_forked {
+        if process.life.abstains && !is_copy && !self.has_forked {
             kernel.fail(ONLY_COPIES, process.label.clone());
         }
     }
@@ -277,7 +277,7 @@ impl Referee {
         self.is_warned = true;
         if why.contains("committed") {
             // The node has noticed a loss before any other entry was applied.
-            self.on_fork(kernel, site, process, kernel.history.index(process.state));
+            self.on_fork(kernel, site, process, process.status().unwrap().committed);
         }
 
         let Some(clone) = site

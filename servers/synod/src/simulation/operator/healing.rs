@@ -265,7 +265,7 @@ impl Operator {
                 .filter(|it| site.process(it.remote).is_some());
             let image = &site.hosts[node.host].drive.image;
             node.order.is_none()
-                && !process.abstains
+                && !process.life.abstains
                 && image.regrow.is_none()
                 && links.count() + 1 == ids.len()
                 && image
