@@ -97,9 +97,12 @@ impl Bench {
 
     /// Reports that `what` cannot run on this machine, and the remedy, such as "install etcd".
     pub fn leave_out(&self, what: impl Display, remedy: impl Display) {
-        eprintln!("left out {what}: {remedy}");
-        let mut part = self.part.borrow_mut();
-        part.left_out.push(format!("{what}: {remedy}"));
+        let line = format!("{what}: {remedy}");
+        let left_out = &mut self.part.borrow_mut().left_out;
+        if !left_out.contains(&line) {
+            eprintln!("left out {line}");
+            left_out.push(line);
+        }
     }
 
     /// Begins a table. It is printed and saved when it is dropped.
@@ -207,6 +210,10 @@ impl Drop for Recorder<'_> {
     fn drop(&mut self) {
         let mut table = self.table.take();
         table.rows.retain(|row| !row.figures.is_empty());
+        let cases = distinct(table.rows.iter().map(|row| row.case.clone()));
+        let position = |row: &Row| cases.iter().position(|case| *case == row.case);
+        table.rows.sort_by_key(position);
+
         progress("");
         if !table.rows.is_empty() {
             println!("\n{}\n\n{}", table.title, text::Grid::of(&table));
