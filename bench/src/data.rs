@@ -113,19 +113,16 @@ pub struct Row {
 /// A crate or system with one setting. A name converts to a subject, which is ours if it begins with `synod`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Subject {
-    /// The name in reports.
+    /// The name in reports. A setting follows a comma, as in "moka, TTL".
     pub name: String,
-    /// The settings of a peer share a family, and ratios are taken against the best of them.
-    pub family: String,
     /// Whether it is compared with the peers, or is one of them.
     pub is_ours: bool,
 }
 
 impl Subject {
-    /// Sets the family, which is the name by default.
-    pub fn family(mut self, family: &str) -> Self {
-        self.family = family.into();
-        self
+    /// Returns the name without the setting. Ratios are taken against the best of a family.
+    pub fn family(&self) -> &str {
+        self.name.split(',').next().unwrap_or_default()
     }
 
     /// Sets the side, whatever the name is.
@@ -139,7 +136,6 @@ impl<T: AsRef<str>> From<T> for Subject {
         let name = name.as_ref();
         Self {
             name: name.into(),
-            family: name.into(),
             is_ours: name.starts_with("synod"),
         }
     }

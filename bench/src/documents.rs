@@ -3,9 +3,10 @@
 use crate::data::{Report, Row, Table};
 use crate::statistics::distinct;
 use crate::text::{Grid, number};
-use crate::{Result, plot};
+use crate::{Result, ensure, plot};
 
 const BEGIN: &str = "\n<!-- figures:";
+const CLAUSES: &str = "cases, subjects, metrics or best settings";
 const END: &str = "<!-- end -->";
 
 /// The plot of the headlines, from the root of the checkout.
@@ -45,9 +46,8 @@ fn select(report: &Report, selection: &str) -> Result<Table> {
         let part = report.parts.iter().find(|it| it.name == part)?;
         part.tables.iter().find(|table| table.id == id)
     });
-    let mut table = found
-        .ok_or_else(|| format!("the results have no table `{name}`"))?
-        .clone();
+    let found = found.ok_or_else(|| format!("the results have no table `{name}`"))?;
+    let mut table = found.clone();
 
     for clause in clauses {
         let (key, wanted) = clause.split_once(" = ").unwrap_or((clause, ""));
@@ -68,18 +68,13 @@ fn select(report: &Report, selection: &str) -> Result<Table> {
                 table.rows = best_settings(&table);
                 continue;
             }
-            _ => {
-                return Err(
-                    format!("`{key}` must be cases, subjects, metrics or best settings").into(),
-                );
-            }
+            _ => return Err(format!("`{key}` must be {CLAUSES}").into()),
         }
-        if let Some(absent) = wanted
-            .iter()
-            .find(|name| !known.iter().any(|it| it == *name))
-        {
-            let known = distinct(known).join(" | ");
-            return Err(format!("`{absent}` is not among the {key} of {name}: {known}").into());
+
+        let all = distinct(known.clone()).join(" | ");
+        for word in wanted {
+            let is_known = known.iter().any(|it| it == word);
+            ensure!(is_known, "`{word}` is not among the {key} of {name}: {all}");
         }
     }
     Ok(table)
@@ -120,11 +115,8 @@ fn layout(table: &Table) -> Grid {
             1 => case.into(),
             _ => format!("{case}, {}", rows[0].figures[0].0.name),
         }];
-        line.extend(
-            names
-                .iter()
-                .map(|name| cell(name).map(number).unwrap_or_default()),
-        );
+        let cells = names.iter().map(cell);
+        line.extend(cells.map(|median| median.map(number).unwrap_or_default()));
         lines.push(line);
     }
     Grid { labels: 1, lines }
@@ -139,11 +131,8 @@ fn headlines(report: &Report, selections: &str) -> Result<(Grid, String)> {
         let table = select(report, selection)?;
         let figure = |row: &Row| Some(format!("{} {}", row.subject.name, number(row.median()?)));
         let figures = Vec::from_iter(table.rows.iter().filter_map(figure)).join("; ");
-        lines.push(vec![
-            label.into(),
-            table.metrics()[0].name.to_string(),
-            figures,
-        ]);
+        let unit = table.metrics()[0].name.to_string();
+        lines.push(vec![label.into(), unit, figures]);
 
         for peer in table.peers() {
             let name = |row: &Row| format!("{label}: {} against {peer}", row.subject.name);

@@ -5,13 +5,13 @@ use std::env;
 use std::fmt::Display;
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 use clap::{Args, Parser};
 
 use crate::data::{Conditions, Part, Report, Row, Table};
 use crate::statistics::distinct;
-use crate::{Metric, Result, Subject, text, write_page};
+use crate::{Metric, Result, Subject, ensure, text, write_page};
 
 #[derive(Parser)]
 struct CommandLine<O: Args> {
@@ -59,12 +59,9 @@ pub fn main<O: Args>(name: &str, measure: impl FnOnce(&Bench, O) -> Result) -> E
 
     let mut saved = bench.save();
     if is_alone {
-        bench
-            .part
-            .borrow()
-            .flaw()
-            .inspect(|flaw| eprintln!("{flaw}"));
-        saved = saved.and_then(|()| write_page(&bench.report(), &own_json));
+        let report = bench.report();
+        report.parts[0].flaw().inspect(|flaw| eprintln!("{flaw}"));
+        saved = saved.and_then(|()| write_page(&report, &own_json));
     }
     exit_code(result.and(saved))
 }
@@ -73,6 +70,11 @@ pub fn main<O: Args>(name: &str, measure: impl FnOnce(&Bench, O) -> Result) -> E
 pub fn exit_code(result: Result) -> ExitCode {
     let result = result.inspect_err(|error| eprintln!("error: {error}"));
     result.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+/// Returns the directory of this program, for data. The temporary one is often in memory, where a sync is free.
+pub fn directory() -> PathBuf {
+    env::current_exe().unwrap_or_default().with_file_name("")
 }
 
 /// A running part.
@@ -157,14 +159,8 @@ impl Recorder<'_> {
         subjects: impl IntoIterator<Item = impl Into<Subject>>,
         passes: usize,
     ) -> Box<dyn Iterator<Item = Turn<'_>> + '_> {
-        let rows = subjects
-            .into_iter()
-            .map(|subject| self.row(&case, subject.into()));
-        let rows = Vec::from_iter(rows);
-        assert!(
-            distinct(&rows).len() == rows.len(),
-            "two subjects of `{case}` have the same name"
-        );
+        let rows = Vec::from_iter(subjects.into_iter().map(|it| self.row(&case, it.into())));
+        assert_eq!(rows, distinct(rows.clone()), "two subjects share a name");
         let what = format!("{}, {case}", self.table.borrow().id);
 
         Box::new((0..passes * rows.len()).map(move |turn| {
@@ -189,6 +185,21 @@ impl Recorder<'_> {
     ) {
         let row = self.row(&case, subject.into());
         add(&mut self.table.borrow_mut().rows[row], figures);
+    }
+
+    /// Records the counts of a program beside this one, whose counting allocator would distort times.
+    /// It prints lines of a case, a subject, a metric and a value, with tabs between them.
+    pub fn count(&self, program: &str, arguments: &[&str]) -> Result {
+        let mut command = Command::new(directory().join(program));
+        let output = command.args(arguments).stderr(io::stderr()).output();
+        let output = output.map_err(|error| format!("cannot start {program}: {error}"))?;
+        ensure!(output.status.success(), "{program}: {}", output.status);
+
+        for line in String::from_utf8(output.stdout)?.leak().lines() {
+            let [case, subject, metric, value] = Vec::from_iter(line.split('\t'))[..].try_into()?;
+            self.record(case, subject, [(Metric::lower(metric), value.parse()?)]);
+        }
+        Ok(())
     }
 
     /// Returns the position of a row, which it adds if needed.
@@ -254,10 +265,8 @@ impl Turn<'_> {
 fn add(row: &mut Row, figures: impl IntoIterator<Item = (Metric, f64)>) {
     for (metric, value) in figures {
         // Further digits are noise, and would double the size of the file.
-        let value = format!("{value:.5e}")
-            .parse()
-            .ok()
-            .filter(|_| value.is_finite());
+        let rounded = format!("{value:.5e}").parse().ok();
+        let value = rounded.filter(|_| value.is_finite());
         match row.figures.iter_mut().find(|(known, _)| *known == metric) {
             Some((_, values)) => values.extend(value),
             None => row.figures.push((metric, Vec::from_iter(value))),

@@ -26,9 +26,19 @@ mod text;
 
 pub use data::{Metric, Subject};
 pub use documents::fill_document;
-pub use harness::{Bench, NoOptions, Recorder, Turn, exit_code, main};
+pub use harness::{Bench, NoOptions, Recorder, Turn, directory, exit_code, main};
 pub use page::write_page;
 pub use statistics::percentile;
 
 /// The result of anything in a bench: errors are only printed.
 pub type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// Returns an error with a formatted text, unless a condition holds.
+#[macro_export]
+macro_rules! ensure {
+    ($holds:expr, $($text:tt)+) => {
+        if !$holds {
+            return Err(format!($($text)+).into());
+        }
+    };
+}

@@ -30,7 +30,8 @@ fn page(report: &Report) -> Result<Markup> {
             p {
                 "Subjects take turns on the same work. A bar is the median ratio to the best setting of "
                 "a peer. Its whisker is the range of the passes, without the outer tenths if there are "
-                "ten or more. ▲ is ahead and ▼ behind over that whole range, and ≈ is level."
+                "ten or more. ▲ is ahead and ▼ behind over that whole range, and ≈ is level. With three "
+                "passes, equal subjects get ▲ or ▼ in one case of four. A figure of zero gives no bar."
             }
             nav { @for part in &report.parts { (overview(part)) } }
 
@@ -67,6 +68,8 @@ fn overview(part: &Part) -> Markup {
 fn section(table: &Table) -> Result<Markup> {
     let plots = plots(table)?;
     let Grid { labels, lines } = Grid::of(table);
+    // A loss without a bar must not be folded away.
+    let has_zero = table.rows.iter().any(|row| row.median() == Some(0.0));
 
     Ok(html! {
         h3 { (table.title) }
@@ -74,7 +77,7 @@ fn section(table: &Table) -> Result<Markup> {
         div.plots {
             @for (caption, svg) in &plots { figure { figcaption { (caption) } (PreEscaped(svg)) } }
         }
-        details open[plots.is_empty() || lines.len() <= 10] {
+        details open[has_zero || plots.is_empty() || lines.len() <= 10] {
             summary { "All figures: median (range)" }
             div tabindex="0" { table {
                 tr { @for (at, cell) in lines[0].iter().enumerate() { th.name[at < labels] { (cell) } } }

@@ -20,16 +20,12 @@ const GRID: RGBColor = RGBColor(226, 230, 236);
 const GREY: RGBColor = RGBColor(140, 148, 160);
 const AZURE: RGBColor = RGBColor(0, 114, 178);
 const RUST: RGBColor = RGBColor(213, 94, 0);
-const LINES: [RGBColor; 6] = [
-    AZURE,
-    RUST,
-    RGBColor(0, 135, 100),
-    RGBColor(170, 80, 140),
-    INK,
-    GREY,
-];
+const TEAL: RGBColor = RGBColor(0, 135, 100);
+const PLUM: RGBColor = RGBColor(170, 80, 140);
+const LINES: [RGBColor; 6] = [AZURE, RUST, TEAL, PLUM, INK, GREY];
 
 type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
+type Pixels = Vec<(i32, i32)>;
 type Points = Vec<(f64, f64)>;
 
 /// Draws each ratio as a bar from 1. The axis is logarithmic and symmetric, so a loss is as long as an equal win.
@@ -105,20 +101,14 @@ pub(crate) fn curve(table: &Table, [rate, latency]: &[Metric; 2]) -> Result<Stri
 
     svg(WIDTH, 284 + 20 * names.len() as u32, |area| {
         let (above, _) = area.split_vertically(280);
-        let pixels = lines(
-            &above,
-            (x.log_scale(), &rate.name),
-            (y.log_scale(), &latency.name),
-            &series,
-        )?;
+        let x = (x.log_scale(), &*rate.name);
+        let y = (y.log_scale(), &*latency.name);
+        let pixels = lines(&above, x, y, &series)?;
 
         for (index, (mut marks, letter)) in pixels.into_iter().zip('A'..).enumerate() {
             let legend = 292 + 20 * index as i32;
-            area.draw_text(
-                &shorten(names[index], WIDTH),
-                &font(HPos::Left),
-                (28, legend),
-            )?;
+            let name = shorten(names[index], WIDTH);
+            area.draw_text(&name, &font(HPos::Left), (28, legend))?;
             marks.push((12, legend));
             for mark in marks {
                 area.draw(&Circle::new(mark, 8, LINES[index % LINES.len()].filled()))?;
@@ -136,24 +126,13 @@ pub(crate) fn timeline(table: &Table, row: &Row) -> Result<String> {
     let top = rate.end.max(1.0) * 1.1;
     let series = [row.timeline.clone(), vec![(0.0, 0.0), (0.0, top)]];
 
-    svg(WIDTH, 190, |area| {
-        lines(
-            area,
-            (time, "ms since the fault"),
-            (0.0..top, "requests/s"),
-            &series,
-        )
-        .map(drop)
-    })
+    let x = (time, "ms since the fault");
+    let y = (0.0..top, "requests/s");
+    svg(WIDTH, 190, |area| lines(area, x, y, &series).map(drop))
 }
 
 /// Draws lines on two named axes, and returns the pixels of their points.
-fn lines<A>(
-    area: &Area<'_>,
-    x: (A, &str),
-    y: (A, &str),
-    series: &[Points],
-) -> Result<Vec<Vec<(i32, i32)>>>
+fn lines<A>(area: &Area<'_>, x: (A, &str), y: (A, &str), series: &[Points]) -> Result<Vec<Pixels>>
 where
     A: AsRangedCoord<Value = f64, CoordDescType: ValueFormatter<f64>>,
 {
@@ -184,12 +163,7 @@ where
     for (points, colour) in series.iter().zip(LINES.iter().cycle()) {
         chart.draw_series(LineSeries::new(points.clone(), colour.stroke_width(2)))?;
     }
-    let pixels = |points: &Points| {
-        points
-            .iter()
-            .map(|point| chart.backend_coord(point))
-            .collect()
-    };
+    let pixels = |points: &Points| points.iter().map(|it| chart.backend_coord(it)).collect();
     Ok(series.iter().map(pixels).collect())
 }
 

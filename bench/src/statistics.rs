@@ -84,7 +84,7 @@ impl Table {
     /// Returns the families of the peers.
     pub(crate) fn peers(&self) -> Vec<&str> {
         let peers = self.rows.iter().filter(|row| !row.subject.is_ours);
-        distinct(peers.map(|row| &*row.subject.family))
+        distinct(peers.map(|row| row.subject.family()))
     }
 
     pub(crate) fn cases(&self) -> Vec<&str> {
@@ -98,7 +98,7 @@ impl Table {
             cost => cost.unwrap_or(f64::INFINITY),
         };
         let rows = self.rows.iter().filter(|row| row.case == case);
-        rows.filter(|row| !row.subject.is_ours && row.subject.family == peer)
+        rows.filter(|row| !row.subject.is_ours && row.subject.family() == peer)
             .min_by(|one, other| cost(one).total_cmp(&cost(other)))
     }
 
@@ -109,10 +109,8 @@ impl Table {
 
         // Logarithms, so that the middle of 2 and 1/2 is 1. A zero on either side gives no ratio.
         let sign = if metric.more_is_better { 1.0 } else { -1.0 };
-        let logarithms = values
-            .iter()
-            .zip(theirs)
-            .map(|(ours, theirs)| sign * (ours / theirs).ln());
+        let pairs = values.iter().zip(theirs);
+        let logarithms = pairs.map(|(ours, theirs)| sign * (ours / theirs).ln());
         let mut logarithms = Vec::from_iter(logarithms.filter(|it| it.is_finite()));
 
         // Among many passes, a single disturbed one should not hide a win or a loss.

@@ -9,11 +9,11 @@ use std::ffi::OsString;
 use std::process::{Command, ExitCode, Output};
 
 use synod_bench::data::Report;
-use synod_bench::{Bench, Metric, Subject, fill_document};
+use synod_bench::{Bench, Metric, fill_document};
 use synod_testkit::trials;
 use tempfile::TempDir;
 
-const NAME: &str = "</svg><b>a|b&amp;";
+const NAME: &str = "peer, </svg><b>a|b&amp;";
 
 fn main() -> ExitCode {
     let mut all = synod_testkit::trials![trials::plain;
@@ -35,12 +35,7 @@ fn report() -> Report {
     let bench = Bench::default();
     let table = bench.table("t", NAME).note(NAME).curve(RATE, P99);
     for (case, ours) in [("win", 4e3), ("loss", 250.0)] {
-        let subjects = [
-            "synod".into(),
-            Subject::from(NAME).family("peer"),
-            "peer".into(),
-        ];
-        for turn in table.turns(case, subjects, 3) {
+        for turn in table.turns(case, ["synod", NAME, "peer"], 3) {
             let rate = [ours, 1e3, 10.0][turn.index] * [1.0, 3.0, 0.5][turn.pass];
             turn.record([(RATE, rate), (P99, 1e3 / rate)]);
             turn.timeline([(-10.0, rate), (0.0, 0.0), (10.0, rate)]);
@@ -73,7 +68,7 @@ fn documents_get_the_selected_figures() {
         |text: &str| fill_document(&report, "", text).map(|mut files| files.pop().unwrap().1);
     for (marker, expected) in [
         ("p/t", "|win|synod|4,000 (2,000–12,000)|0.250|4.00|"),
-        ("p/t; metrics = rate", r"|\</svg>\<b>a\|b\&amp;|peer|"),
+        ("p/t; metrics = rate", r"|peer, \</svg>\<b>a\|b\&amp;|peer|"),
         ("p/t; metrics = p99; best settings", "|loss|4.00|1.00|\n"),
         ("headlines\nx: p/t; cases = win\n", "|x|rate|synod 4,000;"),
         ("p/u", "no table `p/u`"),

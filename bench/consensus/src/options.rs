@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use clap::builder::PossibleValuesParser;
 use clap::value_parser;
+use synod_bench::Subject;
 use synod_bench_consensus::work::Done;
 use synod_bench_consensus::{Entrant, driver, subjects};
 
@@ -13,8 +13,8 @@ pub struct Options {
     /// Commands in one run; a tenth for drivers with one client [default: 10240, drivers 40960]
     #[arg(long, value_parser = value_parser!(u64).range(1..=100_000_000))]
     pub entries: Option<u64>,
-    /// Only these subjects, by name or family
-    #[arg(long, value_delimiter = ',', value_parser = known())]
+    /// Only these crates
+    #[arg(long, value_delimiter = ',', value_parser = known)]
     subjects: Vec<String>,
     /// Bytes in one command of the machines
     #[arg(long, value_delimiter = ',', value_parser = value_parser!(u32).range(8..=1 << 20))]
@@ -42,22 +42,23 @@ pub struct Options {
     /// Only the drivers
     #[arg(long)]
     pub driver: bool,
-    /// Lists the subjects
-    #[arg(long)]
-    pub list: bool,
 }
 
 impl Options {
-    /// Returns the entrants that `--subjects` names.
-    pub fn select<R: Copy>(&self, roster: &[Entrant<R>]) -> Vec<Entrant<R>> {
-        let is_named = |name| self.subjects.is_empty() || self.subjects.iter().any(|it| it == name);
-        let is_wanted = |it: &Entrant<R>| is_named(it.name) || is_named(it.family);
-        roster.iter().copied().filter(is_wanted).collect()
+    /// Returns the entrants that `--subjects` names, if their section is wanted.
+    pub fn select(&self, roster: &[Entrant], is_wanted: bool) -> Vec<Entrant> {
+        let is_named = |it| self.subjects.is_empty() || self.subjects.contains(&family(it));
+        let chosen = roster.iter().filter(|&it| is_wanted && is_named(it));
+        chosen.copied().collect()
     }
 }
 
-fn known() -> PossibleValuesParser {
-    let machines = subjects::ROSTER.iter().flat_map(|it| [it.name, it.family]);
-    let drivers = driver::ROSTER.iter().flat_map(|it| [it.name, it.family]);
-    PossibleValuesParser::new(BTreeSet::from_iter(machines.chain(drivers)))
+fn family((name, _): &Entrant) -> String {
+    Subject::from(name).family().into()
+}
+
+fn known(name: &str) -> Result<String, String> {
+    let mut all = BTreeSet::from_iter(subjects::ROSTER.iter().map(family));
+    all.extend(driver::ROSTER.iter().map(family));
+    all.take(name).ok_or_else(|| format!("not among {all:?}"))
 }

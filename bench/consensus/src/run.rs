@@ -6,34 +6,21 @@ use std::time::Instant;
 use cpu_time::ThreadTime;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, Stats};
 
-use crate::payload::{self, Digest};
-use crate::subject::{LEADER, Subject};
+use crate::payload::commands;
+use crate::subject::{LEADER, Network, Subject, Traffic};
 use crate::work::{Done, Work};
 
-/// What a run counts beside messages. Counting costs time, and encoding may allocate: each is a run of its own.
-#[derive(Clone, Copy, Debug)]
-pub enum Meter {
-    /// Nothing: only so are the times right.
-    Nothing,
-    /// Bytes on the wire.
-    Wire,
-}
-
 /// What one run of one subject measured, warm-up excluded.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Sample {
-    /// CPU time of this thread.
+    /// CPU time: of this thread for machines, and of the process for drivers.
     pub cpu: Duration,
     /// Time on the clock.
     pub wall: Duration,
-    /// Messages, without those below.
-    pub messages: u64,
-    /// Messages that were sent, directly or as an answer, only because the cluster was idle.
-    pub idle_messages: u64,
+    /// The messages of machines.
+    pub traffic: Traffic,
     /// Heap activity, if the allocator of the program counts it.
     pub heap: Stats,
-    /// Bytes of all messages, with [`Meter::Wire`] and if the crate itself encodes them.
-    pub wire_bytes: Option<u64>,
 }
 
 /// Runs `work` on `subject`.
@@ -42,158 +29,146 @@ pub struct Sample {
 ///
 /// If the subject stops making progress, or if at the end any node does not hold exactly the commands that were
 /// proposed, in order: a figure for work that was not done is worth nothing.
-pub fn run<S: Subject>(work: &Work, subject: S, meter: Meter) -> Sample {
+pub fn run<S: Subject>(work: &Work, subject: S) -> Sample {
     let total = work.warm_up() + work.entries;
     // All commands exist, and the vector that holds them lives on, outside of what is measured.
-    let mut commands = commands::<S>(total, work.size).into_iter();
+    let mut commands = Vec::from_iter(commands(work.size).take(total as usize)).into_iter();
     let mut run = Run {
         subject,
+        network: Network::new(work.nodes, S::SCALE.filter(|_| work.is_weighed)),
         work,
         proposed: 0,
-        sent: 0,
-        messages: 0,
-        idle_messages: 0,
     };
-    run.sent = run.subject.messages();
 
+    run.elect();
     run.drive(&mut commands, work.warm_up());
-    (run.messages, run.idle_messages) = (0, 0);
-    if matches!(meter, Meter::Wire) {
-        run.subject.weigh();
-    }
+    run.network.traffic = Traffic::default();
 
     let heap = Region::new(&INSTRUMENTED_SYSTEM);
     let wall = Instant::now();
     let cpu = ThreadTime::now();
     run.drive(&mut commands, work.entries);
-    let cpu = cpu.elapsed();
-    let wall = wall.elapsed();
-
     let sample = Sample {
-        cpu,
-        wall,
-        messages: run.messages,
-        idle_messages: run.idle_messages,
+        cpu: cpu.elapsed(),
+        wall: wall.elapsed(),
+        traffic: run.network.traffic,
         heap: heap.change(),
-        wire_bytes: run.subject.wire_bytes(),
     };
+
     run.verify(total);
     sample
 }
 
-fn commands<S: Subject>(count: u64, size: usize) -> Vec<S::Command> {
-    let mut payload = vec![0; size];
-    (0..count)
-        .map(|index| {
-            payload::fill(index, &mut payload);
-            S::command(&payload)
-        })
-        .collect()
-}
-
-struct Run<'a, S> {
+struct Run<'a, S: Subject> {
     subject: S,
+    network: Network<S::Message>,
     work: &'a Work,
+    /// The entries of the election, and the commands since.
     proposed: u64,
-    sent: u64,
-    messages: u64,
-    idle_messages: u64,
 }
 
 impl<S: Subject> Run<'_, S> {
     /// More turns than any subject takes to commit something; beyond that it hangs.
     const PATIENCE: u32 = 10_000;
 
+    /// Lets the election end, and every node commit the start of the term.
+    fn elect(&mut self) {
+        while self.turn() {}
+        for _ in 0..5 {
+            self.subject.idle();
+            while self.turn() {}
+        }
+        assert!(self.subject.is_elected(), "the first node leads");
+        self.proposed = self.done(Done::Leader);
+        assert_eq!(self.done(Done::All), self.proposed, "all nodes follow");
+    }
+
     /// Proposes the next `count` commands through the window and returns when all of them are done.
     fn drive(&mut self, commands: &mut impl Iterator<Item = S::Command>, count: u64) {
+        let work = self.work;
         let target = self.proposed + count;
         let mut idle = false;
         let mut stalled = 0;
-        let mut before = self.done();
+        let mut before = 0;
         loop {
-            let done = self.done();
+            let done = self.done(work.done);
             stalled = if done > before { 0 } else { stalled + 1 };
             before = done;
-            assert!(
-                stalled < Self::PATIENCE,
-                "no progress after {done} of {target} commands: {:?}",
-                self.work
-            );
+            assert!(stalled < Self::PATIENCE, "stuck after {done}: {work:?}");
             if done >= target {
                 return;
             }
-            while self.proposed < target && self.proposed - done < self.work.window {
-                self.subject.propose(
-                    commands
-                        .next()
-                        .expect("as many commands as the work has entries"),
-                );
+
+            while self.proposed < target && self.proposed - done < work.window {
+                let command = commands.next().expect("one for each entry of the work");
+                self.subject.propose(command);
                 self.proposed += 1;
                 idle = false;
             }
-            if !self.turn(idle) {
+
+            let sent = self.network.traffic.messages;
+            let has_delivered = self.turn();
+            if idle {
+                self.network.traffic.idle_messages += self.network.traffic.messages - sent;
+            }
+            if !has_delivered {
                 idle = true;
                 self.subject.idle();
             }
         }
     }
 
-    fn turn(&mut self, idle: bool) -> bool {
-        let delivered = self.subject.turn();
-        let sent = self.subject.messages();
-        let new = sent - self.sent;
-        self.sent = sent;
-        if idle {
-            self.idle_messages += new;
-        } else {
-            self.messages += new;
+    /// One round: the leader's messages leave, every follower handles what arrived and answers, the leader handles
+    /// the answers. `false` if no message was delivered.
+    fn turn(&mut self) -> bool {
+        self.subject.flush(LEADER, &mut self.network);
+        let mut any = false;
+        for follower in LEADER + 1..self.work.nodes {
+            any |= self.deliver(follower);
+            self.subject.flush(follower, &mut self.network);
         }
-        delivered
+        any |= self.deliver(LEADER);
+        if S::COMMITS_IN_FLUSH {
+            self.subject.flush(LEADER, &mut self.network);
+        }
+        any
     }
 
-    fn done(&self) -> u64 {
-        match self.work.done {
-            Done::Leader => self.subject.committed(LEADER),
-            Done::All => self.everywhere(),
+    fn deliver(&mut self, at: usize) -> bool {
+        let inbox = &mut self.network.inboxes[at];
+        let any = !inbox.is_empty();
+        while let Some(message) = inbox.pop_front() {
+            self.subject.step(at, message);
         }
+        any
     }
 
-    fn everywhere(&self) -> u64 {
-        (0..self.work.nodes)
-            .map(|node| self.subject.committed(node))
-            .min()
-            .unwrap_or(0)
+    fn done(&self, done: Done) -> u64 {
+        let committed = |node| self.subject.committed(node);
+        match done {
+            Done::Leader => committed(LEADER),
+            Done::All => (0..self.work.nodes).map(committed).min().unwrap_or(0),
+        }
     }
 
     /// Lets every node learn the last commit, then compares what each holds with what was proposed.
     fn verify(mut self, total: u64) {
+        let work = self.work;
         let mut turns = 0;
-        while self.everywhere() < total {
+        while self.done(Done::All) < self.proposed {
             turns += 1;
-            assert!(
-                turns < Self::PATIENCE,
-                "not all nodes learn of all commits: {:?}",
-                self.work
-            );
-            if !self.turn(true) {
+            assert!(turns < Self::PATIENCE, "a node stays behind: {work:?}");
+            if !self.turn() {
                 self.subject.idle();
             }
         }
-        let expected = Digest::expected(total, self.work.size);
-        for node in 0..self.work.nodes {
+
+        let expected: Vec<Vec<u8>> = commands(work.size).take(total as usize).collect();
+        for node in 0..work.nodes {
             let committed = self.subject.committed(node);
-            assert_eq!(
-                committed, total,
-                "node {node} committed another number of commands: {:?}",
-                self.work
-            );
-            if let Some(digest) = self.subject.digest(node) {
-                assert_eq!(
-                    digest, expected,
-                    "node {node} holds other commands than were proposed: {:?}",
-                    self.work
-                );
-            }
+            assert_eq!(committed, self.proposed, "commits of node {node}: {work:?}");
+            let is_intact = self.subject.log(node).is_none_or(|log| log == expected);
+            assert!(is_intact, "node {node} holds other commands: {work:?}");
         }
     }
 }

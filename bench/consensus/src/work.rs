@@ -1,26 +1,14 @@
 //! One cell of the comparison.
 
-use core::fmt;
-
 use serde::{Deserialize, Serialize};
 
 /// When an entry counts as done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "lowercase")]
 pub enum Done {
     /// As soon as the leader has committed it.
     Leader,
     /// Once every node has committed it; the window slides with the slowest node.
     All,
-}
-
-impl fmt::Display for Done {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Leader => "done at the leader",
-            Self::All => "done on all nodes",
-        })
-    }
 }
 
 /// What every subject is asked to do, exactly the same.
@@ -36,6 +24,8 @@ pub struct Work {
     pub entries: u64,
     /// When an entry counts as done.
     pub done: Done,
+    /// Whether bytes on the wire are counted. That costs time and may allocate, so it is a run of its own.
+    pub is_weighed: bool,
 }
 
 impl Work {
@@ -53,6 +43,7 @@ impl Work {
             window,
             entries,
             done,
+            is_weighed: false,
         }
     }
 

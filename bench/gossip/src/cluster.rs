@@ -275,11 +275,7 @@ impl Host for Outputs {
         self.packets.push((to, Bytes::copy_from_slice(bytes)));
     }
 
-    fn member_up(&mut self, member: usize) {
-        self.changes.push((member, true));
-    }
-
-    fn member_down(&mut self, member: usize) {
-        self.changes.push((member, false));
+    fn report(&mut self, member: usize, is_up: bool) {
+        self.changes.push((member, is_up));
     }
 }

@@ -38,9 +38,7 @@ pub(crate) enum Input {
 pub(crate) trait Host {
     fn send(&mut self, to: usize, bytes: &[u8]);
 
-    fn member_up(&mut self, member: usize);
-
-    fn member_down(&mut self, member: usize);
+    fn report(&mut self, member: usize, is_up: bool);
 }
 
 pub(crate) fn address_of(index: usize) -> SocketAddrV4 {

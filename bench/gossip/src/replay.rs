@@ -64,7 +64,8 @@ impl Recording {
                 let packets = phase.packets().count() as f64;
                 let each = (Metric::lower("CPU ns a packet"), nanos / packets);
                 let all = (Metric::lower("CPU µs in all"), nanos / 1e3);
-                table.record(case, subject, [each, all]);
+                // The ratio is that of the totals, or more and cheaper packets would count as a gain.
+                table.record(case, subject, [all, each]);
             }
         }
     }
@@ -88,7 +89,5 @@ impl Host for Sink {
         self.0 += black_box(bytes).len() as u64;
     }
 
-    fn member_up(&mut self, _: usize) {}
-
-    fn member_down(&mut self, _: usize) {}
+    fn report(&mut self, _: usize, _: bool) {}
 }

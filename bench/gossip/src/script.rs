@@ -116,7 +116,6 @@ impl Script<'_> {
         self.cluster.lose(0);
         self.traffic();
         self.settle();
-        self.error("false reports", self.cluster.counts.healthy_down);
     }
 
     /// Pauses 3 % of the nodes again and again, for 40 s. Between its pauses a node runs for
@@ -134,7 +133,6 @@ impl Script<'_> {
         let healed = self.converge(LIMIT);
         self.time(&format!("after {name}"), healed);
         self.settle();
-        self.error("false reports", self.cluster.counts.healthy_down);
         self.error("reports of paused nodes", self.cluster.counts.paused_down);
     }
 
@@ -150,6 +148,7 @@ impl Script<'_> {
     fn settle(&mut self) {
         self.cluster.recording.begin_phase(None);
         self.cluster.run(LIMIT);
+        self.error("false reports", self.cluster.counts.healthy_down);
         let missing = missing_pairs(&self.cluster, self.size);
         self.error("pairs missing a minute later", missing as u64);
     }

@@ -105,8 +105,8 @@ impl Identity for Id {
 impl Runtime<Id> for Outputs<'_> {
     fn notify(&mut self, notification: Notification<'_, Id>) {
         match notification {
-            Notification::MemberUp(id) => self.host.member_up(index_of(id.address)),
-            Notification::MemberDown(id) => self.host.member_down(index_of(id.address)),
+            Notification::MemberUp(id) => self.host.report(index_of(id.address), true),
+            Notification::MemberDown(id) => self.host.report(index_of(id.address), false),
             _ => {}
         }
     }

@@ -32,10 +32,10 @@ impl Node for Swim {
             match output {
                 Output::Send(sent) => host.send(index_of(sent.message.peer), &sent.message.bytes),
                 Output::Event(Event::Change(Change::Up(member))) => {
-                    host.member_up(index_of(member.address()));
+                    host.report(index_of(member.address()), true);
                 }
                 Output::Event(Event::Change(Change::Down(member))) => {
-                    host.member_down(index_of(member.address()));
+                    host.report(index_of(member.address()), false);
                 }
                 _ => {}
             }

@@ -30,7 +30,6 @@ use synod_core::conform::Network;
 use synod_core::io::LogStorage;
 use synod_core::{NodeId, Transport};
 use synod_node::wal::{Wal, WalConfig};
-use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
 
 type Open = Box<dyn Fn(&Path) -> LocalBoxFuture<'_, Result<Box<dyn LogStorage>>>>;
@@ -123,17 +122,8 @@ fn sides<T>(all: &[(String, T)]) -> Vec<Subject> {
 }
 
 /// Runs a pass, and names its subject if it fails or hangs.
-async fn attempt<T>(subject: &Subject, pass: impl Future<Output = Result<T>>) -> Result<T> {
-    let hung = |_| Err(format!("a pass did not end within {TIMEOUT:?}").into());
-    let result = tokio::time::timeout(TIMEOUT, pass)
-        .await
-        .unwrap_or_else(hung);
-    result.map_err(|error| format!("{}: {error}", subject.name).into())
-}
-
-/// Returns a new directory beside this program. The temporary directory is often in memory, where a sync is free.
-fn directory() -> Result<TempDir> {
-    Ok(TempDir::new_in(
-        std::env::current_exe()?.with_file_name(""),
-    )?)
+async fn attempt<T>(name: &str, pass: impl Future<Output = Result<T>>) -> Result<T> {
+    let result = tokio::time::timeout(TIMEOUT, pass).await;
+    let result = result.map_err(|_| format!("{name}: a pass did not end within {TIMEOUT:?}"))?;
+    result.map_err(|error| format!("{name}: {error}").into())
 }

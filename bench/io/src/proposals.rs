@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use cpu_time::ProcessTime;
 use futures::future::try_join_all;
-use synod_bench::{Bench, Metric, Result, percentile};
+use synod_bench::{Bench, Metric, Result, directory, ensure, percentile};
 use synod_core::io::{Delivery, TransportError};
 use synod_core::machine::Envelope;
 use synod_core::mem::{MemNetwork, MemStorage};
@@ -15,7 +15,7 @@ use synod_raft::Message;
 
 use crate::cluster::{Cluster, start_node};
 use crate::payload::Tally;
-use crate::{Subjects, Wire, attempt, directory, sides};
+use crate::{Subjects, Wire, attempt, sides};
 
 const RATE: Metric = Metric::higher("commands/s");
 const P99: Metric = Metric::lower("p99, ms");
@@ -36,55 +36,40 @@ pub(crate) async fn compare(bench: &Bench, all: &Subjects) -> Result {
             networks.push(network);
             let mut nodes = Vec::new();
             for wire in wires {
-                let directory = directory()?;
+                let directory = tempfile::tempdir_in(directory())?;
                 nodes.push((open(directory.path()).await?, Encoded(wire)));
                 directories.push(directory);
             }
             // A long time-out, or a slow storage would cost the leader its quorum.
             Cluster::start(nodes, Duration::from_secs(1), ApplyOn::Thread).await
         };
-        let cluster = attempt(&name.as_str().into(), start).await?;
+        let cluster = attempt(&name, start).await?;
         clusters.push((name, (cluster, Tally::default())));
     }
 
-    let subjects = sides(&clusters);
     let title = "Commands of 16 B on three nodes of Raft, which share a disk";
     let table = bench.table("cluster", title).curve(RATE, P99);
     for clients in [1, 64, 1024] {
-        for turn in table.turns(
-            format!("{clients} in flight"),
-            subjects.clone(),
-            bench.passes(5, 2),
-        ) {
-            let (_, (cluster, proposed)) = &mut clusters[turn.index];
-            turn.record(
-                attempt(
-                    &subjects[turn.index],
-                    pass(cluster.leader(), clients, proposed),
-                )
-                .await?,
-            );
+        let case = format!("{clients} in flight");
+        for turn in table.turns(case, sides(&clusters), bench.passes(5, 2)) {
+            let (name, (cluster, proposed)) = &mut clusters[turn.index];
+            turn.record(attempt(name, pass(cluster.leader(), clients, proposed)).await?);
         }
     }
     drop(table);
 
     // The time of the process would include the nodes of all subjects.
-    let three_idle = if clusters.len() == 1 {
-        Some(idle().await)
-    } else {
-        None
-    };
+    let is_alone = clusters.len() == 1;
+    let table = bench.table("idle", "Nodes at rest");
     for (name, (cluster, proposed)) in clusters {
-        if cluster.stop(proposed.count).await? != [proposed; 3] {
-            return Err(
-                format!("{name}: the nodes applied other commands than were proposed").into(),
-            );
+        if is_alone {
+            table.record("three nodes with heartbeats", "synod", idle().await);
         }
+        let agree = cluster.stop(proposed.count).await? == [proposed; 3];
+        ensure!(agree, "{name}: the nodes have applied other commands");
     }
 
-    if let Some(figure) = three_idle {
-        let table = bench.table("idle", "Nodes at rest");
-        table.record("three nodes with heartbeats", "synod", figure);
+    if is_alone {
         let hour = Duration::from_secs(3600);
         let mut followers = Vec::new();
         for _ in 0..10_000 {

@@ -4,15 +4,19 @@ use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::time::Instant;
 
+use bytes::Bytes;
 use cpu_time::ProcessTime;
-use synod_bench::{Bench, Metric, Result};
+use synod_bench::{Bench, Metric, Result, directory, ensure};
 use synod_core::LogIndex;
 use synod_core::io::LogStorage;
 use synod_core::machine::Batch;
 use synod_core::replicated_log::{Entries, Entry, LogLoad, LogLoaded, LogRecord, Stamp};
+use tempfile::TempDir;
 
-use crate::payload::{self, Digest};
-use crate::{Open, attempt, directory, sides};
+use crate::payload::commands;
+use crate::{Open, attempt, sides};
+
+const RATE: Metric = Metric::higher("writes/s");
 
 /// The bytes that the write-ahead log adds to a record of one entry.
 const OVERHEAD: usize = 67;
@@ -42,13 +46,10 @@ pub(crate) async fn compare(bench: &Bench, storages: &[(String, Open)]) -> Resul
                 entries: 1,
                 size,
             };
-            for turn in table.turns(
-                format!("{records} × {size} B"),
-                subjects.clone(),
-                bench.passes(5, 3),
-            ) {
+            let case = format!("{records} × {size} B");
+            for turn in table.turns(case, subjects.clone(), bench.passes(5, 3)) {
                 turn.record(match storages.get(turn.index) {
-                    Some((_, open)) => attempt(&subjects[turn.index], pass(open, work)).await?.0,
+                    Some((name, open)) => attempt(name, pass(open, work)).await?.0,
                     None => plain(work).await?,
                 });
             }
@@ -66,13 +67,10 @@ pub(crate) async fn compare(bench: &Bench, storages: &[(String, Open)]) -> Resul
             entries,
             size: 64,
         };
-        for turn in table.turns(
-            format!("records of {entries}"),
-            sides(storages),
-            bench.passes(3, 2),
-        ) {
-            let (_, start_ms) =
-                attempt(&subjects[turn.index], pass(&storages[turn.index].1, work)).await?;
+        let case = format!("records of {entries}");
+        for turn in table.turns(case, sides(storages), bench.passes(3, 2)) {
+            let (name, open) = &storages[turn.index];
+            let (_, start_ms) = attempt(name, pass(open, work)).await?;
             turn.record([(Metric::lower("start, ms"), start_ms)]);
         }
     }
@@ -81,22 +79,19 @@ pub(crate) async fn compare(bench: &Bench, storages: &[(String, Open)]) -> Resul
 
 /// Returns the figures of the writes, and the milliseconds of a start after them.
 async fn pass(open: &Open, work: Work) -> Result<(Figures, f64)> {
-    let mut commands = payload::commands(work.size).map(Entry::command);
+    let mut commands = commands::<Bytes>(work.size).map(Entry::command);
     let mut last = 0;
     let mut batches = Vec::from_iter((0..work.writes).map(|_| Batch::new()));
     for batch in &mut batches {
         for _ in 0..work.records {
             let entries = commands.by_ref().take(work.entries);
-            batch.push(LogRecord::Put(Entries::new(
-                LogIndex(last + 1),
-                Stamp::of(1),
-                entries,
-            )));
+            let run = Entries::new(LogIndex(last + 1), Stamp::of(1), entries);
+            batch.push(LogRecord::Put(run));
             last += work.entries as u64;
         }
     }
 
-    let directory = directory()?;
+    let directory = TempDir::new_in(directory())?;
     let storage = open(directory.path()).await?;
     storage.restore().await?;
     let figures = time(batches, async |batch| Ok(storage.write(batch).await?)).await?;
@@ -107,39 +102,37 @@ async fn pass(open: &Open, work: Work) -> Result<(Figures, f64)> {
     let restored = storage.restore().await?;
     let start_ms = start.elapsed().as_secs_f64() * 1e3;
 
-    if digest(&*storage, restored.last()).await? != Digest::expected(last, work.size) {
-        return Err(format!(
-            "after a restart, it does not return the {last} entries that were written"
-        )
-        .into());
-    }
+    let LogIndex(kept) = restored.last();
+    ensure!(kept == last, "a restart finds {kept} of {last} entries");
+    read_back(&*storage, restored.last(), work.size).await?;
     Ok((figures, start_ms))
 }
 
-async fn digest(storage: &dyn LogStorage, through: LogIndex) -> Result<Digest> {
-    let mut digest = Digest::default();
-    while digest.count < through.0 {
-        let after = LogIndex(digest.count);
+async fn read_back(storage: &dyn LogStorage, through: LogIndex, size: usize) -> Result {
+    let mut written = commands::<Bytes>(size);
+    let mut read = 0;
+    while read < through.0 {
+        let after = LogIndex(read);
         let load = LogLoad::Entries {
             after,
             through,
             max_bytes: 1 << 20,
         };
         if let Some(LogLoaded::Entries { runs, .. }) = storage.load(load).await? {
-            runs.iter()
-                .flat_map(Entries::as_slice)
-                .for_each(|entry| digest.add(&entry.payload));
+            for entry in runs.iter().flat_map(Entries::as_slice) {
+                read += 1;
+                let is_intact = written.next().as_ref() == Some(&entry.payload);
+                ensure!(is_intact, "a restart has changed entry {read}");
+            }
         }
-        if digest.count == after.0 {
-            break;
-        }
+        ensure!(read > after.0, "a load returns nothing after entry {read}");
     }
-    Ok(digest)
+    Ok(())
 }
 
 /// Writes into a file that has its length already, so that a sync needs no metadata.
 async fn plain(work: Work) -> Result<Figures> {
-    let directory = directory()?;
+    let directory = TempDir::new_in(directory())?;
     let file = File::create(directory.path().join("plain"))?;
     let bytes = vec![7; work.records * (OVERHEAD + work.size)];
     file.write_all_at(&vec![0; work.writes * bytes.len()], 0)?;
@@ -158,14 +151,7 @@ async fn time<T>(items: Vec<T>, write: impl AsyncFn(T) -> Result) -> Result<Figu
     for item in items {
         write(item).await?;
     }
-    Ok([
-        (
-            Metric::higher("writes/s"),
-            count / wall.elapsed().as_secs_f64(),
-        ),
-        (
-            Metric::lower("CPU µs"),
-            cpu.elapsed().as_secs_f64() * 1e6 / count,
-        ),
-    ])
+    let rate = count / wall.elapsed().as_secs_f64();
+    let micros = cpu.elapsed().as_secs_f64() * 1e6 / count;
+    Ok([(RATE, rate), (Metric::lower("CPU µs"), micros)])
 }

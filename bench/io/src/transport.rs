@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::{join, try_join};
-use synod_bench::{Bench, Metric, Result};
+use synod_bench::{Bench, Metric, Result, ensure};
 use synod_core::conform::Network;
 use synod_core::io::{Delivery, TransportError};
 use synod_core::machine::{Envelope, Link};
@@ -18,23 +18,14 @@ use crate::{Connect, Wire, attempt, sides};
 const PASS: Duration = Duration::from_millis(150);
 
 pub(crate) async fn compare(bench: &Bench, transports: &[(String, Connect)]) -> Result {
-    let subjects = sides(transports);
-    let table = bench.table(
-        "transport",
-        "Batches of messages, there and back on one thread",
-    );
+    let title = "Batches of messages, there and back on one thread";
+    let table = bench.table("transport", title);
     // The conformance suite asks for room for 64 small messages, and for one of 1 MiB.
     for (count, size) in [(1, 64), (64, 64), (16, 4096), (1, 1 << 20)] {
-        for turn in table.turns(
-            format!("{count} × {size} B"),
-            subjects.clone(),
-            bench.passes(5, 2),
-        ) {
-            let seconds = attempt(
-                &subjects[turn.index],
-                round_trip(&transports[turn.index].1, count, size),
-            )
-            .await?;
+        let case = format!("{count} × {size} B");
+        for turn in table.turns(case, sides(transports), bench.passes(5, 2)) {
+            let (name, connect) = &transports[turn.index];
+            let seconds = attempt(name, round_trip(connect, count, size)).await?;
             let mib = (2 * count * size) as f64 / f64::from(1 << 20);
             turn.record([
                 (Metric::lower("round trip, µs"), seconds * 1e6),
@@ -52,23 +43,17 @@ async fn round_trip(connect: &Connect, count: usize, size: usize) -> Result<f64>
         return Ok(f64::NAN);
     }
     let message = Bytes::from(vec![7; size]);
-    let (there, back) = try_join(
-        envelope(&wires[0], 1, &message),
-        envelope(&wires[1], 2, &message),
-    )
-    .await?;
+    let there = envelope(&wires[0], 1, &message);
+    let back = envelope(&wires[1], 2, &message);
+    let (there, back) = try_join(there, back).await?;
 
     let start = Instant::now();
     let mut trips = 0.0;
     while start.elapsed() < PASS {
         for (from, to, envelope) in [(0, 1, &there), (1, 0, &back)] {
             let mut batch = vec![envelope.clone(); count];
-            join(
-                wires[from].send(&mut batch),
-                receive(&wires[to], count, &message),
-            )
-            .await
-            .1?;
+            let arrival = receive(&wires[to], count, &message);
+            join(wires[from].send(&mut batch), arrival).await.1?;
         }
         trips += 1.0;
     }
@@ -104,9 +89,8 @@ async fn receive(wire: &Wire, count: usize, message: &Bytes) -> Result {
         arrived.retain(|delivery| matches!(delivery, Delivery::Message(_)));
     }
     let is_intact = |it: &_| matches!(it, Delivery::Message(Envelope::<Bytes> { message: it, .. }) if it == message);
-    if arrived.len() > count || !arrived.iter().all(is_intact) {
-        return Err("other messages arrived than were sent".into());
-    }
+    ensure!(arrived.len() == count, "a message has arrived twice");
+    ensure!(arrived.iter().all(is_intact), "a message has changed");
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use foldhash::fast::RandomState;
 use governor::RateLimiter;
 use governor::middleware::StateInformationMiddleware;
 use governor::nanos::Nanos;
-use synod_bench::{Bench, NoOptions, Result, Subject};
+use synod_bench::{Bench, NoOptions, Result};
 use synod_bench_adapters::{CPU, Pair, time_calls};
 use synod_limit::{Bucket, Instant, KeyedLimiter, Limiter, Policy, QuantaClock, Quota};
 
@@ -94,10 +94,10 @@ fn bucket(bench: &Bench) -> Result {
 fn keyed(bench: &Bench) -> Result {
     let table = bench.table("keyed", "Decisions for uniformly random keys");
     let subjects = [
-        Subject::from("synod-limit"),
-        Subject::from("synod-limit, hash_covers_eq"),
-        Subject::from("governor, DashMap").family("governor"),
-        Subject::from("governor, HashMap").family("governor"),
+        "synod-limit",
+        "synod-limit, hash_covers_eq",
+        "governor, DashMap",
+        "governor, HashMap",
     ];
     for keys in [10_000, 1_000_000] {
         let policy = || Policy::new(QUOTA).max_keys(10 * keys as usize);
@@ -113,7 +113,7 @@ fn keyed(bench: &Bench) -> Result {
         ];
         for (name, threads) in [("one thread", 1), ("two threads", 2)] {
             let case = format!("{keys} keys, {name}");
-            for turn in table.turns(case, subjects.clone(), bench.passes(15, 3)) {
+            for turn in table.turns(case, subjects, bench.passes(15, 3)) {
                 turn.record([(CPU, sides[turn.index](threads, turn.pass as u64))]);
             }
         }

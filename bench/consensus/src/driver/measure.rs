@@ -1,7 +1,5 @@
 //! Client tasks, each proposing in a loop, and what the whole process paid for it.
 
-use core::time::Duration;
-use std::io;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -9,71 +7,59 @@ use cpu_time::ProcessTime;
 use tokio::runtime::{Builder, Runtime};
 
 use super::{Service, Tally};
-use crate::payload;
+use crate::payload::commands;
+use crate::run::Sample;
 use crate::work::Work;
 
-/// Which threads there are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shape {
-    /// Cluster and clients on the calling thread.
-    OneThread,
-    /// Cluster and clients on the same two worker threads.
-    Pool,
-    /// The cluster on one worker thread, the clients on another.
-    Split,
+/// Cluster and clients on the calling thread.
+pub(super) fn one_thread<S: Service>(work: &Work) -> Sample {
+    let both = runtime(&mut Builder::new_current_thread());
+    measure::<S>(work, &both, &both)
 }
 
-/// Runs `work` on the service `S` in the given shape, with a client for each proposal of the window.
-///
-/// # Panics
-///
-/// If the runtimes cannot be built, or if at the end any node has not applied exactly the commands that were
-/// proposed.
-pub(super) fn measure<S: Service>(work: &Work, shape: Shape) -> (Duration, Duration) {
-    let (servers, clients) = runtimes(shape).expect("the system gives a benchmark two threads");
-    let service = servers.block_on(S::start(work.nodes));
-    let on = clients.as_ref().unwrap_or(&servers);
+/// Cluster and clients on the same two worker threads.
+pub(super) fn pool<S: Service>(work: &Work) -> Sample {
+    let both = runtime(Builder::new_multi_thread().worker_threads(2));
+    measure::<S>(work, &both, &both)
+}
+
+/// The cluster on one worker thread and the clients on another, as in the benchmark of `openraft`.
+pub(super) fn split<S: Service>(work: &Work) -> Sample {
+    let thread = || runtime(Builder::new_multi_thread().worker_threads(1));
+    measure::<S>(work, &thread(), &thread())
+}
+
+fn runtime(builder: &mut Builder) -> Runtime {
+    builder.enable_time().build().expect("threads can start")
+}
+
+/// Runs `work` with a client for each proposal of the window. Panics unless each node applies exactly those commands.
+fn measure<S: Service>(work: &Work, servers: &Runtime, clients: &Runtime) -> Sample {
+    let service = servers.block_on(S::start(work.nodes)).expect("a leader");
 
     // The commands are made and dealt out to the clients before the clock starts.
     let mut expected = Tally::default();
-    let mut commands = payload::commands(work.size).inspect(|command| expected.add(command));
+    let mut commands = commands::<Bytes>(work.size).inspect(|command| expected.add(command));
     let [warm_up, measured] = [work.warm_up(), work.entries].map(|count| {
         let share = (count / work.window) as usize;
         Vec::from_iter((0..work.window).map(|_| commands.by_ref().take(share).collect()))
     });
     drop(commands);
 
-    on.block_on(propose_all(service.clone(), warm_up));
+    clients.block_on(propose_all(service.clone(), warm_up));
     let wall = Instant::now();
     let cpu = ProcessTime::now();
-    on.block_on(propose_all(service.clone(), measured));
-    let timing = (cpu.elapsed(), wall.elapsed());
-
-    for (node, applied) in servers
-        .block_on(service.stop(expected.count))
-        .into_iter()
-        .enumerate()
-    {
-        assert_eq!(
-            applied, expected,
-            "node {node} applied other commands than were proposed: {work:?}"
-        );
-    }
-    timing
-}
-
-fn runtimes(shape: Shape) -> io::Result<(Runtime, Option<Runtime>)> {
-    let workers = |count| {
-        Builder::new_multi_thread()
-            .worker_threads(count)
-            .enable_time()
-            .build()
+    clients.block_on(propose_all(service.clone(), measured));
+    let sample = Sample {
+        cpu: cpu.elapsed(),
+        wall: wall.elapsed(),
+        ..Sample::default()
     };
-    Ok(match shape {
-        Shape::OneThread => (Builder::new_current_thread().enable_time().build()?, None),
-        Shape::Pool => (workers(2)?, None),
-        Shape::Split => (workers(1)?, Some(workers(1)?)),
-    })
+
+    let applied = servers.block_on(service.stop(expected.count));
+    let applied = applied.expect("every node applies every command");
+    assert_eq!(applied, vec![expected; work.nodes], "{work:?}");
+    sample
 }
 
 async fn propose_all<S: Service>(service: S, commands: Vec<Vec<Bytes>>) {
@@ -87,8 +73,6 @@ async fn propose_all<S: Service>(service: S, commands: Vec<Vec<Bytes>>) {
     };
     let clients: Vec<_> = commands.into_iter().map(client).collect();
     for client in clients {
-        client
-            .await
-            .expect("a client that panics ends the benchmark");
+        client.await.expect("no client panics");
     }
 }

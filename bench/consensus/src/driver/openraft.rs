@@ -1,11 +1,12 @@
 //! The `openraft` crate.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use openraft::{Config, Raft, SnapshotPolicy};
+use synod_bench::Result;
 
 use super::openraft_network::{Node, Router};
 use super::openraft_store::{Adder, Command, LogStore};
@@ -14,9 +15,7 @@ use crate::subject::LEADER;
 
 /// A cluster of `Raft` handles.
 #[derive(Clone)]
-pub(super) struct OpenRaft {
-    nodes: Arc<Vec<(Node, Adder)>>,
-}
+pub(super) struct OpenRaft(Arc<[(Node, Adder)]>);
 
 /// The settings of the crate's own benchmark, and no snapshots, which only cost time here.
 fn config() -> Config {
@@ -30,66 +29,48 @@ fn config() -> Config {
     }
 }
 
-const PATIENCE: Option<Duration> = Some(Duration::from_secs(60));
+impl OpenRaft {
+    /// Waits until every node has applied so many commands.
+    async fn applied(&self, count: u64) -> Result {
+        for (node, _) in &*self.0 {
+            // Log 0 is the membership, log 1 the leader's first entry.
+            let wait = node.wait(Some(Duration::from_secs(60)));
+            wait.applied_index_at_least(Some(1 + count), "all").await?;
+        }
+        Ok(())
+    }
+}
 
 impl Service for OpenRaft {
-    async fn start(nodes: usize) -> Self {
-        let config = Arc::new(config().validate().expect("the settings are valid"));
+    async fn start(count: usize) -> Result<Self> {
+        let config = Arc::new(config().validate()?);
+        let members = BTreeSet::from_iter(0..count as u64);
         let router = Router::default();
-        let mut cluster = Vec::new();
-        for id in 0..nodes as u64 {
-            let machine = Adder::default();
-            let node = Raft::new(
-                id,
-                Arc::clone(&config),
-                router.clone(),
-                LogStore::default(),
-                machine.clone(),
-            );
-            cluster.push((node.await.expect("an empty node starts"), machine));
+        let mut nodes = Vec::new();
+        for &id in &members {
+            let (log, machine) = (LogStore::default(), Adder::default());
+            let node = Raft::new(id, config.clone(), router.clone(), log, machine.clone());
+            nodes.push((node.await?, machine));
         }
-        router.connect(cluster.iter().map(|(node, _)| node.clone()).collect());
+        router.connect(nodes.iter().map(|(node, _)| node.clone()).collect());
 
-        let members: BTreeMap<u64, ()> = (0..nodes as u64).map(|id| (id, ())).collect();
-        let (leader, _) = &cluster[LEADER];
-        leader
-            .initialize(members)
-            .await
-            .expect("a pristine node can be initialized");
-        for (node, _) in &cluster {
-            // Log 0 is the membership, log 1 the leader's first entry.
-            node.wait(PATIENCE)
-                .applied_index_at_least(Some(1), "start")
-                .await
-                .expect("a leader is elected");
-        }
-        Self {
-            nodes: Arc::new(cluster),
-        }
+        nodes[LEADER].0.initialize(members).await?;
+        let cluster = Self(nodes.into());
+        cluster.applied(0).await?;
+        Ok(cluster)
     }
 
     async fn propose(&self, command: Bytes) {
-        let (leader, _) = &self.nodes[LEADER];
-        leader
-            .client_write(Command(command))
-            .await
-            .expect("the leader commits what it is given");
+        let (leader, _) = &self.0[LEADER];
+        let outcome = leader.client_write(Command(command)).await;
+        outcome.expect("the leader commits what it is given");
     }
 
-    async fn stop(self, count: u64) -> Vec<Tally> {
-        let mut tallies = Vec::new();
-        for (node, machine) in self.nodes.iter() {
-            node.wait(PATIENCE)
-                .applied_index_at_least(Some(1 + count), "stop")
-                .await
-                .expect("every node applies every command");
-            tallies.push(machine.tally());
+    async fn stop(self, count: u64) -> Result<Vec<Tally>> {
+        self.applied(count).await?;
+        for (node, _) in &*self.0 {
+            node.shutdown().await?;
         }
-        for (node, _) in self.nodes.iter() {
-            node.shutdown()
-                .await
-                .expect("no task of a node has panicked");
-        }
-        tallies
+        Ok(self.0.iter().map(|(_, machine)| machine.tally()).collect())
     }
 }

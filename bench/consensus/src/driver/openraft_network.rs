@@ -1,6 +1,5 @@
 //! A network for `openraft` in which a call to a peer is a function call.
 
-use core::future::Future;
 use std::sync::{Arc, OnceLock};
 
 use openraft::alias::{SnapshotOf, VoteOf};
@@ -31,11 +30,8 @@ impl RaftNetworkFactory<Types> for Router {
     type Network = Peer;
 
     async fn new_client(&mut self, target: u64, _node: &()) -> Peer {
-        let nodes = self
-            .0
-            .get()
-            .expect("no node leads or votes before all are connected");
-        Peer(nodes[usize::try_from(target).expect("nodes are numbered from 0")].clone())
+        let nodes = self.0.get().expect("all are connected before one votes");
+        Peer(nodes[target as usize].clone())
     }
 }
 

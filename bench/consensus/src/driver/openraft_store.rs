@@ -51,10 +51,6 @@ impl LogStore {
     }
 }
 
-fn position(index: u64) -> usize {
-    usize::try_from(index).expect("a log in memory is indexed by usize")
-}
-
 impl RaftLogReader<Types> for LogStore {
     async fn try_get_log_entries<RB>(&mut self, range: RB) -> io::Result<Vec<EntryOf<Types>>>
     where
@@ -62,13 +58,13 @@ impl RaftLogReader<Types> for LogStore {
     {
         let log = self.log();
         let start = match range.start_bound() {
-            Bound::Included(&index) => position(index),
-            Bound::Excluded(&index) => position(index + 1),
+            Bound::Included(&index) => index as usize,
+            Bound::Excluded(&index) => index as usize + 1,
             Bound::Unbounded => 0,
         };
         let end = match range.end_bound() {
-            Bound::Included(&index) => position(index + 1),
-            Bound::Excluded(&index) => position(index),
+            Bound::Included(&index) => index as usize + 1,
+            Bound::Excluded(&index) => index as usize,
             Bound::Unbounded => log.entries.len(),
         };
         let end = end.min(log.entries.len());
@@ -111,16 +107,13 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn truncate_after(&mut self, last: Option<LogIdOf<Types>>) -> io::Result<()> {
-        self.log()
-            .entries
-            .truncate(last.map_or(0, |id| position(id.index + 1)));
+        let kept = last.map_or(0, |id| id.index as usize + 1);
+        self.log().entries.truncate(kept);
         Ok(())
     }
 
     async fn purge(&mut self, _through: LogIdOf<Types>) -> io::Result<()> {
-        Err(io::Error::other(
-            "no snapshot is ever made, so nothing is to be purged",
-        ))
+        Err(no_snapshots())
     }
 }
 

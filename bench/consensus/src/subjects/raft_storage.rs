@@ -1,8 +1,7 @@
 //! An in-memory log for the `raft` crate.
 
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
-use raft::util::limit_size;
-use raft::{Error, GetEntriesContext, RaftState, Result, Storage, StorageError};
+use raft::{Error, GetEntriesContext, RaftState, Ready, Result, Storage, StorageError};
 
 /// Entries in a vector, entry 1 first; never compacted.
 ///
@@ -11,7 +10,7 @@ use raft::{Error, GetEntriesContext, RaftState, Result, Storage, StorageError};
 #[derive(Debug)]
 pub(super) struct VecStorage {
     state: RaftState,
-    entries: Vec<Entry>,
+    pub(super) entries: Vec<Entry>,
 }
 
 impl VecStorage {
@@ -24,20 +23,15 @@ impl VecStorage {
         }
     }
 
-    /// Appends `entries`, replacing what is there from the first one's index on.
-    pub(super) fn append(&mut self, mut entries: Vec<Entry>) {
-        let Some(first) = entries.first() else { return };
-        self.entries.truncate(position(first.index));
-        self.entries.append(&mut entries);
-    }
-
-    pub(super) fn set_hard_state(&mut self, state: HardState) {
-        self.state.hard_state = state;
-    }
-
-    /// Entries `1..=through`.
-    pub(super) fn through(&self, through: u64) -> &[Entry] {
-        &self.entries[..position(through + 1)]
+    /// Takes the state and the entries, which replace what is there from the first one's index on.
+    pub(super) fn save(&mut self, ready: &mut Ready) {
+        if let Some(first) = ready.entries().first() {
+            self.entries.truncate(position(first.index));
+            self.entries.append(&mut ready.take_entries());
+        }
+        if let Some(state) = ready.hs() {
+            self.state.hard_state = state.clone();
+        }
     }
 }
 
@@ -57,16 +51,17 @@ impl Storage for VecStorage {
         max_size: impl Into<Option<u64>>,
         _context: GetEntriesContext,
     ) -> Result<Vec<Entry>> {
-        let max_size = max_size.into();
-        // At most one entry: do not copy the others only to drop them.
-        let high = if max_size == Some(0) {
-            high.min(low + 1)
-        } else {
-            high
-        };
-        let mut entries = self.entries[position(low)..position(high)].to_vec();
-        limit_size(&mut entries, max_size);
-        Ok(entries)
+        // The entries beyond the limit are not copied only to be dropped. The first always fits.
+        let mut entries = &self.entries[position(low)..position(high)];
+        if let Some(most) = max_size.into().filter(|&most| most != raft::NO_LIMIT) {
+            let mut size = 0;
+            let excess = entries.iter().position(|entry| {
+                size += entry.data.len() as u64;
+                size > most
+            });
+            entries = &entries[..excess.map_or(entries.len(), |at| at.max(1))];
+        }
+        Ok(entries.to_vec())
     }
 
     fn term(&self, index: u64) -> Result<u64> {

@@ -27,6 +27,6 @@ fn weigh<P>(rule: &str, subject: &str, create: fn(u32) -> P) {
         let _placement = std::hint::black_box(Box::new(create(nodes)));
         let change = region.change();
         let bytes = (change.bytes_allocated - change.bytes_deallocated) / nodes as usize;
-        println!("{rule}, {nodes} nodes\t{subject}\t{bytes}");
+        println!("{rule}, {nodes} nodes\t{subject}\tbytes\t{bytes}");
     }
 }

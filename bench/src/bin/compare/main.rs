@@ -10,7 +10,7 @@ use std::{env, fs};
 
 use clap::Parser;
 use synod_bench::data::{Part, Report};
-use synod_bench::{Result, exit_code, write_page};
+use synod_bench::{Result, directory, ensure, exit_code, write_page};
 
 use process::Supervisor;
 
@@ -87,16 +87,12 @@ fn compare(options: &Options) -> Result {
     let is_wanted =
         |name: &&str| options.parts.is_empty() || options.parts.iter().any(|it| it == name);
     let names = Vec::from_iter(PARTS.into_iter().filter(is_wanted));
-    if !options.own.is_empty() && names.len() > 1 {
-        return Err(format!(
-            "`-- {}` needs the name of exactly one part before it",
-            options.own.join(" ")
-        )
-        .into());
-    }
-    if options.json.extension().is_none_or(|it| it != "json") {
-        return Err(format!("--json ({}) must end with .json", options.json.display()).into());
-    }
+    let own = options.own.join(" ");
+    let has_owner = own.is_empty() || names.len() == 1;
+    ensure!(has_owner, "`-- {own}` needs exactly one part before it");
+    let is_json = options.json.extension().is_some_and(|it| it == "json");
+    ensure!(is_json, "--json ({:?}) must end with .json", options.json);
+
     // A file that cannot be read or written should be known before the build.
     let mut report = read_if_present(&options.json)?;
     report.write(&options.json)?;
@@ -105,12 +101,11 @@ fn compare(options: &Options) -> Result {
     let supervisor = Supervisor::new()?;
     let mut summary = String::new();
     let mut failed = Vec::new();
-    for (index, &name) in names
-        .iter()
-        .enumerate()
-        .take_while(|_| !supervisor.is_interrupted())
-    {
-        eprintln!("\n[{}/{}] {name}", index + 1, names.len());
+    for (number, &name) in (1..).zip(&names) {
+        if supervisor.is_interrupted() {
+            break;
+        }
+        eprintln!("\n[{number}/{}] {name}", names.len());
         let start = Instant::now();
         let outcome = match are_built || build(options, &[name])? {
             true => run(options, name, &supervisor),
@@ -134,11 +129,9 @@ fn compare(options: &Options) -> Result {
 
     eprintln!("{summary}");
     write_page(&report, &options.json)?;
-    match &failed[..] {
-        _ if supervisor.is_interrupted() => Err("interrupted".into()),
-        [] => Ok(()),
-        names => Err(format!("failed: {}", names.join(", ")).into()),
-    }
+    ensure!(!supervisor.is_interrupted(), "interrupted");
+    ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
+    Ok(())
 }
 
 /// Builds parts, and returns whether all of them compiled.
@@ -175,7 +168,7 @@ fn run(options: &Options, name: &str, supervisor: &Supervisor) -> Result<Part> {
     let json = options
         .json
         .with_extension(format!("{}.part", std::process::id()));
-    let mut command = Command::new(env::current_exe()?.with_file_name(profile).join(name));
+    let mut command = Command::new(directory().join(profile).join(name));
     command.arg(format!("--json={}", json.display()));
     command.args(options.quick.then_some("--quick"));
     command.args(options.passes.map(|passes| format!("--passes={passes}")));

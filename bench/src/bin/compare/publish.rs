@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use synod_bench::data::{Report, write_file};
-use synod_bench::{Result, fill_document};
+use synod_bench::{Result, ensure, fill_document};
 
 use crate::{WORKSPACE, read_if_present};
 
@@ -14,11 +14,9 @@ const FIGURES: &str = "docs/results/figures.json";
 /// Commits the named parts of a run, or all, to the documents. After an error, no file has changed.
 pub fn publish(json: &Path, names: &[String]) -> Result {
     let mut parts = Report::read(json)?.parts;
-    if let Some(name) = names
-        .iter()
-        .find(|&name| parts.iter().all(|part| part.name != *name))
-    {
-        return Err(format!("{} has no part `{name}`", json.display()).into());
+    for name in names {
+        let has_run = parts.iter().any(|part| part.name == *name);
+        ensure!(has_run, "{} has no part `{name}`", json.display());
     }
     parts.retain(|part| names.is_empty() || names.contains(&part.name));
 
@@ -35,10 +33,9 @@ pub fn publish(json: &Path, names: &[String]) -> Result {
 pub fn check() -> Result {
     let files = outdated(&Report::read(&in_checkout(FIGURES))?)?;
     let paths = Vec::from_iter(files.into_iter().map(|(path, _)| path)).join(", ");
-    if paths.is_empty() {
-        return Ok(());
-    }
-    Err(format!("figures differ in {paths}: run `cargo compare --publish --json {FIGURES}`").into())
+    let remedy = format!("run `cargo compare --publish --json {FIGURES}`");
+    ensure!(paths.is_empty(), "figures differ in {paths}: {remedy}");
+    Ok(())
 }
 
 /// Returns the files that differ from the report, with the right text.
@@ -50,13 +47,9 @@ fn outdated(report: &Report) -> Result<Vec<(String, String)>> {
     }
 
     let mut git = Command::new("git");
-    let listing = git
-        .args(["ls-files", "*.md"])
-        .current_dir(in_checkout(""))
-        .output()?;
-    if !listing.status.success() {
-        return Err("git cannot list the documents of this checkout".into());
-    }
+    git.current_dir(in_checkout(""));
+    let listing = git.args(["ls-files", "*.md"]).output()?;
+    ensure!(listing.status.success(), "git cannot list the documents");
 
     let mut files = Vec::new();
     for path in String::from_utf8(listing.stdout)?.lines() {

@@ -88,6 +88,11 @@ pub(crate) fn plain(capacity: u64) -> Vec<Contender> {
     };
     let length = ByLength::new(capacity as u32);
     let size = NonZeroUsize::new(capacity as usize).expect(VALID);
+    let quick = owned(
+        quick_cache::unsync::Cache::new(capacity as usize),
+        |cache, key| cache.get(&key).copied(),
+        |cache, key| cache.insert(key, key),
+    );
     vec![
         ("synod, LRU", ours(builder(Policy::Lru).build())),
         ("schnellru", schnellru(LruMap::new(length))),
@@ -97,6 +102,7 @@ pub(crate) fn plain(capacity: u64) -> Vec<Contender> {
         ),
         ("lru", lru(lru::LruCache::new(size))),
         ("lru, sparse", lru(lru::LruCache::sparse(size))),
+        ("quick_cache", quick),
         (
             "synod, LRU, TTL",
             ours(builder(Policy::Lru).time_to_live(HOUR).build()),
@@ -145,6 +151,7 @@ pub(crate) fn concurrent(capacity: u64) -> Vec<Contender> {
         |cache, key| cache.get(&key),
         |cache, key| cache.insert(key, key),
     );
+    let lru = moka::policy::EvictionPolicy::lru();
     let moka_builder = || moka::sync::CacheBuilder::new(capacity);
     vec![
         ("synod", ours(Cache::builder(capacity))),
@@ -154,6 +161,7 @@ pub(crate) fn concurrent(capacity: u64) -> Vec<Contender> {
         ),
         ("quick_cache", quick),
         ("moka", moka(moka_builder())),
+        ("moka, LRU", moka(moka_builder().eviction_policy(lru))),
         ("moka, TTL", moka(moka_builder().time_to_live(HOUR))),
     ]
 }

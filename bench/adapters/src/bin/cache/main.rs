@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::thread;
 
 use contenders::{Contender, Loops};
-use synod_bench::{Bench, NoOptions, Recorder, Subject};
+use synod_bench::{Bench, NoOptions, Recorder};
 use synod_bench_adapters::{CPU, time};
 
 /// The keys of one measurement. Each pass has others.
@@ -44,11 +44,7 @@ fn compare(
     group: fn(u64) -> Vec<Contender>,
     works: &[(&str, Work)],
 ) {
-    let subjects = Vec::from_iter(
-        group(100)
-            .into_iter()
-            .map(|(name, _)| Subject::from(name).family(name.split(',').next().unwrap_or(name))),
-    );
+    let subjects = Vec::from_iter(group(100).into_iter().map(|(name, _)| name));
     let sizes = [(10_000, 9), (1_000_000, 3)];
     for &(entries, passes) in bench.pick(&sizes[..], &sizes[..1]) {
         let present = Vec::from_iter((0..entries).map(scramble));
@@ -56,7 +52,7 @@ fn compare(
             // Shards fill unevenly, so a cache that must hold all keys has room to spare.
             let capacity = entries * if work == Work::Evictions { 1 } else { 2 };
             let case = format!("{name}, {entries} entries");
-            for turn in table.turns(case, subjects.clone(), bench.passes(passes, 3)) {
+            for turn in table.turns(case, &subjects, bench.passes(passes, 3)) {
                 // A new cache for each pass: the seed of a hasher and the place in memory each
                 // change a time by a tenth or more.
                 let (_, mut cache) = group(capacity).swap_remove(turn.index);

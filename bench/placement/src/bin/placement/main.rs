@@ -3,12 +3,11 @@
 mod cases;
 mod instructions;
 
-use std::env;
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::time::Duration;
 
 use cases::Case;
-use synod_bench::{Bench, Metric, Recorder, Result};
+use synod_bench::{Metric, Recorder};
 
 /// The least time of a pass, beside which the reading of the clock does not count.
 const PASS: Duration = Duration::from_millis(5);
@@ -34,7 +33,10 @@ fn main() -> ExitCode {
         time(table, &look_ups, passes);
         let table = bench.table("changes", "Changing a ring of 1,000 nodes");
         time(table, &cases::changes()?, passes);
-        weigh(bench)?;
+        let title = "The heap that a placement keeps for each node";
+        bench
+            .table("memory", title)
+            .count("placement-memory", &[])?;
         if bench.pick(true, false) {
             instructions::count(bench, &look_ups)?;
         }
@@ -53,19 +55,4 @@ fn time(table: Recorder<'_>, cases: &[Case], passes: usize) {
             turn.record([(Metric::lower("CPU ns"), nanos)]);
         }
     }
-}
-
-fn weigh(bench: &Bench) -> Result {
-    let output = Command::new(env::current_exe()?.with_file_name("placement-memory")).output();
-    let output = output.map_err(|error| format!("cannot start placement-memory: {error}"))?;
-    if !output.status.success() {
-        return Err(format!("placement-memory has failed: {}", output.status).into());
-    }
-
-    let table = bench.table("memory", "The heap that a placement keeps for each node");
-    for line in String::from_utf8(output.stdout)?.lines() {
-        let [case, subject, bytes] = Vec::from_iter(line.split('\t'))[..].try_into()?;
-        table.record(case, subject, [(Metric::lower("bytes"), bytes.parse()?)]);
-    }
-    Ok(())
 }

@@ -7,14 +7,13 @@ mod delay;
 mod idle;
 mod stores;
 
-use std::env::temp_dir;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::ValueEnum;
 use synod::lock::{LockService, MemoryLocks};
 use synod::node::clock::TokioClock;
-use synod_bench::{Bench, Recorder, Result, exit_code};
+use synod_bench::{Bench, Recorder, Result, directory, exit_code};
 use synod_bench_servers::{Cluster, System, load, postgres};
 
 use contention::{RATE, Work};
@@ -72,11 +71,11 @@ async fn run(bench: &Bench, Options { mut sections }: Options) -> Result {
 }
 
 async fn beside_etcd(bench: &Bench) -> Result {
-    let ours = Cluster::start(System::Locks, &temp_dir(), None).await?;
+    let ours = Cluster::start(System::Locks, &directory(), None).await?;
     let mut stores = vec![Store::Processes(&ours)];
     let etcd;
     if System::Etcd.is_installed(bench) {
-        etcd = Cluster::start(System::Etcd, &temp_dir(), None).await?;
+        etcd = Cluster::start(System::Etcd, &directory(), None).await?;
         stores.push(Store::Etcd(&etcd));
     }
 

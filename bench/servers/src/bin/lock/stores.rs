@@ -8,7 +8,7 @@ use redis::io::tcp::TcpSettings;
 use synod::ClientBuilder;
 use synod::lock::{self, LockService, MemoryLocks};
 use synod::node::clock::TokioClock;
-use synod_bench::{Bench, Result};
+use synod_bench::{Bench, Result, directory};
 use synod_bench_servers::{Cluster, System, etcd, in_process, postgres};
 use synod_postgres::{Connector, LockTables, PostgresLocks, TestServer};
 use synod_redis::{RedLock, RedisLocks};
@@ -139,7 +139,7 @@ pub struct Replicas {
 
 impl Replicas {
     pub async fn start() -> Result<Self> {
-        let data = TempDir::with_prefix("synod-bench-")?;
+        let data = TempDir::with_prefix_in("synod-bench-", directory())?;
         let (nodes, addresses) = in_process("locks", &data)?;
         let nodes = try_join_all(nodes.map(LockService::start)).await?;
         try_join_all(nodes.iter().map(|node| node.server().ready(TTL))).await?;
@@ -163,7 +163,7 @@ impl Redis {
         if !System::FiveRedis.is_installed(bench) {
             return Ok(None);
         }
-        let cluster = Cluster::start(System::FiveRedis, &std::env::temp_dir(), None).await?;
+        let cluster = Cluster::start(System::FiveRedis, &directory(), None).await?;
         let urls = std::array::from_fn(|node| format!("redis://{}", cluster.address(node)));
         let servers = RedLock::from_urls(&urls.join(","))?;
         servers.end_quarantine(TokioClock::new()).await?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_bench::{Bench, Metric, Result, Subject};
+use synod_bench::{Bench, Metric, Result};
 use synod_bench_servers::load::{self, P99, Pass, Until};
 use synod_bench_servers::postgres::{connect, version};
 use synod_postgres::outbox::{Outbox, SendError};
@@ -50,8 +50,7 @@ pub async fn run(bench: &Bench, server: &TestServer, setups: &[Setup]) -> Result
     let table = bench.table("inserts", "An order with a message, or with a plain row");
     let table = table.note(version(server));
     for &setup @ (case, ..) in setups {
-        let subjects = SUBJECTS
-            .map(|(name, _)| Subject::from(name).family(name.trim_end_matches(", unprepared")));
+        let subjects = SUBJECTS.map(|(name, _)| name);
         for turn in table.turns(case, subjects, bench.passes(5, 2)) {
             let (_, second) = SUBJECTS[turn.index];
             let pass = measure(&server.url(), setup, second).await?;

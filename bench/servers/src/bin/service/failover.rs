@@ -13,6 +13,9 @@ use crate::options::Options;
 use crate::session::RETRY;
 use crate::side::{Side, note};
 
+const NOTE: &str = "A kill closes connections, on which synod and ZooKeeper act. etcd waits for its \
+    time-out, as all do if a machine is lost. etcd-tuned has the time-outs of synod-kv.";
+
 /// The load before the kill.
 const LEAD: Duration = Duration::from_millis(250);
 
@@ -33,7 +36,7 @@ enum Fault {
 
 pub async fn run(bench: &Bench, options: &Options, sides: &[&Side]) -> Result {
     let table = bench.table("failover", "Writes while a node is killed");
-    let table = table.note(note("etcd-tuned has the time-outs of synod-kv.", sides));
+    let table = table.note(note(NOTE, sides));
     let faults = [
         ("leader", Fault::Leader),
         ("leader via follower", Fault::LeaderViaFollower),

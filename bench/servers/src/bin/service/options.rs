@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::time::Duration;
-use std::{env, fs, io};
+use std::{fs, io};
 
 use synod_bench::{Bench, Result};
 use synod_bench_servers::System;
@@ -42,7 +42,7 @@ pub struct Options {
     #[arg(long, value_parser = count)]
     pub keys: Option<usize>,
     /// An existing directory on the disk to measure
-    #[arg(long, value_parser = existing, default_value_os_t = env::temp_dir())]
+    #[arg(long, value_parser = existing, default_value_os_t = synod_bench::directory())]
     pub data: PathBuf,
     /// Another build of synod-kv
     #[arg(long, value_name = "FILE", value_parser = existing)]

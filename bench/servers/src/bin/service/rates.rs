@@ -9,7 +9,8 @@ use crate::side::{Side, Work, note};
 pub async fn writes(bench: &Bench, options: &Options, sides: &[&Side]) -> Result {
     const RATE: Metric = Metric::higher("writes/s");
     let table = bench.table("writes", "Durable writes").curve(RATE, P99);
-    let table = table.note(note("All but Redis have three nodes.", sides));
+    let text = "All but Redis have three nodes, and the client has one connection.";
+    let table = table.note(note(text, sides));
     fill(bench, options, sides, table, RATE, 0, &[1]).await
 }
 
