@@ -56,7 +56,7 @@ pub struct Part {
     pub conditions: Conditions,
     /// What could not run, each with its remedy.
     pub left_out: Vec<String>,
-    /// Why the part ended early. The tables have what it measured until then.
+    /// What has failed. The tables have all that was measured.
     pub failure: Option<String>,
     /// The results.
     pub tables: Vec<Table>,

@@ -54,16 +54,18 @@ pub fn main<O: Args>(name: &str, measure: impl FnOnce(&Bench, O) -> Result) -> E
     };
 
     // A file that cannot be written should be known before the measuring.
-    let result = bench.save().and_then(|()| measure(&bench, line.own));
-    bench.part.borrow_mut().failure = result.as_ref().err().map(ToString::to_string);
+    if let Err(error) = bench.save().and_then(|()| measure(&bench, line.own)) {
+        bench.fail(name, error);
+    }
 
+    let report = bench.report();
     let mut saved = bench.save();
     if is_alone {
-        let report = bench.report();
         report.parts[0].flaw().inspect(|flaw| eprintln!("{flaw}"));
         saved = saved.and_then(|()| write_page(&report, &own_json));
     }
-    exit_code(result.and(saved))
+    let failure = report.parts[0].failure.clone();
+    exit_code(failure.map_or(saved, |text| Err(text.into())))
 }
 
 /// Prints the error of a program, if it has one.
@@ -105,6 +107,17 @@ impl Bench {
             eprintln!("left out {line}");
             left_out.push(line);
         }
+    }
+
+    /// Reports the failure of a subject. The part may go on with the others, and fails at its end.
+    pub fn fail(&self, name: &str, error: impl Display) {
+        *self.part.borrow_mut().failure.get_or_insert_default() += &format!("`{name}`: {error}. ");
+    }
+
+    /// Returns whether a subject has failed.
+    pub fn has_failed(&self, name: &str) -> bool {
+        let failure = self.part.borrow().failure.clone();
+        failure.is_some_and(|text| text.contains(&format!("`{name}`: ")))
     }
 
     /// Begins a table. It is printed and saved when it is dropped.

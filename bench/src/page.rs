@@ -7,7 +7,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use crate::data::{Part, Report, Table, write_file};
 use crate::statistics::{Verdict, distinct};
 use crate::text::Grid;
-use crate::{Result, plot};
+use crate::{Result, Subject, plot};
 
 /// Writes the page beside the JSON file of a report, and prints both paths.
 pub fn write_page(report: &Report, json: &Path) -> Result {
@@ -23,10 +23,10 @@ fn page(report: &Report) -> Result<Markup> {
         html lang="en" {
             meta charset="utf-8";
             meta name="viewport" content="width=device-width, initial-scale=1";
-            title { "synod beside its peers" }
+            title { "Benchmarks side by side" }
             style { (PreEscaped(include_str!("page.css"))) }
 
-            h1 { "synod beside its peers" }
+            h1 { "Benchmarks side by side" }
             p {
                 "Subjects take turns on the same work. A bar is the median ratio to the best setting of "
                 "a peer. Its whisker is the range of the passes, without the outer tenths if there are "
@@ -52,6 +52,9 @@ fn overview(part: &Part) -> Markup {
             verdicts.extend(table.ratios(peer).map(|(_, ratio)| ratio.verdict()));
         }
     }
+    let rows = part.tables.iter().flat_map(|table| &table.rows);
+    let ours = rows.map(|row| &row.subject).filter(|it| it.is_ours);
+    let ours = distinct(ours.map(Subject::family)).join(", ");
     let count = |wanted| verdicts.iter().filter(|&&it| it == wanted).count();
 
     html! {
@@ -60,6 +63,7 @@ fn overview(part: &Part) -> Markup {
             span.ahead { "▲ " (count(Verdict::Ahead)) " ahead" }
             span { "≈ " (count(Verdict::Level)) " level" }
             span.behind { "▼ " (count(Verdict::Behind)) " behind" }
+            small { (ours) }
             @for warning in part.warnings() { small { (warning) } }
         }
     }

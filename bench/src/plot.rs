@@ -81,6 +81,9 @@ pub(crate) fn ratios(width: u32, ratios: &[(String, Spread)]) -> Result<String> 
             let (_, y) = at(1.0, 0.3);
             let value = format!("{}× {sign}", number(ratio.median));
             area.draw_text(&shorten(label, width), &font(HPos::Left), (4, y))?;
+            // The reader's font may be wider than `shorten` assumes.
+            let room = [(width as i32 - 68, y - 9), (width as i32, y + 9)];
+            area.draw(&Rectangle::new(room, WHITE.filled()))?;
             area.draw_text(&value, &font(HPos::Right), (width as i32 - 4, y))?;
         }
         Ok(())
@@ -189,7 +192,7 @@ fn font(anchor: HPos) -> TextStyle<'static> {
 
 /// Cuts a label that would reach the figure beside it. The table has the whole text.
 fn shorten(label: &str, width: u32) -> String {
-    match label.char_indices().nth((width as usize - 56) / 6) {
+    match label.char_indices().nth((width as usize - 74) / 6) {
         Some((end, _)) => format!("{}…", &label[..end]),
         None => label.into(),
     }

@@ -66,17 +66,17 @@ impl Grid {
 impl fmt::Display for Grid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let rule = (0..self.lines[0].len()).map(|at| if at < self.labels { "---" } else { "--:" });
-        let mut lines = self.lines.clone();
+        let signs = if f.alternate() { "\\|<*[`&" } else { "|" };
+        let escape = |line: &Vec<String>| Vec::from_iter(line.iter().map(|it| escape(it, signs)));
+        let mut lines = Vec::from_iter(self.lines.iter().map(escape));
         lines.insert(1, rule.map(String::from).collect());
 
         for line in &lines {
             for (at, cell) in line.iter().enumerate() {
-                let width = lines
-                    .iter()
-                    .map(|line| line[at].chars().count())
-                    .fold(0, usize::max);
+                let widths = lines.iter().map(|line| line[at].chars().count());
+                let width = widths.fold(0, usize::max);
                 match at < self.labels {
-                    _ if f.alternate() => write!(f, "|{}", escape(cell))?,
+                    _ if f.alternate() => write!(f, "|{cell}")?,
                     true => write!(f, "| {cell:<width$} ")?,
                     false => write!(f, "| {cell:>width$} ")?,
                 }
@@ -87,7 +87,7 @@ impl fmt::Display for Grid {
     }
 }
 
-fn escape(cell: &str) -> String {
+fn escape(cell: &str, signs: &str) -> String {
     let escape = |text: String, sign| text.replace(sign, &format!("\\{sign}"));
-    "\\|<*[`&".chars().fold(cell.replace('\n', " "), escape)
+    signs.chars().fold(cell.replace('\n', " "), escape)
 }

@@ -43,8 +43,6 @@ struct Process {
     timer: Option<Instant>,
     /// For each other node, whether this node has it as a member.
     view: Vec<bool>,
-    /// The number of `true` in `view`.
-    members: usize,
     /// The number of nodes that are not crashed and have this node as a member.
     known_by: usize,
 }
@@ -104,7 +102,7 @@ impl Cluster {
             now: self.now(),
         };
         if index == RECORDED {
-            self.recording.begin(self.create, setup);
+            self.recording.origin = Some((self.create, setup));
         }
         self.processes.push(Process {
             node: (self.create)(setup),
@@ -112,7 +110,6 @@ impl Cluster {
             was_paused: false,
             timer: None,
             view: Vec::new(),
-            members: 0,
             known_by: 0,
         });
         self.deliver(index, Input::Start);
@@ -171,7 +168,7 @@ impl Cluster {
 
     /// Returns the number of other nodes that the node has as members.
     pub(crate) fn members(&self, index: usize) -> usize {
-        self.processes[index].members
+        self.processes[index].view.iter().filter(|it| **it).count()
     }
 
     /// Returns the number of other nodes that have the node as a member.
@@ -235,10 +232,8 @@ impl Cluster {
             return;
         }
         if is_up {
-            self.processes[index].members += 1;
             self.processes[member].known_by += 1;
         } else {
-            self.processes[index].members -= 1;
             self.processes[member].known_by -= 1;
         }
     }

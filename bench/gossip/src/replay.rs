@@ -11,7 +11,7 @@ use crate::node::{Create, Host, Input, Setup};
 /// The inputs of one node since its start, in phases.
 #[derive(Default)]
 pub(crate) struct Recording {
-    origin: Option<(Create, Setup)>,
+    pub(crate) origin: Option<(Create, Setup)>,
     phases: Vec<Phase>,
 }
 
@@ -26,10 +26,6 @@ struct Phase {
 struct Sink(u64);
 
 impl Recording {
-    pub(crate) fn begin(&mut self, create: Create, setup: Setup) {
-        self.origin = Some((create, setup));
-    }
-
     pub(crate) fn begin_phase(&mut self, name: Option<String>) {
         self.phases.push(Phase {
             name,

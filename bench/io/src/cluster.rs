@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_bench::Result;
+use synod_bench::{Result, ensure};
 use synod_core::io::LogStorage;
 use synod_core::{Chunks, LogIndex, NodeId, StateMachine, StateMachineError, Transport};
 use synod_node::clock::TokioClock;
@@ -44,16 +44,17 @@ impl Cluster {
         &self.0[0].0
     }
 
-    /// Waits until each node has applied `count` commands, stops all, and returns what each has applied.
-    pub async fn stop(self, count: u64) -> Result<Vec<Tally>> {
+    /// Waits until each node has applied exactly these commands, and stops all.
+    pub async fn stop(self, proposed: Tally) -> Result {
         for (node, adder) in &*self.0 {
-            node.wait_for_status(|_| adder.tally().count >= count, TIMEOUT)
+            node.wait_for_status(|_| adder.tally().count >= proposed.count, TIMEOUT)
                 .await?;
         }
-        for (node, _) in &*self.0 {
+        for (node, adder) in &*self.0 {
             node.shutdown().await;
+            ensure!(*adder.tally() == proposed, "a node has other commands");
         }
-        Ok(self.0.iter().map(|(_, adder)| *adder.tally()).collect())
+        Ok(())
     }
 }
 

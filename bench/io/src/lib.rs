@@ -18,14 +18,15 @@ mod transport;
 
 use std::any::Any;
 use std::fmt::Display;
+use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::process::ExitCode;
 use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::LocalBoxFuture;
-use synod_bench::{Bench, NoOptions, Result, Subject};
+use futures::future::{FutureExt as _, LocalBoxFuture};
+use synod_bench::{Bench, NoOptions, Result, Subject, ensure};
 use synod_core::conform::Network;
 use synod_core::io::LogStorage;
 use synod_core::{NodeId, Transport};
@@ -95,9 +96,19 @@ impl Subjects {
     }
 
     fn measure(&self, bench: &Bench) -> Result {
+        let mut taken = vec!["", storage::PLAIN];
+        let storages = self.storages.iter().map(|(name, _)| name);
+        for name in storages.chain(self.transports.iter().map(|(name, _)| name)) {
+            ensure!(
+                !taken.contains(&name.trim()),
+                "the name {name:?} is empty or taken"
+            );
+            taken.push(name.trim());
+        }
+
         let one_thread = Builder::new_current_thread().enable_all().build()?;
         one_thread.block_on(storage::compare(bench, &self.storages))?;
-        one_thread.block_on(transport::compare(bench, &self.transports))?;
+        one_thread.block_on(transport::compare(bench, &self.transports));
         Runtime::new()?.block_on(proposals::compare(bench, self))
     }
 }
@@ -121,9 +132,31 @@ fn sides<T>(all: &[(String, T)]) -> Vec<Subject> {
     (0..all.len()).map(side).collect()
 }
 
-/// Runs a pass, and names its subject if it fails or hangs.
-async fn attempt<T>(name: &str, pass: impl Future<Output = Result<T>>) -> Result<T> {
-    let result = tokio::time::timeout(TIMEOUT, pass).await;
-    let result = result.map_err(|_| format!("{name}: a pass did not end within {TIMEOUT:?}"))?;
-    result.map_err(|error| format!("{name}: {error}").into())
+/// Runs a pass, unless its subject has failed. An error, a panic or a hang does not stop the other subjects.
+async fn attempt<T>(bench: &Bench, name: &str, pass: impl Future<Output = Result<T>>) -> Option<T> {
+    if bench.has_failed(name) {
+        return None;
+    }
+    let error = match tokio::time::timeout(TIMEOUT, AssertUnwindSafe(pass).catch_unwind()).await {
+        Ok(Ok(Ok(figures))) => return Some(figures),
+        Ok(Ok(Err(error))) => error.to_string(),
+        Ok(Err(_)) => "it has panicked".into(),
+        Err(_) => format!("it hangs for {TIMEOUT:?}, as after a lost message or without Link::Up"),
+    };
+    bench.fail(name, error + "; run the suites of synod_core::conform");
+    None
+}
+
+#[test]
+fn a_bad_subject_is_named_and_stops_no_other() -> Result {
+    let bench = Bench::default();
+    let twice = Subjects::default().transport("TCP", async || transport::Tcp::default());
+    assert!(format!("{:?}", twice.measure(&bench)).contains("TCP"));
+
+    let runtime = Runtime::new()?;
+    for (name, divisor, result) in [("bad", 0, None), ("bad", 1, None), ("good", 1, Some(1))] {
+        let pass = attempt(&bench, name, async { Ok(1 / divisor) });
+        assert_eq!(runtime.block_on(pass), result);
+    }
+    Ok(())
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use cpu_time::ProcessTime;
 use futures::future::try_join_all;
-use synod_bench::{Bench, Metric, Result, directory, ensure, percentile};
+use synod_bench::{Bench, Metric, Result, directory, percentile};
 use synod_core::io::{Delivery, TransportError};
 use synod_core::machine::Envelope;
 use synod_core::mem::{MemNetwork, MemStorage};
@@ -30,6 +30,9 @@ pub(crate) async fn compare(bench: &Bench, all: &Subjects) -> Result {
     let mut networks = Vec::new();
     let mut clusters = Vec::new();
     for ((storage, open), (transport, connect)) in on_tcp.chain(on_wal) {
+        if bench.has_failed(storage) || bench.has_failed(transport) {
+            continue;
+        }
         let name = format!("{storage} + {transport}");
         let start = async {
             let (network, wires) = connect(3).await?;
@@ -43,8 +46,8 @@ pub(crate) async fn compare(bench: &Bench, all: &Subjects) -> Result {
             // A long time-out, or a slow storage would cost the leader its quorum.
             Cluster::start(nodes, Duration::from_secs(1), ApplyOn::Thread).await
         };
-        let cluster = attempt(&name, start).await?;
-        clusters.push((name, (cluster, Tally::default())));
+        let cluster = attempt(bench, &name, start).await;
+        clusters.extend(cluster.map(|cluster| (name, (cluster, Tally::default()))));
     }
 
     let title = "Commands of 16 B on three nodes of Raft, which share a disk";
@@ -53,20 +56,20 @@ pub(crate) async fn compare(bench: &Bench, all: &Subjects) -> Result {
         let case = format!("{clients} in flight");
         for turn in table.turns(case, sides(&clusters), bench.passes(5, 2)) {
             let (name, (cluster, proposed)) = &mut clusters[turn.index];
-            turn.record(attempt(name, pass(cluster.leader(), clients, proposed)).await?);
+            let figures = attempt(bench, name, pass(cluster.leader(), clients, proposed)).await;
+            turn.record(figures.into_iter().flatten());
         }
     }
     drop(table);
 
     // The time of the process would include the nodes of all subjects.
-    let is_alone = clusters.len() == 1;
+    let is_alone = all.storages.len() + all.transports.len() == 2;
     let table = bench.table("idle", "Nodes at rest");
     for (name, (cluster, proposed)) in clusters {
         if is_alone {
             table.record("three nodes with heartbeats", "synod", idle().await);
         }
-        let agree = cluster.stop(proposed.count).await? == [proposed; 3];
-        ensure!(agree, "{name}: the nodes have applied other commands");
+        attempt(bench, &name, cluster.stop(proposed)).await;
     }
 
     if is_alone {

@@ -16,6 +16,7 @@ use tempfile::TempDir;
 use crate::payload::commands;
 use crate::{Open, attempt, sides};
 
+pub(crate) const PLAIN: &str = "plain file";
 const RATE: Metric = Metric::higher("writes/s");
 
 /// The bytes that the write-ahead log adds to a record of one entry.
@@ -33,7 +34,7 @@ struct Work {
 type Figures = [(Metric, f64); 2];
 
 pub(crate) async fn compare(bench: &Bench, storages: &[(String, Open)]) -> Result {
-    let subjects = [sides(storages), vec!["plain file".into()]].concat();
+    let subjects = [sides(storages), vec![PLAIN.into()]].concat();
     let note = "The plain file shows the disk's limit: it only writes and syncs as many bytes. All entries \
         are read back, but only synod_core::conform checks that a storage syncs.";
     let table = bench.table("append", "Durable appends").note(note);
@@ -48,10 +49,11 @@ pub(crate) async fn compare(bench: &Bench, storages: &[(String, Open)]) -> Resul
             };
             let case = format!("{records} × {size} B");
             for turn in table.turns(case, subjects.clone(), bench.passes(5, 3)) {
-                turn.record(match storages.get(turn.index) {
-                    Some((name, open)) => attempt(name, pass(open, work)).await?.0,
-                    None => plain(work).await?,
-                });
+                let figures = match storages.get(turn.index) {
+                    Some((name, open)) => attempt(bench, name, pass(open, work)).await.unzip().0,
+                    None => Some(plain(work).await?),
+                };
+                turn.record(figures.into_iter().flatten());
             }
         }
     }
@@ -70,8 +72,8 @@ pub(crate) async fn compare(bench: &Bench, storages: &[(String, Open)]) -> Resul
         let case = format!("records of {entries}");
         for turn in table.turns(case, sides(storages), bench.passes(3, 2)) {
             let (name, open) = &storages[turn.index];
-            let (_, start_ms) = attempt(name, pass(open, work)).await?;
-            turn.record([(Metric::lower("start, ms"), start_ms)]);
+            let result = attempt(bench, name, pass(open, work)).await;
+            turn.record(result.map(|(_, ms)| (Metric::lower("start, ms"), ms)));
         }
     }
     Ok(())

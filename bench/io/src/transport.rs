@@ -17,7 +17,7 @@ use crate::{Connect, Wire, attempt, sides};
 
 const PASS: Duration = Duration::from_millis(150);
 
-pub(crate) async fn compare(bench: &Bench, transports: &[(String, Connect)]) -> Result {
+pub(crate) async fn compare(bench: &Bench, transports: &[(String, Connect)]) {
     let title = "Batches of messages, there and back on one thread";
     let table = bench.table("transport", title);
     // The conformance suite asks for room for 64 small messages, and for one of 1 MiB.
@@ -25,7 +25,8 @@ pub(crate) async fn compare(bench: &Bench, transports: &[(String, Connect)]) -> 
         let case = format!("{count} × {size} B");
         for turn in table.turns(case, sides(transports), bench.passes(5, 2)) {
             let (name, connect) = &transports[turn.index];
-            let seconds = attempt(name, round_trip(connect, count, size)).await?;
+            let seconds = attempt(bench, name, round_trip(connect, count, size)).await;
+            let Some(seconds) = seconds else { continue };
             let mib = (2 * count * size) as f64 / f64::from(1 << 20);
             turn.record([
                 (Metric::lower("round trip, µs"), seconds * 1e6),
@@ -33,7 +34,6 @@ pub(crate) async fn compare(bench: &Bench, transports: &[(String, Connect)]) -> 
             ]);
         }
     }
-    Ok(())
 }
 
 /// Returns the seconds of a round trip, or NaN if the transport does not take such messages.

@@ -56,9 +56,8 @@ fn measure<S: Service>(work: &Work, servers: &Runtime, clients: &Runtime) -> Sam
         ..Sample::default()
     };
 
-    let applied = servers.block_on(service.stop(expected.count));
-    let applied = applied.expect("every node applies every command");
-    assert_eq!(applied, vec![expected; work.nodes], "{work:?}");
+    let end = servers.block_on(service.stop(expected));
+    end.expect("every node applies every command");
     sample
 }
 

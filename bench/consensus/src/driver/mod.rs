@@ -28,8 +28,8 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// Proposes one command at the leader and waits until it is committed and applied there.
     fn propose(&self, command: Bytes) -> impl Future<Output = ()> + Send;
 
-    /// Waits until every node has applied `count` commands, stops the cluster, and tells what each node applied.
-    fn stop(self, count: u64) -> impl Future<Output = Result<Vec<Tally>>> + Send;
+    /// Waits until every node has applied exactly these commands, and stops the cluster.
+    fn stop(self, proposed: Tally) -> impl Future<Output = Result> + Send;
 }
 
 /// All services, in the order in which passes interleave them and tables list them.

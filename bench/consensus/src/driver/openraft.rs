@@ -66,11 +66,12 @@ impl Service for OpenRaft {
         outcome.expect("the leader commits what it is given");
     }
 
-    async fn stop(self, count: u64) -> Result<Vec<Tally>> {
-        self.applied(count).await?;
-        for (node, _) in &*self.0 {
+    async fn stop(self, proposed: Tally) -> Result {
+        self.applied(proposed.count).await?;
+        for (node, machine) in &*self.0 {
             node.shutdown().await?;
+            assert_eq!(machine.tally(), proposed);
         }
-        Ok(self.0.iter().map(|(_, machine)| machine.tally()).collect())
+        Ok(())
     }
 }

@@ -33,7 +33,7 @@ impl<const INLINE: bool> Service for Synod<INLINE> {
         outcome.expect("the leader commits what it is given");
     }
 
-    async fn stop(self, count: u64) -> Result<Vec<Tally>> {
-        self.0.stop(count).await
+    async fn stop(self, proposed: Tally) -> Result {
+        self.0.stop(proposed).await
     }
 }

@@ -8,9 +8,7 @@ use jumphash::CustomJumpHasher;
 use maglev::ConsistentHasher as _;
 use synod_bench::Result;
 use synod_bench_placement::{KeyHasher, OURS, anchor_peer, ids, maglev_peer, points, ring_peer};
-use synod_hashring::{
-    Anchor, Jump, KeyHash, Maglev, Node, NodeId, Placement, Rendezvous, Ring, Slots,
-};
+use synod_hashring::{Anchor, Jump, KeyHash, Maglev, Node, NodeId, Placement, Ring, Slots};
 
 /// Nodes of a placement that is asked.
 const NODES: u32 = 100;
@@ -85,8 +83,6 @@ pub(crate) fn look_ups() -> Result<Vec<Case>> {
             anchor.get_resource(*key).copied()
         }),
         ask("slots", OURS, keys, |key| slots.locate(*key)),
-        locate("rendezvous, 10 nodes", keys, Rendezvous::new(ids(10))?),
-        locate("rendezvous, 50 nodes", keys, Rendezvous::new(ids(50))?),
     ])
 }
 

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::process::Command;
 use std::{env, fs};
 
-use synod_bench::{Bench, Metric, Result};
+use synod_bench::{Bench, Metric, Result, ensure};
 
 use crate::cases::Case;
 
@@ -19,16 +19,11 @@ pub(crate) fn count(bench: &Bench, cases: &[Case]) -> Result {
         .arg("--under-callgrind")
         .current_dir(&directory)
         .status();
-    if status
-        .as_ref()
-        .is_err_and(|error| error.kind() == ErrorKind::NotFound)
-    {
+    if matches!(&status, Err(error) if error.kind() == ErrorKind::NotFound) {
         bench.leave_out("the counts of instructions", "install valgrind");
         return Ok(());
     }
-    if !status?.success() {
-        return Err("valgrind has failed".into());
-    }
+    ensure!(status?.success(), "valgrind has failed");
 
     let table = bench.table("instructions", "The instructions of a look-up");
     for (number, case) in (2..).zip(cases) {

@@ -7,7 +7,7 @@ use futures::future::try_join_all;
 use redis::AsyncCommands as _;
 use synod::ReadLevel;
 use synod::core::{Decode as _, Encode as _};
-use synod_bench::Result;
+use synod_bench::{Result, ensure};
 use synod_bench_servers::{Cluster, System, etcd};
 use synod_replicate::Seen;
 
@@ -84,9 +84,7 @@ impl Client {
                 key.encode(&mut command);
                 (PUT, value).encode(&mut command);
                 let response = client.submit(command.freeze()).await?;
-                if response[..] != [DONE] {
-                    return Err(format!("the response to a put is {response:?}").into());
-                }
+                ensure!(response[..] == [DONE], "a put has returned {response:?}");
             }
             Self::Nwr(client) => {
                 let context = &history.context;

@@ -14,15 +14,6 @@ use synod_bench_servers::System;
 pub struct Options {
     /// What to measure [default: all; with --quick: writes, keeper, failover]
     sections: Vec<Section>,
-    /// The same as `reads`
-    #[arg(long)]
-    reads: bool,
-    /// The same as `failover`
-    #[arg(long)]
-    kill: bool,
-    /// The same as `memory`
-    #[arg(long)]
-    memory: bool,
     /// The subjects [default: all that are installed]
     #[arg(long, alias = "only", value_delimiter = ',', ignore_case = true)]
     pub systems: Vec<System>,
@@ -76,13 +67,8 @@ impl Options {
     pub const KEYS: usize = 4000;
 
     pub fn wants(&self, bench: &Bench, section: Section) -> bool {
-        let mut named = self.sections.clone();
-        named.extend(self.reads.then_some(Section::Reads));
-        named.extend(self.kill.then_some(Section::Failover));
-        named.extend(self.memory.then_some(Section::Memory));
-
         let is_quick = [Section::Writes, Section::Keeper, Section::Failover].contains(&section);
-        named.contains(&section) || named.is_empty() && bench.pick(true, is_quick)
+        self.sections.contains(&section) || self.sections.is_empty() && bench.pick(true, is_quick)
     }
 
     pub fn includes(&self, system: System) -> bool {

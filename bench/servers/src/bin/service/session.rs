@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use synod_bench::Result;
+use synod_bench::{Result, ensure};
 use synod_bench_servers::Cluster;
 use synod_zookeeper::wire::{
     ANY_VERSION, Acl, ConnectRequest, ConnectResponse, Create, CreateFlags, Opcode, Permissions,
@@ -127,9 +127,7 @@ impl Connection {
                 break ConnectResponse::decode(frame)?;
             }
         };
-        if response.timeout_ms == 0 {
-            return Err("the session has expired".into());
-        }
+        ensure!(response.timeout_ms != 0, "the session has expired");
         this.handshake.session = response.session;
         this.handshake.password = response.password;
         Ok(this)
