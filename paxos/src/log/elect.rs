@@ -184,6 +184,9 @@ impl Election {
         if round != self.round || again || !sound {
             return node.replica.drop_message();
         }
+        // The leader's answer on a new link ends the doubt, before another voter acts on it.
+        let is_leader = node.replica.leader == Some(from) && answer.ballot == self.follows;
+        self.content |= is_leader && answer.content;
         self.answers.push(answer);
     }
 

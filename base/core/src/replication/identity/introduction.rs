@@ -126,8 +126,8 @@ pub enum IdentityEvent {
     Abstains,
     /// This node had an older copy of its storage, has caught up, and takes part again.
     CaughtUp,
-    /// This node has entered a term before it learned that it is an older copy. Its vote may have
-    /// elected a leader that lacks committed entries.
+    /// This node has joined an election before it learned that it is an older copy. Its vote may
+    /// have elected a leader that lacks committed entries.
     NoticedLate,
 }
 

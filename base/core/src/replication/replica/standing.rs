@@ -33,7 +33,7 @@ use crate::machine::{Instant, LogIndex, NodeId};
 use crate::replicated_log::{LogPosition, Stamp};
 use crate::replication::identity::RENEWAL;
 use crate::replication::{Identified as _, IdentityEvent, LocalLog, StorageRule, StorageStart};
-use comparison::{compare_samples, compare_with, remember_first_entry};
+use comparison::{compare_samples, compare_standings, remember_first_entry};
 use message::Holding;
 pub use message::Standing;
 use sample::Sample;
@@ -47,6 +47,8 @@ pub(super) struct Standings {
     peers: Vec<Peer>,
     /// The position of this node before its first link, or when it had caught up.
     began: Option<LogPosition>,
+    /// Whether this node has taken part in an election since then.
+    has_voted: bool,
     /// The request of this node, while it is an older copy.
     request: Option<u64>,
     /// The leader that has invited this node, and the entry that this node must commit.
@@ -68,6 +70,8 @@ pub(super) struct Standings {
     /// The first committed entries of recent terms, the latest first, and the index of the next one.
     firsts: Vec<Sample>,
     next_first: Option<LogIndex>,
+    /// The standings that are not compared yet. One may overtake the introduction of its sender.
+    uncompared: BTreeMap<NodeId, Standing>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
@@ -147,6 +151,7 @@ pub trait StandingNode: ReplicaNode {
         let (standings, identity) = (&mut replica.standings, &replica.identity);
         standings.began.get_or_insert(position);
         standings.set_invitation(peer, None);
+        standings.uncompared.remove(&peer);
         match standings.peer(peer) {
             Some(known) => known.life = None,
             None => standings.peers.push(Peer {
@@ -195,7 +200,6 @@ pub trait StandingNode: ReplicaNode {
         }
 
         let term = self.promised_term();
-        let is_member = self.storage_rule(from) != StorageRule::Ignore;
         let replica = self.replica_mut();
         let known = replica.identity.storage_of(from);
         let is_recognised = known.is_none_or(|known| known == said.sender.storage);
@@ -207,13 +211,16 @@ pub trait StandingNode: ReplicaNode {
             peer.request = said.request.map(|request| (request, term));
             replica.identity.replaced = said.request.map(|_| from);
         }
-        if is_member
-            && replica.identity.has_accepted(from)
-            && replica.identity.is_of_same_cluster(from)
-        {
-            compare_with(self, from, &said);
-        }
         learn_of_copies(self, &said.copies);
+
+        // An earlier standing of this peer comes first.
+        compare_standings(self);
+        self.replica_mut()
+            .standings
+            .uncompared
+            .entry(from)
+            .or_insert(said);
+        compare_standings(self);
     }
 
     /// Stops this node, because the cluster lacks an entry that it has committed.
@@ -222,7 +229,7 @@ pub trait StandingNode: ReplicaNode {
         let evidence = format!(
             "{evidence}: voters have returned with older copies of their storages, or have run twice. This \
              node may have acknowledged writes that the cluster has lost. Move its data aside, and replace \
-             it with an empty directory"
+             it with an empty directory. If most voters stop, recover from one of them instead"
         );
         self.stop(rule, evidence);
     }
@@ -239,6 +246,7 @@ pub trait StandingNode: ReplicaNode {
         let is_due = replica.now >= standings.due
             || (term, replica.leader) != (standings.term, standings.leader)
             || standings.has_news
+            || !standings.uncompared.is_empty()
             || standings
                 .next_first
                 .is_some_and(|it| it <= replica.pipeline.commit())
@@ -276,6 +284,7 @@ impl Peer {
 #[cold]
 fn review(node: &mut impl StandingNode, heartbeat: Duration) -> Option<RoleDemand> {
     remember_first_entry(node);
+    compare_standings(node);
     compare_samples(node);
     follow_own_storage(node);
     renew(node);
@@ -286,6 +295,9 @@ fn review(node: &mut impl StandingNode, heartbeat: Duration) -> Option<RoleDeman
     let has_news = take(&mut standings.has_news);
     let is_new_term = replace(&mut standings.term, term) != term;
     let is_new_leader = replace(&mut standings.leader, replica.leader) != replica.leader;
+    let is_later = standings.began.is_some_and(|it| it.stamp < term);
+    standings.has_voted |= is_new_term && is_later && (leads || replica.leader.is_none());
+
     if has_news || is_new_term || is_new_leader || replica.now >= standings.due {
         standings.due = replica.now + heartbeat;
         let has_stored = replace(&mut standings.announced, durable) != durable;
@@ -339,13 +351,19 @@ fn follow_own_storage(node: &mut impl StandingNode) {
     let position = position(node);
     let replica = node.replica_mut();
     let standings = &mut replica.standings;
+    let start = replica.identity.stored().starts.latest();
+    if replica.identity.is_older_copy() {
+        // A second return of one copy repeats its numbers, and must be news anyway.
+        let known = standings.copies.entry(replica.id).or_default();
+        if standings.request.is_none() || *known < start.number {
+            *known = start.number.max(known.saturating_add(1));
+            standings.has_news = true;
+        }
+    }
     if replica.identity.is_older_copy() && standings.request.is_none() {
-        let start = replica.identity.stored().starts.latest();
         standings.request = Some(start.token);
-        standings.copies.insert(replica.id, start.number);
-        standings.has_news = true;
         standings.must_withdraw = true;
-        if standings.began.is_some_and(|it| it.stamp < position.stamp) {
+        if standings.has_voted {
             node.report(IdentityEvent::NoticedLate);
         }
         return node.report(IdentityEvent::Abstains);
@@ -359,6 +377,7 @@ fn follow_own_storage(node: &mut impl StandingNode) {
         standings.request = None;
         standings.invitation = None;
         standings.began = Some(position);
+        standings.has_voted = false;
         standings.has_news = true;
         replica.identity.become_whole();
         // This record follows the entries, and every later vote waits for it.

@@ -5,7 +5,7 @@ use alloc::format;
 use super::sample::Sample;
 use super::{Standing, StandingNode, send};
 use crate::machine::{LogIndex, NodeId};
-use crate::replication::LocalLog as _;
+use crate::replication::{Identified as _, LocalLog as _, StorageRule};
 
 /// The number of terms whose first entries a node remembers.
 const TERMS: usize = 8;
@@ -31,8 +31,22 @@ pub(super) fn remember_first_entry(node: &mut impl StandingNode) {
     }
 }
 
-/// Compares the entries in the standing of a member with those of this node.
-pub(super) fn compare_with(node: &mut impl StandingNode, from: NodeId, said: &Standing) {
+/// Compares the standings whose senders have introduced themselves as members of this cluster.
+pub(super) fn compare_standings(node: &mut impl StandingNode) {
+    for (from, said) in core::mem::take(&mut node.replica_mut().standings.uncompared) {
+        let identity = node.identity();
+        if !identity.is_introduced(from) {
+            node.replica_mut().standings.uncompared.insert(from, said);
+        } else if identity.has_accepted(from)
+            && identity.is_of_same_cluster(from)
+            && node.storage_rule(from) != StorageRule::Ignore
+        {
+            compare_with(node, from, &said);
+        }
+    }
+}
+
+fn compare_with(node: &mut impl StandingNode, from: NodeId, said: &Standing) {
     if let Some(index) = said.differs {
         return stop_differing(node, from, index);
     }

@@ -9,7 +9,7 @@ use crate::replicated_log::LogPosition;
 /// What a node tells a peer about the storages of both. It travels as a forwarded proposal with a
 /// reserved ticket, like an [`Introduction`](crate::replication::Introduction).
 #[doc(hidden)]
-#[derive(Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Standing {
     /// The sender's storage and start, with what it has stored if it leads.
     pub(super) sender: Holding,
