@@ -30,6 +30,7 @@ stories! {
     a_copy_of_any_age_and_role_catches_up_and_votes_again
     a_copy_that_lacks_one_entry_does_not_count
     a_copy_that_lacks_nothing_is_welcome
+    a_copy_that_has_only_followed_reports_no_vote
     young_copies_are_noticed_after_a_restart_of_all_nodes
     a_node_without_a_leader_gives_up_its_votes_when_it_hears_of_a_copy
     a_learner_catches_up_from_an_older_copy
@@ -239,6 +240,30 @@ fn a_copy_that_lacks_nothing_is_welcome<L: Log>() {
     cluster.crash(c);
     cluster.write(a);
     assert!(!cluster.told(b, "Abstains"));
+}
+
+/// The introductions wait for a write, so the copy first hears the leader of a later term.
+fn a_copy_that_has_only_followed_reports_no_vote<L: Log>() {
+    let (mut cluster, [a, b, c]) = formed::<L>(25);
+    let copy = cluster.image(b);
+    cluster.write(a);
+    cluster.run(3_000);
+    (1..=3).for_each(|id| cluster.crash(id));
+    cluster.restart(a);
+    cluster.restart(c);
+    let leader = cluster.elect();
+
+    cluster.0.stuck = vec![n(a), n(c)];
+    cluster.0.propose(leader, "waits").unwrap();
+    cluster.run(1);
+    cluster.start(b, copy);
+    cluster.run(150);
+    cluster.0.free(a);
+    cluster.0.free(c);
+
+    cluster.run(3_000);
+    assert!(cluster.told(b, "CaughtUp"));
+    assert!(!cluster.told(b, "NoticedLate"));
 }
 
 fn a_learner_catches_up_from_an_older_copy<L: Log>() {

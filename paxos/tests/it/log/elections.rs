@@ -7,7 +7,7 @@ use std::time::Duration;
 use synod_core::{NodeId, Role};
 use synod_testkit::cases;
 
-use super::cluster::{Actions, Cluster, LONGEST_ROUND, ms, n};
+use super::cluster::{Actions, Cluster, LONGEST_ROUND, led, ms, n};
 
 const LIMIT: Duration = LONGEST_ROUND.saturating_mul(4);
 
@@ -259,4 +259,18 @@ fn a_leader_that_falls_silent_is_replaced() {
             assert_eq!(cluster.ballots_since(start), 0, "its return upsets nobody");
         }
     }
+}
+
+/// The leader loses its links in turn, and has a quorum at all times.
+#[test]
+fn a_link_that_has_returned_ends_the_doubt() {
+    let mut cluster = led(3);
+    cluster.disconnect(1, 2);
+    cluster.run(ms(20));
+    cluster.connect(1, 2);
+    cluster.run(ms(20));
+    cluster.disconnect(1, 3);
+
+    cluster.run(LIMIT);
+    assert_eq!(cluster.leader(), Some(n(1)));
 }

@@ -219,8 +219,10 @@ fn a_second_cluster_is_reported_without_a_link() {
 
 #[test]
 fn a_loss_is_reported_after_the_cluster_has_compacted_its_index() {
-    let marks = assert_passes(&Script::draw(Consensus::Paxos, 1_077_069_315_268_661_510)).marks;
-    assert_eq!(marks.get("losses reported"), 1);
+    for seed in [1_077_069_315_268_661_510, 15_018_168_673_809_880_295] {
+        let marks = assert_passes(&Script::draw(Consensus::Paxos, seed)).marks;
+        assert_eq!(marks.get("losses reported"), 1);
+    }
 }
 
 #[test]

@@ -5,7 +5,7 @@ use alloc::format;
 use super::sample::Sample;
 use super::{Standing, StandingNode, send};
 use crate::machine::{LogIndex, NodeId};
-use crate::replication::{Identified as _, LocalLog as _, StorageRule};
+use crate::replication::{Identified as _, LocalLog as _, Recovery, StorageRule};
 
 /// The number of terms whose first entries a node remembers.
 const TERMS: usize = 8;
@@ -14,7 +14,7 @@ const TERMS: usize = 8;
 ///
 /// A leader that lacks committed entries overwrites them from there on. The cluster may have
 /// compacted its log when a node with those entries returns.
-pub(super) fn remember_first_entry(node: &mut impl StandingNode) {
+pub(super) fn remember_first_entry<N: StandingNode>(node: &mut N) {
     let term = node.promised_term();
     let replica = node.replica_mut();
     let standings = &mut replica.standings;
@@ -26,7 +26,11 @@ pub(super) fn remember_first_entry(node: &mut impl StandingNode) {
             .splice(..0, Sample::of(&replica.log, index));
         standings.firsts.truncate(TERMS);
     }
-    if term != standings.term {
+
+    // A leader of Paxos has fetched entries since it entered its term.
+    let begins_to_lead = replica.leader == Some(replica.id) && standings.leader != replica.leader;
+    let has_fetched = begins_to_lead && N::Log::RECOVERY != Recovery::KeepsTerms;
+    if term != standings.term || has_fetched {
         standings.next_first = Some(replica.log.last().next());
     }
 }
