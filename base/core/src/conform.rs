@@ -37,6 +37,7 @@ mod net_rig;
 mod on_disk;
 mod page_cache;
 mod race;
+mod script;
 mod shrink;
 mod storage;
 mod storage_rig;
@@ -67,6 +68,15 @@ pub struct Report {
 }
 
 impl Report {
+    fn with(mut self, rule: &'static str, is_checked: bool) -> Self {
+        if is_checked {
+            self.checked.push(rule);
+        } else {
+            self.skipped.push(rule);
+        }
+        self
+    }
+
     fn warning(&self) -> Option<&'static str> {
         let is_of_storage =
             self.checked.contains(&rule::TORN) || self.skipped.contains(&rule::TORN);
@@ -184,9 +194,12 @@ pub mod rule {
     pub const OLD_LINK: &str = "no message of an old incarnation arrives";
     /// A send takes all envelopes and does not wait for a peer.
     pub const NEVER_WAITS: &str = "a send waits for no peer and leaves no envelope behind";
-    /// Dropping a receive that waits loses no message.
+    /// A receive waits for a delivery, and dropping it meanwhile loses no message.
     pub const CANCEL: &str = "a dropped receive loses nothing";
 }
+
+type Outcome<T> = Result<T, crate::io::StorageError>;
+type Checked<T = ()> = Result<T, Violation>;
 
 fn violation(rule: &'static str, what: impl Into<String>) -> Violation {
     Violation {

@@ -2,8 +2,8 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::future::Future;
 use core::mem;
 use core::ops::Range;
 use core::time::Duration;
@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use super::factories::Network;
 use super::race::{Race, race};
-use super::{Violation, rule, violation};
+use super::{Checked, rule, violation};
 use crate::io::{Delivery, Transport};
 use crate::machine::{Envelope, Link, LinkId, NodeId};
 
@@ -25,7 +25,7 @@ pub(super) async fn within<N: Network, T>(
     rule: &'static str,
     what: &str,
     future: impl Future<Output = T>,
-) -> Result<T, Violation> {
+) -> Checked<T> {
     match race(future, network.sleep(STEP_TIMEOUT)).await {
         Race::First(value) => Ok(value),
         Race::Second(()) => {
@@ -37,7 +37,7 @@ pub(super) async fn within<N: Network, T>(
 
 /// Returns a message of `len` + 16 bytes. It differs from all others, and damage to it can be
 /// detected.
-pub(super) fn message(number: u64, len: usize) -> Bytes {
+fn message(number: u64, len: usize) -> Bytes {
     let filler = (0..len).map(|k| (number as usize).wrapping_add(k) as u8);
     let head = [number, len as u64].map(u64::to_le_bytes);
     head.into_iter().flatten().chain(filler).collect()
@@ -49,11 +49,143 @@ fn number(bytes: &Bytes) -> Option<u64> {
     (message(number, bytes.len().checked_sub(16)?) == *bytes).then_some(number)
 }
 
-/// A node and all that it has received.
-#[derive(Debug)]
-pub(super) struct Peer<T> {
-    pub(super) id: NodeId,
-    pub(super) transport: T,
+/// The running nodes of a network.
+pub(super) struct Net<N: Network> {
+    transports: BTreeMap<NodeId, N::Transport>,
+    peers: BTreeMap<NodeId, Peer>,
+    /// Shared only with the timeout of a step.
+    pub(super) network: Arc<N>,
+    /// The number of the next message. No number is reused.
+    pub(super) next: u64,
+}
+
+/// A sender, a receiver, and a link as the sender names it.
+pub(super) type Route = (NodeId, NodeId, LinkId);
+
+/// A sender, a receiver, and the numbers of the messages.
+pub(super) type Sent = (NodeId, NodeId, Range<u64>);
+
+impl<N: Network> Net<N> {
+    pub(super) fn new(network: N) -> Self {
+        Self {
+            transports: BTreeMap::new(),
+            peers: BTreeMap::new(),
+            network: Arc::new(network),
+            next: 0,
+        }
+    }
+
+    pub(super) fn factory(&mut self) -> &mut N {
+        Arc::get_mut(&mut self.network).expect("no timeout is running")
+    }
+
+    pub(super) fn peer(&mut self, node: NodeId) -> &mut Peer {
+        self.peers.entry(node).or_default()
+    }
+
+    pub(super) async fn start(&mut self, node: NodeId) -> Checked {
+        let failed = |error| violation(rule::UP, format!("{node} does not start: {error}"));
+        let transport = self.factory().start(node).await.map_err(failed)?;
+        self.transports.insert(node, transport);
+        Ok(())
+    }
+
+    pub(super) fn stop(&mut self, node: NodeId) {
+        self.transports.remove(&node);
+        self.peers.remove(&node);
+    }
+
+    /// Returns the current link between two running nodes.
+    pub(super) fn route(&self, from: NodeId, to: NodeId) -> Checked<Route> {
+        let what = || format!("the link from {from} to {to} is down, but both run");
+        let route = self.peers[&from].link_to(to).map(|link| (from, to, link));
+        route.ok_or_else(|| violation(rule::UP, what()))
+    }
+
+    /// Receives once, and drops the receive after `time`. Returns the number of deliveries, if it has
+    /// returned.
+    pub(super) async fn receive(
+        &mut self,
+        node: NodeId,
+        rule: &'static str,
+        time: Duration,
+    ) -> Checked<Option<usize>> {
+        let mut into = Vec::new();
+        let receiving = self.transports[&node].recv(&mut into);
+        let count = match race(receiving, self.network.sleep(time)).await {
+            Race::First(Ok(())) => Some(into.len()),
+            Race::First(Err(why)) => return Err(violation(rule, format!("`recv` fails: {why}"))),
+            Race::Second(()) => None,
+        };
+        self.peer(node).take(node, into).map(|()| count)
+    }
+
+    /// Receives until `what` has arrived.
+    pub(super) async fn wait(
+        &mut self,
+        node: NodeId,
+        rule: &'static str,
+        what: &str,
+        has_arrived: impl Fn(&mut Peer) -> bool,
+    ) -> Checked {
+        while !has_arrived(self.peer(node)) {
+            let why = match self.receive(node, rule, STEP_TIMEOUT).await? {
+                None => format!("nothing after {STEP_TIMEOUT:?}"),
+                Some(0) => "a receive returned with nothing".into(),
+                Some(_) => continue,
+            };
+            return Err(violation(rule, format!("{node} waits for {what}: {why}")));
+        }
+        Ok(())
+    }
+
+    /// Waits for a link that is not `old`.
+    pub(super) async fn wait_up(
+        &mut self,
+        from: NodeId,
+        to: NodeId,
+        old: Option<LinkId>,
+    ) -> Checked {
+        let what = format!("`Link::Up` for {to}, with a new id");
+        let is_up = |it: &mut Peer| it.link_to(to).is_some() && it.link_to(to) != old;
+        self.wait(from, rule::UP, &what, is_up).await
+    }
+
+    /// Sends `count` new messages.
+    pub(super) async fn send(&mut self, route: Route, count: u64, len: usize) -> Checked<Sent> {
+        let (from, to, link) = route;
+        let numbers = self.next..self.next + count;
+        self.next = numbers.end;
+        let envelope = |number| Envelope {
+            from,
+            to,
+            link,
+            message: message(number, len),
+        };
+
+        let mut batch = numbers.clone().map(envelope).collect();
+        let sending = self.transports[&from].send(&mut batch);
+        within(&*self.network, rule::NEVER_WAITS, "a send", sending).await?;
+        if batch.is_empty() {
+            return Ok((from, to, numbers));
+        }
+        let what = format!("a send leaves {} envelopes behind", batch.len());
+        Err(violation(rule::NEVER_WAITS, what))
+    }
+
+    /// Waits until all these messages have arrived. Returns a violation if anything else arrives.
+    pub(super) async fn expect(&mut self, (from, to, numbers): Sent) -> Checked {
+        let what = format!("{numbers:?} from {from}");
+        let has_all = |it: &mut Peer| it.numbers(from).len() as u64 >= numbers.end - numbers.start;
+        let waited = self.wait(to, rule::ARRIVES, &what, has_all).await;
+        // A difference in the numbers that did arrive explains more than the time-out.
+        check(&mem::take(self.peer(to).numbers(from)), &numbers).and(waited)
+    }
+}
+
+/// All that a node has received.
+#[derive(Default)]
+pub(super) struct Peer {
     links: BTreeMap<NodeId, LinkId>,
     /// All links that were ever announced to it.
     known: BTreeSet<(NodeId, LinkId)>,
@@ -63,62 +195,26 @@ pub(super) struct Peer<T> {
     seen: BTreeSet<u64>,
 }
 
-impl<T: Transport<Bytes>> Peer<T> {
-    pub(super) async fn start<N: Network<Transport = T>>(
-        network: &mut N,
-        id: NodeId,
-    ) -> Result<Self, Violation> {
-        let started = network.start(id).await;
-        let transport = started
-            .map_err(|error| violation(rule::UP, format!("{id} does not start: {error}")))?;
-        Ok(Self {
-            id,
-            transport,
-            links: BTreeMap::new(),
-            known: BTreeSet::new(),
-            arrived: BTreeMap::new(),
-            seen: BTreeSet::new(),
-        })
-    }
-
+impl Peer {
     pub(super) fn link_to(&self, peer: NodeId) -> Option<LinkId> {
         self.links.get(&peer).copied()
     }
 
-    /// Receives once.
-    pub(super) async fn pump<N: Network>(
-        &mut self,
-        network: &N,
-        rule: &'static str,
-        what: &str,
-    ) -> Result<(), Violation> {
-        let mut into = Vec::new();
-        let received = self.transport.recv(&mut into);
-        within(network, rule, what, received)
-            .await?
-            .map_err(|error| violation(rule, format!("{what}: {error}")))?;
-        if into.is_empty() {
-            return Err(violation(rule, "a receive returned with nothing"));
-        }
-        self.take(into)
-    }
-
     /// Checks and records what has arrived.
-    pub(super) fn take(&mut self, deliveries: Vec<Delivery<Bytes>>) -> Result<(), Violation> {
+    fn take(&mut self, node: NodeId, deliveries: Vec<Delivery<Bytes>>) -> Checked {
         for delivery in deliveries {
             match delivery {
-                Delivery::Link(peer, Link::Up(link)) => self.up(peer, link)?,
+                Delivery::Link(peer, Link::Up(link)) => self.up(node, peer, link)?,
                 Delivery::Link(peer, Link::Down) => {
                     self.links.remove(&peer);
                 }
-                Delivery::Message(envelope) => self.message(envelope)?,
+                Delivery::Message(envelope) => self.message(node, &envelope)?,
             }
         }
         Ok(())
     }
 
-    fn up(&mut self, peer: NodeId, link: LinkId) -> Result<(), Violation> {
-        let node = self.id;
+    fn up(&mut self, node: NodeId, peer: NodeId, link: LinkId) -> Checked {
         if !self.known.insert((peer, link)) {
             let what = format!("{node} is told twice that {link} to {peer} is up");
             return Err(violation(rule::UP, what));
@@ -127,14 +223,8 @@ impl<T: Transport<Bytes>> Peer<T> {
         Ok(())
     }
 
-    fn message(&mut self, envelope: Envelope<Bytes>) -> Result<(), Violation> {
-        let Envelope {
-            from,
-            to,
-            link,
-            message,
-        } = envelope;
-        let node = self.id;
+    fn message(&mut self, node: NodeId, envelope: &Envelope<Bytes>) -> Checked {
+        let Envelope { from, to, link, .. } = *envelope;
         let current = self.link_to(from);
         if to != node || (current != Some(link) && !self.known.contains(&(from, link))) {
             let what = format!("{node} gets a message from {from} to {to} on {link}");
@@ -144,8 +234,8 @@ impl<T: Transport<Bytes>> Peer<T> {
             let what = format!("{node} gets a message of {link}, but {current:?} is current");
             return Err(violation(rule::OLD_LINK, what));
         }
-        let Some(number) = number(&message) else {
-            let what = format!("a message of {} bytes is damaged", message.len());
+        let Some(number) = number(&envelope.message) else {
+            let what = format!("a message of {} bytes is damaged", envelope.message.len());
             return Err(violation(rule::WHOLE, what));
         };
         if !self.seen.insert(number) {
@@ -153,47 +243,6 @@ impl<T: Transport<Bytes>> Peer<T> {
         }
         self.arrived.entry((from, link)).or_default().push(number);
         Ok(())
-    }
-
-    /// Waits for a link to `peer` that is not `old`.
-    pub(super) async fn wait_up<N: Network>(
-        &mut self,
-        network: &N,
-        peer: NodeId,
-        old: Option<LinkId>,
-    ) -> Result<LinkId, Violation> {
-        let what = format!("{} waits for a link to {peer} other than {old:?}", self.id);
-        loop {
-            match self.link_to(peer) {
-                Some(link) if Some(link) != old => return Ok(link),
-                _ => self.pump(network, rule::UP, &what).await?,
-            }
-        }
-    }
-
-    /// Sends messages with these numbers on `link`.
-    pub(super) async fn send<N: Network>(
-        &self,
-        network: &N,
-        to: NodeId,
-        link: LinkId,
-        numbers: Range<u64>,
-        len: usize,
-    ) -> Result<(), Violation> {
-        let envelope = |number| Envelope {
-            from: self.id,
-            to,
-            link,
-            message: message(number, len),
-        };
-        let mut batch: Vec<Envelope<Bytes>> = numbers.map(envelope).collect();
-        let sending = self.transport.send(&mut batch);
-        within(network, rule::NEVER_WAITS, "a send", sending).await?;
-        if batch.is_empty() {
-            return Ok(());
-        }
-        let what = format!("a send leaves {} envelopes behind", batch.len());
-        Err(violation(rule::NEVER_WAITS, what))
     }
 
     /// Returns the numbers that have arrived from `peer` on its current link since the last check.
@@ -209,27 +258,8 @@ impl<T: Transport<Bytes>> Peer<T> {
         arrived.any(|(_, numbers)| numbers.iter().any(|number| *number >= first))
     }
 
-    /// Waits until all these numbers have arrived from `peer`. Returns a violation if anything else
-    /// arrives.
-    pub(super) async fn expect<N: Network>(
-        &mut self,
-        network: &N,
-        peer: NodeId,
-        numbers: Range<u64>,
-    ) -> Result<(), Violation> {
-        let what = format!("{} waits for {numbers:?} from {peer}", self.id);
-        while (self.numbers(peer).len() as u64) < numbers.end - numbers.start {
-            if let Err(violation) = self.pump(network, rule::ARRIVES, &what).await {
-                // A difference in the numbers that did arrive explains more than the time-out.
-                check(&mem::take(self.numbers(peer)), &numbers)?;
-                return Err(violation);
-            }
-        }
-        check(&mem::take(self.numbers(peer)), &numbers)
-    }
-
     /// Checks that all numbers from `peer` since the last check are consecutive on each link.
-    pub(super) fn check_gaps(&mut self, peer: NodeId) -> Result<(), Violation> {
+    pub(super) fn check_gaps(&mut self, peer: NodeId) -> Checked {
         for ((from, link), numbers) in mem::take(&mut self.arrived) {
             if from != peer {
                 continue;
@@ -244,27 +274,22 @@ impl<T: Transport<Bytes>> Peer<T> {
     }
 }
 
-fn check(arrived: &[u64], expected: &Range<u64>) -> Result<(), Violation> {
+fn check(arrived: &[u64], expected: &Range<u64>) -> Checked {
     check_order(arrived)?;
-    match arrived.iter().find(|number| !expected.contains(number)) {
-        Some(number) if *number < expected.start => Err(violation(
-            rule::IN_ORDER,
-            format!("{number} arrives where {expected:?} are due"),
-        )),
-        Some(number) => Err(violation(
-            rule::ARRIVES,
-            format!("{number} arrives before all of {expected:?}"),
-        )),
-        None => Ok(()),
+    let Some(number) = arrived.iter().find(|number| !expected.contains(number)) else {
+        return Ok(());
+    };
+    let what = format!("{number} arrives where {expected:?} are due");
+    if *number < expected.start {
+        return Err(violation(rule::IN_ORDER, what));
     }
+    Err(violation(rule::ARRIVES, what))
 }
 
-fn check_order(arrived: &[u64]) -> Result<(), Violation> {
-    match arrived.windows(2).find(|pair| pair[0] > pair[1]) {
-        Some(pair) => Err(violation(
-            rule::IN_ORDER,
-            format!("{} arrives before {}", pair[0], pair[1]),
-        )),
-        None => Ok(()),
-    }
+fn check_order(arrived: &[u64]) -> Checked {
+    let Some(pair) = arrived.windows(2).find(|pair| pair[0] > pair[1]) else {
+        return Ok(());
+    };
+    let what = format!("{} arrives before {}", pair[0], pair[1]);
+    Err(violation(rule::IN_ORDER, what))
 }

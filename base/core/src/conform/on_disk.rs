@@ -7,12 +7,16 @@ use core::fmt::{self, Display};
 use core::hash::BuildHasher;
 use std::hash::RandomState;
 use std::path::{Path, PathBuf};
-use std::{env, fs};
+use std::{env, fs, mem};
 
 use super::factories::ReopenStorage;
-use super::page_cache::Durable;
-use super::{Violation, rule, violation};
+use super::page_cache::{Durable, list, unwritten_pages};
+use super::race::catching;
+use super::script::needs_sync;
+use super::storage_rules::each_kind;
+use super::{Outcome, Violation, rule, violation};
 use crate::io::{LogStorage, StorageError};
+use crate::replicated_log::LogRecord;
 
 /// A factory for storages that keep their files in a directory, through any engine.
 ///
@@ -33,8 +37,13 @@ use crate::io::{LogStorage, StorageError};
 /// tmpfs, and in a container a volume instead of overlayfs. The factory tries it on a file of its
 /// own. If that fails, the suite checks the other rules and ends with [`rule::POWER_LOSS`].
 ///
+/// ext4 writes a file early if it replaces another, as with `fs::write` or a rename, which hides a
+/// missing sync. So the factory first writes each kind of record with one file removed, and sees
+/// whether the storage syncs the new one. The storage may fail or panic in these trials.
+///
 /// It does not find:
 ///
+/// - an unsynced replacement that needs the old file, or that only a start or a long log causes;
 /// - a missing sync of a directory, or of a file whose length alone has changed;
 /// - data in the cache of the drive, as after `O_DIRECT` without a sync;
 /// - unsynced files outside of the directory;
@@ -45,8 +54,8 @@ use crate::io::{LogStorage, StorageError};
 pub struct OnDisk<F> {
     open: F,
     directory: Scratch,
-    /// `None` if the file system does not show unwritten pages.
-    durable: Option<Durable>,
+    durable: Durable,
+    is_surveyed: bool,
     may_skip_durability: bool,
 }
 
@@ -60,19 +69,20 @@ impl<F> OnDisk<F> {
     where
         F: FnMut(&Path) -> Result<S, E>,
     {
-        let directory = Scratch::under(&env::temp_dir());
-        let factory = Self {
-            open,
-            durable: directory.calibrate(),
-            directory,
-            may_skip_durability: false,
-        };
-
+        let mut directory = Scratch::under(&env::temp_dir());
         // Temporary files are often in memory, where a sync does nothing.
-        let program = env::current_exe().unwrap_or_default();
-        match program.parent().filter(|_| factory.durable.is_none()) {
-            Some(parent) if Scratch::under(parent).calibrate().is_some() => factory.under(parent),
-            _ => factory,
+        if !directory.shows_syncs {
+            let program = env::current_exe().unwrap_or_default();
+            let other = program.parent().map(Scratch::under);
+            directory = other.filter(|it| it.shows_syncs).unwrap_or(directory);
+        }
+
+        Self {
+            open,
+            directory,
+            durable: Durable::default(),
+            is_surveyed: false,
+            may_skip_durability: false,
         }
     }
 
@@ -80,7 +90,6 @@ impl<F> OnDisk<F> {
     #[must_use]
     pub fn under(mut self, parent: impl AsRef<Path>) -> Self {
         self.directory = Scratch::under(parent.as_ref());
-        self.durable = self.directory.calibrate();
         self
     }
 
@@ -93,6 +102,49 @@ impl<F> OnDisk<F> {
     }
 }
 
+impl<F: FnMut(&Path) -> Result<S, E>, S: LogStorage, E: Display> OnDisk<F> {
+    fn create(&mut self) -> Outcome<S> {
+        // Calibration leaves it to this call to report a directory that cannot be created.
+        self.directory.run("create", fs::create_dir_all)?;
+        self.directory.run("remove", fs::remove_dir_all)?;
+        self.directory.run("create", fs::create_dir)?;
+        self.durable.names.clear();
+        self.directory.run("open", &mut self.open)
+    }
+
+    /// Finds the files that the last of `records` replaces without a sync.
+    async fn survey(&mut self, records: &[LogRecord]) -> Option<()> {
+        let storage = self.trial(records, None).await?;
+        let names = list(&self.directory.path).ok()?;
+        drop(storage);
+
+        for (path, file) in names {
+            // A file that the storage only appends to comes back shorter.
+            if let Some((_, len)) = file
+                && let Some(Some(_open)) = catching(self.trial(records, Some(&path))).await
+                && unwritten_pages(&path).is_ok_and(|pages| !pages.is_empty())
+                && path.metadata().is_ok_and(|new| new.len() == len)
+            {
+                self.durable.unsynced.insert(path);
+            }
+        }
+        Some(())
+    }
+
+    /// Writes `records` to an empty storage, and removes a file before the last one.
+    async fn trial(&mut self, records: &[LogRecord], removed: Option<&Path>) -> Option<S> {
+        let storage = self.create().ok()?;
+        storage.restore().await.ok()?;
+        for (k, record) in records.iter().enumerate() {
+            if let Some(path) = removed.filter(|_| k + 1 == records.len()) {
+                fs::remove_file(path).ok()?;
+            }
+            storage.write(record.clone().into()).await.ok()?;
+        }
+        Some(storage)
+    }
+}
+
 #[async_trait::async_trait]
 impl<F, S: LogStorage, E: Display> ReopenStorage for OnDisk<F>
 where
@@ -101,11 +153,14 @@ where
     type Storage = S;
 
     async fn fresh(&mut self) -> Result<S, StorageError> {
-        // Calibration leaves it to this call to report a directory that cannot be created.
-        self.directory.run("create", fs::create_dir_all)?;
-        self.directory.run("remove", fs::remove_dir_all)?;
-        self.directory.run("create", fs::create_dir)?;
-        self.reopen().await
+        if self.directory.shows_syncs && !mem::replace(&mut self.is_surveyed, true) {
+            let records = each_kind();
+            for last in (0..records.len()).filter(|last| needs_sync(&records[*last])) {
+                // The checks report a storage that fails on these records.
+                catching(self.survey(&records[..=last])).await;
+            }
+        }
+        self.create()
     }
 
     async fn reopen(&mut self) -> Result<S, StorageError> {
@@ -113,15 +168,15 @@ where
     }
 
     fn note_durable_data(&mut self) -> Result<(), StorageError> {
-        match &mut self.durable {
-            Some(durable) => self.directory.run("read", |path| durable.observe(path)),
-            None => Ok(()),
+        if !self.directory.shows_syncs {
+            return Ok(());
         }
+        self.directory.run("read", |it| self.durable.observe(it))
     }
 
     async fn reopen_after_power_loss(&mut self) -> Result<Option<S>, StorageError> {
-        if let Some(durable) = &self.durable
-            && self.directory.run("write", |path| durable.restore(path))?
+        if self.directory.shows_syncs
+            && self.directory.run("write", |it| self.durable.restore(it))?
         {
             return self.reopen().await.map(Some);
         }
@@ -129,14 +184,14 @@ where
     }
 
     fn on_unchecked_durability(&self) -> Result<(), Violation> {
-        let reason = match self.durable {
+        let reason = match self.directory.shows_syncs {
             _ if self.may_skip_durability => return Ok(()),
-            Some(_) => "the storage keeps no data there",
-            None => "that needs Linux and a file system such as ext4, which `under` selects",
+            true => "the storage keeps no data there",
+            false => "that needs Linux and a file system such as ext4, which `under` selects",
         };
         let what = format!(
             "durability not checked in {}: {reason}. `allow_unchecked_durability` accepts this",
-            self.directory.0.display()
+            self.directory.path.display()
         );
         Err(violation(rule::POWER_LOSS, what))
     }
@@ -144,22 +199,23 @@ where
 
 impl<F> fmt::Debug for OnDisk<F> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("OnDisk").field(&self.directory.0).finish()
+        f.debug_tuple("OnDisk").field(&self.directory.path).finish()
     }
 }
 
 /// A directory that is removed with this value.
-struct Scratch(PathBuf);
+struct Scratch {
+    path: PathBuf,
+    /// Whether its file system shows unwritten pages.
+    shows_syncs: bool,
+}
 
 impl Scratch {
     fn under(parent: &Path) -> Self {
         let random = RandomState::new().hash_one(());
-        Self(parent.join(format!("synod-conform-{random:016x}")))
-    }
-
-    fn calibrate(&self) -> Option<Durable> {
-        fs::create_dir_all(&self.0).ok()?;
-        Durable::calibrate(&self.0).ok()?.then(Durable::default)
+        let path = parent.join(format!("synod-conform-{random:016x}"));
+        let shows_syncs = Durable::calibrate(&path).unwrap_or(false);
+        Self { path, shows_syncs }
     }
 
     /// Runs an operation on the directory, and names both in its error.
@@ -168,9 +224,9 @@ impl Scratch {
         operation: &'static str,
         run: impl FnOnce(&'a Path) -> Result<T, E>,
     ) -> Result<T, StorageError> {
-        run(&self.0).map_err(|error| StorageError::Io {
+        run(&self.path).map_err(|error| StorageError::Io {
             operation,
-            place: self.0.display().to_string(),
+            place: self.path.display().to_string(),
             reason: error.to_string(),
         })
     }
@@ -178,6 +234,6 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
+        let _ = fs::remove_dir_all(&self.path);
     }
 }

@@ -1,7 +1,7 @@
 //! The content that a power loss would leave of a directory: its files without the pages that the
 //! kernel has not written yet.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use std::fs::{self, File};
 use std::io::{self, Seek, Write};
@@ -18,7 +18,9 @@ const ATTEMPTS: usize = 100;
 /// The durable content of a directory at its last observation.
 #[derive(Default)]
 pub(super) struct Durable {
-    names: Names,
+    /// The files that the storage replaces without a sync. Their pages prove nothing.
+    pub(super) unsynced: BTreeSet<PathBuf>,
+    pub(super) names: Names,
     /// The files by inode, so that a file keeps its content when it is renamed. Each stays open, or
     /// a new file could get its inode.
     files: BTreeMap<u64, (File, Vec<u8>)>,
@@ -30,6 +32,7 @@ type Names = BTreeMap<PathBuf, Option<(u64, u64)>>;
 impl Durable {
     /// Returns whether unwritten pages can be told from written ones in `directory`.
     pub(super) fn calibrate(directory: &Path) -> io::Result<bool> {
+        fs::create_dir_all(directory)?;
         let path = directory.join("calibration");
         let mut file = File::create(&path)?;
 
@@ -48,14 +51,8 @@ impl Durable {
     /// Takes over the written pages of `directory`. The others keep their earlier content.
     pub(super) fn observe(&mut self, directory: &Path) -> io::Result<()> {
         for _ in 0..ATTEMPTS {
-            match self
-                .read(directory)
-                .and_then(|next| Ok((next, list(directory)?)))
-            {
-                Ok((next, names)) if next.names == names => {
-                    *self = next;
-                    return Ok(());
-                }
+            match self.read(directory) {
+                Ok(true) => return Ok(()),
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 // A mix of files from before and after a compaction is no state of the directory.
                 _ => {}
@@ -66,7 +63,7 @@ impl Durable {
 
     /// Replaces the files of `directory` by their durable content. Returns `false` if they were
     /// empty: the storage keeps its data elsewhere.
-    pub(super) fn restore(&self, directory: &Path) -> io::Result<bool> {
+    pub(super) fn restore(&mut self, directory: &Path) -> io::Result<bool> {
         let has_data = list(directory)?.values().flatten().any(|(_, len)| *len > 0);
         fs::remove_dir_all(directory)?;
         fs::create_dir(directory)?;
@@ -83,10 +80,14 @@ impl Durable {
             }
             file.sync_data()?;
         }
+
+        // The new files have other inodes, and a start may dirty their pages.
+        self.observe(directory)?;
         Ok(has_data)
     }
 
-    fn read(&self, directory: &Path) -> io::Result<Self> {
+    /// Returns `false`, and changes nothing, if the directory has changed meanwhile.
+    fn read(&mut self, directory: &Path) -> io::Result<bool> {
         // Ask about all files before reading any, to be faster than a sync in the background.
         let names = list(directory)?;
         let mut unwritten = Vec::new();
@@ -97,16 +98,27 @@ impl Durable {
         }
 
         let mut files = BTreeMap::new();
-        for (path, inode, pages) in unwritten {
+        for (path, inode, mut pages) in unwritten {
+            let content = fs::read(path)?;
+            if self.unsynced.contains(path)
+                && let Some(Some((former, _))) = self.names.get(path)
+                && self.files[former].1 != content
+            {
+                pages = (0..content.len()).step_by(PAGE).collect();
+            }
             let earlier = self.files.get(&inode).map_or(&[][..], |(_, bytes)| bytes);
-            let content = revert(fs::read(path)?, &pages, earlier);
-            files.insert(inode, (File::open(path)?, content));
+            files.insert(inode, (File::open(path)?, revert(content, &pages, earlier)));
         }
-        Ok(Self { names, files })
+
+        let is_steady = names == list(directory)?;
+        if is_steady {
+            (self.names, self.files) = (names, files);
+        }
+        Ok(is_steady)
     }
 }
 
-fn list(directory: &Path) -> io::Result<Names> {
+pub(super) fn list(directory: &Path) -> io::Result<Names> {
     let mut names = Names::new();
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();
@@ -129,7 +141,7 @@ fn list(directory: &Path) -> io::Result<Names> {
 /// which spares the disk. `cachestat` tells the same, but has no safe wrapper; `FIEMAP` misses
 /// overwrites; and `POSIX_FADV_DONTNEED` writes the pages that it is asked about.
 #[cfg(target_os = "linux")]
-fn unwritten_pages(path: &Path) -> io::Result<Vec<usize>> {
+pub(super) fn unwritten_pages(path: &Path) -> io::Result<Vec<usize>> {
     use rustix::fs::{Mode, OFlags};
     use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
@@ -146,7 +158,7 @@ fn unwritten_pages(path: &Path) -> io::Result<Vec<usize>> {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn unwritten_pages(_: &Path) -> io::Result<Vec<usize>> {
+pub(super) fn unwritten_pages(_: &Path) -> io::Result<Vec<usize>> {
     Err(io::ErrorKind::Unsupported.into())
 }
 

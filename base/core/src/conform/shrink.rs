@@ -6,10 +6,9 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::factories::ReopenStorage;
-use super::race::catching;
-use super::storage_rig::{Rig, Step};
+use super::script::Step;
+use super::storage_rig::Rig;
 use super::{Violation, violation};
-use crate::machine::Batch;
 
 /// The number of steps that the search may repeat. Most of them cost a sync.
 const BUDGET: usize = 10_000;
@@ -17,14 +16,15 @@ const BUDGET: usize = 10_000;
 /// The number of lines that describe a sequence.
 const LINES: usize = 30;
 
-/// Removes steps of the failed check for as long as the rest fails, too. Returns the last violation
-/// with the seed and those steps.
+/// Removes steps of the failed check for as long as the rest fails with the same symptom. Adds the
+/// seed and those steps to the evidence.
 pub(super) async fn shrink<F: ReopenStorage>(
     rig: &mut Rig<F>,
-    mut found: Violation,
+    found: Violation,
     seed: u64,
 ) -> Violation {
-    let mut steps = rig.take_steps();
+    let mut steps = mem::take(&mut rig.steps);
+    let mut evidence = found.what.clone();
     let mut spent = 0;
     let mut width = steps.len();
 
@@ -37,9 +37,11 @@ pub(super) async fn shrink<F: ReopenStorage>(
             }
             let fewer = [&steps[..start], &steps[start + width..]].concat();
             spent += fewer.len();
-            // A panic of the storage must not hide the violation that was found.
-            if let Some(Err(violation)) = catching(replay(rig, &fewer)).await {
-                found = violation;
+            let replay = rig.check(found.rule, |script| script.steps.clone_from(&fewer));
+            if let Err(again) = replay.await
+                && again.what.split(": ").next() == found.what.split(": ").next()
+            {
+                evidence = again.what;
                 steps = fewer;
             }
         }
@@ -49,44 +51,33 @@ pub(super) async fn shrink<F: ReopenStorage>(
     }
 
     let heading = format!("seed {seed}; the shortest sequence found, from an empty storage");
-    let what = format!("{:.1000}\n{heading}:{}", found.what, describe(&steps));
-    violation(found.rule, what)
-}
-
-/// Runs steps on an empty storage. A sequence that no machine may write proves nothing, and passes.
-async fn replay<F: ReopenStorage>(rig: &mut Rig<F>, steps: &[Step]) -> Result<(), Violation> {
-    if rig.fresh(rig.rule).await.is_err() {
-        return Ok(());
+    let mut what = format!("{:.1000}", found.what);
+    if evidence != found.what {
+        what += &format!("\nafter the sequence below, {evidence:.1000}");
     }
-
-    let mut batch = Batch::new();
-    for step in steps {
-        match step {
-            Step::Record(record) => batch.push(record.clone()),
-            Step::Write | Step::Crash if !rig.may_write(&batch) => break,
-            Step::Write => rig.write(mem::take(&mut batch)).await?,
-            Step::Crash => _ = rig.crash(mem::take(&mut batch)).await?,
-            Step::Reopen => rig.reopen().await?,
-            Step::PowerLoss if rig.lose_power().await? => {}
-            Step::PowerLoss => break,
-            Step::Load(load) => rig.check(load).await?,
-        }
-    }
-    Ok(())
+    violation(
+        found.rule,
+        format!("{what}\n{heading}:{}", describe(&steps)),
+    )
 }
 
 fn describe(steps: &[Step]) -> String {
-    let mut records = Vec::new();
-    let mut lines = steps.iter().filter_map(|step| match step {
-        Step::Record(record) => {
-            records.push(format!("{:.200}", format!("{record:?}")));
-            None
-        }
-        Step::Write => Some(format!("write {}", mem::take(&mut records).join(", "))),
-        Step::Crash => Some(format!("crash in {}", mem::take(&mut records).join(", "))),
-        Step::Reopen => Some("restart".into()),
-        Step::PowerLoss => Some("lose power and restart".into()),
-        Step::Load(load) => Some(format!("load {load:?}")),
+    let mut records = Vec::<String>::new();
+    let mut lines = steps.iter().filter_map(|step| {
+        let mut batch = || mem::take(&mut records).join(", ");
+        Some(match step {
+            Step::Record(record) => {
+                records.push(format!("{:.200}", format!("{record:?}")));
+                return None;
+            }
+            Step::Write(None) => format!("write {}", batch()),
+            Step::Write(Some(load)) => format!("write {} during the load {load:?}", batch()),
+            Step::Crash => format!("crash in {}", batch()),
+            Step::Reopen => "restart".into(),
+            Step::PowerLoss => "lose power and restart".into(),
+            Step::Load(load) => format!("load {load:?}"),
+            Step::LoadAll => "load everything".into(),
+        })
     });
 
     let shown = lines.by_ref().take(LINES);

@@ -1,13 +1,14 @@
 //! The conformance suite for storages.
 
 use super::factories::ReopenStorage;
+use super::script::Step;
 use super::shrink::shrink;
 use super::storage_rig::Rig;
-use super::{Report, Violation, rule, storage_rules as rules};
+use super::{Checked, Report, Violation, Workload, rule, storage_rules as rules};
 
 /// Checks a storage against every rule. Random workloads are drawn from `seed`.
 ///
-/// The suite creates about 30 storages and writes 20 MB in 2,000 writes. It waits only for the
+/// The suite creates about 30 storages and writes 30 MB in 2,000 writes. It waits only for the
 /// storage, so any executor will do.
 ///
 /// # Errors
@@ -16,43 +17,51 @@ use super::{Report, Violation, rule, storage_rules as rules};
 /// fewer and fewer steps, on further storages, and names the shortest sequence that still fails.
 pub async fn storage<F: ReopenStorage>(factory: F, seed: u64) -> Result<Report, Violation> {
     let mut rig = Rig::new(factory);
-    if let Err(violation) = check(&mut rig, seed).await {
-        return Err(shrink(&mut rig, violation, seed).await);
-    }
+    let report = match check(&mut rig, seed).await {
+        Ok(report) => report,
+        Err(violation) => return Err(shrink(&mut rig, violation, seed).await),
+    };
 
-    if !rig.report.checked.contains(&rule::SYNCED) {
+    if !report.checked.contains(&rule::SYNCED) {
         rig.factory.on_unchecked_durability()?;
     }
-    Ok(rig.report)
+    Ok(report)
 }
 
-async fn check<F: ReopenStorage>(rig: &mut Rig<F>, seed: u64) -> Result<(), Violation> {
-    rules::empty(rig).await?;
-    rules::durable(rig).await?;
-    let loses_power = rules::synced(rig).await?;
-    rules::order(rig).await?;
-    rules::truncate(rig).await?;
-    rules::replace(rig).await?;
-    rules::slots(rig).await?;
-    rules::compact(rig).await?;
-    rules::load(rig).await?;
-    rules::beside(rig).await?;
-    rules::stage(rig).await?;
-    rules::activate(rig).await?;
-    rules::configs(rig).await?;
-    rules::tail(rig).await?;
-    rules::large(rig).await?;
-    rules::many(rig).await?;
-    rules::random(rig, seed).await?;
+async fn check<F: ReopenStorage>(rig: &mut Rig<F>, seed: u64) -> Checked<Report> {
+    let mut report = Report::default();
+    for (rule, check) in rules::FIXED {
+        // The first check of syncs is only a sample.
+        if rig.check(rule, check).await? && rule != rule::SYNCED {
+            report.checked.push(rule);
+        }
+    }
 
-    // The first check of syncs was only a sample.
-    rig.report.checked.retain(|rule| *rule != rule::SYNCED);
-    if loses_power {
-        rules::all_synced(rig, seed).await?;
+    for seed in (0..8).map(|round| seed.wrapping_add(round)) {
+        let random = |script: &mut _| rules::random(script, seed);
+        rig.check(rule::RANDOM, random).await?;
     }
-    if !rules::torn(rig, seed).await? {
-        rig.report.skipped.extend(rig.report.checked.pop());
+    report.checked.push(rule::RANDOM);
+
+    let all_synced = |script: &mut _| rules::all_synced(script, seed);
+    let loses_power = rig.check(rule::SYNCED, all_synced).await?;
+    if loses_power && rig.check(rule::SYNCED, rules::large_synced).await? {
+        report.checked.push(rule::SYNCED);
     }
-    rig.report.checked.dedup();
-    Ok(())
+    Ok(report.with(rule::TORN, torn(rig, seed).await?))
+}
+
+/// Returns whether the factory can crash during a write. This check has no script, because each
+/// write depends on what the last crash has left.
+async fn torn<F: ReopenStorage>(rig: &mut Rig<F>, seed: u64) -> Checked<bool> {
+    rig.fresh(rule::TORN).await?;
+    let mut workload = Workload::new(seed);
+    for end in [Step::Write(None), Step::Crash].iter().cycle().take(120) {
+        let records = workload.next(&rig.image).into_iter().map(Step::Record);
+        let steps = records.chain([end.clone()]).collect();
+        if !rig.run(steps).await? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }

@@ -4,45 +4,28 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::fmt::Debug;
 use core::mem;
-use std::sync::Mutex;
 
 use super::factories::ReopenStorage;
-use super::{Report, Violation, rule, violation};
-use crate::io::{Storage, StorageError};
+use super::race::{both, catching};
+use super::script::{CHUNK, Script, Step, chunk_at, entries, needs_sync};
+use super::{Checked, Outcome, rule, violation};
+use crate::io::Storage;
 use crate::machine::{Batch, LogIndex};
 use crate::replicated_log::{
-    Entries, Entry, LogLoad, LogLoaded, LogRecord, MemoryLog, Restored, SnapshotId, Stamp,
+    Entries, Entry, LogLoad, LogLoaded, LogRecord, MemoryLog, Restored, Stamp,
 };
-use crate::sync::lock;
 
-pub(super) type Checked<T = ()> = Result<T, Violation>;
-
-/// The limit of the loads that read all data, in bytes.
-const CHUNK: usize = 4096;
-
-/// The storage under test and its expected content. Violations name the current rule.
+/// The storage under test and its expected content.
+///
+/// A violation names the current rule. Its text is a fixed symptom, a colon, and the details.
 pub(super) struct Rig<F: ReopenStorage> {
     /// Dropped before the factory, which may remove its files.
     storage: Option<F::Storage>,
     pub(super) factory: F,
     pub(super) image: MemoryLog,
-    pub(super) rule: &'static str,
-    /// The rules whose checks have begun.
-    pub(super) report: Report,
+    rule: &'static str,
     /// The steps since the storage was empty.
-    steps: Mutex<Vec<Step>>,
-}
-
-/// A step of a check. Records are steps of their own, so that a write can shrink.
-#[derive(Clone)]
-pub(super) enum Step {
-    /// A record of the next `Write` or `Crash`.
-    Record(LogRecord),
-    Write,
-    Crash,
-    Reopen,
-    PowerLoss,
-    Load(LogLoad),
+    pub(super) steps: Vec<Step>,
 }
 
 impl<F: ReopenStorage> Rig<F> {
@@ -52,113 +35,132 @@ impl<F: ReopenStorage> Rig<F> {
             image: MemoryLog::new(),
             storage: None,
             rule: rule::EMPTY,
-            report: Report::default(),
-            steps: Mutex::default(),
+            steps: Vec::new(),
         }
     }
 
-    pub(super) fn take_steps(&self) -> Vec<Step> {
-        mem::take(&mut lock(&self.steps))
-    }
+    /// [Runs](Self::run) a script on an empty storage.
+    pub(super) async fn check(
+        &mut self,
+        rule: &'static str,
+        compose: impl FnOnce(&mut Script),
+    ) -> Checked<bool> {
+        let mut script = Script::default();
+        compose(&mut script);
 
-    fn trace(&self, step: Step) {
-        lock(&self.steps).push(step);
-    }
-
-    pub(super) fn broken(&self, what: impl Into<alloc::string::String>) -> Violation {
-        violation(self.rule, what)
-    }
-
-    fn worked<T>(&self, what: &str, result: Result<T, StorageError>) -> Checked<T> {
-        result.map_err(|error| self.broken(format!("{what} failed: {error}")))
+        let checked = catching(async {
+            self.fresh(rule).await?;
+            self.run(script.steps).await
+        });
+        let panicked = || Err(violation(rule, "the storage has panicked"));
+        checked.await.unwrap_or_else(panicked)
     }
 
     /// Creates an empty storage for the checks of `rule`.
     pub(super) async fn fresh(&mut self, rule: &'static str) -> Checked {
         self.rule = rule;
-        self.report.checked.push(rule);
-        self.take_steps();
+        self.steps.clear();
         self.storage = None;
         self.image = MemoryLog::new();
+
         let opened = self.factory.fresh().await;
-        self.storage = Some(self.worked("making an empty storage", opened)?);
-        let restored = self.restore().await?;
-        self.check_restored(&restored, &self.image)
+        let restored = self.start("making an empty storage", opened).await?;
+        self.check_start(&restored).await
     }
 
-    /// Opens the storage again and checks its whole content.
-    pub(super) async fn reopen(&mut self) -> Checked {
-        self.trace(Step::Reopen);
-        let restored = self.open().await?;
-        self.image.restart();
-        self.check_restored(&restored, &self.image)?;
-        self.check_contents(&self.image).await
-    }
-
-    async fn open(&mut self) -> Checked<Restored> {
-        self.storage = None;
-        let opened = self.factory.reopen().await;
-        self.storage = Some(self.worked("opening again", opened)?);
-        self.restore().await
-    }
-
-    /// Opens the storage again after a power loss and checks its whole content. Returns `false` if
-    /// the factory cannot lose power.
-    pub(super) async fn lose_power(&mut self) -> Checked<bool> {
-        self.trace(Step::PowerLoss);
-        self.storage = None;
-        let opened = self.factory.reopen_after_power_loss().await;
-        let Some(storage) = self.worked("opening again after a power loss", opened)? else {
-            return Ok(false);
-        };
-        self.storage = Some(storage);
-        let restored = self.restore().await?;
-        self.image.restart();
-        self.check_restored(&restored, &self.image)?;
-        self.check_contents(&self.image).await?;
+    /// Runs steps. Returns `false` at one that the factory cannot take, or that proves nothing,
+    /// such as a write that shrinking has made invalid.
+    pub(super) async fn run(&mut self, steps: Vec<Step>) -> Checked<bool> {
+        let mut batch = Batch::new();
+        for step in steps {
+            self.steps.push(step.clone());
+            let mut is_taken = true;
+            match step {
+                Step::Record(record) => batch.push(record),
+                Step::Write(_) | Step::Crash if batch.is_empty() => is_taken = false,
+                Step::Write(load) => is_taken = self.write(mem::take(&mut batch), load).await?,
+                Step::Crash => is_taken = self.crash(mem::take(&mut batch)).await?,
+                Step::Reopen | Step::PowerLoss => is_taken = self.restart(&step).await?,
+                Step::Load(load) => _ = self.check_load(load).await?,
+                Step::LoadAll => self.check_contents().await?,
+            }
+            if !is_taken {
+                return Ok(false);
+            }
+        }
         Ok(true)
     }
 
+    async fn write(&mut self, batch: Batch<LogRecord>, load: Option<LogLoad>) -> Checked<bool> {
+        let answer = |image: &MemoryLog| load.as_ref().map(|load| image.load(load));
+        let before = answer(&self.image);
+        let is_valid = batch.iter().all(|it| self.image.apply(it.clone()).is_ok());
+        let is_mixed = batch.iter().any(needs_sync) && !batch.iter().all(needs_sync);
+        if !is_valid || answer(&self.image) != before || (is_mixed && self.rule == rule::SYNCED) {
+            return Ok(false);
+        }
+
+        let writing = self.storage().write(batch);
+        let (written, loaded) = match load {
+            Some(load) => both(writing, self.check_load(load)).await,
+            None => (writing.await, Ok(0)),
+        };
+        loaded?;
+        self.returned("write", written).map(|()| true)
+    }
+
+    /// Opens the storage again and checks its whole content.
+    async fn restart(&mut self, kind: &Step) -> Checked<bool> {
+        self.storage = None;
+        let opened = match kind {
+            Step::PowerLoss => self.factory.reopen_after_power_loss().await.transpose(),
+            _ => Some(self.factory.reopen().await),
+        };
+        let Some(opened) = opened else {
+            return Ok(false);
+        };
+
+        let restored = self.start("opening again", opened).await?;
+        self.check_start(&restored).await.map(|()| true)
+    }
+
     /// Crashes during a write, finds the prefix of `batch` that the storage has, and continues with
-    /// it. Returns `false` if the factory cannot crash.
-    pub(super) async fn crash(&mut self, batch: Batch<LogRecord>) -> Checked<bool> {
-        lock(&self.steps).extend(batch.iter().cloned().map(Step::Record));
-        self.trace(Step::Crash);
-        let storage = self.storage.take().expect("opened by fresh or reopen");
+    /// it.
+    async fn crash(&mut self, batch: Batch<LogRecord>) -> Checked<bool> {
+        let mut prefixes = Vec::from([self.image.clone()]);
+        for record in batch.iter() {
+            if self.image.apply(record.clone()).is_err() {
+                return Ok(false);
+            }
+            prefixes.push(self.image.clone());
+        }
+
+        let storage = self.storage.take().expect("opened by a start");
         let crashed = self.factory.crash(storage, batch.clone()).await;
         if !self.worked("the crash", crashed)? {
             return Ok(false);
         }
 
-        let restored = self.open().await?;
-        let mut prefix = self.image.clone();
-        let mut records = batch.iter();
-        loop {
-            let mut found = prefix.clone();
-            found.restart();
-            if self.check_restored(&restored, &found).is_ok()
-                && self.check_contents(&found).await.is_ok()
-            {
-                self.image = found;
+        let opened = self.factory.reopen().await;
+        let restored = self.start("opening again", opened).await?;
+        for prefix in prefixes {
+            self.image = prefix;
+            if self.check_start(&restored).await.is_ok() {
                 return Ok(true);
             }
-            let Some(record) = records.next() else {
-                let what = format!("after a crash in {batch:?} a start finds {restored:?}");
-                return Err(self.broken(what));
-            };
-            prefix
-                .apply(record.clone())
-                .expect("the suite writes valid records");
         }
+        let what = format!("no prefix: after a crash in {batch:?} a start finds {restored:?}");
+        Err(violation(self.rule, what))
     }
 
-    async fn restore(&mut self) -> Checked<Restored> {
+    async fn start(&mut self, what: &str, opened: Outcome<F::Storage>) -> Checked<Restored> {
+        self.storage = Some(self.worked(what, opened)?);
         let restored = self.storage().restore().await;
         self.returned("restore", restored)
     }
 
     /// Handles the result of a call that may have changed the durable data.
-    fn returned<T>(&mut self, what: &str, result: Result<T, StorageError>) -> Checked<T> {
+    fn returned<T>(&mut self, what: &str, result: Outcome<T>) -> Checked<T> {
         if self.rule == rule::SYNCED {
             let noted = self.factory.note_durable_data();
             self.worked("noting the durable data", noted)?;
@@ -166,185 +168,113 @@ impl<F: ReopenStorage> Rig<F> {
         self.worked(what, result)
     }
 
-    pub(super) fn storage(&self) -> &F::Storage {
-        self.storage.as_ref().expect("opened by fresh or reopen")
+    fn worked<T>(&self, what: &str, result: Outcome<T>) -> Checked<T> {
+        result.map_err(|error| violation(self.rule, format!("{what} failed: {error}")))
     }
 
-    /// Returns whether the contract allows this write now.
-    pub(super) fn may_write(&self, batch: &Batch<LogRecord>) -> bool {
-        let mut image = self.image.clone();
-        let mut records = batch.iter().cloned();
-        !batch.is_empty() && records.all(|record| image.apply(record).is_ok())
+    fn storage(&self) -> &F::Storage {
+        self.storage.as_ref().expect("opened by a start")
     }
 
-    pub(super) async fn write(&mut self, records: impl IntoIterator<Item = LogRecord>) -> Checked {
-        let batch: Batch<LogRecord> = records.into_iter().collect();
-        self.note(&batch);
-        let written = self.storage().write(batch).await;
-        self.returned("write", written)
-    }
-
-    /// Writes, and checks the whole content before and after a restart.
-    pub(super) async fn round_trip(
-        &mut self,
-        records: impl IntoIterator<Item = LogRecord>,
-    ) -> Checked {
-        self.write(records).await?;
-        self.check_contents(&self.image).await?;
-        self.reopen().await
-    }
-
-    /// Applies a write to the expected content.
-    pub(super) fn note(&mut self, batch: &Batch<LogRecord>) {
-        for record in batch.iter() {
-            self.trace(Step::Record(record.clone()));
-            self.image
-                .apply(record.clone())
-                .expect("the suite writes valid records");
-        }
-        self.trace(Step::Write);
-    }
-
-    /// Compares the data of a start with `image`.
-    fn check_restored(&self, found: &Restored, image: &MemoryLog) -> Checked {
-        let expected = image.restored(usize::MAX);
+    /// Compares the data of a start, and then the whole content.
+    async fn check_start(&mut self, found: &Restored) -> Checked {
+        self.image.restart();
+        let expected = self.image.restored(usize::MAX);
         self.same("state", &found.state, &expected.state)?;
         self.same("snapshot", &found.snapshot, &expected.snapshot)?;
         self.same("staged", &found.staged, &expected.staged)?;
         self.same("compacted", &found.compacted, &expected.compacted)?;
         self.same("runs", &found.runs, &expected.runs)?;
         self.same("configs", &found.configs, &expected.configs)?;
-        if flat(&expected.tail).ends_with(&flat(&found.tail)) {
-            return Ok(());
+        if !flat(&expected.tail).ends_with(&flat(&found.tail)) {
+            let what = format!("the tail is not the end of the log: {:?}", found.tail);
+            return Err(violation(self.rule, what));
         }
-        let tail = &found.tail;
-        Err(self.broken(format!("the tail {tail:?} differs from the end of the log")))
+        self.check_contents().await
     }
 
     fn same<T: PartialEq + Debug>(&self, field: &str, found: T, due: T) -> Checked {
         if found == due {
             return Ok(());
         }
-        Err(self.broken(format!("`Restored::{field}` is {found:?}, not {due:?}")))
+        let what = format!("`Restored::{field}` is wrong: {found:?}, not {due:?}");
+        Err(violation(self.rule, what))
     }
 
-    async fn load(&self, load: &LogLoad) -> Checked<Option<LogLoaded>> {
-        self.trace(Step::Load(load.clone()));
-        let answer = self.storage().load(load.clone()).await;
-        self.worked("load", answer)
-    }
-
-    /// Repeats the check that a load was part of, if the load is still valid.
-    pub(super) async fn check(&self, load: &LogLoad) -> Checked {
-        let image = &self.image;
-        let size = image.snapshot().map_or(0, |meta| meta.size);
-        match *load {
-            LogLoad::Entries {
-                after,
-                through,
-                max_bytes,
-            } => _ = self.check_load(image, after, through, max_bytes).await?,
-            LogLoad::Snapshot { offset, .. } if offset > size => {}
-            LogLoad::Snapshot { id, offset, .. } => _ = self.check_chunk(image, id, offset).await?,
-        }
-        Ok(())
-    }
-
-    /// Loads all data and compares it with `image`.
-    pub(super) async fn check_contents(&self, image: &MemoryLog) -> Checked {
-        for (first, last) in ranges(image) {
-            let mut after = first.previous();
+    /// Loads all data and compares it.
+    async fn check_contents(&self) -> Checked {
+        for (first, LogIndex(last)) in ranges(&self.image) {
+            let mut after = first.previous().0;
             while after < last {
-                after = self.check_load(image, after, last, CHUNK).await?;
+                after += self.check_load(entries(after, last, CHUNK)).await?;
             }
         }
 
-        if let Some(meta) = image.snapshot() {
+        if let Some(meta) = self.image.snapshot() {
             let mut offset = 0;
-            while let len @ 1.. = self.check_chunk(image, meta.id, offset).await? {
+            while let len @ 1.. = self.check_load(chunk_at(meta.id, offset)).await? {
                 offset += len;
             }
         }
         Ok(())
     }
 
-    /// Loads entries and compares them. Returns the last loaded entry.
-    pub(super) async fn check_load(
-        &self,
-        image: &MemoryLog,
-        after: LogIndex,
-        through: LogIndex,
-        max_bytes: usize,
-    ) -> Checked<LogIndex> {
-        let load = LogLoad::Entries {
-            after,
-            through,
-            max_bytes,
-        };
-        let all = image.load(&LogLoad::Entries {
-            after,
-            through,
-            max_bytes: usize::MAX,
-        });
-        match (self.load(&load).await?, all) {
-            (None, None) => Ok(after),
-            (
-                Some(LogLoaded::Entries { before, runs }),
-                Some(LogLoaded::Entries {
-                    before: term,
-                    runs: all,
-                }),
-            ) => {
-                let (found, all) = (flat(&runs), flat(&all));
-                let weight: usize = found.iter().map(|(_, _, entry)| entry.weight()).sum();
-                let fits = weight <= max_bytes || found.len() == 1;
-                if before != term {
-                    return Err(
-                        self.broken(format!("{load:?} has {before:?} before, not {term:?}"))
-                    );
-                }
-                if found.is_empty() || !all.starts_with(&found) {
-                    return Err(self.broken(format!("{load:?} answers with {runs:?}")));
-                }
-                if !fits {
-                    return Err(self.broken(format!("{load:?} answers with {weight} bytes")));
-                }
-                Ok(after.plus(found.len() as u64))
-            }
-            (found, all) => Err(self.broken(format!("{load:?} finds {found:?}, not {all:?}"))),
-        }
+    /// Loads and compares. Returns the number of entries, or of bytes of a snapshot.
+    async fn check_load(&self, load: LogLoad) -> Checked<u64> {
+        let found = self.worked("load", self.storage().load(load.clone()).await)?;
+        let due = self.image.load(&load);
+        compare(found.as_ref(), due.as_ref()).map_err(|symptom| {
+            let what = format!("a load {symptom}: {load:?} finds {found:?}, not {due:?}");
+            violation(self.rule, what)
+        })
     }
+}
 
-    /// Loads a chunk of a snapshot and compares it. Returns its length, which is 0 at the end and
-    /// for a snapshot that is not current.
-    pub(super) async fn check_chunk(
-        &self,
-        image: &MemoryLog,
-        id: SnapshotId,
-        offset: u64,
-    ) -> Checked<u64> {
-        let load = LogLoad::Snapshot {
-            id,
-            offset,
-            max_bytes: CHUNK,
-        };
-        let current = image.snapshot().filter(|meta| meta.id == id);
-        match (self.load(&load).await?, current) {
-            (None, None) => Ok(0),
-            (Some(LogLoaded::Snapshot { meta, chunk, .. }), Some(due)) if meta == *due => {
-                let contents = image.snapshot_contents().unwrap_or_default();
-                let rest = &contents[offset as usize..];
-                let len = chunk.len();
-                if len > CHUNK || chunk.is_empty() != rest.is_empty() {
-                    return Err(self.broken(format!("{load:?} finds {len} bytes of {meta:?}")));
-                }
-                if !rest.starts_with(&chunk) {
-                    return Err(self.broken(format!("{load:?} answers with other bytes")));
-                }
-                Ok(len as u64)
+/// Compares an answer with that of the reference, which is the longest that the limit allows.
+/// Returns its length, or the symptom.
+fn compare(found: Option<&LogLoaded>, due: Option<&LogLoaded>) -> Result<u64, &'static str> {
+    match (found, due) {
+        (None, None) => Ok(0),
+        (None, Some(_)) => Err("misses stored data"),
+        (
+            Some(LogLoaded::Entries { before, runs }),
+            Some(LogLoaded::Entries {
+                before: term,
+                runs: all,
+            }),
+        ) => {
+            if before != term {
+                return Err("has a wrong `before`");
             }
-            (found, due) => Err(self.broken(format!("{load:?} finds {found:?}, not {due:?}"))),
+            prefix_len(&flat(runs), &flat(all))
         }
+        (
+            Some(LogLoaded::Snapshot {
+                meta,
+                offset,
+                chunk,
+            }),
+            Some(LogLoaded::Snapshot {
+                meta: current,
+                offset: at,
+                chunk: all,
+            }),
+        ) => {
+            if (meta, offset) != (current, at) {
+                return Err("has a wrong `meta` or `offset`");
+            }
+            prefix_len(chunk, all)
+        }
+        (Some(_), _) => Err("finds data that it must not"),
+    }
+}
+
+fn prefix_len<T: PartialEq>(found: &[T], all: &[T]) -> Result<u64, &'static str> {
+    match found.len() {
+        0 if !all.is_empty() => Err("is empty"),
+        len if len > all.len() => Err("exceeds its limit or its range"),
+        len if all.starts_with(found) => Ok(len as u64),
+        _ => Err("differs in an index, a stamp, a kind or a byte"),
     }
 }
 

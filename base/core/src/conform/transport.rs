@@ -1,17 +1,13 @@
 //! The conformance suite for transports.
 
 use alloc::format;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::mem;
 use core::time::Duration;
 
-use bytes::Bytes;
-
 use super::factories::Network;
-use super::net_rig::{Peer, within};
-use super::race::{Race, race};
-use super::{Report, Violation, rule, violation};
-use crate::io::Transport;
+use super::net_rig::{Net, Peer, Sent, within};
+use super::{Checked, Report, Violation, rule, violation};
 use crate::machine::{LinkId, NodeId};
 
 const A: NodeId = NodeId(1);
@@ -21,51 +17,48 @@ const C: NodeId = NodeId(3);
 /// The number of messages that must fit into the queue of a link.
 const WINDOW: u64 = 16;
 
+/// The time after which the suite drops a receive.
+const BRIEF: Duration = Duration::from_millis(1);
+
 /// Checks a transport against every rule.
 ///
 /// # Errors
 ///
 /// [`Violation`] for the first rule that does not hold, with the steps of its check. The
 /// checks are fixed and have no seed.
-pub async fn transport<N: Network>(mut network: N) -> Result<Report, Violation> {
+pub async fn transport<N: Network>(network: N) -> Result<Report, Violation> {
     let mut steps = "start three nodes";
-    let checked = check(&mut network, &mut steps).await;
+    let checked = check(&mut Net::new(network), &mut steps).await;
     checked.map_err(|found| violation(found.rule, format!("{}\nsteps: {steps}", found.what)))
 }
 
 /// Runs the checks, and keeps a description of the current one in `steps`.
-async fn check<N: Network>(network: &mut N, steps: &mut &'static str) -> Result<Report, Violation> {
-    let mut nodes = Nodes {
-        a: Peer::start(network, A).await?,
-        b: Peer::start(network, B).await?,
-        c: Peer::start(network, C).await?,
-        next: 0,
-    };
-    nodes.link_up(network).await?;
+async fn check<N: Network>(nodes: &mut Net<N>, steps: &mut &'static str) -> Checked<Report> {
+    nodes.link_up().await?;
 
     *steps = "node 1 sends 16 messages to each peer, and node 2 as many back; 50 times";
-    nodes.windows(network).await?;
+    nodes.windows().await?;
 
     *steps = "node 1 sends node 2 pairs of messages, from 16 bytes to 1 MiB";
-    nodes.sizes(network).await?;
+    nodes.sizes().await?;
 
     *steps = "node 1 sends to itself, to an unknown node, on an unknown link, and to node 2";
-    nodes.misaddressed(network).await?;
+    nodes.misaddressed().await?;
 
-    *steps = "node 1 sends, while node 2 drops each receive after 1 ms";
-    nodes.cancelled(network).await?;
+    *steps = "node 1 sends, while node 2 drops each receive within 1 ms; then it is silent";
+    nodes.cancelled().await?;
 
     *steps = "break the link of nodes 1 and 2; send on the old link, then on the new one";
-    let broken = nodes.broken(network).await?;
+    let broken = nodes.broken().await?;
 
     *steps = "node 1 sends 10 MB to node 2, which does not receive yet, and then to both peers";
-    nodes.flooded(network).await?;
+    nodes.flooded().await?;
 
     *steps = "node 2 sends and restarts; node 1 sends on the old link, then on the new one";
-    let nodes = nodes.restarted(network).await?;
+    nodes.restarted().await?;
 
     *steps = "drop node 2; node 1 sends to it, and then to node 3";
-    nodes.gone(network).await?;
+    nodes.gone().await?;
 
     let checked = [
         rule::UP,
@@ -80,279 +73,187 @@ async fn check<N: Network>(network: &mut N, steps: &mut &'static str) -> Result<
         rule::NEVER_WAITS,
         rule::DOWN,
     ];
-    let mut report = Report {
+    let report = Report {
         checked: checked.to_vec(),
         skipped: Vec::new(),
     };
-    if broken {
-        report.checked.push(rule::BROKEN);
-    } else {
-        report.skipped.push(rule::BROKEN);
-    }
-    Ok(report)
+    Ok(report.with(rule::BROKEN, broken))
 }
 
-struct Nodes<T> {
-    a: Peer<T>,
-    b: Peer<T>,
-    c: Peer<T>,
-    /// The number of the next message. No number is reused.
-    next: u64,
-}
-
-impl<T: Transport<Bytes>> Nodes<T> {
-    async fn link_up<N: Network>(&mut self, network: &N) -> Result<(), Violation> {
-        for (peer, others) in [
-            (&mut self.a, [B, C]),
-            (&mut self.b, [A, C]),
-            (&mut self.c, [A, B]),
-        ] {
-            for other in others {
-                peer.wait_up(network, other, None).await?;
-            }
+impl<N: Network> Net<N> {
+    async fn link_up(&mut self) -> Checked {
+        for node in [A, B, C] {
+            self.start(node).await?;
+        }
+        for (from, to) in [(A, B), (A, C), (B, A), (B, C), (C, A), (C, B)] {
+            self.wait_up(from, to, None).await?;
         }
         Ok(())
     }
 
-    fn numbers(&mut self, count: u64) -> core::ops::Range<u64> {
-        let first = self.next;
-        self.next += count;
-        first..self.next
-    }
-
     /// Sends a few messages at a time, in both directions and to two peers at once.
-    async fn windows<N: Network>(&mut self, network: &N) -> Result<(), Violation> {
-        for round in 0..50 {
-            let (there, back, aside) = (
-                self.numbers(WINDOW),
-                self.numbers(WINDOW),
-                self.numbers(WINDOW),
-            );
-            let (to_b, to_c) = (up(&self.a, B)?, up(&self.a, C)?);
-            let len = round * 3;
-            self.a.send(network, B, to_b, there.clone(), len).await?;
-            self.a.send(network, C, to_c, aside.clone(), len).await?;
-            let to_a = up(&self.b, A)?;
-            self.b.send(network, A, to_a, back.clone(), len).await?;
-            self.b.expect(network, A, there).await?;
-            self.c.expect(network, A, aside).await?;
-            self.a.expect(network, B, back).await?;
+    async fn windows(&mut self) -> Checked {
+        for len in (0..150).step_by(3) {
+            let there = self.send(self.route(A, B)?, WINDOW, len).await?;
+            let aside = self.send(self.route(A, C)?, WINDOW, len).await?;
+            let back = self.send(self.route(B, A)?, WINDOW, len).await?;
+            for sent in [there, aside, back] {
+                self.expect(sent).await?;
+            }
         }
         Ok(())
     }
 
     /// Sends messages from almost no bytes to large ones.
-    async fn sizes<N: Network>(&mut self, network: &N) -> Result<(), Violation> {
-        for len in [0, 1, 1000, 65_536, (1 << 20) - 16] {
-            let numbers = self.numbers(2);
-            let link = up(&self.a, B)?;
-            self.a.send(network, B, link, numbers.clone(), len).await?;
-            self.b.expect(network, A, numbers).await?;
+    async fn sizes(&mut self) -> Checked {
+        for len in [0, 1, 1000, 65_536, 1024 * 1024 - 16] {
+            let sent = self.send(self.route(A, B)?, 2, len).await?;
+            self.expect(sent).await?;
         }
         Ok(())
     }
 
     /// Checks that only messages for an unknown node or link are dropped.
-    async fn misaddressed<N: Network>(&mut self, network: &N) -> Result<(), Violation> {
-        let link = up(&self.a, B)?;
-        let misaddressed = [(A, link), (NodeId(99), link), (B, LinkId(u64::MAX))];
-        for (to, link) in misaddressed {
-            let number = self.next;
-            self.next += 1;
-            let numbers = number..number + 1;
-            self.a.send(network, to, link, numbers, 0).await?;
-        }
-        let unknown_link = self.next - 1;
-        let marker = self.numbers(1);
-        self.a.send(network, B, link, marker.clone(), 0).await?;
-        while !self.b.numbers(A).contains(&marker.start) {
-            self.b.pump(network, rule::ARRIVES, "a marker").await?;
-        }
-        if self.b.numbers(A).contains(&unknown_link) {
-            let what = "a message on a link that never was arrives";
-            return Err(violation(rule::OLD_LINK, what));
-        }
-        self.b.expect(network, A, marker).await
+    async fn misaddressed(&mut self) -> Checked {
+        let (.., link) = self.route(A, B)?;
+        self.send((A, A, link), 1, 0).await?;
+        self.send((A, NodeId(99), link), 1, 0).await?;
+        let stray = self.send((A, B, LinkId(u64::MAX)), 1, 0).await?;
+        self.never_arrives(stray, "on a link that never was").await
     }
 
     /// Drops receives before they return.
-    async fn cancelled<N: Network>(&mut self, network: &N) -> Result<(), Violation> {
-        let link = up(&self.a, B)?;
-        for _ in 0..20 {
-            let numbers = self.numbers(WINDOW);
-            for number in numbers.clone() {
-                let one = number..number + 1;
-                self.a.send(network, B, link, one, 100).await?;
-                self.b.receive_briefly(network).await?;
+    async fn cancelled(&mut self) -> Checked {
+        let network = Arc::clone(&self.network);
+        for time in [BRIEF, Duration::ZERO].repeat(10) {
+            let first = self.next;
+            for _ in 0..WINDOW {
+                self.send(self.route(A, B)?, 1, 100).await?;
+                self.receive(B, rule::CANCEL, time).await?;
             }
+
             let what = "messages that arrive while receives are dropped";
             let all = async {
-                while (self.b.numbers(A).len() as u64) < WINDOW {
-                    self.b.receive_briefly(network).await?;
+                while (self.peer(B).numbers(A).len() as u64) < WINDOW {
+                    self.receive(B, rule::CANCEL, BRIEF).await?;
                 }
                 Ok(())
             };
-            within(network, rule::CANCEL, what, all).await??;
-            self.b.expect(network, A, numbers).await?;
+            within(&*network, rule::CANCEL, what, all).await??;
+            self.expect((A, B, first..self.next)).await?;
         }
-        Ok(())
+
+        match self.receive(B, rule::CANCEL, 200 * BRIEF).await? {
+            Some(0) => Err(violation(rule::CANCEL, "an idle `recv` must wait")),
+            _ => Ok(()),
+        }
     }
 
     /// Breaks a connection, which must be restored. Returns whether the factory can do this.
-    async fn broken<N: Network>(&mut self, network: &mut N) -> Result<bool, Violation> {
-        let (old, back) = (up(&self.a, B)?, up(&self.b, A)?);
-        if !network.break_link(A, B).await {
+    async fn broken(&mut self) -> Checked<bool> {
+        let (old, back) = (self.route(A, B)?, self.route(B, A)?);
+        if !self.factory().break_link(A, B).await {
             return Ok(false);
         }
-        let broken = |violation: Violation| Violation {
-            rule: match violation.rule {
-                rule::UP => rule::BROKEN,
-                other => other,
-            },
-            ..violation
-        };
-        let link = self.a.wait_up(network, B, Some(old)).await;
-        let link = link.map_err(broken)?;
-        let up = self.b.wait_up(network, A, Some(back)).await;
-        up.map_err(broken)?;
-        self.old_link(network, old, link).await?;
+
+        for (from, to, link) in [old, back] {
+            let waited = self.wait_up(from, to, Some(link)).await;
+            waited.map_err(|found| match found.rule {
+                rule::UP => violation(rule::BROKEN, found.what),
+                _ => found,
+            })?;
+        }
+        let outdated = self.send(old, WINDOW, 10).await?;
+        self.never_arrives(outdated, "for the old link").await?;
         Ok(true)
     }
 
-    /// Checks that messages for `old` are dropped and those for `link` arrive.
-    async fn old_link<N: Network>(
-        &mut self,
-        network: &N,
-        old: LinkId,
-        link: LinkId,
-    ) -> Result<(), Violation> {
-        let outdated = self.numbers(WINDOW);
-        self.a.send(network, B, old, outdated.clone(), 10).await?;
-        let numbers = self.numbers(WINDOW);
-        self.a.send(network, B, link, numbers.clone(), 10).await?;
-        while !self.b.numbers(A).contains(&(numbers.end - 1)) {
-            let what = "messages on a new link";
-            self.b.pump(network, rule::ARRIVES, what).await?;
-        }
-        if self
-            .b
-            .numbers(A)
-            .iter()
-            .any(|number| outdated.contains(number))
-        {
-            let what = format!("a message that names {old} arrives when {link} is current");
+    /// Checks that later messages on the current link arrive without these.
+    async fn never_arrives(&mut self, (from, to, stale): Sent, which: &str) -> Checked {
+        let sent = self.send(self.route(from, to)?, WINDOW, 10).await?;
+        let last = self.next - 1;
+        let has_last = |it: &mut Peer| it.numbers(from).contains(&last);
+        self.wait(to, rule::ARRIVES, "a marker", has_last).await?;
+
+        let arrived = self.peer(to).numbers(from);
+        if arrived.iter().any(|number| stale.contains(number)) {
+            let what = format!("a message {which} arrives on the current link");
             return Err(violation(rule::OLD_LINK, what));
         }
-        self.b.expect(network, A, numbers).await
+        self.expect(sent).await
     }
 
     /// Sends more than fits to a peer that does not receive, and checks that another peer still
     /// gets its messages.
-    async fn flooded<N: Network>(&mut self, network: &N) -> Result<(), Violation> {
-        let (to_b, to_c) = (up(&self.a, B)?, up(&self.a, C)?);
-        // Draw these numbers first, so that they leave no gap in the flood if the network has room
+    async fn flooded(&mut self) -> Checked {
+        // Set these numbers aside, so that they leave no gap in the flood if the network has room
         // for all of it.
-        let numbers = self.numbers(WINDOW);
+        let aside = self.next;
+        self.next += WINDOW;
         for _ in 0..200 {
-            let numbers = self.numbers(50);
-            self.a.send(network, B, to_b, numbers, 1000).await?;
+            self.send(self.route(A, B)?, 50, 1000).await?;
         }
-        self.a.send(network, C, to_c, numbers.clone(), 10).await?;
-        self.c.expect(network, A, numbers).await?;
-        let what = "a message that follows a flood";
-        within(network, rule::ARRIVES, what, self.marked(network)).await??;
-        self.b.check_gaps(A)
+        let end = core::mem::replace(&mut self.next, aside);
+        let sent = self.send(self.route(A, C)?, WINDOW, 10).await?;
+        self.expect(sent).await?;
+        self.next = end;
+
+        let network = Arc::clone(&self.network);
+        let what = "a message after a flood (a full queue must end the link)";
+        within(&*network, rule::ARRIVES, what, self.marked()).await??;
+        self.peer(B).check_gaps(A)
     }
 
     /// Sends a marker to a peer whose link may have ended, and may end again. There is one marker
     /// for each incarnation, however long it takes, because more could overflow the queue again.
-    async fn marked<N: Network>(&mut self, network: &N) -> Result<(), Violation> {
+    async fn marked(&mut self) -> Checked {
         let (first, mut marked) = (self.next, None);
-        while !self.b.has_any(A, first) {
-            let link = self.a.link_to(B);
+        while !self.peer(B).has_any(A, first) {
+            let link = self.peer(A).link_to(B);
             if let Some(up) = link.filter(|_| link != marked) {
-                let marker = self.numbers(1);
-                self.a.send(network, B, up, marker, 0).await?;
+                self.send((A, B, up), 1, 0).await?;
                 marked = link;
             }
-            self.b.receive_briefly(network).await?;
-            self.a.receive_briefly(network).await?;
+            self.receive(B, rule::CANCEL, BRIEF).await?;
+            self.receive(A, rule::CANCEL, BRIEF).await?;
         }
         Ok(())
     }
 
     /// Restarts a peer. No message from or to its previous start may arrive.
-    async fn restarted<N: Network<Transport = T>>(
-        mut self,
-        network: &mut N,
-    ) -> Result<Self, Violation> {
+    async fn restarted(&mut self) -> Checked {
         for _ in 0..5 {
-            let (old, back) = (up(&self.a, B)?, up(&self.b, A)?);
-            let past = self.numbers(WINDOW);
-            self.b.send(network, A, back, past.clone(), 500).await?;
-            drop(self.b);
-            self.b = Peer::start(network, B).await?;
-            self.b.wait_up(network, A, None).await?;
-            self.b.wait_up(network, C, None).await?;
-            let link = self.a.wait_up(network, B, Some(old)).await?;
-            self.old_link(network, old, link).await?;
-            let numbers = self.numbers(WINDOW);
-            let back = up(&self.b, A)?;
-            self.b.send(network, A, back, numbers.clone(), 10).await?;
-            while !self.a.numbers(B).contains(&(numbers.end - 1)) {
-                let what = "messages after a restart";
-                self.a.pump(network, rule::ARRIVES, what).await?;
-            }
-            if self.a.numbers(B).iter().any(|number| past.contains(number)) {
-                let what = "a message from before the restart arrives on the new link";
-                return Err(violation(rule::OLD_LINK, what));
-            }
-            self.a.expect(network, B, numbers).await?;
+            let (.., old) = self.route(A, B)?;
+            let past = self.send(self.route(B, A)?, WINDOW, 500).await?;
+            self.stop(B);
+            self.start(B).await?;
+            self.wait_up(B, A, None).await?;
+            self.wait_up(B, C, None).await?;
+            self.wait_up(A, B, Some(old)).await?;
+
+            let outdated = self.send((A, B, old), WINDOW, 10).await?;
+            self.never_arrives(outdated, "for the old link").await?;
+            self.never_arrives(past, "from before the restart").await?;
         }
-        Ok(self)
+        Ok(())
     }
 
     /// Stops a peer for good.
-    async fn gone<N: Network>(mut self, network: &N) -> Result<(), Violation> {
-        let link = up(&self.a, B)?;
-        drop(self.b);
+    async fn gone(&mut self) -> Checked {
+        self.stop(B);
         for _ in 0..50 {
-            let numbers = self.next..self.next + 50;
-            self.a.send(network, B, link, numbers, 1000).await?;
-            self.next += 50;
+            self.send(self.route(A, B)?, 50, 1000).await?;
         }
+
         // One of these nodes has accepted the connection and the other has opened it. Each must
         // notice the loss by itself.
-        for peer in [&mut self.a, &mut self.c] {
-            let what = format!("{} is to learn that {B} has gone", peer.id);
-            while peer.link_to(B).is_some() {
-                peer.pump(network, rule::DOWN, &what).await?;
-            }
+        for node in [A, C] {
+            let is_down = |it: &mut Peer| it.link_to(B).is_none();
+            self.wait(node, rule::DOWN, "`Link::Down`", is_down).await?;
         }
+
         // The other nodes still exchange messages.
-        let numbers = self.next..self.next + WINDOW;
-        let to_c = up(&self.a, C)?;
-        self.a.send(network, C, to_c, numbers.clone(), 10).await?;
-        self.c.expect(network, A, numbers).await
+        let sent = self.send(self.route(A, C)?, WINDOW, 10).await?;
+        self.expect(sent).await
     }
-}
-
-impl<T: Transport<Bytes>> Peer<T> {
-    /// Starts to receive, and gives up after a short time.
-    async fn receive_briefly<N: Network>(&mut self, network: &N) -> Result<(), Violation> {
-        let mut into = Vec::new();
-        let received = self.transport.recv(&mut into);
-        let ended = race(received, network.sleep(Duration::from_millis(1))).await;
-        if let Race::First(Err(error)) = ended {
-            return Err(violation(rule::CANCEL, format!("a receive fails: {error}")));
-        }
-        self.take(mem::take(&mut into))
-    }
-}
-
-fn up<T: Transport<Bytes>>(peer: &Peer<T>, other: NodeId) -> Result<LinkId, Violation> {
-    peer.link_to(other).ok_or_else(|| {
-        let what = format!("the link from {} to {other} is down, but both run", peer.id);
-        violation(rule::UP, what)
-    })
 }

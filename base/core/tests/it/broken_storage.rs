@@ -56,6 +56,14 @@ enum Fault {
     TornRecord,
     Refuses,
     ForgetsTheNodeOfAStamp,
+    ChunksAtOffsetZero,
+    IgnoresTheOrigin,
+    NarrowIndexes,
+    NarrowNodes,
+    DropsLongRuns,
+    Panics,
+    /// Also refuses entries before a vote, which only a shrunk sequence shows.
+    LosesEntries,
 }
 
 #[derive(Clone, Default)]
@@ -91,6 +99,10 @@ impl Faulty {
         match (self.fault, &mut record) {
             (Fault::KeepsTheFirstState, State(_)) if image.state().is_some() => return,
             (Fault::CutsLargeRecords, State(state)) => state.truncate(1 << 15),
+            (Fault::NarrowIndexes, Put(run)) if run.first().0 >> 32 > 0 => return,
+            (Fault::NarrowNodes, Put(run)) if run.stamp().node >> 32 > 0 => return,
+            (Fault::DropsLongRuns, Put(run)) if run.len() > 8191 => return,
+            (Fault::Panics, Truncate { .. }) => panic!("no truncation yet"),
             (Fault::TruncatesNothing, Truncate { .. }) => return,
             (Fault::TruncatesOneTooFew, Truncate { from }) if *from < last => *from = from.next(),
             (Fault::PutKeepsOld, Put(run)) if run.first() <= last => *run = run.after(last),
@@ -133,6 +145,7 @@ impl Storage for Faulty {
         let disk = self.disk.lock().unwrap();
         let mut restored = disk.image.restored(usize::MAX);
         match self.fault {
+            Fault::LosesEntries => restored.runs.clear(),
             Fault::LosesStaged => restored.staged = None,
             Fault::LosesConfigs => restored.configs.clear(),
             Fault::KeepsTruncatedConfigs => restored.configs = disk.configs.clone(),
@@ -179,6 +192,9 @@ impl Storage for Faulty {
                 });
                 let configs: Vec<_> = configs.map(|(i, e)| (i, e.payload.clone())).collect();
                 disk.configs.extend(configs);
+                if self.fault == Fault::LosesEntries && disk.image.state().is_none() {
+                    return Err(StorageError::Failed("no vote".into()));
+                }
                 if self.fault == Fault::RefusesGaps && run.first() > disk.image.last().next() {
                     return Err(StorageError::Failed("a gap".into()));
                 }
@@ -191,9 +207,14 @@ impl Storage for Faulty {
         Ok(())
     }
 
-    async fn load(&self, load: LogLoad) -> Result<Option<LogLoaded>, StorageError> {
+    async fn load(&self, mut load: LogLoad) -> Result<Option<LogLoaded>, StorageError> {
         let disk = self.disk.lock().unwrap();
         let image = &disk.image;
+        if self.fault == Fault::IgnoresTheOrigin
+            && let (LogLoad::Snapshot { id, .. }, Some(meta)) = (&mut load, image.snapshot())
+        {
+            id.origin = meta.id.origin;
+        }
         Ok(match load {
             LogLoad::Entries {
                 after,
@@ -218,6 +239,11 @@ impl Storage for Faulty {
                     && chunk.is_empty()
                 {
                     *chunk = "more".into();
+                }
+                if self.fault == Fault::ChunksAtOffsetZero
+                    && let Some(LogLoaded::Snapshot { offset, .. }) = &mut answer
+                {
+                    *offset = 0;
                 }
                 answer
             }
@@ -388,10 +414,16 @@ fn each_fault_breaks_its_rule() {
         (Fault::TornInTheMiddle, rule::TORN),
         (Fault::TornRecord, rule::TORN),
         (Fault::ForgetsTheNodeOfAStamp, rule::RANDOM),
+        (Fault::IgnoresTheOrigin, rule::ACTIVATE),
+        (Fault::NarrowIndexes, rule::ACTIVATE),
+        (Fault::NarrowNodes, rule::LARGE),
+        (Fault::DropsLongRuns, rule::LARGE),
+        (Fault::Panics, rule::ORDER),
         // These break several rules, and the first check that fails names one of them.
         (Fault::SkipsTheFirst, rule::DURABLE),
         (Fault::NoMarkBefore, rule::SLOTS),
         (Fault::SnapshotNeverEnds, rule::COMPACT),
+        (Fault::ChunksAtOffsetZero, rule::COMPACT),
         (Fault::TailHasAHole, rule::ORDER),
         (Fault::Refuses, rule::TRUNCATE),
     ];
@@ -417,7 +449,8 @@ fn syncs_are_checked_only_with_power_losses() {
 
 #[test]
 fn a_violation_names_the_seed_and_the_shortest_sequence() {
-    let faults: [(Fault, &[&str]); 4] = [
+    let faults: [(Fault, &[&str]); 5] = [
+        (Fault::LosesEntries, &["write State", "restart"]),
         (Fault::SyncsEntriesOnly, &["write State", "lose power"]),
         (Fault::IgnoresTheLimit, &["write Put", "load Entries"]),
         (Fault::TornRecord, &["crash in Put"]),

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 use futures::executor::block_on;
 use synod_core::conform::{self, Network, rule};
 use synod_core::io::{Delivery, TransportError};
@@ -37,6 +38,8 @@ enum Fault {
     LeavesSome,
     LosesOnCancel,
     ReturnsNothing,
+    NeverWaits,
+    LosesOnEarlyCancel,
     StaysBroken,
     StuckAfterFlood,
     LosesInAFlood,
@@ -177,7 +180,13 @@ impl Transport<Bytes> for Faulty {
 
     async fn recv(&self, into: &mut Vec<Delivery<Bytes>>) -> Result<(), TransportError> {
         let mut arrived = Vec::new();
+        if self.fault == Fault::NeverWaits {
+            return self.inner.recv(into).now_or_never().unwrap_or(Ok(()));
+        }
         self.inner.recv(&mut arrived).await?;
+        if self.fault == Fault::LosesOnEarlyCancel {
+            once().await;
+        }
         if self.fault == Fault::LosesOnCancel {
             // A receive that is dropped at this point loses the messages that it has taken.
             once().await;
@@ -284,6 +293,8 @@ fn each_fault_breaks_its_rule() {
         (Fault::WaitsForTheDead, rule::NEVER_WAITS),
         (Fault::LeavesSome, rule::NEVER_WAITS),
         (Fault::LosesOnCancel, rule::CANCEL),
+        (Fault::LosesOnEarlyCancel, rule::CANCEL),
+        (Fault::NeverWaits, rule::CANCEL),
         (Fault::StaysBroken, rule::BROKEN),
         (Fault::ReturnsNothing, rule::ARRIVES),
     ];

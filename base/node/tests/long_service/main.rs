@@ -17,7 +17,7 @@ use synod_testkit::trials::{self, Trial};
 use plain_files::{Fault, PlainFiles};
 
 /// Each fault, and a part of the shortest sequence that shows it.
-const FAULTS: [(Fault, &str); 12] = [
+const FAULTS: [(Fault, &str); 15] = [
     (Fault::NeverSyncs, "write State"),
     (Fault::OverwritesWithoutSync, "write State"),
     (Fault::SyncsBeforeFlush, "write State"),
@@ -30,6 +30,9 @@ const FAULTS: [(Fault, &str); 12] = [
     (Fault::SkipsTruncations, "write Truncate"),
     (Fault::SkipsChunks, "write Stage"),
     (Fault::SkipsActivations, "write Activate"),
+    (Fault::SkipsLargeRecords, "write State"),
+    (Fault::RewritesVotes, "write State(b\"term 1\")"),
+    (Fault::RenamesVotes, "write State(b\"term 1\")"),
 ];
 
 fn main() -> ExitCode {
@@ -54,6 +57,10 @@ fn main() -> ExitCode {
             |parent| a_disk_in_memory_is_no_plain_pass(parent.path()),
         ),
     ];
+    for way in [Fault::RenamesSyncedVotes, Fault::SyncsEachRecord] {
+        let name = format!("passes::{way:?}");
+        tests.push(losing_power(&name, move || files(way), passes));
+    }
     tests.extend(FAULTS.map(|(fault, step)| {
         losing_power(
             &format!("finds::{fault:?}"),

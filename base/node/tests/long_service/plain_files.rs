@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Seek, SeekFrom, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::thread;
 use std::time::Duration;
@@ -31,6 +31,13 @@ pub(crate) enum Fault {
     SkipsTruncations,
     SkipsChunks,
     SkipsActivations,
+    SkipsLargeRecords,
+    RewritesVotes,
+    RenamesVotes,
+    /// No fault: syncs a file with the vote, and renames it.
+    RenamesSyncedVotes,
+    /// No fault: syncs after each record that needs it.
+    SyncsEachRecord,
 }
 
 /// The byte before each record, which tells it from preallocated zeros.
@@ -40,6 +47,8 @@ pub(crate) struct PlainFiles(Mutex<Files>);
 
 struct Files {
     fault: Fault,
+    /// The file with the vote, or an empty one if that is among the records.
+    vote: PathBuf,
     records: BufWriter<File>,
     /// A log for people, which a start does not need.
     info: File,
@@ -50,7 +59,9 @@ struct Files {
 impl PlainFiles {
     pub(crate) fn open(directory: &Path, fault: Fault) -> io::Result<Self> {
         let path = directory.join("data/records");
+        let vote = directory.join("vote");
         if !path.exists() {
+            File::create(&vote)?.sync_all()?;
             fs::create_dir(directory.join("data"))?;
             let mut file = File::create(&path)?;
             if fault == Fault::OverwritesWithoutSync {
@@ -66,12 +77,16 @@ impl PlainFiles {
             let record = LogRecord::decode(&mut rest).map_err(io::Error::other)?;
             image.apply(record).map_err(io::Error::other)?;
         }
+        if let Ok(record) = LogRecord::decode_all(fs::read(&vote)?.into()) {
+            image.apply(record).map_err(io::Error::other)?;
+        }
         image.restart();
 
         let mut records = File::options().write(true).open(path)?;
         records.seek(SeekFrom::End(-(rest.len() as i64)))?;
         Ok(Self(Mutex::new(Files {
             fault,
+            vote,
             records: BufWriter::new(records),
             info: File::create(directory.join("info"))?,
             image,
@@ -85,8 +100,7 @@ impl Files {
         self.writes += 1;
         writeln!(self.info, "write {}", self.writes)?;
         for record in batch.iter() {
-            self.records.write_all(&[MARK])?;
-            self.records.write_all(&record.to_bytes())?;
+            self.store(record)?;
             self.image.apply(record.clone()).unwrap();
         }
 
@@ -96,6 +110,7 @@ impl Files {
         let file = self.records.get_ref().try_clone()?;
         match self.fault {
             Fault::SyncsBeforeFlush => file.sync_data().and_then(|()| self.records.flush()),
+            Fault::SyncsEachRecord => Ok(()),
             Fault::SyncsAnotherFile => self.info.sync_data(),
             Fault::SyncsInBackground => {
                 thread::spawn(move || {
@@ -109,6 +124,31 @@ impl Files {
         }
     }
 
+    fn store(&mut self, record: &LogRecord) -> io::Result<()> {
+        match (self.fault, record) {
+            (Fault::RewritesVotes, State(_)) => fs::write(&self.vote, record.to_bytes())?,
+            (Fault::RenamesVotes | Fault::RenamesSyncedVotes, State(_)) => {
+                let new = self.vote.with_extension("new");
+                fs::write(&new, record.to_bytes())?;
+                if self.fault == Fault::RenamesSyncedVotes {
+                    File::open(&new)?.sync_all()?;
+                }
+                fs::rename(new, &self.vote)?;
+                File::open(self.vote.parent().unwrap())?.sync_all()?;
+            }
+            _ => {
+                self.records.write_all(&[MARK])?;
+                self.records.write_all(&record.to_bytes())?;
+            }
+        }
+
+        if self.fault == Fault::SyncsEachRecord && self.syncs(record) {
+            self.records.flush()?;
+            self.records.get_ref().sync_data()?;
+        }
+        Ok(())
+    }
+
     fn syncs(&self, record: &LogRecord) -> bool {
         match (self.fault, record) {
             (Fault::NeverSyncs | Fault::OverwritesWithoutSync | Fault::SyncsOnDrop, _)
@@ -116,6 +156,7 @@ impl Files {
             | (Fault::SkipsTruncations, Truncate { .. })
             | (Fault::SkipsChunks, Stage { .. })
             | (Fault::SkipsActivations, Activate { .. }) => false,
+            (Fault::SkipsLargeRecords, _) => record.to_bytes().len() < 1 << 16,
             (Fault::SyncsEveryOtherWrite, _) => self.writes % 2 == 1,
             // The contract allows this.
             (_, Stage { lane, .. }) => *lane != SnapshotSource::Taken,
