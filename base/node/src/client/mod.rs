@@ -71,33 +71,26 @@ pub trait ClientTransport: Send + Sync {
 /// a second time.
 type Asking<'a> = futures::future::BoxFuture<'a, Result<ClientResponse, AskError>>;
 
-impl<T: ClientTransport + ?Sized> ClientTransport for Box<T> {
-    fn ask<'a, 'f>(&'a self, to: NodeId, request: ClientRequest) -> Asking<'f>
-    where
-        'a: 'f,
-        Self: 'f,
-    {
-        (**self).ask(to, request)
-    }
+macro_rules! forward_client_transport {
+    ($pointer:ident) => {
+        impl<T: ClientTransport + ?Sized> ClientTransport for $pointer<T> {
+            fn ask<'a, 'f>(&'a self, to: NodeId, request: ClientRequest) -> Asking<'f>
+            where
+                'a: 'f,
+                Self: 'f,
+            {
+                (**self).ask(to, request)
+            }
 
-    fn changed_nodes(&self) -> Option<Vec<NodeId>> {
-        (**self).changed_nodes()
-    }
+            fn changed_nodes(&self) -> Option<Vec<NodeId>> {
+                (**self).changed_nodes()
+            }
+        }
+    };
 }
 
-impl<T: ClientTransport + ?Sized> ClientTransport for Arc<T> {
-    fn ask<'a, 'f>(&'a self, to: NodeId, request: ClientRequest) -> Asking<'f>
-    where
-        'a: 'f,
-        Self: 'f,
-    {
-        (**self).ask(to, request)
-    }
-
-    fn changed_nodes(&self) -> Option<Vec<NodeId>> {
-        (**self).changed_nodes()
-    }
-}
+forward_client_transport!(Box);
+forward_client_transport!(Arc);
 
 /// The error of a request without an answer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]

@@ -54,35 +54,27 @@ pub trait Network: Send + Sync {
     async fn accept(&self) -> io::Result<Incoming>;
 }
 
-#[async_trait]
-impl<T: Network + ?Sized> Network for Box<T> {
-    async fn resolve(&self, address: &str) -> io::Result<Vec<String>> {
-        (**self).resolve(address).await
-    }
+macro_rules! forward_network {
+    ($pointer:ident) => {
+        #[async_trait]
+        impl<T: Network + ?Sized> Network for $pointer<T> {
+            async fn resolve(&self, address: &str) -> io::Result<Vec<String>> {
+                (**self).resolve(address).await
+            }
 
-    async fn connect(&self, peer: NodeId, address: &str) -> io::Result<BoxStream> {
-        (**self).connect(peer, address).await
-    }
+            async fn connect(&self, peer: NodeId, address: &str) -> io::Result<BoxStream> {
+                (**self).connect(peer, address).await
+            }
 
-    async fn accept(&self) -> io::Result<Incoming> {
-        (**self).accept().await
-    }
+            async fn accept(&self) -> io::Result<Incoming> {
+                (**self).accept().await
+            }
+        }
+    };
 }
 
-#[async_trait]
-impl<T: Network + ?Sized> Network for Arc<T> {
-    async fn resolve(&self, address: &str) -> io::Result<Vec<String>> {
-        (**self).resolve(address).await
-    }
-
-    async fn connect(&self, peer: NodeId, address: &str) -> io::Result<BoxStream> {
-        (**self).connect(peer, address).await
-    }
-
-    async fn accept(&self) -> io::Result<Incoming> {
-        (**self).accept().await
-    }
-}
+forward_network!(Box);
+forward_network!(Arc);
 
 /// A stream that a peer has opened.
 pub struct Incoming {
