@@ -1,6 +1,7 @@
 //! The data directory, and the small files beside the log.
 
 use std::fs::{self, File};
+use std::io::ErrorKind::{NotADirectory, NotFound};
 use std::io::{self, Write as _};
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
@@ -9,10 +10,6 @@ use synod_node::wal::sim_files::SimFiles;
 
 /// The empty file which says that the log is in a storage of the application.
 pub(crate) const OWN_STORAGE: &str = "own-storage";
-
-/// The directory of the write-ahead log that a restore makes and then moves into such a storage.
-/// No node starts while it exists.
-pub(crate) const RESTORED_LOG: &str = "restore.log";
 
 /// The data directory of a node. The path of a directory in memory does not exist, and only names
 /// the directory in messages.
@@ -34,7 +31,16 @@ impl DataDirectory {
         match &self.memory {
             None => fs::read(self.join(name)),
             Some(files) if files.files().iter().any(|it| it.0 == name) => Ok(files.contents(name)),
-            Some(_) => Err(io::ErrorKind::NotFound.into()),
+            Some(_) => Err(NotFound.into()),
+        }
+    }
+
+    /// Returns whether a file exists. One that cannot be read is an error.
+    pub(crate) fn has(&self, name: &str) -> io::Result<bool> {
+        match self.read(name) {
+            Ok(_) => Ok(true),
+            Err(error) if matches!(error.kind(), NotFound | NotADirectory) => Ok(false),
+            Err(error) => Err(io::Error::other(format!("cannot read `{name}`: {error}"))),
         }
     }
 

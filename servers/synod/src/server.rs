@@ -10,7 +10,6 @@ mod inquiries;
 mod leadership;
 mod links;
 mod open;
-mod own_storage;
 mod protocol;
 mod recovery;
 mod repair;

@@ -34,6 +34,8 @@ pub(crate) use file::save_on_thread;
 pub use file::{save, verify};
 pub use format::named;
 pub use info::{BackupInfo, BackupKind};
+#[doc(hidden)]
+pub use restoration::Restoration;
 pub use restoration::{RestoreOptions, RestoreReport, restore};
 pub use source::Backup;
 pub use survivor::{Survivor, SurvivorReport};

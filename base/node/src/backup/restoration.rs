@@ -3,10 +3,11 @@
 use alloc::sync::Arc;
 use core::fmt;
 use std::fs::File;
-use std::io::{Read, Seek as _};
+use std::io::Seek as _;
 use std::path::Path;
 
 use bytes::Bytes;
+use synod_core::io::StorageError;
 use synod_core::machine::ClusterKey;
 use synod_core::replicated_log::{LogDisposition, LogRecord, SnapshotSource};
 use synod_core::replication::{Genesis, Recoverable};
@@ -104,41 +105,112 @@ pub fn restore<L: Recoverable>(
     config: &L::Config,
     options: &RestoreOptions,
 ) -> Result<RestoreReport, BackupError> {
-    let (path, directory) = (file.as_ref(), directory.as_ref());
-    let mut file = File::open(path).map_err(BackupError::io("open", path))?;
-    let backup = verify(&file)?;
-    file.rewind().map_err(BackupError::io("rewind", path))?;
+    Restoration::open::<L>(file.as_ref(), config, options)?
+        .fill(directory.as_ref(), options.wal.clone())
+}
 
-    let origin = [&backup.id.to_le_bytes(), options.name.as_bytes()].concat();
-    let gap = options
-        .index_gap
-        .unwrap_or_else(|| default_gap::<L>(config, &origin));
-    let index = first_index(backup.index, gap)?;
-    let genesis = L::genesis(config, index, &origin);
-    if !genesis.voters.contains(&genesis.node) {
-        return Err(BackupError::NotAVoter(genesis.node));
+/// A verified backup, and the node that it will become. For `synod`, which has other storages, too.
+#[derive(Debug)]
+pub struct Restoration {
+    file: File,
+    backup: BackupInfo,
+    /// The first content of the log.
+    pub genesis: Genesis,
+}
+
+impl Restoration {
+    /// Verifies the file and the settings.
+    ///
+    /// # Errors
+    ///
+    /// As for [`restore`].
+    pub fn open<L: Recoverable>(
+        path: &Path,
+        config: &L::Config,
+        options: &RestoreOptions,
+    ) -> Result<Self, BackupError> {
+        let mut file = File::open(path).map_err(BackupError::io("open", path))?;
+        let backup = verify(&file)?;
+        file.rewind().map_err(BackupError::io("rewind", path))?;
+
+        let origin = [&backup.id.to_le_bytes(), options.name.as_bytes()].concat();
+        let gap = options
+            .index_gap
+            .unwrap_or_else(|| default_gap::<L>(config, &origin));
+        let index = first_index(backup.index, gap)?;
+        let genesis = L::genesis(config, index, &origin);
+        if !genesis.voters.contains(&genesis.node) {
+            return Err(BackupError::NotAVoter(genesis.node));
+        }
+        Ok(Self {
+            file,
+            backup,
+            genesis,
+        })
     }
-    let target = OsDirectory::new(directory).map_err(BackupError::io("create", directory))?;
-    let mut log =
-        Import::begin(Arc::new(target), options.wal.clone()).map_err(|error| match error {
+
+    /// Makes a write-ahead log.
+    ///
+    /// # Errors
+    ///
+    /// As for [`restore`].
+    pub fn fill(self, directory: &Path, wal: WalConfig) -> Result<RestoreReport, BackupError> {
+        let target = OsDirectory::new(directory).map_err(BackupError::io("create", directory))?;
+        let mut log = Import::begin(Arc::new(target), wal).map_err(|error| match error {
             ImportError::NotEmpty(name) => BackupError::NotEmpty {
                 directory: directory.into(),
                 name,
             },
             ImportError::Storage(error) => error.into(),
         })?;
-    if copy(file, &genesis, &mut log)? != backup {
-        let what = "the file was overwritten during the restore".into();
-        return Err(BackupError::Damaged { offset: 0, what });
+        let report = self.copy(|record| log.write(record))?;
+        log.finish()?;
+        Ok(report)
     }
-    log.finish()?;
-    Ok(RestoreReport {
-        backup,
-        node: genesis.node,
-        voters: genesis.voters,
-        cluster: genesis.cluster,
-        index,
-    })
+
+    /// Writes the backup as a snapshot. The state of the node comes last, so only a complete log
+    /// has one.
+    ///
+    /// # Errors
+    ///
+    /// Those of `write` and of [`verify`].
+    pub fn copy(
+        self,
+        mut write: impl FnMut(LogRecord) -> Result<(), StorageError>,
+    ) -> Result<RestoreReport, BackupError> {
+        let (mut decoder, genesis) = (Decoder::begin(self.file)?, self.genesis);
+        let mut meta = genesis.snapshot.clone();
+        let (lane, id) = (SnapshotSource::Taken, meta.id);
+        let stage = |offset, chunk| LogRecord::Stage {
+            lane,
+            id,
+            offset,
+            chunk,
+        };
+        while let Some(chunk) = decoder.next()? {
+            write(stage(meta.size, chunk))?;
+            meta.size = decoder.info.size_bytes;
+        }
+        if meta.size == 0 {
+            // An empty snapshot is staged as one empty chunk.
+            write(stage(0, Bytes::new()))?;
+        }
+        if decoder.info != self.backup {
+            let what = "the file was overwritten during the restore".into();
+            return Err(BackupError::Damaged { offset: 0, what });
+        }
+
+        let log = LogDisposition::Replace;
+        write(LogRecord::Activate { meta, log })?;
+        write(LogRecord::State(genesis.state))?;
+        Ok(RestoreReport {
+            backup: self.backup,
+            node: genesis.node,
+            voters: genesis.voters,
+            cluster: genesis.cluster,
+            index: id.index,
+        })
+    }
 }
 
 /// Derives the gap from the inputs of the cluster key, which are equal on all voters. A restore cannot
@@ -158,33 +230,6 @@ fn first_index(index: LogIndex, gap: u64) -> Result<LogIndex, BackupError> {
             limit: INDEX_MAX,
         }),
     }
-}
-
-/// Writes the backup as the snapshot of the log, and the state of the node.
-fn copy(source: impl Read, genesis: &Genesis, log: &mut Import) -> Result<BackupInfo, BackupError> {
-    let mut decoder = Decoder::begin(source)?;
-    let mut meta = genesis.snapshot.clone();
-    let (lane, id) = (SnapshotSource::Taken, meta.id);
-    let stage = |offset, chunk| LogRecord::Stage {
-        lane,
-        id,
-        offset,
-        chunk,
-    };
-    while let Some(chunk) = decoder.next()? {
-        log.write(stage(meta.size, chunk))?;
-        meta.size = decoder.info.size_bytes;
-    }
-    if meta.size == 0 {
-        // An empty snapshot is staged as one empty chunk.
-        log.write(stage(0, Bytes::new()))?;
-    }
-    log.write(LogRecord::State(genesis.state.clone()))?;
-    log.write(LogRecord::Activate {
-        meta,
-        log: LogDisposition::Replace,
-    })?;
-    Ok(decoder.info)
 }
 
 impl fmt::Display for RestoreReport {

@@ -133,8 +133,8 @@ impl Operations {
 
     /// Records the order to recover, and stops the node.
     async fn recover(&self) -> Outcome {
-        let marker = self.directory.join(OWN_STORAGE);
-        if self.runtime.unblock(move || marker.exists()).await {
+        let data = self.directory.clone();
+        if self.runtime.unblock(move || data.has(OWN_STORAGE)).await? {
             let why = "a recovery needs the write-ahead log; restore a stale backup of this node";
             return Err(why.into());
         }

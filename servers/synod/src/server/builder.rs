@@ -183,7 +183,8 @@ impl ServerBuilder {
     ///
     /// [`data`](Self::data) is still required, for the names and addresses of the members, and may
     /// hold the files of the storage. A directory of a node on the write-ahead log is refused, and
-    /// so is a later start without this setting. The storage must refuse a second process itself.
+    /// so is a later start without this setting or with an empty storage. The storage must
+    /// refuse a second process itself.
     ///
     /// Backups and [`restore`](Self::restore) work as usual. The node keeps the disk from filling
     /// up only if the storage reports its [`space`](synod_core::Storage::space).

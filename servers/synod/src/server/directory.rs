@@ -5,12 +5,13 @@ use std::io;
 use std::sync::Arc;
 
 use synod_core::replication::StoredNode;
-use synod_node::wal::{OpenReport, Wal, WalConfig};
+use synod_node::wal::{OpenReport, OsDirectory, Wal, WalConfig};
 
+use super::recovery::log_files;
 use crate::address_book::AddressBook;
 use crate::cluster::Cluster;
 use crate::error::StartError;
-use crate::files::{DataDirectory, OWN_STORAGE, RESTORED_LOG};
+use crate::files::{DataDirectory, OWN_STORAGE};
 use crate::membership::{Card, Volume};
 use crate::recovery_order::Step;
 
@@ -27,7 +28,8 @@ pub(super) fn open(
     may_be_new: bool,
     config: WalConfig,
 ) -> Result<(Wal, OpenReport), StartError> {
-    if path.read(OWN_STORAGE).is_ok() {
+    let failed = |error| StartError::directory(path, error);
+    if path.has(OWN_STORAGE).map_err(failed)? {
         let why = "its log is in a storage of the application; set storage(), or replace the node";
         return Err(StartError::directory(path, why));
     }
@@ -47,12 +49,23 @@ pub(super) fn open(
     Wal::open(&path.path, config).map_err(|error| StartError::directory(path, error))
 }
 
-/// Refuses the directory of another cluster, and that of an incomplete restore.
-pub(super) fn check(path: &DataDirectory, cluster: &Cluster) -> Result<(), StartError> {
-    if path.read(OWN_STORAGE).is_ok() && path.join(RESTORED_LOG).exists() {
-        let why = "the restore of a backup was interrupted; run it again on an empty storage";
-        return Err(StartError::directory(path, why));
+/// Creates the directory of a node on a storage of the application, or checks it. A node that
+/// started on another kind of storage than its own would look empty, and could found a cluster.
+pub(super) fn prepare(path: &DataDirectory, cluster: &Cluster) -> Result<(), StartError> {
+    if let Ok(real) = path.on_disk() {
+        let failed = |error| StartError::directory(path, error);
+        // This also syncs the names of new directories.
+        OsDirectory::new(real).map_err(failed)?;
+        if !log_files(real).map_err(failed)?.is_empty() {
+            let why = "it has a write-ahead log; remove storage(), or replace the node";
+            return Err(StartError::directory(path, why));
+        }
     }
+    check(path, cluster)
+}
+
+/// Refuses the directory of another cluster.
+fn check(path: &DataDirectory, cluster: &Cluster) -> Result<(), StartError> {
     match path.read_to_string(NAME) {
         Ok(text) => {
             let stored = text.trim_start_matches('\u{feff}').trim();
@@ -74,14 +87,22 @@ pub(super) fn check(path: &DataDirectory, cluster: &Cluster) -> Result<(), Start
     Ok(())
 }
 
-/// Records the name of the cluster, unless the directory has one.
-pub(super) fn record_name(path: &DataDirectory, cluster: &Cluster) -> Result<(), StartError> {
-    match &cluster.name {
-        Some(name) if path.read(NAME).is_err() => path
-            .replace(NAME, format!("{name}\n"))
-            .map_err(|error| StartError::directory(path, format!("{error}, then start the node"))),
-        Some(_) | None => Ok(()),
+/// Records the kind of storage and the name of the cluster, unless the directory has them.
+pub(super) fn record(
+    path: &DataDirectory,
+    cluster: &Cluster,
+    has_own_storage: bool,
+) -> Result<(), StartError> {
+    let marker = has_own_storage.then(|| (OWN_STORAGE, String::new()));
+    let name = cluster.name.as_ref().map(|it| (NAME, format!("{it}\n")));
+    let failed = |error| StartError::directory(path, format!("{error}, then start the node"));
+
+    for (file, content) in marker.into_iter().chain(name) {
+        if !path.has(file).map_err(failed)? {
+            path.replace(file, content).map_err(failed)?;
+        }
     }
+    Ok(())
 }
 
 /// Reads the files beside the log. Peers tell a node the content of a missing or damaged card.

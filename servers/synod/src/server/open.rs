@@ -42,6 +42,7 @@ pub(super) struct Start {
     pub(super) transport: StreamConfigBuilder,
     pub(super) storage: Box<dyn LogStorage>,
     pub(super) restored: Restored,
+    pub(super) has_own_storage: bool,
     pub(super) book: AddressBook,
     pub(super) life: Life,
     pub(super) state: Engine,
@@ -141,7 +142,7 @@ impl Start {
             observe(&log);
             let (path, cluster) = (settings.data.clone(), settings.cluster.clone());
             runtime
-                .unblock(move || directory::record_name(&path, &cluster))
+                .unblock(move || directory::record(&path, &cluster, self.has_own_storage))
                 .await?;
             Ok((log, listen_for_clients(&runtime, &settings).await?))
         };

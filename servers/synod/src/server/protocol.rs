@@ -8,7 +8,7 @@ use synod_core::NodeId;
 use synod_core::replicated_log::{LogLimits, Restored};
 use synod_core::replication::{IdentityEvent, Recoverable as _, RestoreError, StoredNode};
 use synod_node::NodeEvent;
-use synod_node::backup::{BackupError, RestoreOptions, RestoreReport, restore};
+use synod_node::backup::{BackupError, Restoration, RestoreOptions};
 use synod_paxos::log as paxos;
 
 use crate::error::StartError;
@@ -80,17 +80,16 @@ pub(super) enum ProtocolConfig {
 }
 
 impl ProtocolConfig {
-    /// Makes the log of this voter from a backup.
-    pub(super) fn restore(
+    /// Verifies the backup from which the log of this voter is made.
+    pub(super) fn open_backup(
         &self,
         file: &Path,
-        directory: &Path,
         options: &RestoreOptions,
-    ) -> Result<RestoreReport, BackupError> {
+    ) -> Result<Restoration, BackupError> {
         match self {
-            Self::Raft(config) => restore::<synod_raft::Raft>(file, directory, config, options),
-            Self::Paxos(config) => restore::<paxos::MultiPaxos>(file, directory, config, options),
-            Self::Zab(config) => restore::<synod_zab::Zab>(file, directory, config, options),
+            Self::Raft(config) => Restoration::open::<synod_raft::Raft>(file, config, options),
+            Self::Paxos(config) => Restoration::open::<paxos::MultiPaxos>(file, config, options),
+            Self::Zab(config) => Restoration::open::<synod_zab::Zab>(file, config, options),
         }
     }
 }

@@ -70,7 +70,8 @@ fn replace_log(
     if new_log.exists() {
         fs::remove_dir_all(&new_log)?;
     }
-    config.restore(&file, &new_log, &RestoreOptions::new("recovered").wal(wal))?;
+    let backup = config.open_backup(&file, &RestoreOptions::new("recovered"))?;
+    backup.fill(&new_log, wal)?;
     for name in log_files(data)? {
         fs::remove_file(data.join(name))?;
     }

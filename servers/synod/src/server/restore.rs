@@ -1,20 +1,19 @@
 //! The directory of a new cluster's voter, made from a backup, and the state machine that makes a backup from a log.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
+use futures::executor::block_on;
 use synod_core::StateMachine;
 use synod_node::backup::{RestoreOptions, RestoreReport};
-use synod_node::wal::WalConfig;
 
 use super::builder::{ServerBuilder, adjusted};
 use super::event::Event;
 use super::protocol::Builders;
-use super::{directory, own_storage, setup};
+use super::{directory, setup};
 use crate::durable::Durable;
 use crate::engine::{App, Engine, OnDisk};
 use crate::error::StartError;
-use crate::files::RESTORED_LOG;
-use crate::membership::{Card, Release};
+use crate::membership::Release;
 use crate::replicated::{Replicated, Typed};
 use crate::runtime::Runtime;
 
@@ -22,8 +21,8 @@ impl ServerBuilder {
     /// Fills the empty data directory from a backup, for a new cluster whose voters are the peers. Start the server
     /// afterwards with the same settings.
     ///
-    /// A [`storage`](Self::storage) of your own must be empty, too. The state passes through the
-    /// directory, which needs room for it. Failures of that storage are [`StartError::Directory`].
+    /// A [`storage`](Self::storage) of your own must be empty, too. If the restore into it is
+    /// interrupted, no node starts; empty the storage and the directory, and repeat it.
     ///
     /// Call this once for every voter, with copies of one file and the same options. Never call it for a node of a
     /// cluster that has run: replace that node. The new cluster may have other ids, names and another protocol than the old one.
@@ -82,7 +81,7 @@ fn fill_directory(
     options: RestoreOptions,
 ) -> Result<RestoreReport, StartError> {
     let mut settings = builder.settings;
-    let card = setup::check(&settings, Release::default())?.restored_card();
+    let mut card = setup::check(&settings, Release::default())?.restored_card();
     settings.id = card.own.node;
     let (id, data, voters) = (settings.id, &settings.data, &card.view.voters);
     if settings.join {
@@ -93,30 +92,37 @@ fn fill_directory(
     }
     let config =
         adjusted(Builders::new(id, voters), builder.adjust_protocols).build(settings.protocol)?;
-    let path = data
-        .on_disk()
-        .map_err(|error| StartError::directory(data, error))?;
+    let failed = |error| StartError::directory(data, error);
+    let path = data.on_disk().map_err(failed)?;
 
-    let restore = |path: &Path, wal| {
-        let report = config.restore(&file, path, &options.wal(wal));
-        report.map_err(StartError::Restore)
+    let backup = config.open_backup(&file, &options);
+    let backup = backup.map_err(StartError::Restore)?;
+    card.key = Some(backup.genesis.cluster.0);
+    let record = || {
+        directory::record(data, &settings.cluster, builder.storage.is_some())?;
+        directory::store_card(data, &card).map_err(failed)
     };
+
     let report = if let Some(storage) = &builder.storage {
-        let failed = |error| StartError::directory(data, error);
-        own_storage::begin_restore(data, storage).map_err(failed)?;
-        let report = restore(&path.join(RESTORED_LOG), WalConfig::default())?;
-        own_storage::finish_restore(data, storage).map_err(failed)?;
-        report
+        directory::prepare(data, &settings.cluster)?;
+        let found = block_on(storage.restore()).map_err(|it| StartError::Restore(it.into()))?;
+        let has_card = data.has(directory::MEMBERS).map_err(failed)?;
+        if has_card || found.state.is_some() || found.snapshot.is_some() {
+            let why = "it or its storage has data; a restore needs both empty";
+            return Err(StartError::directory(data, why));
+        }
+
+        // Beside this card, no node starts until the storage has the last record.
+        record()?;
+        let report = backup.copy(|record| block_on(storage.write(record.into())));
+        report.map_err(StartError::Restore)?
     } else {
-        restore(path, settings.wal.clone())?
+        let report = backup.fill(path, settings.wal.clone());
+        let report = report.map_err(StartError::Restore)?;
+        record()?;
+        report
     };
 
-    directory::record_name(data, &settings.cluster)?;
-    let card = Card {
-        key: Some(report.cluster.0),
-        ..card
-    };
-    directory::store_card(data, &card).map_err(|error| StartError::directory(data, error))?;
     settings.report(&Event::Notice(format!(
         "is restored from {file:?}, as a voter of the new cluster {}",
         report.cluster

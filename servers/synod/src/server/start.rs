@@ -14,7 +14,7 @@ use super::event::Event;
 use super::open::Start;
 use super::protocol::{Builders, Protocol, examine};
 use super::running::{Running, Server};
-use super::{directory, own_storage, recovery, setup};
+use super::{directory, recovery, setup};
 use crate::api::unix_ms;
 use crate::durable::Durable;
 use crate::encoding::{decode_state, encode_state};
@@ -26,6 +26,10 @@ use crate::recovery_order::Step;
 use crate::replicated::{Replicated, Typed};
 use crate::runtime::{Runtime, fresh_seed};
 use crate::verification::Divergence;
+
+/// With a wrong path on all nodes, a start would found a new cluster.
+const EMPTY_STORAGE: &str = "it belongs to a member, but the storage is empty; correct the path \
+    of the storage, or empty both to replace the node or to repeat an interrupted restore";
 
 impl ServerBuilder {
     /// Starts the server. `initial` is the state before the first command, and must be the same on all nodes and at all
@@ -151,6 +155,7 @@ impl ServerBuilder {
                 (settings, state) = runtime.unblock(rebuild).await?;
             }
 
+            let has_own_storage = self.storage.is_some();
             let (storage, restored) =
                 open_log(&runtime, &settings, self.storage, self.wrap_storage).await?;
             check_database(&state, &restored, &settings)?;
@@ -159,6 +164,10 @@ impl ServerBuilder {
             let log =
                 examine(settings.protocol, &restored).map_err(|it| unusable(it.to_string()))?;
             let (book, volume) = runtime.unblock(move || directory::read(&path, log)).await?;
+            let was_member = volume.card.as_ref().is_some_and(|card| card.key.is_some());
+            if has_own_storage && was_member && restored.state.is_none() {
+                return Err(unusable(EMPTY_STORAGE.into()));
+            }
             let mut life =
                 Life::new(setup, volume, fresh_seed(), runtime.now()).map_err(unusable)?;
             settings.id = life.id();
@@ -178,6 +187,7 @@ impl ServerBuilder {
                 transport,
                 storage,
                 restored,
+                has_own_storage,
                 book,
                 life,
                 state,
@@ -220,10 +230,7 @@ async fn open_log(
         settings.wal.clone(),
     );
     let storage = if let Some(storage) = own {
-        let prepare = move || {
-            directory::check(&path, &cluster)?;
-            own_storage::mark(&path).map_err(|error| StartError::directory(&path, error))
-        };
+        let prepare = move || directory::prepare(&path, &cluster);
         runtime.unblock(prepare).await?;
         storage
     } else {
