@@ -111,11 +111,7 @@ impl Quorum {
     /// # Errors
     /// [`DecodeError`] unless the bytes are the canonical encoding of a valid system.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = Reader { bytes, at: 0 };
-        let version = reader.byte()?;
-        if version != VERSION {
-            return Err(DecodeError::Version { found: version });
-        }
+        let mut reader = Reader::after_version(bytes, VERSION)?;
         let members = reader.members()?;
         let count = reader.limited("the number of thresholds", MAX_GATES as u64)?;
         let mut gates = Vec::new();
@@ -193,12 +189,17 @@ pub(crate) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub(crate) fn byte(&mut self) -> Result<u8, DecodeError> {
-        let length = self.bytes.len();
-        let byte = self.bytes.get(self.at);
-        let byte = *byte.ok_or(DecodeError::Truncated { length })?;
-        self.at += 1;
-        Ok(byte)
+    /// Begins after the first byte, which must be `version`.
+    pub(crate) fn after_version(bytes: &'a [u8], version: u8) -> Result<Self, DecodeError> {
+        let mut reader = Self { bytes, at: 0 };
+        match reader.byte()? {
+            found if found == version => Ok(reader),
+            found => Err(DecodeError::Version { found }),
+        }
+    }
+
+    fn byte(&mut self) -> Result<u8, DecodeError> {
+        Ok(self.take(1)?[0])
     }
 
     pub(crate) fn take(&mut self, count: usize) -> Result<&'a [u8], DecodeError> {
@@ -276,11 +277,7 @@ impl<'a> Reader<'a> {
     }
 
     fn weights(&mut self, count: usize) -> Result<Box<[u32]>, DecodeError> {
-        let mut weights = Vec::new();
-        for _ in 0..count {
-            let weight = self.limited("a weight", u64::from(u32::MAX))?;
-            weights.push(u32::try_from(weight).unwrap_or(u32::MAX));
-        }
-        Ok(weights.into())
+        let weight = |_| Ok(self.limited("a weight", u32::MAX.into())? as u32);
+        (0..count).map(weight).collect()
     }
 }

@@ -142,13 +142,6 @@ pub(crate) struct Braces<'a>(pub(crate) &'a [NodeId]);
 
 impl fmt::Display for Braces<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("{")?;
-        for (i, node) in self.0.iter().enumerate() {
-            if i > 0 {
-                f.write_str(", ")?;
-            }
-            write!(f, "{node}")?;
-        }
-        f.write_str("}")
+        f.debug_set().entries(self.0).finish()
     }
 }

@@ -54,19 +54,13 @@ impl From<NodeId> for Expr {
 impl Expr {
     /// Creates a formula that is true if at least `need` of `parts` are true.
     pub fn choose<E: Into<Self>>(need: usize, parts: impl IntoIterator<Item = E>) -> Self {
-        Self::Gate {
-            need: need as u64,
-            of: parts.into_iter().map(unweighted).collect(),
-        }
+        Self::weighted(need as u64, parts.into_iter().map(|part| (part, 1)))
     }
 
     /// Creates a formula that is true if all `parts` are true.
     pub fn all<E: Into<Self>>(parts: impl IntoIterator<Item = E>) -> Self {
-        let of: Vec<_> = parts.into_iter().map(unweighted).collect();
-        Self::Gate {
-            need: of.len() as u64,
-            of,
-        }
+        let parts = Vec::from_iter(parts);
+        Self::choose(parts.len(), parts)
     }
 
     /// Creates a formula that is true if at least one of `parts` is true.
@@ -76,11 +70,8 @@ impl Expr {
 
     /// Creates a formula that is true if more than half of `parts` are true.
     pub fn majority<E: Into<Self>>(parts: impl IntoIterator<Item = E>) -> Self {
-        let of: Vec<_> = parts.into_iter().map(unweighted).collect();
-        Self::Gate {
-            need: of.len() as u64 / 2 + 1,
-            of,
-        }
+        let parts = Vec::from_iter(parts);
+        Self::choose(parts.len() / 2 + 1, parts)
     }
 
     /// Creates a formula that is true if the total weight of the true parts is at least `need`.
@@ -116,14 +107,6 @@ impl Expr {
                 }
             }
         }
-    }
-}
-
-/// A part of weight 1.
-fn unweighted(part: impl Into<Expr>) -> Weighted {
-    Weighted {
-        expr: part.into(),
-        weight: 1,
     }
 }
 

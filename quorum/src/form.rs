@@ -73,9 +73,7 @@ impl TryFrom<Form> for Quorum {
 fn compile(index: usize, form: GateForm, members: &[NodeId]) -> Result<Gate, DecodeError> {
     let mut leaves = NodeSet::EMPTY;
     for node in &form.nodes {
-        let position = members.binary_search(node);
-        let position = position.map_err(|_| QuorumError::Missing(*node))?;
-        if !leaves.insert(position) {
+        if !leaves.insert(lower::position(*node, members)?) {
             return Err(QuorumError::Duplicate(*node).into());
         }
     }

@@ -37,7 +37,7 @@ impl Count {
 }
 
 /// A threshold over members and earlier thresholds.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Gate {
     pub(crate) need: u64,
     /// The members among its parts.
@@ -77,18 +77,7 @@ impl Gate {
     /// # Errors
     /// No part, a weight of 0, or a threshold out of range.
     pub(crate) fn check(&self) -> Result<(), QuorumError> {
-        if self.len() == 0 {
-            return Err(QuorumError::Empty);
-        }
-        if self.weights.contains(&0) {
-            return Err(QuorumError::ZeroWeight);
-        }
-        let total = (0..self.len()).map(|part| self.weight(part)).sum();
-        if self.need == 0 || self.need > total {
-            let need = self.need;
-            return Err(QuorumError::Threshold { need, total });
-        }
-        Ok(())
+        check_threshold(self.need, (0..self.len()).map(|part| self.weight(part)))
     }
 
     /// Returns the threshold as a [`Count`] if it has only members as parts, all with weight 1.
@@ -124,13 +113,28 @@ impl Gate {
     }
 }
 
+/// Checks that a threshold has parts, that each has a weight, and that they can reach `need`.
+pub(crate) fn check_threshold(
+    need: u64,
+    weights: impl Iterator<Item = u64> + Clone,
+) -> Result<(), QuorumError> {
+    if weights.clone().any(|weight| weight == 0) {
+        return Err(QuorumError::ZeroWeight);
+    }
+
+    match weights.sum() {
+        0 => Err(QuorumError::Empty),
+        total if (1..=total).contains(&need) => Ok(()),
+        total => Err(QuorumError::Threshold { need, total }),
+    }
+}
+
 impl From<Count> for Gate {
     fn from(count: Count) -> Self {
         Self {
             need: u64::from(count.need),
             leaves: count.of,
-            gates: NodeSet::EMPTY,
-            weights: Box::default(),
+            ..Self::default()
         }
     }
 }

@@ -127,14 +127,11 @@ impl Expr {
         crate::lower::member_list(list.clone())?;
         let nodes = list.len();
         let mut parts: Vec<Self> = list.into_iter().map(Self::Node).collect();
-        let leaves = levels
+        let unit = levels
             .iter()
-            .try_fold(1_usize, |leaves, (_, of)| leaves.checked_mul(*of))
-            .filter(|leaves| *leaves == nodes && !levels.is_empty());
-        if leaves.is_none() {
-            let unit = levels
-                .iter()
-                .fold(1, |leaves: usize, (_, of)| leaves.saturating_mul(*of));
+            .map(|(_, of)| *of)
+            .fold(1, usize::saturating_mul);
+        if levels.is_empty() || unit != nodes {
             return Err(QuorumError::Shape {
                 shape: "hierarchy",
                 nodes,

@@ -3,15 +3,13 @@
 use crate::error::{Evidence, Role, SystemError, TooComplex};
 use crate::minimal::{self, Budget, Classes};
 use crate::{NodeSet, Quorum};
-use alloc::vec::Vec;
+use alloc::collections::BTreeSet;
 
 /// Returns the systems over one common member list: the union of their members.
 pub(crate) fn over_union<const N: usize>(
     quorums: [&Quorum; N],
 ) -> Result<[Quorum; N], SystemError> {
-    let mut nodes: Vec<_> = quorums.iter().flat_map(|q| q.members()).copied().collect();
-    nodes.sort_unstable();
-    nodes.dedup();
+    let nodes: BTreeSet<_> = quorums.iter().flat_map(|q| q.members()).copied().collect();
     let mut wide = quorums.map(Quorum::clone);
     for quorum in &mut wide {
         *quorum = quorum.over(nodes.iter().copied())?;

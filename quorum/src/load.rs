@@ -294,14 +294,10 @@ fn quorums(
     classes: &Classes,
     failures: usize,
 ) -> Result<Vec<NodeSet>, PlanError> {
-    if failures == 0 {
-        return Ok(minimal::representatives(
-            quorum,
-            classes,
-            &mut Budget::new(),
-        )?);
-    }
-    let found = resilient::representatives(quorum, classes, failures)?;
+    let found = match failures {
+        0 => minimal::representatives(quorum, classes, &mut Budget::new())?,
+        _ => resilient::representatives(quorum, classes, failures)?,
+    };
     if found.is_empty() {
         return Err(PlanError::Resilience { role, failures });
     }
@@ -317,10 +313,7 @@ struct Model<'a> {
 
 impl Model<'_> {
     fn capacity(&self, class: NodeSet) -> [f64; 2] {
-        let node = class
-            .iter()
-            .next()
-            .map(|position| self.system.members()[position]);
+        let node = self.system.reads().nodes(class).next();
         node.map_or([1.0, 1.0], |node| self.demand.capacity(node))
     }
 

@@ -1,11 +1,10 @@
 //! The compiler from formulas to threshold gates: checks, the normal form, and bit masks.
 
 use crate::error::QuorumError;
-use crate::expr::{Expr, Weighted, total};
-use crate::gate::Gate;
+use crate::expr::{Expr, Weighted};
+use crate::gate::{Gate, check_threshold};
 use crate::limits::{MAX_DEPTH, MAX_GATES, MAX_MEMBERS};
 use crate::set::NodeSet;
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 use synod_core::NodeId;
 
@@ -15,14 +14,13 @@ use synod_core::NodeId;
 /// # Errors
 /// Every [`QuorumError`] that concerns an expression.
 pub(crate) fn normalise(expr: Expr, depth: usize) -> Result<Expr, QuorumError> {
-    let (need, of) = match expr {
-        Expr::Node(_) => return Ok(expr),
-        Expr::Gate { need, of } => (need, of),
+    let Expr::Gate { need, of } = expr else {
+        return Ok(expr);
     };
     if depth == MAX_DEPTH {
         return Err(QuorumError::TooDeep);
     }
-    check(need, &of)?;
+    check_threshold(need, of.iter().map(|part| part.weight.into()))?;
     let mut parts = Vec::with_capacity(of.len());
     for part in of {
         parts.push(Weighted {
@@ -44,20 +42,6 @@ pub(crate) fn normalise(expr: Expr, depth: usize) -> Result<Expr, QuorumError> {
         }
     }
     Ok(Expr::Gate { need, of: parts })
-}
-
-fn check(need: u64, of: &[Weighted]) -> Result<(), QuorumError> {
-    if of.is_empty() {
-        return Err(QuorumError::Empty);
-    }
-    if of.iter().any(|part| part.weight == 0) {
-        return Err(QuorumError::ZeroWeight);
-    }
-    let total = total(of);
-    if need == 0 || need > total {
-        return Err(QuorumError::Threshold { need, total });
-    }
-    Ok(())
 }
 
 /// Replaces a common weight by 1, and returns the new threshold: `5 of (2*a, 2*b, 2*c)` becomes
@@ -113,12 +97,10 @@ pub(crate) fn gates(expr: &Expr, members: &[NodeId]) -> Result<Vec<Gate>, Quorum
         Expr::Node(node) => gates.push(Gate {
             need: 1,
             leaves: NodeSet::single(position(*node, members)?),
-            gates: NodeSet::EMPTY,
-            weights: Box::default(),
+            ..Gate::default()
         }),
         Expr::Gate { need, of } => {
-            let mut found = 0;
-            count(of, &mut found);
+            let found = count_gates(expr);
             if found > MAX_GATES {
                 return Err(QuorumError::TooManyGates { gates: found });
             }
@@ -128,12 +110,10 @@ pub(crate) fn gates(expr: &Expr, members: &[NodeId]) -> Result<Vec<Gate>, Quorum
     Ok(gates)
 }
 
-fn count(of: &[Weighted], found: &mut usize) {
-    *found += 1;
-    for part in of {
-        if let Expr::Gate { of, .. } = &part.expr {
-            count(of, found);
-        }
+fn count_gates(expr: &Expr) -> usize {
+    match expr {
+        Expr::Node(_) => 0,
+        Expr::Gate { of, .. } => 1 + of.iter().map(|part| count_gates(&part.expr)).sum::<usize>(),
     }
 }
 
@@ -145,9 +125,7 @@ fn push(
 ) -> Result<usize, QuorumError> {
     let mut gate = Gate {
         need,
-        leaves: NodeSet::EMPTY,
-        gates: NodeSet::EMPTY,
-        weights: Box::default(),
+        ..Gate::default()
     };
     // the normal form lists nodes first, in ascending order, then thresholds, as `weights` does
     for part in of {
@@ -163,7 +141,7 @@ fn push(
     Ok(gates.len() - 1)
 }
 
-fn position(node: NodeId, members: &[NodeId]) -> Result<usize, QuorumError> {
+pub(crate) fn position(node: NodeId, members: &[NodeId]) -> Result<usize, QuorumError> {
     members
         .binary_search(&node)
         .map_err(|_| QuorumError::Missing(node))

@@ -185,9 +185,7 @@ impl Membership {
     /// Returns the canonical encoding.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
-        let mut out = BytesMut::new();
-        self.encode(&mut out);
-        out.freeze()
+        Encode::to_bytes(self)
     }
 }
 

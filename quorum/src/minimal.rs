@@ -7,11 +7,17 @@
 use crate::error::TooComplex;
 use crate::gate::Gate;
 use crate::{NodeSet, Quorum};
+use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 
 /// The maximum number of minimal quorums of one system that an exact search looks at.
 pub const MAX_QUORUMS: usize = 1 << 14;
+
+pub(crate) const TOO_MANY_QUORUMS: TooComplex = TooComplex {
+    limit: MAX_QUORUMS,
+    what: "minimal quorums",
+};
 
 /// The maximum number of steps of one search. It limits a proof to a fraction of a second, also
 /// for a quorum system that a peer has sent.
@@ -65,9 +71,7 @@ impl Classes {
     /// threshold with different weights.
     pub(crate) fn split_for(mut self, quorum: &Quorum) -> Self {
         for gate in quorum.gates() {
-            let mut weights: Vec<_> = gate.leaf_weights().map(|(_, weight)| weight).collect();
-            weights.sort_unstable();
-            weights.dedup();
+            let weights = BTreeSet::from_iter(gate.leaf_weights().map(|(_, weight)| weight));
             for weight in weights {
                 let same = gate.leaf_weights().filter(|(_, w)| *w == weight);
                 self.split(same.map(|(leaf, _)| leaf).collect());
@@ -100,10 +104,6 @@ pub(crate) fn of_gate(
     classes: &Classes,
     budget: &mut Budget,
 ) -> Result<Vec<NodeSet>, TooComplex> {
-    let inner: Vec<(u64, Vec<NodeSet>)> = gates[root]
-        .gate_weights()
-        .map(|(inner, weight)| Ok((weight, of_gate(gates, inner, classes, budget)?)))
-        .collect::<Result<_, _>>()?;
     let mut parts: Vec<Part> = Vec::new();
     for class in classes.as_slice() {
         let mut inside = gates[root].leaf_weights();
@@ -111,25 +111,21 @@ pub(crate) fn of_gate(
             parts.push(Part::class(*class, weight));
         }
     }
-    parts.extend(
-        inner
-            .into_iter()
-            .map(|(weight, sets)| Part::gate(sets, weight)),
-    );
+    for (inner, weight) in gates[root].gate_weights() {
+        parts.push(Part::gate(of_gate(gates, inner, classes, budget)?, weight));
+    }
     // the heaviest first: a set is complete with its lightest part, so leaving out any other one
     // leaves it short as well, and it is minimal without a check (as long as no parts overlap)
     parts.sort_by_key(|part| core::cmp::Reverse(part.weight));
-    let overlap = overlap(&parts);
     let mut search = Search {
         need: gates[root].need,
         rest: rest(&parts),
-        parts,
+        parts: &parts,
         found: Vec::new(),
         budget,
     };
     search.walk(0, 0, NodeSet::EMPTY)?;
-    let found = search.found;
-    smallest_first(found, overlap, budget)
+    smallest_first(search.found, overlap(&parts), budget)
 }
 
 /// A part of a threshold: the members of a class, or an earlier threshold given by its quorums.
@@ -193,7 +189,7 @@ fn rest(parts: &[Part]) -> Vec<u64> {
 
 struct Search<'a> {
     need: u64,
-    parts: Vec<Part>,
+    parts: &'a [Part],
     rest: Vec<u64>,
     found: Vec<NodeSet>,
     budget: &'a mut Budget,
@@ -225,11 +221,8 @@ impl Search<'_> {
                 }
             }
             Choice::OneOf(sets) => {
-                for i in 0..sets.len() {
-                    if let Choice::OneOf(sets) = &self.parts[next].choice {
-                        let set = set | sets[i];
-                        self.walk(next + 1, sum + weight, set)?;
-                    }
+                for inner in sets {
+                    self.walk(next + 1, sum + weight, set | *inner)?;
                 }
             }
         }
@@ -238,10 +231,7 @@ impl Search<'_> {
 
     fn keep(&mut self, set: NodeSet) -> Result<(), TooComplex> {
         if self.found.len() == MAX_QUORUMS {
-            return Err(TooComplex {
-                limit: MAX_QUORUMS,
-                what: "minimal quorums",
-            });
+            return Err(TOO_MANY_QUORUMS);
         }
         self.found.push(set);
         Ok(())

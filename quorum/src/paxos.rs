@@ -142,14 +142,9 @@ impl TryFrom<Unproved> for PaxosQuorums {
     type Error = SystemError;
 
     fn try_from(unproved: Unproved) -> Result<Self, SystemError> {
-        let Unproved {
-            phase1,
-            phase2,
-            fast,
-        } = unproved;
-        match fast {
-            Some(fast) => Self::with_fast(&phase1, &phase2, &fast),
-            None => Self::new(&phase1, &phase2),
+        match &unproved.fast {
+            Some(fast) => Self::with_fast(&unproved.phase1, &unproved.phase2, fast),
+            None => Self::new(&unproved.phase1, &unproved.phase2),
         }
     }
 }

@@ -4,6 +4,7 @@ use crate::error::{Braces, QuorumError};
 use crate::expr::Expr;
 use crate::gate::{self, Count, Gate};
 use crate::{NodeSet, highest, lower};
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -127,9 +128,7 @@ impl Quorum {
     /// # Errors
     /// More members than the limit, or an expression beyond its limits.
     pub fn joint(old: &Self, new: &Self) -> Result<Self, QuorumError> {
-        let mut nodes = [old.members(), new.members()].concat();
-        nodes.sort_unstable();
-        nodes.dedup();
+        let nodes = BTreeSet::from_iter([old.members(), new.members()].concat());
         // all(q, q) is q
         let expr = match (old.expr(), new.expr()) {
             (old, new) if old == new => old,
@@ -291,33 +290,27 @@ impl Quorum {
     pub(crate) fn gates(&self) -> Vec<Gate> {
         match &self.rule {
             Rule::Count(count) => vec![Gate::from(*count)],
-            Rule::Joint(old, new) => {
-                let both = Gate {
-                    need: 2,
-                    leaves: NodeSet::EMPTY,
-                    gates: NodeSet::first(2),
-                    weights: [].into(),
-                };
-                vec![Gate::from(*old), Gate::from(*new), both]
-            }
+            Rule::Joint(old, new) => vec![Gate::from(*old), Gate::from(*new), both()],
             Rule::Gates(gates) => gates.to_vec(),
         }
     }
 }
 
 fn rule(gates: Vec<Gate>) -> Rule {
-    match &*gates {
-        [only] => match only.as_count() {
-            Some(count) => Rule::Count(count),
-            None => Rule::Gates(gates.into()),
-        },
-        [old, new, both] if both.need == 2 && both.gates.len() == 2 && both.len() == 2 => {
-            match (old.as_count(), new.as_count()) {
-                (Some(old), Some(new)) if both.weights.is_empty() => Rule::Joint(old, new),
-                _ => Rule::Gates(gates.into()),
-            }
-        }
+    let counts = Vec::from_iter(gates.iter().map(Gate::as_count));
+    match counts[..] {
+        [Some(count)] => Rule::Count(count),
+        [Some(old), Some(new), _] if gates[2] == both() => Rule::Joint(old, new),
         _ => Rule::Gates(gates.into()),
+    }
+}
+
+/// Returns the root of a joint system, which needs the two thresholds before it.
+fn both() -> Gate {
+    Gate {
+        need: 2,
+        gates: NodeSet::first(2),
+        ..Gate::default()
     }
 }
 

@@ -155,11 +155,7 @@ impl RaftQuorums {
     /// # Errors
     /// Bytes that are not a canonical encoding, or systems that do not intersect.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = Reader { bytes, at: 0 };
-        let version = reader.byte()?;
-        if version != VERSION {
-            return Err(DecodeError::Version { found: version });
-        }
+        let mut reader = Reader::after_version(bytes, VERSION)?;
         let limit = bytes.len() as u64;
         let length = reader.limited("the length of the election quorum", limit)?;
         let election = Quorum::decode(reader.take(length as usize)?)?;

@@ -1,7 +1,7 @@
 //! Resilient quorums: sets that are still quorums after any `f` of their members have failed.
 
 use crate::error::TooComplex;
-use crate::minimal::{Classes, MAX_QUORUMS};
+use crate::minimal::{Classes, MAX_QUORUMS, TOO_MANY_QUORUMS};
 use crate::{NodeSet, Quorum};
 use alloc::vec;
 use alloc::vec::Vec;
@@ -45,10 +45,7 @@ pub(crate) fn representatives(
         .map(|number| set(&digits, number))
         .collect();
     if found.len() > MAX_QUORUMS {
-        return Err(TooComplex {
-            limit: MAX_QUORUMS,
-            what: "minimal quorums",
-        });
+        return Err(TOO_MANY_QUORUMS);
     }
     found.sort_unstable_by_key(|set| (set.len(), *set));
     Ok(found)
