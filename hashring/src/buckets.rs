@@ -199,13 +199,7 @@ impl Buckets {
         // The taken buckets have a numbering of their own, from 0 to `left`. The last one replaces
         // the bucket that becomes free.
         let left = NonZeroU32::new(left).expect("the last node does not leave");
-        let mut successor = left.get();
-        while let Bucket::Free {
-            successor: next, ..
-        } = self.buckets[successor as usize]
-        {
-            successor = next;
-        }
+        let successor = self.follow(left.get(), NonZeroU32::MIN);
         self.buckets[number as usize] = Bucket::Free { left, successor };
         self.free.push(number);
     }
@@ -221,15 +215,8 @@ impl Buckets {
 }
 
 fn check(count: u64, most: u64) -> Result<(), PlacementError> {
-    if count <= most {
-        return Ok(());
-    }
-    Err(PlacementError::Size {
-        what: "the sum of all weights",
-        count,
-        least: 1,
-        most,
-    })
+    // Only stored buckets can count 0, and those are refused for not matching their nodes.
+    check_size("the sum of all weights", count.max(1), 1..=most)
 }
 
 /// The serde form, from which the same buckets can be restored.

@@ -6,7 +6,7 @@ use core::fmt;
 use core::hash::{Hash, Hasher};
 use core::ops::Deref;
 
-use crate::error::PlacementError;
+use crate::error::{PlacementError, check_size};
 use crate::limits::MAX_REPLICAS;
 use crate::node_id::NodeId;
 
@@ -31,22 +31,13 @@ impl Replicas {
     /// [`Duplicate`](PlacementError::Duplicate), and [`Size`](PlacementError::Size) if there are
     /// more than [`MAX_REPLICAS`].
     pub fn new(ids: impl IntoIterator<Item = NodeId>) -> Result<Self, PlacementError> {
-        let mut replicas = Self {
-            ids: [NodeId(0); MAX_REPLICAS],
-            len: 0,
-        };
+        let mut replicas = Self::default();
         for id in ids {
             if replicas.contains(&id) {
                 return Err(PlacementError::Duplicate(id));
             }
-            if replicas.len == MAX_REPLICAS {
-                return Err(PlacementError::Size {
-                    what: "the number of replicas",
-                    count: replicas.len as u64 + 1,
-                    least: 0,
-                    most: MAX_REPLICAS as u64,
-                });
-            }
+            let count = replicas.len as u64 + 1;
+            check_size("the number of replicas", count, 0..=MAX_REPLICAS as u64)?;
             replicas.ids[replicas.len] = id;
             replicas.len += 1;
         }

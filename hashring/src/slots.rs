@@ -164,12 +164,8 @@ impl Slots {
     /// table, and [`PlacementError::Duplicate`].
     pub fn assign(&mut self, slot: Slot, nodes: &[NodeId]) -> Result<(), PlacementError> {
         check(nodes.len(), self.copies)?;
-        for (index, node) in nodes.iter().enumerate() {
-            if nodes[..index].contains(node) {
-                return Err(PlacementError::Duplicate(*node));
-            }
-        }
-        self.set(slot, nodes);
+        let distinct = Replicas::new(nodes.iter().copied())?;
+        self.set(slot, &distinct);
         Ok(())
     }
 

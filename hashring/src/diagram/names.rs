@@ -43,14 +43,7 @@ impl Names {
 /// even if they are escaped.
 pub(super) fn printable(name: &str) -> String {
     let is_forbidden = |c: char| c.is_control() || matches!(c, '\u{fffe}' | '\u{ffff}');
-    let replace = |c| {
-        if is_forbidden(c) {
-            char::REPLACEMENT_CHARACTER
-        } else {
-            c
-        }
-    };
-    name.chars().map(replace).collect()
+    name.replace(is_forbidden, "\u{fffd}")
 }
 
 /// Formats a share in percent. The greatest share of the diagram, `most`, determines the number of

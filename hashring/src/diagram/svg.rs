@@ -1,6 +1,7 @@
 //! The elements of SVG images.
 
-use core::fmt::{self, Write};
+use alloc::string::String;
+use core::fmt;
 
 use super::names::Entry;
 
@@ -66,9 +67,8 @@ pub(super) fn part(
     title: &str,
     draw: impl FnOnce(&mut fmt::Formatter<'_>) -> fmt::Result,
 ) -> fmt::Result {
-    write!(f, r#"<g class="part" color="{colour}"><title>"#)?;
-    Escape(f).write_str(title)?;
-    f.write_str("</title>")?;
+    write!(f, r#"<g class="part" color="{colour}">"#)?;
+    write!(f, "<title>{}</title>", escape(title))?;
     draw(f)?;
     f.write_str("</g>\n")
 }
@@ -93,8 +93,7 @@ pub(super) fn text(
         f,
         r#"<text class="{class}" x="{x:.1}" y="{y:.1}" dy=".35em">"#
     )?;
-    Escape(f).write_str(text)?;
-    f.write_str("</text>")
+    write!(f, "{}</text>", escape(text))
 }
 
 /// Draws a bar from its upper left corner.
@@ -115,16 +114,9 @@ pub(super) fn mark(f: &mut fmt::Formatter<'_>, [x, y]: [f64; 2]) -> fmt::Result 
     write!(f, r#"<path class="mark" d="M{x:.1} {:.1}v16"/>"#, y - 8.0)
 }
 
-/// A writer that escapes the special characters of XML.
-struct Escape<'a, 'b>(&'a mut fmt::Formatter<'b>);
-
-impl Write for Escape<'_, '_> {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        text.chars().try_for_each(|c| match c {
-            '&' => self.0.write_str("&amp;"),
-            '<' => self.0.write_str("&lt;"),
-            '>' => self.0.write_str("&gt;"),
-            _ => self.0.write_char(c),
-        })
-    }
+/// Escapes the special characters of XML.
+fn escape(text: &str) -> String {
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
 }

@@ -1,7 +1,6 @@
 //! The binary encoding of commands, queries and answers.
 
 use bytes::{Bytes, BytesMut};
-use synod_core::codec::formats::decode_version;
 use synod_core::{Decode, DecodeError, Encode};
 
 use super::{Change, Command, MAX_ADDRESS, MapUpdate, Member, Query, Rejected, Response, State};
@@ -27,6 +26,10 @@ synod_core::codec! {
         4 => Assign(shards),
         5 => Split(span),
         6 => Merge(span),
+    };
+
+    struct MapUpdate<S> as UpdateFormat: "news of the shard map", version VERSION {
+        since, version, migration, members, routes,
     };
 
     struct Response(outcome as OutcomeFormat);
@@ -55,24 +58,12 @@ fn decode_address(input: &mut Bytes) -> Result<Bytes, DecodeError> {
 
 impl<S: Encode> Encode for MapUpdate<S> {
     fn encode(&self, out: &mut BytesMut) {
-        VERSION.encode(out);
-        self.since.encode(out);
-        self.version.encode(out);
-        self.migration.encode(out);
-        self.members.encode(out);
-        self.routes.encode(out);
+        UpdateFormat::encode(self, out);
     }
 }
 
 impl<S: Span + Decode> Decode for MapUpdate<S> {
     fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        decode_version(input, "news of the shard map", VERSION)?;
-        Ok(Self {
-            since: Decode::decode(input)?,
-            version: Decode::decode(input)?,
-            migration: Decode::decode(input)?,
-            members: Decode::decode(input)?,
-            routes: Decode::decode(input)?,
-        })
+        UpdateFormat::decode(input)
     }
 }

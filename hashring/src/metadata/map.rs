@@ -170,10 +170,7 @@ impl<S: Span> ShardMap<S> {
         since: u64,
         next: u64,
     ) -> Result<bool, Rejected> {
-        if shards
-            .windows(2)
-            .any(|pair| pair[0].0.order(&pair[1].0).is_ge())
-        {
+        if !shards.is_sorted_by(|(one, _), (next, _)| one.order(next).is_lt()) {
             return Err(Rejected::Unordered);
         }
         let mut changes = false;
@@ -281,12 +278,8 @@ impl<S: Span> ShardMap<S> {
 }
 
 /// Returns the version of the last change of a shard.
-const fn changed(epoch: Epoch) -> u64 {
-    if epoch.nodes > epoch.range {
-        epoch.nodes
-    } else {
-        epoch.range
-    }
+fn changed(epoch: Epoch) -> u64 {
+    epoch.nodes.max(epoch.range)
 }
 
 /// Returns the version of the last change of any of these shards.

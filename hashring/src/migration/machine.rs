@@ -315,15 +315,8 @@ impl<S: Span> Migration<S> {
             Answer::Failed | Answer::Lost => {
                 active.again.get_or_insert(now + self.config.retry);
             }
-            Answer::Displaced => {
-                let has_moved = step == Step::Drop;
-                let end = if has_moved {
-                    End::Moved
-                } else {
-                    End::Displaced
-                };
-                self.end(at, end);
-            }
+            Answer::Displaced if step == Step::Drop => self.end(at, End::Moved),
+            Answer::Displaced => self.end(at, End::Displaced),
         }
     }
 

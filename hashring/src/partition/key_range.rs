@@ -131,15 +131,10 @@ impl Span for KeyRange {
         let between =
             |start: &Bytes, end: Option<&Bytes>| Self::between(start.clone(), end.cloned()).ok();
         // A missing end is greater than any key.
-        let earlier = |one: Option<&'_ Bytes>, two: Option<&'_ Bytes>| match (one, two) {
-            (Some(one), Some(two)) => Some(one.min(two).clone()),
-            (one, two) => one.or(two).cloned(),
-        };
-        let until = earlier(self.end(), Some(other.start()));
-        let common = earlier(self.end(), other.end());
+        let end_by = |limit| self.end().into_iter().chain(limit).min();
         [
-            between(self.start(), until.as_ref()),
-            between(self.start().max(other.start()), common.as_ref()),
+            between(self.start(), end_by(Some(other.start()))),
+            between(self.start().max(other.start()), end_by(other.end())),
             (other.end()).and_then(|end| between(self.start().max(end), self.end())),
         ]
     }
