@@ -44,11 +44,7 @@ pub enum Error {
     Left,
 }
 
-impl core::fmt::Debug for Error {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        core::fmt::Display::fmt(self, f)
-    }
-}
+synod_core::debug_as_display!(Error);
 
 pub(crate) fn check_name(what: &'static str, name: &str, limit: usize) -> Result<(), Error> {
     let is_plain = name.trim() == name && !name.contains(char::is_control);

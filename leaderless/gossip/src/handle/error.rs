@@ -39,11 +39,7 @@ pub enum StartError {
     NoEntropy,
 }
 
-impl core::fmt::Debug for StartError {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        core::fmt::Display::fmt(self, f)
-    }
-}
+synod_core::debug_as_display!(StartError);
 
 /// The reason why a node has not joined a cluster in time.
 ///
@@ -79,8 +75,4 @@ pub enum JoinError {
     Left,
 }
 
-impl core::fmt::Debug for JoinError {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        core::fmt::Display::fmt(self, f)
-    }
-}
+synod_core::debug_as_display!(JoinError);

@@ -35,12 +35,8 @@ pub(super) fn awaited(
     // Returns the replicas if a write may be on none but the unheard ones.
     let may_hide_write = |mut replicas: Vec<NodeId>, is_unheard: &dyn Fn(&NodeId) -> bool| {
         replicas.sort_unstable();
-        let mut unheard = NodeSet::EMPTY;
-        for (position, replica) in replicas.iter().enumerate() {
-            if is_unheard(replica) {
-                unheard.insert(position);
-            }
-        }
+        let positions = 0..replicas.len();
+        let unheard = NodeSet::from_iter(positions.filter(|at| is_unheard(&replicas[*at])));
         copies.is_write_quorum(unheard).then_some(replicas)
     };
 

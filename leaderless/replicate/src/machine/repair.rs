@@ -27,7 +27,7 @@ use crate::vector::{Dot, Vector};
 /// The bytes that a pull and its page count for without their entries.
 const PAGE_OVERHEAD: usize = 512;
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Default, Debug)]
 pub(super) struct Repair {
     pub(super) disagreeing: BTreeSet<NodeId>,
     /// The last two starts of each peer. If the earlier one speaks again, both are running.
@@ -61,17 +61,9 @@ struct Transfer {
 impl Repair {
     pub(super) fn new(node: &mut Node, now: Instant) -> Self {
         let repair = Self {
-            disagreeing: BTreeSet::new(),
-            starts: BTreeMap::new(),
-            duplicates: BTreeSet::new(),
-            offers: BTreeMap::new(),
-            transfer: None,
-            begun: (0, NodeId(0)),
-            pulls: 0,
             next_pull: now,
             next_round: now + node.config.compare_every,
-
-            repaired_keys: 0,
+            ..Self::default()
         };
         for partition in 0..=u8::MAX {
             // The layout of the last start is not known, and with it the role of this replica.

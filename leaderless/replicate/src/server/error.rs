@@ -59,8 +59,4 @@ pub enum ServerError {
     Stopped,
 }
 
-impl core::fmt::Debug for ServerError {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        core::fmt::Display::fmt(self, f)
-    }
-}
+synod_core::debug_as_display!(ServerError);
