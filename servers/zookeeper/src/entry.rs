@@ -7,7 +7,6 @@ use alloc::string::String;
 use core::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
-use synod_core::codec::formats::decode_version;
 use synod_core::codec::{encode_len, need};
 use synod_core::{Decode, DecodeError, Encode, NodeId};
 
@@ -15,9 +14,6 @@ use crate::acl::Caller;
 use crate::wire::{SessionId, Zxid};
 
 const VERSION: u8 = 1;
-
-const REGISTRATION: u8 = 1;
-const BATCH: u8 = 2;
 
 /// The tag of [`Operation::Requests`].
 const REQUESTS: u8 = 2;
@@ -239,36 +235,25 @@ impl BatchWriter {
     }
 }
 
-impl Encode for Entry {
-    fn encode(&self, out: &mut BytesMut) {
-        VERSION.encode(out);
-        match self {
-            Self::Registration(registration) => {
-                REGISTRATION.encode(out);
-                registration.encode(out);
-            }
-            Self::Batch(header, operations) => {
-                BATCH.encode(out);
-                header.encode(out);
-                out.extend_from_slice(operations);
-            }
-        }
-    }
-}
+/// The format of bytes that reach to the end of the entry, and so need no length.
+struct Rest;
 
-impl Decode for Entry {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let what = "an entry of ZooKeeper";
-        decode_version(input, what, VERSION)?;
-        match u8::decode(input)? {
-            REGISTRATION => Ok(Self::Registration(Registration::decode(input)?)),
-            BATCH => Ok(Self::Batch(Header::decode(input)?, core::mem::take(input))),
-            tag => Err(DecodeError::Tag { what, tag }),
-        }
+impl Rest {
+    fn encode(bytes: &Bytes, out: &mut BytesMut) {
+        out.extend_from_slice(bytes);
+    }
+
+    fn decode(input: &mut Bytes) -> Result<Bytes, DecodeError> {
+        Ok(core::mem::take(input))
     }
 }
 
 synod_core::codec! {
+    enum Entry: "an entry of ZooKeeper", version VERSION {
+        1 => Registration(registration),
+        2 => Batch(header, operations as Rest),
+    };
+
     struct Origin { node, generation };
     struct Owner { origin, connection };
     struct Registration { origin, nonce };

@@ -19,6 +19,7 @@ use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
 use synod_core::codec::encode_len;
+use synod_core::codec::formats::decode_version;
 use synod_core::frame::{self, read_frame, write_frame};
 use synod_core::{Chunks, Decode, DecodeError, Encode, GroupId, StateMachineError};
 
@@ -182,14 +183,7 @@ impl Decoder {
         if number != expected {
             return Err(invalid("frames must be numbered without gaps"));
         }
-        let found = u8::decode(&mut body)?;
-        if found != FORMAT_VERSION {
-            return Err(DecodeError::Version {
-                what: "the tree",
-                found,
-                supported: FORMAT_VERSION,
-            });
-        }
+        decode_version(&mut body, "the tree", FORMAT_VERSION)?;
         while !body.is_empty() {
             let node = self.take_node(&mut body)?;
             self.open(node)?;

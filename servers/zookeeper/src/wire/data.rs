@@ -167,6 +167,8 @@ impl Acl {
 
 codes! {
     /// The reason why a server refuses a request.
+    #[derive(thiserror::Error)]
+    #[error("ZooKeeper error {} ({:?})", *self as i32, self)]
     #[non_exhaustive]
     pub enum ErrorCode {
         /// This part of a multi was valid, and a later part failed.
@@ -257,11 +259,3 @@ codes! {
         Recursive = 5,
     }
 }
-
-impl fmt::Display for ErrorCode {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ZooKeeper error {} ({self:?})", *self as i32)
-    }
-}
-
-impl core::error::Error for ErrorCode {}

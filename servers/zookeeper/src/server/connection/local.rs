@@ -131,19 +131,13 @@ impl Connection {
             Request::Sasl(token) => {
                 let result = self.answer_sasl(&token.unwrap_or_default(), cx.config);
                 // ZooKeeper has another code for a failure if it requires SASL.
-                let is_required = cx
-                    .config
-                    .required_schemes
-                    .iter()
-                    .flatten()
-                    .any(|name| name == "sasl");
-                result.map_err(|error| {
-                    if is_required {
-                        ErrorCode::AuthRequired
-                    } else {
-                        error
+                let schemes = cx.config.required_schemes.as_deref().unwrap_or_default();
+                match result {
+                    Err(_) if schemes.iter().any(|name| name == "sasl") => {
+                        Err(ErrorCode::AuthRequired)
                     }
-                })
+                    result => result,
+                }
             }
             Request::Unknown(opcode) => {
                 self.become_closing(CloseReason::UnknownOpcode(opcode));
