@@ -165,7 +165,7 @@ fn both_sources(script: &mut Script) {
 }
 
 fn activate(script: &mut Script) {
-    script.write([put(1, 1, 9)]);
+    script.write([state("kept"), put(1, 1, 9)]);
     let contents: Vec<u8> = (0..10_000_u32).flat_map(u32::to_le_bytes).collect();
     let whole = meta(5, contents.len() as u64);
     for (k, chunk) in contents.chunks(3000).enumerate() {

@@ -62,6 +62,7 @@ enum Fault {
     NarrowNodes,
     DropsLongRuns,
     Panics,
+    ReplacesTheVote,
     /// Also refuses entries before a vote, which only a shrunk sequence shows.
     LosesEntries,
 }
@@ -120,6 +121,11 @@ impl Faulty {
                 *offset = same.map_or(0, |(_, len)| len);
             }
             (Fault::OneLane, Stage { lane, .. }) => *lane = SnapshotSource::Received,
+            (Fault::ReplacesTheVote, Activate { log, .. })
+                if *log == LogDisposition::Replace && image.state().is_some() =>
+            {
+                image.apply(State("".into())).unwrap();
+            }
             (Fault::ReplacesNothing, Activate { log, .. }) => *log = LogDisposition::Keep,
             (Fault::GoesBackASnapshot, Activate { meta, .. }) if snapshot > Some(meta.index()) => {
                 *image = MemoryLog::new();
@@ -418,6 +424,7 @@ fn each_fault_breaks_its_rule() {
         (Fault::NarrowIndexes, rule::ACTIVATE),
         (Fault::NarrowNodes, rule::LARGE),
         (Fault::DropsLongRuns, rule::LARGE),
+        (Fault::ReplacesTheVote, rule::ACTIVATE),
         (Fault::Panics, rule::ORDER),
         // These break several rules, and the first check that fails names one of them.
         (Fault::SkipsTheFirst, rule::DURABLE),

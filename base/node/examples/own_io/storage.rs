@@ -25,7 +25,8 @@ pub(crate) struct Redb(Arc<(Database, Mutex<MemoryLog>)>);
 
 impl Redb {
     pub(crate) fn open(directory: &Path) -> Result<Self> {
-        std::fs::create_dir_all(directory)?;
+        // Creates the directory, and syncs its name and those of new parents.
+        synod_node::wal::OsDirectory::new(directory)?;
         let database = Database::create(directory.join("log.redb"))?;
         // A power loss must not take the name of a new file.
         #[cfg(unix)]

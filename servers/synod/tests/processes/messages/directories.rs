@@ -25,6 +25,9 @@ pub(super) async fn wrong_directories(log: Log) {
     let server = cluster(&log, &site).await.remove(0);
     refused(&log, site.node(1)).await;
     refused(&log, site.node(1).data(site.data(2)).found(true)).await;
+    let file = site.root.path().join("backup");
+    let admin = synod::ClientBuilder::new("orders", site.server(1)).build_admin();
+    admin.unwrap().backup(&file).await.unwrap();
     server.shutdown().await.unwrap();
 
     let address = site.address(1);
@@ -33,8 +36,12 @@ pub(super) async fn wrong_directories(log: Log) {
     server.shutdown().await.unwrap();
     refused(&log, named("p1").data(site.data(3))).await;
     let own = || named("p0").data(site.data(4));
-    let server = start(&log, own().storage(MemStorage::new())).await;
-    server.shutdown().await.unwrap();
+    let empty = || own().storage(MemStorage::new());
+    empty()
+        .restore(file, RestoreOptions::new("new"))
+        .await
+        .unwrap();
+    refused(&log, empty()).await;
     refused(&log, own()).await;
     for builder in [
         Server::builder("billing", 1).peers(&site.peers),
