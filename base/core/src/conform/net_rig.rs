@@ -38,9 +38,11 @@ pub(super) async fn within<N: Network, T>(
 /// Returns a message of `len` + 16 bytes. It differs from all others, and damage to it can be
 /// detected.
 fn message(number: u64, len: usize) -> Bytes {
-    let filler = (0..len).map(|k| (number as usize).wrapping_add(k) as u8);
+    // A prime period shows swapped fragments, whose lengths are powers of two.
+    let period = Vec::from_iter((0..251).map(|k| (number as u8).wrapping_add(k)));
+    let filler = period.repeat(len.div_ceil(period.len()));
     let head = [number, len as u64].map(u64::to_le_bytes);
-    head.into_iter().flatten().chain(filler).collect()
+    [head.as_flattened(), &filler[..len]].concat().into()
 }
 
 /// Returns the number of a message if it is undamaged.
@@ -51,7 +53,7 @@ fn number(bytes: &Bytes) -> Option<u64> {
 
 /// The running nodes of a network.
 pub(super) struct Net<N: Network> {
-    transports: BTreeMap<NodeId, N::Transport>,
+    pub(super) transports: BTreeMap<NodeId, N::Transport>,
     peers: BTreeMap<NodeId, Peer>,
     /// Shared only with the timeout of a step.
     pub(super) network: Arc<N>,

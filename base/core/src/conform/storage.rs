@@ -9,7 +9,8 @@ use super::{Checked, Report, Violation, Workload, rule, storage_rules as rules};
 /// Checks a storage against every rule. Random workloads are drawn from `seed`.
 ///
 /// The suite creates about 30 storages and writes 30 MB in 2,000 writes. It waits only for the
-/// storage, so any executor will do.
+/// storage, so any executor will do. It has no clock: if the storage hangs, so does the suite.
+/// Give the test a timeout.
 ///
 /// # Errors
 ///

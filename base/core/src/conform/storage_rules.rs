@@ -300,7 +300,7 @@ fn large_records() -> [LogRecord; 5] {
     };
     let entry = |seed, len| Entry::command(big(seed, len));
     let entries = [entry(1, 4 << 20), Entry::blank(), entry(2, 1 << 20)];
-    // The ids of named nodes need more than 32 bits.
+    // The id of a node may use all 64 bits.
     let node = u64::MAX;
     let stamp = Stamp { number: 1, node };
     [

@@ -8,7 +8,9 @@ use core::time::Duration;
 use super::factories::Network;
 use super::net_rig::{Net, Peer, Sent, within};
 use super::{Checked, Report, Violation, rule, violation};
+use crate::io::Transport;
 use crate::machine::{LinkId, NodeId};
+use crate::replicated_log::LogLimits;
 
 const A: NodeId = NodeId(1);
 const B: NodeId = NodeId(2);
@@ -17,10 +19,17 @@ const C: NodeId = NodeId(3);
 /// The number of messages that must fit into the queue of a link.
 const WINDOW: u64 = 16;
 
+/// The limit of the longest message. It exceeds the defaults of NATS (1 MiB) and gRPC (4 MiB).
+const LONGEST: usize = 5 << 20;
+
 /// The time after which the suite drops a receive.
 const BRIEF: Duration = Duration::from_millis(1);
 
 /// Checks a transport against every rule.
+///
+/// The suite sends no message above 5 MiB, and floods a link with 10,000 messages of 1 kB. Give the
+/// transport a smaller queue than that, or its overflow stays unchecked. A `send` that waits is
+/// not found if it blocks the thread, or takes less than 0.5 s.
 ///
 /// # Errors
 ///
@@ -41,6 +50,9 @@ async fn check<N: Network>(nodes: &mut Net<N>, steps: &mut &'static str) -> Chec
 
     *steps = "node 1 sends node 2 pairs of messages, from 16 bytes to 1 MiB";
     nodes.sizes().await?;
+
+    *steps = "node 1 sends a message of almost 5 MiB, unless `max_message_bytes` states less";
+    nodes.longest().await?;
 
     *steps = "node 1 sends to itself, to an unknown node, on an unknown link, and to node 2";
     nodes.misaddressed().await?;
@@ -111,6 +123,14 @@ impl<N: Network> Net<N> {
             self.expect(sent).await?;
         }
         Ok(())
+    }
+
+    /// Finds a limit that the transport does not state. A log would repeat such a message forever.
+    async fn longest(&mut self) -> Checked {
+        let limit = self.transports[&A].max_message_bytes().unwrap_or(LONGEST);
+        let len = LogLimits::payload_within(limit.min(LONGEST));
+        let sent = self.send(self.route(A, B)?, 1, len).await?;
+        self.expect(sent).await
     }
 
     /// Checks that only messages for an unknown node or link are dropped.
@@ -241,6 +261,17 @@ impl<N: Network> Net<N> {
     /// Stops a peer for good.
     async fn gone(&mut self) -> Checked {
         self.stop(B);
+
+        // These share one timeout, so that shorter waits add up.
+        let network = Arc::clone(&self.network);
+        let sends = async {
+            for _ in 0..20 {
+                self.send(self.route(A, B)?, 1, 0).await?;
+            }
+            Ok(())
+        };
+        within(&*network, rule::NEVER_WAITS, "the end of 20 sends", sends).await??;
+
         for _ in 0..50 {
             self.send(self.route(A, B)?, 50, 1000).await?;
         }

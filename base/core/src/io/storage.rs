@@ -169,7 +169,7 @@ pub enum StorageError {
         /// The version that this build reads.
         supported: u8,
     },
-    /// The storage has failed since the start and must not be used again.
-    #[error("the storage has failed before: {0}")]
+    /// Any other failure, or an earlier one since the start. The storage must not be used again.
+    #[error("the storage is unusable: {0}")]
     Failed(String),
 }

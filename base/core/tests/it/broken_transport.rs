@@ -4,7 +4,7 @@ use core::future::{pending, poll_fn};
 use core::task::Poll;
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -43,6 +43,9 @@ enum Fault {
     StaysBroken,
     StuckAfterFlood,
     LosesInAFlood,
+    DialsInSend,
+    /// Drops messages above a length, and states this limit.
+    DropsAbove(usize, Option<usize>),
 }
 
 struct Faulty {
@@ -50,6 +53,8 @@ struct Faulty {
     inner: MemTransport<Bytes>,
     fault: Fault,
     state: Mutex<State>,
+    /// Shared by the network and its running nodes.
+    running: Arc<()>,
 }
 
 #[derive(Default)]
@@ -73,6 +78,7 @@ impl Faulty {
             Fault::Twice if odd => vec![envelope.clone(), envelope],
             Fault::LosesSome if odd => vec![],
             Fault::LosesEmpty if envelope.message.len() <= 16 => vec![],
+            Fault::DropsAbove(len, _) if envelope.message.len() > len => vec![],
             Fault::CutsLarge if envelope.message.len() > 65_536 => vec![Envelope {
                 message: envelope.message.slice(..65_536),
                 ..envelope
@@ -161,6 +167,12 @@ impl Transport<Bytes> for Faulty {
         if self.state.lock().unwrap().dead {
             pending::<()>().await;
         }
+        if self.fault == Fault::DialsInSend && Arc::strong_count(&self.running) < 4 {
+            // A fifth of the suite's timeout.
+            for _ in 0..100 {
+                once().await;
+            }
+        }
         let last = batch.last().cloned();
         let mut out: Vec<Envelope<Bytes>> = {
             let mut state = self.state.lock().unwrap();
@@ -175,6 +187,13 @@ impl Transport<Bytes> for Faulty {
         self.inner.send(&mut out).await;
         if self.fault == Fault::LeavesSome {
             batch.extend(last.filter(|envelope| envelope.to == NodeId(99)));
+        }
+    }
+
+    fn max_message_bytes(&self) -> Option<usize> {
+        match self.fault {
+            Fault::DropsAbove(_, stated) => stated,
+            _ => None,
         }
     }
 
@@ -208,6 +227,7 @@ struct Net {
     network: MemNetwork<Bytes>,
     fault: Fault,
     breaks: bool,
+    running: Arc<()>,
 }
 
 impl Net {
@@ -221,6 +241,7 @@ impl Net {
             }),
             fault,
             breaks: true,
+            running: Arc::default(),
         }
     }
 }
@@ -235,6 +256,7 @@ impl Network for Net {
             inner: self.network.join(node),
             fault: self.fault,
             state: Mutex::default(),
+            running: Arc::clone(&self.running),
         })
     }
 
@@ -255,9 +277,11 @@ impl Network for Net {
 
 #[test]
 fn the_network_in_memory_conforms() {
-    let report = block_on(conform::transport(Net::new(Fault::None))).unwrap();
-    assert_eq!(report.checked.len(), 12);
-    assert_eq!(report.skipped, [""; 0]);
+    for harmless in [Fault::None, Fault::DropsAbove(1 << 20, Some(1 << 20))] {
+        let report = block_on(conform::transport(Net::new(harmless))).unwrap();
+        assert_eq!(report.checked.len(), 12);
+        assert_eq!(report.skipped, [""; 0]);
+    }
 }
 
 #[test]
@@ -282,6 +306,8 @@ fn each_fault_breaks_its_rule() {
         (Fault::Swaps, rule::IN_ORDER),
         (Fault::LosesSome, rule::ARRIVES),
         (Fault::LosesEmpty, rule::ARRIVES),
+        (Fault::DropsAbove(4 << 20, None), rule::ARRIVES),
+        (Fault::DropsAbove(1 << 20, Some(2 << 20)), rule::ARRIVES),
         (Fault::StuckAfterFlood, rule::ARRIVES),
         (Fault::LosesInAFlood, rule::NO_GAPS),
         (Fault::CutsLarge, rule::WHOLE),
@@ -291,6 +317,7 @@ fn each_fault_breaks_its_rule() {
         (Fault::OldAfterNew, rule::OLD_LINK),
         (Fault::OldUnderNewName, rule::ONCE),
         (Fault::WaitsForTheDead, rule::NEVER_WAITS),
+        (Fault::DialsInSend, rule::NEVER_WAITS),
         (Fault::LeavesSome, rule::NEVER_WAITS),
         (Fault::LosesOnCancel, rule::CANCEL),
         (Fault::LosesOnEarlyCancel, rule::CANCEL),

@@ -61,6 +61,7 @@ fn a_failed_write_keeps_a_prefix_and_ends_the_storage() {
     assert_eq!(written, Err(disk_full()));
     let after = block_on(disk.write(Batch::from(state("three"))));
     assert!(matches!(after, Err(StorageError::Failed(_))));
+    assert!(after.unwrap_err().to_string().contains("is unusable: "));
     let restored = block_on(disk.restart().restore()).unwrap();
     assert_eq!(restored.state.unwrap(), "one");
 }
