@@ -120,6 +120,7 @@ impl tracing::Subscriber for Sink {
     fn new_span(&self, span: &Attributes<'_>) -> Id {
         let mut line = format!("span {}", span.metadata().name());
         span.record(&mut fields(&mut line));
+        let line = format!("{line} {:?}", span.metadata().level());
         current().inspect(|capture| capture.lines.borrow_mut().push(line));
         Id::from_u64(1)
     }

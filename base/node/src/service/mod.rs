@@ -165,7 +165,8 @@ where
         #[cfg(feature = "tracing")]
         let running = tracing::Instrument::instrument(
             running,
-            tracing::info_span!(target: crate::TRACE_TARGET, "node", id = %self.id),
+            // A filter that passes only warnings or errors would drop a span of a lower level.
+            tracing::error_span!(target: crate::TRACE_TARGET, "node", id = %self.id),
         );
         running.await
     }

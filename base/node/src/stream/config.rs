@@ -114,7 +114,7 @@ impl StreamConfig {
 
     pub(crate) fn report(&self, event: &TransportEvent) {
         #[cfg(feature = "tracing")]
-        event.trace();
+        event.trace(self.node);
         if let Some(on_event) = &self.on_event {
             on_event(event);
         }

@@ -217,10 +217,10 @@ fn name(peer: Option<NodeId>) -> String {
 
 #[cfg(feature = "tracing")]
 impl TransportEvent {
-    pub(crate) fn trace(&self) {
+    pub(crate) fn trace(&self, node: NodeId) {
         match self {
             Self::Up { .. } | Self::Renewed { .. } => {
-                tracing::info!(target: "synod::stream", "{self}")
+                tracing::info!(target: "synod::stream", %node, "{self}")
             }
             Self::Down {
                 why: LinkEnd::Closing | LinkEnd::Reset | LinkEnd::Replaced,
@@ -233,8 +233,8 @@ impl TransportEvent {
             | Self::RefusedBy {
                 why: Refusal::Superseded | Refusal::Closing,
                 ..
-            } => tracing::debug!(target: "synod::stream", "{self}"),
-            _ => tracing::warn!(target: "synod::stream", "{self}"),
+            } => tracing::debug!(target: "synod::stream", %node, "{self}"),
+            _ => tracing::warn!(target: "synod::stream", %node, "{self}"),
         }
     }
 }

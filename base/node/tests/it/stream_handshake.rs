@@ -351,7 +351,7 @@ async fn a_refusal_is_a_clear_line_at_both_ends() {
     assert_eq!(CLUSTER, ClusterId(7));
     drop(one);
     for line in [
-        "WARN synod::stream message=refused n2 at host2: wrong cluster: ours is c7, theirs is c8",
+        "WARN synod::stream message=refused n2 at host2: wrong cluster: ours is c7, theirs is c8 node=n1",
         "WARN synod::stream message=refused by n1 at host1: wrong cluster: ours is c7, theirs is c8",
         "INFO synod::stream message=link1 to n1 at host1 is up (dialled it)",
         "INFO synod::stream message=link1 to n3 at host3 is up (dialled by it)",
