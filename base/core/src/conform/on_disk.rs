@@ -5,9 +5,10 @@ use alloc::format;
 use alloc::string::ToString;
 use core::fmt::{self, Display};
 use core::hash::BuildHasher;
+use core::mem;
 use std::hash::RandomState;
 use std::path::{Path, PathBuf};
-use std::{env, fs, mem};
+use std::{env, fs};
 
 use super::factories::ReopenStorage;
 use super::page_cache::{Durable, list, unwritten_pages};
