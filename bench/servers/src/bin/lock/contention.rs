@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use futures::future::OptionFuture;
 use synod_bench::{Metric, Recorder, Result, Turn};
 use synod_bench_servers::load::{self, CLIENT, P50, P99, SERVERS, Until, percentile_ms};
 use synod_bench_servers::own_cpu;
-use tokio::sync::watch;
+use tokio::sync::{RwLock, watch};
 use tokio::time::sleep;
 
 use crate::counted::Clients;
@@ -65,7 +66,9 @@ impl Work {
         let new_lock = |_| (fastrand::u64(..).to_string(), Default::default());
         let locks = Vec::from_iter((0..self.locks).map(new_lock));
         let (grants, observed) = watch::channel(Vec::new());
+        let cycles = RwLock::new(());
         let cycle = async |task: usize, _| {
+            let _running = cycles.read().await;
             let client = task % self.clients;
             let (name, seen) = &locks[task % self.locks];
             let asked = Instant::now();
@@ -74,10 +77,16 @@ impl Work {
             grants.send_modify(|all| all.push(Grant { at, wait, client }));
             Ok(())
         };
+        let pass = async {
+            self.observe(turn, store, &clients, observed).await?;
+            // etcd 3.4 granted no more locks after a hundred waiters had left at once.
+            let drains = matches!(store, Store::Etcd(_)).then(|| cycles.write());
+            Result::Ok(OptionFuture::from(drains).await)
+        };
         // The load is dropped, because a grant to each of 10,000 waiters could take a minute.
         tokio::select! {
             result = load::run(self.tasks, Until::Rounds(usize::MAX), cycle) => drop(result?),
-            result = self.observe(turn, store, &clients, observed) => result?,
+            result = pass => drop(result?),
         }
 
         drop(contenders);
