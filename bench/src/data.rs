@@ -120,6 +120,10 @@ pub struct Subject {
 }
 
 impl Subject {
+    /// The name of the peer that shows the limit of the machine. All rows have their share of it,
+    /// which counts as neither a win nor a loss.
+    pub const LIMIT: &str = "bare";
+
     /// Returns the name without the setting. Ratios are taken against the best of a family.
     pub fn family(&self) -> &str {
         self.name.split(',').next().unwrap_or_default()

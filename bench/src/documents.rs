@@ -134,7 +134,7 @@ fn headlines(report: &Report, selections: &str) -> Result<(Grid, String)> {
         let unit = table.metrics()[0].name.to_string();
         lines.push(vec![label.into(), unit, figures]);
 
-        for peer in table.peers() {
+        for peer in table.rivals() {
             let name = |row: &Row| format!("{label}: {} against {peer}", row.subject.name);
             bars.extend(table.ratios(peer).map(|(row, ratio)| (name(row), ratio)));
         }

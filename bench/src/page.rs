@@ -48,7 +48,7 @@ fn page(report: &Report) -> Result<Markup> {
 fn overview(part: &Part) -> Markup {
     let mut verdicts = Vec::new();
     for table in &part.tables {
-        for peer in table.peers() {
+        for peer in table.rivals() {
             verdicts.extend(table.ratios(peer).map(|(_, ratio)| ratio.verdict()));
         }
     }
@@ -104,6 +104,7 @@ fn plots(table: &Table) -> Result<Vec<(String, String)>> {
         }));
         let mut caption = match names[..] {
             [] => continue,
+            _ if peer == Subject::LIMIT => format!("Share of {peer}, the I/O without a protocol"),
             [name] => format!("{name} against {peer}"),
             _ => format!("Against {peer}"),
         };

@@ -1,7 +1,7 @@
 //! Medians, ranges, and the ratios to peers.
 
-use crate::Metric;
 use crate::data::{Row, Table};
+use crate::{Metric, Subject};
 
 /// Returns the value that `percent` of the values are below, interpolated, or NaN if there are none.
 pub fn percentile(values: impl IntoIterator<Item = f64>, percent: usize) -> f64 {
@@ -87,6 +87,11 @@ impl Table {
         distinct(peers.map(|row| row.subject.family()))
     }
 
+    /// Returns the peers without the limit of the machine.
+    pub(crate) fn rivals(&self) -> impl Iterator<Item = &str> {
+        self.peers().into_iter().filter(|&it| it != Subject::LIMIT)
+    }
+
     pub(crate) fn cases(&self) -> Vec<&str> {
         distinct(self.rows.iter().map(|row| &*row.case))
     }
@@ -104,7 +109,9 @@ impl Table {
 
     /// Returns how many times better a row of ours is than the best setting of `peer`, pass by pass.
     pub(crate) fn ratio(&self, ours: &Row, peer: &str) -> Option<Spread> {
-        let (metric, values) = ours.figures.first().filter(|_| ours.subject.is_ours)?;
+        let is_share = peer == Subject::LIMIT && ours.subject.family() != peer;
+        let is_compared = ours.subject.is_ours || is_share;
+        let (metric, values) = ours.figures.first().filter(|_| is_compared)?;
         let theirs = self.best(&ours.case, peer)?.values(metric);
 
         // Logarithms, so that the middle of 2 and 1/2 is 1. A zero on either side gives no ratio.

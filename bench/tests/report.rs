@@ -28,15 +28,15 @@ fn main() -> ExitCode {
     trials::run(all)
 }
 
-/// Returns a win and a loss against a peer with two settings.
+/// Returns a win and a loss against a peer with two settings, and the limit of the machine.
 fn report() -> Report {
     const RATE: Metric = Metric::higher("rate");
     const P99: Metric = Metric::lower("p99");
     let bench = Bench::default();
     let table = bench.table("t", NAME).note(NAME).curve(RATE, P99);
     for (case, ours) in [("win", 4e3), ("loss", 250.0)] {
-        for turn in table.turns(case, ["synod", NAME, "peer"], 3) {
-            let rate = [ours, 1e3, 10.0][turn.index] * [1.0, 3.0, 0.5][turn.pass];
+        for turn in table.turns(case, ["synod", NAME, "peer", "bare"], 3) {
+            let rate = [ours, 1e3, 10.0, 8e3][turn.index] * [1.0, 3.0, 0.5][turn.pass];
             turn.record([(RATE, rate), (P99, 1e3 / rate)]);
             turn.timeline([(-10.0, rate), (0.0, 0.0), (10.0, rate)]);
         }
@@ -67,9 +67,13 @@ fn documents_get_the_selected_figures() {
     let fill =
         |text: &str| fill_document(&report, "", text).map(|mut files| files.pop().unwrap().1);
     for (marker, expected) in [
-        ("p/t", "|win|synod|4,000 (2,000–12,000)|0.250|4.00|"),
+        ("p/t", "|win|synod|4,000 (2,000–12,000)|0.250|4.00|0.500|"),
+        ("p/t", "|1,000 (500–3,000)|1.00||0.125|"),
         ("p/t; metrics = rate", r"|peer, \</svg>\<b>a\|b\&amp;|peer|"),
-        ("p/t; metrics = p99; best settings", "|loss|4.00|1.00|\n"),
+        (
+            "p/t; metrics = p99; best settings",
+            "|loss|4.00|1.00|0.125|\n",
+        ),
         ("headlines\nx: p/t; cases = win\n", "|x|rate|synod 4,000;"),
         ("p/u", "no table `p/u`"),
         ("p/t; cases = tie", "`tie` is not among the cases of p/t"),

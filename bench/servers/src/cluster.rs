@@ -9,8 +9,10 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
+use synod::core::ClusterId;
 use synod::{ClientBuilder, Server, ServerBuilder};
 use synod_bench::Result;
+use synod_testkit::certificates::{Holder, params};
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
@@ -24,6 +26,8 @@ pub struct Cluster {
     program: Option<PathBuf>,
     nodes: Vec<Node>,
     directory: TempDir,
+    /// The certificate, the key and the authority of clients.
+    tls: Option<[PathBuf; 3]>,
 }
 
 #[derive(Debug)]
@@ -40,14 +44,16 @@ impl Cluster {
     pub async fn start(system: System, data: &Path, program: Option<PathBuf>) -> Result<Self> {
         let count = match system {
             System::Redis => 1,
-            System::FiveRedis => 5,
+            System::FiveRedis | System::FiveSynod => 5,
             _ => 3,
         };
+        let directory = TempDir::with_prefix_in("synod-bench-", data)?;
         let cluster = Self {
             system,
             program,
             nodes: Node::on_free_ports(count)?,
-            directory: TempDir::with_prefix_in("synod-bench-", data)?,
+            tls: (system == System::SynodTls).then(|| certify(directory.path(), count)),
+            directory,
         };
         cluster.explain(cluster.revive().await)?;
         Ok(cluster)
@@ -57,7 +63,7 @@ impl Cluster {
     pub async fn leader(&self) -> Result<usize> {
         let end = Instant::now() + Duration::from_secs(90);
         loop {
-            let roles = try_join_all(self.nodes.iter().map(|node| self.system.leads(node)));
+            let roles = try_join_all(self.nodes.iter().map(|node| self.system.leads(node, self)));
             let roles = timeout(Duration::from_secs(2), roles).await;
             if let Ok(Ok(roles)) = &roles
                 && let Some(leader) = roles.iter().position(|leads| *leads == Some(true))
@@ -81,7 +87,19 @@ impl Cluster {
 
     /// Returns a client for servers of synod.
     pub fn client(&self) -> ClientBuilder {
-        ClientBuilder::any_cluster(list(&self.nodes, |node| node.client))
+        self.client_of(list(&self.nodes, |node| node.client))
+    }
+
+    pub(crate) fn client_of(&self, servers: String) -> ClientBuilder {
+        match &self.tls {
+            Some([own, key, ca]) => ClientBuilder::new(ClusterId(1), servers).tls(own, key, ca),
+            None => ClientBuilder::any_cluster(servers),
+        }
+    }
+
+    /// Returns the working directories of the nodes.
+    pub fn homes(&self) -> impl Iterator<Item = PathBuf> {
+        self.nodes.iter().map(|node| self.home(node))
     }
 
     /// Returns the CPU time of all nodes, and the memory of the largest. Fails if one has ended.
@@ -200,6 +218,17 @@ pub fn in_process(name: &str, data: &TempDir) -> Result<([ServerBuilder; 3], Str
             .on_event(|_| ())
     });
     Ok((servers, list(&nodes, |node| node.client)))
+}
+
+/// Writes the files for TLS in synod-kv's default cluster, and returns those of clients: node 0.
+fn certify(directory: &Path, nodes: u64) -> [PathBuf; 3] {
+    let authority = Holder::authority("bench");
+    let write = |id| {
+        let name = format!("n{id}.c1.synod");
+        authority.write(&directory.join(format!("n{id}")), params(&name, &[&name]))
+    };
+    (1..=nodes).for_each(|id| drop(write(id)));
+    write(0)
 }
 
 /// Returns `1=ADDRESS,2=ADDRESS` and so on.

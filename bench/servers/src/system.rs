@@ -4,11 +4,11 @@ use std::path::{self, Path};
 use std::process::Command;
 use std::{env, fs};
 
-use synod_bench::{Bench, Result};
+use synod_bench::{Bench, Result, Subject};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::cluster::{Node, list};
+use crate::cluster::{Cluster, Node, list};
 use crate::etcd;
 
 /// ZooKeeper and a logger, where Debian installs them.
@@ -38,6 +38,19 @@ const JVM_OPTIONS: &str = "-Xms1g -Xmx1g -XX:+UseParallelGC \
 pub enum System {
     /// synod-kv on Raft.
     Synod,
+    /// synod-kv on five nodes.
+    #[value(skip)]
+    FiveSynod,
+    /// synod-kv with mutual TLS for peers and clients.
+    #[value(skip)]
+    SynodTls,
+    /// A map of serde types on synod's `Server`.
+    Typed,
+    /// That map, with syncs of 2 ms.
+    #[value(skip)]
+    TypedSlowDisk,
+    /// The I/O of a replicated write without a protocol: the limit of the machine.
+    Bare,
     /// synod-replicate, written with the context of the previous write.
     Nwr,
     /// synod-replicate, written so that the last writer wins.
@@ -65,7 +78,9 @@ impl System {
     /// Returns the name in reports.
     pub fn name(self) -> &'static str {
         match self {
-            Self::Synod => "synod-kv",
+            Self::Synod | Self::FiveSynod | Self::SynodTls => "synod-kv",
+            Self::Typed | Self::TypedSlowDisk => "synod-typed",
+            Self::Bare => Subject::LIMIT,
             Self::Nwr => "synod-nwr",
             Self::NwrOverwrite => "synod-nwr-overwrite",
             Self::Keeper => "synod-keeper",
@@ -80,12 +95,10 @@ impl System {
     /// Returns whether the system is installed, and else reports it as left out.
     pub fn is_installed(self, bench: &Bench) -> bool {
         let remedy = match self {
-            Self::Synod | Self::Nwr | Self::NwrOverwrite | Self::Keeper | Self::Locks => {
-                return true;
-            }
             Self::Etcd | Self::EtcdTuned => "install etcd (Debian: etcd-server)",
             Self::Redis | Self::FiveRedis => "install Redis (Debian: redis-server)",
             Self::ZooKeeper => "install ZooKeeper (Debian: zookeeper), or set ZK_CP to its jars",
+            _ => return true,
         };
         let is_missing = self.version().is_empty();
         if is_missing {
@@ -107,9 +120,6 @@ impl System {
     /// Returns the program. A part is also the servers of synod, so it measures no outdated build.
     pub(crate) fn program(self) -> Result<Command> {
         Ok(match self {
-            Self::Synod | Self::Nwr | Self::NwrOverwrite | Self::Keeper | Self::Locks => {
-                Command::new(env::current_exe()?)
-            }
             Self::Etcd | Self::EtcdTuned => Command::new("etcd"),
             Self::Redis | Self::FiveRedis => Command::new("redis-server"),
             Self::ZooKeeper => {
@@ -121,6 +131,7 @@ impl System {
                 java.arg("-cp").arg(env::join_paths(classes)?);
                 java
             }
+            _ => Command::new(env::current_exe()?),
         })
     }
 
@@ -133,9 +144,18 @@ impl System {
         let like = |base: Self| base.configure(node, all, directory);
 
         Ok(match self {
-            Self::Synod => {
+            Self::Synod | Self::FiveSynod => {
                 format!("serve --id {id} --peers {peers} --client-addr {client} --data db")
             }
+            Self::SynodTls => format!(
+                "{} --tls-clients --tls-cert ../n{id}.crt --tls-key ../n{id}.key \
+                --tls-authorities ../n{id}.ca",
+                like(Self::Synod)?
+            ),
+            Self::Typed => format!("map {id} {peers} {client}"),
+            Self::TypedSlowDisk => like(Self::Typed)? + " slow",
+            Self::Bare if id == 1 => format!("bare {client} {} {}", all[1].client, all[2].client),
+            Self::Bare => format!("bare {client}"),
             Self::Nwr | Self::NwrOverwrite | Self::Locks => {
                 format!("node {id} {peers} {client} db")
             }
@@ -172,11 +192,16 @@ impl System {
     }
 
     /// Returns whether a node leads, if it serves. Without elections, the first node counts as leader.
-    pub(crate) async fn leads(self, node: &Node) -> Result<Option<bool>> {
+    pub(crate) async fn leads(self, node: &Node, cluster: &Cluster) -> Result<Option<bool>> {
         match self {
-            Self::Synod | Self::Locks => {
+            Self::Synod
+            | Self::FiveSynod
+            | Self::SynodTls
+            | Self::Typed
+            | Self::TypedSlowDisk
+            | Self::Locks => {
                 let server = format!("{}={}", node.id, node.client);
-                let admin = synod::ClientBuilder::any_cluster(server).build_admin()?;
+                let admin = cluster.client_of(server).build_admin()?;
                 let status = admin.status(node.id).await?;
                 Ok(status.leader.map(|leader| leader == status.node))
             }
@@ -189,7 +214,7 @@ impl System {
                 let leads = answer.contains("Mode: leader");
                 Ok((leads || answer.contains("Mode: follower")).then_some(leads))
             }
-            Self::Nwr | Self::NwrOverwrite | Self::Redis | Self::FiveRedis => {
+            Self::Bare | Self::Nwr | Self::NwrOverwrite | Self::Redis | Self::FiveRedis => {
                 TcpStream::connect(node.client).await?;
                 Ok(Some(node.id == 1))
             }

@@ -11,8 +11,9 @@ use synod_bench::{Result, ensure};
 use synod_bench_servers::{Cluster, System, etcd};
 use synod_replicate::Seen;
 
-use crate::nwr;
+use crate::map::{Map, Put};
 use crate::session::Session;
+use crate::{bare, nwr};
 
 // The tags of synod-kv's command, response and query.
 const PUT: u8 = 0;
@@ -22,6 +23,8 @@ const GET: u8 = 0;
 /// One connection, which concurrent requests share.
 pub enum Client {
     Synod(synod::RawClient),
+    Typed(synod::Client<Map>),
+    Bare(bare::Client),
     Nwr(nwr::Client),
     NwrOverwrite(nwr::Client),
     /// The members, and the position of the one in use.
@@ -57,7 +60,11 @@ impl Client {
         let address = cluster.address(node);
         let spares = spares.iter().map(|&spare| cluster.address(spare));
         Ok(match cluster.system {
-            System::Synod | System::Locks => Self::Synod(cluster.client().build_raw()?),
+            System::Synod | System::FiveSynod | System::SynodTls | System::Locks => {
+                Self::Synod(cluster.client().build_raw()?)
+            }
+            System::Typed | System::TypedSlowDisk => Self::Typed(cluster.client().build()?),
+            System::Bare => Self::Bare(bare::Client::connect(address).await?),
             System::Nwr => Self::Nwr(nwr::Client::connect(cluster).await?),
             System::NwrOverwrite => Self::NwrOverwrite(nwr::Client::connect(cluster).await?),
             System::Etcd | System::EtcdTuned => {
@@ -86,6 +93,8 @@ impl Client {
                 let response = client.submit(command.freeze()).await?;
                 ensure!(response[..] == [DONE], "a put has returned {response:?}");
             }
+            Self::Typed(client) => client.submit(Put { key, value }).await?,
+            Self::Bare(client) => client.put(key, value).await?,
             Self::Nwr(client) => {
                 let context = &history.context;
                 let (_, seen) = client.call(key, Some(value), Some(context.take())).await?;
@@ -118,6 +127,8 @@ impl Client {
                 let query = (GET, Bytes::from(key)).to_bytes();
                 Option::decode_all(client.query_at(query, ReadLevel::Linearizable).await?)?
             }
+            Self::Typed(client) => client.query(&key).await?,
+            Self::Bare(_) => return Err("the nodes have no state to read".into()),
             Self::Nwr(client) | Self::NwrOverwrite(client) => client.call(key, None, None).await?.0,
             Self::Etcd(members, current) => members[current.get()].get(key).await?,
             Self::ZooKeeper(session) => session.get(key).await?,
@@ -132,8 +143,13 @@ impl Client {
     pub async fn close(self) -> Result {
         match self {
             Self::Synod(client) => client.close().await,
+            Self::Typed(client) => client.close().await,
             Self::ZooKeeper(session) => session.close().await?,
-            Self::Nwr(_) | Self::NwrOverwrite(_) | Self::Etcd(..) | Self::Redis(_) => {}
+            Self::Bare(_)
+            | Self::Nwr(_)
+            | Self::NwrOverwrite(_)
+            | Self::Etcd(..)
+            | Self::Redis(_) => {}
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ use synod_zookeeper::wire::Request;
 
 use crate::options::Options;
 use crate::session::{Session, TIMEOUT};
-use crate::side::{PAIR_BYTES, Side, note};
+use crate::side::{PAIR_BYTES, Side, VALUE_BYTES, note};
 
 const MIB: Metric = Metric::lower("MiB");
 
@@ -23,7 +23,7 @@ pub async fn memory(bench: &Bench, options: &Options) -> Result {
         "{keys} keys with values have {data:.0} MiB. The range is over the nodes."
     ));
     eprintln!("writing {keys} keys");
-    let side = Side::start(Synod, options, keys).await?;
+    let side = Side::start(Synod, None, options, keys, VALUE_BYTES).await?;
     let record = |case: &str| {
         (0..3).try_for_each(|node| {
             let usage = side.cluster.usage_of(node)?;

@@ -1,13 +1,16 @@
 //! The servers of synod beside etcd, ZooKeeper and Redis, each as real processes.
 
+mod bare;
 mod client;
 mod failover;
 mod footprint;
+mod map;
 mod nwr;
 mod options;
 mod rates;
 mod session;
 mod side;
+mod slow_disk;
 mod typed;
 
 use std::process::ExitCode;
@@ -18,7 +21,7 @@ use synod_bench::{Bench, Result, exit_code};
 use synod_bench_servers::System::*;
 
 use options::{Options, Section};
-use side::Side;
+use side::{Side, VALUE_BYTES};
 
 fn main() -> ExitCode {
     let arguments = Vec::from_iter(std::env::args_os().skip(1));
@@ -26,6 +29,9 @@ fn main() -> ExitCode {
     match arguments[..] {
         ["serve", ..] => synod_kv::main(),
         ["node", id, members, clients, data] => exit_code(nwr::serve(id, members, clients, data)),
+        ["map", id, peers, clients] => exit_code(map::serve(id, peers, clients, false)),
+        ["map", id, peers, clients, "slow"] => exit_code(map::serve(id, peers, clients, true)),
+        ["bare", address, ref followers @ ..] => exit_code(bare::serve(address, followers)),
         [config @ "./zoo.cfg"] => exit_code(serve_keeper(config)),
         _ => synod_bench_servers::main("service", run),
     }
@@ -49,10 +55,11 @@ async fn run(bench: &Bench, options: Options) -> Result {
         let systems: &[_] = match section {
             _ if !options.wants(bench, section) => continue,
             Section::Typed | Section::Memory if !options.includes(Synod) => continue,
-            Section::Typed | Section::Memory => &[],
-            Section::Writes => &[Synod, Nwr, NwrOverwrite, Etcd, ZooKeeper, Redis],
+            Section::Typed | Section::Memory | Section::Variants => &[],
+            Section::Writes => &[Synod, Nwr, NwrOverwrite, Etcd, ZooKeeper, Redis, Bare],
             Section::Reads => &[Synod, Nwr, Etcd, ZooKeeper, Redis],
-            Section::Keeper | Section::Idle => &[Keeper, ZooKeeper],
+            Section::Keeper => &[Keeper, ZooKeeper, Bare],
+            Section::Idle => &[Keeper, ZooKeeper],
             Section::Failover => &[Synod, Nwr, Keeper, Etcd, EtcdTuned, ZooKeeper],
         };
 
@@ -60,19 +67,22 @@ async fn run(bench: &Bench, options: Options) -> Result {
         for &system in systems {
             if options.includes(system) && !tried.contains(&system) && system.is_installed(bench) {
                 eprintln!("warming up {}", system.name());
-                let side = Side::start(system, options, keys).await?;
-                let result = side.warm_up(options.warm_up.unwrap_or(warm_up)).await;
-                side.cluster.explain(result)?;
-                running.push(side);
+                for build in options.builds(system) {
+                    let side = Side::start(system, build, options, keys, VALUE_BYTES).await?;
+                    let result = side.warm_up(options.warm_up.unwrap_or(warm_up)).await;
+                    side.cluster.explain(result)?;
+                    running.push(side);
+                }
             }
             tried.push(system);
         }
 
-        let find = |&system| running.iter().find(|side| side.cluster.system == system);
-        let sides = &Vec::from_iter(systems.iter().filter_map(find));
+        let find = |&system| running.iter().filter(move |it| it.cluster.system == system);
+        let sides = &Vec::from_iter(systems.iter().flat_map(find));
         match section {
             Section::Typed => typed::run(bench, options).await?,
             Section::Memory => footprint::memory(bench, options).await?,
+            Section::Variants => rates::variants(bench, options).await?,
             Section::Writes => rates::writes(bench, options, sides).await?,
             Section::Reads => rates::reads(bench, options, sides).await?,
             Section::Keeper => rates::keeper(bench, options, sides).await?,

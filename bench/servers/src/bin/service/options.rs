@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, io};
 
-use synod_bench::{Bench, Result};
+use synod_bench::{Bench, Result, Subject};
 use synod_bench_servers::System;
 
 /// Compares the servers of synod with etcd, ZooKeeper and Redis.
@@ -17,7 +17,7 @@ pub struct Options {
     /// The subjects [default: all that are installed]
     #[arg(long, alias = "only", value_delimiter = ',', ignore_case = true)]
     pub systems: Vec<System>,
-    /// Numbers of concurrent requests [default: 1,64,1000; failover: 64]
+    /// Numbers of concurrent requests [default: 1,64,1000; variants: 1,64; failover: 64]
     #[arg(long, value_delimiter = ',', value_parser = count)]
     in_flight: Option<Vec<usize>>,
     /// In `keeper`, the most sessions that share the requests
@@ -35,12 +35,9 @@ pub struct Options {
     /// An existing directory on the disk to measure
     #[arg(long, value_parser = existing, default_value_os_t = synod_bench::directory())]
     pub data: PathBuf,
-    /// Another build of synod-kv
+    /// Another build of this program, whose nodes run as the peers `old synod-kv` and so on
     #[arg(long, value_name = "FILE", value_parser = existing)]
-    pub synod_kv: Option<PathBuf>,
-    /// Another build of synod-keeper
-    #[arg(long, value_name = "FILE", value_parser = existing)]
-    pub keeper: Option<PathBuf>,
+    pub before: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
@@ -49,6 +46,8 @@ pub enum Section {
     Typed,
     /// The memory of synod-kv; a pass writes each key once
     Memory,
+    /// Writes with five nodes, large values, TLS, serde types or slow syncs
+    Variants,
     /// Durable writes
     Writes,
     /// Consistent reads
@@ -73,6 +72,13 @@ impl Options {
 
     pub fn includes(&self, system: System) -> bool {
         self.systems.is_empty() || self.systems.contains(&system)
+    }
+
+    /// Returns the programs that run a system: `None` for the usual one, and that of `--before`.
+    pub fn builds(&self, system: System) -> impl Iterator<Item = Option<PathBuf>> {
+        let is_ours = Subject::from(system.name()).is_ours;
+        let before = self.before.clone().filter(|_| is_ours);
+        [None].into_iter().chain(before.map(Some))
     }
 
     pub fn in_flight(&self, default: &[usize]) -> Result<Vec<usize>> {

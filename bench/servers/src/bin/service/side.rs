@@ -1,25 +1,29 @@
 //! A running system, and the values that it must have.
 
-use std::time::Duration;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use futures::future::try_join_all;
-use synod_bench::Result;
+use synod_bench::{Result, ensure};
 use synod_bench_servers::load::{self, Pass, Until};
-use synod_bench_servers::{Cluster, System};
+use synod_bench_servers::{Cluster, System, Usage};
 
+use crate::bare;
 use crate::client::{Client, History};
 use crate::options::Options;
-use crate::session::Session;
+use crate::session::{RETRY, Session};
 
-const VALUE_BYTES: usize = 100;
+pub const VALUE_BYTES: usize = 100;
 
 /// The length of a key and its value.
 pub const PAIR_BYTES: usize = 12 + VALUE_BYTES;
 
 pub struct Side {
     pub cluster: Cluster,
+    name: String,
     keys: Vec<History>,
+    value_bytes: usize,
 }
 
 /// The requests of a pass.
@@ -27,29 +31,43 @@ pub struct Side {
 pub struct Work {
     pub read_percent: u8,
     pub in_flight: usize,
-    /// The sessions of ZooKeeper's clients, on all nodes from the leader on.
+    /// The sessions of ZooKeeper's clients, on all nodes from the leader on, or the connections
+    /// to the bare leader.
     pub sessions: usize,
     pub duration: Duration,
 }
 
 impl Side {
-    /// Starts a system, and writes each key.
-    pub async fn start(system: System, options: &Options, keys: usize) -> Result<Self> {
-        let synod_kv = options.synod_kv.clone().filter(|_| system == System::Synod);
-        let keeper = options.keeper.clone().filter(|_| system == System::Keeper);
+    /// Starts a system, from an `old` build if there is one, and writes each key.
+    pub async fn start(
+        system: System,
+        old: Option<PathBuf>,
+        options: &Options,
+        keys: usize,
+        value_bytes: usize,
+    ) -> Result<Self> {
+        let prefix = if old.is_some() { "old " } else { "" };
         let side = Self {
-            cluster: Cluster::start(system, &options.data, synod_kv.or(keeper)).await?,
+            cluster: Cluster::start(system, &options.data, old).await?,
+            name: format!("{prefix}{}", system.name()),
+            value_bytes,
             keys: (0..keys).map(|_| History::default()).collect(),
         };
         side.each_key(side.connect().await?, Self::write).await?;
         Ok(side)
     }
 
-    /// Returns a pass, and the CPU seconds of the servers in it.
-    pub async fn pass(&self, work: Work) -> Result<(Pass, f64)> {
+    /// Returns a pass, and the usage of the servers before and after it.
+    pub async fn pass(&self, work: Work) -> Result<(Pass, [Usage; 2])> {
         let clients = if [System::Keeper, System::ZooKeeper].contains(&self.cluster.system) {
             let sessions = Session::open_many(&self.cluster, work.sessions).await?;
             Vec::from_iter(sessions.into_iter().map(Client::ZooKeeper))
+        } else if self.is_bare() {
+            let mut clients = Vec::new();
+            for _ in 0..work.sessions {
+                clients.push(Client::connect(&self.cluster, 0, &[]).await?);
+            }
+            clients
         } else {
             vec![self.connect().await?]
         };
@@ -64,22 +82,56 @@ impl Side {
 
         // Some clients connect or open their sessions with the first requests.
         load::run(work.in_flight, Until::Rounds(1), &request).await?;
-        let before = self.cluster.usage()?.cpu_seconds;
+        let before = self.cluster.usage()?;
         let pass = load::run(work.in_flight, Until::Elapsed(work.duration), &request).await?;
-        let cpu = self.cluster.usage()?.cpu_seconds - before;
+        let after = self.cluster.usage()?;
 
         try_join_all(clients.into_iter().map(Client::close)).await?;
-        if work.read_percent < 100 {
+        if self.is_bare() {
+            self.check_files().await?;
+        } else if work.read_percent < 100 {
             self.each_key(self.connect().await?, Self::read).await?;
         }
-        Ok((pass, cpu))
+        Ok((pass, [before, after]))
+    }
+
+    pub fn is_bare(&self) -> bool {
+        self.cluster.system == System::Bare
+    }
+
+    /// Checks that the file of each bare node has the latest writes, and ends where all writes end.
+    async fn check_files(&self) -> Result {
+        let versions = Vec::from_iter(self.keys.iter().map(|it| it.acknowledged.get()));
+        let count = versions.iter().sum::<u64>() as usize;
+        let is_complete = |requests: &[u8]| {
+            let mut versions = versions.clone();
+            requests.rchunks(PAIR_BYTES).all(|request| {
+                let (found_name, found) = request.split_at(PAIR_BYTES - VALUE_BYTES);
+                let key = (&found[8..]).get_u64() as usize;
+                let Some(version @ 1..) = versions.get_mut(key) else {
+                    return false;
+                };
+                *version -= 1;
+                found_name == name(key).as_bytes() && found == self.value(key, *version + 1)
+            })
+        };
+
+        // The slower follower may still be writing.
+        let end = Instant::now() + Duration::from_secs(5);
+        for home in self.cluster.homes() {
+            while !is_complete(&bare::stored(&home, count)?) {
+                ensure!(Instant::now() < end, "the file in {home:?} lacks a write");
+                tokio::time::sleep(RETRY).await;
+            }
+        }
+        Ok(())
     }
 
     /// Writes and reads, for as long as `jvm` if the nodes must compile their code.
     pub async fn warm_up(&self, jvm: Duration) -> Result {
         let is_jvm = self.cluster.system == System::ZooKeeper;
         let work = Work {
-            read_percent: 50,
+            read_percent: if self.is_bare() { 0 } else { 50 },
             in_flight: self.keys.len().min(300),
             sessions: 30,
             duration: if is_jvm { jvm } else { jvm / 40 },
@@ -111,7 +163,8 @@ impl Side {
     pub async fn write(&self, client: &Client, key: usize) -> Result {
         let history = &self.keys[key];
         let version = history.acknowledged.get() + 1;
-        client.put(name(key), value(key, version), history).await?;
+        let value = self.value(key, version);
+        client.put(name(key), value, history).await?;
         history.acknowledged.set(version);
         Ok(())
     }
@@ -120,7 +173,7 @@ impl Side {
     pub async fn read(&self, client: &Client, key: usize) -> Result {
         let version = self.keys[key].acknowledged.get();
         let found = client.get(name(key)).await?;
-        if found != Some(value(key, version)) {
+        if found != Some(self.value(key, version)) {
             return Err(format!("{} has lost write {version}: it is {found:?}", name(key)).into());
         }
         Ok(())
@@ -129,12 +182,19 @@ impl Side {
     pub async fn connect(&self) -> Result<Client> {
         Client::connect(&self.cluster, self.cluster.leader().await?, &[]).await
     }
+
+    fn value(&self, key: usize, version: u64) -> Bytes {
+        let mut value = vec![b'v'; self.value_bytes];
+        value[..8].copy_from_slice(&version.to_be_bytes());
+        value[8..16].copy_from_slice(&(key as u64).to_be_bytes());
+        value.into()
+    }
 }
 
 /// The name in tables.
 impl AsRef<str> for Side {
     fn as_ref(&self) -> &str {
-        self.cluster.system.name()
+        &self.name
     }
 }
 
@@ -146,11 +206,4 @@ pub fn note(text: &str, sides: &[&Side]) -> String {
 /// Returns the name of a key. The names are scattered, because ascending ones favour ordered maps.
 fn name(key: usize) -> String {
     format!("/key{:08x}", (key as u32).wrapping_mul(0x9e37_79b9))
-}
-
-fn value(key: usize, version: u64) -> Bytes {
-    let mut value = vec![b'v'; VALUE_BYTES];
-    value[..8].copy_from_slice(&version.to_be_bytes());
-    value[8..16].copy_from_slice(&(key as u64).to_be_bytes());
-    value.into()
 }
