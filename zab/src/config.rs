@@ -231,7 +231,7 @@ impl ConfigBuilder {
     }
 
     /// Sets how long the leader waits for a proposal that can carry a new commit index. After that it sends the index
-    /// in a message without entries. Default: 500 µs.
+    /// in a message without entries. A follower that has forwarded the command is told at once. Default: 500 µs.
     #[must_use]
     pub const fn commit_delay(mut self, delay: Duration) -> Self {
         self.config.timing.commit_delay = delay;

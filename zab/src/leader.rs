@@ -146,6 +146,9 @@ impl Leader {
         }
         let count = u32::try_from(commands.len()).unwrap_or(u32::MAX);
         let accepted = self.propose_forwarded(node, commands);
+        if let (Ok(_), Some(learner)) = (&accepted, self.learners.get_mut(from)) {
+            learner.last_forwarded = Some(node.replica.log.last());
+        }
         let outcome = accepted.map_or_else(ForwardOutcome::Refused, ForwardOutcome::Accepted);
         // Safe before any write: the answer names the index of the entry and does not say that it is committed. Sent
         // earlier than the entry, so that the answer arrives before the commit.
@@ -270,6 +273,8 @@ impl Leader {
                 self.announce_commit_at = Some(node.replica.now + delay);
             }
             self.flush_due |= self.learners.has_observers();
+            // A caller waits for a forwarded command, so its commit does not wait for `commit_delay`.
+            self.flush_due |= self.learners.iter().any(|it| it.last_forwarded.is_some());
         }
         reads::confirm(&mut self.reads, node, &self.learners);
     }
@@ -367,6 +372,10 @@ impl Leader {
         for learner in self.learners.iter_mut() {
             learner.replicate(node, &update);
         }
+        // The timer of a commit that all know would announce the next one too early.
+        let is_told = |it: &Learner| it.commit_sent >= update.commit;
+        self.announce_commit_at
+            .take_if(|_| self.learners.iter().all(is_told));
         self.commit_due = false;
         self.heartbeat_due = false;
         self.dismiss_removed(node);

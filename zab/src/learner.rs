@@ -48,6 +48,8 @@ pub(crate) struct Learner {
     pub(crate) round_acked: Round,
     /// The last commit index that was sent to the learner.
     pub(crate) commit_sent: LogIndex,
+    /// The last entry that the learner has forwarded, until it is told of its commit.
+    pub(crate) last_forwarded: Option<LogIndex>,
     /// The time of the last message from the learner.
     pub(crate) heard: Instant,
     /// The time of the last message to the learner.
@@ -97,6 +99,7 @@ impl Learner {
             round_sent: Round(0),
             round_acked: Round(0),
             commit_sent: LogIndex::START,
+            last_forwarded: None,
             heard: now,
             sent_at: now,
             load: None,

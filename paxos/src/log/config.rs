@@ -197,7 +197,8 @@ impl ConfigBuilder {
     }
 
     /// Sets how long the leader waits for new entries, which carry the news of a commit to the followers, before it
-    /// sends that news in a message of its own. Default: 500 µs.
+    /// sends that news in a message of its own. In a classic round, a follower that has forwarded the command is told at
+    /// once. Default: 500 µs.
     #[must_use]
     pub const fn commit_delay(mut self, delay: Duration) -> Self {
         self.config.timing.commit_delay = delay;

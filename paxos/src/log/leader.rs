@@ -196,8 +196,11 @@ impl Leader {
             self.uncommitted -= weight.min(self.uncommitted);
             node.choose(index);
         }
-        if node.chosen() > before && self.commit_due.is_none() {
-            self.commit_due = Some(node.replica.now + node.config.timing.commit_delay);
+        if node.chosen() > before {
+            let latest = node.replica.now + node.config.timing.commit_delay;
+            self.commit_due.get_or_insert(latest);
+            // A caller waits for a forwarded command, so that news does not wait for `commit_delay`.
+            self.due |= self.peers.iter().any(|peer| peer.last_forwarded.is_some());
         }
         reads::confirm(&mut self.reads, node, &self.peers);
     }

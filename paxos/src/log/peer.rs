@@ -31,6 +31,8 @@ pub(crate) struct Peer {
     pub(crate) round_acked: Round,
     /// The last chosen slot of which the peer was told.
     pub(crate) chosen_sent: LogIndex,
+    /// The last slot that the peer has forwarded, until it is told that the slot is chosen.
+    pub(crate) last_forwarded: Option<LogIndex>,
     /// When the peer last answered. The start of the leadership counts as an answer.
     pub(crate) heard: Instant,
     /// When the peer was last sent a message.
@@ -81,6 +83,7 @@ impl Peer {
             round_sent: Round(0),
             round_acked: Round(0),
             chosen_sent: LogIndex::START,
+            last_forwarded: None,
             heard: now,
             sent_at: Instant::START,
             asked: None,

@@ -82,7 +82,7 @@ impl Learner {
         let lacks_commit = self.commit_sent < update.commit.min(self.next.previous());
         if confirms
             || (update.is_heartbeat && is_idle())
-            || (update.announces_commit && lacks_commit)
+            || ((update.announces_commit || self.last_forwarded.is_some()) && lacks_commit)
         {
             let none = Entries::empty(self.next, update.stamp);
             self.send(node, none, update);
@@ -104,6 +104,8 @@ impl Learner {
         self.window.sent(node.replica.now, on_link, last, round);
         self.round_sent = round;
         self.commit_sent = commit.min(self.next.previous());
+        self.last_forwarded
+            .take_if(|last| *last <= self.commit_sent);
         self.sent_at = node.replica.now;
         let proposal = Proposal {
             session: self.session,

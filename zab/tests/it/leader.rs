@@ -242,6 +242,24 @@ fn a_commit_is_announced_after_the_commit_delay() {
         [],
         "the proposal of c has carried the commit index"
     );
+
+    solo.settle();
+    solo.say(2, ack(1, 3, 0));
+    solo.say(
+        3,
+        Body::Request {
+            session: Session(1),
+            first: Ticket(1),
+            commands: vec!["forwarded".into()],
+        },
+    );
+    solo.settle();
+    solo.wait(ms(2));
+    solo.take();
+    solo.say(2, ack(1, 4, 0));
+    assert_eq!(proposals(&solo.take(), 3), [(5, 0, 4)], "a caller waits");
+    solo.wait(ms(3) - NANO);
+    assert_eq!(proposals(&solo.take(), 2), [], "each commit has its delay");
 }
 
 /// A learner that was sent a message in the last half of the interval needs no heartbeat.

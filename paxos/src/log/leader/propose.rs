@@ -69,7 +69,11 @@ impl Leader {
                 Some(_) if node.fast.is_open() => offer_for(node, (life, first), commands),
                 Some(peer) => {
                     peer.asked = asked;
-                    self.propose_all(node, commands)
+                    let accepted = self.propose_all(node, commands);
+                    if let (Ok(_), Some(peer)) = (&accepted, self.peers.get_mut(from)) {
+                        peer.last_forwarded = Some(node.replica.log.last());
+                    }
+                    accepted
                 }
                 None => Err(ForwardRefusal::NotLeader),
             };

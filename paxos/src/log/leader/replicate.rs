@@ -68,7 +68,8 @@ impl Leader {
             return;
         }
         let round = self.reads.round;
-        let overdue = self.commit_overdue && self.thrifty.is_prompt(node, peer);
+        let is_awaited = peer.last_forwarded.is_some() && lacks_news(node, peer);
+        let overdue = is_awaited || self.commit_overdue && self.thrifty.is_prompt(node, peer);
         let end = peer.end(node.replica.log.sealed());
         let end = self.thrifty.end_for(node, peer, end, self.beat || overdue);
         let news = overdue && lacks_news(node, peer);
@@ -198,6 +199,7 @@ fn send(node: &mut Node, peer: &mut Peer, entries: Entries, pushed: LogIndex, ro
         .sent(node.replica.now, under_way, entries.last(), round);
     peer.round_sent = round;
     peer.chosen_sent = node.chosen();
+    peer.last_forwarded.take_if(|last| *last <= node.chosen());
     peer.sent_at = node.replica.now;
     let accept = Accept {
         entries,

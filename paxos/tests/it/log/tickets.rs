@@ -8,7 +8,7 @@ use synod_core::replication::ForwardRefusal;
 use synod_paxos::log::Body;
 
 use super::cluster::{i, led, ms};
-use super::solo::{Peers, Solo, accept, b, following, votes};
+use super::solo::{Peers, Solo, accept, accepted, b, following, votes};
 use super::subject::{life, proposed};
 
 /// If another ballot chose the same bytes, the outcome is unknown: they may be this proposal,
@@ -108,6 +108,12 @@ fn a_forwarded_command_is_taken_on_once() {
         assert!(solo.take_to(from).contains(&answer), "{case}");
     }
     assert_eq!(solo.status().last, i(6));
+
+    // Only the node on which a caller waits is told at once of the choice.
+    solo.settle();
+    solo.take();
+    solo.say(3, ballot, accepted(6, &[]));
+    assert!(matches!(&solo.take()[..], [(2, Body::Accept(it))] if it.chosen == i(6)));
 }
 
 /// A node that does not lead refuses the proposal. A node that may have accepted it in an earlier
