@@ -99,7 +99,7 @@ impl Default for WalConfig {
 /// |---|---|
 /// | writes that wait for the thread | 1024 batches and 64 MiB, or one larger batch; later callers wait |
 /// | batches written with one sync | 64, and no further one after 4 MiB |
-/// | encoded records | 1 MiB, or one record; a buffer of up to 2 MiB is kept; during a write, also a copy with up to 256 KiB of zeros |
+/// | encoded records | 1 MiB, or one record; a buffer of up to 2 MiB is kept; during a write, also a copy with up to 128 KiB of zeros |
 /// | reads that wait for the thread | 1024 |
 /// | a load of entries | its `max_bytes`, and one record and 64 KiB at either end |
 /// | a load of a snapshot | its `max_bytes`, and 256 KiB at either end |

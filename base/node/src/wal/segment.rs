@@ -17,7 +17,7 @@ use super::scan::{Found, Scan};
 /// The most bytes of zeros that are written ahead of the records. A sync of bytes inside of the
 /// file needs no change of the file system's metadata. One batch waits for the zeros, at the same
 /// time on all nodes, so more of them would raise the tail of the latency.
-const AHEAD: u64 = 256 << 10;
+const AHEAD: u64 = 128 << 10;
 
 /// Zeros are written ahead only with writes shorter than this many bytes.
 const SHORT: usize = 64 << 10;

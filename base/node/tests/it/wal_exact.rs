@@ -111,13 +111,13 @@ fn short_writes_are_filled_ahead_for_and_long_ones_are_not() {
 }
 
 #[test]
-fn the_room_ahead_of_a_usual_segment_is_256_kib() {
+fn the_room_ahead_of_a_usual_segment_is_128_kib() {
     let (files, mut engine) = fresh_wide();
     write(&mut engine, [put(1, 10)]);
-    assert_eq!(size(&files, FIRST), 256 << 10);
+    assert_eq!(size(&files, FIRST), 128 << 10);
     // A record of just under 64 KiB is short. With the header of its frame the other one is long.
     write(&mut engine, [put(2, (64 << 10) - 100)]);
-    assert_eq!(size(&files, FIRST), 256 << 10);
+    assert_eq!(size(&files, FIRST), 128 << 10);
     write(&mut engine, [put(3, 1 << 20)]);
     let end = frames_of(&files, FIRST).last().unwrap().end as u64;
     assert_eq!(size(&files, FIRST), end);
