@@ -8,18 +8,17 @@
 use alloc::collections::VecDeque;
 use core::future::poll_fn;
 use core::mem;
-use core::sync::atomic::{AtomicBool, Ordering};
 use core::task::{Context, Poll};
-use std::sync::Mutex;
 
+use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use synod_core::io::{Delivery, StorageError};
-use synod_core::machine::{Batch, ClusterKey, Envelope, LoadId, OutputSink, WriteId};
+use synod_core::machine::{Batch, Envelope, LoadId, OutputSink, WriteId};
 use synod_core::{Clock, Instant, Machine, Storage, Transport};
 
 use super::NodeError;
 use super::app::{App, Flow, Traffic};
-use super::io::{Arrived, Incoming, LoadOrigin, Loads, Outgoing, Partial, SendQueue, Timer};
+use super::io::{LoadOrigin, Loads, Messages, Timer};
 
 /// The most rounds in one turn, after which other tasks of the executor run. The limits of the
 /// queues bound each round.
@@ -47,13 +46,11 @@ struct EventLoop<'a, M: Machine, A, S, C> {
     /// Writes that wait for the one under way. Only a machine whose outbox allows several has any.
     writes: VecDeque<(WriteId, Batch<M::Record>)>,
     loads: Loads<'a, M>,
-    incoming: Incoming<'a, M::Message>,
-    was_recv_empty: &'a AtomicBool,
-    outgoing: Outgoing<'a, M::Message>,
+    messages: Messages<'a, M::Message>,
     timer: Timer<'a>,
     traffic: Traffic,
-    /// Tells the transport the key of the cluster; `None` after it has done so.
-    enter_cluster: Option<&'a (dyn Fn(ClusterKey) + Sync)>,
+    /// Whether the transport was told the key of the cluster.
+    has_entered: bool,
 }
 
 /// Runs `machine` and `app` until the app ends the driver or something fails.
@@ -71,10 +68,6 @@ where
     C: Clock,
 {
     transport.attach();
-    let (arrived, partial) = (Arrived::default(), Partial::default());
-    let was_recv_empty = &AtomicBool::new(false);
-    let queue = Mutex::new(SendQueue::default());
-    let enter_cluster = |key| transport.enter_cluster(key);
     let mut driver = EventLoop {
         machine,
         app,
@@ -84,12 +77,10 @@ where
         write: None,
         writes: VecDeque::new(),
         loads: Loads::new(),
-        incoming: Incoming::new(transport, &arrived, &partial, was_recv_empty),
-        was_recv_empty,
-        outgoing: Outgoing::new(transport, &queue),
+        messages: Messages::new(transport),
         timer: Timer::new(),
         traffic: Traffic::default(),
-        enter_cluster: Some(&enter_cluster),
+        has_entered: false,
     };
     if let Some(bytes) = transport.max_message_bytes() {
         driver.machine.limit_messages(bytes);
@@ -117,11 +108,11 @@ where
             match self.round(cx) {
                 Ok(Flow::Busy) => {}
                 Ok(Flow::Idle) => {
-                    if let Some(enter) = self.enter_cluster
+                    if !self.has_entered
                         && let Some(key) = self.machine.cluster()
                     {
-                        enter(key);
-                        self.enter_cluster = None;
+                        self.messages.transport.enter_cluster(key);
+                        self.has_entered = true;
                     }
                     self.app.end_turn(&self.machine, self.now, &self.traffic);
                     return Poll::Pending;
@@ -153,11 +144,10 @@ where
         busy |= self.poll_outputs(cx)?;
         busy |= self.start_write();
         busy |= self.start_loads();
-        let blocked = self.outgoing.is_sending();
-        self.outgoing.flush(cx);
-        busy |= blocked && !self.outgoing.is_sending();
-        self.traffic.is_sending = self.outgoing.is_sending();
-        self.traffic.was_recv_empty = self.was_recv_empty.load(Ordering::Relaxed);
+        let blocked = self.messages.is_sending();
+        self.messages.flush(cx);
+        busy |= blocked && !self.messages.is_sending();
+        self.traffic.is_sending = self.messages.is_sending();
         self.app.on_flushed(&self.traffic, self.now);
         busy |= self.poll_timer(cx);
         Ok(Flow::of(busy))
@@ -209,13 +199,24 @@ where
         if !self.app.has_room(cx) {
             return Ok(false);
         }
-        let mut batch = self.incoming.poll(cx)?;
-        let mut busy = !batch.is_empty();
-        if busy {
-            // The messages may be later than the start of the round, and what the machine grants to
-            // a peer counts from the time of the request.
-            self.now = self.clock.now();
+        let mut busy = false;
+        if let Poll::Ready(mut batch) = self.messages.poll(cx)? {
+            busy = !batch.is_empty();
+            self.traffic.was_recv_empty = !busy;
+            self.deliver(&mut batch);
+            self.messages.recycle(batch);
         }
+        while let Poll::Ready(Some((peer, link))) = self.messages.partial.poll_next_unpin(cx) {
+            busy = true;
+            self.machine.receiving(self.now, peer, link);
+        }
+        Ok(busy)
+    }
+
+    fn deliver(&mut self, batch: &mut Vec<Delivery<M::Message>>) {
+        // The messages may be later than the start of the round, and what the machine grants to
+        // a peer counts from the time of the request.
+        self.now = self.clock.now();
         for delivery in batch.drain(..) {
             match delivery {
                 Delivery::Message(envelope) => {
@@ -229,12 +230,6 @@ where
                 }
             }
         }
-        self.incoming.recycle(batch);
-        while let Some((peer, link)) = self.incoming.poll_partial(cx) {
-            busy = true;
-            self.machine.receiving(self.now, peer, link);
-        }
-        Ok(busy)
     }
 
     /// Asks the machine for outputs and carries them out.
@@ -245,7 +240,7 @@ where
             app: &mut self.app,
             writes: &mut self.writes,
             loads: &mut self.loads,
-            outgoing: &mut self.outgoing,
+            messages: &mut self.messages,
             traffic: &mut self.traffic,
             taken: 0,
             result: Ok(()),
@@ -331,7 +326,7 @@ struct Sink<'r, 'w, 'a, M: Machine, A> {
     app: &'r mut A,
     writes: &'r mut VecDeque<(WriteId, Batch<M::Record>)>,
     loads: &'r mut Loads<'a, M>,
-    outgoing: &'r mut Outgoing<'a, M::Message>,
+    messages: &'r mut Messages<'a, M::Message>,
     traffic: &'r mut Traffic,
     /// The number of outputs so far.
     taken: usize,
@@ -343,7 +338,7 @@ impl<M: Machine<Message: Send>, A: App<M>> OutputSink<M> for Sink<'_, '_, '_, M,
     fn has_room(&mut self) -> bool {
         self.result.is_ok()
             && self.taken < OUTPUTS
-            && !self.outgoing.is_sending()
+            && !self.messages.is_sending()
             && self.app.has_room(self.cx)
     }
 
@@ -351,7 +346,7 @@ impl<M: Machine<Message: Send>, A: App<M>> OutputSink<M> for Sink<'_, '_, '_, M,
     fn send(&mut self, envelope: Envelope<M::Message>) {
         self.taken += 1;
         self.traffic.sent += 1;
-        self.outgoing.push(envelope);
+        self.messages.gathered.push(envelope);
     }
 
     #[inline(always)]

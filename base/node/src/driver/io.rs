@@ -2,176 +2,74 @@
 //! timer. The event loop polls each of them. They cost nothing while nothing happens.
 
 use alloc::collections::VecDeque;
-use core::future::poll_fn;
 use core::mem;
-use core::sync::atomic::{AtomicBool, Ordering};
 use core::task::{Context, Poll};
-use std::sync::Mutex;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, FutureExt as _};
+use futures::stream::{self, BoxStream, StreamExt as _};
 use synod_core::io::{Delivery, StorageError, TransportError};
 use synod_core::machine::{Envelope, LinkId, LoadId};
 use synod_core::{Clock, Instant, Machine, NodeId, Storage, Transport};
 
-use crate::sync::{lock, move_all};
+/// The deliveries of one `recv`.
+type Received<M> = Result<Vec<Delivery<M>>, TransportError>;
 
-/// The messages that the receiving future has taken from the transport. They are shared because
-/// that future borrows the transport for the life of the driver, and so cannot return its buffer.
-pub(super) type Arrived<M> = Mutex<Vec<Delivery<M>>>;
-
-/// The links on which a part of a long message has arrived.
-pub(super) type Partial = Mutex<Vec<(NodeId, LinkId)>>;
-
-/// The receiver of messages and link changes.
-pub(super) struct Incoming<'a, M> {
-    pump: BoxFuture<'a, TransportError>,
-    arrived: &'a Arrived<M>,
-    batch: Vec<Delivery<M>>,
-    listener: BoxFuture<'a, ()>,
-    partial: &'a Partial,
+/// The calls of the transport. Each owns its buffer until it returns, so none needs a lock.
+pub(super) struct Messages<'a, M> {
+    pub(super) transport: &'a dyn Transport<M>,
+    receiving: BoxFuture<'a, Received<M>>,
+    /// The links on which a part of a long message has arrived.
+    pub(super) partial: BoxStream<'a, (NodeId, LinkId)>,
+    sending: Option<BoxFuture<'a, Vec<Envelope<M>>>>,
+    /// The messages of this round.
+    pub(super) gathered: Vec<Envelope<M>>,
 }
 
-impl<'a, M: Send> Incoming<'a, M> {
-    pub(super) fn new<T: Transport<M>>(
-        transport: &'a T,
-        arrived: &'a Arrived<M>,
-        partial: &'a Partial,
-        was_empty: &'a AtomicBool,
-    ) -> Self {
+impl<'a, M: Send> Messages<'a, M> {
+    pub(super) fn new(transport: &'a dyn Transport<M>) -> Self {
         Self {
-            pump: Box::pin(receive(transport, arrived, was_empty)),
-            arrived,
-            batch: Vec::new(),
-            listener: Box::pin(listen(transport, partial)),
-            partial,
-        }
-    }
-
-    /// Returns the next link on which a part of a message has arrived.
-    pub(super) fn poll_partial(&mut self, cx: &mut Context<'_>) -> Option<(NodeId, LinkId)> {
-        let _never_ready = self.listener.as_mut().poll(cx);
-        lock(self.partial).pop()
-    }
-
-    /// Takes all that has arrived. Give the empty list back with [`recycle`](Self::recycle).
-    pub(super) fn poll(
-        &mut self,
-        cx: &mut Context<'_>,
-    ) -> Result<Vec<Delivery<M>>, TransportError> {
-        let end = self.pump.as_mut().poll(cx);
-        mem::swap(&mut self.batch, &mut lock(self.arrived));
-        match end {
-            Poll::Ready(error) if self.batch.is_empty() => Err(error),
-            _ => Ok(mem::take(&mut self.batch)),
-        }
-    }
-
-    pub(super) fn recycle(&mut self, batch: Vec<Delivery<M>>) {
-        debug_assert!(batch.is_empty(), "only an empty list is used again");
-        self.batch = batch;
-    }
-}
-
-async fn receive<M: Send, T: Transport<M>>(
-    transport: &T,
-    arrived: &Arrived<M>,
-    was_empty: &AtomicBool,
-) -> TransportError {
-    let mut buffer = Vec::new();
-    loop {
-        if let Err(error) = transport.recv(&mut buffer).await {
-            return error;
-        }
-        was_empty.store(buffer.is_empty(), Ordering::Relaxed);
-        move_all(&mut buffer, &mut lock(arrived));
-        // The driver reads `arrived` after every poll, so there is no task to wake.
-        futures::pending!();
-    }
-}
-
-async fn listen<M: Send, T: Transport<M>>(transport: &T, partial: &Partial) {
-    loop {
-        let link = transport.receiving().await;
-        lock(partial).push(link);
-        // As above.
-        futures::pending!();
-    }
-}
-
-/// The messages for the sending future, and whether it is busy with some.
-pub(super) struct SendQueue<M> {
-    queue: Vec<Envelope<M>>,
-    sending: bool,
-}
-
-impl<M> Default for SendQueue<M> {
-    fn default() -> Self {
-        Self {
-            queue: Vec::new(),
-            sending: false,
-        }
-    }
-}
-
-/// The sender of messages.
-pub(super) struct Outgoing<'a, M> {
-    pump: BoxFuture<'a, ()>,
-    shared: &'a Mutex<SendQueue<M>>,
-    gathered: Vec<Envelope<M>>,
-    sending: bool,
-}
-
-impl<'a, M: Send> Outgoing<'a, M> {
-    pub(super) fn new<T: Transport<M>>(transport: &'a T, shared: &'a Mutex<SendQueue<M>>) -> Self {
-        Self {
-            pump: Box::pin(dispatch(transport, shared)),
-            shared,
+            transport,
+            receiving: receive(transport, Vec::new()).boxed(),
+            partial: stream::repeat(()).then(|()| transport.receiving()).boxed(),
+            sending: None,
             gathered: Vec::new(),
-            sending: false,
         }
     }
 
-    pub(super) fn push(&mut self, envelope: Envelope<M>) {
-        self.gathered.push(envelope);
+    /// Takes all that has arrived. Give the list back with [`recycle`](Self::recycle) before the next call.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Received<M>> {
+        self.receiving.poll_unpin(cx)
+    }
+
+    pub(super) fn recycle(&mut self, empty: Vec<Delivery<M>>) {
+        self.receiving = receive(self.transport, empty).boxed();
     }
 
     /// Returns whether the transport still works on the last batch. Meanwhile the machine keeps its
     /// outputs, within its own limits. A transport never waits for a peer, so this is short.
     pub(super) const fn is_sending(&self) -> bool {
-        self.sending
+        self.sending.is_some()
     }
 
     /// Passes all gathered messages to the transport.
     pub(super) fn flush(&mut self, cx: &mut Context<'_>) {
-        if self.gathered.is_empty() && !self.sending {
-            return;
+        if !self.is_sending() && !self.gathered.is_empty() {
+            let (transport, mut batch) = (self.transport, mem::take(&mut self.gathered));
+            self.sending = Some(Box::pin(async move {
+                transport.send(&mut batch).await;
+                batch.clear();
+                batch
+            }));
         }
-        if !self.sending {
-            mem::swap(&mut self.gathered, &mut lock(self.shared).queue);
+        if let Some(Poll::Ready(mut buffer)) = self.sending.as_mut().map(|it| it.poll_unpin(cx)) {
+            buffer.append(&mut self.gathered);
+            (self.sending, self.gathered) = (None, buffer);
         }
-        let _never_ready = self.pump.as_mut().poll(cx);
-        self.sending = lock(self.shared).sending;
     }
 }
 
-async fn dispatch<M: Send, T: Transport<M>>(transport: &T, shared: &Mutex<SendQueue<M>>) {
-    let mut batch = Vec::new();
-    loop {
-        // The driver polls after it has filled the queue, so there is no task to wake.
-        poll_fn(|_| {
-            let mut shared = lock(shared);
-            shared.sending = !shared.queue.is_empty();
-            mem::swap(&mut shared.queue, &mut batch);
-            if shared.sending {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
-        })
-        .await;
-        transport.send(&mut batch).await;
-        batch.clear();
-    }
+async fn receive<M: Send>(transport: &dyn Transport<M>, mut into: Vec<Delivery<M>>) -> Received<M> {
+    transport.recv(&mut into).await.map(|()| into)
 }
 
 /// The origin of a load: the machine, or the app with its key.
