@@ -8,16 +8,17 @@ use super::results::Results;
 use super::worker::{Done, Job, Worker};
 use crate::NodeError;
 
-/// A worker on the thread of the driver. It does each job at once, except for a restore: that waits
-/// for chunks which the driver reads, so it runs on a thread of its own while later jobs wait.
+/// A worker on the thread of the driver. It does the jobs of a round in the next one, while the disk
+/// works on that round's write. A restore waits for chunks which the driver reads, so it runs on a
+/// thread of its own while later jobs wait.
 pub(super) struct Inline {
     name: Box<str>,
     /// `None` during a restore, and after the end.
     worker: Option<Box<Worker>>,
-    waiting: VecDeque<Job>,
+    pub(super) waiting: VecDeque<Job>,
     results: Arc<Results>,
-    pub(super) done: Vec<Done>,
-    closed: bool,
+    /// Whether the worker ends after the jobs that wait.
+    pub(super) closed: bool,
 }
 
 impl Inline {
@@ -27,54 +28,41 @@ impl Inline {
             worker: Some(Box::new(worker)),
             waiting: VecDeque::new(),
             results,
-            done: Vec::new(),
             closed: false,
         }
     }
 
-    pub(super) fn push(&mut self, job: Job) {
-        match (&mut self.worker, job) {
-            (Some(worker), job) if worker.has_failed() => drop(job),
-            (None, job) => self.waiting.push_back(job),
-            (Some(_), job @ Job::Restore(..)) => self.run_on_thread(job),
-            (Some(worker), job) => self.done.push(worker.run(job)),
+    /// Takes the worker back if it is among the results, and adds those of the jobs that wait.
+    pub(super) fn run(&mut self, done: &mut Vec<Done>) {
+        let is_worker = |it: &mut Done| matches!(it, Done::Returned(_));
+        if let Some(Done::Returned(worker)) = done.extract_if(.., is_worker).next() {
+            self.worker = Some(worker);
+        }
+
+        while let Some(worker) = &mut self.worker
+            && let Some(job) = self.waiting.pop_front()
+        {
+            match job {
+                _ if worker.has_failed() => {}
+                Job::Restore(..) => done.extend(self.run_on_thread(job).map(Done::Failed)),
+                _ => done.push(worker.run(job)),
+            }
+        }
+        if self.closed && self.worker.take().is_some() {
+            done.push(Done::Finished);
         }
     }
 
-    fn run_on_thread(&mut self, job: Job) {
-        let Some(mut worker) = self.worker.take() else {
-            return;
-        };
+    /// Returns an error if the thread cannot start.
+    fn run_on_thread(&mut self, job: Job) -> Option<NodeError> {
+        let mut worker = self.worker.take()?;
         let results = Arc::clone(&self.results);
         let task = move || {
             let done = worker.run(job);
             results.append(&mut vec![done, Done::Returned(worker)]);
         };
         let started = thread::Builder::new().name((*self.name).into()).spawn(task);
-        if let Err(error) = started {
-            let error = NodeError::Thread(format!("{}: {error}", self.name));
-            self.done.push(Done::Failed(error));
-        }
-    }
-
-    /// Takes the worker back after a restore and does the jobs that have waited.
-    pub(super) fn returned(&mut self, worker: Box<Worker>) {
-        self.worker = Some(worker);
-        while self.worker.is_some()
-            && let Some(job) = self.waiting.pop_front()
-        {
-            self.push(job);
-        }
-        if self.closed {
-            self.close();
-        }
-    }
-
-    /// Ends the worker after the jobs that wait.
-    pub(super) fn close(&mut self) {
-        self.closed = true;
-        if self.worker.take().is_some() {
-            self.done.push(Done::Finished);
-        }
+        let error = started.err()?;
+        Some(NodeError::Thread(format!("{}: {error}", self.name)))
     }
 }

@@ -62,7 +62,7 @@ impl Applier {
     pub(crate) fn push(&mut self, job: Job, now: Instant) {
         match &mut self.runner {
             Runner::Thread(thread) => thread.push(job, now),
-            Runner::Driver(inline) => inline.push(job),
+            Runner::Driver(inline) => inline.waiting.push_back(job),
         }
     }
 
@@ -76,15 +76,7 @@ impl Applier {
     pub(crate) fn take(&mut self, into: &mut Vec<Done>, cx: &Context<'_>) {
         self.results.take(into, cx);
         if let Runner::Driver(inline) = &mut self.runner {
-            let returned = into
-                .iter()
-                .position(|done| matches!(done, Done::Returned(_)));
-            if let Some(k) = returned
-                && let Done::Returned(worker) = into.remove(k)
-            {
-                inline.returned(worker);
-            }
-            into.append(&mut inline.done);
+            inline.run(into);
         }
     }
 
@@ -110,7 +102,7 @@ impl Applier {
     pub(crate) fn close(&mut self) {
         match &mut self.runner {
             Runner::Thread(thread) => thread.close(),
-            Runner::Driver(inline) => inline.close(),
+            Runner::Driver(inline) => inline.closed = true,
         }
     }
 }

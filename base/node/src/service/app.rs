@@ -79,7 +79,8 @@ where
             self.accept(log, now, request);
         }
         self.durable = log.durable_through(self.delivered);
-        busy |= self.poll_state_machine(cx, log, now)?;
+        busy |= self.poll_state_machine(cx, log, clock)?;
+        let now = self.requests.now;
         busy |= self.poll_snapshots(cx, log, now);
         if let Some(applier) = self.state_machine.running()
             && applier.deadline().is_some_and(|at| at <= now)

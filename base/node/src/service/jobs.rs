@@ -123,7 +123,7 @@ impl<L: ReplicatedLog> Service<'_, L> {
         &mut self,
         cx: &Context<'_>,
         log: &mut L,
-        now: Instant,
+        clock: &dyn Fn() -> Instant,
     ) -> Result<bool, NodeError> {
         let Some(applier) = self.state_machine.running() else {
             return Ok(false);
@@ -131,6 +131,12 @@ impl<L: ReplicatedLog> Service<'_, L> {
         let mut done = mem::take(&mut self.done);
         applier.take(&mut done, cx);
         let busy = !done.is_empty();
+        if busy {
+            // With `ApplyOn::Driver`, the jobs have run since the start of the round.
+            self.requests.now = clock();
+        }
+
+        let now = self.requests.now;
         let before = self.applied;
         for one in done.drain(..) {
             self.on_done(one, now)?;

@@ -13,7 +13,7 @@ use synod_testkit::capture::Capture;
 use tokio::time::sleep;
 
 use crate::cluster::{SOON, raft, reach};
-use crate::driver_support::{Ledger, Setup, in_virtual_time};
+use crate::driver_support::{Ledger, PLACES, Rt, Setup, applying_on, in_virtual_time, one};
 
 const STALL: Duration = Duration::from_millis(40);
 
@@ -54,6 +54,16 @@ async fn a_stalled_disk_shows_at_the_limit_of_requests_and_then_in_the_latencies
     assert_eq!(latencies.apply.since(&during.latencies.apply).count(), 1);
     node.shutdown().await;
     assert!(node.report().await.is_err());
+}
+
+#[test]
+fn the_latencies_include_the_time_of_the_state_machine() {
+    for place in PLACES {
+        let node = one(Rt::Tokio, applying_on(place));
+        block_on(node.handle.propose("sleep 40".into())).unwrap();
+        let latencies = block_on(node.handle.report()).unwrap().latencies;
+        assert!(latencies.apply.sum().min(latencies.commit.sum()) >= STALL);
+    }
 }
 
 #[tokio::test(start_paused = true)]
