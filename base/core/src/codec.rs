@@ -8,7 +8,7 @@ mod table;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 
 use crate::machine::{ClusterId, GroupId, LinkId, LogIndex, NodeId, StorageId, Ticket};
 
@@ -136,6 +136,7 @@ pub enum DecodeError {
 /// # Errors
 ///
 /// [`DecodeError::Short`].
+#[inline]
 pub const fn need(input: &Bytes, what: &'static str, needed: usize) -> Result<(), DecodeError> {
     // Decoding removes bytes from the front, so `Bytes::len` is the remaining length.
     if input.len() < needed {
@@ -149,14 +150,16 @@ pub const fn need(input: &Bytes, what: &'static str, needed: usize) -> Result<()
 }
 
 macro_rules! fixed {
-    ($($type:ty, $get:ident, $put:ident;)*) => {$(
+    ($($type:ty, $get:ident;)*) => {$(
         impl Encode for $type {
+            #[inline]
             fn encode(&self, out: &mut BytesMut) {
-                out.$put(*self);
+                out.extend_from_slice(&self.to_le_bytes());
             }
         }
 
         impl Decode for $type {
+            #[inline]
             fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
                 need(input, stringify!($type), size_of::<$type>())?;
                 Ok(input.$get())
@@ -166,15 +169,15 @@ macro_rules! fixed {
 }
 
 fixed! {
-    u8, get_u8, put_u8;
-    u16, get_u16_le, put_u16_le;
-    u32, get_u32_le, put_u32_le;
-    u64, get_u64_le, put_u64_le;
+    u8, get_u8;
+    u16, get_u16_le;
+    u32, get_u32_le;
+    u64, get_u64_le;
 }
 
 impl Encode for bool {
     fn encode(&self, out: &mut BytesMut) {
-        out.put_u8(u8::from(*self));
+        u8::from(*self).encode(out);
     }
 }
 
@@ -194,6 +197,7 @@ impl Decode for bool {
 ///
 /// If there are 4 GiB or more, which limits prevent.
 impl Encode for Bytes {
+    #[inline]
     fn encode(&self, out: &mut BytesMut) {
         encode_len(self.len(), out);
         out.extend_from_slice(self);
@@ -201,6 +205,7 @@ impl Encode for Bytes {
 }
 
 impl Decode for Bytes {
+    #[inline]
     fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
         let len = u32::decode(input)? as usize;
         need(input, "bytes", len)?;
@@ -293,8 +298,10 @@ impl<A: Decode, B: Decode> Decode for (A, B) {
 /// # Panics
 ///
 /// If it is 2^32 or more, which limits prevent.
+#[inline]
 pub fn encode_len(len: usize, out: &mut BytesMut) {
-    out.put_u32_le(u32::try_from(len).expect("limits keep lengths far below 2^32"));
+    let len = u32::try_from(len).expect("limits keep lengths far below 2^32");
+    len.encode(out);
 }
 
 /// Decodes a count of items. Each item takes at least one byte, so a count greater than the number

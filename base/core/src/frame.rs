@@ -9,7 +9,7 @@
 //! All numbers are little-endian. `length` counts the bytes after the checksum (version, group and
 //! body). The checksum (CRC-32, IEEE 802.3) covers these bytes and the length.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 
 use crate::codec::{Decode, DecodeError, Encode};
 use crate::machine::GroupId;
@@ -30,8 +30,8 @@ const PREFIX: usize = 8;
 /// If the body has 4 GiB or more.
 pub fn write_frame(group: GroupId, out: &mut BytesMut, body: impl FnOnce(&mut BytesMut)) {
     let start = out.len();
-    out.put_u64_le(0);
-    out.put_u8(VERSION);
+    out.extend_from_slice(&[0; PREFIX]);
+    VERSION.encode(out);
     group.encode(out);
     body(out);
     let length =

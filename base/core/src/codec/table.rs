@@ -68,7 +68,7 @@ macro_rules! codec {
             @impl [$($format)?] $(#[$doc])* $name [$($param $($bound)?)?]
 
             encode(value, out) {
-                $($(::bytes::BufMut::put_u8(out, $version);)?)?
+                $($(out.extend_from_slice(&[$version]);)?)?
                 $crate::codec!(@$kind [encode value out] $name $(($($tuple)*))? $({$($rows)*})?)
             }
 
@@ -149,7 +149,7 @@ macro_rules! codec {
     (@tags [encode $value:ident $out:ident] $($tag:tt [$($row:tt)*])*) => {
         match $value {
             $($crate::codec!(@row [pattern] [] [] [] $($row)*) => {
-                ::bytes::BufMut::put_u8($out, $tag);
+                $out.extend_from_slice(&[$tag]);
                 $crate::codec!(@row [encode $out] [] [] [] $($row)*)
             })*
         }
