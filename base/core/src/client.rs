@@ -6,14 +6,14 @@ mod flow;
 mod pending;
 mod wire;
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
 
-use crate::machine::{Instant, LogIndex, NodeId, Wake, mix};
+use crate::machine::{Instant, LogIndex, NodeId, QueueMap, Wake, mix};
 use crate::replicated_log::{ReadLevel, SessionToken};
 use crate::session::ClientId;
 pub use config::{ClientConfig, ClientConfigError};
@@ -70,13 +70,13 @@ pub struct Client {
     opening: Option<RequestId>,
     requests: u64,
     /// Requests that were sent at least once.
-    active: BTreeMap<RequestId, Pending>,
+    active: QueueMap<RequestId, Pending>,
     /// The number of reads in `active`.
     active_reads: u32,
     /// Commands that wait for a session, or for a free sequence number in it.
-    commands: BTreeMap<RequestId, Pending>,
+    commands: QueueMap<RequestId, Pending>,
     /// Reads that wait to be sent.
-    reads: BTreeMap<RequestId, Pending>,
+    reads: QueueMap<RequestId, Pending>,
     deadlines: BTreeSet<(Instant, RequestId)>,
     token: SessionToken,
     outputs: VecDeque<ClientOutput>,
@@ -87,13 +87,13 @@ struct Session {
     client: ClientId,
     next: u64,
     /// The sequence numbers of commands without a result.
-    open: BTreeSet<u64>,
+    open: QueueMap<u64, ()>,
 }
 
 impl Session {
     /// Returns the lowest sequence number whose response the client still needs.
     fn below(&self) -> u64 {
-        self.open.first().copied().unwrap_or(self.next)
+        self.open.first_key().unwrap_or(self.next)
     }
 }
 
@@ -187,10 +187,10 @@ impl Client {
             opened: 0,
             opening: None,
             requests: 0,
-            active: BTreeMap::new(),
+            active: QueueMap::default(),
             active_reads: 0,
-            commands: BTreeMap::new(),
-            reads: BTreeMap::new(),
+            commands: QueueMap::default(),
+            reads: QueueMap::default(),
             deadlines: BTreeSet::new(),
             token: SessionToken::default(),
             outputs: VecDeque::new(),

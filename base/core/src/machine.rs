@@ -12,6 +12,7 @@ mod hint;
 mod id;
 mod in_place;
 mod outbox;
+mod queue_map;
 mod rng;
 mod short_queue;
 mod time;
@@ -28,6 +29,8 @@ pub use id::{
 pub use in_place::push_with;
 pub use outbox::Outbox;
 pub(crate) use outbox::OutputKind;
+#[doc(hidden)]
+pub use queue_map::QueueMap;
 pub use rng::{Rng, mix};
 pub use short_queue::ShortQueue;
 pub use time::{Backoff, Instant, Wake};

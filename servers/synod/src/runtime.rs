@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::channel::oneshot;
+use futures::future::BoxFuture;
 use socket2::{SockRef, TcpKeepalive};
 use synod_core::{Clock, Instant, NodeId};
 use synod_node::stream::{BoxStream, Incoming, Network};
@@ -148,14 +149,14 @@ impl Network for Runtime {
     }
 }
 
-#[async_trait::async_trait]
 impl Clock for Runtime {
     fn now(&self) -> Instant {
         self.clock.now()
     }
 
-    async fn sleep_until(&self, at: Instant) {
-        self.clock.sleep_until(at).await;
+    // `async_trait` would box the future a second time.
+    fn sleep_until<'a: 'f, 'f>(&'a self, at: Instant) -> BoxFuture<'f, ()> {
+        (*self.clock).sleep_until(at)
     }
 }
 

@@ -12,7 +12,7 @@ use super::{
     RequestId, Session,
 };
 use crate::codec::Decode;
-use crate::machine::{Backoff, Instant, LogIndex, NodeId, mix};
+use crate::machine::{Backoff, Instant, LogIndex, NodeId, QueueMap, mix};
 use crate::replicated_log::SessionToken;
 use crate::session::protected_session_nonce;
 use crate::session::{ClientId, SessionResponse};
@@ -67,7 +67,7 @@ impl Client {
         let (id, mut pending) = self.commands.pop_first()?;
         if let Job::Command { number, .. } = &mut pending.job {
             *number = Some((session.client, session.next));
-            session.open.insert(session.next);
+            session.open.insert(session.next, ());
             session.next += 1;
         }
         self.active.insert(id, pending);
@@ -239,7 +239,7 @@ impl Client {
             leader,
             answer,
         } = response;
-        let Some(pending) = self.active.get(&id) else {
+        let Some(pending) = self.active.get_mut(&id) else {
             return;
         };
         let is_current = pending.is_sent_to(from) && attempt == pending.attempts;
@@ -267,7 +267,7 @@ impl Client {
                 self.pause(now, id);
             }
             ClientAnswer::Unknown => {
-                self.active.entry(id).and_modify(|p| p.in_doubt = true);
+                pending.in_doubt = true;
                 self.avoid(from);
                 leader.into_iter().for_each(|leader| self.follow(leader));
                 self.pause(now, id);
@@ -291,7 +291,7 @@ impl Client {
         response: Bytes,
         is_current: bool,
     ) {
-        let Some(job) = self.active.get(&id).map(|pending| &pending.job) else {
+        let Some(job) = self.active.get_mut(&id).map(|pending| &mut pending.job) else {
             return;
         };
         let response = match SessionResponse::decode_all(response) {
@@ -313,9 +313,7 @@ impl Client {
             // first commands would be taken for retries and not applied. The new nonce includes the
             // index of the answered command, which no other client's nonce does.
             (Job::Open { nonce }, SessionResponse::Opened(_)) if is_current => {
-                let nonce = protected_session_nonce(mix(*nonce, index.0));
-                let ask_again = |pending: &mut Pending| pending.job = Job::Open { nonce };
-                self.active.entry(id).and_modify(ask_again);
+                *nonce = protected_session_nonce(mix(*nonce, index.0));
                 self.retry(now, id);
             }
             (Job::Command { .. }, SessionResponse::Done(response)) => {
@@ -347,7 +345,7 @@ impl Client {
         self.session = Some(Session {
             client,
             next: 0,
-            open: alloc::collections::BTreeSet::new(),
+            open: QueueMap::default(),
         });
     }
 
@@ -375,7 +373,7 @@ impl Client {
         if self.opening == Some(id) {
             self.opening = None;
             self.active.remove(&id);
-            while let Some((&id, _)) = self.commands.first_key_value() {
+            while let Some(id) = self.commands.first_key() {
                 self.fail(id, ClientError::Refused(reason.clone()));
             }
             return;

@@ -9,7 +9,7 @@ use core::hash::{Hash, Hasher};
 use bytes::Bytes;
 
 use super::{ClientId, SessionCommand, SessionLimits, SessionResponse};
-use crate::machine::LogIndex;
+use crate::machine::{LogIndex, QueueMap};
 
 /// The size of a kept response in addition to its bytes.
 const OVERHEAD: u64 = 64;
@@ -80,7 +80,7 @@ struct Session {
     used_at: u64,
     below: u64,
     /// The responses of the applied commands from `below` on; `None` if the response was dropped.
-    done: BTreeMap<u64, Option<Bytes>>,
+    done: QueueMap<u64, Option<Bytes>>,
 }
 
 /// The decision of a [`SessionTable`] about a command.
@@ -220,7 +220,7 @@ impl SessionTable {
             used: index,
             used_at: self.clock,
             below: 0,
-            done: BTreeMap::new(),
+            done: QueueMap::default(),
         };
         self.insert(client, session);
         SessionResponse::Opened(client)
@@ -248,10 +248,10 @@ impl SessionTable {
             return Some(SessionResponse::Expired);
         };
         session.below = session.below.max(below);
-        while let Some(oldest) = session.done.first_entry()
-            && *oldest.key() < below
+        while let Some(oldest) = session.done.first_key()
+            && oldest < below
         {
-            self.cached_bytes -= cost(oldest.remove().as_ref());
+            self.cached_bytes -= cost(session.done.remove(&oldest).flatten().as_ref());
         }
         match session.done.get(&seq) {
             Some(Some(response)) => Some(SessionResponse::Done(response.clone())),
@@ -407,7 +407,7 @@ impl SessionTable {
         self.cached_bytes = 0;
         self.sessions
             .values_mut()
-            .for_each(|session| session.done.clear());
+            .for_each(|session| session.done = QueueMap::default());
     }
 }
 

@@ -1,16 +1,14 @@
 //! The future that runs a client.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use core::future::poll_fn;
-use core::pin::Pin;
-use core::task::{Context, Poll, ready};
+use core::task::{Context, Poll};
 use core::time::Duration;
 
-use futures::StreamExt;
 use futures::future::FutureExt;
-use futures::stream::FuturesUnordered;
-use synod_core::client::{ClientFull, ClientOutput, ClientRequest, ClientResponse, RequestId};
+use synod_core::client::{ClientFull, ClientOutput, ClientRequest, RequestId};
+use synod_core::machine::QueueMap;
 use synod_core::{Client, Clock, Instant, NodeId};
 
 use super::handle::{ClientCallError, ClientReply, Request, RequestResult, Shared};
@@ -33,9 +31,6 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most rounds in one turn, after which other tasks of the executor run.
 const ROUNDS: usize = 64;
 
-/// The result of an attempt.
-type AttemptResult = (NodeId, ClientRequest, Result<ClientResponse, AskError>);
-
 /// The driver of a client; see [`connect`](super::connect).
 #[must_use = "a client does nothing until it is run"]
 pub struct ClientDriver<T, C> {
@@ -49,7 +44,7 @@ struct Requests {
     machine: Client,
     shared: Arc<Shared>,
     queued: VecDeque<(Request, usize)>,
-    pending: BTreeMap<RequestId, Promise<RequestResult>>,
+    pending: QueueMap<RequestId, Promise<RequestResult>>,
     wakers: Wakers,
     closing: bool,
     /// The latest end of the client, set when all requests are answered and the session is being
@@ -57,22 +52,24 @@ struct Requests {
     end_by: Option<Instant>,
 }
 
-/// The requests that the transport works on.
+/// The requests that the transport works on, the oldest first. They are few and mostly end together,
+/// so polling all of them once in a turn costs less than a waker for each.
+#[derive(Default)]
 struct Attempts<'a> {
-    open: FuturesUnordered<Attempt<'a>>,
-    serial: u64,
+    open: VecDeque<Attempt<'a>>,
+    /// The number of attempts at the front that this turn has polled.
+    polled: usize,
 }
 
-/// One request to one node. A named future needs no box of its own.
+/// One request to one node.
 struct Attempt<'a> {
-    serial: u64,
-    /// The receiver and the request, until the attempt ends.
-    sent: Option<(NodeId, ClientRequest)>,
+    to: NodeId,
+    request: ClientRequest,
     asking: Asking<'a>,
 }
 
 impl<T: ClientTransport, C: Clock> ClientDriver<T, C> {
-    pub(super) const fn new(machine: Client, transport: T, clock: C, shared: Arc<Shared>) -> Self {
+    pub(super) fn new(machine: Client, transport: T, clock: C, shared: Arc<Shared>) -> Self {
         Self {
             transport,
             clock,
@@ -80,7 +77,7 @@ impl<T: ClientTransport, C: Clock> ClientDriver<T, C> {
                 machine,
                 shared,
                 queued: VecDeque::new(),
-                pending: BTreeMap::new(),
+                pending: QueueMap::default(),
                 wakers: Wakers::new(),
                 closing: false,
                 end_by: None,
@@ -96,15 +93,13 @@ impl<T: ClientTransport, C: Clock> ClientDriver<T, C> {
             clock,
             mut requests,
         } = self;
-        let mut attempts = Attempts {
-            open: FuturesUnordered::new(),
-            serial: 0,
-        };
+        let mut attempts = Attempts::default();
         let mut timer = Timer::new();
         poll_fn(|cx| {
             if let Some(nodes) = transport.changed_nodes() {
                 requests.machine.set_nodes(nodes).ok();
             }
+            attempts.polled = 0;
             for _ in 0..ROUNDS {
                 let now = clock.now();
                 let mut busy = requests.take(cx, now);
@@ -162,9 +157,7 @@ impl Requests {
 
     fn insert(&mut self, accepted: Result<RequestId, ClientFull>, promise: Promise<RequestResult>) {
         match accepted {
-            Ok(id) => {
-                self.pending.insert(id, promise);
-            }
+            Ok(id) => self.pending.insert(id, promise),
             Err(full) => {
                 let error = ClientCallError::Full(full.limit);
                 promise.resolve(Err(error), &mut self.wakers);
@@ -209,7 +202,7 @@ impl Requests {
 impl Drop for Requests {
     fn drop(&mut self) {
         self.refuse();
-        self.pending.clear();
+        self.pending = QueueMap::default();
         self.shared.status.end();
     }
 }
@@ -217,16 +210,25 @@ impl Drop for Requests {
 impl<'a> Attempts<'a> {
     /// Tells the machine the results of attempts.
     fn poll(&mut self, cx: &mut Context<'_>, now: Instant, machine: &mut Client) -> bool {
-        let mut busy = false;
-        while let Poll::Ready(Some((to, request, answer))) = self.open.poll_next_unpin(cx) {
-            busy = true;
+        let before = self.open.len();
+        while let Some(Attempt {
+            to,
+            request,
+            asking,
+        }) = self.open.get_mut(self.polled)
+        {
+            let Poll::Ready(answer) = asking.poll_unpin(cx) else {
+                self.polled += 1;
+                continue;
+            };
             match answer {
-                Ok(response) => machine.answer(now, to, response),
-                Err(AskError::Undelivered) => machine.undelivered(now, to, &request),
-                Err(AskError::Broken) => machine.unreachable(now, to),
+                Ok(response) => machine.answer(now, *to, response),
+                Err(AskError::Undelivered) => machine.undelivered(now, *to, request),
+                Err(AskError::Broken) => machine.unreachable(now, *to),
             }
+            self.open.remove(self.polled);
         }
-        busy
+        self.open.len() < before
     }
 
     /// Carries out the outputs of the machine.
@@ -240,7 +242,7 @@ impl<'a> Attempts<'a> {
         if requests.closing && requests.pending.is_empty() && requests.end_by.is_none() {
             requests.end_by = Some(now + CLOSE_TIMEOUT);
             // All requests are answered, so no result of these attempts is needed.
-            self.open.clear();
+            *self = Self::default();
             requests.machine.close();
             busy = true;
         }
@@ -261,27 +263,15 @@ impl<'a> Attempts<'a> {
 
     fn send<T: ClientTransport>(&mut self, transport: &'a T, to: NodeId, request: ClientRequest) {
         if self.open.len() >= ATTEMPTS {
-            // This is rare, and cheaper than a handle that could abort each attempt.
-            let oldest = self.open.iter().map(|attempt| attempt.serial).min();
-            let open = core::mem::take(&mut self.open).into_iter();
-            self.open = open.filter(|it| Some(it.serial) != oldest).collect();
+            self.open.pop_front();
+            self.polled = self.polled.saturating_sub(1);
         }
-        self.serial += 1;
-        self.open.push(Attempt {
-            serial: self.serial,
-            asking: transport.ask(to, request.clone()),
-            sent: Some((to, request)),
+        let asking = transport.ask(to, request.clone());
+        self.open.push_back(Attempt {
+            to,
+            request,
+            asking,
         });
-    }
-}
-
-impl Future for Attempt<'_> {
-    type Output = AttemptResult;
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let answer = ready!(self.asking.poll_unpin(cx));
-        let (to, request) = self.sent.take().expect("an attempt ends only once");
-        Poll::Ready((to, request, answer))
     }
 }
 

@@ -1,13 +1,14 @@
 //! Proposals and reads of handles, from their submission to the log until their answers.
 
 use alloc::collections::VecDeque;
+use core::mem;
 
 use bytes::Bytes;
-use synod_core::machine::Ticket;
+use synod_core::machine::{QueueMap, Ticket};
 use synod_core::{Instant, LogIndex, Rejected};
 
 use super::monitor::Latency;
-use super::pending::{PendingProposal, PendingRead, ProposalGroups, TicketMap, response_bytes};
+use super::pending::{PendingProposal, PendingRead, ProposalGroups, response_bytes};
 use crate::apply::{AppliedEntries, Job};
 use crate::handle::request::{BackupResult, ProposeResult, ReadResult};
 use crate::handle::{Metrics, ProposeError, ProposeResponse, ReadError};
@@ -22,11 +23,11 @@ type Admission = Result<Ticket, Rejected>;
 pub(super) struct Requests {
     /// The time of the present round. Each request is kept with the time of its acceptance.
     pub(super) now: Instant,
-    proposals: TicketMap<(PendingProposal, Instant)>,
-    reads: TicketMap<(PendingRead, Instant)>,
+    proposals: QueueMap<Ticket, (PendingProposal, Instant)>,
+    reads: QueueMap<Ticket, (PendingRead, Instant)>,
     /// Backups that wait until the log has confirmed their read.
-    backups: TicketMap<Promise<BackupResult>>,
-    read_indexes: TicketMap<Promise<Result<LogIndex, ReadError>>>,
+    backups: QueueMap<Ticket, Promise<BackupResult>>,
+    read_indexes: QueueMap<Ticket, Promise<Result<LogIndex, ReadError>>>,
     groups: ProposalGroups,
     /// The times of the reads whose queries the state machine has not answered, in its order.
     queries: VecDeque<Instant>,
@@ -147,11 +148,11 @@ impl Requests {
         index: LogIndex,
         wakers: &mut Wakers,
     ) -> Option<Job> {
-        let Some(((query, promise), since)) = self.reads.take(ticket) else {
-            if let Some(promise) = self.read_indexes.take(ticket) {
+        let Some(((query, promise), since)) = self.reads.remove(&ticket) else {
+            if let Some(promise) = self.read_indexes.remove(&ticket) {
                 promise.resolve(Ok(index), wakers);
             }
-            let promise = self.backups.take(ticket)?;
+            let promise = self.backups.remove(&ticket)?;
             return (!promise.is_abandoned()).then_some(Job::Backup(promise));
         };
         self.queries.push_back(since);
@@ -179,7 +180,7 @@ impl Requests {
             return;
         };
         for (k, response) in (0..).zip(entries.responses) {
-            if let Some((pending, since)) = self.proposals.take(Ticket(first + k)) {
+            if let Some((pending, since)) = self.proposals.remove(&Ticket(first + k)) {
                 self.commit.record(self.now.since(since));
                 let index = entries.first.plus(k);
                 self.resolve(pending, Ok(ProposeResponse { index, response }), wakers);
@@ -195,15 +196,15 @@ impl Requests {
         read: ReadError,
         wakers: &mut Wakers,
     ) {
-        if let Some((pending, _)) = self.proposals.take(ticket) {
+        if let Some((pending, _)) = self.proposals.remove(&ticket) {
             self.failures += 1;
             self.resolve(pending, Err(proposal), wakers);
-        } else if let Some(((_, promise), _)) = self.reads.take(ticket) {
+        } else if let Some(((_, promise), _)) = self.reads.remove(&ticket) {
             self.failures += 1;
             promise.resolve(Err(read), wakers);
-        } else if let Some(promise) = self.backups.take(ticket) {
+        } else if let Some(promise) = self.backups.remove(&ticket) {
             promise.resolve(Err(read.into()), wakers);
-        } else if let Some(promise) = self.read_indexes.take(ticket) {
+        } else if let Some(promise) = self.read_indexes.remove(&ticket) {
             promise.resolve(Err(read), wakers);
         }
     }
@@ -211,12 +212,12 @@ impl Requests {
     /// Answers all requests that the log has not resolved as unknown.
     pub(super) fn fail_all(&mut self, wakers: &mut Wakers) {
         // A dropped promise tells these that the node has stopped.
-        self.read_indexes = TicketMap::default();
-        self.backups = TicketMap::default();
-        for (pending, _) in self.proposals.drain() {
+        self.read_indexes = QueueMap::default();
+        self.backups = QueueMap::default();
+        for (pending, _) in mem::take(&mut self.proposals).into_values() {
             self.resolve(pending, Err(ProposeError::Unknown), wakers);
         }
-        for ((_, promise), _) in self.reads.drain() {
+        for ((_, promise), _) in mem::take(&mut self.reads).into_values() {
             promise.resolve(Err(ReadError::Unknown), wakers);
         }
     }

@@ -9,6 +9,7 @@ use std::task::Poll;
 use futures::channel::{mpsc, oneshot};
 use futures::{FutureExt as _, StreamExt as _};
 use synod_core::client::{ClientAnswer, ClientCall, ClientResponse, RequestId};
+use synod_core::machine::QueueMap;
 use synod_core::{NodeId, ReadLevel};
 use synod_monitor::Task;
 use synod_node::client::AskError;
@@ -156,7 +157,7 @@ async fn exchange(
 ) -> io::Result<()> {
     let framed = &mut connection.framed;
     // Sessions share the connection, so each call gets a number of the connection.
-    let mut sent: BTreeMap<RequestId, (RequestId, Reply)> = BTreeMap::new();
+    let mut sent: QueueMap<RequestId, (RequestId, Reply)> = QueueMap::default();
     let mut last = RequestId(0);
     let mut watchdog = Watchdog::new(&dialler.runtime);
     poll_fn(|cx| {

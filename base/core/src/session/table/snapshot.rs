@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::{Session, SessionTable};
 use crate::codec::{Decode, DecodeError, Encode, decode_count, encode_len};
-use crate::machine::LogIndex;
+use crate::machine::{LogIndex, QueueMap};
 use crate::session::{ClientId, SessionLimits};
 
 /// The key of the record with the limits and the clock. No session has it.
@@ -98,7 +98,7 @@ impl Encode for Session {
         self.used_at.encode(out);
         self.below.encode(out);
         encode_len(self.done.len(), out);
-        for (seq, response) in &self.done {
+        for (seq, response) in self.done.iter() {
             seq.encode(out);
             response.encode(out);
         }
@@ -112,11 +112,11 @@ impl Decode for Session {
             used: Decode::decode(input)?,
             used_at: Decode::decode(input)?,
             below: Decode::decode(input)?,
-            done: BTreeMap::new(),
+            done: QueueMap::default(),
         };
         for _ in 0..decode_count(input, "session")? {
             let (seq, response) = <(u64, Option<Bytes>)>::decode(input)?;
-            let last = session.done.last_key_value().map(|(last, _)| *last);
+            let last = session.done.iter().next_back().map(|(last, _)| last);
             if seq < session.below || last.is_some_and(|last| last >= seq) {
                 return Err(DecodeError::Invalid {
                     what: "session",
