@@ -244,9 +244,10 @@ fn a_commit_is_announced_after_the_commit_delay() {
     );
 
     solo.settle();
+    solo.admit(1, 1);
     solo.say(2, ack(1, 3, 0));
     solo.say(
-        3,
+        2,
         Body::Request {
             session: Session(1),
             first: Ticket(1),
@@ -257,9 +258,11 @@ fn a_commit_is_announced_after_the_commit_delay() {
     solo.wait(ms(2));
     solo.take();
     solo.say(2, ack(1, 4, 0));
-    assert_eq!(proposals(&solo.take(), 3), [(5, 0, 4)], "a caller waits");
+    assert_eq!(proposals(&solo.take(), 2), [(5, 0, 4)], "a caller waits");
     solo.wait(ms(3) - NANO);
-    assert_eq!(proposals(&solo.take(), 2), [], "each commit has its delay");
+    assert_eq!(proposals(&solo.take(), 1), [], "the others can wait");
+    solo.wait(NANO);
+    assert_eq!(proposals(&solo.take(), 1), [(5, 0, 4)]);
 }
 
 /// A learner that was sent a message in the last half of the interval needs no heartbeat.
