@@ -4,6 +4,7 @@
 mod app;
 mod comparison;
 mod control;
+mod history;
 mod records;
 mod shared;
 pub(crate) mod stored;
@@ -27,8 +28,9 @@ use crate::encoding::{describe, failure};
 use crate::replicated::UPGRADE;
 use crate::verification::Divergence;
 pub(crate) use app::{App, OnDisk, Raw};
-pub(crate) use comparison::contained;
+pub(crate) use comparison::{contained, hash};
 pub(crate) use control::{Control, SESSION, Transfer};
+use history::History;
 use records::Records;
 pub(crate) use shared::{Comparisons, Intake, News, Part, Shared, State};
 pub(crate) use stream::Reader;
@@ -58,6 +60,7 @@ pub(crate) struct Engine {
     /// The last entry that the database has committed.
     stored: LogIndex,
     batch: Batch,
+    history: History,
 }
 
 /// The state of the transaction.
@@ -79,8 +82,14 @@ impl Engine {
         let is_durable = records.is_some();
         let (mut records, sessions, stored) = stored::load(records.unwrap_or_default(), cluster)
             .map_err(|why| format!("the records of the server in the database are unusable: {why}; correct its path, or start with an empty database"))?;
+        match records.contradicted() {
+            Some(verdict) if !options.skipped.contains(&verdict) => Err(history::refusal(verdict))?,
+            Some(_) | None => records.set_contradicted(None),
+        }
+        let mut history = History::default();
         if stored == LogIndex::START {
             records.begin_feed(stored);
+            history.is_checked = true;
         }
         let engine = Self {
             app,
@@ -92,6 +101,7 @@ impl Engine {
             is_durable,
             stored,
             batch: Batch::None,
+            history,
         };
         engine.check_version(records.version())?;
         engine.publish(records);
@@ -137,6 +147,8 @@ impl Engine {
 
     fn answer(&mut self, index: LogIndex, entry: SessionCommand) -> Result<SessionResponse> {
         self.begin(index)?;
+        // The later checkpoints may be from nodes that have applied this entry.
+        self.history.is_checked &= !self.options.skipped.contains(&index);
         let had_begun = self.sessions.clock() > 0;
         let control = match &entry {
             SessionCommand::Command {
@@ -174,7 +186,9 @@ impl Engine {
 
     fn control(&mut self, index: LogIndex, control: Control, had_begun: bool) -> Result<()> {
         match control {
-            Control::Upgrade { .. } if self.options.skipped.contains(&index) => {
+            Control::Upgrade { .. } | Control::Checkpoint(..)
+                if self.options.skipped.contains(&index) =>
+            {
                 self.shared.tell(News::Skipped(index));
                 Ok(())
             }
@@ -195,10 +209,8 @@ impl Engine {
                 let due = self.shared.lock().records.take_timer(self.sessions.clock());
                 due.map_or(Ok(()), |command| self.run(index, &command).map(drop))
             }
-            Control::Compare => {
-                self.shared.has_changed.store(false, Relaxed);
-                self.freeze(index, None)
-            }
+            Control::Compare => self.compare(index),
+            Control::Checkpoint(found, version) => self.check_replay(index, found, version),
             Control::Verdict(found) => {
                 self.judge(found);
                 Ok(())
@@ -242,7 +254,7 @@ impl Engine {
     }
 
     fn step(&self, index: LogIndex) -> Step {
-        self.shared.has_changed.store(true, Relaxed);
+        self.shared.changed.store(index.0, Relaxed);
         Step {
             index,
             unix_ms: self.sessions.clock(),

@@ -61,7 +61,7 @@ pub(crate) fn read<S: Api>(
         let item = shared.wait(|state| match state.records.feed_start()?.next() {
             first if first > wanted => Some(Err(FeedError::Expired { wanted, first })),
             // The responses of this node may be wrong.
-            _ if shared.is_isolated() => None,
+            _ if shared.is_isolated() || shared.is_unchecked() => None,
             _ => state.records.feed_from(wanted).map(Ok),
         });
         let item = item.await?;

@@ -144,6 +144,16 @@ where
         (node, handle)
     }
 
+    /// Postpones the regular snapshots while `condition` holds, for the replay of `synod`.
+    #[doc(hidden)]
+    pub fn postpone_snapshots_while(
+        mut self,
+        condition: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.service.snapshots.is_held = Some(Box::new(condition));
+        self
+    }
+
     /// Returns the id of the node.
     pub const fn id(&self) -> NodeId {
         self.id

@@ -46,6 +46,8 @@ pub(super) type SnapshotPromise = Promise<Result<SnapshotMeta, SnapshotError>>;
 pub(super) struct Snapshots {
     every_entries: Option<u64>,
     every_bytes: Option<ByteInterval>,
+    /// Returns whether the policy must wait, because the state may still prove wrong.
+    pub(super) is_held: Option<Box<dyn Fn() -> bool + Send + Sync>>,
     /// The size of the current snapshot, in bytes.
     pub(super) size: u64,
     snapshot_chunk_bytes: usize,
@@ -120,7 +122,8 @@ impl Snapshots {
         if self.promises.is_empty() {
             let is_late = self.reaches(POSTPONED_FACTOR);
             let is_postponed = self.entries < self.retry_at.0 && self.bytes < self.retry_at.1;
-            if !self.reaches(1) || (is_postponed && !is_late) {
+            let is_held = || self.is_held.as_ref().is_some_and(|it| it());
+            if !self.reaches(1) || (is_postponed && !is_late) || is_held() {
                 return false;
             }
             if !is_late && sending() {

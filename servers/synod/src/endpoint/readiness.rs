@@ -11,6 +11,7 @@ use synod_time::{Backoff, timeout};
 use crate::engine::Shared;
 use crate::membership::Life;
 use crate::runtime::{Runtime, lock};
+use crate::wire::ATTEMPT;
 
 /// The pauses while a node has no leader.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(50));
@@ -91,6 +92,7 @@ impl Readiness {
                 *why = Unready::Outside;
             } else if let Some(index) = self.target().await.ok()? {
                 *why = Unready::Behind(index);
+                self.engine.lock().comparisons.replay_end = index;
                 let has_applied = |status: &Status| status.applied >= index;
                 if self
                     .node
@@ -98,6 +100,7 @@ impl Readiness {
                     .await
                     .is_ok()
                 {
+                    self.check_replay().await?;
                     self.has_caught_up.store(true, Relaxed);
                     // The cluster lacks a voter until then, so a rolling restart must not go on.
                     if !lock(&self.life).contacts.awaits_succession() && !self.engine.is_isolated()
@@ -112,6 +115,28 @@ impl Readiness {
             self.runtime.sleep(PAUSES.ceiling(attempt)).await;
         }
         Some(())
+    }
+
+    /// Lets the peers confirm the commands after the last checkpoint. Returns `None` if the node
+    /// has stopped.
+    async fn check_replay(&self) -> Option<()> {
+        if self.engine.is_replaying() {
+            // A verdict after the time-out still stops the node.
+            self.engine.record(&self.runtime).await;
+            self.engine.end_replay();
+        }
+        self.engine.replayed().await
+    }
+
+    /// Returns whether a result of this node may leave it. This waits for the check of the replay.
+    pub(super) async fn may_answer(&self) -> bool {
+        if self.engine.is_unchecked() {
+            // Boxed, so that the future of every command stays small.
+            Box::pin(timeout(&self.runtime, ATTEMPT, self.engine.replayed()))
+                .await
+                .ok();
+        }
+        !self.engine.is_unchecked() && !self.engine.is_isolated()
     }
 
     /// Returns the index to apply, unless there is no leader.

@@ -57,9 +57,11 @@ impl Endpoint {
         let (id, attempt, answer) = match call {
             Call::Session(request) => match (self.objection(&request.call).await, term) {
                 (Some(answer), _) => (request.id, request.attempt, answer),
-                (None, None) => return self.withhold(self.node.serve(request).await),
+                (None, None) => return self.withhold(self.node.serve(request).await).await,
                 (None, Some(term)) => {
-                    return self.withhold(Box::pin(self.node.serve_as_leader(request, term)).await);
+                    return self
+                        .withhold(Box::pin(self.node.serve_as_leader(request, term)).await)
+                        .await;
                 }
             },
             // Boxed, so that the future of every command stays small.
@@ -74,8 +76,13 @@ impl Endpoint {
     }
 
     /// Withholds the result of an isolated node. A request may have waited for the replay of the entry that isolates it.
-    fn withhold(&self, mut response: ClientResponse) -> ClientResponse {
-        if self.gate.engine.is_isolated() {
+    /// The result of a replay waits for its check.
+    async fn withhold(&self, mut response: ClientResponse) -> ClientResponse {
+        let has_result = matches!(
+            response.answer,
+            ClientAnswer::Applied { .. } | ClientAnswer::Read { .. }
+        );
+        if has_result && !self.operations.readiness.may_answer().await {
             response.answer = ClientAnswer::Unknown;
         }
         response
@@ -143,7 +150,7 @@ impl Endpoint {
             else {
                 return ClientAnswer::NotLeader;
             };
-            if self.gate.engine.is_isolated() {
+            if !self.operations.readiness.may_answer().await {
                 return ClientAnswer::NotLeader;
             }
             if index < asked.seen && !max_staleness.is_zero() {

@@ -22,6 +22,12 @@ pub(crate) trait App: Send {
         0
     }
 
+    /// Returns whether the state has a `VERSION` that can declare a change. Only then is its
+    /// replay checked.
+    fn is_typed(&self) -> bool {
+        true
+    }
+
     /// Returns the stored records, or `None` for a state in memory.
     fn records(&self) -> Result<Option<Vec<Record>>> {
         Ok(None)
@@ -66,6 +72,10 @@ pub(crate) struct OnDisk<D>(pub(crate) D);
 impl<M: StateMachine + Send> App for Raw<M> {
     fn version(&self) -> u32 {
         self.1.len() as u32
+    }
+
+    fn is_typed(&self) -> bool {
+        false
     }
 
     fn apply(&mut self, command: &Bytes, step: &mut Step) -> Result<Bytes> {

@@ -9,9 +9,11 @@ use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use synod_core::{Chunks, Encode as _, LogIndex, NodeId, StateMachine, StateMachineError};
+use xxhash_rust::xxh3::Xxh3;
 
 use super::control::Transfer;
-use super::shared::{Frozen, News, Part};
+use super::history::refusal;
+use super::shared::{Frozen, News, Part, Shared};
 use super::{Batch, Engine};
 use crate::durable;
 use crate::verification::{Divergence, Verification};
@@ -19,8 +21,15 @@ use crate::wire::CHUNK_TIMEOUT;
 
 impl Engine {
     /// Sets the id of this node, which a named node does not know when it makes its engine.
-    pub(crate) fn run_as(mut self, node: NodeId) -> Self {
+    /// `log_end` is the last entry of its log, or `None` if the node founds the cluster.
+    pub(crate) fn run_as(mut self, node: NodeId, log_end: Option<LogIndex>) -> Self {
         self.node = Some(node);
+        if self.app.is_typed() {
+            let own = &mut self.shared.lock().comparisons;
+            own.keeps_history = self.options.verify_every.is_some();
+            own.replay_end = log_end.unwrap_or_default();
+            self.shared.is_replaying.store(log_end.is_some(), Relaxed);
+        }
         self.update_isolation();
         self
     }
@@ -48,12 +57,65 @@ impl Engine {
         });
     }
 
-    /// Freezes the state for its digest, or for the receiver of a transfer.
-    pub(super) fn freeze(
+    /// Takes part in a comparison. During a replay, the node keeps its digest to itself: as a
+    /// known minority, it would be excused from the check at its next start.
+    pub(super) fn compare(&mut self, index: LogIndex) -> durable::Result<()> {
+        let is_own = |node| Some(node) == self.node;
+        let is_suspect = self.shared.lock().records.suspects().any(is_own);
+        if is_suspect || !(self.history.is_checked && self.shared.is_unchecked()) {
+            return self.freeze(index, None);
+        }
+
+        self.shared.lock().comparisons.asked = index;
+        let end = self.shared.lock().comparisons.replay_end;
+        if self.history.may_hash(index, end) {
+            let began = Instant::now();
+            self.commit(index)?;
+            if let Ok(digest) = contained(|| hash(&self.shared, self.comparable())) {
+                self.history.digests.insert(index, digest);
+            }
+            self.history.hashed = index;
+            self.history.spent += began.elapsed();
+        }
+        Ok(())
+    }
+
+    /// Applies the verdict of nodes with this `VERSION`, or fails if the replay contradicts it.
+    pub(super) fn check_replay(
         &mut self,
         index: LogIndex,
-        transfer: Option<Transfer>,
+        found: Verification,
+        version: u32,
     ) -> durable::Result<()> {
+        let own = self.history.digests.remove(&found.index);
+        let expected = found.majority.first().copied().zip(own);
+        let differs = expected.is_some_and(|it| !found.digests.contains(&it));
+        let is_known = self.node.is_some_and(|it| found.minority().contains(&it));
+        if differs && !is_known && self.history.is_checked {
+            if version == self.app.version() {
+                // A database has committed the replay, and would continue from it at the next start.
+                self.shared.lock().records.set_contradicted(Some(index));
+                self.commit(index)?;
+                return Err(refusal(index).into());
+            }
+            if !std::mem::replace(&mut self.history.has_warned, true) {
+                self.shared.tell(News::Warning(format!(
+                    "has another state at entry {} than version {version} had; unless the type \
+                     of the state or its digest has changed, an old command has a new effect",
+                    found.index.0
+                )));
+            }
+        }
+
+        if !found.majority.is_empty() || found.has_difference() {
+            self.shared.lock().comparisons.recorded = found.index;
+        }
+        self.judge(found);
+        Ok(())
+    }
+
+    /// Freezes the state for its digest, or for the receiver of a transfer.
+    fn freeze(&mut self, index: LogIndex, transfer: Option<Transfer>) -> durable::Result<()> {
         {
             let own = &mut self.shared.lock().comparisons;
             let may_freeze = own.freezes_after.take_if(|it| *it < index).is_some();
@@ -114,10 +176,12 @@ impl Engine {
             state.comparisons.decided = found.index;
         }
         for node in found.compared().filter(|_| !found.majority.is_empty()) {
-            // A release without records cannot read a snapshot that has one.
-            let isolates = self.options.divergence != Divergence::Report;
+            // A release without records cannot read a snapshot that has one. So with `Report`, a
+            // node records only its own difference, which its next replay must know.
+            let is_own = Some(node) == self.node && self.app.is_typed();
+            let is_needed = is_own || self.options.divergence != Divergence::Report;
             let differs = !found.majority.contains(&node);
-            state.records.set_suspect(node, isolates && differs);
+            state.records.set_suspect(node, is_needed && differs);
         }
         if !found.has_difference() && found.digests.len() > 1 {
             let agreed = found.compared().map(|node| (node, found.index));
@@ -193,6 +257,18 @@ impl Engine {
             Batch::None | Batch::Open | Batch::Restored | Batch::Failed(_) => Ok(()),
         }
     }
+}
+
+/// Hashes a frozen state. This blocks, and gives up when the node has ended.
+pub(crate) fn hash(engine: &Shared, chunks: durable::Result<Chunks>) -> durable::Result<u64> {
+    let mut hasher = Xxh3::new();
+    for chunk in chunks? {
+        if engine.lock().has_ended {
+            return Err("the node has stopped".into());
+        }
+        hasher.update(&chunk?);
+    }
+    Ok(hasher.digest())
 }
 
 /// Turns a panic of the application into an error, for work that changes nothing.

@@ -26,10 +26,13 @@ pub(crate) enum Control {
     Timer,
     /// Freezes the state for its digest.
     Compare,
-    /// Announces the result of a comparison.
+    /// Announces the result of a comparison by `d84831b1`, whose digests a replay cannot use.
     Verdict(Verification),
     /// Replaces the state of one node by the state that another has at this entry.
     Repair(Transfer),
+    /// Announces the result of a comparison among nodes with this `VERSION`. A change of the
+    /// digest's definition needs a new tag.
+    Checkpoint(Verification, u32),
 }
 
 /// The transfer of a state from a donor to a receiver.
@@ -61,6 +64,7 @@ synod_core::codec! {
         2 => Compare,
         3 => Verdict(found),
         4 => Repair(transfer),
+        5 => Checkpoint(found, version),
     };
 }
 
@@ -82,6 +86,7 @@ mod tests {
             (Control::Compare, 2, &[][..]),
             (Control::Verdict(Verification::default()), 3, &[0; 21]),
             (Control::Repair(transfer), 4, &numbers),
+            (Control::Checkpoint(Verification::default(), 0), 5, &[0; 25]),
         ] {
             assert_eq!(control.to_bytes(), [&[tag], body].concat());
             assert_eq!(Control::decode_all(control.to_bytes()), Ok(control));

@@ -11,6 +11,7 @@
 //! | `F` | the index after which the feed is complete, and its size |
 //! | `m`, node | none: the node was last found in the minority |
 //! | `x` | the isolated node whose state this is; unlike the others, it differs between nodes |
+//! | `r` | only in a database: the verdict that its replay has contradicted |
 //! | `h`; `s`, session | only in a database: see `stored.rs` |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -117,6 +118,14 @@ impl Records {
 
     pub(super) fn set_faulty_origin(&mut self, node: Option<NodeId>) {
         self.set(b"x".into(), node.map(|node| node.to_bytes()));
+    }
+
+    pub(super) fn contradicted(&self) -> Option<LogIndex> {
+        self.get(b"r")
+    }
+
+    pub(super) fn set_contradicted(&mut self, verdict: Option<LogIndex>) {
+        self.set(b"r".into(), verdict.map(|index| index.to_bytes()));
     }
 
     fn numbered(&self, kind: u8, from: u64) -> impl Iterator<Item = (u64, &[u8], &Bytes)> {

@@ -261,6 +261,8 @@ impl ServerBuilder {
 
     /// Leaves out the command or the upgrade of this entry, which has stopped the nodes. Set it on all nodes, or their
     /// states differ. Each node then takes a snapshot, and no longer needs the setting.
+    ///
+    /// If a node has stopped because its replay contradicts this entry, it accepts the new state.
     pub fn skip_entry(mut self, index: u64) -> Self {
         self.settings.engine.skipped.insert(LogIndex(index));
         self
@@ -269,6 +271,9 @@ impl ServerBuilder {
     /// Sets the time between the comparisons of the replicas that this node starts as the leader,
     /// or `None` for only those of [`Admin::verify`](crate::Admin::verify). The leader waits at
     /// least 200 times as long as its digest takes, and skips an idle cluster. Default: 60 s.
+    ///
+    /// Unless this is `None`, typed states are also compared when the commands pause, and when a
+    /// node stops or starts. A later replay is checked against these comparisons.
     pub fn verify_every(mut self, interval: impl Into<Option<Duration>>) -> Self {
         // A shorter time would keep an idle node busy.
         let least = Duration::from_millis(10);

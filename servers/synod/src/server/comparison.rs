@@ -7,25 +7,28 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use synod_core::{Chunks, Clock as _};
+use synod_core::Clock as _;
 use synod_monitor::Task;
 use synod_time::timeout;
-use xxhash_rust::xxh3::Xxh3;
 
 use super::event::Observer;
 use super::inquiries::{Members, compare};
 use super::repair;
-use crate::durable::Result;
-use crate::engine::{Options, Shared, State, contained};
+use crate::endpoint::Endpoint;
+use crate::engine::{Options, State, contained, hash};
 
 /// The least ratio of the pause between two regular comparisons to the time for a digest.
 const REST: u32 = 200;
+
+/// The time without a command after which the leader compares early.
+const QUIET: Duration = Duration::from_millis(500);
 
 /// Does the work for comparisons and repairs until the node ends.
 pub(super) async fn run(members: Members<'_>, options: &Options, observer: &Observer) {
     futures::join!(
         use_frozen_states(members),
         schedule(members, options.verify_every),
+        record_early(members.endpoint),
         repair::hand_over(members.endpoint),
         repair::run(members, options.divergence, observer),
     );
@@ -59,16 +62,22 @@ async fn use_frozen_states(members: Members<'_>) -> Option<()> {
     }
 }
 
-/// Hashes a frozen state. This blocks, and gives up when the node has ended.
-fn hash(engine: &Shared, chunks: Result<Chunks>) -> Result<u64> {
-    let mut hasher = Xxh3::new();
-    for chunk in chunks? {
-        if engine.lock().has_ended {
-            return Err("the node has stopped".into());
+/// Asks for a comparison when the commands pause, and at doubling intervals after the start,
+/// because a replay is checked only up to the last one.
+async fn record_early(endpoint: &Endpoint) {
+    let (node, engine) = (&endpoint.node, &endpoint.gate.engine);
+    for round in (1..u64::MAX).take_while(|_| engine.lock().comparisons.keeps_history) {
+        let before = engine.changed();
+        let rest = engine.lock().comparisons.cost * REST;
+        endpoint.runtime.sleep(QUIET.max(rest)).await;
+
+        let is_due = engine.changed() == before || round.is_power_of_two();
+        // Replicas that differ would raise an alarm at each pause.
+        let differs = engine.lock().comparisons.latest.has_difference();
+        if is_due && !differs && engine.has_changed() && node.leader() == Some(node.node()) {
+            engine.record(&endpoint.runtime).await;
         }
-        hasher.update(&chunk?);
     }
-    Ok(hasher.digest())
 }
 
 /// Compares when an operator asks, and regularly while this node leads.
@@ -91,7 +100,8 @@ async fn schedule(members: Members<'_>, every: Option<Duration>) -> Option<()> {
             // A peer with a new link may have restarted, and so rebuilt its state.
             let has_news = engine.has_changed() || links != compared_links;
             let leads = endpoint.node.leader() == Some(endpoint.node.node());
-            if !(leads && has_news && engine.has_begun()) || links.is_empty() {
+            let is_useless = links.is_empty() && !engine.lock().comparisons.keeps_history;
+            if !(leads && has_news && engine.has_begun()) || is_useless {
                 task.idle();
                 continue;
             }

@@ -110,6 +110,12 @@ pub(super) async fn cover(endpoint: &Endpoint, index: LogIndex) -> Result<(), Sn
     _ = node
         .wait_for_status(|status| status.applied >= index, Duration::from_secs(3600))
         .await;
+    endpoint
+        .gate
+        .engine
+        .replayed()
+        .await
+        .ok_or(SnapshotError::Stopped)?;
     // An earlier snapshot may be under way.
     while node.snapshot().await?.index() < index {}
     Ok(())

@@ -18,7 +18,10 @@ use crate::verification::Verification;
 use crate::wire::CHUNK_TIMEOUT;
 
 /// The question for the digest at an entry. A change of the digest's definition needs a new word.
-const DIGEST: &[u8] = b"digest 1";
+const DIGEST: &[u8] = b"digest 2";
+
+/// The question of `d84831b1`, whose digests are not comparable with these.
+const EARLIER_DIGEST: &[u8] = b"digest 1";
 
 /// The question that has a part of a snapshot.
 const PART: &[u8] = b"repair 1";
@@ -101,7 +104,8 @@ pub(super) async fn compare(members: Members<'_>) -> durable::Result<Verificatio
     let agreed = gate.engine.lock().comparisons.agreed.clone();
     let earlier = found.compared().map(|node| agreed.get(&node).copied());
     found.agreed = earlier.min().flatten();
-    gate.propose(&Control::Verdict(found.clone())).await?;
+    let verdict = Control::Checkpoint(found.clone(), gate.rules.release.version);
+    gate.propose(&verdict).await?;
     Ok(found)
 }
 
@@ -117,6 +121,7 @@ pub(super) fn answer(
             (index, theirs) if theirs == version => digest(&engine.lock().comparisons, index),
             _ => Err((format!("it has version {version} of the application"), 0)),
         },
+        EARLIER_DIGEST => Err(("it has a later release of synod".into(), 0)),
         PART => {
             let (transfer, (number, part)) = <(Transfer, _)>::decode_all(question).ok()?;
             if transfer.from != from {
@@ -172,9 +177,11 @@ mod tests {
         engine.lock().comparisons.digest = Some(Ok(7));
         let donor = NodeId(u64::from_le_bytes([1; 8]));
         let ask = |question: &[u8]| answer(&engine, 2, donor, Bytes::copy_from_slice(question));
-        let digest = b"digest 1\x05\0\0\0\0\0\0\0\x02\0\0\0";
+        let digest = b"digest 2\x05\0\0\0\0\0\0\0\x02\0\0\0";
         let reply = [&b"\x01\x07"[..], &[0; 19]].concat();
         assert_eq!(ask(digest), Some(reply.into()));
+        let earlier = ask(&[b"digest 1", &digest[8..]].concat()).unwrap();
+        assert!(earlier.starts_with(b"\0\x1f\0\0\0it has a later release"));
         let part = [&b"repair 1"[..], &[1; 32], b"\x01\x01\0\0\0x"].concat();
         let reply = [&b"\0\x19\0\0\0the receiver has given up"[..], &[0; 8]].concat();
         assert_eq!(ask(&part), Some(reply.into()));

@@ -168,7 +168,12 @@ impl Start {
             transport: transport.clone(),
             clock: runtime.clone(),
         };
-        let (node, handle) = Node::new(log, self.state.run_as(settings.id), environment, config);
+        let founds = self.restored.state.is_none() && log.status().voters.contains(&settings.id);
+        let log_end = (!founds).then(|| self.restored.last());
+        let state = self.state.run_as(settings.id, log_end);
+        let (node, handle) = Node::new(log, state, environment, config);
+        let shared = Arc::clone(&engine);
+        let node = node.postpone_snapshots_while(move || shared.is_replaying());
         let gate = Gate {
             rules: self.rules,
             time_deadline: OnceLock::new(),

@@ -238,17 +238,23 @@ impl<S> Server<S> {
     ///
     /// As for [`stopped`](Self::stopped).
     pub async fn shutdown(&self) -> Result<(), NodeError> {
-        self.node().shutdown().await;
+        shut_down(Arc::clone(&self.running.endpoint)).await;
         self.stopped().await
     }
 }
 
+/// Leaves a checkpoint for the replay of the next release, and stops the node.
+async fn shut_down(endpoint: Arc<Endpoint>) {
+    if endpoint.node.leader().is_some() {
+        endpoint.gate.engine.record(&endpoint.runtime).await;
+    }
+    endpoint.node.shutdown().await;
+}
+
 impl Drop for Running {
     fn drop(&mut self) {
-        let node = self.endpoint.node.clone();
-        self.endpoint
-            .runtime
-            .spawn(async move { node.shutdown().await });
+        let endpoint = Arc::clone(&self.endpoint);
+        self.endpoint.runtime.spawn(shut_down(endpoint));
     }
 }
 

@@ -113,7 +113,7 @@ async fn timers_fire_once_after_a_snapshot_and_a_restart_of_all_nodes() {
 #[tokio::test]
 async fn a_waiting_timer_writes_nothing_and_the_first_command_after_a_restart_has_the_time() {
     let cluster = MemoryCluster::new(2);
-    let start = || cluster.start(|_, node| node.start(Holds::default()));
+    let start = || cluster.start(|_, node| node.verify_every(None).start(Holds::default()));
     let servers = start().await.unwrap();
     let client = cluster.client().connect::<Holds>().await.unwrap();
     client.submit(hold("a", 3_600_000)).await.unwrap();

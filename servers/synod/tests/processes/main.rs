@@ -14,6 +14,7 @@ mod evolution;
 mod fake;
 mod faults;
 mod full_disk;
+mod history;
 mod limit_service;
 mod lock_service;
 mod memory;

@@ -130,6 +130,8 @@ impl Replicated for Cents {
     type Query = ();
     type Answer = u64;
 
+    const VERSION: u32 = 1;
+
     fn apply(&mut self, first::Command::Pay(amount): first::Command) {
         self.cents += amount * 2 / 100 * 100;
     }

@@ -105,7 +105,9 @@ impl Lab {
 
     fn node(&self, id: u64) -> ServerBuilder {
         let alarms = Arc::clone(&self.alarms);
-        (self.configure)(self.cluster.node(id)).on_event(move |event| {
+        // An early comparison could find a difference before the test does.
+        let node = self.cluster.node(id).verify_every(None);
+        (self.configure)(node).on_event(move |event| {
             if let Event::Diverged(found) = event {
                 alarms.lock().unwrap().push((id, found.clone()));
             }
@@ -197,7 +199,7 @@ async fn the_leader_finds_a_clock_by_itself_and_leaves_an_idle_cluster_alone() {
 
 #[tokio::test]
 async fn a_skipped_field_is_reported_and_a_replay_raises_no_alarm() {
-    let lab = Lab::new(|it| it.verify_every(None));
+    let lab = Lab::new(|it| it);
     let mut servers = lab.start().await;
     let agreed = lab.spoil(&mut servers).await;
     let found = lab.difference().await;
@@ -212,6 +214,14 @@ async fn a_skipped_field_is_reported_and_a_replay_raises_no_alarm() {
     lab.admin.add_learner(4, &address).await.unwrap();
     servers[3].ready(PATIENCE).await.unwrap();
     assert_eq!(*lab.alarms.lock().unwrap(), []);
+
+    // A known difference does not stop the node at a comparison that it has missed.
+    servers[2].node().snapshot().await.unwrap();
+    servers[2].shutdown().await.unwrap();
+    servers[0].client().submit(Command::Fill).await.unwrap();
+    lab.admin.verify().await.unwrap();
+    lab.restart(&mut servers).await;
+    servers[2].ready(PATIENCE).await.unwrap();
 }
 
 #[tokio::test]

@@ -1,0 +1,181 @@
+//! The check of a replay against the comparisons in the log.
+
+use futures::StreamExt as _;
+use futures::future::try_join_all;
+use serde::{Deserialize, Serialize};
+use synod::core::Status;
+use synod::test::MemoryCluster;
+use synod::{Divergence, LogIndex, Replicated, Server};
+
+use crate::fake::{Command, Disk};
+use crate::pods::Log;
+use crate::support::{PATIENCE, all_ready, assert_says, on_all, patient, soon};
+
+const REFUSAL: &str = "the replay has led to another state";
+
+/// A state whose skipped field stands for the code of a release.
+#[derive(Default, Serialize, Deserialize)]
+struct Till<const VERSION: u32 = 0> {
+    fees: u64,
+    #[serde(skip)]
+    percent: u64,
+}
+
+impl<const VERSION: u32> Replicated for Till<VERSION> {
+    type Command = u64;
+    type Response = ();
+    type Query = ();
+    type Answer = u64;
+
+    const VERSION: u32 = VERSION;
+
+    fn apply(&mut self, amount: u64) {
+        self.fees += amount * self.percent / 100;
+    }
+
+    fn query(&self, (): &()) -> u64 {
+        self.fees
+    }
+}
+
+const fn till<const VERSION: u32>(percent: u64) -> Till<VERSION> {
+    Till { fees: 0, percent }
+}
+
+/// Starts a cluster that has acknowledged a fee of 20.
+async fn paid(nodes: u64) -> (MemoryCluster, Vec<Server<Till>>) {
+    let cluster = MemoryCluster::new(nodes);
+    let servers = cluster.start(|_, node| node.start(till(2))).await.unwrap();
+    patient(&servers[0]).submit(1000).await.unwrap();
+    all_ready(&servers).await;
+    (cluster, servers)
+}
+
+/// Stops a node without a last comparison.
+async fn kill<S>(server: &Server<S>) {
+    server.node().shutdown().await;
+    server.stopped().await.unwrap();
+}
+
+/// Returns the fees, or the entry at which the node stops before it answers.
+async fn fees<const VERSION: u32>(server: &Server<Till<VERSION>>) -> Result<u64, u64> {
+    let client = patient(server);
+    let why = tokio::select! {
+        Ok(fees) = client.query(&()) => return Ok(fees),
+        why = soon(server.stopped()) => why.unwrap_err().to_string(),
+    };
+    assert!(why.contains(REFUSAL), "{why}");
+    Err(why.rsplit(['(', ')']).nth(1).unwrap().parse().unwrap())
+}
+
+#[tokio::test]
+async fn a_changed_effect_stops_a_killed_node_before_it_answers_feeds_or_takes_a_snapshot() {
+    on_all(|protocol| async move {
+        let cluster = MemoryCluster::new(3);
+        let node = |id| {
+            let node = cluster.node(id).protocol(protocol).keep_feed(1000);
+            node.on_divergence(Divergence::Repair)
+        };
+        let old = cluster
+            .start(|id, _| node(id).start(till::<0>(2)))
+            .await
+            .unwrap();
+        all_ready(&old).await;
+        patient(&old[0]).submit(1000).await.unwrap();
+        kill(&old[0]).await;
+
+        // A supervisor starts the same release again.
+        for _ in 0..2 {
+            let eager = node(1).node(|it| it.snapshot_every_entries(1));
+            let new = eager.start(till::<0>(3)).await.unwrap();
+            assert!(fees(&new).await.is_err());
+            assert!(new.feed(LogIndex(1)).next().await.is_none());
+        }
+        let again = node(1).start(till::<0>(2)).await.unwrap();
+        assert_eq!(fees(&again).await, Ok(20));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_cluster_that_restarts_at_once_stops_until_the_change_is_accepted() {
+    let (cluster, old) = paid(3).await;
+    try_join_all(old.iter().map(Server::shutdown))
+        .await
+        .unwrap();
+    let start = |id| cluster.node(id).start(till::<0>(3));
+    let new = try_join_all([1, 2, 3].map(start)).await.unwrap();
+    // The last node may have no quorum for its replay.
+    let outcomes = futures::future::select_all(new.iter().map(|it| Box::pin(fees(it))));
+    let entry = outcomes.await.0.unwrap_err();
+    futures::future::join_all(new.iter().map(Server::shutdown)).await;
+
+    let start = |id| cluster.node(id).skip_entry(entry).start(till::<0>(3));
+    for server in &try_join_all([1, 2, 3].map(start)).await.unwrap() {
+        assert_eq!(fees(server).await, Ok(30));
+        let is_covered = |status: &Status| status.snapshot.0 >= entry;
+        server
+            .node()
+            .wait_for_status(is_covered, PATIENCE)
+            .await
+            .unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_pause_leaves_a_checkpoint_for_a_single_node_and_a_new_one() {
+    let (cluster, old) = paid(1).await;
+    let has_verdict = |status: &Status| status.applied >= old[0].client().token().0.plus(2);
+    old[0]
+        .node()
+        .wait_for_status(has_verdict, PATIENCE)
+        .await
+        .unwrap();
+    kill(&old[0]).await;
+    let new = cluster.node(1).start(till::<0>(3)).await.unwrap();
+    let entry = fees(&new).await.unwrap_err();
+
+    let _again = cluster.node(1).start(till::<0>(2)).await.unwrap();
+    let learner = cluster.node(2).start(till::<0>(3)).await.unwrap();
+    let admin = cluster.client().build_admin().unwrap();
+    tokio::spawn(async move { admin.add_learner(2, &cluster.address(2)).await });
+    assert_eq!(fees(&learner).await, Err(entry));
+}
+
+#[tokio::test]
+async fn another_state_under_another_version_is_a_warning() {
+    let (cluster, old) = paid(1).await;
+    old[0].shutdown().await.unwrap();
+    let log = Log::default();
+    let new = log
+        .of(cluster.node(1), 1)
+        .start(till::<1>(3))
+        .await
+        .unwrap();
+    assert_eq!(fees(&new).await, Ok(30));
+    log.says(&["has another state", "than version 0"]).await;
+}
+
+#[tokio::test]
+async fn a_database_that_was_rebuilt_differently_stays_refused() {
+    let cluster = MemoryCluster::new(1);
+    let start = |disk: &Disk| cluster.node(1).start_durable(disk.open());
+    let first = Disk::default();
+    let old = start(&first).await.unwrap();
+    patient(&old)
+        .submit(Command::Add("a".into()))
+        .await
+        .unwrap();
+    first.lock().committed.rows.push("not from the log".into());
+    patient(&old)
+        .submit(Command::Add("b".into()))
+        .await
+        .unwrap();
+    old.shutdown().await.unwrap();
+
+    let rebuilt = Disk::default();
+    let new = start(&rebuilt).await.unwrap();
+    assert_says(soon(new.stopped()).await, REFUSAL);
+    assert_says(start(&rebuilt).await, REFUSAL);
+    start(&first).await.unwrap().ready(PATIENCE).await.unwrap();
+}
