@@ -38,7 +38,8 @@
 //!
 //! - Within `flatten`, `untagged` and `tag` without `content`, serde reads from a buffer. A 128-bit
 //!   integer fails to decode there, and so does a type with another form for humans, such as
-//!   `IpAddr`. The buffer hides unknown fields; use `deny_unknown_fields` where possible.
+//!   `IpAddr`. The buffer hides unknown fields, so a server removes them from a command;
+//!   `deny_unknown_fields` refuses them.
 //! - `untagged` reads the first variant that fits, and `other` replaces an unknown variant. Neither
 //!   is an error.
 //! - `skip_deserializing` fails to decode, as an unknown field. `skip_serializing` and
@@ -47,14 +48,31 @@
 //!   it has restored a snapshot, a node warns of a struct with such a field, unless the snapshot
 //!   exceeds 32 MiB.
 //! - `with`, `from` and `into` must be inverse to each other, and `skip_serializing_if` must omit
-//!   only the `default`. A node refuses to take a snapshot that reads back with another [`digest`].
-//!   Commands and results have no such check.
+//!   only the `default`. A node refuses to take a snapshot that reads back with another [`digest`],
+//!   apart from the order of undeclared sequences. Commands and results have no such check.
 //!
 //! A collection that reuses keys, such as `Slab`, does not serialise the order of its free keys. It
 //! hands out other keys after a restore, and nothing detects that beforehand. Use a counter and a map.
+//!
+//! # Lists and sets
+//!
+//! Nodes compare the order of a sequence, unless it is a `HashSet`, a `BTreeSet`, a `BinaryHeap`,
+//! or declared as a [`set`]. They ignore the order of a map, except in an `IndexMap` that is
+//! declared as a [`list`].
+//!
+//! Serde shows some sets as lists: those of most other crates, copies that `into` or
+//! `serialize_with` make, and those in an enum that serde buffers for `flatten` or `tag`. So a node
+//! decodes a copy of the state in which each undeclared sequence but an `IndexSet` has duplicates.
+//! If a type drops, moves or refuses them, the node warns, and ignores the order of all these
+//! sequences until that one is declared. `Deserialize` should refuse by an error, not by a panic.
+//!
+//! For this test, commands wait while the state is encoded, as for a snapshot, and another thread
+//! decodes it twice. A state whose lists are all declared has neither cost.
 
-mod place;
+pub(crate) mod contrast;
+mod order;
 mod reader;
+pub(crate) mod round_trip;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -63,11 +81,14 @@ use std::any::type_name;
 use std::fmt::Debug;
 
 use bytes::Bytes;
+use rmp_serde::encode::Error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use order::{list, set};
 use reader::{Head, Reader};
-use writer::{Mode, Writer};
+use round_trip::{HAS_UNDECLARED, UNDECLARED};
+use writer::{Mode, Undeclared, Writer};
 
 /// The first byte of a value.
 const FORMAT: u8 = 1;
@@ -124,15 +145,16 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
 /// The digest covers what `Serialize` shows. It does not depend on the changes of types that
 /// [the table](self#changes-of-types) allows, on the bits of a NaN, or on the sign of a zero.
 ///
-/// The order of items counts in a tuple, in an array, and in a `Vec`, `VecDeque`, `LinkedList` or
-/// slice that the value stores. It does not count in a map, a set, a heap or a collection of
-/// another crate. Neither does it count in a list that `Serialize` may have built from a set:
-/// behind `serialize_with`, `into`, `transparent`, `flatten`, `untagged` or `content`, below a
-/// collection of another crate or a lock, or in a manual implementation such as `serde_json::Value`.
-/// So the digest changes if a field becomes another kind of collection, or gains such an attribute.
+/// Values with equal encodings have equal digests, unless order counts in only one of them.
 ///
-/// A manual `Serialize` must sort a set that it writes as a string, as bytes or as a tuple, or that
-/// it copies into a `Vec` within a temporary on the heap and writes as a field.
+/// Order counts in each sequence that is not a [known or declared set](self#lists-and-sets),
+/// whatever pointers and attributes surround it. So it counts in an `IndexSet` and in the arrays of
+/// a `serde_json::Value`. A manual `Serialize` must sort a set that it writes as a string, as bytes
+/// or as a tuple.
+///
+/// While a node runs [`Replicated::digest`](crate::Replicated::digest), this function takes part in
+/// the test for undeclared sets, and may return other numbers: do not keep those. Elsewhere, as in
+/// `apply`, a set that serde shows as a list must be declared.
 ///
 /// ```
 /// use std::collections::HashSet;
@@ -146,15 +168,14 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
 /// # Errors
 ///
 /// The value is nested more than 256 levels deep, or its `Serialize` fails.
-#[inline(never)]
 pub fn digest<T: Serialize + ?Sized>(value: &T) -> Result<u64, EncodingError> {
-    let writer = write(value, Mode::Digest, MAX_STATE_DEPTH)?;
+    let writer = write_with(value, Mode::Digest, MAX_STATE_DEPTH, UNDECLARED.get())?;
+    HAS_UNDECLARED.set(HAS_UNDECLARED.get() || writer.has_undeclared);
     Ok(xxhash_rust::xxh3::xxh3_64(&writer.out))
 }
 
-/// Encodes a response or an answer. The items of a `HashMap` or a `HashSet` are sorted, because a
-/// watch compares bytes. That needs the declared type, which `flatten`, `transparent`, `into` and
-/// `serialize_with` hide.
+/// Encodes a response or an answer. The items of a `HashMap`, a `HashSet` or a declared set are
+/// sorted, because a watch compares bytes. `flatten` hides the type of a map.
 pub(crate) fn encode_answer<T: Serialize>(value: &T) -> Result<Bytes, EncodingError> {
     Ok(write(value, Mode::Sorted, MAX_DEPTH)?.out.into())
 }
@@ -234,8 +255,29 @@ pub(crate) fn failure(error: impl ToString) -> Bytes {
 }
 
 fn write<T: Serialize + ?Sized>(it: &T, mode: Mode, depth: usize) -> Result<Writer, EncodingError> {
-    Writer::run(it, mode, depth)
-        .map_err(|error| EncodingError(format!("cannot encode {}: {error}", type_name::<T>())))
+    write_with(it, mode, depth, Undeclared::List)
+}
+
+fn write_with<T: Serialize + ?Sized>(
+    it: &T,
+    mode: Mode,
+    depth: usize,
+    undeclared: Undeclared,
+) -> Result<Writer, EncodingError> {
+    Writer::run(it, mode, depth, undeclared)
+        .map_err(|error| unencodable(type_name::<T>(), &error, depth))
+}
+
+fn unencodable(name: &str, error: &Error, depth: usize) -> EncodingError {
+    let rule = match error {
+        Error::DepthLimitExceeded if depth == MAX_STATE_DEPTH => format!(
+            ": it has more than {depth} levels; snapshots, backups and comparisons fail until a \
+             command removes the nesting, so limit it in `validate` or `apply`"
+        ),
+        Error::DepthLimitExceeded => format!(": it has more than {depth} levels"),
+        _ => String::new(),
+    };
+    EncodingError(format!("cannot encode {name}: {error}{rule}"))
 }
 
 /// Checks the format, and returns a deserializer. Errors name the type `T`.

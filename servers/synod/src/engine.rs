@@ -366,7 +366,7 @@ impl StateMachine for Engine {
     }
 
     fn comparable_bytes(&self) -> std::result::Result<Option<Chunks>, StateMachineError> {
-        self.app.comparable_bytes().map_err(flatten)
+        self.app.comparable_bytes(Box::new(drop)).map_err(flatten)
     }
 }
 

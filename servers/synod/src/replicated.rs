@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use synod_core::{Chunks, LogIndex, StateMachine, StateMachineError};
 
 use crate::api::{Api, Context};
+use crate::encoding::round_trip::{HAS_UNDECLARED, doubt, unordered};
 use crate::encoding::{
     self, EncodingError, decode, decode_state, encode_answer, encode_state, failure, skipping_type,
 };
@@ -156,6 +157,31 @@ impl<S: Replicated> Typed<S> {
         let is_audited = LACKS_HOOK.get() && bytes.len() <= AUDITED_BYTES;
         Ok(is_audited.then(|| skipping_type(&self.0)).flatten())
     }
+
+    /// Returns the digest as a chunk. Reading it makes the round trip that tells lists from sets,
+    /// and calls `warn` if a declaration is missing.
+    pub(crate) fn comparable(
+        &self,
+        warn: impl FnOnce(String) + Send + 'static,
+    ) -> Result<Chunks, StateMachineError> {
+        HAS_UNDECLARED.set(false);
+        let ordered = self.0.digest().map_err(unusable)?;
+        let chunk = |digest: u64| Bytes::copy_from_slice(&digest.to_le_bytes());
+        if !HAS_UNDECLARED.get() {
+            return Ok(chunk(ordered).into());
+        }
+
+        let state = encode_state(&self.0).map_err(unusable)?;
+        Ok(Chunks::new(std::iter::once_with(move || {
+            let copy = decode_state(&state).map_err(unusable)?;
+            let unordered = unordered(&copy, S::digest).map_err(unusable)?;
+            let Some(warning) = doubt(copy, S::digest).map_err(unusable)? else {
+                return Ok(chunk(ordered));
+            };
+            warn(warning);
+            Ok(chunk(unordered))
+        })))
+    }
 }
 
 impl<S: Replicated> StateMachine for Typed<S> {
@@ -173,12 +199,12 @@ impl<S: Replicated> StateMachine for Typed<S> {
     }
 
     fn snapshot(&self) -> Result<Chunks, StateMachineError> {
-        let unusable = |error: EncodingError| StateMachineError::new(error.to_string());
         let state = encode_state(&self.0).map_err(unusable)?;
-        let digest = self.0.digest().map_err(unusable)?;
+        // A sequence that reads back in another order may be a set. Comparisons warn of it.
+        let digest = unordered(&self.0, S::digest).map_err(unusable)?;
         // A snapshot replaces the log, so it must be readable. This runs on the snapshot's thread and delays no command.
         Ok(Chunks::new(std::iter::once_with(move || {
-            let why = match decode_state::<S>(&state).and_then(|copy| copy.digest()) {
+            let why = match decode_state(&state).and_then(|copy| unordered(&copy, S::digest)) {
                 Ok(copy) if copy == digest => return Ok(state),
                 Ok(_) => {
                     "the decoded state differs; check the serde attributes of its types, or leave the field out of `Replicated::digest`".into()
@@ -196,10 +222,12 @@ impl<S: Replicated> StateMachine for Typed<S> {
     }
 
     fn comparable_bytes(&self) -> Result<Option<Chunks>, StateMachineError> {
-        let digest = self.0.digest();
-        let digest = digest.map_err(|error| StateMachineError::new(error.to_string()))?;
-        Ok(Some(Bytes::copy_from_slice(&digest.to_le_bytes()).into()))
+        self.comparable(drop).map(Some)
     }
+}
+
+fn unusable(error: impl ToString) -> StateMachineError {
+    StateMachineError::new(error.to_string())
 }
 
 /// Decodes a command from the log. A panic is how a state machine stops its node.

@@ -1,6 +1,7 @@
 //! The bytes against `rmp_serde`, the attributes of serde, the depth, and the private helpers.
 
 mod digests;
+mod shapes;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ffi::CString;
@@ -143,7 +144,7 @@ fn chain(levels: usize) -> Chain {
 fn encoding_and_decoding_have_the_same_limits() {
     let deepest = encode(&chain(MAX_DEPTH)).unwrap();
     assert_eq!(decode(&deepest), Ok(chain(MAX_DEPTH)));
-    assert!(refusal(chain(MAX_DEPTH + 1)).contains("cannot encode"));
+    assert!(refusal(chain(MAX_DEPTH + 1)).ends_with("more than 128 levels"));
     let beyond = encode_state(&chain(MAX_DEPTH + 1)).unwrap();
     assert!(decode::<Chain>(&beyond).is_err());
 

@@ -6,16 +6,14 @@
 //! Forced inlining keeps a small command cheap. A debug build goes without it, because its frames
 //! would grow and limit the depth of a state.
 
-use std::any::type_name;
 use std::collections::BTreeSet;
-use std::ptr;
 
 use rmp_serde::MSGPACK_EXT_STRUCT_NAME as EXTENSION;
 use rmp_serde::encode::Error;
-use serde::ser::{self, Serialize, Serializer};
+use serde::ser::{self, Serialize, SerializeMap as _, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::place::{Collection, Region};
+use super::order::{Kind, LIST, SET};
 use super::{FORMAT, MAX_DEPTH, NIL, SOME, VARIANT};
 
 type Result<T = ()> = std::result::Result<T, Error>;
@@ -28,10 +26,11 @@ pub(super) struct Writer {
     levels: usize,
     /// The number of `Some` directly around the current value.
     somes: usize,
-    /// The declared type of the current value.
-    name: &'static str,
-    /// The region of its stored fields, in [`Mode::Digest`].
-    region: Region,
+    /// The declaration that holds for the current value.
+    declared: Option<Kind>,
+    undeclared: Undeclared,
+    /// Whether the value has an undeclared sequence, except in [`Mode::Plain`].
+    pub(super) has_undeclared: bool,
     /// The fields that `skip_serializing_if` has omitted, in [`Mode::Audit`].
     pub(super) omitted: BTreeSet<&'static str>,
 }
@@ -40,11 +39,20 @@ pub(super) struct Writer {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mode {
     Plain,
-    /// Sorts the items of hash maps and hash sets.
+    /// Sorts the items of hash maps, hash sets and declared sets.
     Sorted,
     /// Notes omitted fields.
     Audit,
     Digest,
+}
+
+/// The treatment of a sequence whose [`Kind`] is neither known nor declared.
+#[derive(Clone, Copy)]
+pub(super) enum Undeclared {
+    List,
+    Set,
+    /// A list that ends with two more copies of its first item, if it has an order.
+    Extended,
 }
 
 /// A sequence or a map that is being written.
@@ -52,7 +60,8 @@ pub(super) struct Group<'a> {
     writer: &'a mut Writer,
     markers: Markers,
     order: Order,
-    region: Region,
+    /// The declaration that holds for the items.
+    declared: Option<Kind>,
     /// The levels that an item may have.
     levels: usize,
     /// The position of the header, which has the length `announced`.
@@ -75,38 +84,31 @@ enum Order {
     Sorted(Vec<usize>),
     /// The hashes of the items are added.
     Summed(u64),
+    /// These bytes of the first item are appended twice.
+    Extended(Vec<u8>),
 }
 
 impl Writer {
     #[cfg_attr(not(debug_assertions), inline(always))]
-    pub(super) fn run<T: Serialize + ?Sized>(value: &T, mode: Mode, levels: usize) -> Result<Self> {
+    pub(super) fn run<T: Serialize + ?Sized>(
+        value: &T,
+        mode: Mode,
+        levels: usize,
+        undeclared: Undeclared,
+    ) -> Result<Self> {
         let mut writer = Self {
             out: Vec::with_capacity(64),
             mode,
             levels,
             somes: 0,
-            name: "",
-            region: Region::Nowhere,
+            declared: None,
+            undeclared,
+            has_undeclared: false,
             omitted: BTreeSet::new(),
         };
         writer.out.push(FORMAT);
-        writer.root(value)?;
+        value.serialize(&mut writer)?;
         Ok(writer)
-    }
-
-    /// Has a frame of its own, as has `digest`, so that the writer lies on the stack between the
-    /// value and the temporaries of its `Serialize`.
-    #[inline(never)]
-    fn root<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
-        self.part(value, Region::Everywhere)
-    }
-
-    fn part<T: Serialize + ?Sized>(&mut self, value: &T, region: Region) -> Result {
-        self.name = type_name::<T>();
-        if self.mode == Mode::Digest {
-            self.region = region.of_part(value, ptr::from_ref(self).addr());
-        }
-        value.serialize(self)
     }
 
     #[inline]
@@ -134,7 +136,7 @@ impl Writer {
                 (Mode::Digest, MAP) => Order::Summed(0),
                 _ => Order::Kept,
             },
-            region: self.region,
+            declared: self.declared,
             levels: self.levels,
             header,
             announced,
@@ -144,20 +146,24 @@ impl Writer {
         })
     }
 
-    /// Begins a collection. The addresses of its items prove nothing: those of a small vector lie
-    /// within it or not, depending on its history.
-    fn open_collection(&mut self, markers: Markers, announced: usize) -> Result<Group<'_>> {
-        let mut group = self.open(markers, announced)?;
-        let collection = match group.writer.mode {
-            Mode::Plain | Mode::Audit => return Ok(group),
-            Mode::Digest if group.region == Region::Nowhere => Collection::Unknown,
-            Mode::Digest | Mode::Sorted => Collection::named(group.writer.name),
-        };
-        (group.order, group.region) = match (group.writer.mode, collection) {
-            (Mode::Sorted, Collection::Hashed) => (Order::Sorted(vec![0]), Region::Nowhere),
-            (Mode::Sorted, _) | (_, Collection::List) => (Order::Kept, Region::Everywhere),
-            (_, Collection::Hashed | Collection::Keyed) => (Order::Summed(0), Region::Everywhere),
-            (_, Collection::Unknown) => (Order::Summed(0), Region::Nowhere),
+    /// Begins a sequence other than a tuple. `known` is called only if the kind matters.
+    fn open_sequence(&mut self, len: usize, known: fn() -> Option<Kind>) -> Result<Group<'_>> {
+        let mut group = self.open(SEQ, len)?;
+        if group.writer.mode == Mode::Plain {
+            return Ok(group);
+        }
+
+        // The declaration of a set ends here, and that of a list also holds for the items.
+        let set = group.declared.take_if(|kind| *kind == Kind::Set);
+        let kind = set.or_else(known).or(group.declared);
+        group.writer.has_undeclared |= kind.is_none();
+        group.order = match (group.writer.mode, kind, group.writer.undeclared) {
+            (Mode::Sorted, Some(Kind::Set), _) => Order::Sorted(vec![0]),
+            (Mode::Digest, Some(Kind::Set | Kind::Arranged), _) | (_, None, Undeclared::Set) => {
+                Order::Summed(0)
+            }
+            (_, None, Undeclared::Extended) => Order::Extended(Vec::new()),
+            (_, None, Undeclared::List) | (_, Some(_), _) => Order::Kept,
         };
         Ok(group)
     }
@@ -183,10 +189,25 @@ impl Writer {
 }
 
 impl Group<'_> {
+    /// Writes an element of a sequence other than a tuple.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        if self.count == 0 && matches!(self.order, Order::Extended(_)) {
+            // The copies are not extended, or each level of lists would triple the size. So they
+            // may differ from the first item, and it takes two of them to make a duplicate.
+            self.writer.undeclared = Undeclared::List;
+            self.part(value)?;
+            self.writer.undeclared = Undeclared::Extended;
+            self.order = Order::Extended(self.writer.out.split_off(self.start));
+        }
+        self.item(value)
+    }
+
     fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         self.writer.levels = self.levels;
         self.writer.somes = 0;
-        self.writer.part(value, self.region)
+        self.writer.declared = self.declared;
+        value.serialize(&mut *self.writer)
     }
 
     /// Writes an element of a sequence, or the value of an entry.
@@ -200,13 +221,13 @@ impl Group<'_> {
                 *sum = sum.wrapping_add(xxh3_64(&self.writer.out[self.start..]));
                 self.writer.out.truncate(self.start);
             }
-            Order::Kept => {}
+            Order::Kept | Order::Extended(_) => {}
         }
         Ok(())
     }
 
     #[cfg_attr(not(debug_assertions), inline(always))]
-    fn close(self) -> Result {
+    fn close(mut self) -> Result {
         match self.order {
             Order::Sorted(ends) => {
                 let bytes = self.writer.out.split_off(self.start);
@@ -215,7 +236,11 @@ impl Group<'_> {
                 self.writer.out.extend(items.concat());
             }
             Order::Summed(sum) => self.writer.out.extend(sum.to_le_bytes()),
-            Order::Kept => {}
+            Order::Extended(first) if self.count > 1 => {
+                self.writer.out.extend(first.repeat(2));
+                self.count += 2;
+            }
+            Order::Kept | Order::Extended(_) => {}
         }
         if self.count != self.announced {
             let mut header = Vec::new();
@@ -289,7 +314,8 @@ impl<'a> Serializer for &'a mut Writer {
         serialize_none() -> () = self.serialize_unit();
         serialize_unit_variant(_: &str, _: u32, name: &str) -> () = self.serialize_str(name);
         serialize_seq(len: Option<usize>) -> Group<'a> =
-            self.open_collection(SEQ, len.unwrap_or(0));
+            self.open_sequence(len.unwrap_or(0), || None);
+        serialize_map(len: Option<usize>) -> Group<'a> = self.open(MAP, len.unwrap_or(0));
         serialize_tuple(len: usize) -> Group<'a> = self.open(SEQ, len);
         serialize_tuple_struct(_: &str, len: usize) -> Group<'a> = self.open(SEQ, len);
         serialize_struct(_: &str, len: usize) -> Group<'a> = self.open(MAP, len);
@@ -335,30 +361,48 @@ impl<'a> Serializer for &'a mut Writer {
         if self.somes > MAX_DEPTH {
             return Err(Error::DepthLimitExceeded);
         }
-        self.part(value, self.region)
+        value.serialize(self)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &str, value: &T) -> Result {
-        if name == EXTENSION {
-            return self.plain().serialize_newtype_struct(EXTENSION, value);
+        match name {
+            EXTENSION => return self.plain().serialize_newtype_struct(EXTENSION, value),
+            SET => self.declared = Some(Kind::Set),
+            LIST => self.declared = Some(Kind::List),
+            _ => {}
         }
-        self.part(value, self.region)
+        value.serialize(self)
     }
 
     fn serialize_newtype_variant<T>(self, _: &str, _: u32, name: &str, value: &T) -> Result
     where
         T: Serialize + ?Sized,
     {
-        self.variant(name)?;
-        self.part(value, self.region)
+        value.serialize(self.variant(name)?)
     }
 
-    fn serialize_map(self, len: Option<usize>) -> Result<Group<'a>> {
-        match (len, self.region) {
-            // A struct with `flatten`.
-            (None, Region::Within(..)) => self.open(MAP, 0),
-            _ => self.open_collection(MAP, len.unwrap_or(0)),
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result {
+        let mut items = items.into_iter();
+        let mut group = self.open_sequence(items.size_hint().0, Kind::of::<I>)?;
+        items.try_for_each(|item| group.element(&item))?;
+        group.close()
+    }
+
+    fn collect_map<K: Serialize, V: Serialize, I>(self, entries: I) -> Result
+    where
+        I: IntoIterator<Item = (K, V)>,
+    {
+        let mut entries = entries.into_iter();
+        let mut group = self.open(MAP, entries.size_hint().0)?;
+        let is = |kind| Kind::of::<I>() == Some(kind);
+        if group.writer.mode == Mode::Sorted && is(Kind::Set) {
+            group.order = Order::Sorted(vec![0]);
+        } else if group.declared == Some(Kind::List) && is(Kind::List) {
+            group.order = Order::Kept;
         }
+
+        entries.try_for_each(|(key, value)| group.serialize_entry(&key, &value))?;
+        group.close()
     }
 }
 
@@ -382,7 +426,7 @@ macro_rules! group {
     };
 }
 
-group! { SerializeSeq: serialize_element() = item; }
+group! { SerializeSeq: serialize_element() = element; }
 group! { SerializeTuple: serialize_element() = item; }
 group! { SerializeTupleStruct: serialize_field() = item; }
 group! { SerializeTupleVariant: serialize_field() = item; }

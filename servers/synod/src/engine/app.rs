@@ -15,6 +15,9 @@ use crate::replicated::{Replicated, Typed, answer, decode_entry};
 /// A key and its value.
 type Record = (Vec<u8>, Vec<u8>);
 
+/// The receiver of a warning that arises while chunks are read.
+type Warn = Box<dyn FnOnce(String) + Send>;
+
 /// The state of an application. [`Durable`] describes the methods.
 pub(crate) trait App: Send {
     /// Returns the version of the release.
@@ -55,7 +58,7 @@ pub(crate) trait App: Send {
     fn restore(&mut self, snapshot: Chunks) -> Result<Option<String>>;
 
     /// Returns bytes that are equal on all correct replicas, if the state has such.
-    fn comparable_bytes(&self) -> Result<Option<Chunks>>;
+    fn comparable_bytes(&self, warn: Warn) -> Result<Option<Chunks>>;
 
     /// Returns whether the state has such bytes. The server asks before the first command.
     fn is_comparable(&self) -> bool {
@@ -104,12 +107,12 @@ impl<M: StateMachine + Send> App for Raw<M> {
         Ok(None)
     }
 
-    fn comparable_bytes(&self) -> Result<Option<Chunks>> {
+    fn comparable_bytes(&self, _: Warn) -> Result<Option<Chunks>> {
         Ok(self.0.comparable_bytes()?)
     }
 
     fn is_comparable(&self) -> bool {
-        !matches!(contained(|| self.comparable_bytes()), Ok(None))
+        !matches!(contained(|| Ok(self.0.comparable_bytes()?)), Ok(None))
     }
 }
 
@@ -143,8 +146,8 @@ impl<S: Replicated> App for Typed<S> {
         }))
     }
 
-    fn comparable_bytes(&self) -> Result<Option<Chunks>> {
-        Ok(StateMachine::comparable_bytes(self)?)
+    fn comparable_bytes(&self, warn: Warn) -> Result<Option<Chunks>> {
+        Ok(Some(self.comparable(warn)?))
     }
 }
 
@@ -192,7 +195,7 @@ impl<D: Durable> App for OnDisk<D> {
         Ok(None)
     }
 
-    fn comparable_bytes(&self) -> Result<Option<Chunks>> {
+    fn comparable_bytes(&self, _: Warn) -> Result<Option<Chunks>> {
         Ok(Some(chunks_of(self.0.digest()?)?))
     }
 }

@@ -154,7 +154,15 @@ impl Engine {
         if let Some(NodeId(origin)) = origin.filter(|it| Some(*it) != self.node) {
             return Err(format!("it has restored a snapshot of the isolated node {origin}").into());
         }
-        let data = self.app.comparable_bytes()?;
+        // The shared state will own the chunks.
+        let shared = Arc::downgrade(&self.shared);
+        let data = self.app.comparable_bytes(Box::new(move |text| {
+            if let Some(shared) = shared.upgrade()
+                && !std::mem::replace(&mut shared.lock().comparisons.has_warned, true)
+            {
+                shared.tell(News::Warning(text));
+            }
+        }))?;
         let data = data.ok_or("its state machine has no `comparable_bytes`")?;
         let mut front = BytesMut::new();
         self.shared.version().encode(&mut front);

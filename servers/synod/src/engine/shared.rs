@@ -56,6 +56,8 @@ pub(crate) struct Comparisons {
     pub(crate) taken: LogIndex,
     /// The digest at that entry, once it is known.
     pub(crate) digest: Option<Result<u64, String>>,
+    /// Whether a digest has warned of an undeclared set.
+    pub(super) has_warned: bool,
     /// The time that the last digest has taken.
     pub(crate) cost: Duration,
     /// Whether this node asks for comparisons in order to leave checkpoints in the log.

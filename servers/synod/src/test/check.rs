@@ -56,7 +56,8 @@ const LENGTHS: [usize; 12] = [10, 10, 20, 20, 20, 20, 40, 40, 40, 40, 80, 300];
 /// # Panics
 ///
 /// With the shortest history found after which two nodes differ, a node panics, or a value cannot
-/// be decoded. Also if a command changes in the log, or if servers would refuse all commands.
+/// be decoded. Also if a command changes in the log, if servers would refuse all commands, or if
+/// a set in the state needs a [declaration](crate::encoding#lists-and-sets).
 #[track_caller]
 pub fn check<S>(command: impl FnMut(&mut Rng) -> S::Command)
 where

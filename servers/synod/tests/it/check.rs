@@ -63,6 +63,47 @@ fn the_iteration_of_a_hash_map_is_found() {
 }
 
 #[test]
+fn a_list_from_a_set_is_found_behind_an_attribute() {
+    #[derive(Default, Serialize, Deserialize)]
+    #[serde(transparent)]
+    struct Queue(Vec<u8>);
+    replicated!(Queue, () => (),
+        fn apply(&mut self, (): ()) {
+            self.0.extend(HashSet::<u8>::from_iter(0..3));
+        }
+    );
+    fails(1, &["state.", "`HashSet`"], || check::<Queue>(|_| ()));
+}
+
+#[test]
+fn a_hidden_set_is_named_with_the_line_that_declares_it() {
+    #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+    #[serde(into = "Vec<u64>")]
+    struct Tags(HashSet<u64>);
+    impl From<Tags> for Vec<u64> {
+        fn from(tags: Tags) -> Self {
+            Self::from_iter(tags.0)
+        }
+    }
+    #[derive(Default, Serialize, Deserialize)]
+    struct Post {
+        hidden: Tags,
+        #[serde(serialize_with = "synod::encoding::set")]
+        declared: Tags,
+    }
+    replicated!(Post, (bool, u64) => Tags,
+        fn apply(&mut self, (hides, tag): (bool, u64)) -> Tags {
+            self.hidden.0.extend(hides.then_some(tag));
+            self.declared.0.insert(tag);
+            self.declared.clone()
+        }
+    );
+    let texts = ["`state.hidden` is a set", r#"= "synod::encoding::set")]"#];
+    fails(2, &texts, || check::<Post>(|rng| (true, rng.below(9))));
+    check::<Post>(|rng| (false, rng.below(9)));
+}
+
+#[test]
 fn a_clock_of_whole_seconds_is_found_in_the_state() {
     #[derive(Default, Serialize, Deserialize)]
     struct Visits {

@@ -21,6 +21,7 @@ mod memory;
 mod messages;
 mod named;
 mod pods;
+mod sets;
 mod store;
 #[path = "../it/support.rs"]
 mod support;

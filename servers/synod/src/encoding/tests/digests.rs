@@ -4,8 +4,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BinaryHeap, HashMap, HashSet, LinkedList, VecDeque};
 use std::sync::Mutex;
 
-use serde::ser::{SerializeMap as _, SerializeSeq as _, SerializeStruct as _};
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 
 use super::{Adjacent, Command, Field, Flat, Internal, Newtype, Unit, Untagged};
 use crate::encoding::digest;
@@ -27,7 +26,7 @@ fn of<T: Serialize>(value: T) -> u64 {
 }
 
 /// Returns the digests of a value in each kind of position.
-fn everywhere<T: Serialize>(make: impl Fn() -> T) -> [u64; 12] {
+fn everywhere<T: Serialize>(make: impl Fn() -> T) -> [u64; 13] {
     let field = || Field { x: make() };
     [
         of(make()),
@@ -41,6 +40,7 @@ fn everywhere<T: Serialize>(make: impl Fn() -> T) -> [u64; 12] {
         of(BTreeMap::from([(1, vec![Some(Box::new(field()))])])),
         of(Flat { inner: field() }),
         of(Internal::Only { x: make() }),
+        of(Adjacent::Only { x: make() }),
         of(Mutex::new(Untagged::Only { x: make() })),
     ]
 }
@@ -66,66 +66,7 @@ fn the_order_of_a_set_does_not_count() {
 }
 
 #[test]
-fn the_order_of_a_copy_of_a_set_does_not_count() {
-    fn copy(set: &Set) -> Vec<u32> {
-        set.iter().copied().collect()
-    }
-    fn as_list<S: Serializer>(set: &Set, to: S) -> Result<S::Ok, S::Error> {
-        copy(set).serialize(to)
-    }
-    #[derive(Serialize)]
-    struct With {
-        #[serde(serialize_with = "as_list")]
-        set: Set,
-    }
-    #[derive(Clone, Serialize)]
-    #[serde(into = "Field<Vec<u32>>")]
-    struct Converted(Set);
-    impl From<Converted> for Field<Vec<u32>> {
-        fn from(it: Converted) -> Self {
-            Self { x: copy(&it.0) }
-        }
-    }
-    struct Manual(Set, u8);
-    impl Serialize for Manual {
-        fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-            let list = copy(&self.0);
-            let lists = vec![Field { x: list.clone() }];
-            match self.1 {
-                0 => list.serialize(to),
-                1 => lists.serialize(to),
-                2 => Some(&list).serialize(to),
-                3 => (1, Newtype(&list[..])).serialize(to),
-                4 => to.collect_seq(&lists),
-                5 => {
-                    let mut fields = to.serialize_struct("Manual", 3)?;
-                    fields.serialize_field("list", &list)?;
-                    fields.serialize_field("slice", &list[..])?;
-                    fields.serialize_field("lists", &lists)?;
-                    fields.end()
-                }
-                6 => {
-                    let mut map = to.serialize_map(None)?;
-                    map.serialize_entry("a", &lists[0].x)?;
-                    map.end()
-                }
-                _ => {
-                    let mut seq = to.serialize_seq(None)?;
-                    seq.serialize_element(&lists[0])?;
-                    seq.end()
-                }
-            }
-        }
-    }
-    agrees(|| With { set: set() });
-    agrees(|| Converted(set()));
-    for form in 0..8 {
-        agrees(|| Manual(set(), form));
-    }
-}
-
-#[test]
-fn the_order_of_a_stored_list_counts() {
+fn the_order_of_a_list_counts() {
     differs(list);
     differs(|| VecDeque::from(list()));
     differs(|| LinkedList::from_iter(list()));

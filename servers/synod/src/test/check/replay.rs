@@ -1,16 +1,18 @@
 //! A node that goes through a history on the engine of a real server, and the report of a failure.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::panic::{self, AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
-use serde::de::{Deserialize as _, IgnoredAny};
+use serde::{Serialize, de::DeserializeOwned};
 use synod_core::session::{SessionCommand, SessionResponse};
 use synod_core::{ClusterId, Decode as _, Encode as _, LogIndex, StateMachine as _};
 
-use crate::encoding::{decode, decode_result, decode_state, describe, digest, encode_answer};
+use crate::encoding::contrast::contrast;
+use crate::encoding::round_trip::{doubt, unordered};
+use crate::encoding::{self, decode, decode_result, decode_state, describe, encode_answer};
 use crate::engine::{Control, Engine, Options, SESSION, stored::thaw};
 use crate::{Replicated, Typed, durable::Result};
 
@@ -76,8 +78,11 @@ where
         engine.end_batch(index)?;
         // A snapshot fails unless its decoded state has the digest of the original.
         let (.., data) = thaw(engine.snapshot()?)?;
-        let state: S = decode_state(&data.collect_bytes()?)?;
-        let state = (state.digest()?, encode_answer(&state).unwrap_or_default());
+        let copy: S = decode_state(&data.collect_bytes()?)?;
+        let state = (copy.digest()?, encode_answer(&copy).unwrap_or_default());
+        if let Some(warning) = doubt(copy, S::digest)? {
+            return Err(format!("a node {warning}").into());
+        }
         Ok(Seen { output, state })
     };
     let outcome = |(index, step)| quietly(|| take(LogIndex(index), step));
@@ -107,14 +112,15 @@ where
         Step::Query(query) => {
             let bytes = engine.query(query);
             let answer: S::Answer = decode_result(&bytes)?;
-            return Ok((digest(&answer)?, describe(&bytes)));
+            return Ok((digest(answer)?, describe(&bytes)));
         }
         &Step::Upgrade(common @ first) => own(now, Control::Upgrade { common, first }.to_bytes()),
         Step::Wait(ms) => own(now + ms, Bytes::new()),
         Step::Timer => match engine.shared.lock().records.timers().next() {
             Some((due @ ..NEVER_MS, _, command)) => {
                 let timer = (due - START_MS, decode::<S::Command>(command)?);
-                output = (digest(&timer)?, format!("{:?} at {} ms", timer.1, timer.0));
+                let text = format!("{:?} at {} ms", timer.1, timer.0);
+                output = (digest(timer)?, text);
                 own(due, Control::Timer.to_bytes())
             }
             Some(_) | None => return Ok(output),
@@ -124,9 +130,17 @@ where
     let response = SessionResponse::decode_all(engine.apply(index, &entry.to_bytes()))?;
     if let SessionResponse::Plain(response) = response {
         let response: S::Response = decode_result(&response)?;
-        output = (digest(&response)?, format!("{response:?}"));
+        let text = format!("{response:?}");
+        output = (digest(response)?, text);
     }
     Ok(output)
+}
+
+/// Hashes an output, whose sets need no declaration.
+fn digest<T: Serialize + DeserializeOwned>(output: T) -> Result<u64> {
+    let ordered = encoding::digest(&output)?;
+    let unordered = unordered(&output, encoding::digest)?;
+    Ok(doubt(output, encoding::digest)?.map_or(ordered, |_| unordered))
 }
 
 /// Catches a panic without printing it, because shrinking repeats it hundreds of times.
@@ -186,7 +200,9 @@ impl Failure {
             (Ok(one), Ok(other)) if one.output.0 != other.output.0 => {
                 ["the result", &one.output.1, &other.output.1].map(String::from)
             }
-            (Ok(one), Ok(other)) => contrast("state".into(), &one.state.1, &other.state.1),
+            (Ok(one), Ok(other)) => {
+                contrast("state", &one.state.1, &other.state.1).unwrap_or_default()
+            }
         };
         // A few items have few orders, which recur. The reading of a clock does not.
         let again = |_| digests(replay(&self.steps, false).last()?);
@@ -203,35 +219,4 @@ impl Failure {
 
 fn digests(outcome: &Outcome) -> Option<(u64, u64)> {
     outcome.as_ref().ok().map(|it| (it.output.0, it.state.0))
-}
-
-/// Returns the path to the first part in which two encoded values differ, and the two parts.
-fn contrast(path: String, one: &[u8], other: &[u8]) -> [String; 3] {
-    if let (Some(ones), Some(others)) = (parts(one), parts(other))
-        && ones.keys().eq(others.keys())
-        && let Some((key, part)) = ones.iter().find(|(key, part)| others[*key] != **part)
-    {
-        return contrast(format!("{path}.{key}"), part, &others[key]);
-    }
-    [path, describe(one), describe(other)]
-}
-
-/// Splits an encoded struct, map or list into encoded values by their field, key or position.
-fn parts(value: &[u8]) -> Option<BTreeMap<String, Vec<u8>>> {
-    let (format, value) = value.split_first()?;
-    let (kind, mut rest) = match value {
-        [kind @ 0x80..0xa0, rest @ ..] => (kind, rest),
-        [kind @ (0xdc | 0xde), _, _, rest @ ..] => (kind, rest),
-        _ => return None,
-    };
-    let mut next = || {
-        let before = rest;
-        IgnoredAny::deserialize(&mut rmp_serde::Deserializer::new(&mut rest)).ok()?;
-        Some([&[*format], &before[..before.len() - rest.len()]].concat())
-    };
-    let entry = |position: usize| match kind {
-        0x80..0x90 | 0xde => Some((describe(&next()?).replace('"', ""), next()?)),
-        _ => Some((position.to_string(), next()?)),
-    };
-    Some((0..).map_while(entry).collect())
 }
