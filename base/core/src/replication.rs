@@ -66,5 +66,7 @@ pub use replica::{
     ReplicaSettings, RoleDemand, ServingNode, Standing, StandingNode, StoredNode, StoredState,
     drain_replica, limit_replica, spend_forwarded,
 };
-pub use restore::{RestoreError, STATE_MACHINE_RULE, check_voters, state_machine_ahead};
+pub use restore::{
+    RestoreError, STATE_MACHINE_RULE, STORAGE_RULE, check_voters, state_machine_ahead,
+};
 pub use snapshot_transfer::{SnapshotSender, StagedChunk, has_room_to_catch_up, stage_chunk};

@@ -43,6 +43,8 @@ pub mod wal;
 
 pub use apply::ApplyOn;
 pub use driver::{Driver, Environment, Limits, MachineHandle, NodeError};
+#[doc(hidden)]
+pub use handle::compact_retained;
 pub use handle::{
     CommittedError, EventOrGap, Events, Handle, MembershipError, Metrics, NodeEvent, NodeReport,
     ProposeError, ProposeResponse, ReadError, ReadResponse, SnapshotError, Stopped, TransferError,

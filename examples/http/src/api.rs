@@ -11,7 +11,7 @@ use axum::{Json, Router};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use synod::node::Handle;
-use synod::{Client, RequestError, Server};
+use synod::{Client, FailureKind, RequestError, Server};
 
 use crate::stock::{Change, Count, List, Stock};
 
@@ -121,6 +121,14 @@ impl Failure {
 impl From<RequestError> for Failure {
     fn from(error: RequestError) -> Self {
         let status = match error {
+            // The request is correct, and an operator will end the cause.
+            _ if matches!(
+                error.kind(),
+                FailureKind::DiskFull | FailureKind::NeedsUpgrade
+            ) =>
+            {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
             RequestError::Refused(_) => StatusCode::UNPROCESSABLE_ENTITY,
             RequestError::Overloaded(_) => StatusCode::TOO_MANY_REQUESTS,
             RequestError::Unavailable { .. } | RequestError::Stopped(_) => {
@@ -172,6 +180,12 @@ mod tests {
         let (within, hint) = (TIMEOUT, String::new());
         for (error, status, may_have_effect, invites_retry) in [
             (Refused(hint.clone()), 422, false, false),
+            (
+                Refused(synod::core::Refusal::StorageFull.to_string()),
+                503,
+                false,
+                true,
+            ),
             (Overloaded(hint.clone()), 429, false, true),
             (ResultLost(hint.clone()), 500, true, false),
             (Unknown { hint: hint.clone() }, 504, true, false),

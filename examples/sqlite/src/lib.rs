@@ -8,9 +8,10 @@ use synod::durable::{Durable, Export, Result};
 use synod::{Api, Context, bytes::Bytes};
 
 /// The statements that lead to each version. Add one for each release, and never change one.
+/// The first one also runs on an imported file.
 const MIGRATIONS: &[&str] = &["
-    CREATE TABLE items (name TEXT PRIMARY KEY, count INT CHECK (count >= 0)) STRICT;
-    CREATE TABLE moves (id INTEGER PRIMARY KEY, unix_ms INT, item TEXT REFERENCES items (name),
+    CREATE TABLE IF NOT EXISTS items (name TEXT PRIMARY KEY, count INT CHECK (count >= 0)) STRICT;
+    CREATE TABLE IF NOT EXISTS moves (id INTEGER PRIMARY KEY, unix_ms INT, item TEXT REFERENCES items (name),
                         change INT, note TEXT) STRICT;"];
 
 /// The log is synced, so a commit need not be. The WAL file shrinks after a snapshot or a restore.
@@ -68,12 +69,22 @@ impl Durable for Database {
         select.query_and_then((), |r| Ok(r.try_into()?))?.collect()
     }
 
+    fn has_data(&self) -> Result<Option<bool>> {
+        Ok(Some(!schema(&self.0)?.is_empty()))
+    }
+
     fn begin(&mut self) -> Result<()> {
         Ok(self.run("BEGIN IMMEDIATE", ())?)
     }
 
     fn apply(&mut self, command: Command, cx: &mut Context<Self>) -> Result<Self::Response> {
-        let id = cx.index().0.try_into()?;
+        // Imported moves may have ids beyond the index.
+        let next = "SELECT max(?, ifnull(max(id), 0) + 1) FROM moves";
+        let index = i64::try_from(cx.index().0)?;
+        let id = self
+            .0
+            .prepare_cached(next)?
+            .query_one([index], |r| r.get(0))?;
         let unix_ms = cx.now().duration_since(std::time::UNIX_EPOCH)?.as_millis();
         self.run("SAVEPOINT command", ())?;
         let response = match self.execute(command, id, unix_ms.try_into()?) {

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use synod::{NodeError, StartError};
+use synod::{FailureKind, NodeError, StartError};
 use synod_zookeeper::files::FileError;
 
 use crate::report::reword;
@@ -59,6 +59,20 @@ pub enum Error {
 }
 
 impl Error {
+    /// Returns the cause, such as a locked directory or a lost disk.
+    #[must_use]
+    pub fn kind(&self) -> FailureKind {
+        match self {
+            Self::ForeignData(_) => FailureKind::ExistingData,
+            Self::Migration { path, why } => Self::directory(path, why).kind(),
+            Self::Start(error) => error.kind(),
+            Self::Node(error) => error.into(),
+            Self::Listen { .. } | Self::Source(_) | Self::System(_) | Self::Stopped => {
+                FailureKind::Other
+            }
+        }
+    }
+
     pub(crate) fn directory(path: &Path, why: impl fmt::Display) -> Self {
         let path = path.into();
         let why = why.to_string();

@@ -30,6 +30,16 @@ pub trait Durable: Api + Send {
     /// calls this at its start, and in the transaction of a restore.
     fn records(&self) -> Result<Vec<(Vec<u8>, Vec<u8>)>>;
 
+    /// Returns whether the database has more than your program creates when it opens a new one. The
+    /// server asks at a start without records, and then imports or refuses such data.
+    ///
+    /// With `None`, the default, content counts as data if its snapshot exceeds 1 MiB, or is no
+    /// smaller than the different one with which the same `VERSION` began the cluster. Other
+    /// content counts as a schema, which a snapshot may replace.
+    fn has_data(&self) -> Result<Option<bool>> {
+        Ok(None)
+    }
+
     /// Begins a transaction.
     fn begin(&mut self) -> Result<()>;
 

@@ -5,6 +5,7 @@ mod app;
 mod comparison;
 mod control;
 mod history;
+mod origin;
 mod records;
 mod shared;
 pub(crate) mod stored;
@@ -90,6 +91,9 @@ impl Engine {
         if stored == LogIndex::START {
             records.begin_feed(stored);
             history.is_checked = true;
+            if is_durable {
+                records.set_origin(stored::origin(&*app)?);
+            }
         }
         let engine = Self {
             app,
@@ -205,6 +209,12 @@ impl Engine {
                 }
                 Ok(())
             }
+            Control::Origin(cluster) => {
+                // Each node may propose its own, also one that has not caught up. The first counts.
+                let own = self.shared.lock().records.settle_origin();
+                own.filter(|_| !had_begun)
+                    .map_or(Ok(()), |own| own.check_log(cluster))
+            }
             Control::Timer => {
                 let due = self.shared.lock().records.take_timer(self.sessions.clock());
                 due.map_or(Ok(()), |command| self.run(index, &command).map(drop))
@@ -272,6 +282,9 @@ impl Engine {
     fn replace(&mut self, snapshot: Chunks) -> Result<()> {
         let (records, sessions, data) = stored::thaw(snapshot)?;
         self.check_version(records.version())?;
+        if let Some(own) = self.shared.lock().records.origin() {
+            own.check_snapshot(records.origin())?;
+        }
         if matches!(self.batch, Batch::None) {
             self.app.begin()?;
         }
@@ -285,7 +298,12 @@ impl Engine {
     }
 
     fn commit(&mut self, through: LogIndex) -> Result<()> {
-        if matches!(self.batch, Batch::Void) {
+        // A database that is refused at the first command must stay without records, for an import.
+        let is_untouched = self.is_durable && self.stored == LogIndex::START;
+        if matches!(
+            (&self.batch, is_untouched),
+            (Batch::Void, _) | (Batch::None, true)
+        ) {
             return Ok(());
         }
         // Also without a command: a snapshot beyond the stored index would be restored at each start.

@@ -6,6 +6,8 @@ use std::{fmt, io};
 
 use synod_node::backup::BackupError;
 
+use crate::failure::FailureKind;
+
 /// The reason why a server or a client has not started.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
@@ -62,6 +64,15 @@ pub enum StartError {
 }
 
 impl StartError {
+    /// Returns the cause, such as a locked directory or a removed node.
+    #[must_use]
+    pub fn kind(&self) -> FailureKind {
+        if matches!(self, Self::NoData(_)) {
+            return FailureKind::LostData;
+        }
+        FailureKind::of_text(&self.to_string())
+    }
+
     pub(crate) fn setting(name: &'static str, why: impl fmt::Display) -> Self {
         Self::Setting {
             name,
@@ -110,6 +121,12 @@ pub enum RequestError {
 }
 
 impl RequestError {
+    /// Returns the cause, which tells refusals apart.
+    #[must_use]
+    pub fn kind(&self) -> FailureKind {
+        FailureKind::of_text(&self.to_string())
+    }
+
     /// Returns whether the command may have changed the state. If not, it is safe to submit it again.
     #[must_use]
     pub const fn may_have_effect(&self) -> bool {

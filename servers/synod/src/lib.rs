@@ -10,6 +10,7 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 // Only this crate knows all protocols. Each module imports only from those listed before it.
+// - `failure` has the kinds of errors.
 // - `addresses`, `error`, `cluster` and `tls` are checked settings.
 // - `status` is the state of a node, as operators receive it.
 // - `membership` is the machine that decides founding, replacement and addresses, without I/O.
@@ -40,6 +41,7 @@ pub mod encoding;
 mod endpoint;
 mod engine;
 mod error;
+mod failure;
 mod feed;
 mod files;
 #[cfg(feature = "fuzzing")]
@@ -72,6 +74,7 @@ pub use api::{Api, Context};
 pub use client::{Client, ClientBuilder, RawClient};
 pub use cluster::Cluster;
 pub use error::{RequestError, StartError};
+pub use failure::FailureKind;
 pub use feed::{Applied, FeedError};
 pub use replicated::{Replicated, Typed};
 pub use server::{Event, Protocol, Server, ServerBuilder};

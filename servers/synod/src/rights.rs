@@ -10,6 +10,7 @@ use synod_core::client::{ClientAnswer, ClientCall, ClientResponse};
 use synod_node::stream::{ANY_NODE, BoxStream, Identity, Secured, Security};
 
 use crate::error::StartError;
+use crate::failure::LACKS_RIGHT;
 use crate::wire::{Call, Operation, Request, Response};
 
 /// The warning of a server that has a port for clients and no rights.
@@ -62,7 +63,7 @@ impl Grant {
     pub(crate) fn refusal(&self, request: &Request, node: NodeId) -> Option<Response> {
         let missing = needs(request).iter().find(|it| self.lacks.contains(it))?;
         let why = format!(
-            "the client {:?} lacks the right {:?}",
+            "the client {:?} {LACKS_RIGHT} {:?}",
             self.client,
             missing.name()
         );

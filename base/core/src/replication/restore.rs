@@ -88,6 +88,10 @@ fn list(nodes: &[NodeId]) -> alloc::string::String {
 #[doc(hidden)]
 pub const STATE_MACHINE_RULE: &str = "a state machine belongs to its log";
 
+/// The rule by which a node stops whose storage was lost, replaced or copied.
+#[doc(hidden)]
+pub const STORAGE_RULE: &str = "a node keeps its storage";
+
 /// Returns the evidence for [`STATE_MACHINE_RULE`], with what the operator can do.
 #[doc(hidden)]
 #[must_use]

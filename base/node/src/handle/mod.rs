@@ -406,6 +406,17 @@ impl Handle {
     }
 }
 
+/// Removes all entries that the snapshot covers, also the retained ones. Returns `None` if the
+/// node is busy or has stopped. For `synod`, whose state may have content that no entry has.
+#[doc(hidden)]
+pub async fn compact_retained(node: &Handle) -> Option<()> {
+    node.shared
+        .inbox
+        .ask(Cost::ONE, Request::Compact)
+        .ok()?
+        .await
+}
+
 impl Shared {
     /// Makes the driver publish to `watch`, and returns the value.
     async fn present<T: PartialEq + Clone>(&self, watch: &StatusWatch<T>) -> Result<T, Stopped> {

@@ -79,6 +79,7 @@ pub(crate) enum Request {
     /// The last entry that a peer is known to have applied.
     AppliedBy(NodeId, Promise<Option<LogIndex>>),
     Snapshot(Promise<Result<SnapshotMeta, SnapshotError>>),
+    Compact(Promise<()>),
     Backup(ReadLevel, Promise<BackupResult>),
     /// Committed entries after this index.
     Fetch(LogIndex, Promise<FetchResult>),

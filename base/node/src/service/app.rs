@@ -6,7 +6,9 @@ use core::task::Context;
 use core::time::Duration;
 
 use synod_core::machine::{Batch, Envelope, Link};
-use synod_core::replicated_log::{LogEvent, LogLoad, LogLoaded, LogRecord};
+use synod_core::replicated_log::{
+    LogEvent, LogLoad, LogLoaded, LogRecord, Retention, StorageLimit,
+};
 use synod_core::{Instant, NodeId, Refusal, ReplicatedLog, Role};
 
 #[cfg(feature = "metrics")]
@@ -320,6 +322,14 @@ impl<L: ReplicatedLog> Service<'_, L> {
             Request::Successor(promise) => promise.resolve(log.successor(), wakers),
             Request::AppliedBy(peer, promise) => promise.resolve(log.applied_by(peer), wakers),
             Request::Snapshot(promise) => self.snapshots.request(promise),
+            Request::Compact(promise) => {
+                let mut limit = StorageLimit::default();
+                limit.retention = Retention::Nothing;
+                log.limit_storage(limit);
+                promise.resolve((), wakers);
+                // The limit has also lifted the allowance of the disk.
+                self.review_budget(log, now);
+            }
             Request::Backup(level, promise) => {
                 requests.add_backup(log.read(now, level), promise, wakers);
             }

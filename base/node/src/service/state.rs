@@ -143,6 +143,7 @@ impl<L> Service<'_, L> {
                 Request::Transfer(..)
                 | Request::Successor(_)
                 | Request::AppliedBy(..)
+                | Request::Compact(_)
                 | Request::ReadIndex(..)
                 | Request::Fetch(..)
                 | Request::Backup(..)

@@ -34,6 +34,11 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn start(options: &'static [&'static str]) -> Self {
+        Self::import("", options)
+    }
+
+    /// Starts all nodes on files that these statements have filled.
+    pub(crate) fn import(sql: &str, options: &'static [&'static str]) -> Self {
         let peers = NAMES.map(|name| format!("{name}={}", free_address()));
         let mut cluster = Self {
             nodes: Default::default(),
@@ -44,7 +49,11 @@ impl Cluster {
             peak_kib: 0,
             kills: 0,
         };
-        (0..3).for_each(|node| cluster.restart(node));
+        for node in 0..3 {
+            let file = rusqlite::Connection::open(cluster.database(node)).unwrap();
+            file.execute_batch(sql).unwrap();
+            cluster.restart(node);
+        }
         cluster
     }
 

@@ -30,9 +30,12 @@ fn main() -> ExitCode {
                 plain("the_program_refuses_a_negative_count", || {
                     block_on(program::refuses_a_negative_count());
                 }),
+                plain("the_program_imports_a_file", || {
+                    block_on(program::imports_a_file());
+                }),
                 plain("a_full_database_is_an_error", program::full_database),
                 plain("a_snapshot_is_frozen_and_complete", program::snapshot),
-                plain("the_program_has_under_200_lines", program::length),
+                plain("the_program_has_under_250_lines", program::length),
             ]);
         }
     }

@@ -55,6 +55,16 @@ fn a_restart_on_the_same_port_keeps_data_and_sessions() {
     assert!(matches!(start(), Err(Error::Listen { .. })));
     let mut client = Client::connect(keeper.local_addr()).unwrap();
     call(&mut client, &create("/own", "kept", CreateFlags::EPHEMERAL));
+    let second = runtime.block_on(async {
+        Keeper::start(config(&directory, free_port(), ""))
+            .await?
+            .ready()
+            .await
+    });
+    assert_eq!(
+        second.unwrap_err().kind(),
+        synod::FailureKind::DirectoryLocked
+    );
     runtime.block_on(keeper.shutdown()).unwrap();
     assert!(matches!(block_on(keeper.ready()), Err(Error::Stopped)));
     assert!(TcpStream::connect(keeper.local_addr()).is_err());

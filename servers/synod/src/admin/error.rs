@@ -6,6 +6,7 @@ use synod_core::NodeId;
 use synod_node::backup::BackupError;
 
 use crate::addresses::AddressError;
+use crate::failure::FailureKind;
 use crate::verification::Verification;
 use crate::wire::Response;
 
@@ -98,6 +99,15 @@ pub enum AdminError {
 }
 
 impl AdminError {
+    /// Returns the cause, which tells refusals apart.
+    #[must_use]
+    pub fn kind(&self) -> FailureKind {
+        if matches!(self, Self::NotAMember(_)) {
+            return FailureKind::NotAMember;
+        }
+        FailureKind::of_text(&self.to_string())
+    }
+
     /// Returns whether the call may have taken effect, or may still. A refusal, or a search for the
     /// leader that fails, can follow earlier steps. In [`Uninformed`](crate::Uninformed), the
     /// answer is about that one member.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::stream::BoxStream;
 use synod_core::client::{ClientAnswer, ClientRequest, RequestId};
-use synod_core::{Clock as _, Instant, LogIndex};
+use synod_core::{Clock as _, Encode as _, Instant, LogIndex};
 use synod_node::Handle;
 use synod_time::timeout;
 
@@ -15,6 +15,7 @@ use super::Readiness;
 use crate::api::Api;
 use crate::encoding::{decode, may_have_nested_option, variant, variants};
 use crate::engine::{Control, Shared};
+use crate::failure::{UPGRADE_MEMBER, UPGRADE_MEMBERS};
 use crate::membership::{Life, Release, View};
 use crate::runtime::{Runtime, lock};
 use crate::wire::{ATTEMPT, SLOW_SYNCS};
@@ -126,20 +127,20 @@ impl Gate {
             let earlier = lock(&self.life).contacts.earlier_than(since).join(", ");
             return Some(format!(
                 "the command needs version {since} of the application, and the cluster has version {cluster}; \
-                 upgrade, start or remove these members: {earlier}"
+                 {UPGRADE_MEMBERS}: {earlier}"
             ));
         }
         let contacts = &lock(&self.life).contacts;
         if let Some(member) = contacts.without_card(|| may_have_nested_option(command)) {
             return Some(format!(
-                "{member} has a release of synod that cannot decode `Some(None)` or `Some(())`; upgrade or remove it"
+                "{member} has a release of synod that cannot decode `Some(None)` or `Some(())`; {UPGRADE_MEMBER}"
             ));
         }
         // This protects an application that has forgotten `since`.
         let name = variant(command).filter(|_| !self.rules.release.commands.is_empty())?;
         let member = contacts.without_command(name)?;
         Some(format!(
-            "{member} does not know the command `{name}`; upgrade or remove it"
+            "{member} does not know the command `{name}`; {UPGRADE_MEMBER}"
         ))
     }
 
@@ -160,8 +161,19 @@ impl Gate {
         (next > cluster).then_some(Control::Upgrade { common, first })
     }
 
-    /// Raises the version of the cluster as far as the members allow.
+    /// Raises the version of the cluster as far as the members allow, after its origin.
     pub(crate) async fn raise(&self) -> Result<(), String> {
+        if let Some(origin) = self.engine.missing_origin() {
+            // Without a time, because the first entry with one must set the version.
+            let entry = origin.call().into_command(0).expect("it is a command");
+            let proposal = self.node.propose(entry.to_bytes());
+            if !matches!(
+                timeout(&self.runtime, SLOW_SYNCS, proposal).await,
+                Ok(Ok(_))
+            ) {
+                return Err("no leader has committed the origin".into());
+            }
+        }
         if self.upgrade().is_none() {
             return Ok(());
         }

@@ -32,7 +32,7 @@ pub(crate) struct Readiness {
 /// The reason why a node is not ready.
 #[derive(Clone, Copy, thiserror::Error, Debug)]
 pub(crate) enum Unready {
-    #[error("it is not a member: it was removed, or is not added yet")]
+    #[error("{}", crate::failure::OUTSIDE)]
     Outside,
     #[error("it has not applied entry {} yet", .0.0)]
     Behind(LogIndex),

@@ -36,6 +36,10 @@ pub(crate) trait App: Send {
         Ok(None)
     }
 
+    fn has_data(&self) -> Result<Option<bool>> {
+        Ok(None)
+    }
+
     fn begin(&mut self) -> Result<()> {
         Ok(())
     }
@@ -158,6 +162,10 @@ impl<D: Durable> App for OnDisk<D> {
 
     fn records(&self) -> Result<Option<Vec<Record>>> {
         self.0.records().map(Some)
+    }
+
+    fn has_data(&self) -> Result<Option<bool>> {
+        self.0.has_data()
     }
 
     fn begin(&mut self) -> Result<()> {

@@ -7,6 +7,7 @@ use synod_core::client::ClientCall;
 use synod_core::session::ClientId;
 use synod_core::{Encode, LogIndex, NodeId};
 
+use super::origin::Origin;
 use crate::verification::Verification;
 
 /// The session of all controls. A server refuses clients that claim it.
@@ -33,6 +34,8 @@ pub(crate) enum Control {
     /// Announces the result of a comparison among nodes with this `VERSION`. A change of the
     /// digest's definition needs a new tag.
     Checkpoint(Verification, u32),
+    /// Names the content with which a durable state begins.
+    Origin(Origin),
 }
 
 /// The transfer of a state from a donor to a receiver.
@@ -65,6 +68,7 @@ synod_core::codec! {
         3 => Verdict(found),
         4 => Repair(transfer),
         5 => Checkpoint(found, version),
+        6 => Origin(origin),
     };
 }
 

@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use synod_core::LogIndex;
 
+use crate::failure::OTHER_HISTORY;
+
 /// The time for digests after which a replay leaves out most comparisons.
 const BUDGET: Duration = Duration::from_secs(1);
 
@@ -38,7 +40,7 @@ impl History {
 /// Returns the reason why a node stops at a verdict, and the cures.
 pub(super) fn refusal(LogIndex(verdict): LogIndex) -> String {
     format!(
-        "the replay has led to another state than the one recorded in entry {verdict}: \
+        "{OTHER_HISTORY} than the one recorded in entry {verdict}: \
          this release changes an old command or the type of the state, or `apply` depends on \
          a clock or a skipped field. \
          Start the earlier release, or raise `VERSION` and keep the old effect for a lower \

@@ -5,6 +5,8 @@
 //! | key | value |
 //! |---|---|
 //! | `v` | the version of the cluster |
+//! | `o` | the origin of a durable state |
+//! | `O` | none: the log has named the origin of the cluster |
 //! | `t`, name | the time of a timer |
 //! | `d`, time, name | the command of that timer |
 //! | `f`, index | a command and its response in the feed |
@@ -18,6 +20,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use synod_core::{Decode, Encode as _, LogIndex, NodeId};
+
+use super::origin::Origin;
 
 /// The size of an item of the feed in addition to its bytes.
 const OVERHEAD: u64 = 128;
@@ -37,6 +41,25 @@ impl Records {
 
     pub(super) fn set_version(&mut self, version: u32) {
         self.set(b"v".into(), Some(version.to_bytes()));
+    }
+
+    pub(crate) fn origin(&self) -> Option<Origin> {
+        self.get(b"o")
+    }
+
+    pub(super) fn set_origin(&mut self, origin: Origin) {
+        self.set(b"o".into(), Some(origin.to_bytes()));
+    }
+
+    /// Returns the origin until the log has named that of the cluster.
+    pub(crate) fn unsettled_origin(&self) -> Option<Origin> {
+        self.origin().filter(|_| !self.all.contains_key(&b"O"[..]))
+    }
+
+    /// Returns the origin at the first call.
+    pub(super) fn settle_origin(&mut self) -> Option<Origin> {
+        self.unsettled_origin()
+            .inspect(|_| self.set(b"O".into(), Some(Bytes::new())))
     }
 
     /// Replaces or removes a timer.

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use synod_core::{Chunks, LogIndex, NodeId};
 use synod_time::timeout;
 
-use super::control::Transfer;
+use super::control::{Control, Transfer};
 use super::records::Records;
 use crate::durable;
 use crate::runtime::{Runtime, lock};
@@ -131,6 +131,12 @@ impl Shared {
     /// Returns whether an entry has carried a time, as the first request of a client does.
     pub(crate) fn has_begun(&self) -> bool {
         self.clock() > 0
+    }
+
+    /// Returns the entry with which the log of a new durable cluster must begin.
+    pub(crate) fn missing_origin(&self) -> Option<Control> {
+        let origin = self.lock().records.unsettled_origin();
+        origin.filter(|_| !self.has_begun()).map(Control::Origin)
     }
 
     pub(crate) fn changed(&self) -> LogIndex {

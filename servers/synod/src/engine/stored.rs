@@ -8,8 +8,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use synod_core::session::{ClientId, SessionTable};
 use synod_core::{Chunks, ClusterId, Decode as _, Encode as _, LogIndex, SessionLimits};
+use xxhash_rust::xxh3::Xxh3;
 
+use super::origin::Origin;
 use super::records::{Records, key};
+use super::{App, contained};
 use crate::durable::Result;
 
 /// The first byte of a snapshot with records. That of the sessions is 1.
@@ -20,6 +23,9 @@ const HEAD: &[u8] = b"h";
 
 /// The format of the records in a database.
 const FORMAT: u8 = 1;
+
+/// The most that a program is taken to create in a new database, unless it has `has_data`.
+const SCHEMA_BYTES: u64 = 1 << 20;
 
 /// Returns the start of a snapshot.
 pub(super) fn freeze(records: &Records, sessions: &SessionTable) -> Chunks {
@@ -98,6 +104,42 @@ pub(super) fn load(
         return Err("they belong to a cluster with another name".into());
     }
     Ok((records, SessionTable::from_records(sessions)?, applied))
+}
+
+/// Reads all of a database that has no records. This blocks.
+pub(super) fn origin(app: &dyn App) -> Result<Origin> {
+    let has_data = app.has_data()?;
+
+    let mut hasher = Xxh3::new();
+    let comparable = || {
+        Ok(app
+            .comparable_bytes(Box::new(drop))?
+            .ok_or("there is no digest")?)
+    };
+    let mut outcome = export(comparable, |chunk| hasher.update(&chunk));
+
+    let mut size_bytes = 0;
+    let is_blank = outcome.is_ok() && hasher.digest() == Xxh3::new().digest();
+    if has_data.unwrap_or(!is_blank) {
+        let count = |chunk: Bytes| size_bytes += chunk.len() as u64;
+        outcome = outcome.and(export(|| app.snapshot(), count));
+    }
+
+    // The export of an empty database may fail, because `upgrade` has not made its tables yet.
+    let is_data = has_data.unwrap_or(size_bytes > SCHEMA_BYTES);
+    if is_data {
+        outcome.map_err(|why| format!("the database cannot be imported: {why}"))?;
+    }
+    Ok(Origin {
+        digest: hasher.digest(),
+        size_bytes,
+        is_data,
+        version: app.version(),
+    })
+}
+
+fn export(freeze: impl FnOnce() -> Result<Chunks>, mut take: impl FnMut(Bytes)) -> Result<()> {
+    Ok(contained(freeze)?.try_for_each(|chunk| chunk.map(&mut take))?)
 }
 
 #[cfg(test)]

@@ -86,6 +86,9 @@ fn classify(error: RequestError) -> StoreError {
             StoreError::Unreachable(why)
         }
         RequestError::Unknown { .. } | RequestError::ResultLost(_) => StoreError::Unknown(why),
+        RequestError::Refused(_) if error.kind() == crate::FailureKind::DiskFull => {
+            StoreError::Unreachable(why)
+        }
         RequestError::Refused(_) => {
             StoreError::Unusable(format!("{why}; check that this cluster serves limits"))
         }

@@ -6,7 +6,7 @@ use futures::future::try_join_all;
 use synod_core::replicated_log::Role;
 use synod_core::{Clock as _, LogIndex};
 use synod_monitor::Task;
-use synod_node::SnapshotError;
+use synod_node::{SnapshotError, compact_retained};
 use synod_time::timeout;
 
 use super::event::{Event, Observer};
@@ -30,6 +30,7 @@ pub(super) async fn run(endpoint: &Endpoint, observer: &Observer) {
         act_on_news(endpoint, observer),
         announce_release(endpoint),
         raise_version(endpoint),
+        spread_origin(endpoint),
         fire_timers(endpoint),
         leave_full_disk(endpoint),
         endpoint.operations.readiness.catch_up(&mut why),
@@ -121,6 +122,25 @@ pub(super) async fn cover(endpoint: &Endpoint, index: LogIndex) -> Result<(), Sn
     Ok(())
 }
 
+/// Replaces the first entries by a snapshot if the database began with content, which a later node
+/// would not get from the log. A restart continues with this.
+async fn spread_origin(endpoint: &Endpoint) -> Option<()> {
+    let (node, engine) = (&endpoint.node, &endpoint.gate.engine);
+    let settled = |State { records, .. }: &mut State| {
+        records
+            .unsettled_origin()
+            .is_none()
+            .then(|| records.origin())
+    };
+    let origin = engine.wait(settled).await??;
+    while origin.size_bytes > 0 && node.status().await.ok()?.compacted == LogIndex::START {
+        if cover(endpoint, LogIndex(1)).await.is_err() || compact_retained(node).await.is_none() {
+            endpoint.runtime.sleep(SNAPSHOT_PAUSE).await;
+        }
+    }
+    Some(())
+}
+
 /// Announces the whole version of this release once `4cfb0ae` cannot start on this directory. That
 /// release refuses a snapshot with a version.
 async fn announce_release(endpoint: &Endpoint) {
@@ -151,7 +171,10 @@ async fn announce_release(endpoint: &Endpoint) {
 async fn raise_version(endpoint: &Endpoint) {
     let (gate, node) = (&endpoint.gate, &endpoint.node);
     let task = Task::start("upgrade", node.node().0);
-    while gate.engine.version() < gate.rules.release.version && endpoint.outcome.get().is_none() {
+    let is_behind = || gate.engine.version() < gate.rules.release.version;
+    while (is_behind() || gate.engine.missing_origin().is_some())
+        && endpoint.outcome.get().is_none()
+    {
         if node.leader() == Some(node.node()) {
             task.attempted(endpoint.runtime.now(), &gate.raise().await);
         } else {

@@ -21,15 +21,12 @@ use crate::encoding::{decode_state, encode_state};
 use crate::endpoint::Rules;
 use crate::engine::{App, Engine, OnDisk, Raw};
 use crate::error::StartError;
+use crate::failure::{EMPTY_STORAGE, LOG_ENDS};
 use crate::membership::{Life, Peers};
 use crate::recovery_order::Step;
 use crate::replicated::{Replicated, Typed};
 use crate::runtime::{Runtime, fresh_seed};
 use crate::verification::Divergence;
-
-/// With a wrong path on all nodes, a start would found a new cluster.
-const EMPTY_STORAGE: &str = "it belongs to a member, but the storage is empty; correct the path \
-    of the storage, or empty both to replace the node or to repeat an interrupted restore";
 
 impl ServerBuilder {
     /// Starts the server. `initial` is the state before the first command, and must be the same on all nodes and at all
@@ -48,8 +45,10 @@ impl ServerBuilder {
         self.host(Box::new(Typed(initial)), Rules::of::<S>()).await
     }
 
-    /// Starts the server with a state in a database. The database must be empty if the data directory is, and otherwise
-    /// empty or that of this node.
+    /// Starts the server with a state in a database. The database is empty, or that of this node.
+    ///
+    /// To import an existing database, start all founders of a new cluster on copies of it. Later
+    /// nodes start empty. A node with [other data](Durable::has_data) stops, and keeps it.
     ///
     /// The log keeps 8 MiB of entries in memory, unless you set the `limits` of the protocol. Raft's `apply_before_write`
     /// has no effect, because a crash could leave the database ahead of the log.
@@ -210,7 +209,7 @@ fn check_database(state: &Engine, log: &Restored, settings: &Settings) -> Result
         return Ok(());
     }
     let why = format!(
-        "its log ends at entry {last}, and the database has applied entry {applied}; \
+        "{LOG_ENDS} {last}, and the database has applied entry {applied}; \
          correct the path of either, or delete the database, which the cluster then rebuilds"
     );
     Err(StartError::directory(&settings.data, why))

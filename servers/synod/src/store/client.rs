@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_core::Refusal;
 use synod_store::{Linearizable, Record, Store, StoreError};
 
 use super::records::{Answer, Command, MAX_BYTES, Query, Records, Response, Versioned};
@@ -63,8 +62,8 @@ pub(crate) fn store_error(error: RequestError) -> StoreError {
             StoreError::Unreachable(why)
         }
         RequestError::Unknown { .. } | RequestError::ResultLost(_) => StoreError::Unknown(why),
-        // The cluster continues once its disks have room. Servers send only a refusal's text.
-        RequestError::Refused(reason) if reason == Refusal::StorageFull.to_string() => {
+        // The cluster continues once its disks have room.
+        RequestError::Refused(_) if error.kind() == crate::FailureKind::DiskFull => {
             StoreError::Unreachable(why)
         }
         RequestError::Refused(_) | RequestError::Stopped(_) => StoreError::Unusable(why),

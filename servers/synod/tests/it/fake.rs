@@ -31,6 +31,7 @@ pub(crate) struct Disk(Arc<(Mutex<Contents>, Condvar)>);
 #[derive(Default)]
 pub(crate) struct Contents {
     pub(crate) committed: Tables,
+    pub(crate) has_data: Option<bool>,
     /// The names of the calls so far.
     pub(crate) calls: Vec<&'static str>,
     /// The keys of the records in the last commit.
@@ -104,6 +105,10 @@ impl Durable for Fake {
     fn records(&self) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
         self.disk.call("records")?;
         Ok(Vec::from_iter(self.disk.lock().committed.records.clone()))
+    }
+
+    fn has_data(&self) -> Result<Option<bool>> {
+        Ok(self.disk.lock().has_data)
     }
 
     fn begin(&mut self) -> Result<()> {

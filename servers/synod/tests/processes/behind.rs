@@ -163,6 +163,10 @@ async fn a_removed_node_says_so_and_answers_no_stale_query() {
         assert_says(third.ready(SHORT).await, "it was removed");
         fails_with(async || admin.ready(3).await, "it was removed").await;
         assert_says(stale(third).await, "it was removed");
+        assert_eq!(
+            stale(third).await.unwrap_err().kind(),
+            synod::FailureKind::NotAMember
+        );
     })
     .await;
 }

@@ -1,6 +1,7 @@
 //! A state in a database: restarts, batches, snapshots and failures.
 
 mod failures;
+mod import;
 
 use std::time::Duration;
 

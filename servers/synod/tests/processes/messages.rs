@@ -10,13 +10,23 @@ use std::path::Path;
 
 use futures::FutureExt as _;
 use futures::future::{LocalBoxFuture, join_all};
-use synod::{Server, ServerBuilder};
+use synod::{FailureKind, Server, ServerBuilder};
 use synod_testkit::wait::eventually;
 
 use crate::pods::Log;
 use crate::support::{Counters, PATIENCE, Site, serve};
 
 type Scene = fn(Log) -> LocalBoxFuture<'static, ()>;
+
+/// Errors with their kinds.
+const KINDS: &[&str] = &[
+    "has no data…[LostData]",
+    "but the storage is empty…[LostData]",
+    "the disk was lost…[LostData]",
+    "it belongs to the cluster…[Other]",
+    "by another process…[DirectoryLocked]",
+    "no space left…[DiskFull]",
+];
 
 macro_rules! scenes {
     ($($scene:path),* $(,)?) => {
@@ -49,16 +59,16 @@ async fn a_server_prints_every_message_of_its_page() {
         peers::other_clusters,
         peers::missing_address,
     ];
-    assert_printed("messages.md", &scenes).await;
+    assert_printed("messages.md", &scenes, KINDS).await;
 }
 
 #[tokio::test]
 async fn a_server_prints_every_message_about_tls() {
     let scenes = scenes![tls::wrong_certificates, tls::clients, tls::crowded];
-    assert_printed("tls.md", &scenes).await;
+    assert_printed("tls.md", &scenes, &[]).await;
 }
 
-async fn assert_printed(page: &str, scenes: &[Scene]) {
+async fn assert_printed(page: &str, scenes: &[Scene], further: &[&str]) {
     let logs = Vec::from_iter(scenes.iter().map(|_| Log::default()));
     let played = scenes.iter().zip(&logs).map(|(it, log)| it(log.clone()));
     let played = tokio::time::timeout(4 * PATIENCE, join_all(played)).await;
@@ -73,6 +83,7 @@ async fn assert_printed(page: &str, scenes: &[Scene]) {
     let page = std::fs::read_to_string(root.join("../../docs/operating").join(page)).unwrap();
     let mut missing = listed(&page);
     assert!(missing.len() > 10, "the tables are not found");
+    missing.extend(further.iter().map(ToString::to_string));
     missing.retain(|message| !printed.lines().any(|line| matches(line, message)));
     assert!(missing.is_empty(), "{printed}\nnot printed: {missing:#?}");
 }
@@ -117,13 +128,17 @@ async fn start(log: &Log, builder: ServerBuilder) -> Server<Counters> {
 
 async fn refused(log: &Log, builder: ServerBuilder) {
     let start = log.of(builder, "event").start(Counters::default());
-    log.push(format!("start: {}", start.await.unwrap_err()));
+    let error = start.await.unwrap_err();
+    log.push(format!("start: {error} [{:?}]", error.kind()));
 }
 
 async fn stops<S>(log: &Log, server: Server<S>) {
     let error = server.stopped().await.unwrap_err();
     assert!(log.has(&[&format!("event: has ended: {error}")]));
-    log.push(format!("stopped: {error}"));
+    log.push(format!(
+        "stopped: {error} [{:?}]",
+        FailureKind::from(&error)
+    ));
 }
 
 /// Returns the servers of a new cluster once all are ready and have its key.

@@ -123,7 +123,11 @@ async fn a_client_has_only_the_rights_that_it_is_given() {
         };
         let refused = |result: Result<u64, RequestError>| match result {
             Ok(_) => None,
-            Err(RequestError::Refused(why)) => Some(why),
+            Err(error @ RequestError::Refused(_))
+                if error.kind() == synod::FailureKind::PermissionDenied =>
+            {
+                Some(error.to_string())
+            }
             Err(other) => panic!("{name}: {other}"),
         };
         let remote = client(&site, files).connect::<Counters>().await.unwrap();

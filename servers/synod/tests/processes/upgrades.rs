@@ -171,6 +171,10 @@ async fn the_version_rises_with_the_last_member_and_old_commands_keep_their_effe
         for (id, old) in (1..).zip(&old) {
             if let Some(upgraded) = new.last() {
                 let why = refusal(upgraded.client().submit(Command::Clear).await);
+                assert_eq!(
+                    RequestError::Refused(why.clone()).kind(),
+                    synod::FailureKind::NeedsUpgrade
+                );
                 assert!(
                     why.contains("needs version 1") && why.ends_with("node 3"),
                     "{why}"

@@ -9,10 +9,7 @@ use super::{
 };
 use crate::machine::{Instant, NodeId, StorageId};
 use crate::replicated_log::{Refusal, Stamp};
-use crate::replication::StorageCheck;
-
-/// The name of the rule that a node breaks if it has lost its storage or shares it.
-const RULE: &str = "a node keeps its storage";
+use crate::replication::{STORAGE_RULE, StorageCheck};
 
 /// The rules by which a node judges its own storage and those of its peers. They follow from the configuration of the
 /// cluster.
@@ -199,7 +196,7 @@ pub trait Identified: IdentityRules {
                     "{from} follows another process that uses a copy of this data directory. Only one of them may run: \
                      leave this one stopped, or let it join under a new id, with an empty directory"
                 );
-                self.stop(RULE, evidence);
+                self.stop(STORAGE_RULE, evidence);
             } else {
                 self.on_older_copy(from, known.start);
             }
@@ -232,7 +229,7 @@ pub trait Identified: IdentityRules {
                  promised is lost: take the node out of the cluster and let it join under a new id, with an empty directory",
                 known.storage
             );
-            self.stop(RULE, evidence);
+            self.stop(STORAGE_RULE, evidence);
         }
         stops
     }
