@@ -43,7 +43,7 @@ async fn a_hidden_set_is_named_once_and_only_a_list_from_it_is_a_difference() {
     let warned = Arc::new(Mutex::new(Vec::new()));
     let start = |id, node: ServerBuilder| {
         let warned = Arc::clone(&warned);
-        let node = node.on_event(move |event| {
+        let node = node.verify_every(None).on_event(move |event| {
             if matches!(event, Event::Warning(text) if text.contains("`state.guests`")) {
                 warned.lock().unwrap().push(id);
             }
